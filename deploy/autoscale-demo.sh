@@ -12,7 +12,7 @@ client='' view=''
 finish() {
   for pid in $client $view; do kill "$pid" 2>/dev/null || :; done
   wait 2>/dev/null || :
-  echo "Taking the three hosts down ..."
+  echo "Removing the demo cluster ..."
   cluster down
 }
 trap finish EXIT
@@ -41,7 +41,7 @@ TEXT
   --label autoscale.enable=true --label autoscale.min=1 --label autoscale.max=6 \
   --label autoscale.cpu=70% --label autoscale.down.stabilize=15s shoal-web:1 >/dev/null
 
-echo "For $quiet_s s nobody asks, then 16 clients do for $load_s s, then nobody again. The view below is 'shoal top'."
+echo "The service is idle for $quiet_s s, receives requests from 16 clients for $load_s s, and is then idle again. The view below is 'shoal top'."
 (
   sleep "$quiet_s"
   cluster exec --host h1 -- wrk -t 1 -c 16 -d "${load_s}s" --timeout 5s "http://$address:$port/cgi-bin/burn?5000" |
@@ -57,7 +57,7 @@ view=''
 wait "$client" || :
 client=''
 
-printf '\nThe client saw:\n'
+printf '\nLoad test results:\n'
 cat "$root/node_modules/.cache/shoal/autoscale-demo.wrk"
-printf '\nWhy it scaled (shoal service explain web):\n\n'
+printf '\nAutoscaling decisions (shoal service explain web):\n\n'
 "$here/shoal" service explain web

@@ -15,7 +15,7 @@ find_node() {
   done
   node=$(command -v node) && "$node" -e 'process.exit(parseInt(process.versions.node) < 24)' 2>/dev/null
 }
-need_node() { find_node || die "Node 24 is missing, because npm ran no install scripts: run \"shoal setup\" as root"; }
+need_node() { find_node || die "Node 24 is not installed, because npm install scripts were disabled: run \"shoal setup\" as root"; }
 
 # Sets $lib to the directory of the compiled C helpers (such as the logger and the memory addon), which setup.sh or the
 # package build creates.

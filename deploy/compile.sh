@@ -27,7 +27,7 @@ esac
 new=$target.$$
 trap 'rm -f "$new"' EXIT
 if ! command -v cc >/dev/null; then
-  problem='there is no C compiler (install gcc and libc6-dev)'
+  problem='no C compiler was found (install gcc and libc6-dev)'
 elif cc -Wall -Wextra ${SHOAL_CFLAGS:-} -o "$new" "$@" >&2; then
   mv -f "$new" "$target"
   exit 0

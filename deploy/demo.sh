@@ -9,7 +9,7 @@ cluster() { "$here/local-cluster" "$1" --name "$name" "${@:2}"; }
 
 if [ "${1:-}" = stop ]; then
   cluster down
-  echo "The demo cluster is gone."
+  echo "The demo cluster has been removed."
   exit 0
 fi
 [ "${1:-}" = start ] || { echo "usage: demo.sh start|stop" >&2; exit 2; }
@@ -51,8 +51,8 @@ Try next, with the docker CLI (28.x) or with $here/shoal:
   docker service ps web
   docker service update --env-add COLOR=blue web
   docker service logs web
-  deploy/local-cluster kill --host h3      # a host loses power: its tasks run elsewhere
+  deploy/local-cluster kill --host h3      # simulate a host failure: its tasks move to other hosts
   deploy/local-cluster start --host h3
-Remove all of it:
+To remove the demo cluster:
   npm stop
 TEXT

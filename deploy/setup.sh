@@ -9,11 +9,11 @@ program=setup
 cd "$root"
 case ${1:-} in
 '' | --demo | --test | --host) ;;
-*) die "unknown argument \"$1\": use --host, --demo or --test, or none" ;;
+*) die "unknown argument \"$1\": expected --host, --demo, --test or no argument" ;;
 esac
 is_host=''
 if [ "${1:-}" = --host ]; then
-  [ $# = 1 ] || die "takes no arguments, not \"$2\""
+  [ $# = 1 ] || die "this command accepts no arguments, but got \"$2\""
   [ "$(id -u)" = 0 ] || die "must run as root: use sudo"
   is_host=yes
 fi
@@ -62,8 +62,8 @@ fi
 case ${1:-} in --test | --demo) need wrk wrk ;; esac
 
 if [ -n "$missing" ]; then
-  [ "$(id -u)" = 0 ] || die "run as root, these packages are missing:$missing"
-  command -v apt-get >/dev/null || die "there is no apt-get here: install the packages that have these commands, then run this again:${commands:-$missing}"
+  [ "$(id -u)" = 0 ] || die "must run as root to install the missing packages:$missing"
+  command -v apt-get >/dev/null || die "apt-get is not available: install the packages that provide these commands, then run setup again:${commands:-$missing}"
   echo "setup: installing$missing" >&2
   apt-get update -qq -o Acquire::Retries=3 >/dev/null
   # policy-rc.d stops the packages from starting their daemons. Shoal starts a private containerd.
@@ -119,7 +119,7 @@ sh deploy/docker-socket.sh
 # Install the service if systemd is running.
 unit=/etc/systemd/system/shoald.service
 if [ ! -d /run/systemd/system ]; then
-  [ -S /run/shoal/shoal.sock ] || echo "setup: there is no systemd here: have your init system run \"$root/deploy/shoald\""
+  [ -S /run/shoal/shoal.sock ] || echo "setup: systemd is not running: configure your init system to run \"$root/deploy/shoald\""
   exit 0
 fi
 wanted=$(sh deploy/systemd/unit.sh "$root")
@@ -130,4 +130,4 @@ if [ "$wanted" != "$(cat "$unit" 2>/dev/null)" ]; then
   systemctl daemon-reload
   echo "setup: installed $unit"
 fi
-systemctl is-active --quiet shoald || echo "setup: start Shoal, now and at boot: systemctl enable --now shoald"
+systemctl is-active --quiet shoald || echo "setup: to start Shoal now and at boot, run: systemctl enable --now shoald"

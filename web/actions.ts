@@ -20,7 +20,7 @@ export function scaledTo(spec: ServiceSpecJson, count: number): ServiceSpecJson 
   if (ReplicatedJob) {
     return { ...spec, Mode: { ReplicatedJob: { ...ReplicatedJob, TotalCompletions: count } } };
   }
-  throw new Error('A service with a task on each node cannot be scaled');
+  throw new Error('A global service cannot be scaled');
 }
 
 /** Returns the spec with `ForceUpdate` incremented, which replaces all tasks. */

@@ -27,7 +27,7 @@ export class LogReader {
     let at = 0;
     while (all.length - at >= HEAD_BYTES) {
       const length = view.getUint32(at + 4);
-      if (length > LONGEST_BYTES) throw new RangeError('the log cannot be read');
+      if (length > LONGEST_BYTES) throw new RangeError('invalid log stream: a frame is too large');
       const end = at + HEAD_BYTES + length;
       if (end > all.length) break;
       const text = this.#decoder.decode(all.subarray(at + HEAD_BYTES, end));

@@ -194,7 +194,8 @@ function nodeRow(node: NodeJson, tasks: readonly Task[], load?: NodeLoadJson): N
         : (STATES[Spec.Availability] ?? Spec.Availability),
     availability: Spec.Availability,
     level: !isReady || isCutOff ? 'bad' : isActive ? 'ok' : 'off',
-    reason: Status.Message || (isReady && isCutOff ? 'its manager cannot be reached' : ''),
+    reason:
+      Status.Message || (isReady && isCutOff ? 'the manager on this node is unreachable' : ''),
     tasks: held.length,
     cpuShare: share(held, ({ cpus }) => cpus, NanoCPUs / 1e9),
     memoryShare: share(held, ({ memoryBytes }) => memoryBytes, MemoryBytes),

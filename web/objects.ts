@@ -29,9 +29,9 @@ export function networkRows(networks: readonly NetworkJson[]): readonly ObjectRo
     .map((network): ObjectRow => {
       const subnets = (network.IPAM?.Config ?? []).flatMap(({ Subnet }) => Subnet ?? []);
       const traits = [
-        network.Scope === 'swarm' ? 'whole cluster' : 'this host',
+        network.Scope === 'swarm' ? 'cluster-wide' : 'local',
         ...subnets,
-        ...(network.Ingress ? ['published ports'] : []),
+        ...(network.Ingress ? ['ingress'] : []),
         ...(network.Internal ? ['internal'] : []),
         ...(network.Attachable ? ['attachable'] : []),
       ];
@@ -77,7 +77,7 @@ export function fileRows(
         name: Spec.Name,
         kind,
         level: 'ok',
-        details: kind === 'secret' ? 'its value never leaves the managers' : '',
+        details: kind === 'secret' ? 'value hidden' : '',
         stack: Spec.Labels?.[STACK_LABEL] ?? '',
         atMs: timeOf(UpdatedAt ?? CreatedAt),
         isFixed: false,

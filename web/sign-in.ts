@@ -41,7 +41,7 @@ async function signIn(
     }
     tell(((await answer.json()) as { message: string }).message);
   } catch {
-    tell('The server does not answer: try again.');
+    tell('Cannot connect to the server. Try again.');
   }
   if (button) button.disabled = false;
 }

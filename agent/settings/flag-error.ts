@@ -18,7 +18,7 @@ export function flagErrorText(error: unknown, known: readonly string[]): string 
         ? `--${name} takes no value`
         : `--${name} needs a value: --${name}=VALUE`;
     case 'ERR_PARSE_ARGS_UNEXPECTED_POSITIONAL':
-      return `unexpected argument ${/'(.*?)'/.exec(error.message)?.[0] ?? ''}: only flags are taken`;
+      return `unexpected argument ${/'(.*?)'/.exec(error.message)?.[0] ?? ''}: shoald accepts only flags`;
     default:
       return undefined;
   }

@@ -130,7 +130,8 @@ function judgeFlags(raw: RawFlags, defaults: FlagDefaults, { settings }: HostCon
   if (!['true', 'false'].includes(ipForward)) throw bad('ip-forward', ipForward, 'true or false');
   const runDir = path('run-dir', settings.runDir ?? '/run/shoal');
   const cgroupParent = path('cgroup-parent', '');
-  if (cgroupParent === '/') throw bad('cgroup-parent', cgroupParent, 'a group below the root');
+  if (cgroupParent === '/')
+    throw bad('cgroup-parent', cgroupParent, 'a cgroup other than the root cgroup');
   const hosts = list('host');
   const unixHost = onlySocket(hosts, path('socket', ''));
   const isTls = raw.tlsverify === true || settings.tlsVerify === true;
@@ -236,7 +237,7 @@ function onlySocket(hosts: readonly string[], socket: string): string | undefine
   if (second === undefined) return first;
   throw new ShoalError(
     'invalid-argument',
-    `the API has one unix socket, not both ${first} and ${second}: leave one of --host and --socket out`,
+    `the API can listen on only one Unix socket, but got ${first} and ${second}: remove either --host or --socket`,
   );
 }
 
@@ -260,5 +261,5 @@ function resources(entries: readonly string[]): GenericResource[] | undefined {
 }
 
 function bad(name: string, value: string, expected: string): ShoalError {
-  return new ShoalError('invalid-argument', `--${name} is "${value}": expected ${expected}`);
+  return new ShoalError('invalid-argument', `invalid --${name} "${value}": expected ${expected}`);
 }

@@ -9,7 +9,9 @@ export function parseGenericResources(entries: readonly string[]): GenericResour
   for (const entry of entries) {
     const [kind = '', value = '', ...more] = entry.split('=').map((part) => part.trim());
     if (kind === '' || value === '' || more.length > 0) {
-      throw new Error(`"${entry}" is not a resource: expected "gpu=2", or "gpu=NAME" for each`);
+      throw new Error(
+        `invalid resource "${entry}": expected a count such as "gpu=2", or one "gpu=NAME" per device`,
+      );
     }
     values.set(kind, (values.get(kind) ?? new Set()).add(value));
   }
@@ -23,10 +25,14 @@ function resourcesOf(kind: string, values: readonly string[]): GenericResource[]
   }
   const count = Number(counts[0]);
   if (values.length > 1) {
-    throw new Error(`"${kind}" has a count and other values: give one count, or names`);
+    throw new Error(
+      `resource "${kind}" has a count and other values: specify either one count or a list of names`,
+    );
   }
   if (count < 0 || !Number.isSafeInteger(count)) {
-    throw new Error(`"${kind}=${counts[0]}" is not a count: expected a number from 0`);
+    throw new Error(
+      `invalid resource count "${kind}=${counts[0]}": expected a non-negative integer`,
+    );
   }
   return [{ kind, value: { $case: 'discrete', value: count } }];
 }

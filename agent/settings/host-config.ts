@@ -251,7 +251,7 @@ export function hostConfig(
   }
   const { bridgeAddress = '', bridgeRange = '' } = settings.networks ?? {};
   if (bridgeRange !== '' && !isInside(bridgeRange, bridgeAddress)) {
-    throw fail('fixed-cidr', '"fixed-cidr": expected a part of the subnet of "bip"');
+    throw fail('fixed-cidr', '"fixed-cidr": expected a range within the subnet of "bip"');
   }
   // `debug` overrides `log-level`, regardless of the order of the keys.
   return {
@@ -324,12 +324,14 @@ function imagePolicy(value: Readonly<Record<string, unknown>>): ImagePolicy {
   }
   if (signedBy === undefined && command === undefined && db === undefined) {
     throw new Error(
-      'expected "signed-by" with files of public keys, "vulnerability-db" or "command"',
+      'expected at least one of "signed-by" (public key files), "vulnerability-db" and "command"',
     );
   }
   const severity = least === undefined ? 'unknown' : severityNamed(text(least));
   if (severity === undefined || (least !== undefined && db === undefined)) {
-    throw new Error('"least-severity" is low, medium, high or critical, with "vulnerability-db"');
+    throw new Error(
+      '"least-severity" must be low, medium, high or critical, and requires "vulnerability-db"',
+    );
   }
   const policy = {
     signedBy: signedBy === undefined ? [] : list(signedBy).map(absolutePath),
@@ -340,7 +342,7 @@ function imagePolicy(value: Readonly<Record<string, unknown>>): ImagePolicy {
   const wrong = policy.for.find((pattern) => !isImagePattern(pattern));
   if (wrong !== undefined) {
     throw new Error(
-      `"${wrong}" is not a pattern of repositories: use for example "registry.example/*"`,
+      `"${wrong}" is not a valid repository pattern: expected one such as "registry.example/*"`,
     );
   }
   if (command !== undefined) absolutePath(policy.command[0]);
@@ -366,7 +368,7 @@ function poolRange(value: unknown): PoolRange {
     return { base: text(base), size: bits };
   }
   throw new Error(
-    'expected {"base": "10.10.0.0/16", "size": 24}, and size not below the length of base',
+    'expected {"base": "10.10.0.0/16", "size": 24}, where size is at least the prefix length of base',
   );
 }
 
@@ -387,12 +389,12 @@ function mapOf<T>(value: unknown, read: (value: unknown) => T): Record<string, T
 
 function text(value: unknown): string {
   if (typeof value === 'string') return value;
-  throw new Error('expected a text in quotes');
+  throw new Error('expected a string');
 }
 
 function texts(value: unknown): string[] {
   if (Array.isArray(value) && value.every((each) => typeof each === 'string')) return value;
-  throw new Error('expected a list of texts: ["...", "..."]');
+  throw new Error('expected a list of strings: ["...", "..."]');
 }
 
 function yesOrNo(value: unknown): boolean {
@@ -452,7 +454,9 @@ function mirror(value: string): string {
   if (/^https?:\/\/[^/@?#]+(\/[^?#]*)?$/.test(value) && URL.canParse(value)) {
     return value.replace(/\/+$/, '');
   }
-  throw new Error(`"${value}" is not the URL of a mirror, for example https://mirror.example`);
+  throw new Error(
+    `"${value}" is not a valid mirror URL: expected one such as https://mirror.example`,
+  );
 }
 
 /** Parses `"ecr-login"`, `"/usr/local/bin/helper"`, or `{"username": "AWS", "command": ["aws", ...]}`. */

@@ -40,7 +40,7 @@ export function parseTcpHost(text: string, tls: TlsFiles | undefined): TcpHost {
   if (tls === undefined && !isLoopback) {
     throw new ShoalError(
       'invalid-argument',
-      `${text} without TLS would make everybody who reaches it root here: add --tlsverify and certificates, or use 127.0.0.1`,
+      `refusing to listen on ${text} without TLS, because any client would have root access to this host: add --tlsverify and certificates, or use 127.0.0.1`,
     );
   }
   return { ...found, tls };
@@ -71,6 +71,6 @@ export function plainHostWarnings(hosts: readonly TcpHost[]): string[] {
     .filter(({ tls }) => tls === undefined)
     .map(
       (host) =>
-        `the API is on ${tcpHostUrl(host)} without TLS: every user and program of this host can be root by it`,
+        `the API listens on ${tcpHostUrl(host)} without TLS: every user and process on this host can use it to gain root access`,
     );
 }

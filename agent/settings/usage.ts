@@ -6,59 +6,79 @@ export const FLAGS = [
   [
     'config-file',
     'PATH',
-    'settings of this host (/etc/shoal/shoald.yaml, else daemon.json there or in /etc/docker)',
+    'Configuration file (default: /etc/shoal/shoald.yaml, or daemon.json in /etc/shoal or /etc/docker)',
   ],
-  ['state-dir', 'DIR', 'what outlives a restart of the host (/var/lib/shoal)'],
-  ['run-dir', 'DIR', 'sockets and pids, gone with a restart of the host (/run/shoal)'],
-  ['socket', 'PATH', 'the Engine API, for docker and shoal (RUN-DIR/shoal.sock)'],
+  ['state-dir', 'DIR', 'Directory for persistent state (default: /var/lib/shoal)'],
+  [
+    'run-dir',
+    'DIR',
+    'Directory for runtime state, such as sockets and PID files (default: /run/shoal)',
+  ],
+  ['socket', 'PATH', 'Unix socket of the Engine API (default: RUN-DIR/shoal.sock)'],
   [
     'host',
     'URL',
-    'the Engine API elsewhere: tcp://ADDRESS:2376, or unix:///PATH for --socket; may be repeated (also -H)',
+    'Serve the Engine API on tcp://ADDRESS:2376, or on unix:///PATH instead of --socket (also -H; repeatable)',
   ],
-  ['tlsverify', '', 'serve tcp:// by TLS, to clients with a certificate of --tlscacert'],
-  ['tlscacert', 'PATH', 'the authority of client certificates (~/.docker/ca.pem)'],
-  ['tlscert', 'PATH', 'the certificate of this host (~/.docker/cert.pem)'],
-  ['tlskey', 'PATH', 'its key (~/.docker/key.pem)'],
+  [
+    'tlsverify',
+    '',
+    'Use TLS on tcp:// addresses, and require client certificates signed by --tlscacert',
+  ],
+  ['tlscacert', 'PATH', 'CA certificate for verifying clients (default: ~/.docker/ca.pem)'],
+  ['tlscert', 'PATH', 'TLS certificate of the Engine API (default: ~/.docker/cert.pem)'],
+  ['tlskey', 'PATH', 'TLS private key of the Engine API (default: ~/.docker/key.pem)'],
   [
     'metrics-addr',
     'ADDRESS:PORT',
-    'serve /metrics for Prometheus, /healthz and /readyz there, by plain HTTP to all who reach it',
+    'Serve Prometheus /metrics, /healthz and /readyz on this address, without TLS or authentication',
   ],
   [
     'host-program',
     'PATH',
-    'on managers: the program that makes hosts for tasks without room, and takes them back',
+    'Executable that provisions and removes hosts for node autoscaling (managers only)',
   ],
   [
     'dashboard-addr',
     'ADDRESS:PORT',
-    'serve the dashboard there by HTTPS, where this host is a manager: 0.0.0.0:2378, or 127.0.0.1:2378 for this host alone',
+    'Serve the dashboard over HTTPS on this address, for example 0.0.0.0:2378 or 127.0.0.1:2378 (managers only)',
   ],
   [
     'dashboard-cert',
     'PATH',
-    "its certificate, with what it is signed by (one by the cluster's root)",
+    "TLS certificate chain of the dashboard (default: a certificate issued by the cluster's CA)",
   ],
-  ['dashboard-key', 'PATH', 'the key of --dashboard-cert'],
-  ['hostname', 'NAME', "the node's name in the cluster (the host's own)"],
-  ['advertise-address', 'ADDRESS', 'where other nodes reach this one (its only address)'],
-  ['image-port', 'PORT', 'where other nodes get images of this one; 0: nowhere (7947)'],
-  ['raft-port', 'PORT', 'where other managers reach this one for Raft (7946)'],
-  ['ip-forward', 'true|false', 'enable IP forwarding, which containers need (true)'],
-  ['ip-forward-no-drop', '', 'also forward traffic that does not belong to containers'],
-  ['allow-direct-routing', '', "accept traffic for published ports at a container's own address"],
-  ['cgroup-parent', 'GROUP', 'the cgroup that containers run below (/shoal)'],
-  ['containerd', 'SOCKET', 'use a containerd that runs already, not a private one'],
-  ['logger', 'PATH', 'the program that writes the output of containers'],
-  ['insecure-registry', 'HOST:PORT', 'a registry that speaks plain HTTP; may be repeated'],
-  ['label', 'KEY=VALUE', 'a label of this engine, for constraints; may be repeated'],
+  ['dashboard-key', 'PATH', 'TLS private key for --dashboard-cert'],
+  ['hostname', 'NAME', "Name of this node in the cluster (default: the system's hostname)"],
+  [
+    'advertise-address',
+    'ADDRESS',
+    "Address advertised to other nodes (default: the host's address, if it has only one)",
+  ],
+  [
+    'image-port',
+    'PORT',
+    'Port on which other nodes fetch images from this node, or 0 to disable (default: 7947)',
+  ],
+  ['raft-port', 'PORT', 'Port for Raft traffic between managers (default: 7946)'],
+  ['ip-forward', 'true|false', 'Enable IP forwarding, which containers need (default: true)'],
+  ['ip-forward-no-drop', '', 'Also forward traffic that does not belong to containers'],
+  [
+    'allow-direct-routing',
+    '',
+    "Accept traffic to published ports that is sent directly to a container's IP address",
+  ],
+  ['cgroup-parent', 'GROUP', 'Parent cgroup for all containers (default: /shoal)'],
+  ['containerd', 'SOCKET', 'Use the containerd at this socket instead of starting a private one'],
+  ['logger', 'PATH', 'Path of the binary that writes container logs'],
+  ['insecure-registry', 'HOST:PORT', 'Allow plain HTTP connections to this registry (repeatable)'],
+  ['label', 'KEY=VALUE', 'Set an engine label, for use in placement constraints (repeatable)'],
   [
     'node-generic-resource',
     'KIND=VALUE',
-    'what tasks may reserve here: gpu=2, or gpu=NAME for each; may be repeated',
+    'Advertise a resource that tasks can reserve: a count (gpu=2) or a named device (gpu=NAME) (repeatable)',
   ],
-  ['log-level', 'LEVEL', 'debug, info, warn or error (info)'],
+  ['log-level', 'LEVEL', 'Log level: debug, info, warn or error (default: info)'],
 ] as const;
 
 const REPEATED: readonly string[] = ['host', 'insecure-registry', 'label', 'node-generic-resource'];
@@ -82,11 +102,14 @@ export const FLAG_OPTIONS = {
 
 const width = Math.max(...FLAGS.map(([name, value]) => name.length + value.length));
 
-export const USAGE = `shoald [FLAG]...   runs this host's containers, and the cluster's manager where it is one; needs root
+export const USAGE = `Usage: shoald [flags]
 
+Run the Shoal daemon, which manages the containers on this host and its cluster membership. Requires root.
+
+Flags:
 ${FLAGS.map(([name, value, help]) => `  --${`${name} ${value}`.padEnd(width + 1)}   ${help}`).join('\n')}
-  --${'version'.padEnd(width + 1)}   print the version
-  --${'help'.padEnd(width + 1)}   print this text
+  --${'version'.padEnd(width + 1)}   Show the version
+  --${'help'.padEnd(width + 1)}   Show this help
 
-It stays in the foreground: "shoal setup" installs it as a service.
+shoald runs in the foreground. To install it as a service, run "shoal setup".
 `;

@@ -59,5 +59,5 @@ function flagValue(
   const isText = (each: unknown) => typeof each === 'string' || typeof each === 'number';
   if (isText(value)) return multiple ? [String(value)] : String(value);
   if (multiple && Array.isArray(value) && value.every(isText)) return value.map(String);
-  throw fail(multiple ? 'expected a text or a list of texts' : 'expected a text');
+  throw fail(multiple ? 'expected a string or a list of strings' : 'expected a text');
 }

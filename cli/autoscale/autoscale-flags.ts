@@ -63,7 +63,7 @@ export function settingsChange(flags: AutoscaleFlags): SettingsChange | undefine
       for (const [leaf, value] of Object.entries(leaves)) {
         if (Object.hasOwn(changed, `${at}.${leaf}`)) {
           throw new Error(
-            `--${kind}: ${leaf} is given twice: add name=... to each of several sources`,
+            `--${kind}: duplicate key "${leaf}": to use several sources, give each a name=...`,
           );
         }
         changed[`${at}.${leaf}`] = value;
@@ -73,7 +73,7 @@ export function settingsChange(flags: AutoscaleFlags): SettingsChange | undefine
   for (const pair of flags.set ?? []) {
     const [, key, value] = /^(?:autoscale\.)?([^=]+)=(.*)$/s.exec(pair) ?? [];
     if (key === undefined || value === undefined) {
-      throw new Error(`--set is KEY=VALUE, like up.stabilize=30s, not "${pair}"`);
+      throw new Error(`invalid --set "${pair}": expected KEY=VALUE, for example up.stabilize=30s`);
     }
     changed[key] = value;
   }

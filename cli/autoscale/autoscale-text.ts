@@ -11,7 +11,7 @@ type Effective = Readonly<Record<string, string>>;
 export function autoscaleText(state: AutoscalingJson): string {
   const { Settings: settings, Effective: effective } = state;
   if (settings === undefined || effective === undefined) {
-    return `${state.ServiceName} is not scaled by its load: ${countOf(state)}.\nTo change that: labels autoscale.* of the service (deploy.labels in a compose file), or\nshoal service autoscale ${state.ServiceName} --max 10 --cpu 70%\n`;
+    return `${state.ServiceName} is not autoscaled: ${countOf(state)}.\nTo enable autoscaling, set autoscale.* labels on the service (deploy.labels in a Compose file), or run:\nshoal service autoscale ${state.ServiceName} --max 10 --cpu 70%\n`;
   }
   const declared = new Set(Object.keys(settings));
   const rows = Object.entries(effective).map(([key, value]) => [
@@ -26,7 +26,8 @@ export function autoscaleText(state: AutoscalingJson): string {
 export function explainText(state: AutoscalingJson): string {
   const { Effective: effective, Last: last } = state;
   if (effective === undefined) {
-    const before = state.Records.length === 0 ? '' : `\nIt was:\n${historyText(state.Records)}`;
+    const before =
+      state.Records.length === 0 ? '' : `\nEarlier decisions:\n${historyText(state.Records)}`;
     return `${autoscaleText(state)}${before}`;
   }
   const parts = [headline(state), nowLine(state)];
@@ -35,11 +36,15 @@ export function explainText(state: AutoscalingJson): string {
     if (rows.length > 0) parts.push('', table(headings, rows).trimEnd());
     parts.push(
       '',
-      `Asked for ${last.Proposed}, ${last.Stabilized} after stabilization, ${last.Limited} after rates and limits${last.Held ? ': held, nothing is written' : ''}.`,
+      `Proposed replicas: ${last.Proposed}, ${last.Stabilized} after stabilization, ${last.Limited} after rate limits and min/max${last.Held ? ' (held: not applied)' : ''}.`,
     );
   }
   parts.push(`Up: ${rulesText(effective, 'up')}. Down: ${rulesText(effective, 'down')}.`, '');
-  parts.push(state.Records.length === 0 ? 'Nothing is recorded yet.' : historyText(state.Records));
+  parts.push(
+    state.Records.length === 0
+      ? 'No decisions have been recorded yet.'
+      : historyText(state.Records),
+  );
   return `${parts.join('\n').trimEnd()}\n`;
 }
 
@@ -54,14 +59,14 @@ export function replayText({ ServiceName: name, Records: records }: AutoscalingJ
   const same = records.filter(({ Replay }) => Replay?.Again && Replay.Differs.length === 0).length;
   const without = records.filter(({ Replay }) => Replay?.Again === undefined).length;
   const other = records.length - same - without;
-  const sum = `${name}: ${records.length} decisions, ${same} the same again, ${other} not, ${without} whose input is not kept.`;
+  const sum = `${name}: ${records.length} decisions replayed: ${same} identical, ${other} different, ${without} without recorded input.`;
   return records.length === 0
-    ? `${name}: nothing is recorded yet.\n`
+    ? `${name}: no decisions have been recorded yet.\n`
     : `${table(['TIME', 'COUNT', 'REASON', 'AGAIN'], rows)}\n${sum}\n`;
 }
 
 function outcome({ Replay: replay }: RecordJson): string {
-  if (replay?.Again === undefined) return 'input not kept';
+  if (replay?.Again === undefined) return 'input not recorded';
   if (replay.Differs.length === 0) return 'same';
   const { To, Reason } = replay.Again;
   return `differs in ${replay.Differs.join(', ')}: ${To}, ${Reason}`;
@@ -70,7 +75,7 @@ function outcome({ Replay: replay }: RecordJson): string {
 /** Formats the output of `top`, which lists each autoscaled service with its load and target. */
 export function topText(states: readonly AutoscalingJson[]): string {
   if (states.length === 0) {
-    return 'No service is scaled by its load.\nTo change that: labels autoscale.* of a service (deploy.labels in a compose file), or\nshoal service autoscale NAME --max 10 --cpu 70%\n';
+    return 'No services are autoscaled.\nTo enable autoscaling, set autoscale.* labels on a service (deploy.labels in a Compose file), or run:\nshoal service autoscale NAME --max 10 --cpu 70%\n';
   }
   const rows = [...states]
     .sort((a, b) => a.ServiceName.localeCompare(b.ServiceName))
@@ -97,7 +102,7 @@ function remark({
   Effective: effective,
   Last: last,
 }: AutoscalingJson): string {
-  if (isByHand) return ' (set by hand)';
+  if (isByHand) return ' (set manually)';
   const isTold = effective?.mode === 'recommend' && last !== undefined && last.To !== last.From;
   return isTold ? ` (recommends ${last.To})` : '';
 }
@@ -106,8 +111,8 @@ function remark({
 
 function headline(state: AutoscalingJson): string {
   const { min = '?', max = '?', mode = 'active' } = state.Effective ?? {};
-  const byHand = state.SetByHand ? ', set by hand' : '';
-  const only = mode === 'recommend' ? ', only recommended' : '';
+  const byHand = state.SetByHand ? ', set manually' : '';
+  const only = mode === 'recommend' ? ', recommendations only' : '';
   return `${state.ServiceName}: ${countOf(state)} (${state.ReadyTasks} ready), between ${min} and ${max}${only}${byHand}`;
 }
 

@@ -22,7 +22,9 @@ export async function serviceAutoscale(
 ): Promise<Output> {
   const byFlags = settingsChange(flags);
   if (file !== undefined && byFlags !== undefined) {
-    throw new Error('--file replaces all settings: use it without other flags');
+    throw new Error(
+      '--file replaces all settings and cannot be combined with other settings flags',
+    );
   }
   const change = file === undefined ? byFlags : { Set: await treeIn(file), Unset: ['*'] };
   if (change !== undefined) {
@@ -64,7 +66,8 @@ export async function top(engine: Engine, isLive: boolean): Promise<Output | und
  */
 export async function composeAutoscale(file: string): Promise<Output> {
   const labels = labelsOfCompose(await yamlFile(file));
-  if (Object.keys(labels).length === 0) throw new Error(`${file}: no service has x-autoscale`);
+  if (Object.keys(labels).length === 0)
+    throw new Error(`${file}: no service has an x-autoscale key`);
   const services = Object.fromEntries(
     Object.entries(labels).map(([name, said]) => [name, { deploy: { labels: said } }]),
   );

@@ -37,7 +37,7 @@ export function hostSettings(
     const text = flags[flag];
     if (text === undefined) continue;
     if (!/^\d{1,6}$/.test(String(text))) {
-      throw new UsageError(`--${flag} "${text}" is not valid: use a number, for example 3`);
+      throw new UsageError(`invalid --${flag} "${text}": expected a number, for example 3`);
     }
     settings[field] = Number(text);
   }
@@ -46,14 +46,14 @@ export function hostSettings(
     if (text === undefined) continue;
     const lengthMs = parseDuration(String(text));
     if (lengthMs === undefined) {
-      throw new UsageError(`--${flag} "${text}" is not valid: use a duration, for example 90s`);
+      throw new UsageError(`invalid --${flag} "${text}": expected a duration, for example 90s`);
     }
     settings[field] = Math.round(lengthMs * NS_PER_MS);
   }
   const { pack } = flags;
   if (pack !== undefined) {
     if (pack !== 'yes' && pack !== 'no') {
-      throw new UsageError(`--pack "${pack}" is not valid: use yes or no`);
+      throw new UsageError(`invalid --pack "${pack}": expected yes or no`);
     }
     settings.Pack = pack === 'yes';
   }
@@ -63,19 +63,19 @@ export function hostSettings(
 export function hostPoolText(pool: HostPoolJson, nowMs: number): string {
   const { Max, Min, Adding, Note, GivenUp, Hosts } = pool;
   if (Max === 0 && Hosts.length === 0) {
-    return 'no hosts are added on demand: set --max, and host-program in the shoald.yaml of each manager\n';
+    return 'node autoscaling is disabled: to enable it, set --max, and set host-program in the shoald.yaml of each manager\n';
   }
   const lines = [
-    `${Hosts.length} of at most ${Max} hosts, at least ${Min}, ${Adding} made at once`,
+    `${Hosts.length} provisioned hosts (min ${Min}, max ${Max}, up to ${Adding} provisioned at a time)`,
   ];
   if (Note !== '') lines.push(Note);
-  if (GivenUp > 0) lines.push(`${GivenUp} hosts never joined and were given up`);
+  if (GivenUp > 0) lines.push(`${GivenUp} hosts were abandoned because they did not join in time`);
   const rows = Hosts.map(({ Name, State, Since, NodeID, Reason, Error: error }) => [
     Name,
     State,
     ageText(nowMs - Date.parse(Since)),
     NodeID,
-    error === '' ? Reason : `${Reason}; the program failed: ${error}`,
+    error === '' ? Reason : `${Reason}; the host program failed: ${error}`,
   ]);
   const hosts =
     rows.length === 0 ? '' : `\n${table(['HOST', 'STATE', 'FOR', 'NODE', 'WHY'], rows)}`;

@@ -23,23 +23,23 @@ const DAY_MS = 24 * 3600_000;
 /** Formats the backup schedule and the result of the last backup for display. */
 export function backupText(backup: BackupJson, nowMs: number): string {
   const { Schedule, TimeZone, Target, Endpoint, KeepCount, KeepForMs, Status } = backup;
-  if (Target === '') return 'no backups are scheduled: see shoal backup schedule --help\n';
+  if (Target === '') return 'no backups are scheduled: see "shoal backup schedule --help"\n';
   const limits = [
     ...(KeepCount > 0 ? [`the last ${KeepCount}`] : []),
-    ...(KeepForMs > 0 ? [`those of ${KeepForMs / DAY_MS} days`] : []),
+    ...(KeepForMs > 0 ? [`the last ${KeepForMs / DAY_MS} days`] : []),
   ];
   const ago = (atMs: number) => `${ageText(Math.max(0, nowMs - atMs))} ago`;
   const lines = [
-    ['when', `${Schedule} ${TimeZone || 'UTC'}`],
-    ['to', Endpoint === '' ? Target : `${Target} at ${Endpoint}`],
-    ['kept', limits.join(', and of them ') || 'all'],
+    ['schedule', `${Schedule} ${TimeZone || 'UTC'}`],
+    ['target', Endpoint === '' ? Target : `${Target} at ${Endpoint}`],
+    ['retention', limits.join(', within ') || 'all'],
     [
-      'last made',
+      'last backup',
       Status.MadeAtMs === 0
         ? 'none yet'
         : `${ago(Status.MadeAtMs)}: ${Status.Name} (${Status.Bytes} bytes)`,
     ],
     ...(Status.Error === '' ? [] : [['FAILED', `${ago(Status.FailedAtMs)}: ${Status.Error}`]]),
   ];
-  return lines.map(([name = '', text]) => `${name.padEnd(11)}${text}\n`).join('');
+  return lines.map(([name = '', text]) => `${name.padEnd(13)}${text}\n`).join('');
 }

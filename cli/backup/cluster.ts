@@ -15,7 +15,7 @@ export async function clusterBackup(
   try {
     const messages = backupFrames(answer);
     const { clusterId, index, objects } = await writeBackup(file, passphrase, messages, progress);
-    return `${objects} objects of cluster ${clusterId} at index ${index} are in ${file}`;
+    return `backed up ${objects} objects of cluster ${clusterId} at index ${index} to ${file}`;
   } finally {
     answer.destroy(); // Otherwise the daemon would wait for the rest of the response to be read.
   }
@@ -46,8 +46,7 @@ export async function clusterRestore(
     const query = new URLSearchParams({ advertiseAddr: options.advertiseAddress });
     const answer = await engine.send(`/cluster/restore?${query}`, body(), BACKUP_CONTENT_TYPE);
     const { NodeID } = JSON.parse(answer) as { NodeID: string };
-    return `cluster ${clusterId} as of ${createdAt} (${objects} objects) is back; this node (${NodeID}) is its only manager.
-Others join with the tokens of "shoal swarm join-token"; nodes of before that are lost: docker node rm.`;
+    return `restored cluster ${clusterId} as of ${createdAt} (${objects} objects). This node (${NodeID}) is its only manager. To add nodes, use "shoal swarm join-token". To remove nodes that no longer exist, use "docker node rm".`;
   } finally {
     await backup.close();
   }

@@ -5,11 +5,14 @@ import { contextTar, noFiles } from './io/context-tar.ts';
 
 /** Flags shared by all commands that build an image. */
 export const BUILD_FLAGS = {
-  file: { value: 'FILE', about: 'Dockerfile in the folder (default: Dockerfile)' },
-  'build-arg': { value: 'KEY=VALUE', many: true, about: 'Set an ARG of the Dockerfile' },
-  target: { value: 'STAGE', about: 'Build up to this stage' },
-  'no-cache': { about: 'Run all steps anew' },
-  pull: { about: 'Ask the registry for newer base images' },
+  file: {
+    value: 'FILE',
+    about: 'Path of the Dockerfile in the build context (default: Dockerfile)',
+  },
+  'build-arg': { value: 'KEY=VALUE', many: true, about: 'Set a build-time variable' },
+  target: { value: 'STAGE', about: 'Set the target build stage' },
+  'no-cache': { about: 'Do not use the build cache' },
+  pull: { about: 'Always attempt to pull newer versions of the base images' },
 } as const satisfies Flags;
 
 export type BuildOptions = Readonly<{
@@ -72,7 +75,8 @@ export async function buildImage(engine: Engine, options: BuildOptions): Promise
     if (stream !== undefined) printNote(stream);
     id = aux?.ID ?? id;
   }
-  if (id === undefined) throw new Error('the daemon did not tell which image it built');
+  if (id === undefined)
+    throw new Error('the build finished, but the daemon did not return an image ID');
   return id;
 }
 

@@ -7,12 +7,13 @@ export class UnknownFlagError extends UsageError {}
 export function one(rest: readonly string[], what: string): string {
   const [only, ...more] = rest;
   if (only === undefined || more.length > 0)
-    throw new UsageError(`this command takes ${what}, and nothing more`);
+    throw new UsageError(`this command requires exactly one argument: ${what}`);
   return only;
 }
 
 export function some(rest: readonly string[], what: string): readonly string[] {
-  if (rest.length === 0) throw new UsageError(`this command takes ${what}`);
+  if (rest.length === 0)
+    throw new UsageError(`this command requires at least one argument: ${what}`);
   return rest;
 }
 
@@ -20,6 +21,6 @@ export function some(rest: readonly string[], what: string): readonly string[] {
 export function wholeNumber(flag: string, text: string | undefined): number {
   if (text === undefined) return 0;
   if (!/^[1-9]\d{0,4}$/.test(text))
-    throw new UsageError(`${flag} takes a number from 1, not "${text}"`);
+    throw new UsageError(`invalid ${flag} "${text}": expected a positive integer`);
   return Number(text);
 }

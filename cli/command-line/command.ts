@@ -20,16 +20,19 @@ export const GLOBAL_FLAGS = {
     short: 'H',
     value: 'ADDRESS',
     about:
-      'Use the daemon at unix:///path or tcp://host:port (default: DOCKER_HOST, else unix:///run/shoal/shoal.sock)',
+      'Daemon to connect to, unix:///path or tcp://host:port (default: $DOCKER_HOST or unix:///run/shoal/shoal.sock)',
   },
-  format: { value: 'FORMAT', about: 'Print a table (default) or json' },
+  format: { value: 'FORMAT', about: 'Output format: table (default) or json' },
   help: { short: 'h', about: 'Show help for a command' },
   version: { short: 'v', about: 'Show the version' },
 } as const satisfies Flags;
 
 /** The `--stale` flag of list commands that a manager can serve without a leader. */
 export const STALE = {
-  stale: { about: 'Show what this manager knows, for a cluster that has no leader' },
+  stale: {
+    about:
+      "Read this manager's local state, which may be outdated. Works when the cluster has no leader",
+  },
 } as const satisfies Flags;
 
 export type Call<F extends Flags> = Readonly<{

@@ -29,10 +29,10 @@ export function readFlagList(flag: string, text: string): Record<string, string>
     const [, key, value] = /^([a-z-]+)=(.*)$/s.exec(part) ?? [];
     if (key === undefined || value === undefined) {
       throw new Error(
-        `--${flag} is KEY=VALUE,KEY=VALUE..., with keys of ${LEAVES.join(', ')}, not "${text}"`,
+        `invalid --${flag} "${text}": expected KEY=VALUE,KEY=VALUE... with the keys ${LEAVES.join(', ')}`,
       );
     }
-    if (Object.hasOwn(entries, key)) throw new Error(`--${flag}: ${key} is given twice`);
+    if (Object.hasOwn(entries, key)) throw new Error(`--${flag}: duplicate key "${key}"`);
     entries[key] = value;
   }
   return entries;

@@ -42,7 +42,7 @@ function hintFor(
   known: readonly string[],
   entries: readonly Entry[],
 ): string {
-  if (name === 'stale') return ` for "${path}": --stale is for lists only`;
+  if (name === 'stale') return ` for "${path}": only list commands accept --stale`;
   const meant = nearest(name, known);
   if (meant !== undefined) return `: did you mean --${meant}?`;
   const owners = entries.flatMap((entry) =>

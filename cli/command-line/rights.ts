@@ -3,11 +3,16 @@ import type { Flags } from './command.ts';
 /** Flags that restrict a user or token to certain objects. */
 export const SCOPE_FLAGS = {
   prefix: {
-    value: 'TEXT',
+    value: 'PREFIX',
     many: true,
-    about: 'Limit to objects whose names begin so (default: all objects)',
+    about: 'Restrict access to objects whose name starts with this prefix (default: all objects)',
   },
-  label: { short: 'l', value: 'LABEL', many: true, about: 'Limit to objects with this label' },
+  label: {
+    short: 'l',
+    value: 'LABEL',
+    many: true,
+    about: 'Restrict access to objects with this label',
+  },
 } as const satisfies Flags;
 
 type Scope = Readonly<{ Prefixes: readonly string[]; Labels: readonly string[] }>;

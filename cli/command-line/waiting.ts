@@ -6,13 +6,16 @@ const WAIT_MS = 900_000;
 
 /** Flags of the commands that wait for services to converge. */
 export const WAITING = {
-  timeout: { value: 'DURATION', about: 'Give up when it takes longer (default: 15m)' },
+  timeout: {
+    value: 'DURATION',
+    about: 'Maximum time to wait for the services to converge (default: 15m)',
+  },
 } as const satisfies Flags;
 
 export function withinMs(timeout: string | undefined): number {
   const ms = timeout === undefined ? WAIT_MS : parseDuration(timeout);
   if (ms === undefined) {
-    throw new UsageError(`--timeout is a duration, for example 90s, not "${timeout}"`);
+    throw new UsageError(`invalid --timeout "${timeout}": expected a duration, for example 90s`);
   }
   return ms;
 }

@@ -11,13 +11,13 @@ type Container = Readonly<{
 
 export const attach = command({
   name: 'attach',
-  about: 'Join the streams of a task, on whichever host it is',
+  about: 'Attach local standard input, output and error to a task on any node',
   takes: 'SERVICE[.N]',
   flags: {
-    'no-stdin': { about: 'Do not pass standard input on' },
+    'no-stdin': { about: 'Do not attach standard input' },
     'detach-keys': {
       value: 'KEYS',
-      about: 'Leave the task running by these keys (default: ctrl-p,ctrl-q)',
+      about: 'Key sequence for detaching from the task (default: ctrl-p,ctrl-q)',
     },
   },
   examples: ['shoal attach web.2', 'shoal attach --no-stdin web'],

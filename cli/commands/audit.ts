@@ -18,11 +18,17 @@ type Change = Readonly<{
 
 export const audit = command({
   name: 'audit',
-  about: 'Show who changed what in the cluster, on a manager',
+  about: 'Show the audit log of cluster changes (managers only)',
   flags: {
-    since: { value: 'TIME', about: 'Begin at a time or so long ago, for example 24h' },
-    user: { value: 'NAME', about: 'Show the changes of one user' },
-    limit: { value: 'COUNT', about: 'Show so many of the newest (default: 100)' },
+    since: {
+      value: 'TIME',
+      about: 'Show changes since a timestamp or a relative time, for example 24h',
+    },
+    user: { value: 'NAME', about: 'Show only the changes made by this user' },
+    limit: {
+      value: 'COUNT',
+      about: 'Maximum number of changes to show, counted from the most recent (default: 100)',
+    },
   },
   examples: ['shoal audit --since 24h', 'shoal audit --user ann --limit 1000'],
   async run({ engine, flags }) {
@@ -47,6 +53,8 @@ export const audit = command({
       ]),
     });
     if (Missing.length > 0)
-      warn(`changes made by these managers are missing: ${Missing.join(', ')}`);
+      warn(
+        `the audit log is incomplete: cannot read the entries of these managers: ${Missing.join(', ')}`,
+      );
   },
 });

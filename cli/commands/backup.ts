@@ -9,35 +9,46 @@ const DAY_MS = 24 * 3600_000;
 
 const schedule = command({
   name: 'schedule',
-  about: "Have the cluster back up its state by itself, at cron's times",
-  takes: 'TIMES',
+  about: 'Back up the cluster state on a cron schedule',
+  takes: 'SCHEDULE',
   flags: {
-    to: { value: 'TARGET', about: 'A folder that each manager has, or s3://BUCKET/PREFIX' },
+    to: {
+      value: 'TARGET',
+      about:
+        'Backup destination: a directory that exists on every manager, or s3://BUCKET/PREFIX (required)',
+    },
     'passphrase-secret': {
       value: 'SECRET',
-      about: 'Seal backups with the passphrase in this secret of the cluster',
+      about: 'Secret that contains the passphrase for encrypting backups',
     },
-    endpoint: { value: 'URL', about: 'Use the S3 store at this URL' },
-    region: { value: 'REGION', about: 'Region of the S3 store (default: us-east-1)' },
+    endpoint: { value: 'URL', about: 'URL of the S3 endpoint' },
+    region: { value: 'REGION', about: 'S3 region (default: us-east-1)' },
     'credentials-secret': {
       value: 'SECRET',
-      about: "Keys of the S3 store: ID:KEY, or a credentials file of AWS's tools",
+      about: 'Secret that contains the S3 credentials, as ID:KEY or as an AWS credentials file',
     },
     profile: { value: 'NAME', about: 'Profile to use in the credentials file (default: default)' },
     'virtual-hosted': { about: 'Address the bucket as BUCKET.ENDPOINT instead of ENDPOINT/BUCKET' },
-    'ca-secret': { value: 'SECRET', about: 'Root certificates that vouch for the S3 store, PEM' },
-    'time-zone': { value: 'ZONE', about: 'Go by the clocks of Europe/Berlin, say (default: UTC)' },
-    keep: { value: 'NUMBER', about: 'Remove the oldest beyond so many' },
-    'keep-days': { value: 'DAYS', about: 'Remove those that are older' },
+    'ca-secret': {
+      value: 'SECRET',
+      about: 'Secret that contains the CA certificates of the S3 endpoint, in PEM format',
+    },
+    'time-zone': {
+      value: 'ZONE',
+      about: 'Time zone of the schedule, for example Europe/Berlin (default: UTC)',
+    },
+    keep: { value: 'NUMBER', about: 'Maximum number of backups to keep' },
+    'keep-days': { value: 'DAYS', about: 'Remove backups that are older than this number of days' },
   },
   examples: [
     'shoal backup schedule "0 3 * * *" --to /mnt/backups --passphrase-secret backup-key --keep 14',
     'shoal backup schedule @hourly --to s3://backups/shoal --endpoint https://s3.example --credentials-secret s3-keys --passphrase-secret backup-key --keep-days 30',
   ],
   async run({ engine, flags, rest }) {
-    if (flags.to === undefined) throw new UsageError('use --to FOLDER or --to s3://BUCKET/PREFIX');
+    if (flags.to === undefined)
+      throw new UsageError('--to is required: specify a directory or s3://BUCKET/PREFIX');
     await engine.post(PATH, {
-      Schedule: one(rest, 'the times, for example "0 3 * * *"'),
+      Schedule: one(rest, 'a cron schedule, for example "0 3 * * *"'),
       Target: flags.to,
       PassphraseSecret: flags['passphrase-secret'] ?? '',
       Endpoint: flags.endpoint ?? '',
@@ -50,23 +61,23 @@ const schedule = command({
       KeepCount: wholeNumber('--keep', flags.keep),
       KeepForMs: wholeNumber('--keep-days', flags['keep-days']) * DAY_MS,
     });
-    printLine('backups are scheduled; try it: shoal backup now');
+    printLine('backups are scheduled: to test the settings, run "shoal backup now"');
   },
 });
 
 const now = command({
   name: 'now',
-  about: 'Make a backup where the scheduled ones go, and wait for it',
+  about: 'Write a backup to the scheduled destination now, and wait for it to finish',
   examples: ['shoal backup now'],
   async run({ engine }) {
     const { Target, Status } = await backupMade(engine, PATH);
-    printLine(`${Status.Name} (${Status.Bytes} bytes) is in ${Target}`);
+    printLine(`wrote backup ${Status.Name} (${Status.Bytes} bytes) to ${Target}`);
   },
 });
 
 const status = command({
   name: 'status',
-  about: 'Show what is scheduled, and how the last backup went',
+  about: 'Show the backup schedule and the result of the last backup',
   examples: ['shoal backup status'],
   async run({ engine, flags }) {
     const found = await engine.get<BackupJson>(PATH);
@@ -76,7 +87,7 @@ const status = command({
 
 const off = command({
   name: 'off',
-  about: 'Make no more backups; those that are there stay',
+  about: 'Disable scheduled backups. Existing backups are kept',
   examples: ['shoal backup off'],
   async run({ engine }) {
     await engine.post(PATH, {});
@@ -85,6 +96,6 @@ const off = command({
 
 export const backup: Group = {
   name: 'backup',
-  about: 'Backups that the cluster makes by itself (by hand: shoal cluster backup)',
+  about: 'Manage scheduled backups (for a single backup to a file, see "shoal cluster backup")',
   commands: [schedule, now, status, off],
 };

@@ -12,13 +12,13 @@ const PASSPHRASE = {
   'passphrase-file': {
     value: 'FILE',
     about:
-      'Read the passphrase from the first line of a file (default: SHOAL_PASSPHRASE, else ask)',
+      'Read the passphrase from the first line of a file (default: $SHOAL_PASSPHRASE, or prompt)',
   },
 } as const satisfies Flags;
 
 const backup = command({
   name: 'backup',
-  about: "Write the cluster's state to an encrypted file, on a manager",
+  about: 'Back up the cluster state to an encrypted file (managers only)',
   takes: 'FILE',
   flags: PASSPHRASE,
   examples: ['shoal cluster backup monday.backup --passphrase-file secret.txt'],
@@ -32,17 +32,17 @@ const backup = command({
 
 const restore = command({
   name: 'restore',
-  about: 'Restore a cluster on a host that is in none',
+  about: 'Restore a cluster from a backup, on a host that is not part of a cluster',
   takes: 'FILE',
   flags: {
     ...PASSPHRASE,
     'advertise-addr': {
       value: 'ADDRESS',
-      about: 'Address at which the other nodes reach this one',
+      about: 'Address advertised to other nodes',
     },
     'ca-key': {
       value: 'FILE',
-      about: 'Key of the root, if an external CA has it; it is not stored',
+      about: 'Private key of the root CA, for a cluster with an external CA. The key is not stored',
     },
   },
   examples: ['shoal cluster restore monday.backup --advertise-addr 10.0.0.1'],
@@ -72,24 +72,29 @@ type Policy = Readonly<{
 
 const policy = command({
   name: 'policy',
-  about: 'Show or set which images may run in the cluster, on a manager',
+  about: 'Show or set the image policy, which restricts the images that can run (managers only)',
   flags: {
     'signed-by': {
       value: 'FILE',
       many: true,
-      about: 'Refuse images without a signature by this public key, or by another one given so',
+      about: 'Require images to be signed by one of these public keys',
     },
     for: {
       value: 'REPOSITORY',
       many: true,
-      about: 'Judge only these, with * for any text (default: all images)',
+      about:
+        'Apply the policy only to matching repositories, where * is a wildcard (default: all images)',
     },
     'vulnerability-db': {
       value: 'PATH',
-      about: "Refuse images with vulnerabilities of this file in OSV's format, which each node has",
+      about:
+        'Reject images with vulnerabilities listed in this OSV database, which must exist on every node',
     },
-    severity: { value: 'LEVEL', about: 'Of these only low, medium, high or critical, and above' },
-    off: { about: 'Let all images run' },
+    severity: {
+      value: 'LEVEL',
+      about: 'Minimum severity to reject: low, medium, high or critical',
+    },
+    off: { about: 'Remove the policy and allow all images' },
   },
   examples: [
     'shoal cluster policy --vulnerability-db /etc/shoal/debian.zip --severity high',
@@ -105,7 +110,7 @@ const policy = command({
     const isNarrowed = repositories.length > 0 || severity !== '';
     if (off ? isSet || isNarrowed : isNarrowed && !isSet) {
       throw new UsageError(
-        'use --signed-by, --vulnerability-db or both, with or without --for, or --off alone',
+        'invalid combination of flags: --for and --severity require --signed-by or --vulnerability-db, and --off must be used alone',
       );
     }
     if (off || isSet) {
@@ -126,37 +131,46 @@ const policy = command({
 
 function policyText(policy: Policy): string {
   const { Keys, Repositories, VulnerabilityDb: db = '', LeastSeverity: least = '' } = policy;
-  if (Keys.length === 0 && db === '') return 'all images may run\n';
+  if (Keys.length === 0 && db === '') return 'no image policy is set: all images are allowed\n';
   const which = Repositories.length === 0 ? 'all images' : Repositories.join(', ');
   const above = least === '' ? '' : ` of severity ${least} or above`;
-  const scan = db === '' ? '' : `${which}: only without vulnerabilities${above} of ${db}\n`;
+  const scan = db === '' ? '' : `${which}: must have no vulnerabilities${above} listed in ${db}\n`;
   if (Keys.length === 0) return scan;
-  return `${scan}${which}: only with a signature by one of these keys\n${Keys.join('\n')}\n`;
+  return `${scan}${which}: must be signed by one of these keys\n${Keys.join('\n')}\n`;
 }
 
 const HOST_FLAGS = {
-  max: { value: 'N', about: 'Most hosts that the host program may have made; 0: none' },
-  min: { value: 'N', about: 'Hosts that are kept though they are idle (default: 0)' },
-  adding: { value: 'N', about: 'Most hosts that are being made at once (default: 2)' },
-  pending: { value: 'TIME', about: 'Time that tasks wait before a host is made (default: 10s)' },
-  'join-within': {
-    value: 'TIME',
-    about: 'Give a host up that has not joined by then (default: 10m)',
+  max: { value: 'N', about: 'Maximum number of provisioned hosts. 0 disables node autoscaling' },
+  min: {
+    value: 'N',
+    about: 'Number of provisioned hosts to keep even if they are idle (default: 0)',
   },
-  idle: { value: 'TIME', about: 'Take a host back that was idle for so long (default: 10m)' },
+  adding: { value: 'N', about: 'Maximum number of hosts to provision at a time (default: 2)' },
+  pending: {
+    value: 'DURATION',
+    about: 'How long tasks must be pending before a host is provisioned (default: 10s)',
+  },
+  'join-within': {
+    value: 'DURATION',
+    about: 'How long to wait for a new host to join before abandoning it (default: 10m)',
+  },
+  idle: {
+    value: 'DURATION',
+    about: 'How long a host must be idle before it is removed (default: 10m)',
+  },
   'cool-down': {
-    value: 'TIME',
-    about: 'Time after a join in which no host is taken back (default: 2m)',
+    value: 'DURATION',
+    about: 'How long to wait after a host joins before removing any host (default: 2m)',
   },
   pack: {
     value: 'yes|no',
-    about: 'Whether tasks move to other hosts that have room, to free one (default: no)',
+    about: 'Move tasks to hosts with spare capacity, so that a host can be removed (default: no)',
   },
 } as const satisfies Flags;
 
 const hosts = command({
   name: 'hosts',
-  about: 'Show or set how many hosts the host program adds when tasks have no room',
+  about: 'Show or configure node autoscaling, which provisions hosts for pending tasks',
   flags: HOST_FLAGS,
   examples: ['shoal cluster hosts --max 10 --idle 15m', 'shoal cluster hosts'],
   async run({ engine, flags }) {
@@ -169,6 +183,6 @@ const hosts = command({
 
 export const cluster: Group = {
   name: 'cluster',
-  about: 'Back up and restore the cluster, say which images may run in it, and add hosts on demand',
+  about: 'Manage cluster backups, the image policy and node autoscaling',
   commands: [backup, restore, policy, hosts],
 };

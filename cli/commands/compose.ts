@@ -6,7 +6,7 @@ import { composeBuild } from '../stack/compose-build.ts';
 
 const autoscale = command({
   name: 'autoscale',
-  about: 'Print the x-autoscale keys of a compose file as labels',
+  about: 'Print an override file that converts the x-autoscale keys of a Compose file to labels',
   takes: 'FILE',
   examples: [
     'shoal compose autoscale compose.yaml > labels.yaml',
@@ -19,10 +19,13 @@ const autoscale = command({
 
 const build = command({
   name: 'build',
-  about: 'Build the images of a compose file, and print their names as a compose file',
+  about: 'Build the images of a Compose file, and print an override file that refers to them',
   takes: 'FILE',
   flags: {
-    'project-name': { value: 'NAME', about: 'Begin names of images with it (default: the folder)' },
+    'project-name': {
+      value: 'NAME',
+      about: 'Prefix for image names (default: the project name or the directory name)',
+    },
   },
   examples: [
     'shoal compose build compose.yaml > images.yaml',
@@ -35,6 +38,6 @@ const build = command({
 
 export const compose: Group = {
   name: 'compose',
-  about: 'Prepare compose files for stock docker clients',
+  about: 'Prepare Compose files for "docker stack deploy"',
   commands: [autoscale, build],
 };

@@ -6,7 +6,7 @@ import { findTarget } from '../task/io/find-target.ts';
 
 export const cp = command({
   name: 'cp',
-  about: 'Copy files from or to a task, on whichever host it is',
+  about: 'Copy files between the local file system and a task on any node',
   takes: 'SERVICE[.N]:PATH LOCAL | LOCAL SERVICE[.N]:PATH',
   examples: [
     'shoal cp web.1:/etc/nginx .',
@@ -16,7 +16,9 @@ export const cp = command({
   async run({ engine, rest }) {
     const [first, second, ...more] = rest;
     if (first === undefined || second === undefined || more.length > 0) {
-      throw new UsageError('this command takes what to copy, and where to');
+      throw new UsageError(
+        'this command requires exactly two arguments: a source and a destination',
+      );
     }
     const from = parseEnd(first);
     const to = parseEnd(second);
@@ -29,7 +31,9 @@ export const cp = command({
       if (from.kind === 'tar') await copyTarTo(engine, id, to.path);
       else await copyTo(engine, id, from.path, to.path);
     } else {
-      throw new UsageError('one of the two must be in a task: SERVICE.N:/path');
+      throw new UsageError(
+        'exactly one of source and destination must be a path in a task, such as SERVICE.N:/path',
+      );
     }
   },
 });

@@ -4,15 +4,15 @@ import { put } from '../output/io/output.ts';
 
 export const dashboard = command({
   name: 'dashboard',
-  about: 'Serve a page that shows and manages the cluster in the browser, until Ctrl-C',
+  about: 'Serve the web dashboard on localhost',
   flags: {
-    port: { value: 'PORT', about: 'Use this port of 127.0.0.1 (default: a free one)' },
+    port: { value: 'PORT', about: 'Port to listen on at 127.0.0.1 (default: a free port)' },
   },
   examples: ['shoal dashboard', 'shoal dashboard --port 9000'],
   async run({ engine, flags }) {
     const port = Number(flags.port ?? 0);
     if (flags.port !== undefined && !(/^\d+$/.test(flags.port) && port > 0 && port < 65_536)) {
-      throw new UsageError(`--port must be a number from 1 to 65535, not "${flags.port}"`);
+      throw new UsageError(`invalid --port "${flags.port}": expected a number from 1 to 65535`);
     }
     await engine.get('/info'); // Report a wrong daemon address here instead of in the browser.
     const { DashboardServer } = await import('../dashboard/io/dashboard-server.ts');
@@ -21,7 +21,7 @@ export const dashboard = command({
       process.once('SIGINT', resolve);
       process.once('SIGTERM', resolve);
     });
-    const text = `Open ${server.url}\nWhoever has this address can manage the cluster. Ctrl-C ends it.\n`;
+    const text = `Open ${server.url}\nAnyone with this URL can manage the cluster. Press Ctrl-C to stop the dashboard.\n`;
     put(flags, { json: { URL: server.url }, text });
     await ended;
     await server.close();

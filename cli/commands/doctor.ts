@@ -10,8 +10,7 @@ const MARKS: Readonly<Record<string, string>> = {
 
 export const doctor = command({
   name: 'doctor',
-  about:
-    'Look for what is wrong with a host, and say what to do; exit code 1 when there is a problem',
+  about: 'Diagnose problems on a host and suggest fixes. Exits with 1 if a problem is found',
   examples: ['shoal doctor', 'shoal --host unix:///run/shoal/shoal.sock doctor --format json'],
   async run({ engine, flags }) {
     const { Findings: found } = await engine.get<{ Findings: readonly FindingJson[] }>('/doctor');

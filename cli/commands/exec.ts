@@ -8,19 +8,22 @@ type ExecJson = Readonly<{ Running: boolean; ExitCode: number | null }>;
 
 export const exec = command({
   name: 'exec',
-  about: 'Run a command in a task, on whichever host it is',
+  about: 'Execute a command in a task on any node',
   takes: 'SERVICE[.N] COMMAND [ARGUMENT...]',
   passesAfter: 1,
   flags: {
-    interactive: { short: 'i', about: 'Pass standard input on to the command' },
-    tty: { short: 't', about: 'Give the command a terminal; it ends when yours does' },
-    user: { short: 'u', value: 'USER', about: 'Run as this user, USER:GROUP or their numbers' },
+    interactive: { short: 'i', about: 'Keep standard input open' },
+    tty: {
+      short: 't',
+      about: 'Allocate a pseudo-TTY. The command is terminated when the connection closes',
+    },
+    user: { short: 'u', value: 'USER', about: 'User name or UID (format: USER[:GROUP])' },
     env: { short: 'e', value: 'KEY=VALUE', many: true, about: 'Set an environment variable' },
-    workdir: { short: 'w', value: 'FOLDER', about: 'Begin in this folder' },
-    detach: { short: 'd', about: 'Do not wait for the command' },
+    workdir: { short: 'w', value: 'DIRECTORY', about: 'Working directory inside the container' },
+    detach: { short: 'd', about: 'Run the command in the background' },
     'detach-keys': {
       value: 'KEYS',
-      about: 'Leave the command running by these keys (default: ctrl-p,ctrl-q)',
+      about: 'Key sequence for detaching from the command (default: ctrl-p,ctrl-q)',
     },
   },
   examples: [
@@ -31,7 +34,7 @@ export const exec = command({
   async run({ engine, flags, rest }) {
     const [name, ...Cmd] = rest;
     if (name === undefined || Cmd.length === 0) {
-      throw new UsageError('this command takes a task and what to run there');
+      throw new UsageError('this command requires at least two arguments: a task and a command');
     }
     const { interactive: input = false, tty = false, detach = false } = flags;
     if (tty && input && !detach) needTerminal();
@@ -62,7 +65,7 @@ export const exec = command({
       signal: (signal) => engine.post(`/exec/${Id}/kill?signal=${signal}`),
     });
     const { Running, ExitCode } = await engine.get<ExecJson>(`/exec/${Id}/json`);
-    if (Running) warn('detached: the command runs on');
+    if (Running) warn('detached: the command is still running');
     else exitWith(ExitCode ?? 1);
   },
 });

@@ -5,19 +5,19 @@ import { command } from '../command-line/command.ts';
  */
 export const setup = command({
   name: 'setup',
-  about: 'Install what this host needs, and shoald as a service',
+  about: 'Install the dependencies and the shoald service on this host',
   examples: ['sudo shoal setup'],
   run: () => startedElsewhere('setup'),
 });
 
 export const local = command({
   name: 'local',
-  about: 'Run several hosts on this machine, to try a cluster',
+  about: 'Run a test cluster with several hosts on this machine',
   takes: 'up|down|status|help ...',
   examples: ['sudo shoal local up --hosts 3', 'sudo shoal local status', 'sudo shoal local down'],
   run: () => startedElsewhere('local'),
 });
 
 async function startedElsewhere(name: string): Promise<void> {
-  throw new Error(`"${name}" must be the first word: shoal ${name}`);
+  throw new Error(`"${name}" must be the first argument: run "shoal ${name}"`);
 }

@@ -11,7 +11,7 @@ import { imageRows } from '../output/rows.ts';
 
 const ls = command({
   name: 'ls',
-  about: 'List the images of this host',
+  about: 'List the images on this host',
   examples: ['shoal image ls'],
   async run({ engine, flags }) {
     const images = await engine.get<ImageJson[]>('/images/json');
@@ -21,7 +21,7 @@ const ls = command({
 
 const load = command({
   name: 'load',
-  about: 'Load images from a tar archive, as "docker save" writes it',
+  about: 'Load images from a tar archive created by "docker save"',
   takes: 'FILE',
   examples: ['shoal image load web.tar'],
   async run({ engine, rest }) {
@@ -37,22 +37,27 @@ const load = command({
 
 const build = command({
   name: 'build',
-  about: 'Build an image of a folder with a Dockerfile, and print its id',
-  takes: 'FOLDER',
+  about: 'Build an image from a Dockerfile and print its ID',
+  takes: 'PATH',
   flags: {
-    tag: { short: 't', value: 'NAME', many: true, about: 'Name the image' },
+    tag: {
+      short: 't',
+      value: 'NAME',
+      many: true,
+      about: 'Name and optional tag of the image (format: NAME[:TAG])',
+    },
     ...BUILD_FLAGS,
   },
   examples: ['shoal image build --tag web:2 .', 'shoal image build -t web --target prod ./web'],
   async run({ engine, flags, rest }) {
-    const options = buildOptions(one(rest, 'a folder'), flags, flags.tag);
+    const options = buildOptions(one(rest, 'a build context'), flags, flags.tag);
     printLine(await buildImage(engine, options));
   },
 });
 
 const sbom = command({
   name: 'sbom',
-  about: 'List the packages in an image as SPDX 2.3 JSON',
+  about: 'Print the software bill of materials (SBOM) of an image as SPDX 2.3 JSON',
   takes: 'IMAGE',
   examples: ['shoal image sbom web:2 > web.spdx.json'],
   async run({ engine, rest }) {
@@ -66,14 +71,17 @@ function sbomPath(image: string): string {
 
 const scan = command({
   name: 'scan',
-  about: 'Look for known vulnerabilities in an image; exit code 1 when there are any',
+  about: 'Scan an image for known vulnerabilities. Exits with 1 if any are found',
   takes: 'IMAGE',
   flags: {
     db: {
       value: 'FILE',
-      about: "Read them from this file in OSV's format: zip, JSON or JSON lines",
+      about: 'Vulnerability database in OSV format: zip, JSON or JSON Lines (required)',
     },
-    severity: { value: 'LEVEL', about: 'Show low, medium, high or critical ones and those above' },
+    severity: {
+      value: 'LEVEL',
+      about: 'Minimum severity to report: low, medium, high or critical',
+    },
   },
   examples: [
     'shoal image scan --db debian.zip web:2',
@@ -86,10 +94,12 @@ const scan = command({
     const least = severityNamed(flags.severity ?? 'unknown');
     if (flags.db === undefined)
       throw new UsageError(
-        'name a vulnerability database: --db FILE, for example a zip of osv.dev',
+        '--db is required: specify a vulnerability database, for example a zip file from osv.dev',
       );
     if (least === undefined)
-      throw new UsageError(`--severity is low, medium, high or critical, not "${flags.severity}"`);
+      throw new UsageError(
+        `invalid --severity "${flags.severity}": expected low, medium, high or critical`,
+      );
     const sbom = await engine.get<SbomJson>(sbomPath(name));
     const { findings, notes } = await scanned(sbom, osvRecords(flags.db), least);
     for (const note of notes) warn(note);
@@ -106,15 +116,18 @@ const PASSPHRASE = {
   'passphrase-file': {
     value: 'FILE',
     about:
-      "Read the key's passphrase from the first line of a file (default: COSIGN_PASSWORD, SHOAL_PASSPHRASE, else ask)",
+      "Read the key's passphrase from the first line of a file (default: $COSIGN_PASSWORD, $SHOAL_PASSPHRASE, or prompt)",
   },
 } as const satisfies Flags;
 
 const generateKey = command({
   name: 'generate-key',
-  about: 'Make a key for signatures: cosign.key, sealed by a passphrase, and cosign.pub',
+  about: 'Generate a key pair for signing images. The private key is encrypted with a passphrase',
   flags: {
-    output: { value: 'PREFIX', about: 'Write PREFIX.key and PREFIX.pub (default: cosign)' },
+    output: {
+      value: 'PREFIX',
+      about: 'Write the keys to PREFIX.key and PREFIX.pub (default: cosign)',
+    },
     ...PASSPHRASE,
   },
   examples: ['shoal image generate-key', 'shoal image generate-key --output ci'],
@@ -126,20 +139,24 @@ const generateKey = command({
     await newFile(`${prefix}.key`, privatePem, 0o600);
     await newFile(`${prefix}.pub`, publicPem, 0o644);
     printLine(
-      `${prefix}.key signs: keep it secret. ${prefix}.pub verifies: give it to your hosts.`,
+      `wrote the private key to ${prefix}.key (keep it secret) and the public key to ${prefix}.pub`,
     );
   },
 });
 
 const sign = command({
   name: 'sign',
-  about: 'Sign an image of this host, and push the signature if its registry has the image',
+  about: 'Sign a local image, and push the signature if the image is in a registry',
   takes: 'IMAGE',
-  flags: { key: { value: 'FILE', about: 'The private key, as cosign has it' }, ...PASSPHRASE },
+  flags: {
+    key: { value: 'FILE', about: "Private key file in cosign's format (required)" },
+    ...PASSPHRASE,
+  },
   examples: ['shoal image sign --key cosign.key registry.example/web:1'],
   async run({ engine, flags, rest }) {
     const name = one(rest, 'an image');
-    if (flags.key === undefined) throw new UsageError('name the private key: --key cosign.key');
+    if (flags.key === undefined)
+      throw new UsageError('--key is required: specify the private key, for example cosign.key');
     const { text } = await inputFile(flags.key);
     const words = () => keyPassphrase(flags['passphrase-file'], false);
     printLine(await (await signatures()).signImage(engine, name, text, words));
@@ -148,13 +165,14 @@ const sign = command({
 
 const verify = command({
   name: 'verify',
-  about: 'Check that an image of this host is signed by a key',
+  about: 'Verify the signature of a local image',
   takes: 'IMAGE',
-  flags: { key: { value: 'FILE', about: 'The public key' } },
+  flags: { key: { value: 'FILE', about: 'Public key file (required)' } },
   examples: ['shoal image verify --key cosign.pub registry.example/web:1'],
   async run({ engine, flags, rest }) {
     const name = one(rest, 'an image');
-    if (flags.key === undefined) throw new UsageError('name the public key: --key cosign.pub');
+    if (flags.key === undefined)
+      throw new UsageError('--key is required: specify the public key, for example cosign.pub');
     const { text } = await inputFile(flags.key);
     printLine(await (await signatures()).verifyImage(engine, name, text));
   },
@@ -162,6 +180,6 @@ const verify = command({
 
 export const image: Group = {
   name: 'image',
-  about: 'Build, list, load, sign and examine the images of this host',
+  about: 'Manage the images on this host',
   commands: [ls, load, build, sbom, scan, generateKey, sign, verify],
 };

@@ -4,7 +4,7 @@ import { printLine, put } from '../output/io/output.ts';
 
 export const info = command({
   name: 'info',
-  about: 'Show this host and its place in the cluster',
+  about: 'Show information about this host and its cluster membership',
   examples: ['shoal info', 'shoal info --format json'],
   async run({ engine, flags }) {
     const found = await engine.get<InfoJson>('/info');

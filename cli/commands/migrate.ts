@@ -7,22 +7,31 @@ import { confirm } from '../terminal/io/confirm.ts';
 
 export const migrate = command({
   name: 'migrate',
-  about: 'Take over what runs in Docker on this host, or in its Swarm',
+  about: 'Migrate containers and Swarm services from Docker on this host to Shoal',
   flags: {
-    from: { value: 'ADDRESS', about: "Docker's socket: unix:///var/run/docker.sock" },
-    plan: { about: 'Show what would happen, and change nothing' },
-    yes: { short: 'y', about: 'Do not ask before the plan is carried out' },
+    from: {
+      value: 'ADDRESS',
+      about: 'Address of the Docker daemon, for example unix:///var/run/docker.sock (required)',
+    },
+    plan: { about: 'Show the migration plan without changing anything' },
+    yes: { short: 'y', about: 'Do not prompt for confirmation' },
     service: {
       value: 'NAME',
       many: true,
-      about: 'Take over this service or container alone, with what it needs',
+      about: 'Migrate only this service or container and its dependencies',
     },
-    'stop-old': { about: 'Stop each old one before its successor starts; nothing is removed' },
-    live: { about: 'Copy volumes in use as they are: their files may not fit together' },
+    'stop-old': {
+      about:
+        'Stop each service or container in Docker before starting it in Shoal. Nothing is removed',
+    },
+    live: { about: 'Copy volumes even while they are in use. The copies may be inconsistent' },
     'volumes-copied': {
-      about: 'Start services whose volumes were copied on the hosts that have them',
+      about:
+        'Confirm that the volumes on other hosts have been copied, and start the services that use them',
     },
-    rollback: { about: 'Start again what --stop-old has stopped, and remove its successors here' },
+    rollback: {
+      about: 'Restart what --stop-old stopped in Docker, and remove the replacements from Shoal',
+    },
   },
   examples: [
     'shoal migrate --from unix:///var/run/docker.sock --plan',
@@ -30,7 +39,10 @@ export const migrate = command({
     'shoal migrate --from unix:///var/run/docker.sock --rollback',
   ],
   async run({ engine, flags }) {
-    if (flags.from === undefined) throw new UsageError('use --from unix:///var/run/docker.sock');
+    if (flags.from === undefined)
+      throw new UsageError(
+        '--from is required: specify the Docker daemon, for example unix:///var/run/docker.sock',
+      );
     const { openMigration } = await import('../migrate/io/open.ts'); // Lazy, to keep `--help` fast.
     const migration = await openMigration(engine, flags.from);
     const only = flags.service ?? [];
@@ -40,7 +52,8 @@ export const migrate = command({
     if (flags.rollback === true) {
       const returns = migration.rollback(only);
       put(flags, { json: returns, text: rollbackText(returns) });
-      if (returns.length > 0 && (await agreed('Go back?'))) await migration.runRollback(returns);
+      if (returns.length > 0 && (await agreed('Roll back the migration?')))
+        await migration.runRollback(returns);
       return;
     }
     const plan = migration.plan({
@@ -51,6 +64,6 @@ export const migrate = command({
     });
     put(flags, { json: plan, text: planText(plan) });
     const isAnything = itemsOf(plan).some(({ job }) => job !== undefined);
-    if (isAnything && (await agreed('Take this over?'))) await migration.run(plan);
+    if (isAnything && (await agreed('Start the migration?'))) await migration.run(plan);
   },
 });

@@ -6,7 +6,7 @@ import { networkRows } from '../output/rows.ts';
 
 const ls = command({
   name: 'ls',
-  about: 'List the networks',
+  about: 'List networks',
   flags: STALE,
   examples: ['shoal network ls'],
   async run({ engine, flags }) {
@@ -17,7 +17,7 @@ const ls = command({
 
 const create = command({
   name: 'create',
-  about: 'Create an overlay network, which spans the nodes',
+  about: 'Create an attachable overlay network',
   takes: 'NAME',
   examples: ['shoal network create backend'],
   async run({ engine, rest }) {
@@ -33,7 +33,7 @@ const create = command({
 
 const rm = command({
   name: 'rm',
-  about: 'Remove networks',
+  about: 'Remove one or more networks',
   takes: 'NAME...',
   examples: ['shoal network rm backend'],
   async run({ engine, rest }) {
@@ -46,6 +46,6 @@ const rm = command({
 
 export const network: Group = {
   name: 'network',
-  about: 'List, create and remove networks',
+  about: 'Manage networks',
   commands: [ls, create, rm],
 };

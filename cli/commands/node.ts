@@ -8,7 +8,7 @@ import { drained } from '../service/io/drained.ts';
 
 const ls = command({
   name: 'ls',
-  about: 'List the nodes of the cluster; * marks this host',
+  about: 'List the nodes in the cluster (* marks the current node)',
   flags: STALE,
   examples: ['shoal node ls', 'shoal node ls --stale'],
   async run({ engine, flags }) {
@@ -25,14 +25,15 @@ type Versioned = NodeJson & Readonly<{ Version: Readonly<{ Index: number }> }>;
 const drain = command({
   name: 'drain',
   about:
-    'Move the tasks of a node elsewhere, replacements first where a service is updated start-first',
+    'Move all tasks off a node. Services with the update order start-first start their replacements first',
   takes: 'NODE',
   flags: {
     deadline: {
-      value: 'TIME',
-      about: 'Stop the tasks that are left by then, also without a replacement (default: 10m)',
+      value: 'DURATION',
+      about:
+        'Stop the remaining tasks after this time, even if they have no replacement (default: 10m)',
     },
-    wait: { about: 'Return when no task is left there, and show how many are' },
+    wait: { about: 'Wait until the node has no tasks, and show the progress' },
   },
   examples: ['shoal node drain h2 --wait --deadline 5m'],
   async run({ engine, flags, rest }) {
@@ -40,7 +41,7 @@ const drain = command({
     const withinMs = parseDuration(flags.deadline ?? '10m');
     if (withinMs === undefined) {
       throw new UsageError(
-        `--deadline "${flags.deadline}" is not valid: use a duration, for example 90s`,
+        `invalid --deadline "${flags.deadline}": expected a duration, for example 90s`,
       );
     }
     const { ID, Spec, Version } = await engine.get<Versioned>(`/nodes/${encodeURIComponent(name)}`);
@@ -54,6 +55,6 @@ const drain = command({
 
 export const node: Group = {
   name: 'node',
-  about: 'List the nodes of the cluster, and drain one',
+  about: 'Manage nodes',
   commands: [ls, drain],
 };

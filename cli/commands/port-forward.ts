@@ -6,21 +6,23 @@ import { parseForward } from '../task/port-forward.ts';
 
 export const portForward = command({
   name: 'port-forward',
-  about: 'Reach ports of a task from this machine, also those that are not published',
+  about: 'Forward local ports to a task, including ports that are not published',
   takes: 'SERVICE[.N] LOCAL:REMOTE...',
   flags: {
-    address: { value: 'ADDRESS', about: 'Listen on this address (default: 127.0.0.1)' },
+    address: { value: 'ADDRESS', about: 'Local address to listen on (default: 127.0.0.1)' },
   },
   examples: ['shoal port-forward db.1 5432:5432', 'shoal port-forward web :80'],
   async run({ engine, flags, rest }) {
     const [name, ...ports] = rest;
     if (name === undefined || ports.length === 0) {
-      throw new UsageError('this command takes a task and ports, for example web 8080:80');
+      throw new UsageError(
+        'this command requires a task and at least one port mapping, for example: web 8080:80',
+      );
     }
     const address = flags.address ?? '127.0.0.1';
     for (const { local, remote } of ports.map(parseForward)) {
       const { at, to } = await forwardPort(engine, { address, local, name, remote });
-      printLine(`${at} leads to port ${remote} of ${to}`);
+      printLine(`forwarding ${at} to port ${remote} of ${to}`);
     }
   },
 });

@@ -5,8 +5,8 @@ import { containerRows } from '../output/rows.ts';
 
 export const ps = command({
   name: 'ps',
-  about: 'List the containers of this host',
-  flags: { all: { short: 'a', about: 'Show stopped containers too' } },
+  about: 'List the containers on this host',
+  flags: { all: { short: 'a', about: 'Show all containers, including stopped ones' } },
   examples: ['shoal ps', 'shoal ps --all'],
   async run({ engine, flags }) {
     const containers = await engine.get<ContainerJson[]>(

@@ -9,18 +9,20 @@ import { rotate } from '../stack/rotate.ts';
 function rotation(kind: FileKind, example: string): Group {
   return {
     name: kind,
-    about: `Give a ${kind} new content`,
+    about: `Rotate ${kind}s`,
     commands: [
       command({
         name: 'rotate',
-        about: `Give a ${kind} the content of a file, and update the services that use it`,
+        about: `Replace the content of a ${kind} with a file, and update the services that use it`,
         takes: 'NAME FILE',
         flags: WAITING,
         examples: [example],
         async run({ engine, flags, rest }) {
           const [name, file, ...more] = rest;
           if (name === undefined || file === undefined || more.length > 0) {
-            throw new UsageError('this command takes a name and a file, "-" for standard input');
+            throw new UsageError(
+              'this command requires exactly two arguments: a name and a file ("-" for standard input)',
+            );
           }
           const data = await payloadIn(file);
           const options = { withinMs: withinMs(flags.timeout) };

@@ -5,69 +5,131 @@ import { put, warn } from '../output/io/output.ts';
 
 export const autoscale = command({
   name: 'autoscale',
-  about: 'Scale a service by its load, or show its settings',
+  about: 'Show or configure autoscaling for a service',
   takes: 'SERVICE',
   flags: {
-    min: { value: 'N', about: 'Fewest replicas (default: 1)' },
-    max: { value: 'N', about: 'Most replicas; needed' },
-    mode: { value: 'MODE', about: 'active (default), recommend (decide only) or off' },
-    cpu: { value: 'TARGET', about: 'CPU of a task: 70% of its reservation, or 0.5 cores' },
-    memory: { value: 'TARGET', about: 'Memory of a task: 80% of its reservation, or 512MiB' },
-    network: { value: 'RATE', many: true, about: 'Traffic of a task, both ways, as 10MiB/s' },
-    pids: { value: 'N', about: 'Processes and threads of a task' },
-    requests: { value: 'RATE', about: 'Requests to a task, as 200/s' },
-    connections: { value: 'RATE', about: 'New connections to a task, as 50/s' },
+    min: { value: 'N', about: 'Minimum number of replicas (default: 1)' },
+    max: { value: 'N', about: 'Maximum number of replicas (required to enable autoscaling)' },
+    mode: {
+      value: 'MODE',
+      about:
+        'Autoscaling mode: active (default), recommend (record decisions without applying them) or off',
+    },
+    cpu: {
+      value: 'TARGET',
+      about:
+        'Target CPU usage per task, as a percentage of its reservation (70%) or in cores (0.5)',
+    },
+    memory: {
+      value: 'TARGET',
+      about:
+        'Target memory usage per task, as a percentage of its reservation (80%) or as a size (512MiB)',
+    },
+    network: {
+      value: 'RATE',
+      many: true,
+      about: 'Target network traffic per task, sent plus received, for example 10MiB/s',
+    },
+    pids: { value: 'N', about: 'Target number of processes and threads per task' },
+    requests: { value: 'RATE', about: 'Target request rate per task, for example 200/s' },
+    connections: {
+      value: 'RATE',
+      about: 'Target rate of new connections per task, for example 50/s',
+    },
     'redis-list': {
       value: 'SETTINGS',
       many: true,
-      about: 'Length of a Redis list: address=redis:6379,key=jobs,per-replica=5',
+      about:
+        'Scale on the length of a Redis list, for example address=redis:6379,key=jobs,per-replica=5',
     },
     'redis-stream': {
       value: 'SETTINGS',
       many: true,
-      about: 'Redis stream: address=redis:6379,stream=jobs,group=workers,per-replica=5',
+      about:
+        'Scale on the backlog of a Redis stream, for example address=redis:6379,stream=jobs,group=workers,per-replica=5',
     },
     nats: {
       value: 'SETTINGS',
       many: true,
-      about: 'NATS consumer: url=nats://nats:4222,stream=jobs,consumer=workers,per-replica=5',
+      about:
+        'Scale on the backlog of a NATS consumer, for example url=nats://nats:4222,stream=jobs,consumer=workers,per-replica=5',
     },
     prometheus: {
       value: 'SETTINGS',
       many: true,
-      about: 'Prometheus query: url=http://prometheus:9090,query=jobs,per-replica=5',
+      about:
+        'Scale on a Prometheus query, for example url=http://prometheus:9090,query=jobs,per-replica=5',
     },
     http: {
       value: 'SETTINGS',
       many: true,
-      about: 'Number in a JSON page: url=http://app/stats,path=queue.depth,per-replica=5',
+      about:
+        'Scale on a number in a JSON response, for example url=http://app/stats,path=queue.depth,per-replica=5',
     },
-    tolerance: { value: 'SHARE', about: 'No change so near the target (default: 10%)' },
-    warmup: { value: 'TIME', about: 'Ignore the CPU of a new task for so long (default: 5s)' },
-    'up-stabilize': { value: 'TIME', about: 'Wait so long before scaling up (default: 0s)' },
-    'up-policies': { value: 'LIST', about: 'Most tasks to add in a time, as 4/15s,100%/15s' },
-    'up-select': { value: 'WORD', about: 'Of several policies max (default) or min; or disabled' },
+    tolerance: {
+      value: 'PERCENT',
+      about: 'Do not scale while the load is within this percentage of the target (default: 10%)',
+    },
+    warmup: {
+      value: 'DURATION',
+      about: 'How long to ignore the CPU usage of a new task (default: 5s)',
+    },
+    'up-stabilize': {
+      value: 'DURATION',
+      about: 'Stabilization window for scaling up (default: 0s)',
+    },
+    'up-policies': {
+      value: 'LIST',
+      about: 'Maximum number or percentage of tasks to add per period, for example 4/15s,100%/15s',
+    },
+    'up-select': {
+      value: 'max|min|disabled',
+      about:
+        'Use the scale-up policy that allows the largest (default) or smallest change, or disable scaling up',
+    },
     'down-stabilize': {
-      value: 'TIME',
-      about: 'Wait so long before scaling down (default: 1m30s)',
+      value: 'DURATION',
+      about: 'Stabilization window for scaling down (default: 1m30s)',
     },
-    'down-policies': { value: 'LIST', about: 'Most tasks to remove in a time, as 100%/15s' },
-    'down-select': { value: 'WORD', about: 'As --up-select' },
-    'fast-window': { value: 'TIME', about: 'Short window that only scales up (default: 2s)' },
-    'fast-threshold': { value: 'SHARE', about: 'Load that opens the short window (default: 120%)' },
+    'down-policies': {
+      value: 'LIST',
+      about: 'Maximum number or percentage of tasks to remove per period, for example 100%/15s',
+    },
+    'down-select': {
+      value: 'max|min|disabled',
+      about:
+        'Use the scale-down policy that allows the largest (default) or smallest change, or disable scaling down',
+    },
+    'fast-window': {
+      value: 'DURATION',
+      about:
+        'Length of the short averaging window that detects load spikes and only scales up (default: 2s)',
+    },
+    'fast-threshold': {
+      value: 'PERCENT',
+      about:
+        'Load, as a percentage of the target, at which the short window triggers a scale-up (default: 120%)',
+    },
     'cooldown-to-zero': {
-      value: 'TIME',
-      about: 'Wait so long after the last load before scaling to 0 (default: 5m)',
+      value: 'DURATION',
+      about: 'How long the service must be idle before it is scaled to zero (default: 5m)',
     },
-    set: { value: 'KEY=VALUE', many: true, about: 'Change any setting, as up.stabilize=30s' },
+    set: {
+      value: 'KEY=VALUE',
+      many: true,
+      about: 'Set any autoscaling setting, for example up.stabilize=30s',
+    },
     unset: {
       value: 'KEY',
       many: true,
-      about: "Drop a setting; '*' drops all: the service's labels hold again",
+      about: "Remove a setting. '*' removes all settings, so that the service's labels apply again",
     },
-    file: { value: 'FILE', about: 'Replace all settings by those of an x-autoscale file' },
-    off: { about: 'Stop scaling this service' },
-    replay: { about: 'Show past decisions beside those that the settings give now' },
+    file: {
+      value: 'FILE',
+      about: 'Replace all settings with those in a YAML file in x-autoscale format',
+    },
+    off: { about: 'Disable autoscaling for the service' },
+    replay: { about: 'Replay the recorded decisions, and compare the results with the originals' },
   },
   examples: [
     'shoal service autoscale web --max 20 --cpu 70%',

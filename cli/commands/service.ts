@@ -26,7 +26,7 @@ import {
 import { autoscale } from './service-autoscale.ts';
 
 export const DETACH = {
-  detach: { short: 'd', about: 'Return at once, without waiting for the tasks' },
+  detach: { short: 'd', about: 'Exit immediately instead of waiting for the tasks to converge' },
 } as const satisfies Flags;
 
 const create = command({
@@ -34,33 +34,37 @@ const create = command({
   about: 'Create a service',
   takes: 'IMAGE [-- COMMAND...]',
   flags: {
-    name: { value: 'NAME', about: 'Name of the service (default: a random one)' },
-    replicas: { value: 'N', about: 'Number of tasks, or of completions of a job (default: 1)' },
+    name: { value: 'NAME', about: 'Service name (default: a random name)' },
+    replicas: {
+      value: 'N',
+      about: 'Number of tasks, or number of completions for a job (default: 1)',
+    },
     mode: {
       value: 'MODE',
-      about: 'replicated (default), global, replicated-job or global-job',
+      about: 'Service mode: replicated (default), global, replicated-job or global-job',
     },
     'max-concurrent': {
       value: 'N',
-      about: 'Tasks of a replicated job that run at once (default: all)',
+      about: 'Number of job tasks to run concurrently (default: equal to --replicas)',
     },
     network: { value: 'NETWORK', many: true, about: 'Attach the tasks to a network' },
     publish: {
       short: 'p',
       value: 'PORT',
       many: true,
-      about: 'Publish a port on all nodes: 8080:80, 53:53/udp, or 80 for a free port',
+      about:
+        'Publish a port on all nodes, for example 8080:80 or 53:53/udp. A single port is published on a free port',
     },
     env: { short: 'e', value: 'KEY=VALUE', many: true, about: 'Set an environment variable' },
     'env-file': { value: 'FILE', many: true, about: 'Read environment variables from a file' },
-    label: { short: 'l', value: 'KEY=VALUE', many: true, about: 'Set a label of the service' },
+    label: { short: 'l', value: 'KEY=VALUE', many: true, about: 'Set a service label' },
     constraint: {
       value: 'EXPRESSION',
       many: true,
-      about: 'Use only nodes that match, as node.role==worker',
+      about: 'Add a placement constraint, for example node.role==worker',
     },
-    'limit-memory': { value: 'SIZE', about: 'Most memory of a task, as 64m' },
-    'limit-cpu': { value: 'CPUS', about: 'Most CPU time of a task, as 0.5' },
+    'limit-memory': { value: 'SIZE', about: 'Memory limit per task, for example 64m' },
+    'limit-cpu': { value: 'CPUS', about: 'CPU limit per task in cores, for example 0.5' },
     ...DETACH,
   },
   examples: [
@@ -69,7 +73,7 @@ const create = command({
   ],
   async run({ engine, flags, rest }) {
     const [image, ...command] = rest;
-    if (image === undefined) throw new UsageError('service create needs an image');
+    if (image === undefined) throw new UsageError('"service create" requires an image');
     const fromFiles: string[] = [];
     for (const file of flags['env-file'] ?? []) {
       fromFiles.push(...(await envFile(file)));
@@ -103,7 +107,7 @@ const create = command({
 
 const ls = command({
   name: 'ls',
-  about: 'List the services',
+  about: 'List services',
   flags: STALE,
   examples: ['shoal service ls', 'shoal service ls --format json'],
   async run({ engine, flags }) {
@@ -137,7 +141,7 @@ const ps = command({
 
 const scale = command({
   name: 'scale',
-  about: 'Change the number of tasks of services',
+  about: 'Scale one or more replicated services or jobs',
   takes: 'SERVICE=REPLICAS...',
   flags: DETACH,
   examples: ['shoal service scale web=5', 'shoal service scale web=5 worker=20'],
@@ -158,11 +162,11 @@ const scale = command({
 
 const update = command({
   name: 'update',
-  about: 'Give a service a new image, task by task',
+  about: 'Update the image of a service with a rolling update',
   takes: 'SERVICE',
   flags: {
-    image: { value: 'IMAGE', about: 'Use this image' },
-    build: { value: 'FOLDER', about: 'Build this folder on this host, and use the result' },
+    image: { value: 'IMAGE', about: 'Image to deploy' },
+    build: { value: 'PATH', about: 'Build an image from this build context and deploy it' },
     ...BUILD_FLAGS,
     ...DETACH,
   },
@@ -170,7 +174,7 @@ const update = command({
   async run({ engine, flags, rest }) {
     const name = one(rest, 'a service');
     if ((flags.image === undefined) === (flags.build === undefined)) {
-      throw new UsageError('service update needs --image or --build');
+      throw new UsageError('"service update" requires exactly one of --image and --build');
     }
     const path = `/services/${encodeURIComponent(name)}`;
     const { ID, Spec } = await engine.get<ServiceJson>(path);
@@ -191,7 +195,7 @@ const update = command({
 
 const runNow = command({
   name: 'run-now',
-  about: 'Run a job now, whatever its schedule says',
+  about: 'Run a job immediately, regardless of its schedule',
   takes: 'JOB',
   flags: DETACH,
   examples: ['shoal service run-now backup'],
@@ -201,10 +205,10 @@ const runNow = command({
       `/services/${encodeURIComponent(name)}`,
     );
     if ((Spec.Mode.ReplicatedJob ?? Spec.Mode.GlobalJob) === undefined) {
-      throw new UsageError(`${name} is not a job: it runs all the time`);
+      throw new UsageError(`cannot run service ${name} now: it is not a job`);
     }
     await engine.post(`/services/${ID}/update?version=${Version.Index}`, forced(Spec));
-    printLine(`${name} runs`);
+    printLine(`job ${name} started`);
     if (!flags.detach) await converge(engine, ID);
   },
 });
@@ -219,38 +223,37 @@ async function rollout(engine: Engine, rest: readonly string[], query: string): 
 
 const pause = command({
   name: 'pause',
-  about: 'Pause the update of a service: its other tasks stay as they are',
+  about: 'Pause the rolling update of a service',
   takes: 'SERVICE',
   examples: ['shoal service pause web'],
   async run({ engine, rest }) {
-    printLine(`the update of ${await rollout(engine, rest, 'pause')} is paused`);
+    printLine(`paused the update of ${await rollout(engine, rest, 'pause')}`);
   },
 });
 
 const resume = command({
   name: 'resume',
-  about: 'Go on with an update that was paused, by hand or by a failure',
+  about: 'Resume a rolling update that was paused manually or by a failure',
   takes: 'SERVICE',
   examples: ['shoal service resume web'],
   async run({ engine, rest }) {
-    printLine(`the update of ${await rollout(engine, rest, 'resume')} goes on`);
+    printLine(`resumed the update of ${await rollout(engine, rest, 'resume')}`);
   },
 });
 
 const promote = command({
   name: 'promote',
-  about:
-    'Update the other tasks, too, where the label shoal.update-canary made the first ones wait',
+  about: 'Promote a canary update (label shoal.update-canary) to all tasks of a service',
   takes: 'SERVICE',
   examples: ['shoal service promote web'],
   async run({ engine, rest }) {
-    printLine(`the update of ${await rollout(engine, rest, 'promote')} goes on with all tasks`);
+    printLine(`promoted the update of ${await rollout(engine, rest, 'promote')} to all tasks`);
   },
 });
 
 const abort = command({
   name: 'abort',
-  about: 'Give up the update of a service: its tasks become what they were before',
+  about: 'Abort the update in progress and roll back the service',
   takes: 'SERVICE',
   flags: DETACH,
   examples: ['shoal service abort web'],
@@ -261,11 +264,11 @@ const abort = command({
     );
     if (!['updating', 'paused'].includes(UpdateStatus?.State ?? '')) {
       throw new UsageError(
-        `${name} has no update under way: "docker service rollback ${name}" undoes the last one`,
+        `service ${name} has no update in progress: to revert the last update, run "docker service rollback ${name}"`,
       );
     }
     await engine.post(`/services/${ID}/update?version=${Version.Index}&rollback=previous`, Spec);
-    printLine(`the update of ${name} is given up`);
+    printLine(`aborted the update of ${name}`);
     if (!flags.detach) await converge(engine, ID);
   },
 });
@@ -274,10 +277,10 @@ const DEFAULT_BUDGET = 10;
 
 const rebalance = command({
   name: 'rebalance',
-  about: 'Move tasks of a service to nodes that have fewer of them, by the rules of its updates',
+  about: 'Spread the tasks of a service evenly across the nodes, respecting its update settings',
   takes: 'SERVICE',
   flags: {
-    budget: { value: 'N', about: `Move at most N tasks (default: ${DEFAULT_BUDGET})` },
+    budget: { value: 'N', about: `Maximum number of tasks to move (default: ${DEFAULT_BUDGET})` },
     ...DETACH,
   },
   examples: ['shoal service rebalance web', 'shoal service rebalance --budget 3 web'],
@@ -286,18 +289,18 @@ const rebalance = command({
     const { budget = String(DEFAULT_BUDGET) } = flags;
     if (!/^[1-9]\d{0,3}$/.test(budget)) {
       throw new UsageError(
-        `--budget "${budget}" is not valid: use a number of tasks, for example 3`,
+        `invalid --budget "${budget}": expected a number of tasks, for example 3`,
       );
     }
     const { ID, Version } = await engine.get<ServiceJson>(`/services/${encodeURIComponent(name)}`);
     const path = `/services/${ID}/rebalance?version=${Version.Index}&budget=${budget}`;
     const { Tasks } = await engine.post<{ Tasks: readonly string[] }>(path, {});
     if (Tasks.length === 0) {
-      printLine(`${name} is as even as the room on the nodes allows`);
+      printLine(`${name} is already as balanced as the capacity of the nodes allows`);
       return;
     }
     printLine(
-      Tasks.length === 1 ? `1 task of ${name} moves` : `${Tasks.length} tasks of ${name} move`,
+      Tasks.length === 1 ? `moving 1 task of ${name}` : `moving ${Tasks.length} tasks of ${name}`,
     );
     if (!flags.detach) await moved(engine, ID, Tasks);
   },
@@ -305,7 +308,7 @@ const rebalance = command({
 
 const rm = command({
   name: 'rm',
-  about: 'Remove services and their tasks',
+  about: 'Remove one or more services',
   takes: 'SERVICE...',
   examples: ['shoal service rm web'],
   async run({ engine, rest }) {
@@ -318,11 +321,14 @@ const rm = command({
 
 const logs = command({
   name: 'logs',
-  about: "Print the output of a service's tasks",
+  about: 'Fetch the logs of a service',
   takes: 'SERVICE',
   flags: {
-    follow: { short: 'f', about: 'Print new output as it comes' },
-    tail: { value: 'N', about: 'Start at the last N lines of each task (default: all)' },
+    follow: { short: 'f', about: 'Follow log output' },
+    tail: {
+      value: 'N',
+      about: "Number of lines to show from the end of each task's log (default: all)",
+    },
   },
   examples: ['shoal service logs --follow --tail 20 web'],
   async run({ engine, flags, rest }) {
@@ -332,7 +338,7 @@ const logs = command({
 
 const explain = command({
   name: 'explain',
-  about: 'Explain where the tasks run, why some wait, the replica count, and when a job runs',
+  about: 'Explain the task placement, autoscaling decisions and job schedule of a service',
   takes: 'SERVICE',
   examples: ['shoal service explain web'],
   async run({ engine, flags, rest }) {
@@ -352,10 +358,13 @@ const explain = command({
 
 const plan = command({
   name: 'plan',
-  about: 'Show which tasks a new or changed service would start, stop and move, and change nothing',
+  about: 'Show which tasks a change would start, stop or move, without applying it',
   takes: '[-- DOCKER COMMAND...]',
   flags: {
-    file: { value: 'FILE', about: 'The spec of a service, as "docker service inspect" prints it' },
+    file: {
+      value: 'FILE',
+      about: 'Read the service spec from a file in the format of "docker service inspect"',
+    },
   },
   examples: [
     'shoal service plan -- docker service update --image web:2 web',
@@ -365,7 +374,7 @@ const plan = command({
   ],
   async run({ engine, flags, rest }) {
     if ((flags.file === undefined) === (rest.length === 0)) {
-      throw new UsageError('service plan needs a docker command after --, or --file');
+      throw new UsageError('"service plan" requires either --file or a docker command after "--"');
     }
     const plans =
       flags.file === undefined
@@ -377,7 +386,7 @@ const plan = command({
 
 export const service: Group = {
   name: 'service',
-  about: 'Create, list, scale, update and remove services',
+  about: 'Manage services',
   commands: [
     create,
     ls,

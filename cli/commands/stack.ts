@@ -23,14 +23,14 @@ const FILES = {
     value: 'FILE',
     many: true,
     about:
-      'Compose file, "-" for standard input; each is laid over the one before (default: compose.yaml)',
+      'Path of a Compose file, or "-" for standard input. Later files override earlier ones (default: compose.yaml)',
   },
-  profile: { value: 'NAME', many: true, about: 'Also deploy services of this profile' },
-  prune: { about: 'Remove services that the files no longer have' },
-  'with-registry-auth': { about: 'Let the nodes pull with the logins of "docker login"' },
+  profile: { value: 'NAME', many: true, about: 'Enable a Compose profile' },
+  prune: { about: 'Remove services that are no longer in the Compose files' },
+  'with-registry-auth': { about: 'Send the registry credentials from "docker login" to the nodes' },
   'resolve-image': {
     value: 'WHEN',
-    about: 'Ask the registry for the image behind a name: always (default), changed or never',
+    about: 'Query the registry to resolve image digests: always (default), changed or never',
   },
 } as const satisfies Flags;
 
@@ -42,13 +42,13 @@ async function changeOf(
 ): Promise<StackChange> {
   if (flags['with-registry-auth']) engine.useLogins(await registryLogins());
   const project = await readProject(flags['compose-file'] ?? [], flags.profile ?? []);
-  const stack = rest.length === 0 ? project.name : one(rest, 'the name of a stack');
+  const stack = rest.length === 0 ? project.name : one(rest, 'a stack name');
   if (!/^[a-zA-Z0-9][a-zA-Z0-9_-]*$/.test(stack)) {
-    throw new UsageError(`"${stack}" is no name for a stack: use letters, digits, "-" and "_"`);
+    throw new UsageError(`invalid stack name "${stack}": use only letters, digits, "-" and "_"`);
   }
   const resolve = flags['resolve-image'] ?? 'always';
   if (!isResolve(resolve)) {
-    throw new UsageError(`--resolve-image is always, changed or never, not "${resolve}"`);
+    throw new UsageError(`invalid --resolve-image "${resolve}": expected always, changed or never`);
   }
   return stackChange(engine, project, {
     stack,
@@ -63,7 +63,7 @@ const isResolve = (word: string): word is ChangeOptions['resolveImage'] =>
 
 const deploy = command({
   name: 'deploy',
-  about: 'Deploy a stack of services from compose files, or change it to them',
+  about: 'Deploy a new stack or update an existing stack from Compose files',
   takes: '[STACK]',
   flags: {
     ...FILES,
@@ -89,7 +89,7 @@ const deploy = command({
 
 const diff = command({
   name: 'diff',
-  about: 'Show what a deployment would change, and change nothing',
+  about: 'Show what "stack deploy" would change, without applying it',
   takes: '[STACK]',
   flags: FILES,
   examples: ['shoal stack diff -c compose.yaml shop'],
@@ -111,13 +111,13 @@ const ofStack = (stack: string) => ({ label: [`${STACK_LABEL}=${stack}`] });
 
 async function servicesOf(engine: Engine, stack: string): Promise<readonly ServiceJson[]> {
   const services = await engine.get<ServiceJson[]>('/services?status=true', ofStack(stack));
-  if (services.length === 0) throw new Error(`there is no stack "${stack}": see "shoal stack ls"`);
+  if (services.length === 0) throw new Error(`stack "${stack}" not found: see "shoal stack ls"`);
   return services;
 }
 
 const ls = command({
   name: 'ls',
-  about: 'List the stacks',
+  about: 'List stacks',
   examples: ['shoal stack ls'],
   async run({ engine, flags }) {
     const services = await engine.get<ServiceJson[]>('/services?status=true', {
@@ -150,7 +150,7 @@ const services = command({
   takes: 'STACK',
   examples: ['shoal stack services shop'],
   async run({ engine, flags, rest }) {
-    const found = await servicesOf(engine, one(rest, 'the name of a stack'));
+    const found = await servicesOf(engine, one(rest, 'a stack name'));
     show(flags, found, serviceRows(found));
   },
 });
@@ -161,7 +161,7 @@ const ps = command({
   takes: 'STACK',
   examples: ['shoal stack ps shop'],
   async run({ engine, flags, rest }) {
-    const found = await servicesOf(engine, one(rest, 'the name of a stack'));
+    const found = await servicesOf(engine, one(rest, 'a stack name'));
     const [tasks, nodes] = await Promise.all([
       engine.get<TaskJson[]>('/tasks', { service: found.map(({ ID }) => ID) }),
       engine.get<NodeJson[]>('/nodes'),
@@ -172,19 +172,20 @@ const ps = command({
 
 const rm = command({
   name: 'rm',
-  about: 'Remove stacks: their services, secrets, configs and networks, not their volumes',
+  about:
+    'Remove one or more stacks with their services, secrets, configs and networks. Volumes are kept',
   takes: 'STACK...',
   examples: ['shoal stack rm shop'],
   async run({ engine, rest }) {
-    for (const stack of some(rest, 'the name of a stack')) {
+    for (const stack of some(rest, 'a stack name')) {
       const found = await removeStack(engine, stack, (what) => printLine(`Removing ${what}`));
-      if (!found) throw new Error(`there is no stack "${stack}": see "shoal stack ls"`);
+      if (!found) throw new Error(`stack "${stack}" not found: see "shoal stack ls"`);
     }
   },
 });
 
 export const stack: Group = {
   name: 'stack',
-  about: 'Deploy and inspect stacks of services from compose files',
+  about: 'Manage stacks',
   commands: [deploy, diff, ls, services, ps, rm],
 };

@@ -9,25 +9,28 @@ import { printLine, warn } from '../output/io/output.ts';
 const ADVERTISE = {
   'advertise-addr': {
     value: 'ADDRESS',
-    about: 'Address at which the other nodes reach this one (default: found by its routes)',
+    about: 'Address advertised to other nodes (default: detected automatically)',
   },
 } as const satisfies Flags;
 
 const LISTEN = {
   'listen-addr': {
     value: 'ADDRESS[:PORT]',
-    about: 'Address of this host for the other nodes to connect to (default: 0.0.0.0:2377)',
+    about: 'Address to listen on for cluster traffic (default: 0.0.0.0:2377)',
   },
 } as const satisfies Flags;
 const LISTEN_ADDRESS = '0.0.0.0:2377';
 
 const init = command({
   name: 'init',
-  about: 'Start a cluster with this host as first manager',
+  about: 'Initialize a cluster with this host as its first manager',
   flags: {
     ...ADVERTISE,
     ...LISTEN,
-    'data-path-port': { value: 'PORT', about: 'UDP port of VXLAN between nodes (default: 4789)' },
+    'data-path-port': {
+      value: 'PORT',
+      about: 'UDP port for overlay network (VXLAN) traffic (default: 4789)',
+    },
   },
   examples: [
     'shoal swarm init',
@@ -41,18 +44,25 @@ const init = command({
       DataPathPort: wholeNumber('--data-path-port', flags['data-path-port']),
     });
     printLine(
-      `This node (${id}) is the first manager of a new cluster. For more nodes: shoal swarm join-token worker|manager`,
+      `This node (${id}) is the first manager of a new cluster. To add nodes, run "shoal swarm join-token worker|manager".`,
     );
   },
 });
 
 const join = command({
   name: 'join',
-  about: 'Add this host to the cluster of a manager',
+  about: 'Join a cluster as a worker or manager',
   takes: 'HOST:PORT',
   flags: {
-    token: { value: 'TOKEN', about: 'Join token; other users of this host can see it' },
-    'token-file': { value: 'FILE', about: 'Read the join token from a file, - for standard input' },
+    token: {
+      value: 'TOKEN',
+      about:
+        'Join token. Other users of this host can see it in the process list, so prefer --token-file',
+    },
+    'token-file': {
+      value: 'FILE',
+      about: 'Read the join token from a file, or "-" for standard input',
+    },
     ...ADVERTISE,
     ...LISTEN,
   },
@@ -61,7 +71,7 @@ const join = command({
     const remote = one(rest, 'HOST:PORT');
     const file = flags['token-file'];
     const token = file === undefined ? flags.token : await wordIn(file);
-    if (token === undefined) throw new UsageError('swarm join needs --token or --token-file');
+    if (token === undefined) throw new UsageError('"swarm join" requires --token or --token-file');
     const joined = await engine.post<{ Warnings?: string[] } | undefined>('/swarm/join', {
       ListenAddr: flags['listen-addr'] ?? LISTEN_ADDRESS,
       AdvertiseAddr: flags['advertise-addr'] ?? '',
@@ -69,19 +79,19 @@ const join = command({
       JoinToken: token,
     });
     for (const warning of joined?.Warnings ?? []) warn(warning);
-    printLine('This node is part of the cluster now.');
+    printLine('This node joined the cluster.');
   },
 });
 
 const joinToken = command({
   name: 'join-token',
-  about: 'Print the token for new workers or managers',
+  about: 'Print the join token for workers or managers',
   takes: 'worker|manager',
   flags: {
     label: {
       value: 'KEY=VALUE',
       many: true,
-      about: 'Node label that workers get who join with this token',
+      about: 'Set a node label on the workers that join with this token',
     },
   },
   examples: ['shoal swarm join-token worker', 'shoal swarm join-token worker --label zone=b'],
@@ -93,7 +103,10 @@ const joinToken = command({
     const labels = flags.label ?? [];
     if (labels.length === 0) printLine(role === 'worker' ? JoinTokens.Worker : JoinTokens.Manager);
     else if (role === 'worker') printLine(tokenWithLabels(JoinTokens, labels));
-    else throw new UsageError('--label is for workers: label a manager with "docker node update"');
+    else
+      throw new UsageError(
+        '--label applies only to worker tokens: to label a manager, use "docker node update"',
+      );
   },
 });
 
@@ -101,10 +114,10 @@ function tokenWithLabels(
   { Worker, Manager }: SwarmJson['JoinTokens'],
   texts: readonly string[],
 ): string {
-  if (!Manager) throw new UsageError('only administrators can make a token with labels');
+  if (!Manager) throw new UsageError('only administrators can create a join token with labels');
   const labels = texts.map((text) => {
     const [, key, value] = /^([^=\s]+)=(.*)$/s.exec(text) ?? [];
-    if (key === undefined) throw new UsageError(`--label "${text}" is not valid: use KEY=VALUE`);
+    if (key === undefined) throw new UsageError(`invalid --label "${text}": expected KEY=VALUE`);
     return [key, value];
   });
   const { rootDigest, secret: workerSecret } = parseJoinToken(Worker);
@@ -114,7 +127,7 @@ function tokenWithLabels(
 
 const unlockKey = command({
   name: 'unlock-key',
-  about: 'Print the key that unlocks restarted managers',
+  about: 'Print the key that unlocks a manager after a restart',
   examples: ['shoal swarm unlock-key'],
   async run({ engine }) {
     printLine((await engine.get<{ UnlockKey: string }>('/swarm/unlockkey')).UnlockKey);
@@ -125,19 +138,22 @@ const unlock = command({
   name: 'unlock',
   about: 'Unlock this manager after a restart',
   flags: {
-    'key-file': { value: 'FILE', about: 'Read the key from a file, - for standard input' },
+    'key-file': {
+      value: 'FILE',
+      about: 'Read the unlock key from a file, or "-" for standard input (required)',
+    },
   },
   examples: ['shoal swarm unlock --key-file key.txt'],
   async run({ engine, flags }) {
-    if (flags['key-file'] === undefined) throw new UsageError('swarm unlock needs --key-file');
+    if (flags['key-file'] === undefined) throw new UsageError('"swarm unlock" requires --key-file');
     await engine.post('/swarm/unlock', { UnlockKey: await wordIn(flags['key-file']) });
   },
 });
 
 const leave = command({
   name: 'leave',
-  about: 'Take this host out of its cluster',
-  flags: { force: { about: 'Leave also as a manager' } },
+  about: 'Leave the cluster',
+  flags: { force: { about: 'Leave even if this node is a manager' } },
   examples: ['shoal swarm leave', 'shoal swarm leave --force'],
   async run({ engine, flags }) {
     await engine.post(`/swarm/leave${flags.force ? '?force=1' : ''}`);
@@ -146,6 +162,6 @@ const leave = command({
 
 export const swarm: Group = {
   name: 'swarm',
-  about: 'Start, join, unlock and leave a cluster',
+  about: 'Manage cluster membership',
   commands: [init, join, joinToken, unlockKey, unlock, leave],
 };

@@ -16,22 +16,29 @@ type Token = Readonly<{
 
 const create = command({
   name: 'create',
-  about: 'Make a token of a user for a program, and print it this one time',
+  about: 'Create an API token for a user. The token is printed only once',
   takes: 'NAME',
   flags: {
-    user: { value: 'NAME', about: 'User whose rights it has' },
-    role: { value: 'ROLE', about: 'Let it do less than its user: viewer or operator' },
+    user: { value: 'NAME', about: 'User whose permissions the token has (required)' },
+    role: {
+      value: 'ROLE',
+      about: "Restrict the token to a lower role than its user's: viewer or operator",
+    },
     ...SCOPE_FLAGS,
-    expires: { value: 'DURATION', about: 'End it after this time, for example 720h' },
+    expires: {
+      value: 'DURATION',
+      about: 'Time until the token expires, for example 720h (default: never)',
+    },
   },
   examples: ['shoal token create deploy --user ci --prefix shop_ --expires 720h'],
   async run({ engine, flags, rest }) {
     const name = one(rest, 'a name');
-    if (flags.user === undefined) throw new UsageError('use --user to say whose token it is');
+    if (flags.user === undefined)
+      throw new UsageError('--user is required: specify the user who owns the token');
     const lifeMs = flags.expires === undefined ? 0 : parseDuration(flags.expires);
     if (lifeMs === undefined || (flags.expires !== undefined && lifeMs < 1)) {
       throw new UsageError(
-        `"${flags.expires}" is not a valid duration: use hours and minutes, for example 720h`,
+        `invalid --expires "${flags.expires}": expected a duration, for example 720h`,
       );
     }
     const made = await engine.post<{ Secret: string }>('/tokens/create', {
@@ -47,7 +54,7 @@ const create = command({
 
 const ls = command({
   name: 'ls',
-  about: 'List tokens, without their secrets',
+  about: 'List API tokens',
   examples: ['shoal token ls'],
   async run({ engine, flags }) {
     const tokens = await engine.get<readonly Token[]>('/tokens');
@@ -57,7 +64,7 @@ const ls = command({
         token.ID,
         token.Name,
         token.User,
-        token.Role || 'as its user',
+        token.Role || 'same as user',
         scopeText(token),
         token.ExpiresAt === null ? 'never' : timeText(token.ExpiresAt),
       ]),
@@ -67,11 +74,11 @@ const ls = command({
 
 const rm = command({
   name: 'rm',
-  about: 'Remove tokens: who uses them is refused at once',
+  about: 'Revoke one or more API tokens immediately',
   takes: 'TOKEN...',
   examples: ['shoal token rm deploy'],
   async run({ engine, rest }) {
-    for (const token of some(rest, 'at least one name or id of a token')) {
+    for (const token of some(rest, 'a token name or ID')) {
       await engine.remove(`/tokens/${encodeURIComponent(token)}`);
       printLine(token);
     }
@@ -80,6 +87,6 @@ const rm = command({
 
 export const token: Group = {
   name: 'token',
-  about: 'Manage tokens by which programs use the API',
+  about: 'Manage API tokens',
   commands: [create, ls, rm],
 };

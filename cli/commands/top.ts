@@ -4,8 +4,8 @@ import { isTerminal, put } from '../output/io/output.ts';
 
 export const top = command({
   name: 'top',
-  about: 'Show the load of scaled services against their targets',
-  flags: { 'no-stream': { about: 'Print once and exit, also on a terminal' } },
+  about: 'Show a live view of the load and targets of autoscaled services',
+  flags: { 'no-stream': { about: 'Print the table once instead of updating it' } },
   examples: ['shoal top', 'shoal top --no-stream'],
   async run({ engine, flags }) {
     const isLive = isTerminal() && flags.format !== 'json' && !flags['no-stream'];

@@ -17,13 +17,14 @@ type User = Readonly<{
 const RIGHTS = {
   ...SCOPE_FLAGS,
   'use-hosts': {
-    about: 'Also allow containers without a service, builds and mounts of hosts: this equals root',
+    about:
+      'Allow standalone containers, builds and host mounts. This is equivalent to root access on the hosts',
   },
 } as const satisfies Flags;
 const PASSWORD = {
   'password-file': {
     value: 'FILE',
-    about: 'Read the password for the dashboard from a file, - for standard input',
+    about: 'Read the dashboard password from a file, or "-" for standard input',
   },
 } as const satisfies Flags;
 
@@ -34,7 +35,7 @@ const add = command({
   about: 'Add a user',
   takes: 'NAME',
   flags: {
-    role: { value: 'ROLE', about: 'viewer (default), operator or admin' },
+    role: { value: 'ROLE', about: 'Role of the user: viewer (default), operator or admin' },
     ...RIGHTS,
     ...PASSWORD,
   },
@@ -54,9 +55,7 @@ const add = command({
     });
     printLine(made.Name);
     if (made.IsFirst === true) {
-      warn(
-        'the cluster has users now: clients with certificates need a user with the name in their certificate',
-      );
+      warn('access control is now enabled: the name in a client certificate must match a user');
     }
   },
 });
@@ -82,11 +81,11 @@ const ls = command({
 
 const rm = command({
   name: 'rm',
-  about: 'Remove users with their tokens, and sign them out',
+  about: 'Remove one or more users, and revoke their tokens and sessions',
   takes: 'NAME...',
   examples: ['shoal user rm ann'],
   async run({ engine, rest }) {
-    for (const name of some(rest, 'at least one name')) {
+    for (const name of some(rest, 'a user name')) {
       await engine.remove(path(name));
       printLine(name);
     }
@@ -95,14 +94,14 @@ const rm = command({
 
 const role = command({
   name: 'role',
-  about: 'Change what a user may do: role and scope as a whole',
+  about: 'Replace the role and scope of a user',
   takes: 'NAME ROLE',
   flags: RIGHTS,
   examples: ['shoal user role ann operator --prefix shop_', 'shoal user role ann admin'],
   async run({ engine, flags, rest }) {
     const [name, wanted, ...more] = rest;
     if (name === undefined || wanted === undefined || more.length > 0) {
-      throw new UsageError('this command takes a name and a role');
+      throw new UsageError('this command requires exactly two arguments: a user name and a role');
     }
     await engine.post(`${path(name)}/update`, {
       Role: wanted,
@@ -115,14 +114,17 @@ const role = command({
 
 const password = command({
   name: 'password',
-  about: 'Set a password for the dashboard, and end the sessions of before',
+  about: "Set the dashboard password of a user, and revoke the user's sessions",
   takes: 'NAME',
   flags: PASSWORD,
   examples: ['shoal user password ann --password-file password.txt'],
   async run({ engine, flags, rest }) {
     const name = one(rest, 'a name');
     const file = flags['password-file'];
-    if (file === undefined) throw new UsageError('use --password-file FILE, - for standard input');
+    if (file === undefined)
+      throw new UsageError(
+        '--password-file is required: specify a file, or "-" for standard input',
+      );
     await engine.post(`${path(name)}/update`, { Password: await wordIn(file) });
     printLine(name);
   },
@@ -130,7 +132,7 @@ const password = command({
 
 const link = command({
   name: 'link',
-  about: 'Print a secret that signs a user in once, within ten minutes',
+  about: 'Print the secret for a one-time sign-in link that is valid for 10 minutes',
   takes: 'NAME',
   examples: ['shoal user link ann'],
   async run({ engine, rest }) {
@@ -138,17 +140,17 @@ const link = command({
       `${path(one(rest, 'a name'))}/link`,
     );
     printLine(made.Secret);
-    warn(`works once, until ${timeText(made.ExpiresAt)}`);
+    warn(`this secret can be used once, until ${timeText(made.ExpiresAt)}`);
   },
 });
 
 const unbind = command({
   name: 'unbind',
-  about: 'Let another OpenID Connect account sign in as these users, and end their sessions',
+  about: 'Unbind users from their OpenID Connect accounts, and revoke their sessions',
   takes: 'NAME...',
   examples: ['shoal user unbind ann@example.org'],
   async run({ engine, rest }) {
-    for (const name of some(rest, 'at least one name')) {
+    for (const name of some(rest, 'a user name')) {
       await engine.post(`${path(name)}/unbind`);
       printLine(name);
     }
@@ -157,6 +159,6 @@ const unbind = command({
 
 export const user: Group = {
   name: 'user',
-  about: 'Say who may use the cluster, on a manager',
+  about: 'Manage users and their permissions (managers only)',
   commands: [add, ls, rm, role, password, link, unbind],
 };

@@ -7,70 +7,73 @@ import { backupVolume, restoreVolume } from '../volume/io/volume-file.ts';
 
 const backup = command({
   name: 'backup',
-  about: 'Write the files of a volume of this host to a file',
+  about: 'Back up a volume on this host to an archive',
   takes: 'VOLUME FILE',
-  flags: { pause: { about: 'Pause the containers that use the volume meanwhile' } },
+  flags: { pause: { about: 'Pause the containers that use the volume during the backup' } },
   examples: ['shoal volume backup data data.tar.gz --pause'],
   async run({ engine, flags, rest }) {
     const [name, file] = two(rest);
     const bytes = await backupVolume(engine, name, file, flags.pause === true, showBytes('read'));
     clearProgress();
-    printLine(`${bytes} bytes of volume ${name} are in ${file}`);
+    printLine(`backed up volume ${name} (${bytes} bytes) to ${file}`);
   },
 });
 
 const restore = command({
   name: 'restore',
-  about: 'Make a volume of such a file, or fill an empty one that no container has',
+  about: 'Restore an archive into a new volume, or into an empty volume that no container uses',
   takes: 'VOLUME FILE',
   examples: ['shoal volume restore data data.tar.gz'],
   async run({ engine, rest }) {
     const [name, file] = two(rest);
     await restoreVolume(engine, name, file, showBytes('sent'));
     clearProgress();
-    printLine(`volume ${name} is as it was in ${file}`);
+    printLine(`restored volume ${name} from ${file}`);
   },
 });
 
 const move = command({
   name: 'move',
-  about: 'Copy a volume to another node, and have the services that use it go on there',
+  about: 'Copy a volume to another node, and move the tasks that use it to that node',
   takes: 'VOLUME',
   flags: {
-    to: { value: 'NODE', about: 'Where it shall be' },
-    from: { value: 'NODE', about: 'Where it is, if several nodes have one of that name' },
-    'remove-source': { about: 'Remove it at the old place afterwards' },
+    to: { value: 'NODE', about: 'Destination node (required)' },
+    from: { value: 'NODE', about: 'Source node, if several nodes have a volume with this name' },
+    'remove-source': { about: 'Remove the volume from the source node after the move' },
   },
   examples: ['shoal volume move data --to h2', 'shoal volume move data --from h1 --to h2'],
   async run({ engine, flags, rest }) {
     const name = one(rest, 'a volume');
-    if (flags.to === undefined) throw new UsageError('say where it shall be: --to NODE');
+    if (flags.to === undefined)
+      throw new UsageError('--to is required: specify the destination node');
     const { to, from } = flags;
     const wanted = { volume: name, to, from, removeSource: flags['remove-source'] === true };
     const { services, idle, ...moved } = await untilStopped(
-      { note: 'stopping', reason: `stopped: volume ${name} stays where it was` },
+      { note: 'stopping', reason: `interrupted: volume ${name} was not moved` },
       (signal) => moveVolume(engine, wanted, showBytes('copied'), signal),
     );
     clearProgress();
-    printLine(`volume ${name} is on ${moved.to}`);
-    for (const service of services) printLine(`${service} goes on there`);
+    printLine(`moved volume ${name} to ${moved.to}`);
+    for (const service of services) printLine(`service ${service} resumes on ${moved.to}`);
     for (const service of idle) {
       const bind = `docker service update --constraint-add node.hostname==${moved.to} ${service}`;
-      printLine(`${service} has no tasks now, and may start on any node: bind it by "${bind}"`);
+      printLine(
+        `service ${service} has no tasks and can later start on any node: to pin it, run "${bind}"`,
+      );
     }
-    if (!wanted.removeSource) printLine(`${moved.from} still has the old files`);
+    if (!wanted.removeSource) printLine(`the original volume remains on ${moved.from}`);
   },
 });
 
 function two([name, file, ...more]: readonly string[]): readonly [string, string] {
   if (name === undefined || file === undefined || more.length > 0) {
-    throw new UsageError('give a volume and a file');
+    throw new UsageError('this command requires exactly two arguments: a volume and a file');
   }
   return [name, file];
 }
 
 export const volume: Group = {
   name: 'volume',
-  about: "Back up and restore a host's volumes, and move them to others",
+  about: 'Back up, restore and move volumes',
   commands: [backup, restore, move],
 };

@@ -37,7 +37,7 @@ export function judge(request: BrowserRequest, door: Door): Verdict {
   }
   const isOwnOrigin = origin === undefined ? method === 'GET' : origin === `http://${host}`;
   if (!isOwnOrigin || (site !== undefined && site !== 'same-origin' && site !== 'none')) {
-    return refuse(403, 'requests from other pages are not allowed');
+    return refuse(403, 'cross-origin requests are not allowed');
   }
   if (!isSame(cookieIn(request.cookie ?? '', cookieName(door)), door.token)) return notAllowed();
   const start = `/${door.room}/`;

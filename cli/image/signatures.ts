@@ -19,7 +19,10 @@ export async function signImage(
     Payload: Buffer.from(payload).toString('base64'),
     Signature: signatureOf(payload, key),
   });
-  const where = StoredAs === '' ? 'kept on this host: no registry has the image' : StoredAs;
+  const where =
+    StoredAs === ''
+      ? 'signature stored on this host, because the image is not in a registry'
+      : StoredAs;
   return `${name}: signed ${Digest} (${where})`;
 }
 

@@ -23,7 +23,7 @@ export function cronText(service: ServiceJson, nowMs: number): string {
       ? 'Last run: none yet'
       : `Last run: ${last}, ${ageText(nowMs - Date.parse(last))} ago`,
     next === undefined
-      ? 'Next run: none, it is suspended'
+      ? 'Next run: none (the schedule is suspended)'
       : `Next run: ${next}, in ${ageText(Date.parse(next) - nowMs)}`,
     '',
   ].join('\n');

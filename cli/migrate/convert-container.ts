@@ -80,9 +80,10 @@ export function convertContainer(
     host.securityOptions.includes('name=no-new-privileges') &&
     !options.some((option) => option.startsWith('no-new-privileges'));
   if (host.securityOptions.includes('name=userns') && HostConfig.UsernsMode !== 'host') {
-    notes.push('runs without the user namespace that userns-remap gave it in Docker');
+    notes.push('will run without the user namespace that userns-remap provides in Docker');
   }
-  if (container.State.Status === 'paused') notes.push('is paused in Docker, and runs here');
+  if (container.State.Status === 'paused')
+    notes.push('is paused in Docker, but will not be paused in Shoal');
   return {
     name: nameOf(container),
     body: {
@@ -117,7 +118,9 @@ export function convertContainer(
       NetworkingConfig: { EndpointsConfig: Object.fromEntries(endpoints) },
     },
     problems: HostConfig.AutoRemove
-      ? ['it was started with --rm, and is gone once it stops: start it anew here']
+      ? [
+          'the container was started with --rm, so Docker removes it when it stops: recreate it manually in Shoal',
+        ]
       : [],
     notes,
   };
@@ -163,7 +166,10 @@ function convertEndpoint(
   const network = host.networks.find((one) => one.name === name);
   const address = IPAMConfig?.IPv4Address || IPAMConfig?.IPv6Address;
   const losesAddress = Boolean(address) && !network?.keepsSubnet;
-  if (losesAddress) notes.push(`gets another address than ${address}: ${name} gets another subnet`);
+  if (losesAddress)
+    notes.push(
+      `will not keep the address ${address}, because network ${name} gets a different subnet`,
+    );
   const addresses = losesAddress ? { LinkLocalIPs: IPAMConfig?.LinkLocalIPs ?? [] } : IPAMConfig;
   // Before version 28, Docker derives a MAC address with this prefix from the IP address.
   const keepsMac =

@@ -51,11 +51,13 @@ export function convertNetwork(
   if (ConfigFrom?.Network) {
     if (Driver === 'bridge' && besideOld) {
       problems.push(
-        `Docker's bridge has the subnet of ${ConfigFrom.Network} here: create this network by hand with another one`,
+        `a Docker bridge on this host already uses the subnet of ${ConfigFrom.Network}: create this network manually with a different subnet`,
       );
     }
     const notes = isNodeLocal
-      ? [`each host needs its ${ConfigFrom.Network}: run this command there first`]
+      ? [
+          `requires the configuration network ${ConfigFrom.Network} on every host: run this command on each host first`,
+        ]
       : [];
     return { body: { ...common, ConfigFrom }, problems, notes };
   }
@@ -78,7 +80,9 @@ export function convertNetwork(
     },
     problems,
     notes:
-      isBridge && besideOld ? ["gets another subnet: Docker's bridge has the old one here"] : [],
+      isBridge && besideOld
+        ? ['gets a different subnet, because a Docker bridge on this host uses the original subnet']
+        : [],
   };
 }
 

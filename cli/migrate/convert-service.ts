@@ -34,11 +34,12 @@ export function convertService(
   const { ContainerSpec: container, ...task } = spec.TaskTemplate;
   const problems: string[] = [];
   if (container === undefined || (task.Runtime ?? 'container') !== 'container') {
-    problems.push(`its tasks are no containers, but of the runtime "${task.Runtime}"`);
+    problems.push(`the task runtime "${task.Runtime}" is not supported`);
   }
-  if (container?.Privileges?.CredentialSpec) problems.push('credential specs are for Windows');
+  if (container?.Privileges?.CredentialSpec)
+    problems.push('credential specs are only supported on Windows');
   if (container?.Configs?.some(({ Runtime }) => Runtime !== undefined && Runtime !== null)) {
-    problems.push('it uses a config as a credential spec');
+    problems.push('using a config as a credential spec is not supported');
   }
   const given = task.Networks?.length ? task.Networks : spec.Networks;
   const networks = (given ?? []).map((one) => ({
@@ -77,15 +78,19 @@ export function convertService(
     problems,
     notes: [
       ...(container?.Mounts?.some(({ Type, Source }) => Type === 'volume' && !Source)
-        ? ['its anonymous volumes start empty, as they do for every new task']
+        ? ['anonymous volumes start empty, as for every new task']
         : []),
-      ...(isHeld ? [`stays on ${home}, where its volume is (a constraint is added)`] : []),
-      ...(hasHome && !isHeld ? ['keep it by a constraint where its volume is copied to'] : []),
+      ...(isHeld
+        ? [`a constraint is added to pin the service to ${home}, which has its volume`]
+        : []),
+      ...(hasHome && !isHeld
+        ? ['add a constraint to pin the service to the node that its volume is copied to']
+        : []),
       ...own.flatMap((text) => {
         const [, hostname = ''] = /^\s*node\.hostname\s*==\s*(\S+)\s*$/.exec(text) ?? [];
         return hostname === '' || names.here.has(hostname)
           ? []
-          : [`no node here is called ${hostname}, as its constraint says`];
+          : [`a constraint requires node ${hostname}, which is not in the Shoal cluster`];
       }),
     ],
   };

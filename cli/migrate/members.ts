@@ -92,7 +92,7 @@ export function serviceMember(
     .map(({ PublishedPort, Protocol = 'tcp' }) => `port ${PublishedPort}/${Protocol}`);
   const { ReplicatedJob, GlobalJob } = spec.Mode ?? {};
   const changesLogDriver = !spec.TaskTemplate.LogDriver?.Name && world.logDriver !== now.logDriver;
-  const logNote = `logs to ${now.logDriver}, the default here, instead of Docker's default ${world.logDriver}`;
+  const logNote = `will use Shoal's default log driver ${now.logDriver} instead of Docker's default ${world.logDriver}`;
   const isAsked = options.only.includes(Spec.Name);
   return {
     kind: 'service',
@@ -107,7 +107,7 @@ export function serviceMember(
     notes: [...converted.notes, ...(changesLogDriver ? [logNote] : [])],
     problems:
       (ReplicatedJob ?? GlobalJob) && !isAsked
-        ? [`it is a job, and would run again: use --service ${Spec.Name} if it may`]
+        ? [`migrating a job runs it again: to migrate it anyway, use --service ${Spec.Name}`]
         : converted.problems,
     old,
     converted,
@@ -169,7 +169,10 @@ export function containerMember(
     networks: Object.keys(old.NetworkSettings.Networks ?? {}),
     ports: NetworkMode === 'host' ? [ALL_PORTS] : bound,
     notes: converted.notes,
-    problems: [...converted.problems, ...(image === undefined ? ['its image is gone'] : [])],
+    problems: [
+      ...converted.problems,
+      ...(image === undefined ? ['its image no longer exists in Docker'] : []),
+    ],
     old,
     converted,
     wasStopped,

@@ -76,9 +76,11 @@ function waits(
   const ports = beside && member.runs && !options.stopOld ? member.ports : [];
   return [
     ...(ports.length > 0
-      ? [`the old one has ${ports.join(', ')}: use --stop-old, which stops it first`]
+      ? [`uses ${ports.join(', ')} in Docker: use --stop-old to stop it there first`]
       : []),
-    ...member.volumes.filter((name) => waiting.has(name)).map((name) => `its volume ${name} waits`),
+    ...member.volumes
+      .filter((name) => waiting.has(name))
+      .map((name) => `its volume ${name} cannot be copied yet`),
   ];
 }
 
@@ -91,7 +93,11 @@ function planService(
   const item = { kind: 'service', name: member.title } as const;
   const here = standing(member, now);
   if (here === 'foreign') {
-    return { ...item, verdict: 'there', notes: ['made without this command: left alone'] };
+    return {
+      ...item,
+      verdict: 'there',
+      notes: ['already exists in Shoal and was not created by a migration: skipped'],
+    };
   }
   if (member.problems.length > 0) return { ...item, verdict: 'no', notes: member.problems };
   const stops = stopping.has(member.name) ? member.old.ID : undefined;
@@ -99,13 +105,18 @@ function planService(
   if (here === 'same') {
     if (stops === undefined) return { ...item, verdict: 'there', notes: [] };
     const job = { make: undefined, stops, hosts };
-    return { ...item, verdict: 'stop', notes: ['runs here: the old one is stopped'], job };
+    return {
+      ...item,
+      verdict: 'stop',
+      notes: ['already runs in Shoal, and will be stopped in Docker'],
+      job,
+    };
   }
   const reasons = waits(member, waiting, clusterBeside, context);
   if (reasons.length > 0) return { ...item, verdict: 'wait', notes: reasons };
   const elsewhere = member.volumes.length > 0 ? hosts.filter((one) => one !== old.hostname) : [];
   if (elsewhere.length > 0 && !options.volumesCopied) {
-    const next = `run this command on ${elsewhere.join(', ')} for its volumes, then here with --volumes-copied`;
+    const next = `run this command on ${elsewhere.join(', ')} to copy its volumes, then on this host with --volumes-copied`;
     if (stops === undefined && member.runs) {
       return { ...item, verdict: 'wait', notes: [`use --stop-old; then ${next}`] };
     }
@@ -116,8 +127,8 @@ function planService(
   const make = { body: member.converted.body, update: existing?.ID };
   const notes = [
     ...member.notes,
-    ...(stops === undefined ? [] : ['the old one is stopped first']),
-    ...(stops === undefined && member.runs ? ['the old one runs on as well'] : []),
+    ...(stops === undefined ? [] : ['will be stopped in Docker first']),
+    ...(stops === undefined && member.runs ? ['also keeps running in Docker'] : []),
   ];
   return { ...item, verdict: 'make', notes, job: { make, stops, hosts } };
 }
@@ -131,7 +142,11 @@ function planContainer(
   const item = { kind: 'container', name: member.title } as const;
   const here = standing(member, now);
   if (here === 'foreign' || here === 'changed') {
-    return { ...item, verdict: 'there', notes: ['another container has this name: left alone'] };
+    return {
+      ...item,
+      verdict: 'there',
+      notes: ['a different container with this name exists in Shoal: skipped'],
+    };
   }
   if (member.problems.length > 0) return { ...item, verdict: 'no', notes: member.problems };
   const stops = stopping.has(member.name) ? member.old.Id : undefined;
@@ -142,9 +157,9 @@ function planContainer(
   const starts = member.runs || member.wasStopped;
   const notes = [
     ...member.notes,
-    ...(stops === undefined ? [] : ['the old one is stopped first']),
-    ...(stops === undefined && member.runs ? ['the old one runs on as well'] : []),
-    ...(starts ? [] : ['is not started: the old one does not run']),
+    ...(stops === undefined ? [] : ['will be stopped in Docker first']),
+    ...(stops === undefined && member.runs ? ['also keeps running in Docker'] : []),
+    ...(starts ? [] : ['will not be started, because it is not running in Docker']),
   ];
   const { body } = member.converted;
   const marked = starts

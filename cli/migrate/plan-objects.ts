@@ -20,7 +20,9 @@ export function planNode(node: Node, { nodes }: NewWorld): Item<NodeJob> | undef
     ...(Availability === 'active' ? [] : [`availability ${Availability}`]),
   ];
   if (here === undefined) {
-    const notes = [`${words.join(', ')}: no node here has this hostname yet; run this again then`];
+    const notes = [
+      `${words.join(', ')}: no Shoal node has this hostname; run this command again after the node joins`,
+    ];
     return { ...item, verdict: 'wait', notes };
   }
   const own = here.Spec.Labels ?? {};
@@ -40,7 +42,11 @@ export function planImage(image: Image, { images }: NewWorld): Item<ImageJob> {
   const isNamed = names.every((each) => images.has(each));
   if (isNamed && images.has(image.Id)) return { ...item, verdict: 'there', notes: [] };
   if (isNamed && names.length > 0) {
-    return { ...item, verdict: 'there', notes: ['another image has this name here: left alone'] };
+    return {
+      ...item,
+      verdict: 'there',
+      notes: ['a different image with this name exists in Shoal: skipped'],
+    };
   }
   const job = { names: names.length > 0 ? names : [image.Id], bytes: image.Size };
   return { ...item, verdict: 'make', notes: [], job };
@@ -55,7 +61,7 @@ export function planNetwork(
   const item = { kind: 'network', name: network.Name } as const;
   const here = now.networks.find(({ Name }) => Name === network.Name);
   if (here !== undefined && here.Driver !== network.Driver) {
-    const notes = [`a network of this name is there with the driver ${here.Driver}`];
+    const notes = [`a network with this name exists in Shoal with the driver ${here.Driver}`];
     return { ...item, verdict: 'no', notes };
   }
   if (here !== undefined) return { ...item, verdict: 'there', notes: [] };
@@ -74,12 +80,16 @@ export function planFile(
   const same = here.find((other) => other.Spec.Name === Spec.Name);
   if (Spec.Driver && !same?.Spec.Driver) {
     const notes = [
-      `its content comes from the driver "${Spec.Driver.Name}": run the plugin on the managers here, and create the secret by "docker secret create --driver"`,
+      `its content comes from the driver "${Spec.Driver.Name}": run the plugin on the Shoal managers, and create the secret with "docker secret create --driver"`,
     ];
     return { ...item, verdict: 'no', notes };
   }
   if (same !== undefined && same.Spec.Data !== Spec.Data) {
-    return { ...item, verdict: 'no', notes: [`a ${kind} of this name has other content here`] };
+    return {
+      ...item,
+      verdict: 'no',
+      notes: [`a ${kind} with this name exists in Shoal with different content`],
+    };
   }
   if (same !== undefined) return { ...item, verdict: 'there', notes: [] };
   const { Name, Labels, Data, Templating } = Spec;

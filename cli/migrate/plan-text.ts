@@ -3,11 +3,11 @@ import { type Item, itemsOf, type Plan, type Verdict } from './plan-types.ts';
 import type { Return } from './rollback.ts';
 
 const WORDS: Readonly<Record<Verdict, string>> = {
-  make: 'take over',
-  stop: 'stop the old one',
-  there: 'is there',
-  wait: 'later',
-  no: 'cannot',
+  make: 'migrate',
+  stop: 'stop in Docker',
+  there: 'exists',
+  wait: 'deferred',
+  no: 'cannot migrate',
 };
 
 export function planText(plan: Plan): string {
@@ -18,7 +18,7 @@ export function planText(plan: Plan): string {
     [...sizeOf(item), ...item.notes].join('; '),
   ]);
   const notes = plan.notes.map((note) => `${note}\n`).join('');
-  if (rows.length === 0) return `${notes}There is nothing to take over.\n`;
+  if (rows.length === 0) return `${notes}There is nothing to migrate.\n`;
   return `${notes}${table(['WHAT', 'NAME', 'PLAN', 'NOTES'], rows)}`;
 }
 
@@ -29,13 +29,14 @@ function sizeOf({ kind, job }: Item): string[] {
 }
 
 export function rollbackText(returns: readonly Return[]): string {
-  if (returns.length === 0) return 'Nothing there was stopped by this command.\n';
+  if (returns.length === 0)
+    return 'There is nothing to roll back: no migration has stopped anything in Docker.\n';
   const rows = returns.map(({ kind, name, here }) => [
     kind,
     name,
     here === undefined
-      ? 'start the old one'
-      : 'remove the one here, start the old one; its volumes here stay',
+      ? 'restart in Docker'
+      : 'remove from Shoal (volumes are kept) and restart in Docker',
   ]);
   return table(['WHAT', 'NAME', 'PLAN'], rows);
 }

@@ -44,14 +44,16 @@ export function planVolume(
     case 'there':
       return { ...item, verdict: 'there', notes: [] };
     case 'busy': {
-      const way = old.role === 'worker' ? 'stop its service on a manager there' : 'use --stop-old';
+      const way = old.role === 'worker' ? 'stop its service on a Docker manager' : 'use --stop-old';
       const notes = [
-        `in use by ${busy}: ${way}, or --live for a copy whose files may not fit together`,
+        `in use by ${busy}: ${way}, or use --live and accept a possibly inconsistent copy`,
       ];
       return { ...item, verdict: 'wait', notes };
     }
     case 'used-here': {
-      const notes = ['the old one has changed since it was copied: remove what uses the copy here'];
+      const notes = [
+        'changed in Docker since it was copied: remove the Shoal containers that use the outdated copy',
+      ];
       return { ...item, verdict: 'wait', notes };
     }
     case 'make': {
@@ -68,9 +70,11 @@ export function planVolume(
       };
       const here = now.volumes.get(Name);
       const notes = [
-        ...(copies ? [] : ['its files stay where they are']),
-        ...(busy === '' ? [] : [`copied while ${busy} may write: files may not fit together`]),
-        ...(here === undefined || here.isEmpty ? [] : ['takes the place of an earlier copy']),
+        ...(copies ? [] : ['the files are on a device or managed by a plugin, and are not copied']),
+        ...(busy === ''
+          ? []
+          : [`may be inconsistent, because ${busy} can write to it during the copy`]),
+        ...(here === undefined || here.isEmpty ? [] : ['replaces an earlier copy']),
       ];
       const spec = {
         Name,

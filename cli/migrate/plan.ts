@@ -62,7 +62,7 @@ function chosenMembers(
   const { only } = options;
   const missing = only.filter((name) => !all.some(({ title }) => title === name));
   if (missing.length > 0) {
-    throw new Error(`no service or container there is called ${missing.join(', ')}`);
+    throw new Error(`no such service or container in Docker: ${missing.join(', ')}`);
   }
   return only.length === 0 ? all : all.filter(({ title }) => only.includes(title));
 }
@@ -84,7 +84,7 @@ function withLans(member: Member, { networks }: OldWorld): Member {
     ports: [...member.ports, ...lans.map((lan) => `addresses on ${lan}`)],
     notes: [
       ...member.notes,
-      ...lans.map((lan) => `move all on ${lan} at once, or addresses clash`),
+      ...lans.map((lan) => `migrate everything on ${lan} together to avoid address conflicts`),
     ],
   };
 }
@@ -136,7 +136,7 @@ function withCauses(member: Member, refused: readonly Item[]): Member {
   const causes = refused.filter(({ kind, name }) =>
     needed[kind as keyof typeof needed].includes(name),
   );
-  const words = causes.map(({ kind, name }) => `its ${kind} ${name} cannot be taken over`);
+  const words = causes.map(({ kind, name }) => `its ${kind} ${name} cannot be migrated`);
   return { ...member, problems: [...member.problems, ...words] };
 }
 
@@ -169,17 +169,17 @@ function notesOf({ role }: OldWorld, { isManager }: NewWorld, clusterBeside: boo
   return [
     ...(role === 'worker'
       ? [
-          'This host is a worker of the old cluster: services, networks, configs, secrets and labels come from a manager.',
+          'This host is a Docker Swarm worker. To migrate services, networks, configs, secrets and node labels, run this command on a manager.',
         ]
       : []),
     ...(role === 'manager' && !isManager
       ? [
-          'This host is no manager of a cluster of Shoal: services, networks, configs, secrets and labels wait for one.',
+          'This host is not a Shoal manager, so services, networks, configs, secrets and node labels are not migrated yet.',
         ]
       : []),
     ...(role === 'manager' && isManager && clusterBeside
       ? [
-          'Both clusters have hosts in common: a published port is answered by one of them at a time.',
+          'Docker Swarm and Shoal share hosts. Only one of them can serve a published port at a time.',
         ]
       : []),
   ];

@@ -49,7 +49,9 @@ export function placementText(explained: ExplanationJson): string {
       Hostname,
       String(all),
       String(own),
-      Refusal === undefined ? `yes${Next ? ', the next one' : ''}` : `no: ${Refusal}`,
+      Refusal === undefined
+        ? `yes${Next ? ', preferred for the next task' : ''}`
+        : `no: ${Refusal}`,
     ]),
   );
   const moves = Rebalancing === undefined ? '' : `\nRebalancing: ${Rebalancing}\n`;
@@ -63,7 +65,7 @@ export function plansOutput(plans: readonly PlanJson[]): Output {
 
 function planText({ ServiceName, Tasks, Displaced = [], MoreTasks, Kept, Note }: PlanJson): string {
   const count = Tasks.length + MoreTasks;
-  const kept = Kept === 0 ? '' : `, ${Kept} ${Kept === 1 ? 'stays' : 'stay'}`;
+  const kept = Kept === 0 ? '' : `, ${Kept} ${Kept === 1 ? 'is unchanged' : 'are unchanged'}`;
   const lines = [
     `${ServiceName}: ${count} ${count === 1 ? 'task changes' : 'tasks change'}${kept}`,
   ];
@@ -71,12 +73,13 @@ function planText({ ServiceName, Tasks, Displaced = [], MoreTasks, Kept, Note }:
     const rows = Tasks.map(({ Name, From = '-', To, Reason }) => [
       Name,
       From,
-      To ?? (Reason === undefined ? '-' : `waits: ${Reason}`),
+      To ?? (Reason === undefined ? '-' : `pending: ${Reason}`),
     ]);
     lines.push(table(['TASK', 'NOW', 'THEN'], rows).trimEnd());
   }
   if (MoreTasks > 0) lines.push(`and ${MoreTasks} more`);
-  for (const { Name, From, Reason } of Displaced) lines.push(`${Name} on ${From} stops: ${Reason}`);
+  for (const { Name, From, Reason } of Displaced)
+    lines.push(`${Name} on ${From} would be preempted: ${Reason}`);
   if (Note !== undefined) lines.push(`The update would not complete: ${Note}`);
   return `${lines.join('\n')}\n`;
 }

@@ -4,8 +4,7 @@ import { type Engine, EngineError } from '../engine/io/engine.ts';
 import type { ServiceJson } from '../engine/types.ts';
 import type { PlanJson } from './placement.ts';
 
-const FORMS =
-  'create, update, scale or rollback, as after "docker service", or: docker stack deploy';
+const FORMS = '"docker service" with create, update, scale or rollback, or "docker stack deploy"';
 const WORDS = ['create', 'update', 'scale', 'rollback'];
 
 /**
@@ -17,7 +16,7 @@ export function dockerArguments(words: readonly string[]): string[] {
   if (given[0] === 'stack' && given[1] === 'deploy') return given;
   const [verb = '', ...rest] = given[0] === 'service' ? given.slice(1) : given;
   if (!WORDS.includes(verb)) {
-    throw new UsageError(`service plan cannot try "${words.slice(0, 3).join(' ')}": use ${FORMS}`);
+    throw new UsageError(`cannot plan "${words.slice(0, 3).join(' ')}": use ${FORMS}`);
   }
   // Nothing is really deployed, so docker must not wait for the service to converge.
   return ['service', verb, '--detach', ...rest];
@@ -32,7 +31,7 @@ export async function planOfSpec(engine: Engine, file: string, tree: unknown): P
   const spec: unknown = isObject(first) && isObject(first.Spec) ? first.Spec : first;
   if (!isObject(spec) || !isObject(spec.TaskTemplate)) {
     throw new Error(
-      `${file} is not the spec of a service: use what "docker service inspect" prints, or a JSON object with Name, TaskTemplate and Mode`,
+      `${file} is not a service spec: expected the output of "docker service inspect", or a JSON object with Name, TaskTemplate and Mode`,
     );
   }
   const name = typeof spec.Name === 'string' ? spec.Name : '';

@@ -51,7 +51,7 @@ export function serviceSpec(
 
 function modeOf({ mode = 'replicated', replicas = '1', maxConcurrent }: ServiceFlags): object {
   if (maxConcurrent !== undefined && mode !== 'replicated-job') {
-    throw new Error('--max-concurrent is for --mode replicated-job');
+    throw new Error('--max-concurrent requires --mode replicated-job');
   }
   switch (mode) {
     case 'replicated':
@@ -66,14 +66,17 @@ function modeOf({ mode = 'replicated', replicas = '1', maxConcurrent }: ServiceF
     case 'global-job':
       return { GlobalJob: {} };
     default:
-      throw new Error(`--mode is replicated, global, replicated-job or global-job, not "${mode}"`);
+      throw new Error(
+        `invalid --mode "${mode}": expected replicated, global, replicated-job or global-job`,
+      );
   }
 }
 
 /** Parses a `--publish` value such as `8080:80`, `8080:80/udp` or `80`. */
 function portOf(text: string): object {
   const match = /^(?:(\d+):)?(\d+)(?:\/(tcp|udp|sctp))?$/.exec(text);
-  if (match === null) throw new Error(`--publish is PUBLISHED:TARGET[/tcp|udp], not "${text}"`);
+  if (match === null)
+    throw new Error(`invalid --publish "${text}": expected PUBLISHED:TARGET[/tcp|udp]`);
   return {
     Protocol: match[3] ?? 'tcp',
     TargetPort: Number(match[2]),
@@ -91,7 +94,7 @@ function bytesOf(text: string): number {
 function numberOf(flag: string, text: string): number {
   const value = Number(text);
   if (text.trim() === '' || !Number.isFinite(value) || value < 0)
-    throw new Error(`${flag} is a number, not "${text}"`);
+    throw new Error(`invalid ${flag} "${text}": expected a number`);
   return value;
 }
 
@@ -103,14 +106,16 @@ export function scaledMode(
 ): ServiceSpecJson['Mode'] {
   if (ReplicatedJob) return { ReplicatedJob: { ...ReplicatedJob, TotalCompletions: count } };
   if (Replicated) return { Replicated: { Replicas: count } };
-  throw new Error(`${name} has a task on each node: only replicated services and jobs are scaled`);
+  throw new Error(
+    `cannot scale global service ${name}: only replicated services and replicated jobs can be scaled`,
+  );
 }
 
 /** Parses an argument of `service scale`, such as `web=5`. */
 export function scalePair(text: string): { service: string; replicas: number } {
   const match = /^([^=]+)=(\d+)$/.exec(text);
   if (match?.[1] === undefined)
-    throw new Error(`service scale takes SERVICE=REPLICAS, not "${text}"`);
+    throw new Error(`invalid argument "${text}": expected SERVICE=REPLICAS`);
   return { service: match[1], replicas: Number(match[2]) };
 }
 

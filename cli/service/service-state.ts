@@ -54,9 +54,9 @@ export function serviceState(service: ServiceJson, tasks: readonly TaskJson[]): 
       completed: isDone,
     },
     failure: isStopped
-      ? `its update has stopped: ${UpdateStatus?.Message}`
+      ? `the update is paused: ${UpdateStatus?.Message}`
       : job && !isDone && hasEnded && desired === 0
-        ? `its tasks failed, and are not tried again: ${trouble ?? 'see "service ps"'}`
+        ? `the job's tasks failed and will not be retried: ${trouble ?? 'see "service ps"'}`
         : undefined,
     isRolledBack: UpdateStatus?.State === 'rollback_completed',
     trouble,

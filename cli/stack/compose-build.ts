@@ -13,7 +13,7 @@ export async function composeBuild(
 ): Promise<Output> {
   const project = await readProject([file], ['*']);
   const images = await builtImages(engine, project, projectName ?? project.name);
-  if (images.size === 0) throw new Error(`${file}: no service has build`);
+  if (images.size === 0) throw new Error(`${file}: no service has a build section`);
   const services = Object.fromEntries([...images].map(([name, image]) => [name, { image }]));
   return { json: { services }, text: await yamlText({ services }) };
 }

@@ -26,7 +26,10 @@ export function buildsOfCompose(
         typeof given.value === 'string' ? new Entry({ context: given.value }, given.path) : given;
       const unknown = build.entries.find(([key]) => !KEYS.includes(key));
       if (unknown)
-        throw wrong(unknown[1].path, 'no such key here: use "docker compose build" for it');
+        throw wrong(
+          unknown[1].path,
+          'unsupported build option: use "docker compose build" instead',
+        );
       const text = (key: string, other = '') =>
         build.at(key).isGiven ? build.at(key).text : other;
       const flag = (key: string) => build.at(key).isGiven && build.at(key).flag;

@@ -36,11 +36,11 @@ export async function rotate(
     objects.find(({ Spec }) => Spec.Name === given) ??
     objects.find((each) => firstName(each) === given);
   if (known === undefined) {
-    throw new Error(`there is no ${kind} "${given}": make it by "docker ${kind} create"`);
+    throw new Error(`${kind} "${given}" not found: create it with "docker ${kind} create"`);
   }
   if (known.Spec.Driver) {
     throw new Error(
-      `secret ${given} comes from the driver ${known.Spec.Driver.Name}: change it there, then run "docker service update --force"`,
+      `cannot rotate secret ${given}, because its value comes from the driver ${known.Spec.Driver.Name}: change the value in the driver's store, then run "docker service update --force"`,
     );
   }
   const name = firstName(known);
@@ -54,7 +54,7 @@ export async function rotate(
   const own = found?.Spec.Name ?? `${name}.${version.version}`;
   if (own.length > LONGEST_NAME) {
     throw new Error(
-      `${kind} ${name}: its versions would have names longer than ${LONGEST_NAME} characters`,
+      `cannot rotate ${kind} ${name}: the name with a version suffix would exceed ${LONGEST_NAME} characters`,
     );
   }
   let id = found?.ID;
@@ -81,7 +81,7 @@ export async function rotate(
     );
   }
   for (const why of await removeUnused(engine, kind, earlier)) {
-    warn(`${why}, with its earlier content`);
+    warn(`cannot remove the previous version: ${why}`);
   }
   const left = await engine.get<FileObject[]>(`/${kind}s`);
   if (!left.some(({ Spec }) => Spec.Name === name)) {
@@ -97,7 +97,7 @@ export async function rotate(
   const names = users.map(({ Spec }) => Spec.Name).join(', ');
   printLine(
     users.length === 0
-      ? `No service had earlier content of ${kind} ${name}`
+      ? `No service was using a previous version of ${kind} ${name}`
       : `${kind} ${name} is now ${own} in ${names}`,
   );
 }

@@ -14,16 +14,21 @@ export function changeText({ steps, difference, others }: StackChange): string {
   const removed = new Set(steps.filter(({ kind }) => kind === 'remove').map(({ name }) => name));
   const lines = steps.map((step) => {
     const tasks =
-      step.kind === 'update' ? `: its tasks ${step.replaces ? 'are replaced' : 'run on'}` : '';
+      step.kind === 'update'
+        ? `: its tasks ${step.replaces ? 'are replaced' : 'keep running'}`
+        : '';
     return `${WORDS[step.kind][0]} ${step.name}${tasks}`;
   });
   const kept = others
     .filter((name) => !removed.has(name))
-    .map((name) => `keep service ${name}, which the files do not have: --prune removes it`);
+    .map(
+      (name) =>
+        `keep service ${name}, which is not in the Compose files (use --prune to remove it)`,
+    );
   return [
     ...difference.map(({ kind, text }) => `${SIGNS[kind]}${text}`),
     ...(difference.length > 0 ? [''] : []),
-    ...(lines.length > 0 ? lines : ['Nothing changes.']),
+    ...(lines.length > 0 ? lines : ['No changes.']),
     ...kept,
     '',
   ].join('\n');

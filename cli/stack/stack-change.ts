@@ -110,7 +110,7 @@ export async function stackChange(
       ),
       ...(images === undefined && built.size > 0
         ? [
-            `built when they are deployed, so their images may change: ${[...built.keys()].join(', ')}`,
+            `these services are built during deployment, so their images may change: ${[...built.keys()].join(', ')}`,
           ]
         : []),
     ],
@@ -316,7 +316,7 @@ async function fileChange(
       const kept = isOpen ? first : await presentVersion(engine, kind, version, file.name, isUsed);
       if (isOpen) {
         notes.push(
-          `${kind} ${file.name}: whether its content changes is known once it is deployed`,
+          `${kind} ${file.name}: cannot determine before deployment whether its content changes`,
         );
       }
       const name = kept?.Spec.Name ?? (first ? `${file.name}.${version.version}` : file.name);

@@ -14,7 +14,7 @@ export function parseEnd(text: string): End {
   if (text === '-') return { kind: 'tar' };
   const [, task, path] = /^([^/.:][^/:]*):(.*)$/s.exec(text) ?? [];
   if (task === undefined || path === undefined) return { kind: 'local', path: text };
-  if (path === '') throw new UsageError(`"${text}" names no file: use ${task}:/path`);
+  if (path === '') throw new UsageError(`"${text}" has no path: use ${task}:/path`);
   return { kind: 'task', task, path: path.startsWith('/') ? path : `/${path}` };
 }
 
@@ -42,10 +42,10 @@ export function arrival(
     return { folder: path, name: source.isContent ? '' : source.name };
   }
   if (there !== undefined && source.isFolder) {
-    throw new Error(`cannot copy a folder to ${path}: that is a file`);
+    throw new Error(`cannot copy a directory to ${path}: the destination is a file`);
   }
   if (there === undefined && !source.isFolder && path.endsWith('/')) {
-    throw new Error(`cannot copy to ${path}: there is no such folder`);
+    throw new Error(`cannot copy to ${path}: no such directory`);
   }
   const plain = path.replace(/\/+$/, '');
   const slash = plain.lastIndexOf('/');

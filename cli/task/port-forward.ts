@@ -12,6 +12,6 @@ export function parseForward(text: string): Forward {
   const isRight = forward.remote >= 1 && forward.remote <= HIGHEST && forward.local <= HIGHEST;
   if (isRight) return forward;
   throw new UsageError(
-    `"${text}" is not a pair of ports: use LOCAL:REMOTE, for example 8080:80, or :80 for any free one`,
+    `invalid port mapping "${text}": expected LOCAL:REMOTE, for example 8080:80, or :80 for a free local port`,
   );
 }

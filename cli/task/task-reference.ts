@@ -49,12 +49,12 @@ export function chooseTask(
   const [newest] = meant;
   if (newest !== undefined) {
     const { State, Err } = newest.Status;
-    throw new Error(`${wanted} has no container yet: it is ${State}${Err ? `: ${Err}` : ''}`);
+    throw new Error(`${wanted} has no container yet: the task is ${State}${Err ? `: ${Err}` : ''}`);
   }
   const running = [...new Set(tasks.filter((each) => rank(each) === 0).map(slotOf))];
   const known = running.sort((a, b) => a.localeCompare(b, 'en', { numeric: true })).slice(0, 10);
   const hint = known.map((each) => `${service}.${each}`).join(', ');
   throw new Error(
-    `${wanted} is no task${hint === '' ? ': the service has none' : `: use ${hint}`}`,
+    `task ${wanted} not found${hint === '' ? ': the service has no running tasks' : `: use ${hint}`}`,
   );
 }

@@ -21,11 +21,12 @@ export const hostnameOf = ({ Description, ID }: NodeJson) => Description.Hostnam
 export function findNode(nodes: readonly NodeJson[], reference: string): NodeJson {
   const byId = nodes.find(({ ID }) => ID === reference);
   const named = nodes.filter((node) => hostnameOf(node) === reference);
-  if (named.length > 1) throw new Error(`several nodes are called ${reference}: give an id`);
+  if (named.length > 1)
+    throw new Error(`multiple nodes have the hostname ${reference}: use a node ID`);
   const found = byId ?? named[0];
   if (found !== undefined) return found;
   const known = nodes.map(hostnameOf).sort().slice(0, 10).join(', ');
-  throw new Error(`the cluster has no node ${reference}: it has ${known}`);
+  throw new Error(`node ${reference} not found (available nodes: ${known})`);
 }
 
 /** Returns the node that has the volume. Throws unless exactly one node has it. */
@@ -36,40 +37,42 @@ export function chooseSource(volume: string, asked: readonly Asked[]): Asked {
     error === undefined ? [] : [`${hostnameOf(node)} (${error})`],
   );
   if (first === undefined) {
-    const but = silent.length === 0 ? '' : `; these did not answer: ${silent.join(', ')}`;
-    throw new Error(`no other node has a volume ${volume}${but}`);
+    const but = silent.length === 0 ? '' : `; these nodes did not respond: ${silent.join(', ')}`;
+    throw new Error(`volume ${volume} not found on any other node${but}`);
   }
   if (having.length === 1) return first;
   const names = having.map(({ node }) => hostnameOf(node)).join(', ');
-  throw new Error(`several nodes have a volume ${volume}: choose one by --from: ${names}`);
+  throw new Error(`multiple nodes have a volume named ${volume}: select one with --from: ${names}`);
 }
 
 /** Throws an Error with the reason if the volume cannot be moved between the two nodes. */
 export function checkMove(volume: string, from: Asked, to: Asked): void {
   const [source, target] = [from, to].map(({ node }) => hostnameOf(node));
   for (const { node, error } of [from, to]) {
-    if (error !== undefined) throw new Error(`node ${hostnameOf(node)} does not answer: ${error}`);
+    if (error !== undefined) throw new Error(`cannot query node ${hostnameOf(node)}: ${error}`);
   }
-  if (!from.state?.Present) throw new Error(`node ${source} has no volume ${volume}`);
+  if (!from.state?.Present) throw new Error(`volume ${volume} not found on node ${source}`);
   if (!from.state.Folder) {
     throw new Error(
-      `the files of volume ${volume} are on a device or with a plugin: move them there`,
+      `cannot move volume ${volume}: its files are on a device or managed by a plugin`,
     );
   }
   if (to.state === undefined) return;
   const { Empty, Folder, Users, FreeBytes } = to.state;
   if (!Empty || !Folder) {
-    throw new Error(`node ${target} has a volume ${volume} with files: remove it there first`);
+    throw new Error(
+      `volume ${volume} already exists on node ${target} and is not empty: remove it there first`,
+    );
   }
   if (Users.length > 0) {
     const names = Users.map(({ Name }) => Name).join(', ');
-    throw new Error(`containers on ${target} have a volume ${volume} already: ${names}`);
+    throw new Error(`volume ${volume} on node ${target} is in use by containers: ${names}`);
   }
   if (from.state.UsedBytes >= FreeBytes) {
     const [needed, free] = [from.state.UsedBytes, FreeBytes].map((bytes) =>
       formatBinarySize(bytes, ' '),
     );
-    throw new Error(`no room on ${target}: volume ${volume} takes ${needed}, and ${free} are free`);
+    throw new Error(`not enough free space on ${target}: volume ${volume} needs ${needed}, but only ${free} is available`);
   }
 }
 

@@ -6,7 +6,7 @@ program=build.sh
 . "$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")/../common.sh"
 set -euo pipefail
 cd "$root"
-is_checkout || die "run it in a clone of the repository"
+is_checkout || die "this script must run in a clone of the repository"
 own=$(dpkg --print-architecture)
 arch=${1:-$own}
 out=$(mkdir -p "${2:-dist-debian}" && cd "${2:-dist-debian}" && pwd)
@@ -32,7 +32,7 @@ rm -rf "$lib"/dist/{x86_64,aarch64} "$lib"/deploy/{package.sh,debian}
 mkdir "$work/bin"
 ln -s "$(command -v "$compiler")" "$work/bin/cc"
 PATH="$work/bin:$PATH" sh deploy/native.sh "$lib/dist/$machine"
-[ -x "$lib/dist/$machine/shoal-files" ] || die "the C programs cannot be compiled by $compiler: is its C library installed (libc6-dev)?"
+[ -x "$lib/dist/$machine/shoal-files" ] || die "cannot compile the C helpers with $compiler: is its C library installed (libc6-dev)?"
 npm pack --silent --pack-destination "$work" "node-linux-$node_arch@$node_version" >/dev/null
 mkdir -p "$lib/node_modules/node"
 tar -xf "$work"/node-linux-*.tgz -C "$lib/node_modules/node" --strip-components=1
@@ -44,7 +44,7 @@ cp deploy/debian/shoald.yaml "$tree/etc/shoal/shoald.yaml"
 node --disable-warning=ExperimentalWarning deploy/debian/manual.ts "$tree/usr/share"
 gzip -9n "$tree"/usr/share/man/man*/*
 {
-  printf 'Shoal is under the license below. What it comes with follows, each with its own.\n\n'
+  printf 'Shoal is distributed under the license below. The licenses of its bundled dependencies follow.\n\n'
   cat LICENSE
   find "$lib/node_modules" -iname 'licen[sc]e*' -type f | LC_ALL=C sort | while read -r file; do
     name=${file#"$lib/node_modules/"}

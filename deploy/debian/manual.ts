@@ -10,7 +10,7 @@ import { COMMANDS } from '../../cli/commands/all.ts';
 import { SHOAL_VERSION } from '../../shared/version.ts';
 
 const [, , folder] = process.argv;
-if (folder === undefined) throw new Error('usage: manual.ts FOLDER');
+if (folder === undefined) throw new Error('usage: manual.ts DIRECTORY');
 
 const write = (path: string, text: string) => {
   mkdirSync(dirname(join(folder, path)), { recursive: true });
@@ -55,8 +55,8 @@ write(
     'run containers on a cluster of hosts',
     `.SH SYNOPSIS\n\\fBshoal\\fR \\fICOMMAND\\fR [\\fIFLAG\\fR]... [\\fIARGUMENT\\fR]...
 .SH DESCRIPTION
-A client of the host's daemon. The docker command line works with it, too; this one has what Docker lacks.
-.SH FLAGS OF ALL COMMANDS
+The command-line client for shoald. The docker CLI also works with shoald. shoal adds commands for the features that Docker does not have.
+.SH GLOBAL FLAGS
 ${flagItems(GLOBAL_FLAGS)}.SH COMMANDS
 ${commands
   .map(({ words, command }) => {
@@ -74,13 +74,13 @@ write(
   page(
     'shoald',
     8,
-    "run this host's containers, and the cluster's manager where it is one",
+    'the Shoal daemon, which manages the containers on a host and its cluster membership',
     `.SH SYNOPSIS\n\\fBshoald\\fR [\\fIFLAG\\fR]...
 .SH FLAGS
 ${FLAGS.map(([name, value, about]) => item(`\\fB\\-\\-${roff(name)}\\fR \\fI${roff(value)}\\fR`, about)).join('')}.SH FILES
 .TP
 .I /etc/shoal/shoald.yaml
-Flags without their dashes, and the keys of Docker's daemon.json, as "key: value". An unknown key stops the start with its line.
+Configuration file. Its keys are the flag names without the leading dashes, and the keys of Docker's daemon.json. If a key is unknown, shoald reports the line and does not start.
 .TP
 .I /var/lib/shoal
 State, images and volumes.
@@ -114,7 +114,7 @@ ${commands
     case \${COMP_WORDS[1]} in
 ${nouns.map(({ name, commands: verbs }) => `    ${name}) choices='${words(verbs)}' ;;\n`).join('')}    esac
   fi
-  # Files, where no flag is begun.
+  # Also complete file names, unless the word is a flag.
   mapfile -t COMPREPLY < <(compgen -W "$choices" -- "$word"; [[ $word == -* || $COMP_CWORD -lt 3 ]] || compgen -f -- "$word")
 }
 complete -o filenames -F _shoal shoal

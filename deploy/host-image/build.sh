@@ -15,12 +15,12 @@ amd64) loader=systemd-bootx64.efi fallback=BOOTX64.EFI ;;
 arm64) loader=systemd-bootaa64.efi fallback=BOOTAA64.EFI ;;
 *) die "unknown architecture \"$arch\": use amd64 or arm64" ;;
 esac
-is_checkout || die "run it in a clone of the repository"
+is_checkout || die "this script must run in a clone of the repository"
 [ "$(id -u)" = 0 ] || die "must run as root: use sudo"
 esp_mib=256
-bytes=$(numfmt --from=iec "$size") || die "SIZE: use a size as 4G, not \"$size\""
+bytes=$(numfmt --from=iec "$size") || die "invalid SIZE \"$size\": expected a size such as 4G"
 root_mib=$((bytes / 1048576 - esp_mib - 2))
-[ "$root_mib" -ge 2000 ] || die "SIZE: a host needs at least 3G"
+[ "$root_mib" -ge 2000 ] || die "SIZE must be at least 3G"
 
 missing=''
 need() { command -v "$1" >/dev/null || missing="$missing $2"; }
@@ -40,7 +40,7 @@ mkdir -p "$(dirname "$image")"
 work=$(mktemp -d "$(dirname "$image")/host-image.XXXXXX")
 trap 'rm -rf "$work"' EXIT
 files=$work/files tree=$work/root
-echo "build: making the package" >&2
+echo "build: building the Debian package" >&2
 SHOAL_DEB_COMPRESSION=gzip bash deploy/debian/build.sh "$arch" "$work" >/dev/null
 
 here=deploy/host-image
@@ -61,7 +61,7 @@ packages=(
 read -r -a more <<<"${PACKAGES:-}"
 apt-config dump | grep -iE '^Acquire::(https?|Check|Retries)' >"$work/apt.conf" || true
 mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Origin: Debian' 2>/dev/null | grep -v security | head -n 1 || true)
-echo "build: installing Debian $suite, some minutes" >&2
+echo "build: installing Debian $suite (this takes a few minutes)" >&2
 mmdebstrap --quiet --mode=root --variant=apt --aptopt="$work/apt.conf" --include="$(IFS=,; echo "${packages[*]} ${more[*]}" | tr ' ' ,)" \
   --dpkgopt=force-unsafe-io --dpkgopt='path-exclude=/usr/share/doc/*' --dpkgopt='path-include=/usr/share/doc/*/copyright' \
   --dpkgopt='path-exclude=/usr/share/man/*' --dpkgopt='path-exclude=/usr/share/locale/*' \

@@ -8,19 +8,19 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: 'shoald on {{ $labels.instance }} does not answer'
+          summary: 'shoald on {{ $labels.instance }} is not responding'
       - alert: ShoalNoLeader
         expr: max(shoal_raft_has_leader) == 0
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: 'No manager knows a leader: containers run on, but nothing can be changed or replaced'
+          summary: 'The cluster has no leader: containers keep running, but services cannot be changed and failed tasks are not replaced'
       - alert: ShoalManagerUnreachable
         expr: shoal_raft_members_reachable < shoal_raft_members
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: 'Only {{ $value }} managers answer the leader: one more that fails may cost the quorum'
+          summary: 'Only {{ $value }} managers are reachable from the leader: another failure may cause a loss of quorum'
       - alert: ShoalNodeNotReady
         expr: max by (hostname, role) (shoal_node_ready) == 0
         for: 2m
@@ -40,12 +40,12 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: '{{ $labels.service }} has {{ $value }} running tasks, fewer than it shall have'
+          summary: '{{ $labels.service }} has {{ $value }} running tasks, fewer than desired'
       - alert: ShoalTaskPending
         expr: max(shoal_task_longest_pending_seconds) > 300
         labels: {severity: warning}
         annotations:
-          summary: 'A task has waited for a node for {{ $value | humanizeDuration }}: see docker service ps'
+          summary: 'A task has been pending for {{ $value | humanizeDuration }}: see docker service ps'
       - alert: ShoalBackupFailed
         expr: max(shoal_backup_failed) == 1
         labels: {severity: warning}
@@ -56,7 +56,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: '{{ $labels.service }} is not scaled by {{ $labels.metric }}, which cannot be read'
+          summary: '{{ $labels.service }} cannot be autoscaled on {{ $labels.metric }}, because the metric cannot be read'
       - alert: ShoalContainerNearMemoryLimit
         expr: >-
           container_memory_working_set_bytes / container_spec_memory_limit_bytes > 0.95

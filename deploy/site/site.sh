@@ -41,7 +41,7 @@ host_zone() {
 set_zone() { # set_zone HOST=ZONE
   local h=${1%%=*} zone=${1#*=}
   [[ $h =~ ^h[1-9][0-9]?$ && $zone =~ ^(lan|rack|nat|slow|outbound)$ ]] ||
-    die "--zone takes HOST=ZONE with the zone lan, rack, nat, slow or outbound, not '$1'"
+    die "invalid --zone '$1': expected HOST=ZONE with the zone lan, rack, nat, slow or outbound"
   [ ! -e "/run/netns/$(host_ns "$h")" ] || [ "$(host_zone "$h")" = "$zone" ] || die "stop host $h before you change its zone"
   echo "$zone" >"$site_dir/$h.zone"
 }

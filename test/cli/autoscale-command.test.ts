@@ -60,7 +60,7 @@ test.serial('flags, one after the other, and then all of it from a file', async 
   const warnings: string[] = [];
   const run = (options: Parameters<typeof serviceAutoscale>[2]) =>
     serviceAutoscale(engine, 'web', options, (text) => warnings.push(text));
-  t.regex((await run({})).text, /^web is not scaled by its load/);
+  t.regex((await run({})).text, /^web is not autoscaled/);
   t.regex((await run({ max: '9', cpu: '0.5' })).text, /^cpu +0\.5 cores$/m);
   const { text } = await run({ min: '2', requests: '50/s' });
   t.regex(text, /between 2 and 9/);
@@ -77,7 +77,7 @@ test.serial('flags, one after the other, and then all of it from a file', async 
     /^web: 1 replica \(1 ready\), between 1 and 4/,
   );
   t.regex((await top(engine, false))?.text ?? '', /^web +1\/1 +1-4 /m);
-  t.regex((await run({ off: true })).text, /^web is not scaled by its load/);
+  t.regex((await run({ off: true })).text, /^web is not autoscaled/);
   t.deepEqual(warnings, [], 'no count was asked for');
 });
 
@@ -97,7 +97,7 @@ test.serial('a compose file’s trees become labels, and one that has none is to
     },
   });
   await writeFile(file, 'services: {db: {image: db}}\n');
-  await t.throwsAsync(composeAutoscale(file), { message: /no service has x-autoscale/ });
+  await t.throwsAsync(composeAutoscale(file), { message: /no service has an x-autoscale key/ });
   await writeFile(file, 'services: [\n');
   await t.throwsAsync(composeAutoscale(file), { message: /compose\.yaml:2: not valid YAML/ });
 });

@@ -118,7 +118,10 @@ Last run: 2026-01-01T00:00:00.1Z, 1 hour ago
 Next run: 2026-01-02T00:00:00Z, in 22 hours
 `,
   );
-  t.regex(cronText({ ...job, JobStatus: {} }, nowMs), /Last run: none yet\nNext run: none, it is/);
+  t.regex(
+    cronText({ ...job, JobStatus: {} }, nowMs),
+    /Last run: none yet\nNext run: none \(the schedule is/,
+  );
   const { headings, rows } = serviceRows([job]);
   t.deepEqual([headings[6], rows[0]?.[6]], ['NEXT RUN', '2026-01-02T00:00:00Z']);
   t.is(forced(forced(job.Spec)).TaskTemplate.ForceUpdate, 2);

@@ -106,11 +106,11 @@ test('what is no task, or no terminal, is refused in a line', async (t) => {
   const { host, far } = t.context;
   t.like(await run(host, ['web.9', 'true']), {
     code: 1,
-    stderr: 'shoal: web.9 is no task: use web.1, web.2\n',
+    stderr: 'shoal: task web.9 not found: use web.1, web.2\n',
   });
   t.like(await run(host, ['-it', far, 'sh']), {
     code: 1,
-    stderr: 'shoal: standard input is no terminal: leave out --tty\n',
+    stderr: 'shoal: standard input is not a terminal: omit --tty\n',
   });
 });
 

@@ -57,7 +57,7 @@ test.serial('each client goes on with the stack of the other, and replaces no ta
   const own = ['--resolve-image', 'never', '--prune', '-c', 'compose.yaml', 'shop'];
   await docker('stack', 'deploy', '--detach=true', ...own);
   t.is(await tasks(), before);
-  t.is(await shoal('stack', 'diff', ...own), 'Nothing changes.\n');
+  t.is(await shoal('stack', 'diff', ...own), 'No changes.\n');
   await shoal('stack', 'deploy', ...own);
   t.is(await tasks(), before);
 
@@ -169,5 +169,8 @@ test.serial('a secret gets new content in all services, also after an interrupti
     const used = await docker('service', 'inspect', '--format', format, name);
     t.is(used.trim(), `${versions[1]} word`);
   }
-  t.regex(await shoal('secret', 'rotate', 'pw', second), /^No service had earlier content/);
+  t.regex(
+    await shoal('secret', 'rotate', 'pw', second),
+    /^No service was using a previous version/,
+  );
 });

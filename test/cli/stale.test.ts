@@ -17,5 +17,7 @@ test('--stale shows what there is without a leader, on lists and nowhere else', 
   t.regex(stdout, /ingress/);
   t.regex((await shoal('service', 'ls', '--stale')).stdout, /^ID/);
   await t.throwsAsync(shoal('network', 'ls'), { message: /no leader/ });
-  await t.throwsAsync(shoal('network', 'create', 'x', '--stale'), { message: /lists only/ });
+  await t.throwsAsync(shoal('network', 'create', 'x', '--stale'), {
+    message: /only list commands/,
+  });
 });

@@ -240,7 +240,7 @@ test.serial('a backup brings the cluster back on new hosts', async (t) => {
   t.regex(made, /objects of cluster/);
   t.is((await stat(file)).mode & 0o777, 0o600);
   const again = cluster.shoal(h1, 'cluster', 'backup', file, '--passphrase-file', pass);
-  await t.throwsAsync(again, { message: /exists: name another file/ });
+  await t.throwsAsync(again, { message: /already exists: choose another file/ });
   const inUse = cluster.shoal(h1, 'cluster', 'restore', file, '--passphrase-file', pass);
   await t.throwsAsync(inUse, { message: /already part of a swarm/ });
   const token = await cluster.ok(h1, 'swarm', 'join-token', '-q', 'worker');

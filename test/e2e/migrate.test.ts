@@ -35,7 +35,7 @@ test.serial('containers of one host move with their volumes, and back', async (t
   );
   await cluster.ok(docker, 'exec db sh -c', 'echo kept >/data/file; chown 1000:1000 /data/file');
   const plan = await migrate('--plan');
-  t.regex(plan, /network +shop +take over +gets another subnet/);
+  t.regex(plan, /network +shop +migrate +gets a different subnet/);
   t.regex(plan, /volume +data +later +in use by container db: use --stop-old/);
 
   await migrate('--stop-old', '--yes');

@@ -172,7 +172,7 @@ test.serial('services are on macvlan and bridge networks that each host makes', 
 
   for (const [command, says] of [
     ['network rm lan', /is in use by service/],
-    ['network create --config-only --internal x', /holds addresses, options and labels only/],
+    ['network create --config-only --internal x', /can only have addresses, options and labels/],
     ['network create -d macvlan --scope swarm x', /option parent/],
     [`run --rm --pull never --network range ${IMAGE} true`, /is a config-only network/],
     [`run --rm --pull never --network lan ${IMAGE} true`, /is for services only/],
@@ -208,7 +208,7 @@ test.serial('docker network connect attaches a task to a bridge network of its h
   t.notRegex(await networks(), /project/);
   t.false(await fetches(id, 'app'));
   await cluster.ok(host, `network connect project ${id}`);
-  await cluster.okOnceLet(host, [/leader|not up/], 'service rm proxy');
+  await cluster.okOnceLet(host, [/leader|starting or stopping/], 'service rm proxy');
   await cluster.ok(host, 'rm -f app');
   await cluster.okOnceLet(host, [/has active endpoints/], 'network rm project');
 });

@@ -91,7 +91,7 @@ test.serial('shoal exec: exit codes, input that ends, binary data, Ctrl-C', asyn
   t.deepEqual([ran.code, ran.stdout.toString(), ran.stderr], [5, '1000\n/tmp\n', 'b\n']);
   t.like(await shoal(manager, ['exec', 'web.h9', 'true']), {
     code: 1,
-    stderr: 'shoal: web.h9 is no task: use web.h1, web.h2, web.h3\n',
+    stderr: 'shoal: task web.h9 not found: use web.h1, web.h2, web.h3\n',
   });
 
   const sleeper = start(manager, ['exec', 'web.h3', 'sleep', '4321']);
@@ -142,7 +142,7 @@ test.serial('shoal cp and port-forward', async (t) => {
   const addresses = await new Promise<string[]>((resolve) => {
     forward.stdout.on('data', (data) => {
       said += data;
-      const found = [...said.matchAll(/^(\S+:\d+) leads to port 8[01] of web.h3$/gm)];
+      const found = [...said.matchAll(/^forwarding (\S+:\d+) to port 8[01] of web.h3$/gm)];
       if (found.length === 2) resolve(found.map(([, address = '']) => address));
     });
   });

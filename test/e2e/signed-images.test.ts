@@ -72,7 +72,7 @@ test.serial('an image runs once it is signed, by hand and as a service', async (
   const h2 = cluster.host(2);
   await shoal(h1, 'cluster', 'policy', '--signed-by', 'other.pub');
   await cluster.ok(h1, 'swarm update --task-history-limit 3');
-  t.regex(await shoal(h1, 'cluster', 'policy'), /^all images: only with a signature/);
+  t.regex(await shoal(h1, 'cluster', 'policy'), /^all images: must be signed by/);
   const refused = await until('the worker to refuse', async () => {
     const { stderr } = await cluster.docker(h2, 'run --rm shoal-web:1 echo', 'ran');
     return stderr || undefined;

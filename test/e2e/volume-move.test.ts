@@ -46,10 +46,15 @@ test.serial('files arrive whole, and the task goes on with them', async (t) => {
   t.is(made.code, 0, made.stderr);
 
   await t.throwsAsync(() => cluster.shoal(manager, 'volume', 'move', 'data', '--to', 'h1'), {
-    message: /node h1 takes no task of db: constraint/,
+    message: /node h1 cannot run tasks of service db: constraint/,
   });
   const said = await cluster.shoal(manager, 'volume', 'move', 'data', '--to', to);
-  t.regex(said, new RegExp(`volume data is on ${to}\ndb goes on there\n${from} still has`));
+  t.regex(
+    said,
+    new RegExp(
+      `moved volume data to ${to}\nservice db resumes on ${to}\nthe original volume remains on ${from}`,
+    ),
+  );
   const next = await runsOn(to);
   const look = 'cd /data; cat log; stat -c "%u %g %a %h %y" file; readlink link; du -k sparse';
   const { stdout } = await cluster.execIn(next, 'sh -c', look);
@@ -87,7 +92,7 @@ test.serial('Ctrl-C leaves the task where it was, and nothing on the other host'
   );
   moving.kill('SIGINT');
   t.is(await new Promise((resolve) => moving.once('close', resolve)), 1);
-  t.regex(said, /stopped: volume data stays where it was/);
+  t.regex(said, /interrupted: volume data was not moved/);
   await runsOn(from);
   t.deepEqual(await readdir(volumes), []);
 

@@ -113,7 +113,7 @@ test.serial('a service by keyboard: its logs are text, and a change asks first',
   };
   const scale = await ask('Scale…');
   await scale.getByLabel('Tasks').fill('0');
-  await scale.getByText('Stops all of its tasks').waitFor();
+  await scale.getByText('Stops all tasks').waitFor();
   await page.keyboard.press('Escape');
   await scale.waitFor({ state: 'detached' });
   t.is(replicas(host), 2);
@@ -143,9 +143,9 @@ test.serial('a stack is deployed, and edited once its changes were seen', async 
   await file.fill('services:\n  web: {image: web:1}\n  cache: {image: cache:1, ports: [80:x]}\n');
   await first.getByText('services.cache.ports[0]: expected PUBLISHED:TARGET').waitFor();
   await file.fill('services:\n  web: {image: web:1}\n  cache: {image: cache:1}\n');
-  await first.getByText('The stack needs a name').waitFor();
+  await first.getByText('Enter a stack name').waitFor();
   t.true(await first.getByRole('button', { name: 'Deploy' }).isDisabled());
-  await first.getByLabel('Name of the stack').fill('shop');
+  await first.getByLabel('Stack name').fill('shop');
   await first.getByText('Create network shop_default').waitFor();
   await first.getByRole('button', { name: 'Deploy' }).click();
   await first.waitFor({ state: 'detached' });
@@ -160,7 +160,7 @@ test.serial('a stack is deployed, and edited once its changes were seen', async 
     .getByLabel('Compose file')
     .fill('services: {web: {image: web:1, deploy: {replicas: 2}}}');
   await edit.getByLabel('Difference').getByText('cache:1').waitFor();
-  await edit.getByText('its tasks run on').waitFor();
+  await edit.getByText('its tasks keep running').waitFor();
   await edit.getByText('Remove shop_cache').waitFor();
   t.truthy(serviceNamed(host, 'shop_cache'), 'nothing happens before the button');
   await edit.getByRole('button', { name: 'Apply' }).click();
@@ -227,8 +227,8 @@ test.serial('a terminal in a task of any host, whose shell ends with it', async 
     await run(page, 'echo $((6 * 7))');
     await page.locator('.xterm-screen').getByText('42').first().waitFor();
     await run(page, 'exit 3');
-    await page.getByRole('alert').getByText('The shell ended with 3').waitFor();
-    await page.getByRole('button', { name: 'Start again' }).click();
+    await page.getByRole('alert').getByText('The shell exited with code 3').waitFor();
+    await page.getByRole('button', { name: 'Reconnect' }).click();
     await page.getByRole('alert').waitFor({ state: 'detached' });
     await until('a new shell', async () => runtime.execs === 1);
     await page.getByRole('button', { name: 'Close' }).click();
@@ -267,7 +267,7 @@ test.serial('a manager that is gone is reported, and found again', async (t) => 
   const { host, page, complaints } = t.context;
   const { standing } = host;
   host.standing = { ...standing, isManager: false };
-  await page.getByRole('alert').getByText('Not up to date').waitFor();
+  await page.getByRole('alert').getByText('Data may be outdated').waitFor();
   t.true(await row(page, 'services', 'web').isVisible());
   host.standing = standing;
   await page.getByRole('alert').waitFor({ state: 'detached' });

@@ -30,13 +30,13 @@ test('people sign in, change their password, and sign out', async (t) => {
   await page.getByRole('button', { name: 'Change your password' }).click();
   const form = page.getByRole('dialog', { name: 'Change your password' });
   const change = async (current: string, wanted: string, again: string) => {
-    await form.getByLabel('Current one').fill(current);
-    await form.getByLabel('New one').fill(wanted);
-    await form.getByLabel('Once more').fill(again);
+    await form.getByLabel('Current password').fill(current);
+    await form.getByLabel('New password').fill(wanted);
+    await form.getByLabel('Confirm password').fill(again);
     await form.getByRole('button', { name: 'Change' }).click();
   };
   await change('vera', 'new one', 'mew one');
-  await form.getByRole('alert').getByText('not typed the same').waitFor();
+  await form.getByRole('alert').getByText('do not match').waitFor();
   await change('guess', 'new one', 'new one');
   await form.getByRole('alert').getByText('password is wrong').waitFor();
   await change('vera', 'new one', 'new one');

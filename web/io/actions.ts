@@ -7,14 +7,13 @@ import type { NodeJson, ServiceJson } from '../types.ts';
 import { change, cluster, remove } from './api.ts';
 
 export function scale({ id, name, wanted }: ServiceRow, isScaled: boolean): Action {
-  const byLoad = isScaled ? ' Its load may change the number again.' : '';
+  const byLoad = isScaled ? ' Autoscaling may change the count again.' : '';
   return {
     title: `Scale ${name}`,
     count: wanted,
     effect: (count) => {
-      if (count === wanted) return `It has ${tasksText(wanted)} now.${byLoad}`;
-      if (count === 0)
-        return `Stops all of its tasks: nobody answers for ${name} any more.${byLoad}`;
+      if (count === wanted) return `The service currently has ${tasksText(wanted)}.${byLoad}`;
+      if (count === 0) return `Stops all tasks. ${name} will no longer serve requests.${byLoad}`;
       const verb = count < wanted ? 'Stops' : 'Starts';
       return `${verb} ${tasksText(Math.abs(count - wanted))}: from ${wanted} to ${count}.${byLoad}`;
     },
@@ -26,7 +25,7 @@ export function scale({ id, name, wanted }: ServiceRow, isScaled: boolean): Acti
 export function restart({ id, name, wanted }: ServiceRow): Action {
   return {
     title: `Restart ${name}`,
-    effect: () => `Replaces ${tasksText(wanted)} in the steps of the service’s update settings.`,
+    effect: () => `Replaces ${tasksText(wanted)} with a rolling update.`,
     button: 'Restart',
     run: () => change<ServiceJson>(`services/${id}`, restarted),
   };
@@ -35,8 +34,7 @@ export function restart({ id, name, wanted }: ServiceRow): Action {
 export function rollBack({ id, name }: ServiceRow): Action {
   return {
     title: `Roll back ${name}`,
-    effect: () =>
-      'Goes back to the settings and the image from before the last change, and replaces its tasks.',
+    effect: () => 'Reverts the service to its previous settings and image, and replaces its tasks.',
     button: 'Roll back',
     run: () => change<ServiceJson>(`services/${id}`, (spec) => spec, '&rollback=previous'),
   };
@@ -46,7 +44,7 @@ export function drain({ id, name, tasks }: NodeRow): Action {
   return {
     title: `Drain ${name}`,
     effect: () =>
-      `Moves ${tasksText(tasks)} to other nodes, and gives this one no more until it is activated.`,
+      `Moves ${tasksText(tasks)} to other nodes. This node receives no new tasks until it is activated.`,
     button: 'Drain',
     run: () => setAvailability(id, 'drain'),
   };
@@ -55,7 +53,8 @@ export function drain({ id, name, tasks }: NodeRow): Action {
 export function activate({ id, name }: NodeRow): Action {
   return {
     title: `Activate ${name}`,
-    effect: () => 'Lets the node get tasks again. Those that run elsewhere stay there.',
+    effect: () =>
+      'Allows new tasks on this node. Tasks that run on other nodes are not moved back.',
     button: 'Activate',
     run: () => setAvailability(id, 'active'),
   };
@@ -69,7 +68,7 @@ export function removeService({ id, name, running }: ServiceRow): Action {
   return {
     title: `Remove ${name}`,
     effect: () =>
-      `Stops ${tasksText(running)} and forgets the service with its settings. Volumes and networks stay.`,
+      `Stops ${tasksText(running)} and removes the service. Volumes and networks are kept.`,
     button: 'Remove',
     isDanger: true,
     run: () => remove(`services/${id}`),
@@ -80,10 +79,10 @@ const PATHS = { secret: 'secrets', config: 'configs' } as const;
 
 export function removeObject(page: 'networks' | 'volumes' | 'secrets', row: ObjectRow): Action {
   const path = page === 'secrets' ? PATHS[row.kind as keyof typeof PATHS] : page;
-  const loses = page === 'networks' ? '' : ' What it holds is lost.';
+  const loses = page === 'networks' ? '' : ' Its data will be permanently deleted.';
   return {
     title: `Remove ${row.name}`,
-    effect: () => `Refused while something uses it.${loses}`,
+    effect: () => `It can only be removed if it is not in use.${loses}`,
     button: 'Remove',
     isDanger: true,
     run: () => remove(`${path}/${encodeURIComponent(row.id)}`),
@@ -95,8 +94,8 @@ export function removeContainer({ id, name, level }: ObjectRow): Action {
     title: `Remove ${name}`,
     effect: () =>
       level === 'off'
-        ? 'Removes the container and all that it wrote outside of volumes.'
-        : 'Kills the container, which is running, and removes all that it wrote outside of volumes.',
+        ? 'Removes the container and all of its data outside of volumes.'
+        : 'Kills and removes the running container, and all of its data outside of volumes.',
     button: 'Remove',
     isDanger: true,
     run: () => remove(`containers/${id}?force=true`),
@@ -107,7 +106,7 @@ export function removeStackAction({ name, services, running }: StackRow): Action
   return {
     title: `Remove ${name}`,
     effect: () =>
-      `Stops ${tasksText(running)} and forgets ${services.length === 1 ? 'the service' : `all ${services.length} services`}, with the stack’s own networks, secrets and configs. Volumes stay.`,
+      `Stops ${tasksText(running)} and removes ${services.length === 1 ? 'the service' : `all ${services.length} services`}, with the stack’s own networks, secrets and configs. Volumes are kept.`,
     button: 'Remove',
     isDanger: true,
     run: async () => {

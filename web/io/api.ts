@@ -48,7 +48,7 @@ export async function remove(path: string): Promise<void> {
 /** Sends a GET request. The response must start within `LONGEST_SILENCE_MS` and finish within `LONGEST_WAIT_MS`. */
 async function read(path: string, signal?: AbortSignal): Promise<Response> {
   const silence = new AbortController();
-  const late = () => silence.abort(new DOMException('no answer', 'TimeoutError'));
+  const late = () => silence.abort(new DOMException('no response', 'TimeoutError'));
   const timer = setTimeout(late, LONGEST_SILENCE_MS);
   try {
     return await call(path, { signal: AbortSignal.any([within(signal), silence.signal]) });
@@ -96,7 +96,7 @@ export async function stream(
 ): Promise<Readonly<{ type: string; chunks: AsyncIterable<Uint8Array> }>> {
   const response = await call(API + path, { signal });
   const type = response.headers.get('content-type') ?? '';
-  if (response.body === null) throw new CallError('The server sent nothing to follow');
+  if (response.body === null) throw new CallError('The server returned an empty response');
   return { type, chunks: chunksOf(response.body) };
 }
 
@@ -126,15 +126,16 @@ async function call(path: string, options: RequestInit): Promise<Response> {
     const isEnded = error instanceof DOMException && error.name === 'AbortError';
     if (isEnded) throw error;
     const isLate = error instanceof DOMException && error.name === 'TimeoutError';
-    throw new CallError(
-      isLate ? 'The server takes too long to answer' : 'The server does not answer',
-    );
+    throw new CallError(isLate ? 'The request timed out' : 'Cannot connect to the server');
   });
   if (response.ok) return response;
   // The session has expired. On reload, the server shows the sign-in page.
   if (response.status === SIGNED_OUT) location.reload();
   const text = await response.text();
-  throw new CallError(messageIn(text) || `The server answered ${response.status}`, response.status);
+  throw new CallError(
+    messageIn(text) || `The server returned status ${response.status}`,
+    response.status,
+  );
 }
 
 function messageIn(text: string): string {

@@ -92,7 +92,7 @@ function read(
     unset: (variable, place) => {
       throw wrongAt(
         place,
-        `variable ${variable} has no value here: write it down, or a default as \${${variable}:-value}`,
+        `variable ${variable} is not set in the dashboard: replace it with a value, or add a default with \${${variable}:-value}`,
       );
     },
   });
@@ -101,14 +101,18 @@ function read(
     .filter(([, service]) => isTree(service) && service.build !== undefined)
     .map(([service]): Note => {
       const path = `services.${service}.build`;
-      return { place: placeOf(path), path, text: 'has no effect here: use "shoal stack deploy"' };
+      return {
+        place: placeOf(path),
+        path,
+        text: 'is ignored in the dashboard: use "shoal stack deploy"',
+      };
     });
   return { stack: reading(() => readStack(tree, name)), notes: [...notes, ...builds], reading };
 }
 
 const refuse = (path: string): never => {
   throw new Error(
-    `${path}: the page reads no files: use "shoal stack deploy", or write it down here`,
+    `${path}: the dashboard cannot read files: use "shoal stack deploy", or put the content inline`,
   );
 };
 const NO_FILES = { parse: refuse, text: refuse };
@@ -122,7 +126,7 @@ function fileStep(
     reading(() => {
       throw new PlaceError(
         source.path,
-        `the page reads no files: write "content" in place of "${source.kind}", or use "shoal stack deploy"`,
+        `the dashboard cannot read files: use "content" instead of "${source.kind}", or use "shoal stack deploy"`,
       );
     });
   }

@@ -34,7 +34,7 @@ export async function openShell(
   const ended = new Promise<void>((resolve) => socket.addEventListener('close', () => resolve()));
   await new Promise<void>((resolve, reject) => {
     socket.addEventListener('open', () => resolve());
-    socket.addEventListener('error', () => reject(new Error('The terminal cannot be reached')));
+    socket.addEventListener('error', () => reject(new Error('Cannot connect to the terminal')));
   });
   socket.addEventListener('message', ({ data }) => terminal.write(new Uint8Array(data)));
   const encoder = new TextEncoder();

@@ -45,7 +45,7 @@ export function Details(props: Props) {
     tabs.length > 1 &&
       h(
         'nav',
-        { class: 'tabs', 'aria-label': `Of this ${kind.toLowerCase()}` },
+        { class: 'tabs', 'aria-label': `${kind} details` },
         tabs.map((each) =>
           h(
             'button',

@@ -78,7 +78,7 @@ export function Confirm({ action, close }: Readonly<{ action: Action; close: () 
             onInput,
           }),
         ),
-      h('p', null, isValid ? action.effect(count) : 'Give a whole number, 0 or more.'),
+      h('p', null, isValid ? action.effect(count) : 'Enter a whole number of 0 or more.'),
       problem !== '' && h('p', { class: 'problem', role: 'alert' }, problem),
       h(
         'div',

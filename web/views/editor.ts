@@ -85,8 +85,8 @@ export function Editor({ stack, service, taken, close }: Props) {
         h('h2', null, title),
         isNew &&
           h('input', {
-            'aria-label': 'Name of the stack',
-            placeholder: 'Name of the stack',
+            'aria-label': 'Stack name',
+            placeholder: 'Stack name',
             value: name,
             onInput: (event: Event) =>
               setName((event.currentTarget as HTMLInputElement).value.trim()),
@@ -107,7 +107,7 @@ export function Editor({ stack, service, taken, close }: Props) {
       h(
         'div',
         { class: 'review', 'aria-live': 'polite' },
-        h('h3', null, 'What changes'),
+        h('h3', null, 'Changes'),
         [nameProblem, fault, problem]
           .filter((each) => each !== '')
           .map((each) => h('p', { key: each, class: 'problem', role: 'alert' }, each)),
@@ -146,11 +146,11 @@ function useCalm(text: string): string {
 }
 
 function whyNotName(name: string, taken: ReadonlySet<string>): string {
-  if (name === '') return 'The stack needs a name.';
+  if (name === '') return 'Enter a stack name.';
   if (!/^[a-zA-Z0-9][a-zA-Z0-9_-]*$/.test(name)) {
-    return 'The name of a stack has letters, digits, “-” and “_” only.';
+    return 'A stack name can only contain letters, digits, “-” and “_”.';
   }
-  return taken.has(name) ? `There is a stack ${name} already: edit that one.` : '';
+  return taken.has(name) ? `A stack named ${name} already exists. Edit that stack instead.` : '';
 }
 
 function judge(
@@ -172,7 +172,7 @@ const VERBS = {
   'create-secret': { will: 'Create secret', now: 'Creating secret' },
   'create-config': { will: 'Create config', now: 'Creating config' },
   create: { will: 'Create', now: 'Creating' },
-  update: { will: 'Change', now: 'Changing' },
+  update: { will: 'Update', now: 'Updating' },
   remove: { will: 'Remove', now: 'Removing' },
 } as const;
 
@@ -180,7 +180,7 @@ export function Steps({ plan, doing }: Readonly<{ plan: Plan; doing: Step | unde
   return h(
     'ul',
     { class: 'steps' },
-    plan.steps.length === 0 && h('li', { class: 'quiet' }, 'Nothing.'),
+    plan.steps.length === 0 && h('li', { class: 'quiet' }, 'No changes.'),
     plan.steps.map((step) =>
       h(
         'li',
@@ -191,7 +191,7 @@ export function Steps({ plan, doing }: Readonly<{ plan: Plan; doing: Step | unde
         h('strong', null, VERBS[step.kind].will),
         ` ${step.name}`,
         step.kind === 'update' &&
-          h('small', null, step.replaces ? 'replaces its tasks' : 'its tasks run on'),
+          h('small', null, step.replaces ? 'replaces its tasks' : 'its tasks keep running'),
       ),
     ),
     plan.notes.map((note) => h('li', { key: note.path, class: 'quiet' }, noteText(note))),

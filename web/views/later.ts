@@ -9,7 +9,7 @@ export function later<P extends object>(load: () => Promise<ComponentType<P>>): 
     useEffect(() => {
       load().then(
         (of) => setView({ of }),
-        () => setProblem('This part of the page was not loaded.'),
+        () => setProblem('Failed to load this part of the page.'),
       );
     }, []);
     if (problem !== '') {
@@ -19,7 +19,7 @@ export function later<P extends object>(load: () => Promise<ComponentType<P>>): 
         'p',
         { class: 'problem late', role: 'alert' },
         `${problem} `,
-        h('button', { onClick: reload }, 'Load the page again'),
+        h('button', { onClick: reload }, 'Reload the page'),
       );
     }
     return view === undefined ? null : h(view.of, props);

@@ -41,8 +41,8 @@ export function Logs({
       { class: 'bar' },
       h('input', {
         type: 'search',
-        placeholder: 'Lines with…',
-        'aria-label': 'Lines with',
+        placeholder: 'Filter logs…',
+        'aria-label': 'Filter logs',
         value: word,
         onInput: (event: Event) => setWord((event.currentTarget as HTMLInputElement).value),
       }),
@@ -65,7 +65,7 @@ export function Logs({
       },
       shown.length === 0 &&
         problem === '' &&
-        h('p', { class: 'empty' }, word === '' ? 'Nothing written yet.' : 'No such line.'),
+        h('p', { class: 'empty' }, word === '' ? 'No logs yet.' : 'No matching lines.'),
       shown.map((line) => h(Line, { key: line.key, line, label: labelOf?.(line.taskId) })),
       problem !== '' && h('p', { class: 'problem', role: 'alert' }, problem),
     ),

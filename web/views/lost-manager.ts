@@ -24,11 +24,11 @@ export function LostManager({ problem, others, hasShown }: Props) {
     return () => stop.abort();
   }, [isLost, others]);
   if (isLost) {
-    const what = others.length === 0 ? 'Trying again…' : 'Trying again, and the other managers…';
+    const what = others.length === 0 ? 'Retrying…' : 'Retrying, and checking the other managers…';
     return h(
       'p',
       { class: 'banner', role: 'alert' },
-      h('strong', null, hasShown ? 'Not up to date. ' : 'Nothing to show. '),
+      h('strong', null, hasShown ? 'Data may be outdated. ' : 'No data. '),
       `${problem}. ${what}`,
       others.map(({ url }) => h('a', { key: url, href: url + location.hash }, new URL(url).host)),
     );
@@ -37,7 +37,7 @@ export function LostManager({ problem, others, hasShown }: Props) {
   return h(
     'p',
     { class: 'banner moved', role: 'status' },
-    `${from} did not answer. This page now comes from ${location.host}.`,
-    h('button', { onClick: () => setFrom('') }, 'All right'),
+    `${from} did not respond. You are now connected to ${location.host}.`,
+    h('button', { onClick: () => setFrom('') }, 'Dismiss'),
   );
 }

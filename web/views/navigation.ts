@@ -66,7 +66,7 @@ export function Navigation({ page, troubled, visit }: Props) {
         ),
       h(
         'button',
-        { 'aria-label': `Colours: ${theme}`, title: `Colours: ${theme}`, onClick: changeTheme },
+        { 'aria-label': `Theme: ${theme}`, title: `Theme: ${theme}`, onClick: changeTheme },
         h(Icon, { name: 'theme' }),
       ),
       visit?.caller.way === 'session' &&

@@ -71,18 +71,18 @@ export function NewService({ close }: Readonly<{ close: () => void }>) {
               onChange: (event: Event) =>
                 set({ isGlobal: (event.currentTarget as HTMLInputElement).checked }),
             }),
-            'one on each node',
+            'one per node (global)',
           ),
         ),
       ),
       field('Ports', input('ports', { placeholder: '8080:80, 53:53/udp' })),
-      field('Command', input('command', { placeholder: 'that of the image' })),
+      field('Command', input('command', { placeholder: 'image default' })),
       field(
         'Environment',
         h('textarea', {
           rows: 3,
           spellcheck: false,
-          placeholder: 'KEY=value, one a line',
+          placeholder: 'KEY=value, one per line',
           value: form.environment,
           onInput: (event: Event) =>
             set({ environment: (event.currentTarget as HTMLTextAreaElement).value }),

@@ -15,10 +15,10 @@ type Texts = Readonly<{ title: string; empty: string; isLocal: boolean }>;
 const TEXTS: Readonly<Record<ObjectPage, Texts>> = {
   networks: { title: 'Networks', empty: 'No networks.', isLocal: false },
   volumes: { title: 'Volumes', empty: 'No volumes on this host.', isLocal: true },
-  secrets: { title: 'Secrets and configs', empty: 'No secrets, no configs.', isLocal: false },
+  secrets: { title: 'Secrets and configs', empty: 'No secrets or configs.', isLocal: false },
   containers: {
-    title: 'Containers without a service',
-    empty: 'Nothing runs on this host but tasks of services.',
+    title: 'Standalone containers',
+    empty: 'No standalone containers on this host.',
     isLocal: true,
   },
 };
@@ -46,7 +46,9 @@ export function Objects({
   );
   const refusal = (row: ObjectRow): string | undefined => {
     if (page === 'containers') {
-      return mayUseHosts(visit.caller) ? undefined : 'This needs the right to use hosts';
+      return mayUseHosts(visit.caller)
+        ? undefined
+        : 'This requires the permission to use hosts (--use-hosts)';
     }
     const kind = page === 'networks' ? 'network' : page === 'volumes' ? 'volume' : row.kind;
     return whyNotChange(visit.caller, kind as 'network', row);
@@ -59,7 +61,7 @@ export function Objects({
       name: 'page',
       title,
       ...(rows && { count: found.length }),
-      aside: [isLocal && h('small', { class: 'note' }, `of host ${visit.host}`), aside],
+      aside: [isLocal && h('small', { class: 'note' }, `on host ${visit.host}`), aside],
     },
     problem !== '' && h('p', { class: 'problem', role: 'alert' }, problem),
     h(List<ObjectRow>, {

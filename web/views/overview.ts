@@ -59,7 +59,7 @@ export function Overview({ shared, scaled, events }: Props) {
         items: events,
         rowHeight: 30,
         keyOf: (row) => row.key,
-        empty: 'Nothing happened in the last hour.',
+        empty: 'No events in the last hour.',
         draw: drawEvent,
       }),
     ),
@@ -87,17 +87,17 @@ function Tiles({ cluster }: Readonly<{ cluster: Cluster }>) {
       value: `${ready} / ${nodes.length}`,
       share: ready / nodes.length,
       isBad: ready < nodes.length,
-      note: ready < nodes.length ? `${nodes.length - ready} not reachable` : 'all of them',
+      note: ready < nodes.length ? `${nodes.length - ready} not reachable` : 'all ready',
     }),
     h(Tile, {
       label: 'Tasks running',
       value: `${running.toLocaleString('en')} / ${wanted.toLocaleString('en')}`,
       share: wanted === 0 ? 1 : running / wanted,
       isBad: running < wanted,
-      note: running < wanted ? `${(wanted - running).toLocaleString('en')} missing` : 'as wanted',
+      note: running < wanted ? `${(wanted - running).toLocaleString('en')} missing` : 'all running',
     }),
     h(Tile, {
-      label: 'Services in trouble',
+      label: 'Services with problems',
       value: `${troubled} / ${services.length.toLocaleString('en')}`,
       share: services.length === 0 ? 1 : 1 - troubled / services.length,
       isBad: troubled > 0,
@@ -164,7 +164,7 @@ function ScalingPanel({ scaled }: Readonly<{ scaled: readonly AutoscalingJson[] 
     h(
       'select',
       {
-        'aria-label': 'Scaled service',
+        'aria-label': 'Autoscaled service',
         value: service?.ServiceID,
         onChange: (event: Event) => setChosen((event.currentTarget as HTMLSelectElement).value),
       },
@@ -180,7 +180,7 @@ function ScalingPanel({ scaled }: Readonly<{ scaled: readonly AutoscalingJson[] 
       : h(
           'p',
           { class: 'empty' },
-          'No service follows its load. Labels such as autoscale.max and autoscale.cpu make one.',
+          'No services are autoscaled. To enable autoscaling, set labels such as autoscale.max and autoscale.cpu.',
         ),
   );
 }

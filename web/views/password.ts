@@ -13,7 +13,7 @@ export function PasswordForm({ name, close }: Readonly<{ name: string; close: ()
     const [current, wanted, again] = ['current', 'wanted', 'again'].map((key) =>
       String(given.get(key) ?? ''),
     );
-    if (wanted !== again) return setProblem('The new password was not typed the same twice.');
+    if (wanted !== again) return setProblem('The new passwords do not match.');
     setBusy(true);
     try {
       await changePassword(current ?? '', wanted ?? '');
@@ -33,10 +33,10 @@ export function PasswordForm({ name, close }: Readonly<{ name: string; close: ()
       { onSubmit: submit },
       h('h2', null, 'Change your password'),
       h('input', { type: 'text', value: name, autocomplete: 'username', hidden: true }),
-      field('Current one', secret('current', 'current-password')),
-      field('New one', secret('wanted', 'new-password')),
-      field('Once more', secret('again', 'new-password')),
-      h('p', null, 'You are signed out everywhere else.'),
+      field('Current password', secret('current', 'current-password')),
+      field('New password', secret('wanted', 'new-password')),
+      field('Confirm password', secret('again', 'new-password')),
+      h('p', null, 'Your other sessions will be signed out.'),
       problem !== '' && h('p', { class: 'problem', role: 'alert' }, problem),
       h(
         'div',

@@ -69,7 +69,7 @@ export function taskName({ serviceId, slot, id }: Task, { names }: Cluster): str
 
 export function drawTask(task: Task, cluster: Cluster, isOnNode = false) {
   const { state, nodeId, reason, at } = task;
-  const node = nodeId === '' ? 'no node' : (cluster.names.get(nodeId) ?? nodeId.slice(0, 12));
+  const node = nodeId === '' ? 'unassigned' : (cluster.names.get(nodeId) ?? nodeId.slice(0, 12));
   return h(
     'div',
     { class: isOnNode ? 'cells task of-node' : 'cells task' },

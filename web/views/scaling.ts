@@ -39,7 +39,7 @@ export function Scaling({ id, name }: Readonly<{ id: string; name: string }>) {
       items: decisions,
       rowHeight: 30,
       keyOf: ({ At }) => At,
-      empty: 'No decision yet that changed the number of tasks.',
+      empty: 'No scaling events yet.',
       draw: ({ At, From, To, Message }) =>
         h(
           'div',
@@ -87,7 +87,7 @@ function Chart({ samples, name }: Readonly<{ samples: readonly Sample[]; name: s
   const last = samples.at(-1);
   const load =
     last?.load === undefined
-      ? 'no load known'
+      ? 'load unknown'
       : `load at ${Math.round(last.load * 100)} % of the target`;
   return h(
     'figure',

@@ -43,7 +43,7 @@ export function Service({ service, shared, tab, show, close }: Props) {
       button(
         'Roll back…',
         rollBack(service),
-        refusal ?? (service.canRollBack ? undefined : 'It was never changed'),
+        refusal ?? (service.canRollBack ? undefined : 'The service has no previous version'),
       ),
       h(ActionButton, {
         label: 'Edit…',

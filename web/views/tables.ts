@@ -17,7 +17,7 @@ import { drawEvent, drawNode, drawTask, taskName } from './rows.ts';
 
 type Props = Readonly<{ shared: Shared; aside?: ComponentChildren }>;
 
-const FILTERS = { all: 'All', bad: 'In trouble', busy: 'Changing' } as const;
+const FILTERS = { all: 'All', bad: 'Problems', busy: 'Changing' } as const;
 type Filter = keyof typeof FILTERS;
 
 function useFilter<T>(items: readonly T[], levelOf: (item: T) => Level) {
@@ -60,7 +60,7 @@ export function Services({ shared, aside }: Props) {
       rowHeight: 48,
       keyOf: ({ id }) => id,
       open: ({ id }) => go({ kind: 'service', id }),
-      empty: emptyText(word, 'No services here.'),
+      empty: emptyText(word, 'No services.'),
       draw: ({ level, name, kind, image, ports, running, wanted, reason, updatedAt }) =>
         h(
           'div',
@@ -92,7 +92,7 @@ export function Stacks({ shared, aside }: Props) {
       rowHeight: 48,
       keyOf: ({ name }) => name,
       open: ({ name }) => go({ kind: 'stack', id: name }),
-      empty: emptyText(word, 'No stacks yet. A stack is what a compose file describes.'),
+      empty: emptyText(word, 'No stacks yet. Deploy one from a Compose file.'),
       draw: ({ name, services, running, wanted, level, reason }) =>
         h(
           'div',
@@ -165,7 +165,7 @@ export function Events({ shared, events }: Props & Readonly<{ events: readonly E
       items: events.filter(({ text, kind }) => matches(word, text, kind)),
       rowHeight: 34,
       keyOf: ({ key }) => key,
-      empty: emptyText(word, 'Nothing happened in the last hour.'),
+      empty: emptyText(word, 'No events in the last hour.'),
       draw: drawEvent,
     }),
   );

@@ -25,7 +25,7 @@ export function TaskView({ task, shared, tab, show, close }: Props) {
     kind: 'Task',
     name: taskName(task, cluster),
     level: taskLevel(task),
-    facts: [state, node ? `on ${node.name}` : 'on no node', id],
+    facts: [state, node ? `on ${node.name}` : 'not assigned to a node', id],
     problem: reason,
     tabs: [
       { name: 'logs', label: 'Logs', draw: () => h(Logs, { path: `tasks/${id}` }) },

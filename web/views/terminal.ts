@@ -19,7 +19,9 @@ export function Terminal({ containerId }: Props) {
     run(element, containerId, stop.signal).then(
       (code) => {
         if (stop.signal.aborted) return;
-        setProblem(code === undefined ? 'The connection broke' : `The shell ended with ${code}`);
+        setProblem(
+          code === undefined ? 'The connection was lost' : `The shell exited with code ${code}`,
+        );
         setOver(true);
       },
       (error: unknown) => {
@@ -38,7 +40,7 @@ export function Terminal({ containerId }: Props) {
         'p',
         { class: 'problem', role: 'alert' },
         `${problem}. `,
-        h('button', { onClick: () => setRound(round + 1) }, 'Start again'),
+        h('button', { onClick: () => setRound(round + 1) }, 'Reconnect'),
       ),
     h('div', { class: 'screen', ref: box }),
   );

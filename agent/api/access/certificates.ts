@@ -22,6 +22,6 @@ export function callerWithCertificate(
   }
   throw new ShoalError(
     'permission-denied',
-    `the certificate is of ${JSON.stringify(name)}, and the cluster has no such user: an administrator adds it with "shoal user add"`,
+    `the client certificate is for user ${JSON.stringify(name)}, who does not exist in the cluster: ask an administrator to run "shoal user add"`,
   );
 }

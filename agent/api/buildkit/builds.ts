@@ -144,7 +144,7 @@ export class Builds {
       secrets: new SecretTexts(),
     };
     if (this.#builds.get(request.ref) !== undefined) {
-      throw new ShoalError('already-exists', `there is a build ${request.ref} already`);
+      throw new ShoalError('already-exists', `build ${request.ref} already exists`);
     }
     this.#builds.add(request.ref, build);
     const cancel = () => build.returned.reject(signal.reason);
@@ -210,7 +210,7 @@ export class Builds {
   /** Returns the result with this id. Throws `not-found`. */
   result(id: string): Built {
     const built = this.#results.get(id);
-    if (built === undefined) throw new ShoalError('not-found', `no such result of a build: ${id}`);
+    if (built === undefined) throw new ShoalError('not-found', `no such build result: ${id}`);
     return built;
   }
 
@@ -236,7 +236,8 @@ export class Builds {
     const results = new Map<string, Built>();
     for (const [name, definition] of Object.entries(request.frontendInputs)) {
       const id = resultIdIn(definition);
-      if (id === undefined) throw notSupported(`the input ${name}: only results of builds are`);
+      if (id === undefined)
+        throw notSupported(`frontend input ${name}, which is not a build result`);
       results.set(name, this.result(id));
     }
     const inputs = await this.#deps.inputs({ options, session, results, onEvent, signal });
@@ -295,7 +296,7 @@ export class Builds {
   #known(definition: Definition | undefined): Result {
     if (definition === undefined || definition.ops.length === 0) return NO_RESULT;
     const id = resultIdIn(definition);
-    if (id === undefined) throw notSupported('LLB definitions: only Dockerfiles are built here');
+    if (id === undefined) throw notSupported('LLB definitions (only Dockerfiles can be built)');
     this.result(id);
     return resultOf({ id, definition });
   }
@@ -364,7 +365,7 @@ export class Builds {
   #closeLater(close: () => Promise<void>): void {
     close().catch((error: unknown) => {
       if (isShoalError(error, 'cancelled')) return;
-      this.#deps.log.warn('files of a build are left', { error: messageOf(error) });
+      this.#deps.log.warn('failed to remove temporary build files', { error: messageOf(error) });
     });
   }
 }

@@ -156,7 +156,7 @@ function attestations(options: Options): FrontendOptions['attest'] {
   // Clients request inline-only provenance by default. It applies only if it would not change the image, so ignore it.
   const asked = provenance?.['inline-only'] === 'true' ? undefined : provenance;
   if (sbom?.generator !== undefined) {
-    throw notSupported('another generator of --sbom: use --sbom=true, for that of this host');
+    throw notSupported('a custom SBOM generator: use --sbom=true for the built-in generator');
   }
   if (asked?.version !== undefined && asked.version !== 'v0.2') {
     throw notSupported(`provenance version ${asked.version}: use v0.2`);

@@ -32,8 +32,9 @@ export class GrpcMessages {
     this.#wanted = HEAD_BYTES;
     while (rest.length >= HEAD_BYTES) {
       const length = rest.readUInt32BE(1);
-      if (rest[0] !== 0) throw broken('a compressed message, which nobody asked for');
-      if (length > MESSAGE_MAX_BYTES) throw broken(`a message of ${length} bytes`);
+      if (rest[0] !== 0)
+        throw broken('a compressed gRPC message, but compression was not negotiated');
+      if (length > MESSAGE_MAX_BYTES) throw broken(`an oversized gRPC message of ${length} bytes`);
       this.#wanted = HEAD_BYTES + length;
       if (rest.length < this.#wanted) break;
       yield rest.subarray(HEAD_BYTES, this.#wanted);
@@ -45,7 +46,7 @@ export class GrpcMessages {
   }
 
   end(): void {
-    if (this.#heldBytes > 0) throw broken('a message that is cut off');
+    if (this.#heldBytes > 0) throw broken('a truncated gRPC message');
   }
 }
 

@@ -24,7 +24,10 @@ export class ListedFiles {
     this.#check.add(stat);
     const id = this.#files.size;
     if (id >= MOST_FILES) {
-      throw new ShoalError('resource-exhausted', `"${stat.path}" is in a folder, not a file`);
+      throw new ShoalError(
+        'resource-exhausted',
+        `expected a single file, but the client sent a directory that contains "${stat.path}"`,
+      );
     }
     const { size, linkname } = stat;
     this.#files.set(stat.path, { id, kind: kindOf(stat.mode), size, linkname });

@@ -19,15 +19,15 @@ export class ListingCheck {
   add({ path, mode }: Stat): void {
     const names = path.split('/');
     if (path.length > PATH_MAX_CHARACTERS || !names.every(isName)) {
-      throw refused(path, 'it is not a path below the context');
+      throw refused(path, 'the path is outside the build context');
     }
     if (this.#last !== '' && comparePaths(this.#last, path) >= 0) {
-      throw refused(path, 'it comes twice or out of order');
+      throw refused(path, 'the path is a duplicate or out of order');
     }
     const depth = names.length - 1;
     const parent = names.slice(0, depth).join('/');
     if (depth > 0 && this.#folders[depth - 1] !== parent) {
-      throw refused(path, 'what contains it is not a folder');
+      throw refused(path, 'its parent is not a directory');
     }
     this.#folders.length = depth;
     if (kindOf(mode) === 'folder') this.#folders.push(path);

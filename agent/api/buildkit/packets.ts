@@ -189,14 +189,11 @@ function varint(value: number): number[] {
 function textOf(bytes: Uint8Array): string {
   const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('utf8');
   if (text.includes('\ufffd') && !Buffer.from(text).equals(bytes)) {
-    throw new ShoalError('invalid-argument', `the name of a file is not valid UTF-8: "${text}"`);
+    throw new ShoalError('invalid-argument', `file name is not valid UTF-8: "${text}"`);
   }
   return text;
 }
 
 function malformed(): ShoalError {
-  return new ShoalError(
-    'invalid-argument',
-    'the client sent a message about files that cannot be read',
-  );
+  return new ShoalError('invalid-argument', 'the client sent a malformed file transfer message');
 }

@@ -138,7 +138,7 @@ function responseOf(events: readonly BuildEvent[], missed: number, nowMs: number
         break;
       case 'log': {
         const isFirst = response.logs.length === 0;
-        const note = isFirst && missed > 0 ? `[${missed} pieces of output were dropped]\n` : '';
+        const note = isFirst && missed > 0 ? `[${missed} chunks of output were dropped]\n` : '';
         response.logs.push({
           vertex: event.vertex,
           timestamp: timestamp(event.atMs),

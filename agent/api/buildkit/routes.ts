@@ -5,6 +5,6 @@ import type { Route } from '../http/router.ts';
 export const buildkitRoutes: readonly Route[] = ['POST /session', 'POST /grpc'].map((pattern) => [
   pattern,
   () => {
-    throw new HttpError(400, `${pattern} needs a client of BuildKit, which asks for Upgrade: h2c`);
+    throw new HttpError(400, `${pattern} requires a BuildKit client, which sends "Upgrade: h2c"`);
   },
 ]);

@@ -72,6 +72,7 @@ export async function askClient(
   let answer: Uint8Array | undefined;
   // Read to the end, because the status comes last.
   for await (const message of call.messages) answer ??= message;
-  if (answer === undefined) throw new ShoalError('internal', `the client did not answer ${method}`);
+  if (answer === undefined)
+    throw new ShoalError('internal', `the client sent no response to ${method}`);
   return answer;
 }

@@ -83,7 +83,7 @@ async function answer(
   const isEntry = method === 'GET' && (path === '/' || path === BACK);
   const { host, origin, 'sec-fetch-site': site } = headers;
   if (!isEntry && !isFromOwnPage({ method, host, origin, site })) {
-    throw new HttpError(403, 'requests from other pages are not allowed');
+    throw new HttpError(403, 'cross-origin requests are not allowed');
   }
   // These routes do their own authentication.
   if (OWN.has(path))
@@ -131,7 +131,8 @@ const READY: Reply = {
 
 async function file(deps: DashboardDeps, name: string, request: RawRequest): Promise<Reply> {
   const isOpen = OPEN_FILES.has(name) || (await isSignedIn(deps, request));
-  if (!isOpen && name !== 'index.html') throw new HttpError(401, 'sign in first');
+  if (!isOpen && name !== 'index.html')
+    throw new HttpError(401, 'authentication required: sign in first');
   const others = deps.others().map(({ url }) => url);
   const found = await deps.file(isOpen ? name : SIGN_IN, isOpen ? others : []);
   if (found === undefined) throw new HttpError(404, 'page not found');
@@ -158,7 +159,8 @@ async function callerOf(
   { headers, caller, signal }: Pick<RawRequest, 'headers' | 'caller' | 'signal'>,
 ): Promise<Caller> {
   const secret = sessionIn(headers.cookie);
-  if (secret === undefined) throw new ShoalError('unauthenticated', 'sign in first');
+  if (secret === undefined)
+    throw new ShoalError('unauthenticated', 'authentication required: sign in first');
   return authenticator.identify({ kind: 'session', secret }, caller.from, signal);
 }
 
@@ -214,7 +216,8 @@ const ownUrl = ({ headers }: Call, path: string) => `https://${headers.host ?? '
 
 async function beginAtProvider({ authenticator }: DashboardDeps, call: Call): Promise<Reply> {
   const page = await authenticator.beginProviderSignIn(ownUrl(call, BACK), call.signal);
-  if (page === undefined) throw new HttpError(404, 'this cluster has no provider of identities');
+  if (page === undefined)
+    throw new HttpError(404, 'no identity provider is configured for this cluster');
   const headers = { 'set-cookie': providerCookie(page.state) };
   return { kind: 'json', status: 200, body: { url: page.url }, headers };
 }
@@ -228,7 +231,7 @@ async function backFromProvider(
   call: Call,
 ): Promise<Reply> {
   const state = providerStateIn(call.headers.cookie);
-  if (state === undefined) throw new HttpError(401, 'the sign-in took too long: begin again');
+  if (state === undefined) throw new HttpError(401, 'the sign-in attempt expired: try again');
   const proof = { kind: 'provider', url: ownUrl(call, `${BACK}?${call.query}`), state } as const;
   const { secret, expiresAtMs } = await authenticator.signIn(proof, call.caller.from, call.signal);
   return {

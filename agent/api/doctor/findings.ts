@@ -16,7 +16,7 @@ export function findings(check: HostCheck): Finding[] {
     kernel(check),
     ...disk(check),
     clock(check),
-    ...check.warnings.map((text) => warning('host', text, 'see the text')),
+    ...check.warnings.map((text) => warning('host', text, 'fix the cause of this warning')),
     ...(check.cluster === undefined ? [] : ofCluster(check.cluster)),
     ...(check.network === undefined ? [] : networkFindings(check.network)),
   ];
@@ -32,13 +32,13 @@ function kernel({ kernelVersion }: HostCheck): Finding {
 
 function disk({ disk: { path, freeBytes, totalBytes, freeFilesRatio } }: HostCheck): Finding[] {
   const free = `${(freeBytes / GIB).toFixed(1)} GiB free at ${path}`;
-  const remedy = 'docker system prune, or a larger disk';
+  const remedy = 'run "docker system prune", or enlarge the disk';
   const found: Finding[] = [];
   if (freeBytes < GIB) found.push(problem('disk', `only ${free}`, remedy));
   else if (freeBytes < totalBytes / 10) found.push(warning('disk', `only ${free}`, remedy));
   else found.push(ok('disk', free));
   if (freeFilesRatio < 0.05) {
-    found.push(warning('disk', `few files can be made at ${path} (inodes run out)`, remedy));
+    found.push(warning('disk', `the file system of ${path} is running out of inodes`, remedy));
   }
   return found;
 }
@@ -57,7 +57,10 @@ function clock({ isClockSynchronized, cluster }: HostCheck): Finding {
   if (isClockSynchronized === false) {
     return warning('clock', 'the clock is not synchronized', remedy);
   }
-  return ok('clock', apart === undefined ? 'no other clock to compare' : 'as the managers’');
+  return ok(
+    'clock',
+    apart === undefined ? 'no manager to compare the clock with' : 'in sync with the managers',
+  );
 }
 
 /** Returns the minimum clock difference to a manager, after allowing for the measurement error. */
@@ -67,16 +70,16 @@ function certainlyApart({ clockAheadMs = 0, errorMs = 0 }: ReachedManager): numb
 
 function ofCluster(cluster: NonNullable<HostCheck['cluster']>): Finding[] {
   if (cluster.isLocked) {
-    return [problem('cluster', 'this manager is locked', 'docker swarm unlock')];
+    return [problem('cluster', 'this manager is locked', 'run "docker swarm unlock"')];
   }
   return [
     ...cluster.managers.map(({ address, error }) =>
       error === undefined
-        ? ok('managers', `${address} answers`)
+        ? ok('managers', `${address} is reachable`)
         : problem(
             'managers',
-            `${address} does not answer: ${error}`,
-            'open its port (TCP) between all hosts, and see that shoald runs there',
+            `${address} is unreachable: ${error}`,
+            "open the manager's TCP port between all hosts, and check that shoald is running on the manager",
           ),
     ),
     ...cluster.overlay.map(overlay),
@@ -86,13 +89,13 @@ function ofCluster(cluster: NonNullable<HostCheck['cluster']>): Finding[] {
 
 function overlay({ host, isOpen, isEncrypted }: OverlayPath): Finding {
   const containers = isEncrypted ? 'containers on encrypted networks' : 'containers';
-  if (isOpen) return ok('overlay', `${containers} here reach those on ${host}`);
+  if (isOpen) return ok('overlay', `${containers} on this host can reach containers on ${host}`);
   return problem(
     'overlay',
-    `${containers} here do not reach those on ${host}`,
+    `${containers} on this host cannot reach containers on ${host}`,
     isEncrypted
-      ? 'open UDP port 4790, or the one after --data-path-port, between all hosts'
-      : 'open UDP port 4789, or the one of --data-path-port, between all hosts',
+      ? 'open UDP port 4790 (or --data-path-port + 1) between all hosts'
+      : 'open UDP port 4789 (or --data-path-port) between all hosts',
   );
 }
 
@@ -103,29 +106,41 @@ function ofNodes(nodes: readonly ClusterNode[]): Finding[] {
   const spare = Math.floor((managers.length - 1) / 2) - away.length;
   const names = (some: readonly ClusterNode[]) => some.map(({ hostname }) => hostname).join(', ');
   if (managers.length === 1) {
-    const text = 'there is one manager: while it is away, nothing is changed or replaced';
+    const text =
+      'the cluster has only one manager: while it is down, services cannot be changed and failed tasks are not replaced';
     found.push(
       nodes.length < 3
         ? ok('quorum', text)
-        : warning('quorum', text, 'docker node promote two more nodes'),
+        : warning('quorum', text, 'promote two more nodes with "docker node promote"'),
     );
   } else if (spare > 0) {
-    found.push(ok('quorum', `${managers.length} managers: ${spare} more may fail`));
+    found.push(
+      ok(
+        'quorum',
+        `${managers.length} managers: the cluster can tolerate the failure of ${spare} more`,
+      ),
+    );
   } else {
     const missing = away.length > 0 ? `, ${names(away)} cannot be reached` : '';
     const remedy =
-      away.length > 0 ? 'bring it back, or demote and remove it' : 'promote another node';
+      away.length > 0
+        ? 'restore the unreachable manager, or demote and remove it'
+        : 'promote another node';
     found.push(
-      warning('quorum', `${managers.length} managers${missing}: none may fail now`, remedy),
+      warning(
+        'quorum',
+        `${managers.length} managers${missing}: the cluster cannot tolerate another manager failure`,
+        remedy,
+      ),
     );
   }
   found.push(
-    same(nodes, 'version', ({ version }) => version, 'upgrade the others, one host at a time'),
+    same(nodes, 'version', ({ version }) => version, 'upgrade the older nodes, one at a time'),
     same(
       nodes,
       'mtu',
       ({ overlayMtu }) => String(overlayMtu),
-      'give the interfaces between the hosts the same MTU; until then all use the smallest',
+      'set the same MTU on the interfaces that connect the hosts; until then, all nodes use the smallest MTU',
     ),
   );
   return found;

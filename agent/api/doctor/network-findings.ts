@@ -14,10 +14,10 @@ export function networkFindings(check: NetworkCheck): Finding[] {
     ...check.forwarding.flatMap(forwarding),
     ...check.dnsServers.map(({ address, error }) =>
       error === undefined
-        ? ok('dns', `DNS server ${address} answers`)
+        ? ok('dns', `DNS server ${address} responds`)
         : warning(
             'dns',
-            `DNS server ${address} does not answer (${error}), so containers cannot resolve external names with it`,
+            `DNS server ${address} does not respond (${error}), so containers cannot resolve external names with it`,
             'correct /etc/resolv.conf or the setting "dns", or allow UDP and TCP port 53 to the server',
           ),
     ),

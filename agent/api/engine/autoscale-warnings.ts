@@ -38,7 +38,7 @@ export function autoscaleWarnings(
 }
 
 function overruled({ name }: ServiceSpec): string {
-  return `labels ${AUTOSCALE_PREFIX}* count for nothing here: the service is scaled as its field Autoscale says, which shoal service autoscale sets; shoal service autoscale ${name} --unset '*' goes back to the labels`;
+  return `the ${AUTOSCALE_PREFIX}* labels are ignored, because the settings from "shoal service autoscale" (the Autoscale field) take precedence. To use the labels, run: shoal service autoscale ${name} --unset '*'`;
 }
 
 /**
@@ -51,7 +51,7 @@ function misplaced({ task }: ServiceSpec): string[] {
   );
   if (label === undefined) return [];
   return [
-    `${label} is a label of the containers, where it scales nothing: give it to the service, in a compose file under deploy.labels`,
+    `${label} has no effect as a container label: set it as a service label (deploy.labels in a Compose file)`,
   ];
 }
 
@@ -66,14 +66,14 @@ function countWarning(
   if (!wasScaled) {
     return asked === undefined || asked === set
       ? undefined
-      : `autoscaling is active: the service begins with ${set} replicas, not ${asked}, as min and max say`;
+      : `autoscaling is active: the service starts with ${set} replicas instead of ${asked}, to stay within min and max`;
   }
   if (asked === undefined || asked === replicasOf(before.spec) || asked === before.declaredReplicas)
     return undefined;
   // A count of 0 pauses autoscaling, unless the minimum is 0 and the autoscaler could have chosen that count itself.
   if (set === 0 && effectiveAutoscale(spec)?.min !== 0) {
-    return 'autoscaling is active, and paused by a count of 0: give another count to go on';
+    return 'autoscaling is paused while the service is scaled to 0: set a nonzero replica count to resume it';
   }
   const within = asked === set ? '' : ` (${asked} is not within min and max)`;
-  return `autoscaling is active: the count is ${set} now${within}, stays so for ${HELD_MINUTES} minutes, then follows the load again; to choose it yourself switch autoscaling off`;
+  return `autoscaling is active: the replica count is now ${set}${within} and is held for ${HELD_MINUTES} minutes, then autoscaling resumes. To keep a fixed count, disable autoscaling`;
 }

@@ -69,6 +69,9 @@ export class ExecTable {
       this.#execs.delete(exec.id);
       return;
     }
-    throw new ShoalError('resource-exhausted', `${KEPT_EXECS} exec processes run already`);
+    throw new ShoalError(
+      'resource-exhausted',
+      `too many exec processes: the limit is ${KEPT_EXECS}`,
+    );
   }
 }

@@ -60,18 +60,26 @@ function engineMetrics(
   const isInCluster = standing.localState === 'active';
   const node = { swarm_id: standing.clusterId, node_id: standing.nodeId };
   return [
-    gauge('engine_daemon_engine_info', 'What this host runs.', [[info, 1]]),
-    gauge('engine_daemon_engine_cpus_cpus', 'Processors of this host.', host.cpus),
-    gauge('engine_daemon_engine_memory_bytes', 'Memory of this host.', host.memoryBytes),
-    gauge('engine_daemon_container_states_containers', 'Containers by state.', states),
+    gauge(
+      'engine_daemon_engine_info',
+      'Version information about this host. The value is always 1.',
+      [[info, 1]],
+    ),
+    gauge('engine_daemon_engine_cpus_cpus', 'Number of CPUs on this host.', host.cpus),
+    gauge(
+      'engine_daemon_engine_memory_bytes',
+      'Total memory of this host in bytes.',
+      host.memoryBytes,
+    ),
+    gauge('engine_daemon_container_states_containers', 'Number of containers by state.', states),
     gauge(
       'swarm_node_info',
-      'The node of a cluster that this host is.',
+      'Identity of this host as a cluster node. The value is always 1.',
       isInCluster ? [[node, 1]] : [],
     ),
     gauge(
       'swarm_node_manager',
-      'Whether this host is a manager: 1 or 0.',
+      'Whether this host is a manager (1) or not (0).',
       Number(isInCluster && standing.isManager),
     ),
   ];
@@ -93,57 +101,57 @@ function containerMetrics(containers: readonly MeasuredContainer[]): Metric[] {
   return [
     counter(
       'container_cpu_usage_seconds_total',
-      'CPU time of a container.',
+      'Total CPU time consumed by the container in seconds.',
       running.map(({ labels, stats }) => [{ ...labels, cpu: 'total' }, stats.cpuTotalNs / NS]),
     ),
     counter(
       'container_cpu_cfs_throttled_seconds_total',
-      'Time that a container was held back by its CPU limit.',
+      'Total time that the container was throttled by its CPU limit in seconds.',
       each(({ throttledNs }) => throttledNs / NS),
     ),
     gauge(
       'container_memory_usage_bytes',
-      'Memory of a container with the files that the kernel keeps for it.',
+      'Memory usage of the container in bytes, including the page cache.',
       each(({ memoryUsageBytes }) => memoryUsageBytes),
     ),
     gauge(
       'container_memory_working_set_bytes',
-      'Memory of a container that the kernel cannot easily take back.',
+      'Working set of the container in bytes: memory that the kernel cannot easily reclaim.',
       each((stats) => Math.max(0, stats.memoryUsageBytes - stats.memoryInactiveFileBytes)),
     ),
     gauge(
       'container_spec_memory_limit_bytes',
-      'What a container may use: its limit, or the memory of the host.',
+      "Memory limit of the container in bytes, or the host's memory if it has no limit.",
       each(({ memoryLimitBytes }) => memoryLimitBytes),
     ),
     gauge(
       'container_processes',
-      'Processes and threads of a container.',
+      'Number of processes and threads in the container.',
       each(({ pids }) => pids),
     ),
     counter(
       'container_fs_reads_bytes_total',
-      'Bytes that a container has read from disks.',
+      'Total bytes read from block devices by the container.',
       each(({ blockReadBytes }) => blockReadBytes),
     ),
     counter(
       'container_fs_writes_bytes_total',
-      'Bytes that a container has written to disks.',
+      'Total bytes written to block devices by the container.',
       each(({ blockWriteBytes }) => blockWriteBytes),
     ),
     counter(
       'container_network_receive_bytes_total',
-      'Bytes that a container has received.',
+      'Total network bytes received by the container.',
       eachInterface('rxBytes'),
     ),
     counter(
       'container_network_transmit_bytes_total',
-      'Bytes that a container has sent.',
+      'Total network bytes sent by the container.',
       eachInterface('txBytes'),
     ),
     gauge(
       'container_start_time_seconds',
-      'When a container was started, in seconds since 1970.',
+      'Start time of the container in seconds since the Unix epoch.',
       running.map(({ labels, container }) => [labels, container.state.startedAtMs / 1000]),
     ),
   ];

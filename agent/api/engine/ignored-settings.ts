@@ -19,7 +19,7 @@ export function ignoredSettingWarnings({ task, rollback, endpoint }: ServiceSpec
     warnings.push('generic resources have no effect as limits: reserve them instead');
   }
   if (task?.resources?.reservations?.pids) {
-    warnings.push('pids have no effect as a reservation: limit them instead');
+    warnings.push('a PID reservation has no effect: set a PID limit instead');
   }
   if (rollback?.failureAction === 'rollback') {
     warnings.push('rollback failure action "rollback" has no effect: a failed rollback pauses');

@@ -92,5 +92,5 @@ class Cursor {
 }
 
 function broken(): ShoalError {
-  return new ShoalError('internal', 'the manager answered with a list that cannot be read');
+  return new ShoalError('internal', 'cannot decode the list returned by the manager');
 }

@@ -29,7 +29,10 @@ export async function* movingBody(
       const next = await within(chunks.next(), leftMs, clock);
       if (next === undefined) {
         isStalled = true;
-        throw new HttpError(408, `the request's body stalled: ${bytes} bytes in ${withinMs} ms`);
+        throw new HttpError(
+          408,
+          `the request body stalled: received only ${bytes} bytes in ${withinMs} ms`,
+        );
       }
       if (next.done) return;
       leftMs -= clock.monotonicMs() - beganMs;

@@ -81,7 +81,7 @@ function headOf(bytes: Uint8Array): { head: Head; length: number } | undefined {
   const extra = short === 126 ? 2 : short === 127 ? 8 : 0;
   const isKnown = [0, TEXT, BINARY, CLOSE, PING, PONG].includes(kind);
   if (!isKnown || (second & MASKED) === 0 || (kind >= CLOSE && extra > 0)) {
-    throw new RangeError('not a frame of a WebSocket client');
+    throw new RangeError('invalid WebSocket client frame');
   }
   const length = 2 + extra + 4;
   if (bytes.length < length) return undefined;

@@ -123,7 +123,10 @@ function withoutPlace(
   const isNeeded = here === undefined && action !== '';
   if (!isOld && (isNeeded || isShoalError(error, 'permission-denied'))) throw error;
   if (here === undefined) return;
-  log.warn('not in the audit log: what is done in a task', { action, error: messageOf(error) });
+  log.warn('failed to record a task operation in the audit log', {
+    action,
+    error: messageOf(error),
+  });
 }
 
 /** The newest API version that every release accepts. The relayed routes have not changed since. */

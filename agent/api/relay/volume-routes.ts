@@ -40,7 +40,10 @@ async function atNode(
 ): Promise<Reply> {
   const manager = control(call.caller);
   if (manager === undefined) {
-    throw new HttpError(503, 'this host is no manager: ask one for volumes of other hosts');
+    throw new HttpError(
+      503,
+      'this host is not a manager: volumes on other hosts can only be accessed through a manager',
+    );
   }
   const { node = '', name: volume = '' } = call.params;
   const request = { node, volume, action: VOLUME_CALLS[pattern] ?? '' };

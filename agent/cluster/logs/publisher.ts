@@ -41,7 +41,7 @@ export class LogPublisher {
     if (subscription === undefined) return;
     const { id } = subscription;
     if (change.close) {
-      this.#open.get(id)?.end.abort(new Error('nobody reads it any more'));
+      this.#open.get(id)?.end.abort(new Error('the log subscription was closed'));
       return;
     }
     if (subscription.options === undefined) return;
@@ -51,7 +51,7 @@ export class LogPublisher {
   }
 
   close(): void {
-    for (const { end } of this.#open.values()) end.abort(new Error('the agent goes'));
+    for (const { end } of this.#open.values()) end.abort(new Error('the agent is shutting down'));
   }
 
   #start({ id, resume }: LogSubscription): Open {

@@ -49,11 +49,13 @@ export function whereNow(
   try {
     host = advertisedNow(before.host, record.advertise, flag, interfaces);
   } catch (error) {
-    log.warn('keeping the address of before', { error: messageOf(error) });
+    log.warn('cannot determine the advertise address, keeping the previous one', {
+      error: messageOf(error),
+    });
     return record;
   }
   if (host === before.host) return record;
-  log.warn('this host has another address now', { before: before.host, now: host });
+  log.warn('advertise address changed', { before: before.host, now: host });
   return {
     ...record,
     advertiseAddress: joinHostPort(host, before.port),

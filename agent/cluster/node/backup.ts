@@ -18,11 +18,11 @@ export async function readBackup(messages: AsyncIterable<Uint8Array>): Promise<B
   for await (const encoded of messages) {
     const { message } = decode(encoded);
     if (header === undefined) {
-      if (message?.$case !== 'header') throw invalid('it does not begin with a header');
+      if (message?.$case !== 'header') throw invalid('the header is missing');
       header = checkedHeader(message.value);
       continue;
     }
-    if (message?.$case !== 'chunk') throw invalid('a part of it is not known');
+    if (message?.$case !== 'chunk') throw invalid('it contains an unknown message type');
     bytes += message.value.length;
     if (bytes > LARGEST_BACKUP_BYTES) throw invalid('it is too large');
     chunks.push(message.value);
@@ -35,7 +35,7 @@ function decode(encoded: Uint8Array): BackupMessage {
   try {
     return BackupMessage.decode(encoded);
   } catch (error) {
-    throw invalid('a part of it cannot be read', error);
+    throw invalid('it contains a message that cannot be decoded', error);
   }
 }
 
@@ -44,21 +44,21 @@ function checkedHeader(header: BackupHeader): BackupHeader {
   if (format !== BACKUP_FORMAT) {
     throw new ShoalError(
       'unimplemented',
-      `this backup has format ${format}, this version of Shoal reads ${BACKUP_FORMAT}: restore it with the version that made it`,
+      `unsupported backup format ${format} (this version of Shoal supports format ${BACKUP_FORMAT}): restore the backup with the version that created it`,
     );
   }
   if (clusterId === '' || index < 1 || rootCertificatePem === '') {
-    throw invalid('its header is not complete');
+    throw invalid('the header is incomplete');
   }
   if (rootKeyPem === '') {
     throw new ShoalError(
       'invalid-argument',
-      'an external CA has the root key of this cluster: give it by --ca-key; it signs one certificate and is not stored',
+      'this cluster uses an external CA, so the backup has no root key: pass the key with --ca-key. It is used to sign one certificate and is not stored',
     );
   }
   return header;
 }
 
 function invalid(why: string, cause?: unknown): ShoalError {
-  return new ShoalError('invalid-argument', `this is not a backup of a cluster: ${why}`, { cause });
+  return new ShoalError('invalid-argument', `invalid cluster backup: ${why}`, { cause });
 }

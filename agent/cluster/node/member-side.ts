@@ -170,7 +170,8 @@ export class MemberSide implements ClusterSide {
         this.#deps.inbound.run(signal),
       ].map((loop) =>
         loop.catch((error: unknown) => {
-          if (!signal.aborted) log.error('a loop of this node broke', { error: messageOf(error) });
+          if (!signal.aborted)
+            log.error('cluster background loop failed', { error: messageOf(error) });
         }),
       ),
     );
@@ -187,7 +188,7 @@ export class MemberSide implements ClusterSide {
         if (signal.aborted) throw error;
         const end = this.#manager.ended();
         if (end !== undefined) {
-          const why = `the manager of this host ended while it was starting (${end}): the log of shoald says why`;
+          const why = `the manager process exited during startup (${end}): see the shoald log for details`;
           throw new ShoalError('unavailable', why, { cause: error });
         }
       }
@@ -329,7 +330,11 @@ export class MemberSide implements ClusterSide {
       ...(imagePolicy && { imagePolicy }),
       ...(hostUsers && { hostUsers }),
       dataPathPort: update.dataPathPort || this.#record.dataPathPort,
-    }).catch((error) => log.warn('cannot save what the managers say', { error: messageOf(error) }));
+    }).catch((error) =>
+      log.warn('failed to save the cluster settings received from the managers', {
+        error: messageOf(error),
+      }),
+    );
   }
 
   /** Updates and saves the record. Writes are serialized, and each stores the whole record as it is at that time. */

@@ -75,7 +75,9 @@ export class NodeMembership implements Membership {
 
   /** Enters the error state at startup when a membership file is damaged. Only a forced `leave` is then possible. */
   damaged(message: string): void {
-    this.#deps.log.error('this node cannot take part in its swarm', { error: message });
+    this.#deps.log.error('cannot rejoin the swarm: the membership state is corrupt', {
+      error: message,
+    });
     this.#damage = message;
     this.#state = 'error';
   }
@@ -97,7 +99,9 @@ export class NodeMembership implements Membership {
       await this.#side
         ?.ready(AbortSignal.any([signal, AbortSignal.timeout(UNLOCKED_WITHIN_MS)]))
         .catch((error) => {
-          this.#deps.log.warn('unlocked, but not ready yet', { error: messageOf(error) });
+          this.#deps.log.warn('swarm unlocked, but the node is not ready yet', {
+            error: messageOf(error),
+          });
         });
     }, true);
   }
@@ -293,7 +297,7 @@ export class NodeMembership implements Membership {
     const counts = await side
       .quorum(AbortSignal.any([signal, AbortSignal.timeout(RESIGN_WITHIN_MS)]))
       .catch((error) => {
-        this.#deps.log.warn('cannot ask the cluster before leaving it', {
+        this.#deps.log.warn('failed to check the Raft quorum before leaving the cluster', {
           error: messageOf(error),
         });
         return undefined;
@@ -311,7 +315,9 @@ export class NodeMembership implements Membership {
       .resign(AbortSignal.any([signal, AbortSignal.timeout(RESIGN_WITHIN_MS)]))
       .catch((error) => {
         // The leave is forced, so continue. The other managers keep a dead member, which an operator can remove.
-        this.#deps.log.warn('left without leaving the quorum', { error: messageOf(error) });
+        this.#deps.log.warn('failed to remove this manager from the Raft group, leaving anyway', {
+          error: messageOf(error),
+        });
       });
   }
 
@@ -327,8 +333,8 @@ export class NodeMembership implements Membership {
     const record: NodeRecord = { ...before.record, ...where };
     const saved = await store.load();
     if (saved?.identity === undefined)
-      throw new ShoalError('internal', 'the certificate of this node is gone');
-    log.warn('going on as the only manager of the cluster', { nodeId: record.nodeId });
+      throw new ShoalError('internal', 'the certificate of this node is missing');
+    log.warn('forcing a new cluster with this node as the only manager', { nodeId: record.nodeId });
     await before.close();
     await store.saveRecord(record);
     try {
@@ -374,7 +380,7 @@ export class NodeMembership implements Membership {
       await side.ready(AbortSignal.any([signal, limit.signal]));
     } catch (cause) {
       if (!limit.signal.aborted) throw cause;
-      const why = `what runs on this host for a cluster is ${messageOf(limit.signal.reason)}: the log of shoald says why`;
+      const why = `the cluster components on this host are ${messageOf(limit.signal.reason)}: see the shoald log for details`;
       throw new ShoalError('deadline-exceeded', why, { cause });
     } finally {
       limit.end();
@@ -390,7 +396,7 @@ export class NodeMembership implements Membership {
     if (this.#busy) {
       throw new ShoalError(
         'unavailable',
-        'another init, join or leave of this node is under way: try again when it has ended',
+        'another init, join or leave operation is in progress on this node: try again after it finishes',
       );
     }
     if (!leaving && this.#damage !== undefined) throw new ShoalError('unavailable', this.#damage);

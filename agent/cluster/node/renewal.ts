@@ -133,9 +133,12 @@ export class CertificateKeeper {
     if (rootsPem === '' || rootsPem === identity.current().rootsPem) return;
     try {
       identity.replace(await this.#deps.trust(rootsPem));
-      log.info('other root certificates are trusted now');
+      log.info('trusted root certificates updated');
     } catch (error) {
-      log.debug('the roots do not cover the certificate yet', { error: messageOf(error) });
+      log.debug(
+        'cannot trust the new root certificates yet: they do not verify the node certificate',
+        { error: messageOf(error) },
+      );
     }
   }
 

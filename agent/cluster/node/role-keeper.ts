@@ -62,7 +62,10 @@ export class RoleKeeper {
         retryMs = RETRY_FIRST_MS;
       } catch (error) {
         if (signal.aborted) return;
-        log.warn('cannot change the role yet', { error: messageOf(error), againInMs: retryMs });
+        log.warn('cannot change the node role yet', {
+          error: messageOf(error),
+          againInMs: retryMs,
+        });
         this.#news ??= news;
         await sleep(clock, retryMs, signal).catch(() => undefined);
         retryMs = Math.min(retryMs * 2, RETRY_MOST_MS);
@@ -83,7 +86,7 @@ export class RoleKeeper {
           const fresh = await renew(signal);
           identity.replace(fresh);
           if (fresh.holder.role === certificate) return; // The leader overrules the manager that reported the change.
-          log.info('this node has a new role', { role: fresh.holder.role });
+          log.info('node role changed', { role: fresh.holder.role });
           break;
         }
         case 'start-manager':

@@ -30,7 +30,7 @@ export async function followUnlockKey(deps: UnlockKeyDeps, signal: AbortSignal):
       if (keys === undefined) await lockBy(undefined);
       else for await (const { key } of keys) await lockBy(key.length > 0 ? key : undefined);
     } catch (error) {
-      if (!signal.aborted) log.debug('cannot follow the unlock key', { error: messageOf(error) });
+      if (!signal.aborted) log.debug('failed to watch the unlock key', { error: messageOf(error) });
     }
     try {
       await sleep(clock, RETRY_MS, signal);

@@ -14,7 +14,7 @@ export class AssignmentJoiner {
     if (message.appliesTo !== this.#sequence) {
       throw new ShoalError(
         'internal',
-        `assignments apply to ${message.appliesTo}, this node is at ${this.#sequence}`,
+        `assignment update is out of sequence: it applies to ${message.appliesTo}, but this node is at ${this.#sequence}`,
       );
     }
     this.#sequence = message.resultsIn;

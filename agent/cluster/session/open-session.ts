@@ -110,13 +110,15 @@ export class OpenSession {
     this.say({ message: { $case: 'hello', value: { description, address: this.#deps.address } } });
     const spareMs = 1_000 * Math.max(0, failures - IMPATIENT_ROUNDS);
     const welcomeMs = Math.min(WELCOME_MOST_MS, WELCOME_WITHIN_MS + spareMs) + this.#slowLinkMs();
-    this.#watchdog = this.#ownTime.after(welcomeMs, () => this.#fail('no welcome'));
+    this.#watchdog = this.#ownTime.after(welcomeMs, () =>
+      this.#fail('timed out waiting for the manager to accept the session'),
+    );
     try {
       for await (const { message } of this.#stream.messages) {
         this.#heard();
         if (message !== undefined) this.#take(message);
       }
-      throw this.#failure ?? new ShoalError('unavailable', 'the manager ended the session');
+      throw this.#failure ?? new ShoalError('unavailable', 'the manager closed the session');
     } catch (error) {
       throw this.#failure ?? error;
     } finally {
@@ -278,7 +280,7 @@ export class OpenSession {
     const answerByMs = (this.#askedMs ?? nowMs) + periodMs;
     const leftMs = Math.max(this.#heardMs + silentMostMs, answerByMs) - nowMs;
     if (leftMs <= 0) {
-      this.#fail(`the manager was silent for ${Math.round(nowMs - this.#heardMs)} ms`);
+      this.#fail(`no message from the manager for ${Math.round(nowMs - this.#heardMs)} ms`);
       return;
     }
     this.#watchdog = this.#ownTime.after(leftMs, () => this.#watch());

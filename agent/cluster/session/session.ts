@@ -133,9 +133,16 @@ export class AgentSession implements Session {
         GOODBYE_WITHIN_MS,
         AbortSignal.any([late.signal, this.#end.signal]),
       ).then(() => {
-        throw new ShoalError('deadline-exceeded', 'the manager did not take note in time');
+        throw new ShoalError(
+          'deadline-exceeded',
+          'timed out waiting for the manager to acknowledge',
+        );
       }),
-    ]).catch((error) => this.#deps.log.warn('left without a goodbye', { error: messageOf(error) }));
+    ]).catch((error) =>
+      this.#deps.log.warn('failed to notify the manager that this node is leaving', {
+        error: messageOf(error),
+      }),
+    );
     late.abort();
   }
 
@@ -221,8 +228,8 @@ export class AgentSession implements Session {
       log.warn('session lost', facts);
     } else if (this.#refusals.get(target) !== facts.error) {
       this.#refusals.set(target, facts.error);
-      log.warn('no session with this manager yet', facts);
-    } else log.debug('no session with this manager yet', facts);
+      log.warn('failed to open a session with a manager', facts);
+    } else log.debug('failed to open a session with a manager', facts);
   }
 
   #isOver(): boolean {

@@ -55,7 +55,9 @@ export class KnockWatch {
         this.#totals = found.totals;
         if (found.knocks.length > 0) send({ samples: [], knocks: found.knocks });
       } catch (error) {
-        log.warn('cannot look who waits for services without tasks', { error: messageOf(error) });
+        log.warn('failed to check for connections to services that are scaled to zero', {
+          error: messageOf(error),
+        });
       }
       try {
         await sleep(clock, POLL_MS, signal);

@@ -58,7 +58,7 @@ export class Sampler {
       try {
         await this.#sample(tasks);
       } catch (error) {
-        log.warn('cannot measure tasks', { error: messageOf(error) });
+        log.warn('failed to collect task metrics', { error: messageOf(error) });
       }
       const nowMs = clock.monotonicMs();
       // After a late round, do not run a burst of rounds to catch up.

@@ -149,7 +149,7 @@ export function containerConfig(inputs: ConfigInputs): ContainerConfig {
   if (merged.entrypoint.length + merged.cmd.length === 0) {
     throw new ShoalError(
       'invalid-argument',
-      `no command specified: the image ${spec.image} has none either`,
+      `no command specified: neither the service nor the image ${spec.image} defines one`,
     );
   }
   const nameservers = ownNameservers(task);
@@ -268,7 +268,7 @@ function mountsOf(spec: ContainerSpec, inputs: ConfigInputs, context: Fields): C
       case 'volume': {
         const made = inputs.volumes[volume++];
         if (made === undefined)
-          throw new ShoalError('internal', `no volume was made for ${target}`);
+          throw new ShoalError('internal', `no volume was created for mount target ${target}`);
         const subpath = mount.volume?.subpath ?? '';
         return {
           type: 'volume',

@@ -80,7 +80,11 @@ export class Drain {
     const end = Promise.race([exit.then(() => 'exit' as const), drained]);
     const isInTime = await within(this.#clock, DRAIN_MOST_MS, end);
     this.#changed = () => undefined;
-    if (!isInTime) this.#log.warn('a task stops before the managers let it', { task: task.id });
+    if (!isInTime)
+      this.#log.warn(
+        'timed out waiting for the managers to confirm that the task is drained, stopping it',
+        { task: task.id },
+      );
     if (isInTime && (await end) === 'exit') return true;
     await this.#untilRead(options.hasUnread);
     const delayMs = drainDelayMs(task.serviceLabels) ?? 0;

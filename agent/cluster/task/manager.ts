@@ -42,7 +42,9 @@ export type TaskManagerDeps = Readonly<
 >;
 
 const WITHOUT_MANAGERS: FetchSecret = () =>
-  Promise.reject(new ShoalError('unavailable', 'no manager can be asked for secrets of drivers'));
+  Promise.reject(
+    new ShoalError('unavailable', 'cannot fetch a secret from its driver: no manager is available'),
+  );
 const SAVE_AFTER_MS = 500;
 
 /**
@@ -76,7 +78,7 @@ export class TaskManager {
     this.#guard = new PartitionGuard(deps.clock, tasks, (task, afterMs) => {
       const facts = { task: task.id, service: task.serviceName, afterMs };
       deps.log.warn(
-        'no manager was reached for as long as the service allows: the task stops',
+        'task stopped: the node was disconnected from the managers for longer than the service allows',
         facts,
       );
       this.#runners.get(task.id)?.update({ ...task, desiredState: TaskState.SHUTDOWN });
@@ -233,7 +235,11 @@ export class TaskManager {
     if (wired.length === 0) return;
     dataPlane
       .adopt(wired)
-      .catch((error) => log.warn('cannot take over wiring', { error: messageOf(error) }));
+      .catch((error) =>
+        log.warn('failed to restore the network attachments of running tasks', {
+          error: messageOf(error),
+        }),
+      );
   }
 
   #add(task: Task): void {
@@ -260,9 +266,7 @@ export class TaskManager {
     );
     this.#runners.set(task.id, runner);
     runner.done
-      .catch((error) =>
-        log.error('a task runner broke', { task: task.id, error: messageOf(error) }),
-      )
+      .catch((error) => log.error('task runner failed', { task: task.id, error: messageOf(error) }))
       .finally(() => {
         this.#driverSecrets.release(task.id);
         if (this.#runners.get(task.id) === runner) this.#runners.delete(task.id);
@@ -279,7 +283,7 @@ export class TaskManager {
         removeWithVolumes(this.#deps, container.config.id),
         unwireTask(this.#deps, taskId, container.config.id),
       ]).catch((error) =>
-        log.warn('cannot remove a left-over container', {
+        log.warn('failed to remove an orphaned container', {
           container: container.config.id,
           error: messageOf(error),
         }),

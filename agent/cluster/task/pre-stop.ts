@@ -38,7 +38,7 @@ export async function runPreStop(
   over.abort();
   const result = await Promise.race([ran, exit.then(() => undefined)]);
   if (result !== undefined && (result.kind !== 'ended' || result.exitCode !== 0)) {
-    deps.log.warn('the command before a stop failed', { task: task.id, ...result });
+    deps.log.warn('pre-stop command failed', { task: task.id, ...result });
   }
   return { graceMs: Math.max(0, graceMs - (deps.clock.monotonicMs() - startedAtMs)) };
 }

@@ -170,7 +170,7 @@ export function nodeLocalAttachment(config: ContainerConfig): HostAttachment | u
 function definitionOf(id: string, network: Network | undefined): HostNetworkSpec {
   const driver = network?.spec?.driver;
   if (network?.spec === undefined || !isLocalDriver(driver)) {
-    throw new ShoalError('unavailable', `network ${id} is not known on this host yet`);
+    throw new ShoalError('unavailable', `network ${id} is not available on this node yet`);
   }
   const {
     name,

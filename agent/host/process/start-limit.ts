@@ -41,7 +41,7 @@ export class StartLimit {
       this.#quietMs = isWorking ? 0 : this.#quietMs + nowMs - lastMs;
       const waitedMs = nowMs - startMs;
       if (this.#quietMs >= QUIET_MS || waitedMs >= MOST_MS) {
-        this.#late.abort(new Error(`not up after ${Math.round(waitedMs / 1_000)} s`));
+        this.#late.abort(new Error(`not ready after ${Math.round(waitedMs / 1_000)} s`));
       } else this.#timer = this.#look(startMs, nowMs, demandMs);
     });
   }

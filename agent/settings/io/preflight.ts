@@ -11,7 +11,8 @@ const TOOLS = ['containerd', 'runc', 'ip', 'nft', 'nsenter'];
  * a remedy.
  */
 export async function preflight(flags: Readonly<{ socket: string; containerd: string }>) {
-  if (process.getuid?.() !== 0) throw failed('must run as root: use sudo, or the service');
+  if (process.getuid?.() !== 0)
+    throw failed('must run as root: use sudo, or start the shoald service');
   const needed = flags.containerd === '' ? TOOLS : TOOLS.filter((tool) => tool !== 'containerd');
   const missing = needed.filter((tool) => !isOnPath(tool));
   if (missing.length > 0) {
@@ -20,7 +21,7 @@ export async function preflight(flags: Readonly<{ socket: string; containerd: st
   // Check this early. A second daemon would adopt the first one's manager and containerd before it found the socket in
   // use.
   if (await answers(flags.socket)) {
-    throw failed(`another daemon answers on ${flags.socket}: stop it first`);
+    throw failed(`another daemon is listening on ${flags.socket}: stop it first`);
   }
 }
 

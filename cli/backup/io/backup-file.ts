@@ -86,7 +86,7 @@ export class BackupReader {
       const length = head.readUInt32BE(1);
       isLast = head.readUInt8(0) === 1;
       at += SEGMENT_HEAD_BYTES;
-      if (length < TAG_BYTES || at + length > this.#end) throw damaged('a part of it is missing');
+      if (length < TAG_BYTES || at + length > this.#end) throw damaged('a segment is missing');
       const sealed = await readAt(this.#file, at, length);
       at += length;
       const open = (by: Uint8Array) => this.#open(by, segment, isLast, sealed);
@@ -100,11 +100,11 @@ export class BackupReader {
         // The checksum matched, so a decryption failure means a wrong passphrase and not corruption.
         if (message === undefined) throw new BackupFileError('the passphrase is wrong');
       } else message = open(key);
-      if (message === undefined) throw damaged(`part ${segment} is not what was written`);
+      if (message === undefined) throw damaged(`segment ${segment} cannot be decrypted`);
       progress(this.header.objects, at);
       yield message;
     }
-    if (at !== this.#end) throw damaged('something follows its end');
+    if (at !== this.#end) throw damaged('there is unexpected data after the last segment');
   }
 
   /** Decrypts a segment. Returns undefined if the key is wrong or the segment was modified. */
@@ -132,7 +132,7 @@ async function checkSum(file: FileHandle, size: number): Promise<void> {
     hash.update(await readAt(file, at, Math.min(READ_BYTES, end - at)));
   }
   if (end < 0 || !hash.digest().equals(await readAt(file, end, CHECKSUM_BYTES))) {
-    throw damaged('its checksum is wrong');
+    throw damaged('the checksum does not match');
   }
 }
 
@@ -141,7 +141,7 @@ async function readAt(file: FileHandle, at: number, length: number): Promise<Buf
   let done = 0;
   while (done < length) {
     const { bytesRead } = await file.read(buffer, done, length - done, at + done);
-    if (bytesRead === 0) throw damaged('it ends too early');
+    if (bytesRead === 0) throw damaged('the file is truncated');
     done += bytesRead;
   }
   return buffer;

@@ -18,7 +18,10 @@ export async function backupMade(engine: Engine, path: string): Promise<BackupJs
       if (found.Status.Error !== '') throw new Error(found.Status.Error);
       return found;
     }
-    if (Date.now() > endMs) throw new Error('the backup is still under way: shoal backup status');
+    if (Date.now() > endMs)
+      throw new Error(
+        'timed out waiting for the backup: check its progress with "shoal backup status"',
+      );
     await delay(LOOK_EACH_MS);
   }
 }

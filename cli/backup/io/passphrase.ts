@@ -17,18 +17,19 @@ export async function passphrase(
   if (file !== undefined) {
     const { text, bytes } = await inputFile(file);
     const read = passphraseOfFile(text, bytes);
-    if (read.words === '') throw new Error(`${file} has no passphrase in its first line`);
+    if (read.words === '')
+      throw new Error(`the first line of ${file} is empty: expected a passphrase`);
     return read;
   }
   const given = passphraseOf(process.env[VARIABLE] ?? '');
   if (given.words !== '') return given;
   if (!process.stdin.isTTY) {
-    throw new Error(`a passphrase is needed: use --passphrase-file FILE or set ${VARIABLE}`);
+    throw new Error(`a passphrase is required: use --passphrase-file FILE or set ${VARIABLE}`);
   }
-  const typed = await ask(`Passphrase of ${of}: `);
+  const typed = await ask(`Passphrase for ${of}: `);
   if (typed === '') throw new Error('the passphrase must not be empty');
   if (twice && (await ask('Repeat the passphrase: ')) !== typed)
-    throw new Error('the two passphrases differ');
+    throw new Error('the passphrases do not match');
   return passphraseOf(typed);
 }
 

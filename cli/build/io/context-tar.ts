@@ -13,7 +13,8 @@ type ContextFilter = Readonly<{
 
 /** Packs a build context as `docker build` does, omitting the paths that `.dockerignore` excludes. */
 export async function contextTar(folder: string, dockerfile: string): Promise<Readable> {
-  if (!(await stat(folder)).isDirectory()) throw new Error(`${folder} is not a folder`);
+  if (!(await stat(folder)).isDirectory())
+    throw new Error(`build context ${folder} is not a directory`);
   const ignore = await firstText([
     join(folder, `${dockerfile}.dockerignore`),
     join(folder, '.dockerignore'),

@@ -83,7 +83,7 @@ function readOwnWords(args: readonly string[], entries: readonly Entry[], known:
     return { kind: 'run', command, flags: valuesOf(parser, flags), rest: parser.args };
   }
   const verbs = group?.commands.map(({ name }) => name).join(', ');
-  throw new UsageError(`"${path}" needs one of its commands: ${verbs}`);
+  throw new UsageError(`"${path}" requires a subcommand: ${verbs}`);
 }
 
 /** Splits the arguments into flags and positional arguments. `known` determines which flags take a value. */
@@ -173,7 +173,7 @@ function parse(parser: Parser, args: readonly string[]): string | undefined {
     if (!(error instanceof CommanderError)) throw error;
     if (error.exitCode === 0) return printed;
     if (error.code !== 'commander.excessArguments') throw new UsageError(error.message);
-    throw new UsageError(`this command takes no arguments, not "${parser.args.join(' ')}"`);
+    throw new UsageError(`this command accepts no arguments, but got "${parser.args.join(' ')}"`);
   }
 }
 

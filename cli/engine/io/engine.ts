@@ -57,9 +57,7 @@ export class Engine {
     if (socket !== undefined) this.#target = { socketPath: socket };
     else if (tcp?.[1] !== undefined) this.#target = { host: tcp[1], port: Number(tcp[2]) };
     else
-      throw new Error(
-        `cannot use "${url}" as the daemon's address: give unix:///path or tcp://host:port`,
-      );
+      throw new Error(`invalid daemon address "${url}": expected unix:///path or tcp://host:port`);
   }
 
   /** Makes later requests that refer to an image include the credentials for its registry. */
@@ -213,7 +211,7 @@ export class Engine {
       const { code } = error as NodeJS.ErrnoException;
       if (code !== 'ENOENT' && code !== 'ECONNREFUSED') throw error;
       throw new NoDaemonError(
-        `no daemon answers at ${this.#url}: is shoald running? Name another one by --host or DOCKER_HOST`,
+        `cannot connect to the daemon at ${this.#url}: is shoald running? To use another daemon, set --host or DOCKER_HOST`,
       );
     }
   }

@@ -7,6 +7,6 @@ export function errorText(error: unknown): string {
   const { code, syscall, path } = error as NodeJS.ErrnoException;
   if (syscall !== 'open') return messageOf(error);
   // ENOENT can also mean that the parent directory of a new file is missing.
-  const reason = code === 'ENOENT' ? 'there is no such file or folder' : fileReason(error);
-  return `${path} cannot be opened: ${reason}`;
+  const reason = code === 'ENOENT' ? 'no such file or directory' : fileReason(error);
+  return `cannot open ${path}: ${reason}`;
 }

@@ -36,7 +36,7 @@ export async function inputStream(path: string): Promise<Readable> {
   const file = await open(path);
   if ((await file.stat()).isDirectory()) {
     await file.close();
-    throw new Error(`${path} cannot be read: it is a folder`);
+    throw new Error(`cannot read ${path}: it is a directory`);
   }
   return file.createReadStream();
 }

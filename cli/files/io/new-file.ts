@@ -6,6 +6,8 @@ export async function newFile(path: string, text: string, mode: number): Promise
     await writeFile(path, text, { flag: 'wx', mode });
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error;
-    throw new Error(`${path} exists already: move it away, or use --output`, { cause: error });
+    throw new Error(`${path} already exists: move it, or choose another name with --output`, {
+      cause: error,
+    });
   }
 }

@@ -30,5 +30,5 @@ async function refuseExisting(path: string): Promise<void> {
     throw error;
   });
   await there?.close();
-  if (there !== undefined) throw new Error(`${path} exists: name another file`);
+  if (there !== undefined) throw new Error(`${path} already exists: choose another file name`);
 }

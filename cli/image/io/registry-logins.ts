@@ -60,7 +60,7 @@ function askHelper(
         return;
       }
       try {
-        const answer = objectIn(stdout, `docker-credential-${name} did not answer with JSON`);
+        const answer = objectIn(stdout, `docker-credential-${name} returned invalid JSON`);
         const { Username = '', Secret = '' } = answer as Record<string, string>;
         resolve(
           Username === '<token>'

@@ -61,11 +61,11 @@ export function signingKey(pem: string, passphrase: string): KeyObject {
         ? createPrivateKey({ key: pem, passphrase })
         : createPrivateKey({ key: opened(body, passphrase), format: 'der', type: 'pkcs8' });
   } catch (cause) {
-    const why = isSealed(pem) ? 'wrong passphrase, or a damaged file' : 'expected a key in PEM';
-    throw new Error(`the private key cannot be read: ${why}`, { cause });
+    const why = isSealed(pem) ? 'wrong passphrase or corrupt file' : 'expected a key in PEM format';
+    throw new Error(`cannot read the private key: ${why}`, { cause });
   }
   if (key.asymmetricKeyDetails?.namedCurve !== 'prime256v1') {
-    throw new Error('the private key cannot be used: only ECDSA on P-256 is supported');
+    throw new Error('unsupported private key: only ECDSA P-256 keys are supported');
   }
   return key;
 }
@@ -85,11 +85,13 @@ function sealedIn(body: string): Sealed {
   const { kdf, cipher, ciphertext } = fields(JSON.parse(Buffer.from(body, 'base64').toString()));
   const { name, params, salt } = fields(kdf);
   const { name: cipherName, nonce } = fields(cipher);
-  if (name !== 'scrypt' || cipherName !== 'nacl/secretbox') throw new Error('unknown encryption');
+  if (name !== 'scrypt' || cipherName !== 'nacl/secretbox')
+    throw new Error('unsupported encryption algorithm');
   const { N, r, p } = fields(params);
   const needsBytes = 128 * Number(N) * Number(r);
   // Check the limit here. An error from OpenSSL's own check would be attributed to the next key that is read.
-  if (!(needsBytes <= MAX_SCRYPT_BYTES / 2)) throw new Error('it asks for too much memory');
+  if (!(needsBytes <= MAX_SCRYPT_BYTES / 2))
+    throw new Error('the scrypt parameters require too much memory');
   const bytes = (value: unknown) => Buffer.from(String(value), 'base64');
   return {
     N: Number(N),

@@ -31,7 +31,7 @@ export async function makeHelperImage(from: Engine): Promise<string> {
     error?: string;
   };
   if (!status.startsWith('sha256:')) {
-    throw new Error(`the old daemon does not take an image: ${error ?? status}`);
+    throw new Error(`cannot import the helper image into Docker: ${error ?? status}`);
   }
   return status;
 }

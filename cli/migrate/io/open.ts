@@ -12,8 +12,8 @@ import { readNew } from './target.ts';
 type Version = Readonly<{ Platform?: Readonly<{ Name?: string }> }>;
 
 const STOPPING = {
-  note: 'stopping: what was stopped for the move starts again',
-  reason: 'stopped; the same command goes on from here',
+  note: 'interrupted: restarting the Docker services and containers whose migration is incomplete',
+  reason: 'interrupted: run the same command again to resume',
 };
 
 const digest = (text: string) => createHash('sha256').update(text).digest('hex').slice(0, 16);
@@ -23,10 +23,12 @@ export async function openMigration(engine: Engine, address: string) {
   const from = new Engine(address, false, '');
   const { Platform } = await from.get<Version>('/version').catch((error: unknown) => {
     if (!(error instanceof NoDaemonError)) throw error;
-    throw new Error(`no Docker answers at ${address}: is it running?`, { cause: error });
+    throw new Error(`cannot connect to Docker at ${address}: is the daemon running?`, {
+      cause: error,
+    });
   });
   if (Platform?.Name?.startsWith('Shoal')) {
-    throw new Error(`${address} is a socket of Shoal: give that of Docker`);
+    throw new Error(`${address} is a Shoal daemon: --from must be the address of a Docker daemon`);
   }
   const old = await readOld(from);
   const now = await readNew(engine, new Set(old.volumes.map(({ Name }) => Name)));
@@ -38,7 +40,7 @@ export async function openMigration(engine: Engine, address: string) {
         const failures = await new Migration(sides, old, signal).run(made);
         if (failures > 0) {
           throw new Error(
-            `${failures} could not be taken over: run the same again once that is solved`,
+            `failed to migrate ${failures} object(s): fix the errors above and run the same command again`,
           );
         }
       }),

@@ -34,6 +34,6 @@ export async function runRollback(
       // Remove the migrated container last, because a retry uses its labels to find unfinished work.
       if (here !== undefined) await removeContainer(engine, here);
     }
-    printLine(`${kind} ${name}: the old one runs again`);
+    printLine(`${kind} ${name}: restarted in Docker`);
   }
 }

@@ -75,7 +75,7 @@ export class Migration {
       for (const group of plan.groups) await this.#takeOver(group);
     } finally {
       await removeHelpers(this.#from, isManager).catch((error: Error) => {
-        warn(`something called shoal-migrate stays in the old daemon: ${error.message}`);
+        warn(`failed to remove the temporary shoal-migrate objects from Docker: ${error.message}`);
       });
     }
     return this.#failures;
@@ -222,8 +222,8 @@ export class Migration {
     } catch (error) {
       for (const [{ kind, name }, restart] of [...restarts].toReversed()) {
         await restart().then(
-          () => printLine(`${kind} ${name}: the old one runs again`),
-          (cause: Error) => warn(`${kind} ${name}: the old one does not start: ${cause.message}`),
+          () => printLine(`${kind} ${name}: restarted in Docker`),
+          (cause: Error) => warn(`${kind} ${name}: failed to restart in Docker: ${cause.message}`),
         );
       }
       this.#signal.throwIfAborted();
@@ -269,7 +269,7 @@ export class Migration {
 
   async #startService({ name, job }: Todo<ServiceJob>, id: string | undefined): Promise<void> {
     if (job.make === undefined || id === undefined) {
-      printLine(`service ${name}: the old one is stopped`);
+      printLine(`service ${name}: stopped in Docker`);
       return;
     }
     const { body } = job.make;

@@ -81,7 +81,7 @@ async function started(from: Engine, serviceId: string, signal: AbortSignal): Pr
     const isOver = ['failed', 'rejected', 'complete', 'shutdown'].includes(State);
     if (isOver || Date.now() > end) {
       throw new Error(
-        `the task that reads secrets does not run on this manager (${State}${Err && `: ${Err}`}): is the node active there?`,
+        `the helper task that reads secrets did not start on this Docker manager (${State}${Err && `: ${Err}`}): check that the node's availability is active`,
       );
     }
     await delay(POLL_MS, undefined, { signal });
@@ -102,6 +102,6 @@ async function printed(from: Engine, container: string, path: string, name: stri
     }
   }
   const { ExitCode } = await from.get<{ ExitCode: number }>(`/exec/${Id}/json`);
-  if (ExitCode !== 0) throw new Error(`secret ${name} cannot be read there`);
+  if (ExitCode !== 0) throw new Error(`cannot read secret ${name} from Docker`);
   return Buffer.concat(parts);
 }

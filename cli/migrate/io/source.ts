@@ -24,9 +24,7 @@ export async function readOld(from: Engine): Promise<OldWorld> {
   const info = await from.get<DockerInfo>('/info');
   const { LocalNodeState: state, ControlAvailable: isManager } = info.Swarm;
   if (state !== 'active' && state !== 'inactive') {
-    throw new Error(
-      `the old daemon's swarm mode is in the state "${state}": see "docker info" there`,
-    );
+    throw new Error(`cannot migrate while Docker's swarm state is "${state}": see "docker info"`);
   }
   const role = state === 'inactive' ? 'alone' : isManager ? 'manager' : 'worker';
   const cluster = role === 'manager' ? await readCluster(from) : NO_CLUSTER;

@@ -35,7 +35,8 @@ export async function verifyContainer(
   const isSameImage =
     original.Image === successor.Image ||
     (await layersOf(from, original.Image)) === (await layersOf(engine, successor.Image));
-  if (!isSameImage) differences.push(`the image (${body.Image} names another image here)`);
+  if (!isSameImage)
+    differences.push(`the image (${body.Image} refers to a different image in Shoal)`);
   if (differences.length > 0) throw new MismatchError(differences);
 }
 
@@ -68,6 +69,8 @@ export async function verifyStarted(
   await delay(SETTLE_MS, undefined, { signal });
   const { State } = await engine.get<Container>(`/containers/${encodeURIComponent(name)}/json`);
   if (State.Status !== 'running' && State.ExitCode) {
-    throw new Error(`the new container exited with code ${State.ExitCode} right after its start`);
+    throw new Error(
+      `the new container exited with code ${State.ExitCode} immediately after it started`,
+    );
   }
 }

@@ -15,7 +15,7 @@ export function show(flags: Format, objects: unknown, listing: Listing): void {
 export function put(flags: Format, { json, text }: Output): void {
   if (flags.format === 'json') print(json);
   else if (flags.format === undefined || flags.format === 'table') process.stdout.write(text);
-  else throw new UsageError(`--format is table or json, not "${flags.format}"`);
+  else throw new UsageError(`invalid --format "${flags.format}": expected table or json`);
 }
 
 export function printLine(line: string): void {

@@ -19,7 +19,8 @@ export async function converge(engine: Engine, id: string, signal?: AbortSignal)
     const text = job ? `${job.done}/${job.total} completed` : `${running}/${desired} tasks running`;
     if (process.stderr.isTTY && text !== last) process.stderr.write(`\r${text}   `);
     last = text;
-    if (service === undefined) throw new Error('the service was removed meanwhile');
+    if (service === undefined)
+      throw new Error('the service was removed while waiting for its tasks');
     // A new global job has no tasks at first, so 0 of 0 does not mean that it is complete.
     if (job && job.done >= job.total && (job.total > 0 || service.Spec.Mode.ReplicatedJob)) break;
     const wanted = service.Spec.Mode.Replicated?.Replicas ?? desired;
@@ -33,7 +34,7 @@ export async function converge(engine: Engine, id: string, signal?: AbortSignal)
     // The timeout does not apply to jobs.
     if (job === undefined && Date.now() > end)
       throw new Error(
-        `${text} after ${CONVERGE_WITHIN_MS / 1000} s: see "shoal service ps ${service.Spec.Name}" for why`,
+        `timed out after ${CONVERGE_WITHIN_MS / 1000} s with ${text}: see "shoal service ps ${service.Spec.Name}"`,
       );
     await new Promise((resolve) => setTimeout(resolve, POLL_MS));
   }

@@ -43,12 +43,12 @@ function runDocker(args: readonly string[]): Promise<void> {
     });
     child.once('error', (error: NodeJS.ErrnoException) => {
       const missing =
-        'there is no docker client on this host: give the spec of the service by --file';
+        'the docker CLI is not installed on this host: install it, or pass the service spec with --file';
       reject(error.code === 'ENOENT' ? new Error(missing) : error);
     });
     child.once('close', (code) => {
       if (code === 0) resolve();
-      else reject(new Error(errors.trim() || `docker ended with code ${code}`));
+      else reject(new Error(errors.trim() || `docker exited with code ${code}`));
     });
   });
 }
@@ -101,7 +101,7 @@ class PlanProxy {
     }
     const what = path.split('/')[1] ?? '';
     send(response, 400, {
-      message: `a plan changes nothing, and needs the ${what} that are not there yet: create them first`,
+      message: `cannot create or modify ${what} while planning: create them first`,
     });
   }
 

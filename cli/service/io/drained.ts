@@ -48,7 +48,8 @@ async function untilNone(withinMs: number, count: () => Promise<number>): Promis
     if (left !== last) showLeft(left);
     last = left;
     if (left === 0) break;
-    if (Date.now() > end) throw new Error(`${left} tasks are left after ${withinMs / 1000} s`);
+    if (Date.now() > end)
+      throw new Error(`timed out after ${withinMs / 1000} s with ${left} tasks still running`);
     await new Promise((resolve) => setTimeout(resolve, POLL_MS));
   }
   if (process.stderr.isTTY) process.stderr.write('\n');

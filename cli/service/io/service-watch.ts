@@ -32,7 +32,7 @@ export async function watchServices(
       const back = [...states.values()].find((each) => each.isRolledBack && updated.has(each.name));
       if (back)
         throw new Error(
-          `${back.name}: its update was rolled back: ${back.trouble ?? 'see "service ps"'}`,
+          `${back.name}: the update was rolled back: ${back.trouble ?? 'see "service ps"'}`,
         );
       if (isOver(states)) return;
       const open = [...states.values()].filter(({ reached }) => !reached.healthy);
@@ -52,7 +52,7 @@ export async function watchServices(
         const why = open.map(
           ({ name, text, trouble }) => `${name}: ${text}${trouble ? `: ${trouble}` : ''}`,
         );
-        throw new Error(`not ready after ${withinMs / 1000} s:\n${why.join('\n')}`);
+        throw new Error(`services not ready after ${withinMs / 1000} s:\n${why.join('\n')}`);
       }
       await sleep(POLL_MS, undefined, { signal });
     }
@@ -70,7 +70,8 @@ async function statesOf(
   // The name filter also matches prefixes.
   const services = all.filter(({ Spec }) => names.includes(Spec.Name));
   const gone = names.find((name) => !services.some(({ Spec }) => Spec.Name === name));
-  if (gone !== undefined) throw new Error(`service ${gone} was removed meanwhile`);
+  if (gone !== undefined)
+    throw new Error(`service ${gone} was removed while waiting for its tasks`);
   const tasks = await engine.get<TaskJson[]>('/tasks', {
     service: services.map(({ ID }) => ID),
     '_up-to-date': ['true'],
@@ -89,9 +90,12 @@ export async function interruptible<T>(run: (signal: AbortSignal) => Promise<T>)
   } catch (error) {
     if (!stop.signal.aborted) throw error;
     process.exitCode = 130;
-    throw new Error('interrupted: what is done stays; run the same command again to go on', {
-      cause: error,
-    });
+    throw new Error(
+      'interrupted: completed steps were not rolled back. Run the same command again to resume',
+      {
+        cause: error,
+      },
+    );
   } finally {
     process.off('SIGINT', abort);
     process.off('SIGTERM', abort);

@@ -47,7 +47,7 @@ export async function readProject(
     profiles: [...profiles, ...(variables.COMPOSE_PROFILES ?? '').split(',')].filter(Boolean),
     files: { parse: (path, base) => parseYaml(textOf(path), path, base), text: optionalText },
     unset: (name, place) => {
-      const text = `variable ${name} is not set: it is empty`;
+      const text = `variable ${name} is not set: defaulting to an empty string`;
       if (!unset.has(name)) unset.set(name, { place, path: '', text });
       return '';
     },
@@ -72,7 +72,9 @@ function projectName(folder: string): string {
 function usualFiles(): readonly string[] {
   const found = USUAL.find(([name]) => existsSync(name));
   if (found === undefined) {
-    throw new Error(`no compose file here: name one with -c, or make ${USUAL[0]?.[0]}`);
+    throw new Error(
+      `no Compose file found in the current directory: specify one with -c, or create ${USUAL[0]?.[0]}`,
+    );
   }
   return found.filter((name) => existsSync(name));
 }
@@ -105,7 +107,7 @@ function readBy<T>(path: string, read: () => T): T {
   try {
     return read();
   } catch (error) {
-    throw new ShoalError('invalid-argument', `${path} cannot be read: ${fileReason(error)}`, {
+    throw new ShoalError('invalid-argument', `cannot read ${path}: ${fileReason(error)}`, {
       cause: error,
     });
   }

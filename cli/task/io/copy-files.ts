@@ -16,7 +16,7 @@ export async function copyFrom(engine: Engine, id: string, from: string, to: str
   const there = await kindOf(to);
   const parent = dirname(resolve(to));
   if (there === undefined && (to.endsWith('/') || (await kindOf(parent)) !== 'folder')) {
-    throw new Error(`cannot copy to ${to}: there is no such folder`);
+    throw new Error(`cannot copy to ${to}: no such directory`);
   }
   const tar = await engine.stream(archive(id, from));
   if (there === 'folder') return unpack(tar, to);
@@ -34,7 +34,7 @@ export async function copyFrom(engine: Engine, id: string, from: string, to: str
 /** Copies from a local path to a container. The destination is named as with `cp -r`. */
 export async function copyTo(engine: Engine, id: string, from: string, to: string): Promise<void> {
   const file = await lstat(from).catch(() => {
-    throw new Error(`cannot copy ${from}: there is no such file or folder`);
+    throw new Error(`cannot copy ${from}: no such file or directory`);
   });
   const source = {
     name: basename(resolve(from)),
@@ -103,6 +103,7 @@ async function unpack(tar: Readable, folder: string): Promise<void> {
   });
   const [sent, code] = await Promise.allSettled([pipeline(tar, child.stdin), ended]);
   if (code.status === 'rejected') throw code.reason;
-  if (code.value !== 0) throw new Error(`tar ended with ${code.value}: not everything was copied`);
+  if (code.value !== 0)
+    throw new Error(`tar exited with code ${code.value}: the copy is incomplete`);
   if (sent.status === 'rejected') throw sent.reason;
 }

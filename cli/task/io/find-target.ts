@@ -40,8 +40,6 @@ export async function findTarget(engine: Engine, text: string): Promise<Target> 
   const [refusal] = refusals;
   throw (
     refusal ??
-    new Error(
-      `there is no service, task or container "${text}": "shoal service ls" and "shoal ps" list them`,
-    )
+    new Error(`no such service, task or container "${text}": see "shoal service ls" and "shoal ps"`)
   );
 }

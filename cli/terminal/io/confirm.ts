@@ -5,7 +5,8 @@ import { createInterface } from 'node:readline';
  * the prompt.
  */
 export async function confirm(question: string, flag: string): Promise<boolean> {
-  if (!process.stdin.isTTY) throw new Error(`there is no terminal to ask on: use ${flag}`);
+  if (!process.stdin.isTTY)
+    throw new Error(`cannot prompt for confirmation without a terminal: use ${flag}`);
   const lines = createInterface({ input: process.stdin, output: process.stderr });
   try {
     const answer = await new Promise<string>((resolve) => {

@@ -27,7 +27,7 @@ export function terminalSize(): Size | undefined {
 /** Throws if standard input is not a terminal. */
 export function needTerminal(): void {
   if (!process.stdin.isTTY) {
-    throw new Error('standard input is no terminal: leave out --tty');
+    throw new Error('standard input is not a terminal: omit --tty');
   }
 }
 

@@ -63,7 +63,7 @@ export async function moveVolume(
   const others = from.state ? strangers(from.state, tasks) : [];
   if (others.length > 0) {
     throw new Error(
-      `containers on ${hostnameOf(from.node)} use volume ${volume}: stop them first: ${others.join(', ')}`,
+      `volume ${volume} is in use by standalone containers on ${hostnameOf(from.node)}: stop them first: ${others.join(', ')}`,
     );
   }
   const services = await Promise.all(
@@ -113,13 +113,13 @@ async function sourceOf(
 }
 
 async function ask(engine: Engine, volume: string, node: NodeJson): Promise<Asked> {
-  if (node.Status.State !== 'ready') return { node, error: `it is ${node.Status.State}` };
+  if (node.Status.State !== 'ready') return { node, error: `the node is ${node.Status.State}` };
   try {
     return { node, state: await engine.get<VolumeStateJson>(`${pathAt(node, volume)}/state`) };
   } catch (error) {
     // A current node does not return 404 for a missing volume, so 404 means that it lacks this endpoint.
     const isOld = error instanceof EngineError && error.status === NOT_FOUND;
-    if (isOld) return { node, error: 'it runs an earlier version of Shoal' };
+    if (isOld) return { node, error: 'the node runs an older version of Shoal' };
     return { node, error: error instanceof Error ? error.message : String(error) };
   }
 }
@@ -133,7 +133,7 @@ async function checkPlace(engine: Engine, { ID, Spec }: ServiceJson, to: NodeJso
   const { Nodes } = await engine.get<Explained>(`/services/${ID}/explain`);
   const refusal = Nodes.find(({ NodeID }) => NodeID === to.ID)?.Refusal;
   if (refusal === undefined) return;
-  throw new Error(`node ${hostnameOf(to)} takes no task of ${Spec.Name}: ${refusal}`);
+  throw new Error(`node ${hostnameOf(to)} cannot run tasks of service ${Spec.Name}: ${refusal}`);
 }
 
 /**
@@ -168,7 +168,7 @@ async function whileHeld(
     await step('place', placed);
   } catch (error) {
     await step('release').catch(() => {
-      printNote('the tasks go on within a minute\n'); // The hold expires automatically.
+      printNote('the stopped tasks will resume within a minute\n'); // The hold expires automatically.
     });
     if (isCopied && placed.length === 0) await engine.remove(pathAt(to, volume));
     throw error;
@@ -185,7 +185,7 @@ async function untilUnused(engine: Engine, route: Route, signal: AbortSignal): P
     const running = state?.Users.filter(({ Running }) => Running).map(({ Name }) => Name) ?? [];
     if (running.length === 0) return;
     if (!isTold) printNote(`stopping ${running.join(', ')}\n`);
-    if (Date.now() > end) throw new Error(`${running.join(', ')} did not stop`);
+    if (Date.now() > end) throw new Error(`timed out waiting for ${running.join(', ')} to stop`);
     await delay(POLL_MS, undefined, { signal });
   }
 }
@@ -201,8 +201,9 @@ async function checkWhole(engine: Engine, route: Route, signal: AbortSignal): Pr
   if (error === undefined && users.length === 0 && !signal.aborted) return;
   await engine.remove(pathAt(to, volume));
   signal.throwIfAborted();
-  const why = error ?? `${users.join(', ')} began to use it on ${hostnameOf(from)} meanwhile`;
-  throw new Error(`volume ${volume} stays where it was: ${why}`);
+  const why =
+    error ?? `${users.join(', ')} started using it on ${hostnameOf(from)} during the copy`;
+  throw new Error(`volume ${volume} was not moved: ${why}`);
 }
 
 async function copy(

@@ -28,7 +28,9 @@ export async function backupVolume(
     const answer = await engine.stream(`${volumePath(volume)}${pause ? '?pause=1' : ''}`);
     const users = String(answer.headers['x-shoal-volume-users'] ?? '');
     if (users !== '' && !pause) {
-      warn(`${users} may write to ${volume} meanwhile: files may not fit together; use --pause`);
+      warn(
+        `the backup may be inconsistent, because ${users} can write to volume ${volume}: use --pause`,
+      );
     }
     const counted = counting(answer, progress);
     const write = async (source: AsyncIterable<Uint8Array>) => {

@@ -11,7 +11,7 @@ const CASES: readonly (readonly [string[], string])[] = [
   [['-s'], '--socket needs a value: --socket=VALUE'],
   [['--socket', '--help'], '--socket needs a value: --socket=VALUE'],
   [['--help=yes'], '--help takes no value'],
-  [['start'], "unexpected argument 'start': only flags are taken"],
+  [['start'], "unexpected argument 'start': shoald accepts only flags"],
 ];
 for (const [args, text] of CASES) {
   test(`${args.join(' ')} is answered in one line`, (t) => {

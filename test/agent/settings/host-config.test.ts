@@ -102,10 +102,10 @@ const BROKEN: readonly [json: string, message: string][] = [
   ['{\n"debug": true', "line 2: not valid JSON: expected ',' or '}' after property value"],
   ['{\n"debug":', 'line 2: not valid JSON: unexpected end of JSON input'],
   ['[]', 'line 1: expected an object: { "key": value }'],
-  ['{\n"dns": "1.1.1.1"}', 'line 2: "dns": expected a list of texts: ["...", "..."]'],
+  ['{\n"dns": "1.1.1.1"}', 'line 2: "dns": expected a list of strings: ["...", "..."]'],
   [
     '{"node-generic-resources": ["gpu"]}',
-    'line 1: "node-generic-resources": "gpu" is not a resource: expected "gpu=2", or "gpu=NAME" for each',
+    'line 1: "node-generic-resources": invalid resource "gpu": expected a count such as "gpu=2", or one "gpu=NAME" per device',
   ],
   ['{\n\n"labels": ["rack"]}', 'line 3: "labels": "rack" is not a label: expected "KEY=VALUE"'],
   [
@@ -114,7 +114,7 @@ const BROKEN: readonly [json: string, message: string][] = [
   ],
   [
     '{"registry-mirrors": ["mirror.example"]}',
-    'line 1: "registry-mirrors": "mirror.example" is not the URL of a mirror, for example https://mirror.example',
+    'line 1: "registry-mirrors": "mirror.example" is not a valid mirror URL: expected one such as https://mirror.example',
   ],
   ['{"default-ulimits": {"nofile": 5}}', 'line 1: "default-ulimits": expected an object'],
   [
@@ -123,11 +123,11 @@ const BROKEN: readonly [json: string, message: string][] = [
   ],
   [
     '{"bip": "10.1.0.1/24",\n"fixed-cidr": "10.2.0.0/25"}',
-    'line 2: "fixed-cidr": expected a part of the subnet of "bip"',
+    'line 2: "fixed-cidr": expected a range within the subnet of "bip"',
   ],
   [
     '{"default-address-pools": [{"base": "10.0.0.0/16", "size": 8}]}',
-    'line 1: "default-address-pools": expected {"base": "10.10.0.0/16", "size": 24}, and size not below the length of base',
+    'line 1: "default-address-pools": expected {"base": "10.10.0.0/16", "size": 24}, where size is at least the prefix length of base',
   ],
   [
     '{"image-gc": {"unused-for": "1h"}}',

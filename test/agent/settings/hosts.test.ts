@@ -51,7 +51,7 @@ const REFUSED: readonly [raw: RawFlags, message: RegExp][] = [
   [{ host: ['tcp://0.0.0.0:2376'] }, /add --tlsverify/],
   [{ host: ['fd://'] }, /cannot serve the API on "fd:\/\/"/],
   [{ host: ['unix://a'] }, /--host is "unix:\/\/a": expected unix:\/\/\/PATH/],
-  [{ host: ['unix:///a'], socket: '/b' }, /one unix socket, not both \/a and \/b/],
+  [{ host: ['unix:///a'], socket: '/b' }, /one Unix socket, but got \/a and \/b/],
   [{ tlsverify: true }, /--tlsverify has no effect without --host tcp/],
   [{ host: ['tcp://:1'], tlscert: '/c' }, /--tlscert has no effect without --tlsverify/],
 ];

@@ -43,6 +43,6 @@ for (const text of ['tcp://0.0.0.0:2375', 'tcp://[::]:2375', 'tcp://10.0.0.1', '
 test('only hosts without TLS are warned about', (t) => {
   const hosts = [parseTcpHost('tcp://:1', undefined), parseTcpHost('tcp://:2', TLS)];
   t.deepEqual(plainHostWarnings(hosts), [
-    'the API is on tcp://127.0.0.1:1 without TLS: every user and program of this host can be root by it',
+    'the API listens on tcp://127.0.0.1:1 without TLS: every user and process on this host can use it to gain root access',
   ]);
 });

@@ -53,10 +53,13 @@ test('settingsChange() makes settings of flags', (t) => {
 });
 
 for (const [flags, message] of [
-  [{ set: ['max'] }, /--set is KEY=VALUE/],
-  [{ nats: ['nats:4222'] }, /--nats is KEY=VALUE/],
-  [{ nats: ['url=a,url=b'] }, /--nats: url is given twice/],
-  [{ http: ['url=a', 'url=b'] }, /--http: url is given twice: add name=/],
+  [{ set: ['max'] }, /invalid --set "max": expected KEY=VALUE/],
+  [{ nats: ['nats:4222'] }, /invalid --nats "nats:4222": expected KEY=VALUE/],
+  [{ nats: ['url=a,url=b'] }, /--nats: duplicate key "url"/],
+  [
+    { http: ['url=a', 'url=b'] },
+    /--http: duplicate key "url": to use several sources, give each a name=/,
+  ],
 ] as const) {
   test(`settingsChange() names the flag that is wrong: ${JSON.stringify(flags)}`, (t) => {
     t.throws(() => settingsChange(flags), { message });
@@ -196,7 +199,7 @@ test('explainText() tells why a service was scaled that is not any more', (t) =>
   const { Settings: _, Effective: __, Last: ___, ...bare } = STATE;
   t.is(
     explainText(bare),
-    `web is not scaled by its load: 2 replicas.
+    `web is not autoscaled: 2 replicas.
 To change that: labels autoscale.* of the service (deploy.labels in a compose file), or
 shoal service autoscale web --max 10 --cpu 70%
 
@@ -213,14 +216,14 @@ test('autoscaleText() tells what was declared from what holds besides', (t) => {
   t.regex(text, /^max +20$/m);
   t.regex(text, /^cpu +70% +default$/m);
   const { Settings: _, Effective: __, Last: ___, ...bare } = STATE;
-  t.regex(autoscaleText(bare), /web is not scaled by its load: 2 replicas/);
+  t.regex(autoscaleText(bare), /web is not autoscaled: 2 replicas/);
 });
 
 test('topText() shows the metric that asks for the most', (t) => {
   t.is(
     topText([STATE, { ...STATE, ServiceName: 'api', Records: [], SetByHand: true }]),
     `SERVICE  READY  RANGE  LOAD             OF TARGET        REASON
-api      2/2    1-20   cpu 140% of 70%  ########## 200%  above-target (set by hand)
+api      2/2    1-20   cpu 140% of 70%  ########## 200%  above-target (set manually)
 web      2/2    1-20   cpu 140% of 70%  ########## 200%  above-target
 `,
   );
@@ -241,7 +244,7 @@ test('topText() shows a queue against what all replicas are for, and cuts a long
 });
 
 test('topText() says so when nothing is scaled', (t) => {
-  t.regex(topText([]), /^No service is scaled by its load\.\n/);
+  t.regex(topText([]), /^No services are autoscaled\.\n/);
 });
 
 test('topText() says what is only recommended', (t) => {
@@ -267,8 +270,8 @@ test('replayText() says which decisions would be others now', (t) => {
       replayed({ Differs: [] }),
     ],
   });
-  t.regex(text, /above-target +same\n.*differs in to: 5, above-target\n.*input not kept\n/);
-  t.regex(text, /3 decisions, 1 the same again, 1 not, 1 whose input is not kept/);
+  t.regex(text, /above-target +same\n.*differs in to: 5, above-target\n.*input not recorded\n/);
+  t.regex(text, /3 decisions replayed: 1 identical, 1 different, 1 without recorded input/);
 });
 
 test('quantity() has the unit that the metric is declared in', (t) => {

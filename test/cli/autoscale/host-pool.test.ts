@@ -12,10 +12,10 @@ test('hostSettings() gives what the flags say, and nothing else', (t) => {
 });
 
 for (const [flags, message] of [
-  [{ max: 'ten' }, '--max "ten" is not valid: use a number, for example 3'],
-  [{ min: '-1' }, '--min "-1" is not valid: use a number, for example 3'],
-  [{ idle: '10' }, '--idle "10" is not valid: use a duration, for example 90s'],
-  [{ pack: 'true' }, '--pack "true" is not valid: use yes or no'],
+  [{ max: 'ten' }, 'invalid --max "ten": expected a number, for example 3'],
+  [{ min: '-1' }, 'invalid --min "-1": expected a number, for example 3'],
+  [{ idle: '10' }, 'invalid --idle "10": expected a duration, for example 90s'],
+  [{ pack: 'true' }, 'invalid --pack "true": expected yes or no'],
 ] as const) {
   test(`hostSettings() refuses ${JSON.stringify(flags)}`, (t) => {
     t.throws(() => hostSettings(flags), { message });
@@ -41,14 +41,17 @@ test('hostPoolText() shows each host, and why none is made', (t) => {
   t.is(
     text,
     [
-      '1 of at most 3 hosts, at least 1, 2 made at once',
+      '1 provisioned hosts (min 1, max 3, up to 2 provisioned at a time)',
       note,
-      '2 hosts never joined and were given up',
+      '2 hosts were abandoned because they did not join in time',
       '',
       'HOST     STATE   FOR        NODE  WHY',
-      'shoal-1  adding  5 minutes        no room for tasks of web; the program failed: quota exceeded',
+      'shoal-1  adding  5 minutes        no room for tasks of web; the host program failed: quota exceeded',
       '',
     ].join('\n'),
   );
-  t.regex(hostPoolText({ ...POOL, Max: 0 }, 0), /^no hosts are added on demand: set --max/);
+  t.regex(
+    hostPoolText({ ...POOL, Max: 0 }, 0),
+    /^node autoscaling is disabled: to enable it, set --max/,
+  );
 });

@@ -175,6 +175,6 @@ test('a restore sends the key of an external CA in the header, and the state as 
       { advertiseAddress: '', caKeyPem },
       NO_PROGRESS,
     );
-  await t.throwsAsync(restore(''), { message: /give it by --ca-key/ });
+  await t.throwsAsync(restore(''), { message: /pass the key with --ca-key/ });
   t.regex(await restore('KEY'), /KEY state/);
 });

@@ -210,15 +210,18 @@ for (const [line, message] of [
   ],
   ['node ls --zebra', 'unknown flag --zebra: see "shoal node ls --help"'],
   ['--zebra node ls', 'unknown flag --zebra: see "shoal node ls --help"'],
-  ['image ls --stale', 'unknown flag --stale for "shoal image ls": --stale is for lists only'],
+  [
+    'image ls --stale',
+    'unknown flag --stale for "shoal image ls": only list commands accept --stale',
+  ],
   ['service create --name --detach web', '--name needs a value: --name=VALUE'],
   ['service create web --name', '--name needs a value: --name=VALUE'],
   ['swarm leave --force=yes', '--force takes no value'],
-  ['swarm leave h2', 'this command takes no arguments, not "h2"'],
+  ['swarm leave h2', 'this command accepts no arguments, but got "h2"'],
   ['srvice ls', 'unknown command "srvice ls": did you mean "shoal service"?'],
   ['service creat', 'unknown command "service creat": did you mean "shoal service create"?'],
   ['zebra', 'unknown command "zebra"'],
-  ['node', '"shoal node" needs one of its commands: ls, drain'],
+  ['node', '"shoal node" requires a subcommand: ls, drain'],
 ] as const) {
   test(`refuses "${line}"`, (t) => {
     t.throws(() => read(line), { message });
@@ -269,6 +272,6 @@ test('a mistake ends with code 2, a wrong flag with one line', async (t) => {
   });
   t.like(await refusal('service', 'ps'), {
     code: 2,
-    stderr: 'shoal: this command takes a service, and nothing more\nSee "shoal --help".\n',
+    stderr: 'shoal: this command requires exactly one argument: a service\nSee "shoal --help".\n',
   });
 });

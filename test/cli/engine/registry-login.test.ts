@@ -70,7 +70,7 @@ test.serial(
     await writeFile(helper, '#!/bin/sh\ncat >/dev/null; echo hush\n', { mode: 0o755 });
     const loginOf = await registryLogins();
     await t.throwsAsync(loginOf('registry.example/web'), {
-      message: 'docker-credential-odd did not answer with JSON',
+      message: 'docker-credential-odd returned invalid JSON',
     });
   },
 );

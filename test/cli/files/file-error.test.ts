@@ -4,14 +4,14 @@ import { errorText } from '../../../cli/files/io/file-error.ts';
 import { inputStream } from '../../../cli/files/io/input-file.ts';
 
 test('image load names a file that it cannot read', async (t) => {
-  await t.throwsAsync(inputStream('/'), { message: '/ cannot be read: it is a folder' });
+  await t.throwsAsync(inputStream('/'), { message: 'cannot read /: it is a directory' });
   await t.throwsAsync(inputStream('/missing/web.tar'), { code: 'ENOENT' });
 });
 
 test('a file that cannot be opened is named, with the reason in words', async (t) => {
   const missing = await t.throwsAsync(open('/missing/web.tar'));
-  t.is(errorText(missing), '/missing/web.tar cannot be opened: there is no such file or folder');
+  t.is(errorText(missing), 'cannot open /missing/web.tar: no such file or directory');
   const folder = await t.throwsAsync(open('/', 'w'));
-  t.is(errorText(folder), '/ cannot be opened: it is a folder');
+  t.is(errorText(folder), 'cannot open /: it is a folder');
   t.is(errorText(new Error('no leader')), 'no leader');
 });

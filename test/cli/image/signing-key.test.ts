@@ -46,7 +46,7 @@ test('what cannot sign is refused', (t) => {
     ciphertext: 'AAAA',
   });
   for (const pem of ['', SEALED_KEY_PUBLIC, sealed('{}'), sealed('no JSON'), sealed(greedy)]) {
-    t.throws(() => signingKey(pem, 'pw'), { message: /^the private key cannot be read: / });
+    t.throws(() => signingKey(pem, 'pw'), { message: /^cannot read the private key: / });
   }
   const other = ec('secp384r1').export({ type: 'pkcs8', format: 'pem' }).toString();
   t.throws(() => signingKey(other, ''), { message: /only ECDSA on P-256/ });

@@ -192,7 +192,9 @@ test('a container comes with its anonymous volumes, and without what Docker wrot
     },
   });
   const { notes } = convertContainer(old, 'web:1', host(false));
-  t.deepEqual(notes, ['gets another address than 172.30.0.9: front gets another subnet']);
+  t.deepEqual(notes, [
+    'will not keep the address 172.30.0.9, because network front gets a different subnet',
+  ]);
 });
 
 test('canonical() ignores the order of keys, and what says nothing', (t) => {

@@ -70,28 +70,28 @@ for (const [title, old, now, options, expected] of [
     { services: [service('jobs')] },
     {},
     {},
-    ['service jobs make: the old one runs on as well'],
+    ['service jobs make: also keeps running in Docker'],
   ],
   [
     'a published port is taken on hosts that both clusters have',
     { services: [web] },
     {},
     {},
-    ['service web wait: the old one has port 80/tcp: use --stop-old, which stops it first'],
+    ['service web wait: uses port 80/tcp in Docker: use --stop-old to stop it there first'],
   ],
   [
     'and free with --stop-old',
     { services: [web] },
     {},
     STOP,
-    ['service web make: the old one is stopped first'],
+    ['service web make: will be stopped in Docker first'],
   ],
   [
     'and free on other hosts',
     { services: [web] },
     elsewhere,
     {},
-    ['service web make: the old one runs on as well'],
+    ['service web make: also keeps running in Docker'],
   ],
   [
     'a service that stands still has no port',
@@ -112,35 +112,35 @@ for (const [title, old, now, options, expected] of [
     { services: [web] },
     { services: [taken(web)] },
     STOP,
-    ['service web stop: runs here: the old one is stopped'],
+    ['service web stop: already runs in Shoal, and will be stopped in Docker'],
   ],
   [
     'one that has changed there is changed here',
     { services: [web] },
     { services: [taken(web, 'older')] },
     STOP,
-    ['service web make: the old one is stopped first'],
+    ['service web make: will be stopped in Docker first'],
   ],
   [
     'one that somebody else made here is left alone',
     { services: [web] },
     { services: [service('web')] },
     STOP,
-    ['service web there: made without this command: left alone'],
+    ['service web there: already exists in Shoal and was not created by a migration: skipped'],
   ],
   [
     'a job does not run again unasked',
     { services: [service('batch', {}, { Mode: { ReplicatedJob: {} } })] },
     {},
     {},
-    ['service batch no: it is a job, and would run again: use --service batch if it may'],
+    ['service batch no: migrating a job runs it again: to migrate it anyway, use --service batch'],
   ],
   [
     'a job that is named does',
     { services: [service('batch', {}, { Mode: { ReplicatedJob: {} } }), web] },
     elsewhere,
     { only: ['batch'] },
-    ['service batch make: the old one runs on as well'],
+    ['service batch make: also keeps running in Docker'],
   ],
   [
     'a volume in use waits, and its service with it',
@@ -148,8 +148,8 @@ for (const [title, old, now, options, expected] of [
     {},
     {},
     [
-      'volume data wait: in use by service db: use --stop-old, or --live for a copy whose files may not fit together',
-      'service db wait: its volume data waits',
+      'volume data wait: in use by service db: use --stop-old, or use --live and accept a possibly inconsistent copy',
+      'service db wait: its volume data cannot be copied yet',
     ],
   ],
   [
@@ -157,7 +157,7 @@ for (const [title, old, now, options, expected] of [
     dbWorld,
     {},
     STOP,
-    ['volume data make', 'service db make: the old one is stopped first'],
+    ['volume data make', 'service db make: will be stopped in Docker first'],
   ],
   [
     '--live copies it as it is',
@@ -165,8 +165,8 @@ for (const [title, old, now, options, expected] of [
     {},
     { live: true },
     [
-      'volume data make: copied while service db may write: files may not fit together',
-      'service db make: the old one runs on as well',
+      'volume data make: may be inconsistent, because service db can write to it during the copy',
+      'service db make: also keeps running in Docker',
     ],
   ],
   [
@@ -190,8 +190,8 @@ for (const [title, old, now, options, expected] of [
     },
     {},
     [
-      'volume data wait: in use by service db: use --stop-old, or --live for a copy whose files may not fit together',
-      'service db wait: its volume data waits',
+      'volume data wait: in use by service db: use --stop-old, or use --live and accept a possibly inconsistent copy',
+      'service db wait: its volume data cannot be copied yet',
     ],
   ],
   [
@@ -215,8 +215,8 @@ for (const [title, old, now, options, expected] of [
     },
     STOP,
     [
-      'volume data make: takes the place of an earlier copy',
-      'service db make: the old one is stopped first',
+      'volume data make: replaces an earlier copy',
+      'service db make: will be stopped in Docker first',
     ],
   ],
   [
@@ -229,8 +229,8 @@ for (const [title, old, now, options, expected] of [
     },
     STOP,
     [
-      'volume data wait: the old one has changed since it was copied: remove what uses the copy here',
-      'service db wait: its volume data waits',
+      'volume data wait: changed in Docker since it was copied: remove the Shoal containers that use the outdated copy',
+      'service db wait: its volume data cannot be copied yet',
     ],
   ],
   [
@@ -263,8 +263,8 @@ for (const [title, old, now, options, expected] of [
     {},
     [
       'image web:1 there',
-      'volume data make: takes the place of an earlier copy',
-      'container app make: is not started: the old one does not run',
+      'volume data make: replaces an earlier copy',
+      'container app make: will not be started, because it is not running in Docker',
     ],
   ],
   [
@@ -285,7 +285,9 @@ for (const [title, old, now, options, expected] of [
     },
     {},
     STOP,
-    ['service db stop: run this command on h2 for its volumes, then here with --volumes-copied'],
+    [
+      'service db stop: run this command on h2 to copy its volumes, then on this host with --volumes-copied',
+    ],
   ],
   [
     'and remembers where they are',
@@ -295,7 +297,7 @@ for (const [title, old, now, options, expected] of [
     },
     { nodes: [node('x2', 'h2')] },
     { volumesCopied: true },
-    ['service db make: stays on h2, where its volume is (a constraint is added)'],
+    ['service db make: a constraint is added to pin the service to h2, which has its volume'],
   ],
   [
     'a network that cannot be keeps its services from coming',
@@ -307,7 +309,7 @@ for (const [title, old, now, options, expected] of [
     {},
     [
       'network front no: the IPAM driver "other" is not supported',
-      'service api no: its network front cannot be taken over',
+      'service api no: its network front cannot be migrated',
     ],
   ],
   [
@@ -319,7 +321,7 @@ for (const [title, old, now, options, expected] of [
     },
     {},
     { only: ['api'] },
-    ['image web:1 make', 'network front make', 'service api make: the old one runs on as well'],
+    ['image web:1 make', 'network front make', 'service api make: also keeps running in Docker'],
   ],
   [
     'a worker has containers, volumes and images alone',
@@ -333,7 +335,7 @@ for (const [title, old, now, options, expected] of [
     {},
     STOP,
     [
-      'volume data wait: in use by service db: stop its service on a manager there, or --live for a copy whose files may not fit together',
+      'volume data wait: in use by service db: stop its service on a Docker manager, or use --live and accept a possibly inconsistent copy',
     ],
   ],
   [
@@ -348,7 +350,7 @@ for (const [title, old, now, options, expected] of [
     {},
     [
       'node h1 make: label disk=ssd, availability drain',
-      'node h2 wait: label a=b: no node here has this hostname yet; run this again then',
+      'node h2 wait: label a=b: no Shoal node has this hostname; run this command again after the node joins',
     ],
   ],
   [
@@ -363,8 +365,8 @@ for (const [title, old, now, options, expected] of [
     STOP,
     [
       'image web:1 make',
-      'container app make: the old one is stopped first',
-      'container once no: it was started with --rm, and is gone once it stops: start it anew here',
+      'container app make: will be stopped in Docker first',
+      'container once no: the container was started with --rm, so Docker removes it when it stops: recreate it manually in Shoal',
     ],
   ],
   [
@@ -444,8 +446,8 @@ test('services on macvlan come after their configuration, together, and never be
   };
   t.deepEqual(planned(old, {}, { only: ['a'] }), [
     'network range make',
-    'network lan make: each host needs its range: run this command there first',
-    'service a wait: the old one has addresses on network lan: use --stop-old, which stops it first',
+    'network lan make: requires the configuration network range on every host: run this command on each host first',
+    'service a wait: uses addresses on network lan in Docker: use --stop-old to stop it there first',
   ]);
   const { groups, networks } = plan({ ...OLD, ...old }, NEW, { ...OPTIONS, ...STOP });
   t.deepEqual(

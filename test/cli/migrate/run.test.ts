@@ -88,7 +88,9 @@ test('a service that is refused here is not stopped there', async (t) => {
   const spec = docker.services.get('old-db')?.Spec as { EndpointSpec: { Mode?: string } };
   spec.EndpointSpec.Mode = 'sideways';
   const migration = await open();
-  await t.throwsAsync(migration.run(migration.plan(STOP)), { message: /^1 could not be taken/ });
+  await t.throwsAsync(migration.run(migration.plan(STOP)), {
+    message: /^failed to migrate 1 object/,
+  });
   t.deepEqual(modeOf(docker), RUNS);
   t.false(docker.changes.includes('POST /services/old-db/update'));
 });
@@ -97,7 +99,9 @@ test('the old service runs again when its volume cannot be copied, and the next 
   const { host, docker, open, left } = await setUp(t);
   docker.onArchive = () => false;
   const migration = await open();
-  await t.throwsAsync(migration.run(migration.plan(STOP)), { message: /^1 could not be taken/ });
+  await t.throwsAsync(migration.run(migration.plan(STOP)), {
+    message: /^failed to migrate 1 object/,
+  });
   t.deepEqual(modeOf(docker), RUNS);
   const kinds = (await left()).map(({ kind }) => kind);
   t.deepEqual(kinds, ['volume', 'service']);
@@ -118,7 +122,9 @@ test('services that share a volume move together, or none does', async (t) => {
     TaskTemplate: { ContainerSpec: { Image: IMAGE, Mounts } },
   });
   const migration = await open();
-  await t.throwsAsync(migration.run(migration.plan(STOP)), { message: /^1 could not be taken/ });
+  await t.throwsAsync(migration.run(migration.plan(STOP)), {
+    message: /^failed to migrate 1 object/,
+  });
   const old = [...docker.services.values()].map(({ Spec }) => Spec.Mode);
   t.deepEqual(old, [RUNS, RUNS]);
   const here = await engine.get<Service[]>('/services');

@@ -68,9 +68,11 @@ test('a plan is refused as docker would be', async (t) => {
     message: /service nope not found/,
   });
   await t.throwsAsync(run('create', '--what', 'x'), { message: /unknown flag: --what/ });
-  t.throws(() => dockerArguments(['rm', 'web']), { message: /cannot try "rm web": use create/ });
+  t.throws(() => dockerArguments(['rm', 'web']), {
+    message: /cannot plan "rm web": use "docker service" with create/,
+  });
   t.throws(() => dockerArguments(['docker', 'run', 'web']), {
-    message: /cannot try "docker run web"/,
+    message: /cannot plan "docker run web"/,
   });
 });
 
@@ -93,7 +95,7 @@ web.1  running  h1    the scheduler would choose this node again
 web.2  running  h2    the scheduler would choose this node again
 
 NODE  TASKS  OF web  TAKES ONE MORE
-h1    1      1       yes, the next one
+h1    1      1       yes, preferred for the next task
 h2    1      1       yes
 `,
   );

@@ -38,9 +38,9 @@ for (const [text, tasks, chosen] of [
   ['web.h1', GLOBAL, 'c-g1 web.h1'],
   ['web.db.example', GLOBAL, 'c-g2 web.db.example'],
   ['web.n2', GLOBAL, 'c-g2 web.db.example'],
-  ['web.3', REPLICATED, /^web.3 has no container yet: it is pending$/],
-  ['web.7', REPLICATED, /^web.7 is no task: use web.1, web.10$/],
-  ['web', [], /^web is no task: the service has none$/],
+  ['web.3', REPLICATED, /^web.3 has no container yet: the task is pending$/],
+  ['web.7', REPLICATED, /^task web.7 not found: use web.1, web.10$/],
+  ['web', [], /^task web not found: the service has no running tasks$/],
 ] as const) {
   test(`"${text}" of ${tasks.length} tasks is ${chosen}`, (t) => {
     const choose = () => chooseTask(parseTaskReference(text), tasks, nodes);
@@ -54,7 +54,9 @@ test('parseForward() takes pairs of ports', (t) => {
   t.deepEqual(parseForward(':80'), { local: 0, remote: 80 });
   t.deepEqual(parseForward('80'), { local: 80, remote: 80 });
   for (const wrong of ['', ':', 'a:80', '80:', '1:2:3', '70000:80', '80:70000', '80:0', '-1:80']) {
-    t.throws(() => parseForward(wrong), { message: /is not a pair of ports: use LOCAL:REMOTE/ });
+    t.throws(() => parseForward(wrong), {
+      message: /invalid port mapping ".*": expected LOCAL:REMOTE/,
+    });
   }
 });
 
@@ -77,7 +79,7 @@ for (const [path, there, source, wanted] of [
   ['/www/new', undefined, 'page', '/www new'],
   ['/new', undefined, 'dir/', '/ new'],
   ['/new/', undefined, 'dir/', '/ new'],
-  ['/new/', undefined, 'page', /there is no such folder/],
+  ['/new/', undefined, 'page', /no such directory/],
   ['/www/page', FILE, 'dir/', /that is a file/],
 ] as const) {
   test(`${source} to ${path} arrives as ${wanted}`, (t) => {

@@ -64,17 +64,17 @@ test('a volume that nobody uses is copied, with its labels, and removed at the o
   t.like(JSON.parse(await readFile(far('data/volume.json'), 'utf8')), { labels: { of: 'a=b' } });
   t.true((seen.at(-1) ?? 0) >= 2_000_000);
   await t.throwsAsync(engine.get('/volumes/data'), { message: /no such volume/ });
-  await t.throwsAsync(move(), { message: 'no other node has a volume data' });
+  await t.throwsAsync(move(), { message: 'volume data not found on any other node' });
 });
 
 test('what cannot move is refused with the reason, before anything is done', async (t) => {
   const { host, engine, move, far } = await setUp(t);
   const refused = (wanted: Partial<Move>, message: RegExp | string) =>
     t.throwsAsync(move(wanted), { message });
-  await refused({ to: 'h9' }, 'the cluster has no node h9: it has h1, h2');
+  await refused({ to: 'h9' }, 'node h9 not found (available nodes: h1, h2)');
   await refused({ from: 'h2' }, /same node/);
-  await refused({ volume: 'other' }, 'no other node has a volume other');
-  await refused({ volume: 'other', from: 'h1' }, 'node h1 has no volume other');
+  await refused({ volume: 'other' }, 'volume other not found on any other node');
+  await refused({ volume: 'other', from: 'h1' }, 'volume other not found on node h1');
   await engine.post('/volumes/create', {
     Name: 'shared',
     DriverOpts: { type: 'tmpfs', device: 'tmpfs' },
@@ -83,7 +83,7 @@ test('what cannot move is refused with the reason, before anything is done', asy
   const mount = { type: 'volume', name: 'data', source: '', target: '/data' } as const;
   const mounts = [{ ...mount, driver: 'local', readOnly: false }];
   host.runtime.add(containerConfig('sleep', { name: 'mine', mounts }), { status: 'running' });
-  await refused({}, 'containers on h1 use volume data: stop them first: mine');
+  await refused({}, 'volume data is in use by standalone containers on h1: stop them first: mine');
   t.deepEqual(await readdir(far()), []);
 });
 
@@ -91,7 +91,7 @@ test('a service stops, and goes on at the new place; one that may not is left al
   const { move, serve, place, far } = await setUp(t);
   await serve('db', ['node.role==manager']);
   t.is(await place('db'), 'h1');
-  await t.throwsAsync(move(), { message: /^node h2 takes no task of db: constraint/ });
+  await t.throwsAsync(move(), { message: /^node h2 cannot run tasks of service db: constraint/ });
   t.is(await place('db'), 'h1');
   t.deepEqual(await readdir(far()).catch(() => []), []);
 });

@@ -42,7 +42,7 @@ export const COMMAND_RUNS: readonly (readonly [line: string, output: RegExp, out
     ['ps', /talk/],
     ['top --no-stream', /scaled/],
     ['node ls', /h1/],
-    ['migrate --from unix://$PWD/docker.sock --plan', /no Docker answers/, 'is rejected'],
+    ['migrate --from unix://$PWD/docker.sock --plan', /cannot connect to Docker/, 'is rejected'],
     ['dashboard', /http:\/\/127\.0\.0\.1/, 'keeps running'],
 
     ['image load ../web.tar', /shoal-web/],

@@ -42,7 +42,7 @@ export class ManagerAccess implements Authenticator {
   constructor(options: ManagerAccessOptions) {
     this.#options = options;
     this.#link = new LinkClient(() => connect(linkPathOf(options.socketPath)), {
-      notConnected: 'the manager of this host is not up: try again in a moment',
+      notConnected: 'the manager on this host is not ready: try again in a moment',
     });
   }
 
@@ -119,7 +119,7 @@ export class ManagerAccess implements Authenticator {
     if (this.#options.isManager()) return;
     throw new ShoalError(
       'unavailable',
-      'this host is not a manager of a cluster: users, tokens and sessions are known to managers only',
+      'this host is not a manager: users, tokens and sessions are only available on managers',
     );
   }
 }
@@ -139,7 +139,8 @@ function proofOf(proof: SignIn): SignInRequest['proof'] {
 }
 
 function sessionOf({ secret, expiresAtMs, identity }: NewCredential, from: string): Session {
-  if (identity === undefined) throw new ShoalError('internal', 'the manager began no session');
+  if (identity === undefined)
+    throw new ShoalError('internal', 'the manager did not create a session');
   return { secret, expiresAtMs, caller: callerOf(identity, 'session', from) };
 }
 

@@ -104,7 +104,7 @@ export class BuildHistory {
         this.#active.delete(ref);
       }
     }).catch((error: unknown) => {
-      this.#deps.log.warn('a build is missing in the history', { error: messageOf(error) });
+      this.#deps.log.warn('failed to record a build in the history', { error: messageOf(error) });
     });
   }
 
@@ -149,8 +149,8 @@ export class BuildHistory {
     await this.#change(async (records) => {
       const record = records.get(ref);
       if (record === undefined) {
-        const why = this.#active.has(ref) ? 'it has not ended yet' : 'no such build';
-        throw new ShoalError('not-found', `the history has no build ${ref}: ${why}`);
+        const why = this.#active.has(ref) ? 'the build is still running' : 'no such build';
+        throw new ShoalError('not-found', `build ${ref} not found in the history: ${why}`);
       }
       if (isRemoved) return this.#remove(records, ref);
       // A record is complete when it is stored, so there is nothing to finalize.
@@ -206,7 +206,12 @@ export class BuildHistory {
   #tell(type: BuildHistoryEventType, record: BuildHistoryRecord): void {
     for (const each of this.#listeners) {
       if (each.offer({ type, record })) continue;
-      each.fail(new ShoalError('resource-exhausted', 'events were not read in time: ask again'));
+      each.fail(
+        new ShoalError(
+          'resource-exhausted',
+          'the client read build history events too slowly: retry the request',
+        ),
+      );
     }
   }
 

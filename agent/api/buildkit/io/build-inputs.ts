@@ -86,7 +86,7 @@ export async function openInputs(
       namedContexts.set(name.toLowerCase(), await namedContext(name, value));
     }
     for (const type of options.ignoredCaches) {
-      const message = `--cache-from type=${type} is not supported: built without it`;
+      const message = `--cache-from type=${type} is not supported and is ignored`;
       onEvent({ kind: 'warning', vertex: sha256(IGNORE), message });
     }
     const request: BuildRequest = {
@@ -156,7 +156,7 @@ export async function openInputs(
       default: {
         const fetched = await deps.contexts.remote(value, signal, client);
         if (fetched.kind === 'files') return { kind: 'files', files: opened(fetched.files) };
-        throw notSupported(`the build context ${name}: ${value} is no archive`);
+        throw notSupported(`the build context ${name}: ${value} is not an archive`);
       }
     }
   }

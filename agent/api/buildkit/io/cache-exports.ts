@@ -34,7 +34,7 @@ export async function exportCache(
     return { [MANIFEST]: JSON.stringify({ mediaType, digest, size }) };
   }
   if (ref === '') {
-    throw new ShoalError('invalid-argument', '--cache-to type=registry needs ref=NAME');
+    throw new ShoalError('invalid-argument', '--cache-to type=registry requires ref=NAME');
   }
   const client = deps.inputs.client(session);
   try {

@@ -69,7 +69,9 @@ export class BuildkitDoor implements Http2Door {
   accept(path: string | undefined, headers: SessionHeaders, socket: Socket): void {
     const { log } = this.#options.deps;
 
-    socket.on('error', (error) => log.debug('a build connection broke', { error: error.message }));
+    socket.on('error', (error) =>
+      log.debug('BuildKit connection failed', { error: error.message }),
+    );
     // Clients upgrade to HTTP/2 with an HTTP/1.1 request, after TLS has already negotiated HTTP/1.1.
     if (socket instanceof TLSSocket) socket.alpnProtocol = 'h2';
     if (path === SESSION) this.#acceptSession(headers, socket);

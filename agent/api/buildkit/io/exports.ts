@@ -43,7 +43,7 @@ export async function exportResult(
   const target = { ...client, index: output.index };
   const hasSeveralPlatforms = built.platform.includes(',');
   if (hasSeveralPlatforms && type === 'docker') {
-    throw notSupported('several platforms in an output type=docker: use type=oci');
+    throw notSupported('multiple platforms with output type=docker: use type=oci');
   }
   if (splitsPlatforms !== undefined && splitsPlatforms !== hasSeveralPlatforms) {
     throw notSupported(`platform-split=${splitsPlatforms} for ${built.platform}`);
@@ -138,7 +138,8 @@ async function pushAll(
 }
 
 function openCall({ session, index, signal }: Target): ReturnType<Session['call']> {
-  if (!session.offers(FILE_SEND)) throw notSupported('output to a client that takes no files');
+  if (!session.offers(FILE_SEND))
+    throw notSupported('exporting to a client that does not accept files');
   const metadata = [['buildkit-attachable-exporter-id', String(index)]] as const;
   return session.call(FILE_SEND, { metadata, signal });
 }

@@ -26,7 +26,10 @@ export function gatewayService(builds: Builds, worker: WorkerRecord): readonly R
   const refOf = ({ metadata }: CallContext) => {
     const ref = metadata(BUILD_ID);
     if (ref !== undefined) return ref;
-    throw new ShoalError('invalid-argument', `the call names no build: ${BUILD_ID} is missing`);
+    throw new ShoalError(
+      'invalid-argument',
+      `the request does not specify a build: ${BUILD_ID} is missing`,
+    );
   };
   return [
     // Clients time out this call after 15 s, however busy the host is.
@@ -96,7 +99,7 @@ async function readPart(path: string, offset: number, length: number): Promise<B
   const file = await open(path, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK);
   try {
     const stat = await file.stat();
-    if (!stat.isFile()) throw new ShoalError('invalid-argument', 'this is not a file');
+    if (!stat.isFile()) throw new ShoalError('invalid-argument', 'not a regular file');
     const wanted = Math.min(length || Number.POSITIVE_INFINITY, Math.max(0, stat.size - offset));
     if (wanted > MOST_READ_BYTES) throw tooMuch('the file');
     const { buffer, bytesRead } = await file.read(Buffer.alloc(wanted), 0, wanted, offset);

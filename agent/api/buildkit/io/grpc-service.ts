@@ -126,7 +126,7 @@ function withRequest<Req, Res>(
     stream.once('end', () => {
       if (answer.isOver) return;
       if (request === undefined) {
-        answer.fail(new ShoalError('invalid-argument', 'the call has no complete request'));
+        answer.fail(new ShoalError('invalid-argument', 'incomplete gRPC request'));
         return;
       }
       const gone = new AbortController();

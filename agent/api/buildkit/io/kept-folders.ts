@@ -147,7 +147,7 @@ function recordOf({ name, bytes, lastUsedMs }: Kept): CacheRecord {
     id: name.replaceAll(/[^0-9a-z]/g, ''),
     parents: [],
     kind: 'source.local',
-    description: 'build context that waits for the next build',
+    description: 'cached build context',
     isInUse: false,
     isShared: false,
     sizeBytes: bytes,

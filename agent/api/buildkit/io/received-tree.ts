@@ -96,7 +96,10 @@ export class ReceivedTree {
       else this.#entry(stat);
     } else if (type === PacketType.DATA) this.#data(id, data);
     else if (type === PacketType.ERROR) {
-      throw new ShoalError('unavailable', `the client cannot send its files: ${Buffer.from(data)}`);
+      throw new ShoalError(
+        'unavailable',
+        `the client failed to send its files: ${Buffer.from(data)}`,
+      );
     }
     this.#ask();
   }
@@ -216,7 +219,7 @@ export class ReceivedTree {
   #data(id: number, data: Uint8Array): void {
     const receiving = this.#underWay.get(id);
     if (receiving === undefined) {
-      throw new ShoalError('invalid-argument', 'the client sent a file that was not asked for');
+      throw new ShoalError('invalid-argument', 'the client sent a file that was not requested');
     }
     const { stat } = receiving;
     const permissions = permissionsOf(stat.mode);
@@ -246,7 +249,7 @@ export class ReceivedTree {
     if (bavail >= blocks * LEFT_SHARE) return;
     throw new ShoalError(
       'resource-exhausted',
-      `the build context does not fit on this host: the disk of ${this.#root} is nearly full`,
+      `not enough free space for the build context: the disk of ${this.#root} is nearly full`,
     );
   }
 

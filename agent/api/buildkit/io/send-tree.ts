@@ -51,16 +51,23 @@ export async function sendTree(
         call.end();
       }
       if (type === PacketType.ERROR) {
-        throw new ShoalError('unavailable', `the client cannot write: ${Buffer.from(data)}`);
+        throw new ShoalError(
+          'unavailable',
+          `the client failed to write the build output: ${Buffer.from(data)}`,
+        );
       }
       if (type !== PacketType.REQUEST) continue;
-      if (id >= paths.length) throw new ShoalError('invalid-argument', `there is no file ${id}`);
+      if (id >= paths.length)
+        throw new ShoalError('invalid-argument', `the client requested an unknown file ID ${id}`);
       asked.push(id);
       sending ??= sendAsked();
       sending.catch(fail);
     }
     if (!isFinished) {
-      throw new ShoalError('unavailable', 'the client has ended the transfer early');
+      throw new ShoalError(
+        'unavailable',
+        'the client closed the file transfer before it was complete',
+      );
     }
   };
   await Promise.race([Promise.all([list(), listen()]), failed]);

@@ -81,7 +81,8 @@ export class SessionBlobs implements ImageSource, BlobTarget {
       const request = { ...base, action, offset, data: Buffer.from(data) };
       await call.send(WriteRequest.encode(request).finish());
       const answer = await answers.next();
-      if (answer.done) throw new ShoalError('unavailable', 'the client ended the upload');
+      if (answer.done)
+        throw new ShoalError('unavailable', 'the client closed the upload before it was complete');
       return WriteResponse.decode(answer.value);
     };
     const nothing = new Uint8Array(0);
@@ -116,7 +117,10 @@ export class SessionBlobs implements ImageSource, BlobTarget {
 
   #call(method: string, signal: AbortSignal): ReturnType<Session['call']> {
     if (!this.#session.offers(method)) {
-      throw new ShoalError('failed-precondition', `the client does not offer ${this.#folder}`);
+      throw new ShoalError(
+        'failed-precondition',
+        `the client does not provide access to the directory ${this.#folder}`,
+      );
     }
     return this.#session.call(method, { metadata: [[STORE, `local:${this.#folder}`]], signal });
   }

@@ -132,11 +132,15 @@ export class SessionClient implements ClientSecrets {
 
   #forward(id: string, socket: Socket): void {
     const gone = new AbortController();
-    socket.once('close', () => gone.abort(new ShoalError('cancelled', 'the agent is let go')));
+    socket.once('close', () =>
+      gone.abort(new ShoalError('cancelled', 'the SSH agent connection was closed')),
+    );
     socket.on('error', () => socket.destroy());
     this.#exchange(id, socket, gone.signal).catch((error: unknown) => {
       if (!gone.signal.aborted) {
-        this.#log.warn('an ssh agent cannot be reached', { error: messageOf(error) });
+        this.#log.warn("failed to forward a connection to the client's SSH agent", {
+          error: messageOf(error),
+        });
       }
       socket.destroy();
     });

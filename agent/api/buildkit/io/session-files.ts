@@ -138,7 +138,10 @@ export function callForFiles(
   options: Readonly<{ paths: readonly string[]; exclude: readonly string[]; signal: AbortSignal }>,
 ): SessionCall {
   if (!session.offers(DIFF_COPY)) {
-    throw new ShoalError('failed-precondition', 'the client offers no files for this build');
+    throw new ShoalError(
+      'failed-precondition',
+      'the client did not provide any files for this build',
+    );
   }
   const metadata = [
     ...headers('dir-name', [name]),

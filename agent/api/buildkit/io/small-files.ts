@@ -49,19 +49,21 @@ export async function readSmallFiles(
         for (const wanted of waiting) await call.send(requestPacket(wanted));
         await finish();
       } else if (type === PacketType.DATA) {
-        if (!waiting.has(id)) throw refused('the client sent a file that was not asked for');
+        if (!waiting.has(id)) throw refused('the client sent a file that was not requested');
         const all = parts.get(id) ?? [];
         parts.set(id, all);
         all.push(data);
         if (all.reduce((sum, { length }) => sum + length, 0) > MOST_TEXT_BYTES) {
-          throw refused(`a file of the client is too large: more than ${MOST_TEXT_BYTES} bytes`);
+          throw refused(
+            `a file sent by the client is too large: more than ${MOST_TEXT_BYTES} bytes`,
+          );
         }
         if (data.length > 0) continue;
         waiting.delete(id);
         await finish();
       } else if (type === PacketType.ERROR) {
         const why = Buffer.from(data).toString();
-        throw new ShoalError('unavailable', `the client cannot send its files: ${why}`);
+        throw new ShoalError('unavailable', `the client failed to send its files: ${why}`);
       }
     }
   } catch (error) {
@@ -69,7 +71,10 @@ export async function readSmallFiles(
     throw error;
   }
   if (waiting.size > 0) {
-    throw new ShoalError('unavailable', 'the client ended in the middle of its files');
+    throw new ShoalError(
+      'unavailable',
+      'the client closed the file transfer before it was complete',
+    );
   }
   return new Map([...ids].map(([path, id]) => [path, Buffer.concat(parts.get(id) ?? [])]));
 }

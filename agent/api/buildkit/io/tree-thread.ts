@@ -155,7 +155,11 @@ export class TreeThread {
     worker.unref();
     const end = (cause: unknown) => {
       if (this.#worker === worker) this.#worker = undefined;
-      const error = new ShoalError('internal', 'the thread that writes files has ended', { cause });
+      const error = new ShoalError(
+        'internal',
+        'the worker thread that writes the build context exited',
+        { cause },
+      );
       for (const job of this.#jobs.values()) job.fail(error);
     };
     worker.on('error', end);

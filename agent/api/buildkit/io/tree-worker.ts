@@ -5,7 +5,7 @@ import type { FromTreeThread, ToTreeThread } from './tree-thread.ts';
 
 /** Entry point of the worker thread of `tree-thread.ts`. All of its file I/O is synchronous. */
 const port = parentPort;
-if (port === null) throw new Error('this file runs as a worker only');
+if (port === null) throw new Error('this module must run as a worker thread');
 
 type Open = Readonly<{ tree: ReceivedTree; requests: number[] }>;
 const open = new Map<number, Open>();
@@ -23,7 +23,10 @@ port.on('message', (message: ToTreeThread) => {
     } else if (message.kind === 'packets') take(job, message.packets);
     else if (message.kind === 'close') close(job);
     else if (open.has(job)) {
-      throw new ShoalError('unavailable', 'the client ended in the middle of its files');
+      throw new ShoalError(
+        'unavailable',
+        'the client closed the file transfer before it was complete',
+      );
     }
   } catch (error) {
     close(job);

@@ -31,7 +31,7 @@ export async function openDashboard(
     server
       .then((loaded) => loaded.accept(socket))
       .catch((error: unknown) => {
-        log.warn('a visitor of the dashboard is not served', { error: messageOf(error) });
+        log.warn('failed to serve a dashboard connection', { error: messageOf(error) });
         socket.destroy();
       });
   });

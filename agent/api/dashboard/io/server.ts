@@ -45,7 +45,7 @@ export class DashboardServer {
       (socket) => this.#http.accept(socket),
     );
     this.#tls.on('tlsClientError', (error, { remoteAddress }) =>
-      log.debug('a visitor of the dashboard broke off', { remoteAddress, error: error.message }),
+      log.debug('dashboard TLS handshake failed', { remoteAddress, error: error.message }),
     );
   }
 

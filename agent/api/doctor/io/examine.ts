@@ -56,7 +56,7 @@ export async function examineHost(deps: ExamineDeps, signal: AbortSignal): Promi
     });
   const isActive = deps.membership.standing().localState === 'active';
   const objects = attempt(
-    'the nodes cannot be listed',
+    'cannot list the nodes',
     isActive ? deps.objects(signal) : Promise.resolve(undefined),
   );
   const inbound = deps.inboundProblem(signal);
@@ -64,7 +64,7 @@ export async function examineHost(deps: ExamineDeps, signal: AbortSignal): Promi
     diskOf(deps.stateDir),
     isClockSynchronized(),
     clusterCheck(deps, objects, signal),
-    attempt('the network cannot be checked', networkCheck(deps, objects, inbound)),
+    attempt('cannot check the network', networkCheck(deps, objects, inbound)),
   ]);
   // The inbound problem has a finding of its own.
   const inboundProblem = await inbound;

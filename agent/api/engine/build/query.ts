@@ -58,7 +58,7 @@ export function parseBuildQuery(query: URLSearchParams): BuildQuery {
     throw new HttpError(400, `Unsupported isolation: "${text('isolation')}"`);
   }
   if (!['', '[]', 'null'].includes(text('outputs'))) {
-    throw new HttpError(400, 'outputs other than an image need docker buildx');
+    throw new HttpError(400, 'outputs other than an image require docker buildx');
   }
   parsePlatform(text('platform'), ANY_PLATFORM);
   return {
@@ -97,7 +97,7 @@ function imageNames(given: readonly string[]): readonly string[] {
 
 function limits(query: URLSearchParams): BuildLimits {
   const ulimits = jsonIn(query, 'ulimits') ?? [];
-  if (!Array.isArray(ulimits)) throw invalidJson('ulimits', 'a list is expected');
+  if (!Array.isArray(ulimits)) throw invalidJson('ulimits', 'expected a list');
   return buildLimits(
     LIMITS,
     (name) => query.get(name) ?? '',
@@ -112,7 +112,7 @@ function ulimit(value: unknown): { name: string; soft: number; hard: number } {
   const field = (name: string) => fields.find(([key]) => key.toLowerCase() === name)?.[1];
   const [name, soft, hard] = [field('name'), field('soft'), field('hard')];
   if (typeof name !== 'string' || typeof soft !== 'number') {
-    throw invalidJson('ulimits', 'Name, Soft and Hard are expected');
+    throw invalidJson('ulimits', 'expected Name, Soft and Hard');
   }
   return { name, soft, hard: typeof hard === 'number' ? hard : soft };
 }
@@ -127,7 +127,7 @@ function extraHost(text: string): { name: string; address: string } {
 function cacheFrom(query: URLSearchParams): readonly string[] {
   const list = jsonIn(query, 'cachefrom') ?? [];
   if (!Array.isArray(list) || !list.every((each) => typeof each === 'string')) {
-    throw invalidJson('cachefrom', 'a list of names is expected');
+    throw invalidJson('cachefrom', 'expected a list of names');
   }
   return list;
 }
@@ -139,7 +139,7 @@ function record<T>(
 ): Readonly<Record<string, T>> {
   const value = jsonIn(query, name) ?? {};
   if (!isObject(value) || !Object.values(value).every(accepts)) {
-    throw invalidJson(name, 'an object with texts is expected');
+    throw invalidJson(name, 'expected an object with string values');
   }
   return value as Record<string, T>;
 }

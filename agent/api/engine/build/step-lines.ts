@@ -22,7 +22,8 @@ type Shown = {
 
 /** Maximum buffered output per step. Further output is dropped. */
 const MOST_HELD_CHARACTERS = 1024 * 1024;
-const CLIPPED = '[output clipped: it is printed while other steps are shown]\n';
+const CLIPPED =
+  '[output clipped: the buffer limit was reached while another step was being displayed]\n';
 const RED = '\u001b[91m';
 const PLAIN = '\u001b[0m';
 

@@ -34,7 +34,7 @@ import type {
 const ANSWER_WITHIN_MS = 30_000;
 /** Error for the short periods after a promotion or a restart, and during a demotion. */
 const NOT_UP =
-  'the manager of this host is not up: it starts or stops. Try again in a moment; if this lasts, the log of shoald says why';
+  'the manager on this host is starting or stopping: try again in a moment. If the error persists, see the shoald log';
 
 /** Creates clients that call this host's manager on behalf of a caller. */
 export type ManagerControl = Readonly<{ by(caller: Caller): ControlClient; close(): void }>;
@@ -189,7 +189,7 @@ function objectOf<K extends ObjectKind>(kind: K, object: StoreObject | undefined
   if (found?.$case !== kind) {
     throw new ShoalError(
       'internal',
-      `the manager answered ${found?.$case ?? 'nothing'}, not a ${kind}`,
+      `unexpected response from the manager: got ${found?.$case ?? 'nothing'}, expected a ${kind}`,
     );
   }
   return found.value as ObjectOf<K>;

@@ -21,7 +21,7 @@ export async function serveMetrics(
 ): Promise<() => Promise<void>> {
   const server = createServer({ requestTimeout: ANSWER_WITHIN_MS }, (request, response) => {
     const gone = new AbortController();
-    response.once('close', () => gone.abort(new Error('the client went away')));
+    response.once('close', () => gone.abort(new Error('the client disconnected')));
     dispatch({
       // These routes need no authentication, because the administrator explicitly exposed them on this address.
       caller: SOCKET_CALLER,
@@ -40,7 +40,7 @@ export async function serveMetrics(
         response.writeHead(status, { 'Content-Type': type }).end(body);
       })
       .catch((error: unknown) => {
-        log.warn('a request for metrics failed', { error: messageOf(error) });
+        log.warn('metrics request failed', { error: messageOf(error) });
         response.destroy();
       });
   });

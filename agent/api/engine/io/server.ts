@@ -65,7 +65,7 @@ const HEADERS_WITHIN_MS = 30_000;
 const UNREAD_BODY_MS = 10_000;
 
 /** Shared instance, because every request ends with this error and creating an error is expensive. */
-const CLIENT_GONE = new Error('the client went away');
+const CLIENT_GONE = new Error('the client disconnected');
 
 const COMMON_HEADERS = {
   'Api-Version': API_VERSION,
@@ -108,7 +108,10 @@ export class EngineServer {
       },
       (request, response) => {
         this.#serve(request, response).catch((error: unknown) => {
-          options.log.warn('request broke', { url: request.url, error: messageOf(error) });
+          options.log.warn('failed to handle an API request', {
+            url: request.url,
+            error: messageOf(error),
+          });
           response.destroy();
         });
       },
@@ -116,7 +119,10 @@ export class EngineServer {
     this.#paceConnections();
     this.#server.on('upgrade', (request: IncomingMessage, socket: NodeDuplex, head: Buffer) => {
       this.#serveUpgrade(request, socket, head).catch((error: unknown) => {
-        options.log.warn('hijacked request broke', { url: request.url, error: messageOf(error) });
+        options.log.warn('failed to handle a hijacked API request', {
+          url: request.url,
+          error: messageOf(error),
+        });
         socket.destroy();
       });
     });
@@ -294,7 +300,7 @@ export class EngineServer {
     signal: AbortSignal,
   ): ReturnType<Dispatch> {
     if (this.#isRefused(request) && request.url?.endsWith('/_ping') !== true) {
-      const message = `the daemon serves ${this.#mostConnections} connections already: close some, or try again later`;
+      const message = `too many API connections (the limit is ${this.#mostConnections}): close some, or try again later`;
       return { reply: json({ message }, 503) };
     }
     const connection = pacedConnection(request);
@@ -396,7 +402,7 @@ export class EngineServer {
       gone.abort(CLIENT_GONE);
     });
     socket.on('error', (error) =>
-      this.#options.log.debug('hijacked connection broke', { error: error.message }),
+      this.#options.log.debug('hijacked connection failed', { error: error.message }),
     );
     const found = this.#callerOf(pacedConnection(request), request.headers.authorization);
     const caller = found instanceof Promise ? await found.catch(() => undefined) : found;
@@ -597,7 +603,7 @@ async function removeStaleSocket(path: string): Promise<void> {
     probe.once('error', () => resolve(false));
   });
   if (isAlive) {
-    throw new ShoalError('already-exists', `another daemon answers on ${path}: stop it first`);
+    throw new ShoalError('already-exists', `another daemon is listening on ${path}: stop it first`);
   }
   await unlink(path).catch((error: NodeJS.ErrnoException) => {
     if (error.code !== 'ENOENT') throw error;

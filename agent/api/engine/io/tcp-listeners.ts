@@ -89,7 +89,7 @@ class TcpListeners {
       server.listen(host.port, host.address, resolve);
     });
     server.on('error', (error) =>
-      log.warn('a client of the API is not accepted', { error: error.message }),
+      log.warn('failed to accept an API connection', { error: error.message }),
     );
     this.#servers.push(server);
   }
@@ -122,14 +122,16 @@ class TcpListeners {
       version = found;
       try {
         server.setSecureContext(contextOptions(files));
-        log.info('the certificates of the API are read again', { certificate: files.cert });
+        log.info("reloaded the API's TLS certificates", { certificate: files.cert });
       } catch (error) {
         // Only some of the files may have been replaced so far. Keep the old credentials until the rest follow.
-        log.warn('new certificates of the API are not used', { error: messageOf(error) });
+        log.warn("failed to reload the API's TLS certificates, keeping the previous ones", {
+          error: messageOf(error),
+        });
       }
     });
     server.on('tlsClientError', (error, { remoteAddress, authorizationError }) =>
-      log.debug('a client of the API was refused', {
+      log.debug('API TLS handshake failed', {
         remoteAddress,
         error: String(authorizationError ?? error.message),
       }),
@@ -148,8 +150,8 @@ function contextOptions(files: TlsFiles): SecureContextOptions {
 }
 
 const LISTEN_ERRORS: Readonly<Record<string, string>> = {
-  EADDRINUSE: 'another program has this port',
-  EADDRNOTAVAIL: 'this host has no such address',
+  EADDRINUSE: 'the port is already in use',
+  EADDRNOTAVAIL: 'the address is not assigned to this host',
 };
 
 function listenError(host: TcpHost, error: NodeJS.ErrnoException): ShoalError {

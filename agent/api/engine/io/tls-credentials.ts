@@ -26,7 +26,7 @@ export function readServerCredentials(
   const certificate = parse(files.cert, 'certificate', () => new X509Certificate(cert));
   const privateKey = parse(files.key, 'private key', () => createPrivateKey(key));
   if (!certificate.checkPrivateKey(privateKey)) {
-    throw failed(`the certificate ${files.cert} does not fit the key ${files.key}`);
+    throw failed(`the certificate ${files.cert} does not match the key ${files.key}`);
   }
   return { cert, key };
 }
@@ -50,7 +50,7 @@ function read(path: string): Buffer {
   try {
     return readFileSync(path);
   } catch (error) {
-    throw failed(`${path} cannot be read: ${fileReason(error)}`, error);
+    throw failed(`cannot read ${path}: ${fileReason(error)}`, error);
   }
 }
 
@@ -58,7 +58,7 @@ function parse<T>(path: string, what: string, make: () => T): T {
   try {
     return make();
   } catch (error) {
-    throw failed(`${path} has no ${what} in PEM that can be used: ${messageOf(error)}`, error);
+    throw failed(`${path} does not contain a valid PEM ${what}: ${messageOf(error)}`, error);
   }
 }
 

@@ -131,7 +131,10 @@ const metric: Codec<AutoscaleMetric> = via(
     const given = KIND_NAMES.filter((name) => wire[name] !== undefined);
     if (given.length > 1) {
       const names = given.map((name) => kinds[name][0]).join(' and ');
-      throw new ShoalError('invalid-argument', `${path} must be of one kind, not of ${names}`);
+      throw new ShoalError(
+        'invalid-argument',
+        `${path} must specify exactly one metric type, but has ${names}`,
+      );
     }
     const [only] = given;
     const kind = only === undefined ? undefined : ({ $case: only, value: wire[only] } as Kind);

@@ -40,7 +40,7 @@ export function withCron(spec: ServiceSpec, cron: CronField): ServiceSpec {
   if (!isJob(spec)) {
     throw new ShoalError(
       'invalid-argument',
-      'Cron needs a job: use Mode ReplicatedJob or GlobalJob',
+      'Cron requires a job: use Mode ReplicatedJob or GlobalJob',
     );
   }
   const others = Object.entries(spec.labels).filter(([key]) => !key.startsWith(CRON_PREFIX));

@@ -77,7 +77,7 @@ export function hostNetworkSpec(
   driver: LocalDriver | 'null',
 ): HostNetworkSpec {
   const { name, labels, driverOptions: options, internal, ipv6, scope } = request;
-  if (request.ingress) throw fieldNotSupported('Ingress: true for a network of one host');
+  if (request.ingress) throw fieldNotSupported('Ingress: true for a local network');
   if (scope !== '' && scope !== 'local') throw fieldNotSupported(`networks of scope "${scope}"`);
   return {
     name,
@@ -102,7 +102,7 @@ export function configOnlySpec(request: NetworkRequest): HostNetworkSpec {
   if (internal || attachable || ingress || scope === 'swarm' || configFrom?.network) {
     throw new ShoalError(
       'invalid-argument',
-      'a configuration network holds addresses, options and labels only: leave out --internal, --attachable, --ingress, --scope and --config-from',
+      'a configuration network can only have addresses, options and labels: omit --internal, --attachable, --ingress, --scope and --config-from',
     );
   }
   return { ...hostNetworkSpec(request, 'null'), configOnly: true };
@@ -114,7 +114,7 @@ function configOf(request: NetworkRequest): { configFrom?: string } {
   if (ipv6 || addressesOf(request).length > 0 || Object.keys(driverOptions).length > 0) {
     throw new ShoalError(
       'invalid-argument',
-      `addresses and options come from the configuration network "${configFrom.network}": leave out --subnet, --ipv6 and --opt`,
+      `addresses and options come from the configuration network "${configFrom.network}": omit --subnet, --ipv6 and --opt`,
     );
   }
   return { configFrom: configFrom.network };

@@ -90,7 +90,7 @@ async function converse(
     if (streams === undefined) return;
     if (choice.stdin) {
       type(deps, session, streams, duplex).catch((error: unknown) =>
-        deps.log.debug('stdin of a container ended', { id: config.id, error: messageOf(error) }),
+        deps.log.debug('container stdin stream failed', { id: config.id, error: messageOf(error) }),
       );
     }
     for await (const { stream, data } of streams.output()) {

@@ -67,7 +67,7 @@ async function change(deps: Deps, call: Call): Promise<Reply> {
   const names = isObject(body) ? Object.keys(body).map((name) => name.toLowerCase()) : [];
   const isWhole = names.includes('autoscale');
   if (isWhole === (names.includes('set') || names.includes('unset'))) {
-    throw new HttpError(400, 'give either Autoscale, or Set and Unset');
+    throw new HttpError(400, 'specify either Autoscale, or Set and Unset');
   }
   const control = deps.access.control(call.caller);
   for (let attempt = 1; ; attempt++) {
@@ -106,10 +106,7 @@ function withChanges(
   if (unset.includes('*') && Object.keys(set).length === 0) return undefined;
   const unknown = unset.find((key) => key !== '*' && !isKnownPrefix(key));
   if (unknown !== undefined) {
-    throw new ShoalError(
-      'invalid-argument',
-      `autoscale: ${unknown} is unknown: it cannot be unset`,
-    );
+    throw new ShoalError('invalid-argument', `autoscale: cannot unset unknown setting ${unknown}`);
   }
   const labels = parseAutoscaleLabels(spec?.labels ?? {});
   const now = spec?.autoscale ?? (labels?.ok === true ? labels.spec : undefined);
@@ -129,7 +126,7 @@ function checkInSettings(spec: AutoscaleSpec): void {
   if (said.ok && said.spec.metrics.length < spec.metrics.length) {
     throw new ShoalError(
       'invalid-argument',
-      'autoscale: settings cannot tell two metrics of one kind apart, as this service has them: send the whole Autoscale',
+      'autoscale: Set and Unset cannot be used, because this service has several metrics of the same type: send the complete Autoscale object',
     );
   }
 }

@@ -129,7 +129,10 @@ async function make(deps: BuildDeps, job: Job, onEvent: OnEvent): Promise<string
   } finally {
     // Clean up in the background, so that the client does not wait.
     close().catch((error: unknown) => {
-      deps.log.warn('files of a build stay until the next start', { error: messageOf(error) });
+      deps.log.warn(
+        'failed to remove temporary build files, they will be removed at the next start',
+        { error: messageOf(error) },
+      );
     });
   }
 }
@@ -162,7 +165,7 @@ async function inputsOf(deps: BuildDeps, job: Job, onEvent: OnEvent): Promise<In
     return sessionInputs.open({ options, session, results: new Map(), onEvent, signal });
   }
   if (remote === 'upload-request') {
-    throw notSupported('contexts from stdin by DOCKER_BUILDKIT=1 without buildx');
+    throw notSupported('a build context on stdin with DOCKER_BUILDKIT=1 but without buildx');
   }
   const client =
     query.session === ''

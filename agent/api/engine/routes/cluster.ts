@@ -165,7 +165,7 @@ async function changeCluster(
 ): Promise<void> {
   const control = deps.access.control(call.caller);
   const { cluster } = await control.getCluster(call.signal);
-  if (cluster?.spec === undefined) throw new HttpError(503, 'the cluster is not set up yet');
+  if (cluster?.spec === undefined) throw new HttpError(503, 'the cluster is not initialized yet');
   const update = UpdateClusterRequest.fromPartial({ version: cluster.meta?.version ?? 0 });
   const spec = { ...cluster.spec, ...change(cluster.spec) };
   await checkVersionGates(control, 'cluster', spec, cluster.spec);
@@ -184,7 +184,7 @@ async function setHostPool(deps: Deps, call: Call): Promise<Reply> {
 
 async function stored(deps: Deps, call: Call): Promise<Cluster> {
   const { cluster } = await deps.access.control(call.caller).getCluster(call.signal);
-  if (cluster === undefined) throw new HttpError(503, 'the cluster is not set up yet');
+  if (cluster === undefined) throw new HttpError(503, 'the cluster is not initialized yet');
   return cluster;
 }
 

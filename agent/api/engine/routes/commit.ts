@@ -72,7 +72,7 @@ async function whilePaused<T>(
       // Another client has unpaused, stopped or removed the container in the meantime.
       const isOver = isShoalError(error, 'failed-precondition') || isShoalError(error, 'not-found');
       if (!isOver)
-        log.warn('container stays paused after its commit', { id, error: String(error) });
+        log.warn('failed to unpause a container after commit', { id, error: String(error) });
     });
   }
 }

@@ -26,7 +26,7 @@ export async function withDeadline<T>(
 ): Promise<T> {
   const controller = new AbortController();
   const timer = clock.after(limitMs, () =>
-    controller.abort(new Error(`no answer within ${limitMs / 1000} s`)),
+    controller.abort(new Error(`no response within ${limitMs / 1000} s`)),
   );
   const limited = AbortSignal.any([signal, controller.signal]);
   try {

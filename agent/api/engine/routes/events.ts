@@ -101,7 +101,7 @@ function eventStream(deps: Deps, query: Query, clientSignal: AbortSignal): Async
         if (matches(event, query.filters)) yield eventLine(event);
       }
     } finally {
-      stop.abort(new Error('the reader of events is gone'));
+      stop.abort(new Error('the events client disconnected'));
     }
   })();
 
@@ -205,7 +205,7 @@ async function watch(
         }
       }
     } catch (error) {
-      if (!signal.aborted) log.debug('watching the cluster ended', { error: messageOf(error) });
+      if (!signal.aborted) log.debug('cluster event watch failed', { error: messageOf(error) });
       const isLost =
         isShoalError(error, 'failed-precondition') || isShoalError(error, 'invalid-argument');
       // A manager that still runs an earlier version supports fewer kinds.

@@ -181,7 +181,7 @@ async function start(
     // Drain the output, because the process would block if nothing read it.
     drain(exec)
       .catch((error: unknown) =>
-        deps.log.warn('detached exec broke', { exec: exec.id, error: messageOf(error) }),
+        deps.log.warn('detached exec failed', { exec: exec.id, error: messageOf(error) }),
       )
       .finally(ended);
     return empty(200);
@@ -213,7 +213,10 @@ async function begin(deps: Deps, exec: Exec): Promise<ExecProcess> {
   if (config.tty && exec.size !== undefined && exec.size.width > 0) {
     // Do not wait or fail, because a short command may already have exited and its output must still be delivered.
     process.resize(exec.size.width, exec.size.height).catch((error: unknown) => {
-      deps.log.debug('exec not resized', { exec: exec.id, error: messageOf(error) });
+      deps.log.debug('failed to resize the exec terminal', {
+        exec: exec.id,
+        error: messageOf(error),
+      });
     });
   }
   return process;
@@ -267,7 +270,7 @@ async function converse(
       if (byKeys) detached.resolve();
     },
     (error: unknown) =>
-      deps.log.debug('stdin of an exec ended', { exec: exec.id, error: messageOf(error) }),
+      deps.log.debug('exec stdin stream failed', { exec: exec.id, error: messageOf(error) }),
   );
   if (gone !== undefined) {
     // A terminal's input ends only when its client leaves. If the process is not reading input, only `gone` reveals the
@@ -275,7 +278,7 @@ async function converse(
     Promise.race(attachStdin ? [told, aborted(gone)] : [aborted(gone)])
       .then(() => (isDetached || exec.state === 'ended' ? undefined : hangUp(deps, process)))
       .catch((error: unknown) =>
-        deps.log.warn('exec stays without its terminal', {
+        deps.log.warn('failed to terminate an exec after its client disconnected', {
           exec: exec.id,
           error: messageOf(error),
         }),

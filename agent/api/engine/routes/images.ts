@@ -242,7 +242,7 @@ async function* one(text: string): AsyncGenerator<string> {
 
 async function save(deps: Deps, call: Call, names: readonly string[]): Promise<Reply> {
   const wanted = names.flatMap((name) => name.split(',')).filter((name) => name !== '');
-  if (wanted.length === 0) throw new HttpError(400, 'no image names given');
+  if (wanted.length === 0) throw new HttpError(400, 'at least one image name is required');
   const chunks = await primed(
     deps.images.save(wanted, call.signal, undefined, platformOf(call, 48)),
   );

@@ -61,7 +61,7 @@ async function managerMetrics(deps: Deps, call: Call): Promise<readonly Metric[]
       control.metrics(within),
     );
   } catch (error) {
-    deps.log.debug('the manager gives no metrics', { error: messageOf(error) });
+    deps.log.debug('failed to collect metrics from the manager', { error: messageOf(error) });
     return [];
   }
 }

@@ -209,7 +209,7 @@ function nodeLocalWarning(request: NetworkRequest, driver: LocalDriver): string 
   }
   parentOptions(spec);
   const clash =
-    'tasks on different hosts get the same addresses: give each host its own range with --config-from';
+    'tasks on different hosts can receive the same addresses: give each host its own range with --config-from';
   return [idle, clash].filter(Boolean).join('; ');
 }
 

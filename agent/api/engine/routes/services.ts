@@ -152,7 +152,7 @@ async function autoscaleStatus(deps: Deps, { id, spec }: Service, call: Call) {
     const [only] = services;
     return only && autoscaleStatusJson(only);
   } catch (error) {
-    deps.log.debug('the state of autoscaling is not known', { error: messageOf(error) });
+    deps.log.debug('failed to get the autoscaling status', { error: messageOf(error) });
     return undefined;
   }
 }

@@ -49,7 +49,7 @@ async function add(deps: Deps, call: Call): Promise<Reply> {
 
 async function verify(deps: Deps, call: Call): Promise<Reply> {
   const { keys } = wanted.decode(await call.json(), '');
-  if (keys.length === 0) throw new HttpError(400, 'Keys: at least one public key is needed');
+  if (keys.length === 0) throw new HttpError(400, 'Keys: at least one public key is required');
   const candidate = await candidateOf(deps, call);
   await deps.trust.verify(candidate, keys, call.signal);
   return json({ Digest: candidate.image.targetDigest });

@@ -67,7 +67,10 @@ async function init(deps: Deps, call: Call): Promise<Reply> {
   const body = await call.json();
   const request = initRequest.decode(body, '');
   if (givenRootOfInit(body).certificatePem !== '') {
-    throw new HttpError(400, 'Spec.CAConfig.SigningCACert: change it later, by swarm ca --rotate');
+    throw new HttpError(
+      400,
+      'Spec.CAConfig.SigningCACert cannot be set at init: set it afterwards with "docker swarm ca --rotate"',
+    );
   }
   const nodeId = await asSwarm(() =>
     deps.membership.init(

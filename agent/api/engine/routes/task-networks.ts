@@ -91,7 +91,7 @@ function namespaceOf(deps: Deps, { config, state }: Container, network: NetworkN
     );
   }
   if (state.pid === 0) {
-    throw new HttpError(409, `container ${config.name} is a task that is not running`);
+    throw new HttpError(409, `container ${config.name} belongs to a task and is not running`);
   }
   return config.network;
 }

@@ -113,7 +113,10 @@ async function pack(deps: Deps, call: Call): Promise<Reply> {
   const goOn = async () => {
     for (const id of paused.splice(0)) {
       await runtime.unpause(id).catch((error: unknown) => {
-        log.warn('a container stays paused', { container: id, error: messageOf(error) });
+        log.warn('failed to unpause a container after a volume backup', {
+          container: id,
+          error: messageOf(error),
+        });
       });
     }
   };

@@ -51,9 +51,10 @@ export class RemoteTaskHosts implements TaskHosts {
 
   async #connect(place: TaskContainer, signal: AbortSignal): Promise<TLSSocket> {
     const identity = this.#identity()?.current();
-    if (identity === undefined) throw unreachable(place, 'this host is in no cluster');
+    if (identity === undefined) throw unreachable(place, 'this host is not part of a cluster');
     if (place.address === '') {
-      const why = 'it is down, or does not listen for other hosts, as earlier versions of Shoal';
+      const why =
+        'the node is down, or runs an older version of Shoal that does not accept requests from other nodes';
       throw unreachable(place, why);
     }
     const socket = connect({
@@ -64,11 +65,11 @@ export class RemoteTaskHosts implements TaskHosts {
         const holder = holderOf(subject);
         const isRight =
           holder?.nodeId === place.nodeId && holder.clusterId === identity.holder.clusterId;
-        return isRight ? undefined : new Error(`another node answers at ${place.address}`);
+        return isRight ? undefined : new Error(`a different node is listening at ${place.address}`);
       },
     });
     const late = setTimeout(
-      () => socket.destroy(new Error(`no answer within ${CONNECT_WITHIN_MS / 1_000} seconds`)),
+      () => socket.destroy(new Error(`no response within ${CONNECT_WITHIN_MS / 1_000} seconds`)),
       CONNECT_WITHIN_MS,
     );
     try {
@@ -82,7 +83,7 @@ export class RemoteTaskHosts implements TaskHosts {
     }
     if (socket.alpnProtocol !== TASKS_PROTOCOL) {
       socket.destroy();
-      const why = `node ${place.nodeName} runs an earlier version of Shoal, which lets no other host into its containers: update it, or ask its own daemon`;
+      const why = `node ${place.nodeName} runs an older version of Shoal that does not support access to its containers from other nodes: upgrade it, or connect to its daemon directly`;
       throw new ShoalError('unimplemented', why);
     }
     socket.setNoDelay(true);

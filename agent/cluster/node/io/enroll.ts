@@ -87,7 +87,7 @@ export async function enroll(
       failures.push(`${target}: ${messageOf(error)}`);
     }
   }
-  throw new ShoalError('unavailable', `no manager could be reached: ${failures.join('; ')}`);
+  throw new ShoalError('unavailable', `cannot reach any manager: ${failures.join('; ')}`);
 }
 
 async function enrollAt(

@@ -38,8 +38,8 @@ export async function fetchRootCertificate(options: FetchRootOptions): Promise<s
     if (rootDigest(certificatePem) !== wanted) {
       throw new ShoalError(
         'permission-denied',
-        `the manager at ${options.target} is not of the cluster this join token belongs to: ` +
-          'check the address, and get the token anew from a manager you trust',
+        `the manager at ${options.target} does not belong to the cluster that issued this join token: ` +
+          'check the address, and get a new token from a manager that you trust',
       );
     }
     return certificatePem;

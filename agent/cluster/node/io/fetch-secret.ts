@@ -40,6 +40,9 @@ export function secretFetcher(
         channel.close();
       }
     }
-    throw new ShoalError('unavailable', [...reasons].sort().join('; ') || 'no manager is known');
+    throw new ShoalError(
+      'unavailable',
+      [...reasons].sort().join('; ') || 'no manager address is known',
+    );
   };
 }

@@ -21,7 +21,7 @@ export async function needFreePorts(wanted: readonly Listening[], clock: Clock):
         const { host, port } = address;
         throw new ShoalError(
           'failed-precondition',
-          `port ${port} is taken on this host (${joinHostPort(host, port)}): stop what listens there, for example Docker's swarm mode, or choose another port: see --listen-addr of swarm init, and --raft-port of shoald`,
+          `port ${port} is already in use on this host (${joinHostPort(host, port)}): stop the process that uses it, for example Docker in swarm mode, or choose another port with "swarm init --listen-addr" or "shoald --raft-port"`,
         );
       }
       await sleep(clock, RETRY_MS);

@@ -98,7 +98,7 @@ export class ImageSharing {
   async listen(host: string, port: number): Promise<void> {
     if (port === 0) return;
     await this.#server.listen(host, port).catch((error: unknown) => {
-      const why = 'other nodes cannot fetch images from this one';
+      const why = 'cannot serve images to other nodes';
       this.#deps.log.warn(why, { port, error: messageOf(error) });
     });
   }
@@ -166,7 +166,10 @@ export class ImageSharing {
         return { ...found, ticket };
       } catch (error) {
         signal.throwIfAborted();
-        log.debug('a manager does not say where an image is', { target, error: messageOf(error) });
+        log.debug('failed to look up image locations on a manager', {
+          target,
+          error: messageOf(error),
+        });
       } finally {
         channel.close();
       }

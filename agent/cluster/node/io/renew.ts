@@ -27,7 +27,7 @@ export async function renewCertificate(
   signal: AbortSignal,
 ): Promise<TlsIdentity> {
   const { keyPem, csrPem } = createKeyAndCsr();
-  let last: unknown = new ShoalError('unavailable', 'no manager is known');
+  let last: unknown = new ShoalError('unavailable', 'no manager address is known');
   for (const target of targets) {
     const channel = openChannel(
       target,

@@ -113,7 +113,7 @@ export async function startSide(
     images: parts.images.shared,
     signatures: parts.signatures,
     managerConnections: parts.managerConnections,
-    log: log.with({ part: 'images between nodes' }),
+    log: log.with({ part: 'image sharing' }),
   });
   await sharing.listen(listening.host, flags.imagePort);
   const host = describeBy(flags, record.dataPathAddress);
@@ -257,7 +257,13 @@ export async function startSide(
     signals,
     renew,
     dismissed: () => {
-      parts.dismissed().catch((error) => log.error('cannot leave', { error: messageOf(error) }));
+      parts
+        .dismissed()
+        .catch((error) =>
+          log.error('failed to leave the cluster after this node was removed', {
+            error: messageOf(error),
+          }),
+        );
     },
     certificates: new CertificateKeeper({
       identity,

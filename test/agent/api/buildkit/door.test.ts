@@ -137,7 +137,7 @@ test.serial('a build for several platforms has a result for each, and one image'
   t.deepEqual(Object.keys(refs).toSorted(), ['linux/amd64', 'linux/arm64']);
   const reversed = Object.fromEntries(Object.entries(refs).reverse());
   await giveBack('both', { result: { $case: 'refs', value: { refs: reversed } }, metadata: {} });
-  await t.throwsAsync(done, { message: /several platforms in an output type=docker/ });
+  await t.throwsAsync(done, { message: /multiple platforms with output type=docker/ });
   t.is(host.builder.stored.length, stored);
   t.is(host.builder.open, 0);
 });

@@ -25,7 +25,7 @@ test('messages come out as they went in, however the stream is cut', (t) => {
 test('compressed, oversized and incomplete messages are refused', (t) => {
   const push = (bytes: number[]) => () => [...new GrpcMessages().push(Buffer.from(bytes))];
   t.throws(push([1, 0, 0, 0, 0]), { message: /compressed/ });
-  t.throws(push([0, 255, 0, 0, 0]), { message: /a message of 4278190080 bytes/ });
+  t.throws(push([0, 255, 0, 0, 0]), { message: /an oversized gRPC message of 4278190080 bytes/ });
   const reader = new GrpcMessages();
   t.deepEqual([...reader.push(Buffer.from([0, 0, 0, 0, 2, 7]))], []);
   t.throws(() => reader.end(), { message: /cut off/ });

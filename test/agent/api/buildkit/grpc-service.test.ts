@@ -47,8 +47,11 @@ test('requests that make no sense get a status, and the connection goes on', asy
     unary(METHOD, async (request) => request),
   );
   t.is((await call(HELLO, '/no/Such')).code, '12');
-  t.regex((await call(HELLO.subarray(0, -1))).message, /no complete request/);
-  t.regex((await call(Buffer.from([0, 255, 0, 0, 0]))).message, /a message of \d+ bytes/);
+  t.regex((await call(HELLO.subarray(0, -1))).message, /incomplete gRPC request/);
+  t.regex(
+    (await call(Buffer.from([0, 255, 0, 0, 0]))).message,
+    /an oversized gRPC message of \d+ bytes/,
+  );
   const random = new SeededRandom(1);
   for (let length = 0; length < 60; length++) {
     const bytes = random.bytes(length);

@@ -45,7 +45,7 @@ test('what lies below a link, a file or nothing is refused', (t) => {
 });
 
 test('a path that comes twice is refused: the second could replace a folder by a link', (t) => {
-  t.throws(() => check(['a', FOLDER], ['a', LINK]), { message: /comes twice/ });
+  t.throws(() => check(['a', FOLDER], ['a', LINK]), { message: /is a duplicate/ });
 });
 
 test('paths are ordered name by name, by the bytes of UTF-8', (t) => {

@@ -62,6 +62,6 @@ test('output that nobody takes is held up to a bound, and steps are never lost',
   t.is(responses.flatMap(({ vertexes }) => vertexes).length, 1);
   t.true(logs.reduce((sum, { msg }) => sum + msg.length, 0) < 5_000_000);
   t.true(Math.max(...responses.map((each) => each.logs.length)) <= 11);
-  t.regex(logs[0]?.msg.toString() ?? '', /^\[\d+ pieces of output were dropped\]\n\d+ x/);
+  t.regex(logs[0]?.msg.toString() ?? '', /^\[\d+ chunks of output were dropped\]\n\d+ x/);
   t.true(logs.at(-1)?.msg.toString().startsWith('199 '));
 });

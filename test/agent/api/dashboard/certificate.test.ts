@@ -34,7 +34,7 @@ test('a certificate of files is read again once they are replaced', async (t) =>
   await writeFile(files.cert, certificatePem);
   await writeFile(files.key, createKeyAndCsr().keyPem);
   const source = certificateOfFiles(files);
-  await t.throwsAsync(source, { message: /cert\.pem does not fit the key .*key\.pem/ });
+  await t.throwsAsync(source, { message: /cert\.pem does not match the key .*key\.pem/ });
   await writeFile(files.key, keyPem);
   const first = await source();
   t.is(first, await source());

@@ -50,8 +50,8 @@ const CASES: readonly [
   [
     cluster({ managers: [{ address: 'b:2377', error: 'ECONNREFUSED' }] }),
     'problem',
-    /b:2377 does not answer: ECONNREFUSED/,
-    /open its port/,
+    /b:2377 is unreachable: ECONNREFUSED/,
+    /open the manager's TCP port/,
   ],
   [
     cluster({ managers: [{ address: 'b:2377', clockAheadMs: -90_000, errorMs: 10 }] }),
@@ -62,15 +62,20 @@ const CASES: readonly [
   [
     cluster({ overlay: [{ host: '10.0.0.3', isOpen: false }] }),
     'problem',
-    /do not reach those on 10.0.0.3/,
+    /cannot reach containers on 10.0.0.3/,
     /UDP port 4789/,
   ],
-  [cluster({ nodes: [node('h1'), node('h2')] }), 'warning', /none may fail/, /promote/],
+  [
+    cluster({ nodes: [node('h1'), node('h2')] }),
+    'warning',
+    /the cluster cannot tolerate another/,
+    /promote/,
+  ],
   [
     cluster({ nodes: [node('h1'), node('h2'), node('h3', { isReachable: false })] }),
     'warning',
-    /h3 cannot be reached: none may fail/,
-    /bring it back/,
+    /h3 cannot be reached: the cluster cannot tolerate another/,
+    /restore the unreachable manager/,
   ],
   [
     cluster({ nodes: ['w1', 'w2', 'w3'].map((name) => node(name, { isManager: name === 'w1' })) }),

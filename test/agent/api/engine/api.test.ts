@@ -817,7 +817,7 @@ test('a second daemon on the same socket is refused', async (t) => {
     socketPath: t.context.host.socketPath,
     log: silentLog,
   });
-  await t.throwsAsync(second.listen(), { message: /another daemon answers/ });
+  await t.throwsAsync(second.listen(), { message: /another daemon is listening/ });
 });
 
 test('a push answers in Docker’s lines, and its errors are the last of them', async (t) => {

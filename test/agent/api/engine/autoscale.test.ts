@@ -85,14 +85,17 @@ test.serial(
       Labels: LABELS,
       Mode: { Replicated: { Replicas: 1 } },
     });
-    t.regex(raised.json.Warnings?.[0] ?? '', /begins with 2 replicas, not 1/);
+    t.regex(raised.json.Warnings?.[0] ?? '', /starts with 2 replicas instead of 1/);
     t.is((await update('counted', (spec) => withReplicas(spec, 1))).json.Warnings, null);
     const scaled = await update('counted', (spec) => withReplicas(spec, 5));
-    t.regex(scaled.json.Warnings?.[0] ?? '', /the count is 5 now, stays so for 10 minutes/);
+    t.regex(
+      scaled.json.Warnings?.[0] ?? '',
+      /the replica count is now 5 and is held for 10 minutes/,
+    );
     const beyond = await update('counted', (spec) => withReplicas(spec, 50));
     t.regex(beyond.json.Warnings?.[0] ?? '', /the count is 9 now \(50 is not within min and max\)/);
     const paused = await update('counted', (spec) => withReplicas(spec, 0));
-    t.regex(paused.json.Warnings?.[0] ?? '', /paused by a count of 0/);
+    t.regex(paused.json.Warnings?.[0] ?? '', /paused while the service is scaled to 0/);
     const sleeper = {
       Min: 0,
       Max: 9,
@@ -100,7 +103,10 @@ test.serial(
     };
     await create('sleeper', { Autoscale: sleeper, Mode: { Replicated: { Replicas: 3 } } });
     const slept = await update('sleeper', (spec) => withReplicas(spec, 0));
-    t.regex(slept.json.Warnings?.[0] ?? '', /the count is 0 now, stays so for 10 minutes/);
+    t.regex(
+      slept.json.Warnings?.[0] ?? '',
+      /the replica count is now 0 and is held for 10 minutes/,
+    );
   },
 );
 
@@ -138,7 +144,7 @@ test.serial(
     t.regex(wrong.json.message ?? '', /cpuu is unknown: did you mean cpu\?; max "x" is not right/);
     const unknown = await set({}, ['cpuu']);
     t.is(unknown.status, 400);
-    t.regex(unknown.json.message ?? '', /cpuu is unknown: it cannot be unset/);
+    t.regex(unknown.json.message ?? '', /cannot unset unknown setting cpuu/);
     t.is((await set({}, ['up', 'fast', 'redis-list.mails', 'memory'])).status, 200);
     t.is((await send('POST', '/services/set/autoscale', {})).status, 400);
     t.is((await send('POST', '/services/set/autoscale', { Autoscale: null })).status, 200);
@@ -177,7 +183,7 @@ test.serial('a setting is not changed where settings cannot say the rest', async
   await create('twice', { Autoscale: { Max: 9, Metrics } });
   const { status, json } = await send('POST', '/services/twice/autoscale', { Set: { max: '20' } });
   t.is(status, 400);
-  t.regex(json.message ?? '', /two metrics of one kind/);
+  t.regex(json.message ?? '', /several metrics of the same type/);
   t.deepEqual((await show('twice')).Spec.Autoscale, { Max: 9, Metrics });
   const whole = { Set: { max: '20', cpu: '0.5' }, Unset: ['*'] };
   t.is((await send('POST', '/services/twice/autoscale', whole)).status, 200);

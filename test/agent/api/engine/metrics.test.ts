@@ -108,7 +108,7 @@ test('Prometheus reads them, and each query of the dashboard and the alerts has 
   );
   t.true(queries.length > 15);
   // These panels can be empty, because this cluster has no missing tasks and no autoscaled services.
-  const mayBeEmpty = /missing|follow their load|against target/;
+  const mayBeEmpty = /Missing|autoscaled services|relative to target/;
   for (const { title, expr } of queries) {
     const { status, error, data } = await ask(expr);
     t.is(status, 'success', `${title}: ${error}`);

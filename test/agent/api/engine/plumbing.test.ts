@@ -319,7 +319,7 @@ test('ExecTable forgets ended ones first, and refuses more when all run', (t) =>
   for (let i = 0; i < 1023; i++) table.add('c', config, '').state = 'running';
   t.is(table.get(first.id), first);
   t.throws(() => table.get(second.id), { message: /No such exec instance/ });
-  t.throws(() => table.add('c', config, ''), { message: /run already/ });
+  t.throws(() => table.add('c', config, ''), { message: /too many exec processes/ });
 });
 
 test('Rendered renders each version once, and forgets the oldest beyond its room', (t) => {

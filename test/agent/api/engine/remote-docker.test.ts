@@ -84,5 +84,5 @@ test('a client without a certificate is refused, and one without TLS', async (t)
 test('info warns of an API without TLS', async (t) => {
   const { host, plainUrl } = t.context;
   const { stdout, stderr } = await host.docker(['info'], { by: ['-H', plainUrl] });
-  t.regex(stdout + stderr, /WARNING: the API is on tcp:\/\/127.0.0.1:\d+ without TLS/);
+  t.regex(stdout + stderr, /WARNING: the API listens on tcp:\/\/127.0.0.1:\d+ without TLS/);
 });

@@ -144,7 +144,7 @@ test('hosts that cannot be reached are named, with the reason', async (t) => {
     t.throwsAsync(() => by(manager).send({ ...place, ...at }, call({})));
   t.regex((await refusal({ address: '' })).message, /^cannot reach node h2: it is down/);
   t.regex((await refusal({ address: '127.0.0.1:1' })).message, /ECONNREFUSED/);
-  t.regex((await refusal({ nodeId: 'another' })).message, /another node answers at 127/);
+  t.regex((await refusal({ nodeId: 'another' })).message, /a different node is listening at 127/);
   const old = await start(t, true);
   const error = await t.throwsAsync(() => by(manager).send(old.place, call({})));
   t.true(isShoalError(error, 'unimplemented'));

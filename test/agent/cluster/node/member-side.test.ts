@@ -89,7 +89,7 @@ test('a manager that ends while it starts is reported at once', async (t) => {
   const { side, manager } = sideOf('manager', 'manager');
   await side.start();
   manager.end = 'code=1 signal=';
-  const message = /ended while it was starting \(code=1 signal=\): the log of shoald says why/;
+  const message = /exited during startup \(code=1 signal=\): see the shoald log/;
   await t.throwsAsync(side.ready(new AbortController().signal), { message });
   await side.close();
 });

@@ -138,7 +138,7 @@ test('a cluster that does not come up on this host in time says where to look, a
   const join = node.join(JOIN, signal);
   for (let i = 0; i < 20; i++) await new Promise((resolve) => setImmediate(resolve));
   await clock.advance(30_000);
-  await t.throwsAsync(join, { message: /is not up after 30 s: the log of shoald says why/ });
+  await t.throwsAsync(join, { message: /are not ready after 30 s: see the shoald log/ });
   t.deepEqual(done.slice(-2), ['tear down', 'clear']);
 });
 

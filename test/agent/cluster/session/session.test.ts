@@ -260,12 +260,12 @@ test('a manager that is being started is missed once in the log, and once more a
   };
   await settle();
   await start();
-  t.deepEqual(warnings, ['no session with this manager yet']);
+  t.deepEqual(warnings, ['failed to open a session with a manager']);
   while (last().isOver) await clock.advance(50);
   last().welcome();
   await settle();
   await start();
-  t.deepEqual(warnings.slice(1), ['session lost', 'no session with this manager yet']);
+  t.deepEqual(warnings.slice(1), ['session lost', 'failed to open a session with a manager']);
 });
 
 test('what was applied is told soon, once', async (t) => {

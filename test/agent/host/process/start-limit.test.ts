@@ -11,7 +11,7 @@ test('a process that works is waited for, for ten minutes', async (t) => {
   await clock.advance(599_000);
   t.false(limit.signal.aborted);
   await clock.advance(1_000);
-  t.is(limit.signal.reason.message, 'not up after 600 s');
+  t.is(limit.signal.reason.message, 'not ready after 600 s');
   t.is(clock.timers, 0);
 });
 
@@ -21,7 +21,7 @@ test('one that wants no CPU for 30 s is given up', async (t) => {
   await clock.advance(79_000);
   t.false(limit.signal.aborted);
   await clock.advance(1_000);
-  t.is(limit.signal.reason.message, 'not up after 80 s');
+  t.is(limit.signal.reason.message, 'not ready after 80 s');
 });
 
 test('nothing is counted after the end', async (t) => {

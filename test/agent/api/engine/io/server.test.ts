@@ -119,7 +119,7 @@ test('past the bound of connections a request is refused, but not the question w
   for (const socket of sockets) socket.write(head('GET', '/hang'));
   const refused = await get(socketPath, '/v1.41/info');
   t.is(refused.status, 503);
-  t.regex(refused.body, /serves 2 connections already: close some/);
+  t.regex(refused.body, /too many API connections \(the limit is 2\): close some/);
   t.deepEqual(await get(socketPath, '/_ping'), { status: 200, body: 'fine' });
   for (const socket of sockets) socket.destroy();
   // The connection slots are freed once the daemon notices the disconnects.
@@ -182,7 +182,7 @@ test('a request whose body never ends is given up', async (t) => {
   socket.write(`${head}Content-Length: 100\r\n\r\n{`);
   await reading.promise;
   await clock.advance(61_000);
-  t.regex(await ended.promise, /the request's body stalled: 1 bytes in 60000 ms/);
+  t.regex(await ended.promise, /the request body stalled: received only 1 bytes in 60000 ms/);
 });
 
 test('a body that the route has no use for does not begin the stream', async (t) => {

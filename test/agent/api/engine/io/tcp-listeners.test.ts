@@ -171,7 +171,7 @@ test('connections by TCP count towards the same bound', async (t) => {
   const refused = await secured(port);
   refused.write(requestFor('/info'));
   const answer = await new Promise((resolve) => refused.once('data', resolve));
-  t.regex(String(answer), /^HTTP\/1.1 503 .*serves 1 connections already/s);
+  t.regex(String(answer), /^HTTP\/1.1 503 .*too many API connections \(the limit is 1\)/s);
   socket.destroy();
   refused.destroy();
 });
@@ -233,8 +233,8 @@ test('a file that cannot be used is named before anything is served', async (t) 
     checkTcpHosts([{ address: '127.0.0.1', port, tls: { ...files, ...changed } }], silentLog);
   await check({});
   const cases: readonly [Partial<typeof files>, string | RegExp][] = [
-    [{ key: '/missing' }, '/missing cannot be read: there is no such file'],
-    [{ key: other }, `the certificate ${files.cert} does not fit the key ${other}`],
+    [{ key: '/missing' }, 'cannot read /missing: there is no such file'],
+    [{ key: other }, `the certificate ${files.cert} does not match the key ${other}`],
     [{ ca: empty }, /empty has no certificate in PEM/],
     [{ key: files.cert }, /cert.pem has no private key in PEM/],
   ];
@@ -249,7 +249,7 @@ test('a port that is taken is named', async (t) => {
   t.teardown(() => taken.close());
   const { port } = taken.address() as AddressInfo;
   await t.throwsAsync(checkTcpHosts([{ address: '127.0.0.1', port, tls: undefined }], silentLog), {
-    message: `cannot serve the API on tcp://127.0.0.1:${port}: another program has this port`,
+    message: `cannot serve the API on tcp://127.0.0.1:${port}: the port is already in use`,
   });
 });
 

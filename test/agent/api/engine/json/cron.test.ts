@@ -55,7 +55,7 @@ for (const [fields, message] of [
   [{ Cron: { ...DAILY, TimeZone: 'Mars' } }, /^Cron\.TimeZone "Mars" is not valid/],
   [{ Cron: { ...DAILY, CatchUp: 600 } }, /^Cron\.CatchUp "600ns" is not valid.*nanoseconds$/],
   [{ Cron: { ...DAILY, KeepFailed: 101 } }, /^Cron\.KeepFailed "101" is not valid/],
-  [{ Cron: DAILY, Mode: { Replicated: {} } }, /^Cron needs a job/],
+  [{ Cron: DAILY, Mode: { Replicated: {} } }, /^Cron requires a job/],
 ] as const) {
   test(`a job is refused with ${JSON.stringify(fields)}`, (t) => {
     t.throws(() => job(fields), { code: 'invalid-argument', message });

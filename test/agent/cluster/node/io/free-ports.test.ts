@@ -11,7 +11,7 @@ test('a port that something else holds is named, one that is let go of is waited
   const wanted = [{ host: '127.0.0.1', port }];
   await t.throwsAsync(needFreePorts(wanted, systemClock), {
     code: 'failed-precondition',
-    message: new RegExp(`^port ${port} is taken on this host`),
+    message: new RegExp(`^port ${port} is already in use on this host`),
   });
   const waiting = needFreePorts(wanted, systemClock);
   server.close();
