@@ -261,5 +261,5 @@ function resources(entries: readonly string[]): GenericResource[] | undefined {
 }
 
 function bad(name: string, value: string, expected: string): ShoalError {
-  return new ShoalError('invalid-argument', `invalid --${name} "${value}": expected ${expected}`);
+  return new ShoalError('invalid-argument', `--${name} is "${value}": expected ${expected}`);
 }

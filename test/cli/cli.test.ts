@@ -93,7 +93,9 @@ test('jobs are made, scaled and shown as Docker does', (t) => {
   t.deepEqual(scaledMode('x', Mode, 9), {
     ReplicatedJob: { MaxConcurrent: 2, TotalCompletions: 9 },
   });
-  t.throws(() => scaledMode('x', mode({ ...FLAGS, mode: 'global-job' }), 9), { message: /^x has/ });
+  t.throws(() => scaledMode('x', mode({ ...FLAGS, mode: 'global-job' }), 9), {
+    message: /^cannot scale global service x/,
+  });
   const Spec = { Name: 'x', Mode, TaskTemplate: { ContainerSpec: { Image: 'img' } } };
   const ServiceStatus = { RunningTasks: 2, DesiredTasks: 2, CompletedTasks: 3 };
   const { rows } = serviceRows([{ ID: 'id', Version: { Index: 1 }, Spec, ServiceStatus }]);

@@ -40,7 +40,7 @@ test('env files, compose files and JSON bodies are read whatever saved them', as
   await writeFile(join(folder, 'rich.env'), '{\\rtf1 A=1}');
   await writeFile(file, 'services: {api: {image: "api:1", env_file: rich.env}}');
   await t.throwsAsync(shoal('stack', 'diff', '-c', file, 'shop'), {
-    message: /rich\.env cannot be read: it is rich text/,
+    message: /cannot read \S*rich\.env: it is rich text/,
   });
 
   const answer = await fetchOn(host, Buffer.from('\uFEFF{"Name":"net","Driver":"overlay"}\r\n'));

@@ -97,7 +97,7 @@ test('users have their rights by their certificates, on managers and workers', a
       /may not use the hosts themselves/.test((await as('vic', host, 'ps')).stderr),
     );
   }
-  await refused(as('eve', h1, 'ps'), /the cluster has no such user/);
+  await refused(as('eve', h1, 'ps'), /who does not exist in the cluster/);
   await allowed(as('ops', h2, 'ps'));
 
   const create = (name: string, more = '') =>

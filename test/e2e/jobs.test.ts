@@ -76,7 +76,7 @@ test.serial('a job with a schedule waits for its time, or for run-now', async (t
     new RegExp(`Last run: none yet\\nNext run: ${next}`),
   );
   t.is((await cluster.tasks(manager, 'yearly', [])).length, 0);
-  t.is(await shoal('service', 'run-now', 'yearly'), 'yearly runs\n');
+  t.is(await shoal('service', 'run-now', 'yearly'), 'job yearly started\n');
   t.is(await list('yearly'), 'replicated job 0/1 (1/1 completed)');
   t.regex(await shoal('service', 'ls'), new RegExp(`NEXT RUN\\n(.*\\n)*.*yearly.*${next}`));
   await cluster.ok(manager, 'service update -d --label-add again=yes yearly');

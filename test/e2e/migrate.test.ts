@@ -36,7 +36,7 @@ test.serial('containers of one host move with their volumes, and back', async (t
   await cluster.ok(docker, 'exec db sh -c', 'echo kept >/data/file; chown 1000:1000 /data/file');
   const plan = await migrate('--plan');
   t.regex(plan, /network +shop +migrate +gets a different subnet/);
-  t.regex(plan, /volume +data +later +in use by container db: use --stop-old/);
+  t.regex(plan, /volume +data +deferred +in use by container db: use --stop-old/);
 
   await migrate('--stop-old', '--yes');
   const read = ['exec db', 'stat', '-c', '%u %n', '/data/file'] as const;
@@ -44,7 +44,7 @@ test.serial('containers of one host move with their volumes, and back', async (t
   t.is(await cluster.ok(here, 'exec db cat /data/file'), 'kept');
   t.is(await cluster.ok(docker, 'ps -q'), '');
   t.regex((await cluster.fetchFrom(here, `http://${here.address}:8081${PAGE}`)) ?? '', /^Hello/);
-  t.notRegex(await migrate('--stop-old', '--plan'), /take over/);
+  t.notRegex(await migrate('--stop-old', '--plan'), /^\S+ +\S+ +migrate\b/m);
 
   await migrate('--rollback', '--yes');
   t.is(await cluster.ok(docker, 'inspect -f {{.HostConfig.RestartPolicy.Name}} db'), 'always');
@@ -147,7 +147,7 @@ test.serial('a Swarm moves with all that its services need, and back', async (t)
   const container = old?.Status.ContainerStatus?.ContainerID ?? '';
   await cluster.ok(docker, `exec ${container} sh -c`, 'echo kept >/files/file');
 
-  t.regex(await migrate('--plan'), /service +web +later +the old one has port 8080\/tcp/);
+  t.regex(await migrate('--plan'), /service +web +deferred +uses port 8080\/tcp in Docker/);
   await migrate('--service', 'web', '--stop-old', '--yes');
   const [task] = await cluster.running(here, 'web', 1);
   t.truthy(task);
@@ -163,7 +163,7 @@ test.serial('a Swarm moves with all that its services need, and back', async (t)
   t.is(await cluster.ok(docker, 'images -q shoal-migrate'), '');
 
   await migrate('--yes');
-  t.notRegex(await migrate('--plan'), /take over/);
+  t.notRegex(await migrate('--plan'), /^\S+ +\S+ +migrate\b/m);
   await migrate('--rollback', '--yes');
   await cluster.running(docker, 'web', 1);
   t.is(await cluster.ok(here, 'service ls -q'), '');
@@ -204,7 +204,7 @@ test.serial('a Swarm of three hosts moves, with a volume on a worker', async (t)
   await cluster.ok(theirs, `exec ${await container(docker)} sh -c`, 'echo kept >/far/file');
 
   const chosen = ['--service', 'all', '--service', 'store', '--yes'];
-  t.regex(await migrate(...chosen, '--stop-old'), /run this command on h3 for its volumes/);
+  t.regex(await migrate(...chosen, '--stop-old'), /run this command on h3 to copy its volumes/);
   await until(
     'the old tasks to have ended',
     async () => (await cluster.ok(theirs, 'ps -q')) === '',

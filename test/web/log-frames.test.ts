@@ -54,5 +54,7 @@ test('LogReader reads the log of a terminal, which has no frames', (t) => {
 });
 
 test('LogReader refuses what is no log', (t) => {
-  t.throws(() => new LogReader(true).push(Buffer.alloc(16, 0xff)), { message: /cannot be read/ });
+  t.throws(() => new LogReader(true).push(Buffer.alloc(16, 0xff)), {
+    message: /a frame is too large/,
+  });
 });

@@ -103,7 +103,9 @@ test('a change keeps all else that the spec says', (t) => {
   const spec = { ...service('web', 1, 1).Spec, Labels: { a: 'b' } };
   t.like(scaledTo(spec, 4), { Mode: { Replicated: { Replicas: 4 } }, Labels: { a: 'b' } });
   t.like(restarted(restarted(spec)), { TaskTemplate: { ForceUpdate: 2 }, Labels: { a: 'b' } });
-  t.throws(() => scaledTo({ ...spec, Mode: { Global: {} } }, 2), { message: /each node/ });
+  t.throws(() => scaledTo({ ...spec, Mode: { Global: {} } }, 2), {
+    message: /global service cannot be scaled/,
+  });
 });
 
 test('eventRow() says what changed', (t) => {

@@ -155,7 +155,7 @@ test.serial('a stack is deployed, and edited once its changes were seen', async 
   await row(page, 'stacks', 'shop').click();
   await opened(page, 'Stack shop').getByRole('button', { name: 'Edit…' }).click();
   const edit = opened(page, 'Edit shop');
-  await edit.getByText('Nothing.').waitFor();
+  await edit.getByText('No changes.').waitFor();
   await edit
     .getByLabel('Compose file')
     .fill('services: {web: {image: web:1, deploy: {replicas: 2}}}');

@@ -233,13 +233,11 @@ export class TaskManager {
         : [];
     });
     if (wired.length === 0) return;
-    dataPlane
-      .adopt(wired)
-      .catch((error) =>
-        log.warn('failed to restore the network attachments of running tasks', {
-          error: messageOf(error),
-        }),
-      );
+    dataPlane.adopt(wired).catch((error) =>
+      log.warn('failed to restore the network attachments of running tasks', {
+        error: messageOf(error),
+      }),
+    );
   }
 
   #add(task: Task): void {

@@ -20,11 +20,11 @@ for (const [entries, expected] of TABLE) {
 }
 
 const WRONG: readonly [entries: string[], message: RegExp][] = [
-  [['gpu'], /^"gpu" is not a resource/],
-  [['=2'], /is not a resource/],
-  [['gpu=a=b'], /is not a resource/],
-  [['gpu=-1'], /^"gpu=-1" is not a count/],
-  [['gpu=1', 'gpu=2'], /^"gpu" has a count and other values/],
+  [['gpu'], /^invalid resource "gpu"/],
+  [['=2'], /^invalid resource "/],
+  [['gpu=a=b'], /^invalid resource "/],
+  [['gpu=-1'], /^invalid resource count "gpu=-1"/],
+  [['gpu=1', 'gpu=2'], /^resource "gpu" has a count and other values/],
   [['gpu=UUID1', 'gpu=2'], /has a count and other values/],
 ];
 for (const [entries, message] of WRONG) {

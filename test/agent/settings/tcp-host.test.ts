@@ -36,7 +36,7 @@ for (const text of [
 
 for (const text of ['tcp://0.0.0.0:2375', 'tcp://[::]:2375', 'tcp://10.0.0.1', 'tcp://128.0.0.1']) {
   test(`${text} is refused without TLS`, (t) => {
-    t.throws(() => parseTcpHost(text, undefined), { message: /without TLS .*: add --tlsverify/ });
+    t.throws(() => parseTcpHost(text, undefined), { message: /without TLS, .*: add --tlsverify/ });
   });
 }
 

@@ -186,7 +186,7 @@ METRIC           VALUE  TARGET  RATIO  TASKS  MISSING  NOT READY  ASKS FOR
 cpu              140%   70%     2.00   2      0        0          4
 redis-list jobs  -      5       -      0      0        0          -         refused
 
-Asked for 4, 4 after stabilization, 4 after rates and limits.
+Proposed replicas: 4, 4 after stabilization, 4 after rate limits and min/max.
 Up: at most 4/5s or 100%/5s, stabilized over 0s. Down: at most 100%/15s, stabilized over 2m.
 
 TIME                 COUNT   REASON        WHY
@@ -200,15 +200,15 @@ test('explainText() tells why a service was scaled that is not any more', (t) =>
   t.is(
     explainText(bare),
     `web is not autoscaled: 2 replicas.
-To change that: labels autoscale.* of the service (deploy.labels in a compose file), or
+To enable autoscaling, set autoscale.* labels on the service (deploy.labels in a Compose file), or run:
 shoal service autoscale web --max 10 --cpu 70%
 
-It was:
+Earlier decisions:
 TIME                 COUNT   REASON        WHY
 2026-01-01 10:00:05  2 -> 4  above-target  cpu at 140 % of a target of 70 %
 `,
   );
-  t.false(explainText({ ...bare, Records: [] }).includes('It was'));
+  t.false(explainText({ ...bare, Records: [] }).includes('Earlier decisions'));
 });
 
 test('autoscaleText() tells what was declared from what holds besides', (t) => {

@@ -49,5 +49,5 @@ test('what cannot sign is refused', (t) => {
     t.throws(() => signingKey(pem, 'pw'), { message: /^cannot read the private key: / });
   }
   const other = ec('secp384r1').export({ type: 'pkcs8', format: 'pem' }).toString();
-  t.throws(() => signingKey(other, ''), { message: /only ECDSA on P-256/ });
+  t.throws(() => signingKey(other, ''), { message: /only ECDSA P-256 keys/ });
 });

@@ -173,5 +173,7 @@ test('a socket of Shoal is refused as the old side', async (t) => {
   const host = await EngineHost.start();
   t.teardown(() => host.close());
   const address = `unix://${host.socketPath}`;
-  await t.throwsAsync(openMigration(new Engine(address), address), { message: /socket of Shoal/ });
+  await t.throwsAsync(openMigration(new Engine(address), address), {
+    message: /is a Shoal daemon/,
+  });
 });

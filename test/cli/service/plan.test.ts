@@ -42,11 +42,14 @@ test("a plan takes docker's words, and changes nothing", async (t) => {
     await text('docker', 'service', 'create', '--no-resolve-image', '--name', 'db', 'db:1'),
     'db: 1 task changes\nTASK  NOW  THEN\ndb.1  -    h1\n',
   );
-  t.regex(await text('update', '--replicas', '3', 'web'), /^web: 1 task changes, 2 stay\n/);
+  t.regex(
+    await text('update', '--replicas', '3', 'web'),
+    /^web: 1 task changes, 2 are unchanged\n/,
+  );
   t.regex(await text('scale', 'web=1'), /^web\.2 +h2 +-$/m);
   t.regex(
     await text('update', '--constraint-add', 'node.labels.disk==ssd', 'web'),
-    /web\.1 +h1 +waits: no suitable node \(scheduling constraints not satisfied on 2 nodes\)/,
+    /web\.1 +h1 +pending: no suitable node \(scheduling constraints not satisfied on 2 nodes\)/,
   );
   const compose = join(folder, 'compose.yaml');
   await writeFile(compose, 'services:\n  a:\n    image: a:1\n  b:\n    image: b:1\n');
@@ -82,7 +85,7 @@ test('a plan takes the file that docker prints', async (t) => {
   t.is((await planOfSpec(engine, 'f', [inspected])).ServiceName, 'web');
   t.is((await planOfSpec(engine, 'f', { Name: 'new', ...spec })).Tasks.length, 2);
   await t.throwsAsync(planOfSpec(engine, 'f', { services: {} }), {
-    message: /f is not the spec of a service/,
+    message: /f is not a service spec/,
   });
 });
 

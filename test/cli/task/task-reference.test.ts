@@ -67,7 +67,7 @@ test('parseEnd() tells paths in tasks from paths here', (t) => {
   for (const path of ['/a:b', './a:b', 'a/b:c', 'file', '..']) {
     t.deepEqual(parseEnd(path), { kind: 'local', path });
   }
-  t.throws(() => parseEnd('web:'), { message: /names no file/ });
+  t.throws(() => parseEnd('web:'), { message: /has no path/ });
 });
 
 const FOLDER = { mode: 2 ** 31 + 0o755, linkTarget: '' };
@@ -80,7 +80,7 @@ for (const [path, there, source, wanted] of [
   ['/new', undefined, 'dir/', '/ new'],
   ['/new/', undefined, 'dir/', '/ new'],
   ['/new/', undefined, 'page', /no such directory/],
-  ['/www/page', FILE, 'dir/', /that is a file/],
+  ['/www/page', FILE, 'dir/', /the destination is a file/],
 ] as const) {
   test(`${source} to ${path} arrives as ${wanted}`, (t) => {
     const [name = ''] = source.split('/');

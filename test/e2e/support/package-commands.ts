@@ -68,7 +68,7 @@ export const COMMAND_RUNS: readonly (readonly [line: string, output: RegExp, out
     ['service pause idle', /update/, 'is rejected'],
     ['service resume idle', /update/, 'is rejected'],
     ['service promote idle', /update|canary/, 'is rejected'],
-    ['service abort web', /no update under way/, 'reports'],
+    ['service abort web', /no update in progress/, 'reports'],
     ['service rebalance web', /web/],
     ['service autoscale web --max 2 --cpu 0.5', /web/],
     ['service explain web', /web\.1/],

@@ -150,7 +150,7 @@ export class BuildHistory {
       const record = records.get(ref);
       if (record === undefined) {
         const why = this.#active.has(ref) ? 'the build is still running' : 'no such build';
-        throw new ShoalError('not-found', `build ${ref} not found in the history: ${why}`);
+        throw new ShoalError('not-found', `no history record for build ${ref}: ${why}`);
       }
       if (isRemoved) return this.#remove(records, ref);
       // A record is complete when it is stored, so there is nothing to finalize.

@@ -257,13 +257,11 @@ export async function startSide(
     signals,
     renew,
     dismissed: () => {
-      parts
-        .dismissed()
-        .catch((error) =>
-          log.error('failed to leave the cluster after this node was removed', {
-            error: messageOf(error),
-          }),
-        );
+      parts.dismissed().catch((error) =>
+        log.error('failed to leave the cluster after this node was removed', {
+          error: messageOf(error),
+        }),
+      );
     },
     certificates: new CertificateKeeper({
       identity,

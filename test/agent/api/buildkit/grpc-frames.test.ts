@@ -28,5 +28,5 @@ test('compressed, oversized and incomplete messages are refused', (t) => {
   t.throws(push([0, 255, 0, 0, 0]), { message: /an oversized gRPC message of 4278190080 bytes/ });
   const reader = new GrpcMessages();
   t.deepEqual([...reader.push(Buffer.from([0, 0, 0, 0, 2, 7]))], []);
-  t.throws(() => reader.end(), { message: /cut off/ });
+  t.throws(() => reader.end(), { message: /truncated/ });
 });

@@ -38,9 +38,9 @@ for (const path of [
 }
 
 test('what lies below a link, a file or nothing is refused', (t) => {
-  t.throws(() => check(['a', LINK], ['a/passwd']), { message: /is not a folder/ });
-  t.throws(() => check(['a'], ['a/b']), { message: /is not a folder/ });
-  t.throws(() => check(['a/b']), { message: /is not a folder/ });
+  t.throws(() => check(['a', LINK], ['a/passwd']), { message: /is not a directory/ });
+  t.throws(() => check(['a'], ['a/b']), { message: /is not a directory/ });
+  t.throws(() => check(['a/b']), { message: /is not a directory/ });
   t.throws(() => check(['a', FOLDER], ['b', FOLDER], ['a/b']), { message: /out of order/ });
 });
 

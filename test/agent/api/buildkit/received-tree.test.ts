@@ -130,7 +130,7 @@ test('what a client must not send is refused', (t) => {
   const folder = emptyFolder(t);
   const tree = new ReceivedTree(folder, { onlyAdds: false, request: () => undefined });
   tree.take(statPacket(statOf('a', { link: '/tmp' })));
-  t.throws(() => tree.take(statPacket(statOf('a/b', 'x'))), { message: /is not a folder/ });
+  t.throws(() => tree.take(statPacket(statOf('a/b', 'x'))), { message: /is not a directory/ });
   t.throws(() => tree.take(dataPacket(7, Buffer.from('x'))), { message: /not requested/ });
   tree.close();
 });

@@ -87,7 +87,7 @@ const CASES: readonly [
     cluster({ nodes: [node('h1'), node('h2', { version: '0.1.0' }), node('h3')] }),
     'warning',
     /0.2.0 on h1, h3; 0.1.0 on h2/,
-    /upgrade the others/,
+    /upgrade the older nodes/,
   ],
   [
     cluster({ nodes: [node('h1'), node('h2', { overlayMtu: 1150 }), node('h3')] }),

@@ -77,7 +77,7 @@ test.serial(
     const misplaced = await create('misplaced', { TaskTemplate: { ContainerSpec: image } });
     t.regex(
       misplaced.json.Warnings?.[0] ?? '',
-      /autoscale\.max is a label of the containers.*deploy\.labels/,
+      /autoscale\.max has no effect as a container label.*deploy\.labels/,
     );
     const unsaid = await create('unsaid', { Labels: LABELS, Mode: { Replicated: {} } });
     t.is(unsaid.json.Warnings, null, 'nobody asked for another count');
@@ -93,7 +93,10 @@ test.serial(
       /the replica count is now 5 and is held for 10 minutes/,
     );
     const beyond = await update('counted', (spec) => withReplicas(spec, 50));
-    t.regex(beyond.json.Warnings?.[0] ?? '', /the count is 9 now \(50 is not within min and max\)/);
+    t.regex(
+      beyond.json.Warnings?.[0] ?? '',
+      /the replica count is now 9 \(50 is not within min and max\)/,
+    );
     const paused = await update('counted', (spec) => withReplicas(spec, 0));
     t.regex(paused.json.Warnings?.[0] ?? '', /paused while the service is scaled to 0/);
     const sleeper = {
@@ -165,7 +168,10 @@ test.serial(
         ...spec,
         Labels: { ...LABELS, 'autoscale.max': max },
       }));
-    t.regex((await labelled('12')).json.Warnings?.[0] ?? '', /both --unset '\*' goes back/);
+    t.regex(
+      (await labelled('12')).json.Warnings?.[0] ?? '',
+      /To use the labels, run: .* both --unset '\*'/,
+    );
     t.is((await labelled('12')).json.Warnings, null, 'nothing was expected of it');
     t.is((await show('both')).Spec.Autoscale?.Max, 20);
     t.is((await send('POST', path, { Set: {}, Unset: ['*'] })).status, 200);

@@ -200,7 +200,10 @@ test.serial('a build ends when its client leaves, or says so', async (t) => {
       if (way === 'cancel') http(socketPath, 'POST', '/build/cancel?id=b1').catch(t.fail);
     };
     const answer = await http(socketPath, 'POST', '/build?buildid=b1', { body, until, onHead });
-    t.regex(String(await reason), way === 'leave' ? /went away/ : /the build was cancelled/);
+    t.regex(
+      String(await reason),
+      way === 'leave' ? /client disconnected/ : /the build was cancelled/,
+    );
     t.is(answer.body.includes('the build was cancelled'), way === 'cancel');
   }
   t.is((await http(socketPath, 'POST', '/build/cancel?id=b1')).status, 200, 'it is over');

@@ -49,7 +49,9 @@ test('messages are put together from any pieces, pings answered, the end seen', 
 
 test('what no client sends is refused', (t) => {
   t.throws(() => read(Buffer.from('GET / HTTP/1.1'), 100), { instanceOf: RangeError });
-  t.throws(() => read(Buffer.from([130, 1, 65]), 100), { message: /not a frame/ });
+  t.throws(() => read(Buffer.from([130, 1, 65]), 100), {
+    message: /invalid WebSocket client frame/,
+  });
 });
 
 test('a server’s frames say their length in three ways', (t) => {

@@ -142,13 +142,13 @@ test('hosts that cannot be reached are named, with the reason', async (t) => {
   const { place } = await start(t);
   const refusal = (at: Partial<TaskContainer>) =>
     t.throwsAsync(() => by(manager).send({ ...place, ...at }, call({})));
-  t.regex((await refusal({ address: '' })).message, /^cannot reach node h2: it is down/);
+  t.regex((await refusal({ address: '' })).message, /^cannot reach node h2: the node is down/);
   t.regex((await refusal({ address: '127.0.0.1:1' })).message, /ECONNREFUSED/);
   t.regex((await refusal({ nodeId: 'another' })).message, /a different node is listening at 127/);
   const old = await start(t, true);
   const error = await t.throwsAsync(() => by(manager).send(old.place, call({})));
   t.true(isShoalError(error, 'unimplemented'));
-  t.regex(error.message, /^node h2 runs an earlier version of Shoal/);
+  t.regex(error.message, /^node h2 runs an older version of Shoal/);
 });
 
 test('files are sent as they come', async (t) => {

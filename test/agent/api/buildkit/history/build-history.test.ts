@@ -203,7 +203,7 @@ test('a build can be removed, and those who listen are told', async (t) => {
   gone.abort();
   await events.return(undefined);
   const again = UpdateBuildHistoryRequest.fromPartial({ ref: 'a', delete: true });
-  await t.throwsAsync(parts.history.update(again), { message: /no build a/ });
+  await t.throwsAsync(parts.history.update(again), { message: /no history record for build a/ });
 });
 
 test('filters choose builds by state, name, repository and time', async (t) => {

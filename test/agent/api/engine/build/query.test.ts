@@ -55,7 +55,7 @@ const REFUSED: readonly (readonly [string, RegExp])[] = [
   ['extrahosts=alone', /bad format for add-host: "alone"/],
   ['platform=foobar', /"foobar": unknown operating system or architecture/],
   ['isolation=hyperv', /Unsupported isolation/],
-  ['outputs=%5B%7B%22Type%22%3A%22local%22%7D%5D', /need docker buildx/],
+  ['outputs=%5B%7B%22Type%22%3A%22local%22%7D%5D', /require docker buildx/],
 ];
 
 for (const [query, reason] of REFUSED) {

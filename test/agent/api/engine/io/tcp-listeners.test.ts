@@ -235,7 +235,7 @@ test('a file that cannot be used is named before anything is served', async (t) 
   const cases: readonly [Partial<typeof files>, string | RegExp][] = [
     [{ key: '/missing' }, 'cannot read /missing: there is no such file'],
     [{ key: other }, `the certificate ${files.cert} does not match the key ${other}`],
-    [{ ca: empty }, /empty has no certificate in PEM/],
+    [{ ca: empty }, /empty does not contain a valid PEM certificate/],
     [{ key: files.cert }, /cert.pem has no private key in PEM/],
   ];
   for (const [changed, message] of cases) {

@@ -53,7 +53,10 @@ test('it is a field of the service’s spec, in the manner of Docker’s', (t) =
 
 for (const [json, message] of [
   [{ Maximum: 3 }, /^Autoscale\.Maximum is unknown: expected .*Max/],
-  [{ Metrics: [{ CPU: {}, Memory: {} }] }, /^Autoscale\.Metrics\[0\] must be of one kind/],
+  [
+    { Metrics: [{ CPU: {}, Memory: {} }] },
+    /^Autoscale\.Metrics\[0\] must specify exactly one metric type/,
+  ],
   [{ Metrics: [{ CPU: { Target: 3 } }] }, /^Autoscale\.Metrics\[0\]\.CPU\.Target is unknown/],
   [
     { Up: { Policies: [{ Tasks: 1, Share: 1 }] } },
