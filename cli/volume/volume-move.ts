@@ -72,7 +72,9 @@ export function checkMove(volume: string, from: Asked, to: Asked): void {
     const [needed, free] = [from.state.UsedBytes, FreeBytes].map((bytes) =>
       formatBinarySize(bytes, ' '),
     );
-    throw new Error(`not enough free space on ${target}: volume ${volume} needs ${needed}, but only ${free} is available`);
+    throw new Error(
+      `not enough free space on ${target}: volume ${volume} needs ${needed}, but only ${free} is available`,
+    );
   }
 }
 

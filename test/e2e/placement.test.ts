@@ -31,7 +31,7 @@ test.serial('a plan tells what the same command then does, and explain why', asy
     ...ssd,
     IMAGE,
   );
-  t.regex(plan, /^web: 2 tasks change\n.*\nweb\.1 +- +h2\nweb\.2 +- +waits: no suitable node/);
+  t.regex(plan, /^web: 2 tasks change\n.*\nweb\.1 +- +h2\nweb\.2 +- +pending: no suitable node/);
   t.is((await cluster.ok(manager, 'service ls -q')).trim(), '');
 
   await cluster.ok(manager, 'service create -d', ...command, ...ssd, IMAGE);

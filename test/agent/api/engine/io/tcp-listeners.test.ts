@@ -236,7 +236,7 @@ test('a file that cannot be used is named before anything is served', async (t) 
     [{ key: '/missing' }, 'cannot read /missing: there is no such file'],
     [{ key: other }, `the certificate ${files.cert} does not match the key ${other}`],
     [{ ca: empty }, /empty does not contain a valid PEM certificate/],
-    [{ key: files.cert }, /cert.pem has no private key in PEM/],
+    [{ key: files.cert }, /cert.pem does not contain a valid PEM private key/],
   ];
   for (const [changed, message] of cases) {
     await t.throwsAsync(check(changed), { code: 'failed-precondition', message });
