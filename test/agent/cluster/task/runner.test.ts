@@ -9,10 +9,11 @@ import { ShoalError } from '../../../../shared/errors.ts';
 import { type Task, TaskState, type TaskStatus } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { TASK_ID_LABEL } from '../../../../shared/labels/names.ts';
 import { silentLog } from '../../../../shared/log.ts';
-import { taskStateName } from '../../../../shared/model/service/task-state.ts';
+import { isTerminal, taskStateName } from '../../../../shared/model/service/task-state.ts';
 import { fakeHostNetworks } from '../../../support/fake-bridge-kernel.ts';
 import { ManualClock, settle } from '../../../support/manual-clock.ts';
 import { taskFixture } from '../../../support/objects.ts';
+import fc from '../../../support/properties.ts';
 import { FakeDataPlane, FakeImages, FakeRuntime, stateOf } from './fakes.ts';
 
 function setUp() {
@@ -111,10 +112,7 @@ test('steps that keep a task from its start are reported, with the reason', asyn
   };
   new TaskRunner(deps, wanted(), undefined);
   await settle();
-  t.is(
-    reports.at(-1)?.err,
-    'pulling image web:1; connecting to its networks: no route to the network',
-  );
+  t.is(reports.at(-1)?.err, 'pulling image web:1; attaching networks: no route to the network');
   await clock.advance(6_000);
   t.is(reports.at(-1)?.err, 'pulling image web:1');
   pulled.resolve();
@@ -161,7 +159,10 @@ test('a task runs at once, and is ready when it listens', async (t) => {
   new TaskRunner(deps, wanted({ ports: PORTS }), undefined);
   await settle();
   t.deepEqual(states(), ['accepted', 'preparing', 'ready', 'starting', 'running']);
-  t.like(reports.at(-1), { healthy: false, message: 'started: nothing listens on 80/tcp yet' });
+  t.like(reports.at(-1), {
+    healthy: false,
+    message: 'started: waiting for the container to listen on 80/tcp',
+  });
   await clock.advance(1_500);
   t.is(states().length, 5);
   listening.add('80/tcp');
@@ -304,6 +305,7 @@ function existing(status: Container['state']['status'], exitCode = 0): Container
     stopGraceMs: 10_000,
     stopSignal: 'SIGTERM',
     imageId: 'x',
+    mounts: [],
   };
   return {
     config: config as unknown as Container['config'],
@@ -379,7 +381,7 @@ test('a task that waits long to stop says which hosts it waits for', async (t) =
   t.like(reports.at(-1), {
     state: TaskState.RUNNING,
     healthy: true,
-    err: 'cannot stop yet: h2 may still send it connections',
+    err: 'cannot stop yet: h2 may still send connections to this task',
   });
   t.is(runtime.log.at(-1), 'start');
   runner.update(stopped(task));
@@ -544,4 +546,109 @@ test('an adopted task still reports its host ports', async (t) => {
   new TaskRunner(deps, wanted(), container);
   await settle();
   t.like(reports.at(-1)?.ports, [{ targetPort: 80, publishedPort: 39_429, publishMode: 'host' }]);
+});
+
+const scenarios = fc.record({
+  adopted: fc.constantFrom(undefined, undefined, 'created', 'running', 'exited'),
+  desiredState: fc.constantFrom(
+    TaskState.RUNNING,
+    TaskState.RUNNING,
+    TaskState.READY,
+    TaskState.SHUTDOWN,
+  ),
+  fault: fc.constantFrom(
+    'none',
+    'none',
+    'none',
+    'pull',
+    'network',
+    'create',
+    'start',
+    'ignores SIGTERM',
+  ),
+  /** The exit codes of the health check, or null if the task has none. */
+  probes: fc.option(fc.array(fc.constantFrom(0, 1), { maxLength: 3 }), { freq: 2 }),
+  steps: fc.array(
+    fc.oneof(
+      fc.constantFrom(
+        'run',
+        'stop',
+        'drain',
+        'drain slowly',
+        'exit 0',
+        'exit 1',
+        'listen',
+        'remove',
+      ),
+      fc.constantFrom(0, 100, 1_000, 1_100, 4_000),
+    ),
+    { maxLength: 10 },
+  ),
+});
+type Scenario = typeof scenarios extends fc.Arbitrary<infer T> ? T : never;
+
+/** Runs a task through a scenario and then removes it. A step that is a number advances the clock. */
+async function play({ adopted, desiredState, fault, probes, steps }: Scenario) {
+  const host = setUp();
+  const { deps, runtime, dataPlane, images, clock, listening } = host;
+  const failure = new ShoalError('internal', 'injected');
+  if (fault === 'pull') images.failure = failure;
+  if (fault === 'network') dataPlane.failures = [new ShoalError('unavailable', 'not yet'), failure];
+  if (fault === 'create') runtime.failCreate = failure;
+  if (fault === 'start') runtime.failStart = failure;
+  if (fault === 'ignores SIGTERM') runtime.diesOf = new Set([9]);
+  runtime.execs = [...(probes ?? [])];
+  const healthcheck = probes ? { test: ['CMD', 'check'], intervalNs: 1e9, retries: 1 } : undefined;
+  const task = taskFixture({
+    id: 'task',
+    desiredState,
+    spec: { container: { image: 'web:1', healthcheck } },
+    status: { state: TaskState.ASSIGNED },
+    networks: [{ networkId: 'net', addresses: ['10.0.1.2/24'] }],
+  });
+  const container = adopted && existing(adopted);
+  if (container) runtime.put(container);
+  if (adopted === 'exited') runtime.end('old', 0);
+  const runner = new TaskRunner(deps, task, container);
+  for (const step of steps) {
+    const [current] = runtime.lives.values();
+    const isRunning = current?.container.state.status === 'running';
+    if (typeof step === 'number') await clock.advance(step);
+    if (step === 'run') runner.update({ ...task, desiredState: TaskState.RUNNING });
+    if (step === 'stop') runner.update(stopped(task));
+    if (step === 'drain') runner.update(stopped(task), '');
+    if (step === 'drain slowly') runner.update(stopped(task), 'h2');
+    if (step === 'exit 0' && isRunning) runtime.end(runtime.onlyId, 0);
+    if (step === 'exit 1' && isRunning) runtime.end(runtime.onlyId, 1);
+    if (step === 'listen') listening.add('80/tcp');
+    if (step === 'remove') runner.remove();
+  }
+  runner.remove();
+  let isDone = false;
+  void runner.done.then(() => {
+    isDone = true;
+  });
+  await clock.advance(30_000);
+  return { ...host, isDone };
+}
+
+test('in any scenario, the reported state never goes back and all resources are released', async (t) => {
+  await fc.assert(
+    fc.asyncProperty(scenarios, async (scenario) => {
+      const { reports, runtime, dataPlane, clock, isDone } = await play(scenario);
+      t.true(isDone);
+      const states = reports.map(({ state }) => state);
+      t.deepEqual(
+        states,
+        states.toSorted((a, b) => a - b),
+      );
+      t.is(states.filter(isTerminal).length, 1);
+      const count = (call: string) => runtime.log.filter((each) => each === call).length;
+      t.true(count('create') <= (scenario.adopted ? 0 : 1));
+      t.true(count('start') <= 1);
+      t.is(runtime.lives.size, 0);
+      t.not(dataPlane.log.at(-1), 'attach');
+      t.is(clock.timers, 0);
+    }),
+  );
 });

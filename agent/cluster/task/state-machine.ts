@@ -1,0 +1,244 @@
+import { ShoalError } from '../../../shared/errors.ts';
+import { TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
+import { unreachable } from '../../../shared/unreachable.ts';
+import type { Outcome } from '../../containers/common/stop-container.ts';
+import type { Container } from '../../containers/runtime/types.ts';
+
+/** The output of the failed health check, if that is why the task is being stopped. */
+type StopCause = Readonly<{ unhealthyOutput?: string }>;
+
+/**
+ * The progress of a task on this node. Each phase has one operation, which `TaskRunner` performs. A task moves down
+ * this list, can skip phases, and never returns to an earlier one.
+ */
+export type RunnerState = Readonly<
+  /** Determines whether an earlier agent process left a container. */
+  | { phase: 'assigned' }
+  /** Pulls the image, attaches the networks, and creates the volumes and the container. */
+  | { phase: 'preparing' }
+  /** Attaches the networks of an adopted container that was never started, because they may be incomplete. */
+  | { phase: 'reattaching' }
+  /** Waits until the desired state is RUNNING. */
+  | { phase: 'ready' }
+  /** Starts the process. */
+  | { phase: 'starting' }
+  /** Monitors the process. `isReported` is false until the task has been reported as RUNNING. */
+  | { phase: 'running'; pid: number; isReported: boolean }
+  /** Gives the nodes a short time to remove an unhealthy task from load balancing. */
+  | { phase: 'withdrawing'; pid: number; unhealthyOutput: string }
+  /** Waits until no node sends new connections to the task. */
+  | ({ phase: 'draining'; pid: number } & StopCause)
+  /** Runs the pre-stop command, sends the stop signal and waits for the exit. */
+  | ({ phase: 'stopping' } & StopCause)
+  /** Detaches the networks. The terminal state has been reported. */
+  | { phase: 'detaching' }
+  /** Keeps the container and its logs until the task is removed. */
+  | { phase: 'retained' }
+  /** Removes the container and its anonymous volumes. */
+  | { phase: 'removing' }
+  | { phase: 'removed' }
+>;
+
+/** The result of a phase's operation. It always ends the phase. */
+export type Result = Readonly<
+  | {
+      kind: 'inspected';
+      container: Pick<Container['state'], 'status' | 'pid'> | undefined;
+      /** Whether the managers have already recorded a terminal state for the task. */
+      isTerminal: boolean;
+    }
+  | { kind: 'done' }
+  | { kind: 'started'; pid: number }
+  | { kind: 'stop-requested' }
+  | { kind: 'unhealthy'; output: string }
+  | { kind: 'exited'; outcome: Outcome }
+  | { kind: 'failed'; error: string }
+>;
+
+/** Progress of an operation. It never changes the phase, and it is ignored if it arrives after its phase has ended. */
+export type Progress = Readonly<
+  | { kind: 'preparation-slow'; steps: string }
+  | { kind: 'not-listening'; ports: readonly string[] }
+  | { kind: 'healthy' }
+  | { kind: 'drain-slow'; nodes: string }
+>;
+
+export type RunnerEvent = Result | Progress;
+
+/** A status for the managers. The runner adds the time and the container's id, hostname and ports. */
+export type Report = Readonly<{
+  state: TaskState;
+  message: string;
+  err?: string;
+  pid?: number;
+  exitCode?: number;
+  healthy?: boolean;
+}>;
+
+export type Transition = Readonly<{ state: RunnerState; reports: readonly Report[] }>;
+
+const ACCEPTED: Report = { state: TaskState.ACCEPTED, message: 'accepted' };
+const PREPARING: Report = { state: TaskState.PREPARING, message: 'preparing' };
+const READY: Report = { state: TaskState.READY, message: 'ready' };
+const STARTING: Report = { state: TaskState.STARTING, message: 'starting' };
+const RUNNING: Report = { state: TaskState.RUNNING, message: 'started' };
+const COMPLETE: Report = { state: TaskState.COMPLETE, message: 'finished' };
+const SHUTDOWN: Report = { state: TaskState.SHUTDOWN, message: 'shutdown' };
+const FAILED: Report = { state: TaskState.FAILED, message: 'started' };
+const REJECTED: Report = { state: TaskState.REJECTED, message: 'preparing' };
+
+const MAX_SUMMARY_CHARS = 300;
+
+/**
+ * Returns a task's next state and the statuses to report, in order. `isStopRequested` is true from the moment that the
+ * desired state is past RUNNING or the task is unassigned. Throws if the phase's operation cannot have the given result.
+ */
+export function step(state: RunnerState, event: RunnerEvent, isStopRequested: boolean): Transition {
+  // A stop cancels the operation in progress, so an error after a stop request is not a failure of the task.
+  const fail = (report: Report, err: string) =>
+    finish(isStopRequested ? SHUTDOWN : { ...report, err });
+
+  switch (state.phase) {
+    case 'assigned': {
+      if (event.kind !== 'inspected') break;
+      const { container, isTerminal } = event;
+      // After a long outage, the managers may regard a task as terminal while it still runs here. It must be stopped.
+      if (isTerminal && container?.status !== 'running') return to({ phase: 'retained' });
+      if (container?.status === 'created') return to({ phase: 'reattaching' });
+      if (container) return to({ phase: 'running', pid: container.pid, isReported: false });
+      if (isStopRequested) return finish(ACCEPTED, SHUTDOWN);
+      return to({ phase: 'preparing' }, ACCEPTED, PREPARING);
+    }
+
+    case 'preparing':
+      if (event.kind === 'preparation-slow') return to(state, { ...PREPARING, err: event.steps });
+      if (event.kind === 'done') return to({ phase: 'ready' }, READY);
+      if (event.kind === 'failed') return fail(REJECTED, event.error);
+      break;
+
+    case 'reattaching':
+      if (event.kind === 'done') return to({ phase: 'ready' }, READY);
+      if (event.kind === 'failed') return fail(REJECTED, event.error);
+      break;
+
+    case 'ready':
+      if (event.kind !== 'done') break;
+      return isStopRequested ? finish(SHUTDOWN) : to({ phase: 'starting' }, STARTING);
+
+    case 'starting':
+      if (event.kind === 'started')
+        return to({ phase: 'running', pid: event.pid, isReported: false });
+      if (event.kind === 'failed') return fail(FAILED, event.error);
+      break;
+
+    case 'running': {
+      const { pid } = state;
+      const reported = { ...state, isReported: true };
+      if (event.kind === 'healthy') return to(reported, { ...RUNNING, pid, healthy: true });
+      if (event.kind === 'not-listening') return to(reported, notListening(pid, event.ports));
+      if (event.kind === 'stop-requested') return to({ phase: 'draining', pid });
+      if (event.kind === 'unhealthy') {
+        const unhealthyOutput = event.output;
+        if (!state.isReported) return stopUnhealthy(pid, unhealthyOutput, isStopRequested);
+        // Take the task out of load balancing first, even though the managers did not request this stop.
+        return to({ phase: 'withdrawing', pid, unhealthyOutput }, { ...RUNNING, pid });
+      }
+      if (event.kind === 'exited') {
+        return finish(isStopRequested ? stopped({}, event.outcome) : exited(event.outcome));
+      }
+      if (event.kind === 'failed') return fail(FAILED, event.error);
+      break;
+    }
+
+    case 'withdrawing':
+      if (event.kind !== 'done') break;
+      return stopUnhealthy(state.pid, state.unhealthyOutput, isStopRequested);
+
+    case 'draining': {
+      const { phase: _, pid, ...cause } = state;
+      if (event.kind === 'drain-slow') return to(state, drainSlow(pid, event.nodes));
+      if (event.kind === 'done') return to({ phase: 'stopping', ...cause });
+      if (event.kind === 'exited') return finish(stopped(cause, event.outcome));
+      if (event.kind === 'failed') return fail(FAILED, event.error);
+      break;
+    }
+
+    case 'stopping':
+      if (event.kind === 'exited') return finish(stopped(state, event.outcome));
+      if (event.kind === 'failed') return fail(FAILED, event.error);
+      break;
+
+    case 'detaching':
+      if (event.kind === 'done') return to({ phase: 'retained' });
+      break;
+
+    case 'retained':
+      if (event.kind === 'done') return to({ phase: 'removing' });
+      break;
+
+    case 'removing':
+      if (event.kind === 'done') return to({ phase: 'removed' });
+      break;
+
+    case 'removed':
+      break;
+
+    default:
+      return unreachable(state);
+  }
+  if (isProgress(event)) return to(state);
+  throw new ShoalError(
+    'internal',
+    `unexpected event ${JSON.stringify(event)} in task phase "${state.phase}"`,
+  );
+}
+
+function to(state: RunnerState, ...reports: Report[]): Transition {
+  return { state, reports };
+}
+
+/** Reports a terminal state. The networks are always detached afterwards. */
+function finish(...reports: Report[]): Transition {
+  return to({ phase: 'detaching' }, ...reports);
+}
+
+/** An unhealthy task is drained only if a stop was requested, because the managers coordinate the drain. */
+function stopUnhealthy(pid: number, unhealthyOutput: string, isStopRequested: boolean): Transition {
+  if (isStopRequested) return to({ phase: 'draining', pid, unhealthyOutput });
+  return to({ phase: 'stopping', unhealthyOutput });
+}
+
+function isProgress({ kind }: RunnerEvent): boolean {
+  return ['preparation-slow', 'not-listening', 'healthy', 'drain-slow'].includes(kind);
+}
+
+function notListening(pid: number, ports: readonly string[]): Report {
+  const message = `started: waiting for the container to listen on ${ports.join(', ') || 'a port'}`;
+  return { ...RUNNING, pid, message };
+}
+
+function drainSlow(pid: number, nodes: string): Report {
+  const err = `cannot stop yet: ${nodes} may still send connections to this task`;
+  return { ...RUNNING, message: 'stopping', err, pid, healthy: true };
+}
+
+/** Returns the status of a process that exited although nothing tried to stop it. */
+function exited({ exitCode, oomKilled, error }: Outcome): Report {
+  if (exitCode === 0 && !oomKilled) return { ...COMPLETE, exitCode };
+  const cause = oomKilled ? 'out of memory' : error;
+  const err = `task: non-zero exit (${exitCode})${cause === undefined ? '' : `: ${cause}`}`;
+  return { ...FAILED, err, exitCode };
+}
+
+/** Returns the status of a process that exited during a stop. */
+function stopped({ unhealthyOutput }: StopCause, { exitCode }: Outcome): Report {
+  if (unhealthyOutput === undefined) return { ...SHUTDOWN, exitCode };
+  const err = `task: unhealthy container: ${summary(unhealthyOutput)}`;
+  return { ...FAILED, message: 'unhealthy', err, exitCode };
+}
+
+/** Shortens output to one line for the `docker service ps` table. `docker inspect` on the container shows all of it. */
+function summary(output: string): string {
+  const line = output.trim().replace(/\s+/g, ' ');
+  return line.length > MAX_SUMMARY_CHARS ? `${line.slice(0, MAX_SUMMARY_CHARS)}…` : line;
+}

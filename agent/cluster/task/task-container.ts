@@ -1,0 +1,265 @@
+import { doubledMs } from '../../../shared/backoff.ts';
+import { type Clock, sleep } from '../../../shared/clock.ts';
+import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
+import type { Config, PortConfig, Secret, Task } from '../../../shared/gen/shoal/v1/objects.ts';
+import type { Log } from '../../../shared/log.ts';
+import type { HealthBook } from '../../containers/common/health-book.ts';
+import type { HostNameFiles } from '../../containers/common/name-files.ts';
+import {
+  type AnonymousVolumes,
+  removeWithVolumes,
+} from '../../containers/common/remove-container.ts';
+import {
+  type FileContent,
+  fileContents,
+  type HostFacts,
+  specOf,
+} from '../../containers/common/task-template.ts';
+import type { VolumeClaims } from '../../containers/common/volume-claims.ts';
+import type { Container, Runtime } from '../../containers/runtime/types.ts';
+import type { ImagePeers } from '../../image/peers/types.ts';
+import type { ImageGate } from '../../image/trust/types.ts';
+import type { Images, RegistryAuth } from '../../image/types.ts';
+import type { DataPlane, TaskNetworking } from '../../network/model/types.ts';
+import {
+  containerConfig,
+  containerSpec,
+  type VolumeMount,
+  type VolumeRequest,
+  volumeRequests,
+  withImageVolumes,
+} from './container-config.ts';
+import type { DriverSecrets } from './driver-secrets.ts';
+import { type Note, Preparation } from './preparation.ts';
+import {
+  boundPorts,
+  unwireTask,
+  type WiredContainer,
+  type WiringDeps,
+  wireTask,
+} from './wiring.ts';
+
+export type TaskContainerDeps = Readonly<{
+  runtime: Runtime;
+  images: Images;
+  gate: ImageGate;
+  dataPlane: DataPlane;
+  hostNetworks: WiringDeps['hostNetworks'];
+  volumes: VolumeSource;
+  volumeClaims: VolumeClaims;
+  health: HealthBook;
+  host: HostFacts;
+  hostNames(): Promise<HostNameFiles>;
+  secret(id: string): Secret | undefined;
+  config(id: string): Config | undefined;
+  driverSecrets: Pick<DriverSecrets, 'get'>;
+  network: WiringDeps['network'];
+  newContainerId(): string;
+  registryAuth(encoded: string): RegistryAuth | undefined;
+  /** Returns the other hosts that may have the task's image. If omitted, there are none. */
+  neighboursOf?(taskId: string): ImagePeers;
+  clock: Clock;
+  log: Log;
+}>;
+
+export interface VolumeSource extends AnonymousVolumes {
+  /** Returns the named volume, creating it if necessary. An empty name creates an anonymous volume. */
+  ensure(name: string, request: VolumeRequest): Promise<VolumeMount>;
+}
+
+const RETRY_DELAYS = { firstMs: 200, lastMs: 10_000 };
+
+/** Acquires and releases the resources of one task, which are its container, network attachments and volumes. */
+export class TaskContainer {
+  readonly #deps: TaskContainerDeps;
+  readonly #task: () => Task;
+  readonly #stop: AbortSignal;
+  readonly #detached = new AbortController();
+  readonly #adopted: Container['config'] | undefined;
+  #id: string | undefined;
+  #hostname: string | undefined;
+  #ports: readonly PortConfig[] = [];
+  /** The id of the container whose networks are attached or being attached. */
+  #attachedId: string | undefined;
+
+  /** `task` returns the latest version of the task, and `stop` cancels the preparation. */
+  constructor(
+    deps: TaskContainerDeps,
+    task: () => Task,
+    existing: Container | undefined,
+    stop: AbortSignal,
+  ) {
+    this.#deps = deps;
+    this.#task = task;
+    this.#stop = stop;
+    this.#adopted = existing?.config;
+    if (existing === undefined) return;
+    const { config, state } = existing;
+    this.#id = config.id;
+    this.#hostname = config.hostname;
+    this.#ports = boundPorts(config);
+    if (state.status !== 'created' && config.network.mode === 'netns') this.#attachedId = config.id;
+  }
+
+  /** The container's id. It is set before the container is created, so that a partial container is removed too. */
+  get id(): string | undefined {
+    return this.#id;
+  }
+
+  get hostname(): string | undefined {
+    return this.#hostname;
+  }
+
+  /** The host ports that are bound for the task. */
+  get ports(): readonly PortConfig[] {
+    return this.#ports;
+  }
+
+  /** Creates the container and everything that it needs. `onSlow` receives the steps that are delaying it. */
+  async prepare(onSlow: (steps: string) => void): Promise<void> {
+    const deps = this.#deps;
+    const signal = this.#stop;
+    const spec = containerSpec(this.#task());
+    const id = deps.newContainerId();
+    const steps = new Preparation(deps.clock, onSlow);
+    const createVolumes = (requests: readonly VolumeRequest[]) =>
+      steps.during('creating volumes', () =>
+        Promise.all(
+          requests.map(async (request) => {
+            deps.volumeClaims.add(id, [request.name]);
+            const volume = await deps.volumes.ensure(request.name, request);
+            deps.volumeClaims.add(id, [volume.name]);
+            return volume;
+          }),
+        ),
+      );
+    try {
+      const [image, wiring, volumes] = await Promise.all([
+        // Do not retry the pull. The operator must see an unreachable registry, and the restart policy decides whether
+        // a replacement task tries again.
+        steps.during(`pulling image ${spec.image}`, async () => {
+          const auth = deps.registryAuth(spec.registryAuth);
+          const neighbours = deps.neighboursOf?.(this.#task().id);
+          const pulled = await deps.images.ensure(spec.image, auth, signal, neighbours);
+          await deps.gate.admit({ image: pulled, name: spec.image, auth, neighbours }, signal);
+          return pulled;
+        }),
+        steps.during('attaching networks', (note) => this.#retry(() => this.#attach({ id }), note)),
+        createVolumes(volumeRequests(this.#task(), deps.host)),
+      ]);
+      const task = withImageVolumes(this.#task(), deps.host, image);
+      volumes.push(...(await createVolumes(volumeRequests(task, deps.host).slice(volumes.length))));
+      const files = await steps.during('fetching secrets and configs', (note) => this.#files(note));
+      const config = containerConfig({
+        task,
+        containerId: id,
+        nowMs: deps.clock.now(),
+        host: deps.host,
+        image,
+        wiring,
+        volumes,
+        files,
+        networkName: (networkId) => deps.network(networkId)?.spec?.name ?? networkId,
+        names: await deps.hostNames(),
+      });
+      const contents = files.map(({ data }) => data);
+      signal.throwIfAborted();
+      this.#id = id;
+      this.#hostname = config.hostname;
+      await steps.during('creating the container', (note) =>
+        this.#retry(() => deps.runtime.create(config, image, contents, signal), note),
+      );
+    } finally {
+      deps.volumeClaims.end(id);
+      steps.end();
+    }
+  }
+
+  /** Attaches the networks of an adopted container that was never started. */
+  async reattach(): Promise<void> {
+    const config = this.#adopted;
+    if (config !== undefined) await this.#retry(() => this.#attach(config));
+  }
+
+  /** Detaches the networks, if any are attached. Never rejects. */
+  async detach(): Promise<void> {
+    if (this.#attachedId === undefined) return;
+    this.#detached.abort(new ShoalError('cancelled', 'the task has terminated'));
+    try {
+      await unwireTask(this.#deps, this.#task().id, this.#attachedId);
+    } catch (error) {
+      // This does not fail the task. Reconciliation removes any leftovers.
+      this.#deps.log.warn('failed to detach the networks of a task', {
+        task: this.#task().id,
+        error: messageOf(error),
+      });
+    }
+  }
+
+  /** Removes the container and its anonymous volumes, retrying until that succeeds. */
+  async remove(): Promise<void> {
+    const id = this.#id;
+    if (id === undefined) return;
+    for (let failures = 1; ; failures += 1) {
+      try {
+        await removeWithVolumes(this.#deps, id);
+        // The container may have exited after the host networks adopted it but before this runner did.
+        await this.#deps.hostNetworks.detach(id);
+        this.#deps.health.forget(id);
+        return;
+      } catch (error) {
+        this.#deps.log.warn('failed to remove the container of a task, retrying', {
+          container: id,
+          error: messageOf(error),
+        });
+        await sleep(this.#deps.clock, doubledMs(failures, RETRY_DELAYS));
+      }
+    }
+  }
+
+  async #attach(container: WiredContainer): Promise<TaskNetworking | undefined> {
+    const networks = this.#task().spec?.networks ?? [];
+    if (networks.some(({ target }) => target === 'host' || target === 'none')) return undefined;
+    // Another preparation step can fail concurrently. Do not attach networks after the task has been detached.
+    const signal = AbortSignal.any([this.#stop, this.#detached.signal]);
+    signal.throwIfAborted();
+    this.#attachedId = container.id;
+    const wiring = await wireTask(this.#deps, this.#task(), container, signal);
+    this.#ports = wiring.hostPorts;
+    return wiring;
+  }
+
+  #files(note: Note): Promise<FileContent[]> {
+    const deps = this.#deps;
+    // Keep fetched values across retries, because a driver can issue new credentials for each request.
+    const fetched = new Map<string, Secret>();
+    const secret = (id: string) => fetched.get(id) ?? deps.secret(id);
+    return this.#retry(async () => {
+      for (const { secretId, secretName } of this.#task().spec?.container?.secrets ?? []) {
+        const known = secret(secretId);
+        const spec = specOf('secret', secretName, known);
+        if (!known?.spec?.driver || fetched.has(secretId)) continue;
+        const data = await deps.driverSecrets.get(this.#task(), secretId, this.#stop);
+        fetched.set(secretId, { ...known, spec: { ...spec, data } });
+      }
+      return fileContents(this.#task(), deps.host, { secret, config: deps.config });
+    }, note);
+  }
+
+  /**
+   * Retries `attempt` on `unavailable` errors, such as a missing network or a containerd outage, until it succeeds or
+   * the task is stopped.
+   */
+  async #retry<T>(attempt: () => Promise<T>, note?: Note): Promise<T> {
+    for (let failures = 1; ; failures += 1) {
+      this.#stop.throwIfAborted();
+      try {
+        return await attempt();
+      } catch (error) {
+        if (!isShoalError(error, 'unavailable')) throw error;
+        note?.(error.message);
+        await sleep(this.#deps.clock, doubledMs(failures, RETRY_DELAYS), this.#stop);
+      }
+    }
+  }
+}

@@ -1,0 +1,156 @@
+import { aborted } from '../../../shared/abort.ts';
+import { type Clock, sleep } from '../../../shared/clock.ts';
+import { isShoalError } from '../../../shared/errors.ts';
+import type { Task } from '../../../shared/gen/shoal/v1/objects.ts';
+import type { Log } from '../../../shared/log.ts';
+import { within } from '../../../shared/within.ts';
+import { monitorHealth } from '../../containers/common/health.ts';
+import type { HealthBook } from '../../containers/common/health-book.ts';
+import { type Outcome, stopContainer } from '../../containers/common/stop-container.ts';
+import { withImageHealthcheck } from '../../containers/runtime/image-defaults.ts';
+import type { Runtime } from '../../containers/runtime/types.ts';
+import type { Images } from '../../image/types.ts';
+import { containerSpec } from './container-config.ts';
+import type { Drain } from './drain.ts';
+import { expectedPorts, type HasUnread, type OpenPorts, untilReady } from './listening.ts';
+import type { OwnTables } from './own-tables.ts';
+import { runPreStop } from './pre-stop.ts';
+import type { Progress, Result } from './state-machine.ts';
+
+export type TaskProcessDeps = Readonly<{
+  runtime: Runtime;
+  images: Images;
+  health: HealthBook;
+  openPorts: OpenPorts;
+  hasUnread: HasUnread;
+  ownTables: Pick<OwnTables, 'caughtUp'>;
+  clock: Clock;
+  log: Log;
+}>;
+
+type TaskProcessOptions = Readonly<{
+  containerId: string;
+  pid: number;
+  /** Returns the latest version of the task. */
+  task: () => Task;
+  drain: Drain;
+  onProgress: (event: Progress) => void;
+}>;
+
+const WAIT_RETRY_MS = 200;
+/**
+ * Maximum time for hosts to remove an unhealthy task from load balancing. Keeping it alive longer would not help its
+ * clients.
+ */
+const UNHEALTHY_DRAIN_MS = 300;
+
+/** Monitors, drains and stops the main process of a task's container. */
+export class TaskProcess {
+  readonly #deps: TaskProcessDeps;
+  readonly #options: TaskProcessOptions;
+  readonly #exited = new AbortController();
+  readonly #exit: Promise<Outcome>;
+  #isSilent = false;
+
+  constructor(deps: TaskProcessDeps, options: TaskProcessOptions) {
+    this.#deps = deps;
+    this.#options = options;
+    this.#exit = this.#waitForExit().finally(() => this.#exited.abort());
+    // The operation that awaits the exit handles the rejection. There is none if the task has already failed.
+    this.#exit.catch(() => undefined);
+  }
+
+  /** Whether the process was not listening on any port when the readiness check gave up. */
+  get isSilent(): boolean {
+    return this.#isSilent;
+  }
+
+  /**
+   * Runs the readiness and health checks until the process exits, `stop` aborts or the task becomes unhealthy. `ranMs`
+   * is how long the process has already been running.
+   */
+  async monitor(ranMs: number, stop: AbortSignal): Promise<Result> {
+    const { runtime, clock, openPorts } = this.#deps;
+    const { containerId, pid, task, onProgress } = this.#options;
+    const signal = AbortSignal.any([this.#exited.signal, stop]);
+    const image = await this.#imageConfig();
+    const verdicts = monitorHealth({
+      runtime,
+      clock,
+      containerId,
+      check: withImageHealthcheck(containerSpec(task()).healthcheck, image?.healthcheck),
+      up: async () => {
+        const expected = expectedPorts(task(), image?.exposedPorts ?? []);
+        if (expected === undefined) return;
+        const notYet = () => onProgress({ kind: 'not-listening', ports: [...expected.ports] });
+        const readiness = await untilReady(() => openPorts(pid), expected, {
+          clock,
+          signal,
+          ranMs,
+          notYet,
+        });
+        this.#isSilent = readiness === 'silent';
+      },
+      book: this.#deps.health,
+      signal,
+    });
+    const untilUnhealthy = async (): Promise<Result> => {
+      for await (const { healthy, output } of verdicts) {
+        if (!healthy) return { kind: 'unhealthy', output };
+        onProgress({ kind: 'healthy' });
+      }
+      // No further verdict will come, so only an exit or a stop can end the race.
+      return new Promise<never>(() => undefined);
+    };
+    const unhealthy = untilUnhealthy();
+    // The exit comes first, so that a process that has already exited is not drained or signalled.
+    return Promise.race<Result>([
+      this.#exit.then((outcome) => ({ kind: 'exited', outcome })),
+      aborted(stop).then(() => ({ kind: 'stop-requested' })),
+      unhealthy,
+    ]);
+  }
+
+  /** Waits briefly for the nodes to remove an unhealthy task from load balancing. Never rejects. */
+  async withdraw(): Promise<void> {
+    const { task, drain } = this.#options;
+    if (task().networks.length === 0) return;
+    await within(this.#deps.clock, UNHEALTHY_DRAIN_MS, Promise.race([this.#exit, drain.passed()]));
+  }
+
+  /** Waits until the task receives no new connections, or until the process exits. */
+  async drain(): Promise<Result> {
+    const { pid, task, drain, onProgress } = this.#options;
+    const hasExited = await drain.endsBy(this.#exit, task(), {
+      waits: (nodes) => onProgress({ kind: 'drain-slow', nodes }),
+      ownTables: () => this.#deps.ownTables.caughtUp(),
+      hasUnread: () => this.#deps.hasUnread(pid),
+    });
+    return hasExited ? { kind: 'exited', outcome: await this.#exit } : { kind: 'done' };
+  }
+
+  /** Runs the pre-stop command and then stops the process. The two share the grace period. */
+  async stop(): Promise<Outcome> {
+    const { containerId, task } = this.#options;
+    const stop = { containerId, stopSignal: containerSpec(task()).stopSignal, exit: this.#exit };
+    return stopContainer(this.#deps, { ...stop, ...(await runPreStop(this.#deps, task(), stop)) });
+  }
+
+  /** Waits for the container to exit, retrying while containerd is unavailable. */
+  async #waitForExit(): Promise<Outcome> {
+    const { signal } = this.#exited;
+    for (;;) {
+      try {
+        return await this.#deps.runtime.wait(this.#options.containerId, signal);
+      } catch (error) {
+        if (!isShoalError(error, 'unavailable')) throw error;
+        await sleep(this.#deps.clock, WAIT_RETRY_MS, signal);
+      }
+    }
+  }
+
+  async #imageConfig() {
+    const imageId = (await this.#deps.runtime.get(this.#options.containerId))?.config.imageId;
+    return imageId === undefined ? undefined : (await this.#deps.images.get(imageId))?.config;
+  }
+}
