@@ -15,7 +15,8 @@ import type { EventBus } from '../events/events.ts';
 import { checkLogTag } from '../log-drivers/origin.ts';
 import type { Container, ContainerConfig, Runtime } from '../runtime/types.ts';
 import type { Volumes } from '../volume/types.ts';
-import { isUp, type Lifecycle } from './lifecycle.ts';
+import { isUp } from './container-status.ts';
+import type { Lifecycle } from './lifecycle.ts';
 import { checkName, nameTaken, randomName } from './names.ts';
 import { type OptionsHost, planContainer } from './options/container-config.ts';
 import { finder } from './options/find.ts';
@@ -247,7 +248,7 @@ export class StandaloneContainers {
       const { limits } = await this.#deps.host();
       const update = updateOf(standalone, limits, body);
       if (!sameValue(update.resources, resources)) await runtime.update(id, update.resources);
-      await lifecycle.mark(id, update.record);
+      await lifecycle.updateRecord(id, update.record);
       events.publish(containerEvent(config, 'update'));
       return update.warnings;
     });
@@ -272,7 +273,7 @@ export class StandaloneContainers {
       if (left.length === links.length) {
         throw new ShoalError('not-found', `No such container: ${link}`);
       }
-      await lifecycle.mark(found.id, ({ hostConfig }) => ({
+      await lifecycle.updateRecord(found.id, ({ hostConfig }) => ({
         hostConfig: { ...hostConfig, Links: left },
       }));
       await networks.unlink(found.id, alias);

@@ -1,6 +1,6 @@
 import { TASK_ID_LABEL } from '../../../../shared/labels/names.ts';
 import type { Container } from '../../../containers/runtime/types.ts';
-import { isUp } from '../../../containers/standalone/lifecycle.ts';
+import { isUp } from '../../../containers/standalone/container-status.ts';
 import type { Image } from '../../../image/types.ts';
 import { type Call, HttpError, isTrue, json, type Reply } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
@@ -221,7 +221,7 @@ async function wait(deps: Deps, call: Call): Promise<Reply> {
   // headers.
   const waiting = untilCondition(deps, container, condition, call.signal).then(async (code) => {
     // Wait for the cleanup, so that the container's ports are free for the next container.
-    await deps.lifecycle.settle(container.config.id);
+    await deps.lifecycle.handleExit(container.config.id);
     return code;
   });
   waiting.catch(() => undefined);

@@ -173,7 +173,7 @@ async function keep(
   network: Joinable,
   endpoint: EndpointConfig | undefined,
 ): Promise<void> {
-  await deps.lifecycle.mark(id, (record) => {
+  await deps.lifecycle.updateRecord(id, (record) => {
     const request = withEndpoint(requestOf(record), network, endpoint);
     const { networkingConfig } = requestJson(request);
     return { networkingConfig, isOffNetworks: request.networking.isOff ?? false };

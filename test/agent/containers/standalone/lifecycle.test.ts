@@ -15,6 +15,7 @@ import { ShoalError } from '../../../../shared/errors.ts';
 import { silentLog } from '../../../../shared/log.ts';
 import { containerConfig } from '../../../support/container-config.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
+import fc from '../../../support/properties.ts';
 
 const RECORD: StandaloneRecord = {
   config: {},
@@ -50,7 +51,7 @@ class Host {
   async boot(): Promise<Lifecycle> {
     this.#stop.abort();
     this.#stop = new AbortController();
-    const lifecycle = new Lifecycle({
+    const lifecycle: Lifecycle = new Lifecycle({
       runtime: this.#runtime(),
       connections: {
         connect: async () => {
@@ -61,11 +62,14 @@ class Host {
       },
       health: new HealthBook(),
       events: new LocalEventBus(this.clock),
-      remove: async (id) => {
-        if (this.failRemove !== undefined) throw this.failRemove;
-        this.log.push('remove');
-        this.containers.delete(id);
-      },
+      // Like StandaloneContainers.remove, this calls back into the lifecycle.
+      remove: (id) =>
+        lifecycle.endFor(id, false, async () => {
+          if (this.failRemove !== undefined) throw this.failRemove;
+          if (this.status(id) === 'running') throw new Error('the container is running');
+          this.log.push('remove');
+          this.containers.delete(id);
+        }),
       clock: this.clock,
       log: silentLog,
     });
@@ -302,7 +306,7 @@ test('of several changes at a time to what is kept with a container, each sees t
   const id = host.add({});
   const lifecycle = await host.boot();
   const count = () =>
-    lifecycle.mark(id, ({ restartCount }) => ({ restartCount: restartCount + 1 }));
+    lifecycle.updateRecord(id, ({ restartCount }) => ({ restartCount: restartCount + 1 }));
   await Promise.all([count(), count(), count()]);
   t.is(host.get(id).config.standalone?.restartCount, 3);
 });
@@ -333,4 +337,75 @@ test('a start discards a stop that could not be saved', async (t) => {
   await lifecycle.start(id);
   await host.clock.advance(60_000);
   t.false(host.get(id).config.standalone?.stopped);
+});
+
+const scenarios = fc.record({
+  policy: fc.constantFrom<Partial<StandaloneRecord>>(
+    {},
+    ALWAYS,
+    ALWAYS,
+    { autoRemove: true },
+    { restartPolicy: { name: 'on-failure', maximumRetryCount: 2 } },
+  ),
+  steps: fc.array(
+    fc.oneof(
+      fc.constantFrom('start', 'start', 'stop', 'restart', 'kill', 'exit', 'exit', 'resync'),
+      fc.constantFrom('start', 'exit', 'starts fail', 'containerd is down', 'starts succeed'),
+      fc.constantFrom(0, 0, 100, 500),
+    ),
+    { maxLength: 20, size: 'max' },
+  ),
+});
+type Scenario = typeof scenarios extends fc.Arbitrary<infer T> ? T : never;
+
+/** Plays a scenario in which the calls overlap, except where a number advances the clock. Then stops the container. */
+async function play({ policy, steps }: Scenario) {
+  const host = new Host();
+  const id = host.add(policy);
+  const lifecycle = await host.boot();
+  let pending = 0;
+  const call = (promise: Promise<unknown>) => {
+    pending += 1;
+    void Promise.allSettled([promise]).then(() => {
+      pending -= 1;
+    });
+  };
+  // A stop that overlaps a start can wait for its grace period.
+  const finishCalls = async () => {
+    for (let rounds = 0; pending > 0; rounds++) {
+      if (rounds === 100) throw new Error('a call never returned');
+      await host.clock.advance(10_000);
+    }
+  };
+  for (const step of steps) {
+    if (typeof step === 'number') await host.clock.advance(step);
+    if (step === 'start') call(lifecycle.start(id));
+    if (step === 'stop') call(lifecycle.stop(id));
+    if (step === 'restart') call(lifecycle.restart(id));
+    if (step === 'kill') call(lifecycle.kill(id, 9));
+    if (step === 'exit' && host.status(id) === 'running') call(host.end(id, 1));
+    if (step === 'resync') await host.resync();
+    if (step === 'starts fail') host.failStart = new Error('injected');
+    if (step === 'containerd is down') host.failStart = new ShoalError('unavailable', 'injected');
+    if (step === 'starts succeed') host.failStart = undefined;
+  }
+  await finishCalls();
+  host.failStart = undefined;
+  await host.resync();
+  if (host.containers.has(id)) await lifecycle.stop(id);
+  await host.clock.advance(120_000);
+  return { host, id, lifecycle };
+}
+
+test('after any scenario and a stop, a container stays stopped and holds no resources', async (t) => {
+  await fc.assert(
+    fc.asyncProperty(scenarios, async (scenario) => {
+      const { host, id, lifecycle } = await play(scenario);
+      t.not(host.status(id), 'running');
+      t.false(lifecycle.isRestarting(id));
+      t.is(host.clock.timers, 0);
+      const networks = host.log.filter((call) => call.endsWith('connect'));
+      t.regex(networks.map((call) => `${call} `).join(''), /^(connect disconnect )*$/);
+    }),
+  );
 });
