@@ -1,4 +1,3 @@
-import 'reflect-metadata'; // tsyringe does not load without it
 import { type ClusterVersionsDeps, clusterVersions } from './cluster-versions.ts';
 import type { ConsensusClient } from './raft/client/consensus-client.ts';
 import { DEFAULT_COMPACTION } from './raft/node/compaction.ts';

@@ -173,7 +173,7 @@ async function main(): Promise<void> {
     external,
     callPlugin: async (...call) => {
       const { DOCKERS_FOLDERS, PluginClient } = await import(
-        '../agent/containers/volume/io/plugin-client.ts'
+        '../shared/plugins/io/plugin-client.ts'
       );
       return new PluginClient(DOCKERS_FOLDERS, { isSecret: true }).call(...call);
     },

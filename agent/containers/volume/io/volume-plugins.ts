@@ -4,7 +4,7 @@ import { isObject } from '../../../../shared/codec.ts';
 import { isShoalError, messageOf, ShoalError } from '../../../../shared/errors.ts';
 import { textOf } from '../../../../shared/json-fields.ts';
 import type { VolumeOptions } from '../../../../shared/model/volume/volume-options.ts';
-import type { PluginClient } from './plugin-client.ts';
+import type { PluginClient } from '../../../../shared/plugins/io/plugin-client.ts';
 
 /** The same timeout as Docker's. Some plugins have to provision a disk first. */
 const LONG_MS = 120_000;

@@ -1,20 +1,16 @@
 import { access, readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { isObject } from '../../../../shared/codec.ts';
-import { messageOf, ShoalError } from '../../../../shared/errors.ts';
+import { isObject } from '../../codec.ts';
+import { messageOf, ShoalError } from '../../errors.ts';
 import {
   type BufferedResponse,
   fetchText,
   type HttpRoute,
   withDeadline,
-} from '../../../../shared/io/http-request.ts';
-import { systemClock } from '../../../../shared/io/system.ts';
-import { textOf } from '../../../../shared/json-fields.ts';
-import {
-  PLUGIN_NAME,
-  type PluginAddress,
-  readPluginFile,
-} from '../../../../shared/plugins/plugin-file.ts';
+} from '../../io/http-request.ts';
+import { systemClock } from '../../io/system.ts';
+import { textOf } from '../../json-fields.ts';
+import { PLUGIN_NAME, type PluginAddress, readPluginFile } from '../plugin-file.ts';
 
 const MEDIA_TYPE = 'application/vnd.docker.plugins.v1.2+json';
 const MAX_RESPONSE_BYTES = 8 * 1024 * 1024;
