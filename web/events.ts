@@ -1,4 +1,4 @@
-import type { EventJson } from './types.ts';
+import type { EventJson } from '../shared/docker/api/engine.ts';
 
 export type EventRow = Readonly<{ key: string; atMs: number; kind: string; text: string }>;
 

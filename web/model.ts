@@ -1,6 +1,8 @@
+import type { NodeLoadJson } from '../shared/docker/api/extensions.ts';
+import type { PortJson } from '../shared/docker/api/service-spec.ts';
+import type { NodeJson, ServiceJson, TaskJson } from '../shared/docker/api/swarm.ts';
 import { withoutDigest } from '../shared/docker/reference.ts';
 import { STACK_LABEL } from '../shared/labels/names.ts';
-import type { NodeJson, NodeLoadJson, PortJson, ServiceJson, TaskJson } from './types.ts';
 
 /** The health of an object. `bad` needs attention, and `busy` is still converging to the desired state. */
 export type Level = 'ok' | 'busy' | 'bad' | 'off';

@@ -1,4 +1,4 @@
-import type { AutoscalingJson, ScaleRecordJson } from './types.ts';
+import type { AutoscalingJson, ScaleRecordJson } from '../shared/docker/api/extensions.ts';
 
 /** One point of the scaling chart: the task count, and the load as a fraction of the target. */
 export type Sample = Readonly<{ atMs: number; tasks: number; load: number | undefined }>;

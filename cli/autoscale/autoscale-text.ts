@@ -1,5 +1,9 @@
+import type {
+  AutoscalingJson,
+  ReadingJson,
+  ScaleRecordJson,
+} from '../../shared/docker/api/extensions.ts';
 import { formatBinarySize } from '../../shared/docker/size.ts';
-import type { AutoscalingJson, ReadingJson, RecordJson } from '../engine/types.ts';
 import { table } from '../terminal/table.ts';
 
 /**
@@ -65,7 +69,7 @@ export function replayText({ ServiceName: name, Records: records }: AutoscalingJ
     : `${table(['TIME', 'COUNT', 'REASON', 'AGAIN'], rows)}\n${sum}\n`;
 }
 
-function outcome({ Replay: replay }: RecordJson): string {
+function outcome({ Replay: replay }: ScaleRecordJson): string {
   if (replay?.Again === undefined) return 'input not recorded';
   if (replay.Differs.length === 0) return 'same';
   const { To, Reason } = replay.Again;
@@ -153,7 +157,7 @@ function readingRows(readings: readonly ReadingJson[], effective: Effective) {
   };
 }
 
-function historyText(records: readonly RecordJson[]): string {
+function historyText(records: readonly ScaleRecordJson[]): string {
   const rows = records.map((record) => [
     dayAndTimeOf(record.At),
     record.From === record.To ? String(record.To) : `${record.From} -> ${record.To}`,

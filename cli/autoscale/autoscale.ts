@@ -1,6 +1,6 @@
 import { labelsOfCompose, settingsOfTree } from '../../shared/compose/x-autoscale.ts';
+import type { AutoscalingJson } from '../../shared/docker/api/extensions.ts';
 import type { Engine } from '../engine/io/engine.ts';
-import type { AutoscalingJson } from '../engine/types.ts';
 import { yamlFile, yamlText } from '../files/io/yaml-file.ts';
 import { drawLive } from '../terminal/io/live.ts';
 import { type AutoscaleFlags, settingsChange } from './autoscale-flags.ts';

@@ -1,5 +1,5 @@
+import type { FindingJson } from '../../shared/docker/api/extensions.ts';
 import { command } from '../command-line/command.ts';
-import type { FindingJson } from '../engine/types.ts';
 import { printLine, put } from '../output/io/output.ts';
 
 const MARKS: Readonly<Record<string, string>> = {

@@ -1,9 +1,9 @@
+import type { ImageJson } from '../../shared/docker/api/engine.ts';
 import type { SbomJson } from '../../shared/scan/scan.ts';
 import { keyPassphrase } from '../backup/io/passphrase.ts';
 import { BUILD_FLAGS, buildImage, buildOptions } from '../build/build.ts';
 import { one, UsageError } from '../command-line/arguments.ts';
 import { command, type Flags, type Group } from '../command-line/command.ts';
-import type { ImageJson } from '../engine/types.ts';
 import { inputFile, inputStream } from '../files/io/input-file.ts';
 import { newFile } from '../files/io/new-file.ts';
 import { printLine, printText, show, warn } from '../output/io/output.ts';

@@ -1,5 +1,5 @@
+import type { InfoJson } from '../../shared/docker/api/engine.ts';
 import { command } from '../command-line/command.ts';
-import type { InfoJson } from '../engine/types.ts';
 import { printLine, put } from '../output/io/output.ts';
 
 export const info = command({

@@ -1,6 +1,6 @@
+import type { NetworkJson } from '../../shared/docker/api/engine.ts';
 import { one, some } from '../command-line/arguments.ts';
 import { command, type Group, STALE } from '../command-line/command.ts';
-import type { NetworkJson } from '../engine/types.ts';
 import { printLine, show } from '../output/io/output.ts';
 import { networkRows } from '../output/rows.ts';
 

@@ -1,7 +1,8 @@
+import type { InfoJson } from '../../shared/docker/api/engine.ts';
+import type { NodeJson } from '../../shared/docker/api/swarm.ts';
 import { parseDuration } from '../../shared/docker/duration.ts';
 import { one, UsageError } from '../command-line/arguments.ts';
 import { command, type Group, STALE } from '../command-line/command.ts';
-import type { InfoJson, NodeJson } from '../engine/types.ts';
 import { printLine, show } from '../output/io/output.ts';
 import { nodeRows } from '../output/rows.ts';
 import { drained } from '../service/io/drained.ts';
@@ -19,8 +20,6 @@ const ls = command({
     show(flags, nodes, nodeRows(nodes, Swarm.NodeID));
   },
 });
-
-type Versioned = NodeJson & Readonly<{ Version: Readonly<{ Index: number }> }>;
 
 const drain = command({
   name: 'drain',
@@ -44,7 +43,7 @@ const drain = command({
         `invalid --deadline "${flags.deadline}": expected a duration, for example 90s`,
       );
     }
-    const { ID, Spec, Version } = await engine.get<Versioned>(`/nodes/${encodeURIComponent(name)}`);
+    const { ID, Spec, Version } = await engine.get<NodeJson>(`/nodes/${encodeURIComponent(name)}`);
     const DrainUntil = Math.round(Date.now() + withinMs);
     const spec = { ...Spec, Availability: 'drain', DrainUntil };
     await engine.post(`/nodes/${ID}/update?version=${Version.Index}`, spec);

@@ -1,5 +1,5 @@
+import type { ContainerJson } from '../../shared/docker/api/container.ts';
 import { command } from '../command-line/command.ts';
-import type { ContainerJson } from '../engine/types.ts';
 import { show } from '../output/io/output.ts';
 import { containerRows } from '../output/rows.ts';
 

@@ -1,10 +1,10 @@
+import type { NodeJson, ServiceJson, TaskJson } from '../../shared/docker/api/swarm.ts';
 import { CRON_SCHEDULE_LABEL } from '../../shared/labels/names.ts';
 import { serviceExplain } from '../autoscale/autoscale.ts';
 import { BUILD_FLAGS, buildFor, buildOptions } from '../build/build.ts';
 import { one, some, UsageError } from '../command-line/arguments.ts';
 import { command, type Flags, type Group, STALE } from '../command-line/command.ts';
 import type { Engine } from '../engine/io/engine.ts';
-import type { NodeJson, ServiceJson, TaskJson } from '../engine/types.ts';
 import { envFile } from '../files/io/input-file.ts';
 import { yamlFile } from '../files/io/yaml-file.ts';
 import { cronText, forced, hasSchedule } from '../jobs/cron.ts';

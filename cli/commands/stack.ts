@@ -1,10 +1,10 @@
 import { removeStack } from '../../shared/compose/apply.ts';
+import type { NodeJson, ServiceJson, TaskJson } from '../../shared/docker/api/swarm.ts';
 import { STACK_LABEL } from '../../shared/labels/names.ts';
 import { one, some, UsageError } from '../command-line/arguments.ts';
 import { command, type Flags, type Group, type Values } from '../command-line/command.ts';
 import { WAITING, withinMs } from '../command-line/waiting.ts';
 import type { Engine } from '../engine/io/engine.ts';
-import type { NodeJson, ServiceJson, TaskJson } from '../engine/types.ts';
 import { registryLogins } from '../image/io/registry-logins.ts';
 import { completions } from '../jobs/job-progress.ts';
 import { printLine, put, show, warn } from '../output/io/output.ts';

@@ -1,8 +1,8 @@
+import type { SwarmJson } from '../../shared/docker/api/swarm.ts';
 import { labelledToken } from '../../shared/pki/io/labelled-token.ts';
 import { formatJoinToken, parseJoinToken } from '../../shared/pki/join-token.ts';
 import { one, UsageError, wholeNumber } from '../command-line/arguments.ts';
 import { command, type Flags, type Group } from '../command-line/command.ts';
-import type { SwarmJson } from '../engine/types.ts';
 import { wordIn } from '../files/io/input-file.ts';
 import { printLine, warn } from '../output/io/output.ts';
 

@@ -1,4 +1,4 @@
-import type { ServiceJson } from '../engine/types.ts';
+import type { ServiceJson } from '../../shared/docker/api/swarm.ts';
 
 const MODES = {
   Replicated: 'replicated',

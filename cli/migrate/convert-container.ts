@@ -1,26 +1,28 @@
+import type { StringMap } from '../../shared/docker/api/common.ts';
+import type { ContainerInspectJson, EndpointJson } from '../../shared/docker/api/container.ts';
 import { MIGRATE_SOURCE_LABEL, TASK_ID_LABEL } from '../../shared/labels/names.ts';
 import { convertMounts } from './convert-mounts.ts';
-import type { Container, Endpoint, Labels } from './docker-types.ts';
 
 export type ConvertedContainer = Readonly<{
   name: string;
-  body: Readonly<{ Labels: Labels; [field: string]: unknown }>;
+  body: Readonly<{ Labels: StringMap; [field: string]: unknown }>;
   problems: readonly string[];
   notes: readonly string[];
 }>;
 
 /** Reports whether a container is a Swarm task. Tasks are migrated through their services. */
-export function isTask({ Config }: Container): boolean {
+export function isTask({ Config }: ContainerInspectJson): boolean {
   return Config.Labels?.[TASK_ID_LABEL] !== undefined;
 }
 
-export const nameOf = ({ Name }: Pick<Container, 'Name'>): string => Name.replace(/^\//, '');
+export const nameOf = ({ Name }: Pick<ContainerInspectJson, 'Name'>): string =>
+  Name.replace(/^\//, '');
 
 /**
  * Returns the names or IDs of the containers that this container depends on through shared namespaces, links or
  * volumes. They must be created first.
  */
-export function neededBy({ HostConfig }: Container): string[] {
+export function neededBy({ HostConfig }: ContainerInspectJson): string[] {
   const { NetworkMode = '', PidMode = '', IpcMode = '', Links, VolumesFrom } = HostConfig;
   return [
     ...[NetworkMode, PidMode, IpcMode].flatMap((mode) =>
@@ -32,14 +34,14 @@ export function neededBy({ HostConfig }: Container): string[] {
 }
 
 /** Returns the named and anonymous volumes that a container mounts. */
-export function volumesOf({ Mounts }: Container): string[] {
+export function volumesOf({ Mounts }: ContainerInspectJson): string[] {
   return (Mounts ?? []).flatMap(({ Type, Name }) => (Type === 'volume' && Name ? [Name] : []));
 }
 
 /** Information about the Docker host that is needed to convert its containers. */
 export type SourceHost = Readonly<{
   hostname: string;
-  containers: readonly Container[];
+  containers: readonly ContainerInspectJson[];
   /** `keepsSubnet` is set if the network gets the same subnets in Shoal, so that static addresses stay valid. */
   networks: readonly Readonly<{ id: string; name: string; driver: string; keepsSubnet: boolean }>[];
   /** `SecurityOptions` from `docker info`. These daemon settings do not appear when a container is inspected. */
@@ -48,7 +50,7 @@ export type SourceHost = Readonly<{
 
 /** Returns the body of `POST /containers/create` for a container. `image` is the name of its image in Shoal. */
 export function convertContainer(
-  container: Container,
+  container: ContainerInspectJson,
   image: string,
   host: SourceHost,
 ): ConvertedContainer {
@@ -131,7 +133,10 @@ export function convertContainer(
  * programs such as RabbitMQ find their data by it. The exception is a container with Docker's socket, which may use its hostname
  * as its ID.
  */
-function hostnameOf({ Id, Config, HostConfig, Mounts }: Container, host: SourceHost): string {
+function hostnameOf(
+  { Id, Config, HostConfig, Mounts }: ContainerInspectJson,
+  host: SourceHost,
+): string {
   const { Hostname = '' } = Config;
   const { NetworkMode = '', UTSMode } = HostConfig;
   const hasSocket = Mounts?.some(({ Source = '' }) => Source.endsWith('/docker.sock'));
@@ -157,12 +162,12 @@ function primaryNetwork(mode: string, attached: readonly string[], host: SourceH
 }
 
 function convertEndpoint(
-  { Id }: Container,
+  { Id }: ContainerInspectJson,
   name: string,
-  { Aliases, Links, DriverOpts, IPAMConfig, MacAddress, GwPriority }: Endpoint,
+  { Aliases, Links, DriverOpts, IPAMConfig, MacAddress, GwPriority }: EndpointJson,
   host: SourceHost,
   notes: string[],
-): Endpoint {
+): EndpointJson {
   const network = host.networks.find((one) => one.name === name);
   const address = IPAMConfig?.IPv4Address || IPAMConfig?.IPv6Address;
   const losesAddress = Boolean(address) && !network?.keepsSubnet;

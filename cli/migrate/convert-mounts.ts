@@ -1,5 +1,6 @@
 import { absolutePath } from '../../shared/compose/paths.ts';
-import type { Container, Mount } from './docker-types.ts';
+import type { ContainerInspectJson } from '../../shared/docker/api/container.ts';
+import type { MountJson } from '../../shared/docker/api/service-spec.ts';
 
 /** Returns a mount target in the form in which inspect lists it, without a trailing slash. */
 export const cleanTarget = (target = ''): string => absolutePath('/', target);
@@ -10,12 +11,12 @@ export const cleanTarget = (target = ''): string => absolutePath('/', target);
  * `VolumesFrom` provides.
  */
 export function convertMounts(
-  { HostConfig, Mounts }: Container,
+  { HostConfig, Mounts }: ContainerInspectJson,
   inherited: ReadonlySet<string>,
-): Readonly<{ Binds: readonly string[]; Mounts: readonly Mount[] }> {
+): Readonly<{ Binds: readonly string[]; Mounts: readonly MountJson[] }> {
   // An entry of Binds without a colon is an anonymous volume. It is added to Mounts below.
   const binds = (HostConfig.Binds ?? []).filter((bind) => bind.includes(':'));
-  const own = (HostConfig.Mounts ?? []).map((mount): Mount => {
+  const own = (HostConfig.Mounts ?? []).map((mount): MountJson => {
     if (mount.Type !== 'volume' || mount.Source) return mount;
     const point = Mounts?.find(({ Destination }) => Destination === cleanTarget(mount.Target));
     if (!point?.Name) return mount;
@@ -37,7 +38,7 @@ export function convertMounts(
   // exists.
   const others = (Mounts ?? [])
     .filter(({ Destination }) => !declared.has(Destination))
-    .flatMap(({ Type, Name = '', Source = '', Driver, Destination, RW = true }): Mount[] => {
+    .flatMap(({ Type, Name = '', Source = '', Driver, Destination, RW = true }): MountJson[] => {
       const common = { Type, Target: Destination, ReadOnly: !RW };
       if (Type === 'bind') return [{ ...common, Source }];
       if (Type !== 'volume') return [];

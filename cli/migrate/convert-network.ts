@@ -1,6 +1,6 @@
+import type { NetworkJson } from '../../shared/docker/api/engine.ts';
 import { type Cidr, cidrContains, parseCidr } from '../../shared/model/network/cidr.ts';
 import { optionEffect } from '../../shared/model/network/network-options.ts';
-import type { Network } from './docker-types.ts';
 
 export type AddressPools = Readonly<{ pools: readonly string[]; subnetSize: number }>;
 
@@ -15,7 +15,7 @@ const ALLOCATED = 'com.docker.network.driver.overlay.vxlanid_list';
 const BRIDGE_NAME = 'com.docker.network.bridge.name';
 
 /** Reports whether a network is one that Docker creates automatically. */
-export function isBuiltIn({ Name, Ingress }: Network): boolean {
+export function isBuiltIn({ Name, Ingress }: NetworkJson): boolean {
   return ['bridge', 'host', 'none', 'docker_gwbridge'].includes(Name) || Ingress === true;
 }
 
@@ -25,7 +25,7 @@ export function isBuiltIn({ Name, Ingress }: Network): boolean {
  * again. `besideOld` means that Docker runs on the same host, where its bridges already use their subnets and names.
  */
 export function convertNetwork(
-  network: Network,
+  network: NetworkJson,
   pools: AddressPools,
   besideOld: boolean,
 ): ConvertedNetwork {

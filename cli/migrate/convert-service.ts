@@ -1,6 +1,6 @@
+import type { MountJson, ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
 import { linearRegExp, quoteRegExp } from '../../shared/io/linear-regexp.ts';
 import { MIGRATE_SOURCE_LABEL } from '../../shared/labels/names.ts';
-import type { Mount, ServiceSpec } from './docker-types.ts';
 import { restarted } from './marks.ts';
 
 /** Lookup tables for resolving the references in a service spec. */
@@ -14,7 +14,7 @@ export type ServiceNames = Readonly<{
 
 /** The body for `POST /services/create`, and any problems that prevent the service from being migrated. */
 export type ConvertedService = Readonly<{
-  body: ServiceSpec;
+  body: ServiceSpecJson;
   problems: readonly string[];
   notes: readonly string[];
 }>;
@@ -25,7 +25,7 @@ export type ConvertedService = Readonly<{
  * where a task cannot be scheduled away from its volumes.
  */
 export function convertService(
-  old: ServiceSpec,
+  old: ServiceSpecJson,
   names: ServiceNames,
   digest: string,
   hosts?: readonly string[],
@@ -52,7 +52,7 @@ export function convertService(
   const hasHome = home !== undefined && others.length === 0 && !isPinned;
   const isHeld = hasHome && names.here.has(home);
   const Constraints = isHeld ? [...own, `node.hostname==${home}`] : own;
-  const body: ServiceSpec = {
+  const body: ServiceSpecJson = {
     ...spec,
     Labels: { ...spec.Labels, [MIGRATE_SOURCE_LABEL]: digest },
     TaskTemplate: {
@@ -101,7 +101,7 @@ export function convertService(
  * `data-{{.Task.Slot}}`, also matches each volume in `existing` that the template can produce.
  */
 export function localVolumes(
-  { Name, TaskTemplate }: ServiceSpec,
+  { Name, TaskTemplate }: ServiceSpecJson,
   existing: readonly string[],
 ): string[] {
   const mounts = TaskTemplate.ContainerSpec?.Mounts ?? [];
@@ -117,7 +117,7 @@ export function localVolumes(
   });
 }
 
-function isLocal({ Type, Source = '', VolumeOptions }: Mount): boolean {
+function isLocal({ Type, Source = '', VolumeOptions }: MountJson): boolean {
   const { Name = '', Options } = VolumeOptions?.DriverConfig ?? {};
   const isOnDevice = Object.keys(Options ?? {}).length > 0;
   return Type === 'volume' && Source !== '' && ['', 'local'].includes(Name) && !isOnDevice;

@@ -1,7 +1,8 @@
+import type { ContainerInspectJson, EndpointJson } from '../../shared/docker/api/container.ts';
+import type { ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
 import { canonical } from './canonical.ts';
 import { shortLink } from './convert-container.ts';
 import { cleanTarget } from './convert-mounts.ts';
-import type { Container, Endpoint, ServiceSpec } from './docker-types.ts';
 
 /** Lists whose order matters. In other lists, the daemon may reorder entries and add its defaults. */
 const ORDERED = ['Cmd', 'Entrypoint', 'Test', 'Command', 'Args'];
@@ -36,10 +37,10 @@ export function missingSettings(expected: unknown, actual: unknown, path = ''): 
 }
 
 /** The body of `POST /containers/create`. */
-export type ContainerBody = Container['Config'] &
+export type ContainerBody = ContainerInspectJson['Config'] &
   Readonly<{
-    HostConfig: Container['HostConfig'];
-    NetworkingConfig: Readonly<{ EndpointsConfig: Readonly<Record<string, Endpoint>> }>;
+    HostConfig: ContainerInspectJson['HostConfig'];
+    NetworkingConfig: Readonly<{ EndpointsConfig: Readonly<Record<string, EndpointJson>> }>;
   }>;
 
 /**
@@ -47,9 +48,9 @@ export type ContainerBody = Container['Config'] &
  * and addresses that the plan changed. The command and the mounts are also compared with the values that Docker resolved.
  */
 export function containerDifferences(
-  original: Container,
+  original: ContainerInspectJson,
   body: ContainerBody,
-  successor: Container,
+  successor: ContainerInspectJson,
 ): string[] {
   const { HostConfig, NetworkingConfig, ...Config } = body;
   const expected = {
@@ -63,7 +64,7 @@ export function containerDifferences(
     HostConfig: comparable(successor.HostConfig),
     Networks: successor.NetworkSettings.Networks,
   };
-  const command = ({ Path, Args }: Container) => canonical([Path, ...(Args ?? [])]);
+  const command = ({ Path, Args }: ContainerInspectJson) => canonical([Path, ...(Args ?? [])]);
   const [before, after] = [mountsOf(original), mountsOf(successor)];
   const networks = Object.keys(expected.Networks).filter((name) => !actual.Networks?.[name]);
   return [
@@ -81,11 +82,11 @@ export function containerDifferences(
  * to their names.
  */
 export function serviceDifferences(
-  expected: ServiceSpec,
-  actual: ServiceSpec,
+  expected: ServiceSpecJson,
+  actual: ServiceSpecJson,
   networkNames: ReadonlyMap<string, string>,
 ): string[] {
-  const comparableSpec = ({ TaskTemplate: task, ...spec }: ServiceSpec) => ({
+  const comparableSpec = ({ TaskTemplate: task, ...spec }: ServiceSpecJson) => ({
     ...spec,
     TaskTemplate: {
       ...task,
@@ -107,7 +108,7 @@ export function serviceDifferences(
 }
 
 /** Normalizes the values that a daemon may report in a different form than they were requested in. */
-function comparable(host: Container['HostConfig']) {
+function comparable(host: ContainerInspectJson['HostConfig']) {
   const mode = (value = '') => (value.startsWith('container:') ? 'container' : value);
   const capabilities = (names?: readonly string[] | null) =>
     names?.map((name) => name.toUpperCase().replace(/^CAP_/, ''));
@@ -126,7 +127,7 @@ function comparable(host: Container['HostConfig']) {
 }
 
 /** Describes the volumes and bind mounts of a container, by target. */
-function mountsOf({ Mounts, HostConfig }: Container): ReadonlyMap<string, string> {
+function mountsOf({ Mounts, HostConfig }: ContainerInspectJson): ReadonlyMap<string, string> {
   const hidden = Object.keys(HostConfig.Tmpfs ?? {}).map(cleanTarget);
   return new Map(
     (Mounts ?? [])

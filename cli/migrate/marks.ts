@@ -1,5 +1,7 @@
+import type { StringMap } from '../../shared/docker/api/common.ts';
+import type { ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
+import type { ServiceJson } from '../../shared/docker/api/swarm.ts';
 import { MIGRATE_BEFORE_LABEL, MIGRATE_SOURCE_LABEL } from '../../shared/labels/names.ts';
-import type { Labels, Service, ServiceSpec } from './docker-types.ts';
 
 // The `shoal.migrate.*` labels record the progress of a migration. The state is stored in the objects themselves, so a
 // migration can be resumed or rolled back from any host.
@@ -17,13 +19,13 @@ export type Before = Readonly<{
 /** A constraint that matches no node. It stops all tasks of a global service. */
 const NOWHERE = 'node.id==stopped-by-shoal-migrate';
 
-export function beforeOf({ Labels }: ServiceSpec): Before | undefined {
+export function beforeOf({ Labels }: ServiceSpecJson): Before | undefined {
   const text = Labels?.[MIGRATE_BEFORE_LABEL];
   return text === undefined ? undefined : (JSON.parse(text) as Before);
 }
 
 /** Returns a spec that runs no tasks, with the previous state recorded in `MIGRATE_BEFORE_LABEL`. */
-export function stopped(spec: ServiceSpec, hosts: readonly string[]): ServiceSpec {
+export function stopped(spec: ServiceSpecJson, hosts: readonly string[]): ServiceSpecJson {
   if (beforeOf(spec) !== undefined) return spec;
   const replicas = spec.Mode?.Replicated === undefined ? {} : { replicas: replicasOf(spec) };
   const before: Before = { ...replicas, hosts };
@@ -35,7 +37,7 @@ export function stopped(spec: ServiceSpec, hosts: readonly string[]): ServiceSpe
 }
 
 /** Reverses `stopped`. */
-export function restarted(spec: ServiceSpec): ServiceSpec {
+export function restarted(spec: ServiceSpecJson): ServiceSpecJson {
   const before = beforeOf(spec);
   if (before === undefined) return spec;
   const { Placement } = spec.TaskTemplate;
@@ -52,7 +54,7 @@ export function restarted(spec: ServiceSpec): ServiceSpec {
 }
 
 /** Returns a spec for a Shoal service with no tasks and no published ports, so that the original can use the ports. */
-export function parked(spec: ServiceSpec): ServiceSpec {
+export function parked(spec: ServiceSpecJson): ServiceSpecJson {
   return withoutTasks({
     ...spec,
     Labels: { ...spec.Labels, [MIGRATE_SOURCE_LABEL]: PARKED },
@@ -60,16 +62,16 @@ export function parked(spec: ServiceSpec): ServiceSpec {
   });
 }
 
-export function replicasOf({ Mode }: ServiceSpec): number {
+export function replicasOf({ Mode }: ServiceSpecJson): number {
   return Mode?.Replicated?.Replicas ?? 1;
 }
 
 /** Reports whether a service should have tasks, even if no node is currently available for them. */
-export function isMeantToRun({ Spec }: Pick<Service, 'Spec'>): boolean {
+export function isMeantToRun({ Spec }: Pick<ServiceJson, 'Spec'>): boolean {
   return beforeOf(Spec) === undefined && !(Spec.Mode?.Replicated && replicasOf(Spec) === 0);
 }
 
-function withoutTasks(spec: ServiceSpec): ServiceSpec {
+function withoutTasks(spec: ServiceSpecJson): ServiceSpecJson {
   if (spec.Mode?.Replicated !== undefined)
     return { ...spec, Mode: { Replicated: { Replicas: 0 } } };
   const { Placement } = spec.TaskTemplate;
@@ -80,6 +82,6 @@ function withoutTasks(spec: ServiceSpec): ServiceSpec {
   };
 }
 
-function without(labels: Labels | null | undefined, name: string): Labels {
+function without(labels: StringMap | null | undefined, name: string): StringMap {
   return Object.fromEntries(Object.entries(labels ?? {}).filter(([key]) => key !== name));
 }

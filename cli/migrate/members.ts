@@ -1,3 +1,5 @@
+import type { ContainerInspectJson } from '../../shared/docker/api/container.ts';
+import type { ServiceJson } from '../../shared/docker/api/swarm.ts';
 import {
   MIGRATE_SOURCE_LABEL,
   MIGRATE_STARTS_LABEL,
@@ -15,7 +17,6 @@ import {
 } from './convert-container.ts';
 import { convertNetwork } from './convert-network.ts';
 import { type ConvertedService, convertService, localVolumes } from './convert-service.ts';
-import type { Container, Service } from './docker-types.ts';
 import type { Sharing } from './groups.ts';
 import { isCalled } from './image-names.ts';
 import { beforeOf, isMeantToRun, restarted } from './marks.ts';
@@ -43,7 +44,7 @@ type Common = Sharing &
 export type ServiceMember = Common &
   Readonly<{
     kind: 'service';
-    old: Service;
+    old: ServiceJson;
     converted: ConvertedService;
     digest: string;
     /** The hosts on which the service has tasks, or had them before it was stopped. */
@@ -52,7 +53,7 @@ export type ServiceMember = Common &
 export type ContainerMember = Common &
   Readonly<{
     kind: 'container';
-    old: Container;
+    old: ContainerInspectJson;
     converted: ConvertedContainer;
     /** Whether an earlier run stopped the running container and did not start its replacement. */
     wasStopped: boolean;
@@ -66,7 +67,7 @@ export const containerKey = (name: string) => `container ${name}`;
 const ALL_PORTS = 'all ports of its host';
 
 export function serviceMember(
-  old: Service,
+  old: ServiceJson,
   world: OldWorld,
   now: NewWorld,
   options: Options,
@@ -117,7 +118,7 @@ export function serviceMember(
 }
 
 export function containerMember(
-  old: Container,
+  old: ContainerInspectJson,
   { containers, images, hostname, networks, pools, securityOptions = [] }: OldWorld,
   { volumes: here, containers: successors }: NewWorld,
   besideOld: boolean,
@@ -180,14 +181,14 @@ export function containerMember(
 }
 
 /** Whether a run of this command stopped the container to copy its volumes. */
-export function wasStoppedForCopy(old: Container, here: NewWorld['volumes']): boolean {
+export function wasStoppedForCopy(old: ContainerInspectJson, here: NewWorld['volumes']): boolean {
   return volumesOf(old).some((name) =>
     here.get(name)?.labels[MIGRATE_STOPPED_LABEL]?.split(',').includes(nameOf(old)),
   );
 }
 
 /** Returns the keys of the members that have a Docker volume mounted in a running container. */
-export function usersOf(volume: string, containers: readonly Container[]): string[] {
+export function usersOf(volume: string, containers: readonly ContainerInspectJson[]): string[] {
   return containers
     .filter((one) => one.State.Running && volumesOf(one).includes(volume))
     .map((one) => {

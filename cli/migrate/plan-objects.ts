@@ -1,5 +1,6 @@
+import type { ImageJson, NetworkJson } from '../../shared/docker/api/engine.ts';
+import type { FileJson, NodeJson } from '../../shared/docker/api/swarm.ts';
 import { convertNetwork } from './convert-network.ts';
-import type { Image, NamedFile, Network, Node } from './docker-types.ts';
 import { namesOf } from './image-names.ts';
 import type { FileJob, ImageJob, Item, NetworkJob, NodeJob } from './plan-types.ts';
 import type { NewWorld, OldWorld } from './worlds.ts';
@@ -8,7 +9,7 @@ import type { NewWorld, OldWorld } from './worlds.ts';
  * Plans copying a node's labels and availability to the Shoal node with the same hostname. Returns undefined if there
  * is nothing to copy.
  */
-export function planNode(node: Node, { nodes }: NewWorld): Item<NodeJob> | undefined {
+export function planNode(node: NodeJson, { nodes }: NewWorld): Item<NodeJob> | undefined {
   const { Labels, Availability } = node.Spec;
   const labels = Object.entries(Labels ?? {});
   if (labels.length === 0 && Availability === 'active') return undefined;
@@ -35,7 +36,7 @@ export function planNode(node: Node, { nodes }: NewWorld): Item<NodeJob> | undef
   return { ...item, verdict: 'make', notes: [words.join(', ')], job };
 }
 
-export function planImage(image: Image, { images }: NewWorld): Item<ImageJob> {
+export function planImage(image: ImageJson, { images }: NewWorld): Item<ImageJob> {
   const names = namesOf(image);
   const name = names[0] ?? image.Id;
   const item = { kind: 'image', name } as const;
@@ -53,7 +54,7 @@ export function planImage(image: Image, { images }: NewWorld): Item<ImageJob> {
 }
 
 export function planNetwork(
-  network: Network,
+  network: NetworkJson,
   old: OldWorld,
   now: NewWorld,
   besideOld: boolean,
@@ -73,8 +74,8 @@ export function planNetwork(
 
 export function planFile(
   kind: 'config' | 'secret',
-  { ID, Spec }: NamedFile,
-  here: readonly NamedFile[],
+  { ID, Spec }: FileJson,
+  here: readonly FileJson[],
 ): Item<FileJob> {
   const item = { kind, name: Spec.Name } as const;
   const same = here.find((other) => other.Spec.Name === Spec.Name);

@@ -1,4 +1,5 @@
-import type { Labels, ServiceSpec } from './docker-types.ts';
+import type { StringMap } from '../../shared/docker/api/common.ts';
+import type { ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
 
 export type Options = Readonly<{
   /** Names of the services and containers to migrate, along with their dependencies. Empty means everything. */
@@ -42,13 +43,13 @@ export type Item<Job = unknown> = Readonly<{
   job?: Job;
 }>;
 
-export type NodeJob = Readonly<{ id: string; labels: Labels; availability: string }>;
+export type NodeJob = Readonly<{ id: string; labels: StringMap; availability: string }>;
 /** `names` are the image references to export with `GET /images/get`. */
 export type ImageJob = Readonly<{ names: readonly string[]; bytes: number }>;
 export type NetworkJob = Readonly<{ body: object }>;
 export type FileJob = Readonly<{ id: string; spec: Readonly<{ Name: string }> }>;
 export type VolumeJob = Readonly<{
-  spec: Readonly<{ Name: string; Labels: Labels }>;
+  spec: Readonly<{ Name: string; Labels: StringMap }>;
   /** Whether the volume is a directory on the Docker host, so that its files must be copied. */
   copies: boolean;
   /** Whether an earlier copy must be removed first. */
@@ -59,7 +60,7 @@ export type ServiceJob = Readonly<{
    * The spec to apply, or undefined if the new service already exists or is waiting for its volumes. `update` is the ID
    * of an existing Shoal service to update.
    */
-  make: Readonly<{ body: ServiceSpec; update: string | undefined }> | undefined;
+  make: Readonly<{ body: ServiceSpecJson; update: string | undefined }> | undefined;
   /** The ID of the Swarm service to stop first. */
   stops: string | undefined;
   /** The hosts on which the Swarm service has tasks. */

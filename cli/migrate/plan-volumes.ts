@@ -1,6 +1,7 @@
+import type { ContainerInspectJson } from '../../shared/docker/api/container.ts';
+import type { VolumeJson } from '../../shared/docker/api/engine.ts';
 import { MIGRATE_COPY_LABEL, MIGRATE_STOPPED_LABEL } from '../../shared/labels/names.ts';
 import { volumesOf } from './convert-container.ts';
-import type { Container, Volume } from './docker-types.ts';
 import { type Member, usersOf } from './members.ts';
 import type { Item, Options, VolumeJob } from './plan-types.ts';
 import type { NewVolume, NewWorld, OldWorld } from './worlds.ts';
@@ -30,7 +31,7 @@ export function blockedVolumes(context: Context): Map<string, Block> {
 }
 
 export function planVolume(
-  volume: Volume,
+  volume: VolumeJson,
   context: Context,
   members: readonly Member[],
   block: Block | undefined,
@@ -92,7 +93,7 @@ export function planVolume(
   }
 }
 
-function stateOf(volume: Volume, context: Context): Block | 'make' | 'there' {
+function stateOf(volume: VolumeJson, context: Context): Block | 'make' | 'there' {
   const { old, now, options } = context;
   const here = now.volumes.get(volume.Name);
   if (!isFolder(volume)) return here === undefined ? 'make' : 'there';
@@ -110,7 +111,7 @@ function stateOf(volume: Volume, context: Context): Block | 'make' | 'there' {
 }
 
 /** Reports whether a volume is a plain directory on the host, and not backed by a device or plugin. */
-function isFolder({ Driver, Options: options }: Volume): boolean {
+function isFolder({ Driver, Options: options }: VolumeJson): boolean {
   return Driver === 'local' && Object.keys(options ?? {}).length === 0;
 }
 
@@ -119,9 +120,9 @@ function isFolder({ Driver, Options: options }: Volume): boolean {
  * running or was started after the copy.
  */
 function wasUsedSince(
-  { Name }: Volume,
+  { Name }: VolumeJson,
   { createdAt = '' }: NewVolume,
-  containers: readonly Container[],
+  containers: readonly ContainerInspectJson[],
 ): boolean {
   return containers.some(
     (one) =>
@@ -131,6 +132,6 @@ function wasUsedSince(
 }
 
 /** Returns the members that have the volume mounted in Docker and will not be stopped. */
-function busyUsers({ Name }: Volume, { old, stopping }: Context): string[] {
+function busyUsers({ Name }: VolumeJson, { old, stopping }: Context): string[] {
   return [...new Set(usersOf(Name, old.containers))].filter((name) => !stopping.has(name));
 }

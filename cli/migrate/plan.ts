@@ -1,6 +1,6 @@
+import type { ImageJson, NetworkJson } from '../../shared/docker/api/engine.ts';
 import { isTask } from './convert-container.ts';
 import { isBuiltIn } from './convert-network.ts';
-import type { Image, Network } from './docker-types.ts';
 import { isCalled, isLocal, namesOf } from './image-names.ts';
 import { containerMember, type Member, serviceMember } from './members.ts';
 import { planGroups } from './plan-groups.ts';
@@ -94,7 +94,7 @@ function chosenNetworks(
   now: NewWorld,
   members: readonly Member[],
   isAll: boolean,
-): readonly Network[] {
+): readonly NetworkJson[] {
   const seesCluster = old.role === 'manager' && now.isManager;
   const chosen = old.networks.filter(
     (one) =>
@@ -118,7 +118,7 @@ function chosenImages(
   { images }: OldWorld,
   members: readonly Member[],
   isAll: boolean,
-): readonly Image[] {
+): readonly ImageJson[] {
   return images.filter((image) => {
     const users = members.filter((one) => one.images.some((name) => isCalled(image, name)));
     if (users.some(({ kind }) => kind === 'container')) return true;
@@ -150,8 +150,8 @@ function filesOf(member: Member, kind: 'config' | 'secret'): string[] {
   if (member.kind === 'container') return [];
   const { Secrets, Configs } = member.old.Spec.TaskTemplate.ContainerSpec ?? {};
   return kind === 'secret'
-    ? (Secrets ?? []).map(({ SecretName }) => SecretName)
-    : (Configs ?? []).map(({ ConfigName }) => ConfigName);
+    ? (Secrets ?? []).map(({ SecretName = '' }) => SecretName)
+    : (Configs ?? []).map(({ ConfigName = '' }) => ConfigName);
 }
 
 function sharesNodes(old: OldWorld, now: NewWorld): boolean {

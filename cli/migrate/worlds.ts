@@ -1,14 +1,8 @@
+import type { StringMap } from '../../shared/docker/api/common.ts';
+import type { ContainerInspectJson } from '../../shared/docker/api/container.ts';
+import type { ImageJson, NetworkJson, VolumeJson } from '../../shared/docker/api/engine.ts';
+import type { FileJson, NodeJson, ServiceJson } from '../../shared/docker/api/swarm.ts';
 import type { AddressPools } from './convert-network.ts';
-import type {
-  Container,
-  Image,
-  Labels,
-  NamedFile,
-  Network,
-  Node,
-  Service,
-  Volume,
-} from './docker-types.ts';
 
 /** A snapshot of the Docker daemon: the objects on its host, and those of its swarm if it is a manager. */
 export type OldWorld = Readonly<{
@@ -20,25 +14,25 @@ export type OldWorld = Readonly<{
   /** Daemon settings from `docker info` that apply to containers and tasks. */
   logDriver?: string | undefined;
   securityOptions?: readonly string[];
-  nodes: readonly Node[];
-  services: readonly Service[];
+  nodes: readonly NodeJson[];
+  services: readonly ServiceJson[];
   /** Hostnames of the nodes that run tasks, by service ID. */
   hostsOf: ReadonlyMap<string, readonly string[]>;
   /** Network names by ID. Includes unlisted networks that services refer to, such as the swarm-scoped `host`. */
   networkNames: ReadonlyMap<string, string>;
-  networks: readonly Network[];
+  networks: readonly NetworkJson[];
   /** The address pools from which the swarm allocates subnets. */
   pools: AddressPools;
-  configs: readonly NamedFile[];
-  secrets: readonly NamedFile[];
-  containers: readonly Container[];
-  volumes: readonly Volume[];
-  images: readonly Image[];
+  configs: readonly FileJson[];
+  secrets: readonly FileJson[];
+  containers: readonly ContainerInspectJson[];
+  volumes: readonly VolumeJson[];
+  images: readonly ImageJson[];
 }>;
 
 /** The properties of a Shoal volume that determine whether it can receive a copy. */
 export type NewVolume = Readonly<{
-  labels: Labels;
+  labels: StringMap;
   isEmpty: boolean;
   isUsed: boolean;
   createdAt?: string | undefined;
@@ -50,12 +44,12 @@ export type NewWorld = Readonly<{
   isManager: boolean;
   /** The default log driver of this host. */
   logDriver?: string | undefined;
-  nodes: readonly Node[];
-  services: readonly Service[];
-  networks: readonly Network[];
-  configs: readonly NamedFile[];
-  secrets: readonly NamedFile[];
-  containers: readonly Container[];
+  nodes: readonly NodeJson[];
+  services: readonly ServiceJson[];
+  networks: readonly NetworkJson[];
+  configs: readonly FileJson[];
+  secrets: readonly FileJson[];
+  containers: readonly ContainerInspectJson[];
   volumes: ReadonlyMap<string, NewVolume>;
   /** The IDs and names of all images. */
   images: ReadonlySet<string>;

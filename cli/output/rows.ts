@@ -1,12 +1,7 @@
+import type { ContainerJson } from '../../shared/docker/api/container.ts';
+import type { ImageJson, NetworkJson } from '../../shared/docker/api/engine.ts';
+import type { NodeJson, ServiceJson, TaskJson } from '../../shared/docker/api/swarm.ts';
 import { withoutDigest } from '../../shared/docker/reference.ts';
-import type {
-  ContainerJson,
-  ImageJson,
-  NetworkJson,
-  NodeJson,
-  ServiceJson,
-  TaskJson,
-} from '../engine/types.ts';
 import { hasSchedule } from '../jobs/cron.ts';
 import { modeText, replicasText } from '../jobs/job-progress.ts';
 import { ageText } from '../terminal/table.ts';
@@ -28,7 +23,7 @@ export function nodeRows(nodes: readonly NodeJson[], ownId: string): Listing {
       .map((node) => [
         `${node.ID}${node.ID === ownId ? ' *' : ''}`,
         node.Description.Hostname,
-        node.Status.Addr,
+        node.Status.Addr ?? '',
         `${capital(node.Status.State)}${node.Status.DiskPressure ? ' (disk pressure)' : ''}${node.Status.OutwardOnly ? ' (outward only)' : ''}`,
         capital(node.Spec.Availability),
         node.ManagerStatus === undefined
@@ -36,7 +31,7 @@ export function nodeRows(nodes: readonly NodeJson[], ownId: string): Listing {
           : node.ManagerStatus.Leader
             ? 'Leader'
             : capital(node.ManagerStatus.Reachability),
-        node.Description.Engine.EngineVersion,
+        node.Description.Engine?.EngineVersion ?? '',
       ]),
   };
 }
@@ -54,7 +49,7 @@ export function serviceRows(services: readonly ServiceJson[]): Listing {
       service.Spec.Name,
       modeText(service),
       replicasText(service),
-      withoutDigest(service.Spec.TaskTemplate.ContainerSpec.Image),
+      withoutDigest(service.Spec.TaskTemplate.ContainerSpec?.Image ?? ''),
       (service.Endpoint?.Ports ?? [])
         .map((port) => `*:${port.PublishedPort}->${port.TargetPort}/${port.Protocol}`)
         .join(', '),
@@ -72,7 +67,7 @@ export function taskRows(
 ): Listing {
   const hostnames = new Map(nodes.map(({ ID, Description }) => [ID, Description.Hostname]));
   const names = new Map(services.map(({ ID, Spec }) => [ID, Spec.Name]));
-  const nameOf = ({ ServiceID }: TaskJson) => names.get(ServiceID) ?? '';
+  const nameOf = ({ ServiceID = '' }: TaskJson) => names.get(ServiceID) ?? '';
   const sorted = [...tasks].sort(
     (a, b) =>
       nameOf(a).localeCompare(nameOf(b), 'en') ||
@@ -89,7 +84,7 @@ export function taskRows(
       return [
         short(task.ID),
         shown,
-        withoutDigest(task.Spec.ContainerSpec.Image),
+        withoutDigest(task.Spec.ContainerSpec?.Image ?? ''),
         hostnames.get(task.NodeID ?? '') ?? '',
         capital(task.DesiredState),
         `${capital(task.Status.State)} ${ageText(nowMs - Date.parse(task.Status.Timestamp))} ago`,

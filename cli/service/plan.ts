@@ -1,7 +1,7 @@
 import { isObject } from '../../shared/codec.ts';
+import type { ServiceJson } from '../../shared/docker/api/swarm.ts';
 import { UsageError } from '../command-line/arguments.ts';
 import { type Engine, EngineError } from '../engine/io/engine.ts';
-import type { ServiceJson } from '../engine/types.ts';
 import type { PlanJson } from './placement.ts';
 
 const FORMS = '"docker service" with create, update, scale or rollback, or "docker stack deploy"';

@@ -1,6 +1,6 @@
+import type { ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
 import { splitReference } from '../../shared/docker/reference.ts';
 import { parseSize } from '../../shared/docker/size.ts';
-import type { ServiceSpecJson } from '../engine/types.ts';
 
 /** Flags of `service create`. */
 export type ServiceFlags = Readonly<{
@@ -121,7 +121,7 @@ export function scalePair(text: string): { service: string; replicas: number } {
 
 /** Returns the repository name for images built for a service, which is its current image without tag and digest. */
 export function imageRepository({ TaskTemplate }: ServiceSpecJson): string {
-  return splitReference(TaskTemplate.ContainerSpec.Image).name;
+  return splitReference(TaskTemplate.ContainerSpec?.Image ?? '').name;
 }
 
 export function withImage(spec: ServiceSpecJson, image: string): ServiceSpecJson {

@@ -1,6 +1,6 @@
 import type { Wait } from '../../shared/compose/stack.ts';
+import type { ServiceJson, TaskJson } from '../../shared/docker/api/swarm.ts';
 import { CRON_SCHEDULE_LABEL } from '../../shared/labels/names.ts';
-import type { ServiceJson, TaskJson } from '../engine/types.ts';
 import { completions } from '../jobs/job-progress.ts';
 
 /** The progress of a service in converging to its spec. */

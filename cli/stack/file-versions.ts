@@ -1,4 +1,5 @@
 import type { FileBody } from '../../shared/compose/plan.ts';
+import type { FileJson } from '../../shared/docker/api/swarm.ts';
 import { VERSION_LABEL, VERSION_OF_LABEL } from '../../shared/labels/names.ts';
 import { sameValue } from '../../shared/model/equal.ts';
 import { type Engine, EngineError } from '../engine/io/engine.ts';
@@ -6,23 +7,10 @@ import { contentVersion } from './io/content-version.ts';
 
 export type FileKind = 'secret' | 'config';
 
-/** A secret or config as returned by the API. Only configs include `Data`. */
-export type FileObject = Readonly<{
-  ID: string;
-  Version: Readonly<{ Index: number }>;
-  Spec: Readonly<{
-    Name: string;
-    Labels?: Readonly<Record<string, string>> | null;
-    Data?: string;
-    Driver?: FileBody['Driver'];
-    Templating?: Readonly<{ Name: string }>;
-  }>;
-}>;
-
-export const firstName = ({ Spec }: FileObject) => Spec.Labels?.[VERSION_OF_LABEL] ?? Spec.Name;
+export const firstName = ({ Spec }: FileJson) => Spec.Labels?.[VERSION_OF_LABEL] ?? Spec.Name;
 
 /** Returns the user-defined labels of an object, without the versioning labels. */
-export function ownLabels({ Spec }: Pick<FileObject, 'Spec'>): Readonly<Record<string, string>> {
+export function ownLabels({ Spec }: Pick<FileJson, 'Spec'>): Readonly<Record<string, string>> {
   const { [VERSION_LABEL]: _version, [VERSION_OF_LABEL]: _first, ...labels } = Spec.Labels ?? {};
   return labels;
 }
@@ -42,8 +30,8 @@ export type WantedFile = Readonly<{
  * set if a secret has no version label, in which case only the managers can compare its content.
  */
 export type FileVersion = Readonly<{
-  found: readonly FileObject[];
-  others: readonly FileObject[];
+  found: readonly FileJson[];
+  others: readonly FileJson[];
   isUnknown: boolean;
   body: (name: string) => FileBody;
   version: string;
@@ -52,7 +40,7 @@ export type FileVersion = Readonly<{
 /** Compares the existing versions of a secret or config with the desired content. */
 export async function fileVersion(
   { kind, name, labels, template, data, driver }: WantedFile,
-  objects: readonly FileObject[],
+  objects: readonly FileJson[],
 ): Promise<FileVersion> {
   // A secret driver looks up the value by the labels, so the labels count as the content.
   const content = driver
@@ -61,7 +49,7 @@ export async function fileVersion(
   const version = await contentVersion(name, template, content);
   const Data = Buffer.from(data).toString('base64');
   const family = objects.filter((each) => firstName(each) === name || each.Spec.Name === name);
-  const has = ({ Spec }: FileObject) => {
+  const has = ({ Spec }: FileJson) => {
     const known = Spec.Labels?.[VERSION_LABEL];
     if (known !== undefined) return known === version;
     return kind === 'config' && Spec.Data === Data && (Spec.Templating?.Name ?? '') === template;
@@ -95,8 +83,8 @@ export async function presentVersion(
   kind: FileKind,
   { found, others, isUnknown, body }: FileVersion,
   name: string,
-  isUsed: (object: FileObject) => boolean,
-): Promise<FileObject | undefined> {
+  isUsed: (object: FileJson) => boolean,
+): Promise<FileJson | undefined> {
   const known = found.find(isUsed) ?? found[0];
   if (known !== undefined || !isUnknown) return known;
   const first = others.find(({ Spec }) => Spec.Name === name);
@@ -111,7 +99,7 @@ export function earlierVersions(
   { found, others }: FileVersion,
   name: string,
   present: string | undefined,
-): readonly FileObject[] {
+): readonly FileJson[] {
   const doubles = found.filter(({ Spec }) => Spec.Name !== name);
   return [...others, ...doubles].filter(({ ID }) => ID !== present);
 }
@@ -123,7 +111,7 @@ export function earlierVersions(
 async function hasContent(
   engine: Engine,
   kind: FileKind,
-  { ID, Version, Spec }: FileObject,
+  { ID, Version, Spec }: FileJson,
   body: FileBody,
 ): Promise<boolean> {
   if (Spec.Driver && !sameValue(ownLabels({ Spec }), ownLabels({ Spec: body }))) return false;
@@ -148,7 +136,7 @@ async function hasContent(
 export async function removeUnused(
   engine: Engine,
   kind: FileKind,
-  objects: readonly FileObject[],
+  objects: readonly FileJson[],
 ): Promise<readonly string[]> {
   const used: string[] = [];
   for (const { ID, Spec } of objects) {

@@ -1,20 +1,18 @@
 import { changeObject } from '../../shared/compose/apply.ts';
-import type { ServiceSpec } from '../../shared/compose/spec.ts';
+import type { ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
+import type { FileJson, ServiceJson } from '../../shared/docker/api/swarm.ts';
 import type { Engine } from '../engine/io/engine.ts';
 import { printLine, warn } from '../output/io/output.ts';
 import { type WatchOptions, watchServices } from '../service/io/service-watch.ts';
 import {
   earlierVersions,
   type FileKind,
-  type FileObject,
   fileVersion,
   firstName,
   ownLabels,
   presentVersion,
   removeUnused,
 } from './file-versions.ts';
-
-type Service = Readonly<{ ID: string; Version: Readonly<{ Index: number }>; Spec: ServiceSpec }>;
 
 /** Maximum length of a secret or config name. A version suffix adds a dot and ten digits. */
 const LONGEST_NAME = 64;
@@ -31,7 +29,7 @@ export async function rotate(
   data: Uint8Array,
   options: Omit<WatchOptions, 'updated'>,
 ): Promise<void> {
-  const objects = await engine.get<FileObject[]>(`/${kind}s`);
+  const objects = await engine.get<FileJson[]>(`/${kind}s`);
   const known =
     objects.find(({ Spec }) => Spec.Name === given) ??
     objects.find((each) => firstName(each) === given);
@@ -47,9 +45,8 @@ export async function rotate(
   const template = known.Spec.Templating?.Name ?? '';
   const wanted = { kind, name, labels: ownLabels(known), template, data };
   const version = await fileVersion(wanted, objects);
-  const services = await engine.get<Service[]>('/services');
-  const isUsed = ({ ID }: FileObject) =>
-    services.some(({ Spec }) => idsIn(Spec, kind).includes(ID));
+  const services = await engine.get<ServiceJson[]>('/services');
+  const isUsed = ({ ID }: FileJson) => services.some(({ Spec }) => idsIn(Spec, kind).includes(ID));
   const found = await presentVersion(engine, kind, version, name, isUsed);
   const own = found?.Spec.Name ?? `${name}.${version.version}`;
   if (own.length > LONGEST_NAME) {
@@ -69,7 +66,7 @@ export async function rotate(
     options.signal.throwIfAborted();
     printLine(`Updating service ${Spec.Name}`);
     const target = { id, name: own };
-    await changeObject<Service>(engine, `/services/${ID}`, (spec) =>
+    await changeObject<ServiceJson>(engine, `/services/${ID}`, (spec) =>
       withFile(spec, kind, replaced, target),
     );
     const watch = { ...options, updated: new Set([Spec.Name]) };
@@ -83,7 +80,7 @@ export async function rotate(
   for (const why of await removeUnused(engine, kind, earlier)) {
     warn(`cannot remove the previous version: ${why}`);
   }
-  const left = await engine.get<FileObject[]>(`/${kind}s`);
+  const left = await engine.get<FileJson[]>(`/${kind}s`);
   if (!left.some(({ Spec }) => Spec.Name === name)) {
     await engine.post(`/${kind}s/create`, version.body(name));
   }
@@ -102,7 +99,7 @@ export async function rotate(
   );
 }
 
-function idsIn({ TaskTemplate }: ServiceSpec, kind: FileKind): readonly string[] {
+function idsIn({ TaskTemplate }: ServiceSpecJson, kind: FileKind): readonly string[] {
   const { Secrets, Configs } = TaskTemplate.ContainerSpec ?? {};
   const references = kind === 'secret' ? Secrets : Configs;
   return (references ?? []).map((each) => each.SecretID ?? each.ConfigID ?? '');
@@ -112,11 +109,11 @@ function idsIn({ TaskTemplate }: ServiceSpec, kind: FileKind): readonly string[]
  * Returns a spec that refers to the new version instead of the replaced ones. The file path in the tasks is unchanged.
  */
 function withFile(
-  spec: ServiceSpec,
+  spec: ServiceSpecJson,
   kind: FileKind,
   replaced: ReadonlySet<string>,
   { id, name }: Readonly<{ id: string; name: string }>,
-): ServiceSpec {
+): ServiceSpecJson {
   const { ContainerSpec } = spec.TaskTemplate;
   const [field, next] =
     kind === 'secret'

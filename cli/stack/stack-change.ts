@@ -5,9 +5,11 @@ import { loadCompose } from '../../shared/compose/load.ts';
 import { nodeOf } from '../../shared/compose/node.ts';
 import { planOf, type Step } from '../../shared/compose/plan.ts';
 import { isTree, PlaceError, type Tree } from '../../shared/compose/reader.ts';
-import type { ServiceSpec } from '../../shared/compose/spec.ts';
 import { type Need, readStack, type Stack, type StackFile } from '../../shared/compose/stack.ts';
 import { writeStack } from '../../shared/compose/write-stack.ts';
+import type { NetworkJson } from '../../shared/docker/api/engine.ts';
+import type { ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
+import type { FileJson, ServiceJson } from '../../shared/docker/api/swarm.ts';
 import { isSameImageName, withoutDigest } from '../../shared/docker/reference.ts';
 import { messageOf } from '../../shared/errors.ts';
 import { CRON_SCHEDULE_LABEL, STACK_IMAGE_LABEL, STACK_LABEL } from '../../shared/labels/names.ts';
@@ -15,15 +17,8 @@ import { parseAutoscaleLabels } from '../../shared/model/autoscale/labels.ts';
 import { parseCronLabels } from '../../shared/model/jobs/cron-labels.ts';
 import { labelWarnings } from '../../shared/model/service/service-labels.ts';
 import type { Engine } from '../engine/io/engine.ts';
-import type { NetworkJson } from '../engine/types.ts';
 import { buildsOfCompose } from './compose-file.ts';
-import {
-  earlierVersions,
-  type FileObject,
-  fileVersion,
-  presentVersion,
-  type WantedFile,
-} from './file-versions.ts';
+import { earlierVersions, fileVersion, presentVersion, type WantedFile } from './file-versions.ts';
 import { bytesIn, type Project } from './io/compose-files.ts';
 
 export type StackChange = Readonly<{
@@ -36,7 +31,7 @@ export type StackChange = Readonly<{
   /** Names of the services that belong to the stack but are not in the Compose file. */
   others: readonly string[];
   /** Outdated versions of the stack's secrets and configs. */
-  outdated: readonly Readonly<{ kind: 'secret' | 'config'; objects: readonly FileObject[] }>[];
+  outdated: readonly Readonly<{ kind: 'secret' | 'config'; objects: readonly FileJson[] }>[];
 }>;
 
 export type ResolveImage = 'always' | 'changed' | 'never';
@@ -51,8 +46,6 @@ export type ChangeOptions = Readonly<{
   prune: boolean;
 }>;
 
-type LiveService = Readonly<{ ID: string; Spec: ServiceSpec }>;
-
 /** Computes what deploying a Compose project would change. Without `build`, it writes nothing, not even a label. */
 export async function stackChange(
   engine: Engine,
@@ -66,7 +59,7 @@ export async function stackChange(
   if (build) stackWith(presentImages(project, stack, []));
   const images = await build?.();
   const [live, networks] = await Promise.all([
-    engine.get<LiveService[]>('/services', { label: [`${STACK_LABEL}=${stack}`] }),
+    engine.get<ServiceJson[]>('/services', { label: [`${STACK_LABEL}=${stack}`] }),
     engine.get<NetworkJson[]>('/networks'),
   ]);
   const specs = live.map(({ Spec }) => Spec);
@@ -140,7 +133,7 @@ function withCheckedLabels(read: Stack, stack: string): Stack {
 function presentImages(
   { tree, reading, variables }: Project,
   stack: string,
-  specs: readonly ServiceSpec[],
+  specs: readonly ServiceSpecJson[],
 ): ReadonlyMap<string, string> {
   const images = new Map(specs.map(({ Name, Labels }) => [Name, Labels?.[STACK_IMAGE_LABEL]]));
   return new Map(
@@ -164,7 +157,7 @@ function withImages(file: Tree, images: ReadonlyMap<string, string>): Tree {
  * Converts the running services to a Compose file and loads that, so that they can be compared with the user's file.
  */
 function stackOf(
-  specs: readonly ServiceSpec[],
+  specs: readonly ServiceSpecJson[],
   stack: string,
   networks: ReadonlyMap<string, string>,
 ): Stack | undefined {
@@ -185,9 +178,9 @@ function stackOf(
   return reading(() => readStack(tree, stack));
 }
 
-const imageOf = (spec: ServiceSpec) => spec.TaskTemplate.ContainerSpec?.Image ?? '';
+const imageOf = (spec: ServiceSpecJson) => spec.TaskTemplate.ContainerSpec?.Image ?? '';
 
-function withImage(spec: ServiceSpec, image: string): ServiceSpec {
+function withImage(spec: ServiceSpecJson, image: string): ServiceSpecJson {
   const { TaskTemplate } = spec;
   const ContainerSpec = { ...TaskTemplate.ContainerSpec, Image: image };
   return { ...spec, TaskTemplate: { ...TaskTemplate, ContainerSpec } };
@@ -196,7 +189,7 @@ function withImage(spec: ServiceSpec, image: string): ServiceSpec {
 /** Replaces each image with the digest-pinned reference that the running service uses. */
 function withLiveImages(
   before: Stack | undefined,
-  specs: readonly ServiceSpec[],
+  specs: readonly ServiceSpecJson[],
 ): Stack | undefined {
   const images = new Map(specs.map((spec) => [spec.Name, imageOf(spec)]));
   return (
@@ -210,7 +203,7 @@ function withLiveImages(
 }
 
 /** Keeps the current replica count of each autoscaled service for which the file specifies no count. */
-function withLiveCounts(after: Stack, specs: readonly ServiceSpec[]): Stack {
+function withLiveCounts(after: Stack, specs: readonly ServiceSpecJson[]): Stack {
   const scaled = new Map(specs.filter(isScaled).map(({ Name, Mode }) => [Name, Mode]));
   const services = after.services.map((spec) => {
     const Mode = after.uncounted.has(spec.Name) ? scaled.get(spec.Name) : undefined;
@@ -219,7 +212,7 @@ function withLiveCounts(after: Stack, specs: readonly ServiceSpec[]): Stack {
   return { ...after, services };
 }
 
-const isScaled = (spec: ServiceSpec) =>
+const isScaled = (spec: ServiceSpecJson) =>
   'Autoscale' in spec ||
   Object.keys(spec.Labels ?? {}).some((key) => /^(swarm\.)?autoscale/.test(key));
 
@@ -227,7 +220,7 @@ const isScaled = (spec: ServiceSpec) =>
 async function withWantedImages(
   engine: Engine,
   after: Stack,
-  specs: readonly ServiceSpec[],
+  specs: readonly ServiceSpecJson[],
   resolve: ResolveImage,
 ): Promise<Readonly<{ stack: Stack; warnings: readonly string[] }>> {
   const warnings: string[] = [];
@@ -268,7 +261,7 @@ async function withWantedImages(
 function runsAgain(
   after: Stack,
   steps: readonly Step[],
-  live: readonly ServiceSpec[],
+  live: readonly ServiceSpecJson[],
 ): readonly Step[] {
   const done = new Set(steps.map(({ name }) => name));
   const there = new Set(live.map(({ Name }) => Name));
@@ -293,7 +286,7 @@ type FileChange = Readonly<{
 async function fileChange(
   engine: Engine,
   files: readonly StackFile[],
-  specs: readonly ServiceSpec[],
+  specs: readonly ServiceSpecJson[],
   reading: Project['reading'],
   variables: Project['variables'],
   mayWrite: boolean,
@@ -306,12 +299,12 @@ async function fileChange(
   for (const kind of ['secret', 'config'] as const) {
     const own = files.filter((file) => file.kind === kind);
     if (own.length === 0) continue;
-    const objects = await engine.get<FileObject[]>(`/${kind}s`);
+    const objects = await engine.get<FileJson[]>(`/${kind}s`);
     for (const file of own) {
       const wanted: WantedFile = { ...file, data: reading(() => contentOf(file, variables)) };
       const version = await fileVersion(wanted, objects);
       const first = objects.find(({ Spec }) => Spec.Name === file.name);
-      const isUsed = ({ Spec }: FileObject) => used.has(`${kind} ${Spec.Name}`);
+      const isUsed = ({ Spec }: FileJson) => used.has(`${kind} ${Spec.Name}`);
       const isOpen = !mayWrite && version.found.length === 0 && version.isUnknown;
       const kept = isOpen ? first : await presentVersion(engine, kind, version, file.name, isUsed);
       if (isOpen) {
@@ -342,7 +335,7 @@ function contentOf({ source }: StackFile, variables: Project['variables']): Uint
   return Buffer.from(value);
 }
 
-function namesOfFiles({ TaskTemplate }: ServiceSpec): readonly string[] {
+function namesOfFiles({ TaskTemplate }: ServiceSpecJson): readonly string[] {
   const { Secrets = [], Configs = [] } = TaskTemplate.ContainerSpec ?? {};
   return [
     ...(Secrets ?? []).map(({ SecretName }) => `secret ${SecretName}`),
@@ -351,7 +344,7 @@ function namesOfFiles({ TaskTemplate }: ServiceSpec): readonly string[] {
 }
 
 /** Returns a spec that refers to the current versions of its secrets and configs. */
-function withFiles(spec: ServiceSpec, names: ReadonlyMap<string, string>): ServiceSpec {
+function withFiles(spec: ServiceSpecJson, names: ReadonlyMap<string, string>): ServiceSpecJson {
   const { ContainerSpec } = spec.TaskTemplate;
   const Secrets = ContainerSpec?.Secrets?.map((each) => ({
     ...each,

@@ -1,4 +1,4 @@
-import type { NodeJson, TaskJson } from '../engine/types.ts';
+import type { NodeJson, TaskJson } from '../../shared/docker/api/swarm.ts';
 
 /** The container that a command operates on. */
 export type Target = Readonly<{

@@ -1,5 +1,5 @@
+import type { NodeJson, ServiceJson, TaskJson } from '../../shared/docker/api/swarm.ts';
 import { formatBinarySize } from '../../shared/docker/size.ts';
-import type { NodeJson, ServiceJson, TaskJson } from '../engine/types.ts';
 
 /** The response of `GET /nodes/NODE/volumes/NAME/state`. */
 export type VolumeStateJson = Readonly<{
@@ -81,7 +81,7 @@ export function checkMove(volume: string, from: Asked, to: Asked): void {
 type Mounting = TaskJson['Spec'];
 
 function mounts(volume: string, { ContainerSpec }: Mounting): boolean {
-  return (ContainerSpec.Mounts ?? []).some((m) => m.Type === 'volume' && m.Source === volume);
+  return (ContainerSpec?.Mounts ?? []).some((m) => m.Type === 'volume' && m.Source === volume);
 }
 
 /**
@@ -99,7 +99,7 @@ export function servicesUsing(
         (!NodeID || NodeID === nodeId) &&
         mounts(volume, Spec),
     )
-    .map(({ ServiceID }) => ServiceID);
+    .map(({ ServiceID = '' }) => ServiceID);
   return [...new Set(ids)];
 }
 

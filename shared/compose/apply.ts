@@ -1,6 +1,7 @@
+import type { ServiceSpecJson } from '../docker/api/service-spec.ts';
+import type { ServiceJson } from '../docker/api/swarm.ts';
 import { STACK_LABEL } from '../labels/names.ts';
 import type { Step } from './plan.ts';
-import type { ServiceSpec } from './spec.ts';
 
 /** The subset of the Engine API that stack operations use. */
 export interface ClusterApi {
@@ -42,15 +43,13 @@ export async function changeObject<
   }
 }
 
-type Live = Readonly<{ Version: { Index: number }; Spec: ServiceSpec }>;
-
 /** Applies one step of a plan. With `asksRegistry`, new or changed images are pinned to their current digest. */
 export async function applyStep(
   api: ClusterApi,
   step: Step,
   asksRegistry: boolean,
 ): Promise<Warned> {
-  const final = (spec: ServiceSpec) => (asksRegistry ? pinned(api, spec) : spec);
+  const final = (spec: ServiceSpecJson) => (asksRegistry ? pinned(api, spec) : spec);
   const path = `/services/${encodeURIComponent(step.name)}`;
   switch (step.kind) {
     case 'create-network':
@@ -62,12 +61,12 @@ export async function applyStep(
     case 'create':
       return api.post('/services/create', await final(step.spec));
     case 'update': {
-      const { Spec } = await api.getForUpdate<Live>(path);
+      const { Spec } = await api.getForUpdate<ServiceJson>(path);
       const image = Spec.TaskTemplate.ContainerSpec?.Image;
       const next = step.change(Spec);
       const isNew = next.TaskTemplate.ContainerSpec?.Image !== image;
       const { TaskTemplate } = isNew ? await final(next) : next;
-      return changeObject<Live>(api, path, (spec) => {
+      return changeObject<ServiceJson>(api, path, (spec) => {
         const wanted = step.change(spec);
         return isNew ? { ...wanted, TaskTemplate } : wanted;
       });
@@ -78,7 +77,7 @@ export async function applyStep(
   }
 }
 
-async function pinned(api: ClusterApi, spec: ServiceSpec): Promise<ServiceSpec> {
+async function pinned(api: ClusterApi, spec: ServiceSpecJson): Promise<ServiceSpecJson> {
   const found = await findImage(api, spec.TaskTemplate.ContainerSpec?.Image ?? '');
   return found === undefined ? spec : withFoundImage(spec, found);
 }
@@ -111,7 +110,10 @@ export async function findImage(
 }
 
 /** Pins the image digest and its platforms as docker does, so that all tasks run the same image on compatible nodes. */
-export function withFoundImage(spec: ServiceSpec, { name, platforms }: FoundImage): ServiceSpec {
+export function withFoundImage(
+  spec: ServiceSpecJson,
+  { name, platforms }: FoundImage,
+): ServiceSpecJson {
   const { ContainerSpec, Placement } = spec.TaskTemplate;
   // Omit the architecture for arm, because nodes report its variants under different names.
   const Platforms = platforms.map(({ architecture = '', os = '' }) => ({

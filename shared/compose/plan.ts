@@ -1,7 +1,7 @@
+import type { ServiceSpecJson } from '../docker/api/service-spec.ts';
 import { sameValue } from '../model/equal.ts';
 import { merged } from './merge.ts';
 import type { Tree } from './reader.ts';
-import type { ServiceSpec } from './spec.ts';
 import type { NetworkBody, Stack, StackFile } from './stack.ts';
 import { withoutDefaults } from './without-defaults.ts';
 
@@ -19,13 +19,13 @@ export type FileBody = Readonly<{
 export type Step =
   | Readonly<{ kind: 'create-network'; name: string; network: NetworkBody }>
   | Readonly<{ kind: 'create-secret' | 'create-config'; name: string; file: FileBody }>
-  | Readonly<{ kind: 'create'; name: string; spec: ServiceSpec }>
+  | Readonly<{ kind: 'create'; name: string; spec: ServiceSpecJson }>
   /** `replaces` is set if the update replaces the tasks. `change` computes the new spec from the live spec. */
   | Readonly<{
       kind: 'update';
       name: string;
       replaces: boolean;
-      change: (live: ServiceSpec) => ServiceSpec;
+      change: (live: ServiceSpecJson) => ServiceSpecJson;
     }>
   | Readonly<{ kind: 'remove'; name: string }>;
 
@@ -54,14 +54,14 @@ export function planOf(
       if (was === undefined) return [{ kind: 'create', name: given.Name, spec: given }];
       const spec = withoutDefaults(given);
       if (sameValue(was, spec)) return [];
-      const change = (live: ServiceSpec) =>
+      const change = (live: ServiceSpecJson) =>
         merged(live as unknown as Tree, was as unknown as Tree, spec as unknown as Tree);
       return [
         {
           kind: 'update',
           name: spec.Name,
           replaces: !sameValue(was.TaskTemplate, spec.TaskTemplate),
-          change: change as unknown as (live: ServiceSpec) => ServiceSpec,
+          change: change as unknown as (live: ServiceSpecJson) => ServiceSpecJson,
         },
       ];
     }),

@@ -1,4 +1,4 @@
-import type { PortSpec } from './spec.ts';
+import type { PortJson } from '../docker/api/service-spec.ts';
 
 const SHORT =
   /^(?:(\[[\da-f:.]+\]|[\d.]*):)?(?:(\d*)(?:-(\d+))?:)?(\d+)(?:-(\d+))?(?:\/(tcp|udp|sctp))?$/i;
@@ -9,7 +9,7 @@ const SHORT =
  */
 export function shortPorts(
   text: string,
-): Readonly<{ address: string; ports: readonly PortSpec[] }> | undefined {
+): Readonly<{ address: string; ports: readonly PortJson[] }> | undefined {
   // Add an empty address, because `8080:80` would otherwise match as an address and a port.
   const match = SHORT.exec(/^\d+(-\d+)?:\d/.test(text) ? `:${text}` : text);
   if (match === null) return undefined;

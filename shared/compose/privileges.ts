@@ -1,11 +1,11 @@
 // Converts the `security_opt` and swap settings of a Compose file to service spec fields, and back.
+import type { PrivilegesJson, ServiceSpecJson } from '../docker/api/service-spec.ts';
 import { type Entry, type Tree, wrong } from './reader.ts';
-import type { PrivilegesSpec, ServiceSpec } from './spec.ts';
 
 const LABEL_PARTS = ['User', 'Role', 'Type', 'Level'] as const;
 
-export function readPrivileges(options: readonly string[]): PrivilegesSpec {
-  let all: PrivilegesSpec = { NoNewPrivileges: false };
+export function readPrivileges(options: readonly string[]): PrivilegesJson {
+  let all: PrivilegesJson = { NoNewPrivileges: false };
   for (const option of options) all = { ...all, ...privilegeOf(option, all) };
   return all;
 }
@@ -25,7 +25,7 @@ export function seccompFile(option: string): string | undefined {
   return /^seccomp[=:](?!\{|unconfined$|builtin$)(.+)$/.exec(option)?.[1];
 }
 
-function privilegeOf(option: string, before: PrivilegesSpec): PrivilegesSpec | undefined {
+function privilegeOf(option: string, before: PrivilegesJson): PrivilegesJson | undefined {
   const [, name, value = 'true'] = /^([^=:]+)(?:[=:](.*))?$/s.exec(option) ?? [];
   if (name === 'no-new-privileges' && /^([01tf]|true|false)$/i.test(value)) {
     return { NoNewPrivileges: /^[1t]/i.test(value) };
@@ -46,7 +46,7 @@ function privilegeOf(option: string, before: PrivilegesSpec): PrivilegesSpec | u
   return part && { SELinuxContext: { ...context, [part]: value.slice(part.length + 1) } };
 }
 
-function seccompOf(value: string): PrivilegesSpec | undefined {
+function seccompOf(value: string): PrivilegesJson | undefined {
   if (value === 'unconfined') return { Seccomp: { Mode: value } };
   if (value === 'builtin') return { Seccomp: { Mode: 'default' } };
   if (!value.startsWith('{')) return undefined;
@@ -76,7 +76,7 @@ export function readSwap(
 export function writePrivilegesAndSwap({
   ContainerSpec,
   Resources,
-}: ServiceSpec['TaskTemplate']): Tree {
+}: ServiceSpecJson['TaskTemplate']): Tree {
   const {
     NoNewPrivileges,
     Seccomp,

@@ -1,15 +1,16 @@
+import type { MountJson } from '../docker/api/service-spec.ts';
 import { messageOf } from '../errors.ts';
 import { PROPAGATIONS } from '../model/volume/propagation.ts';
 import { tmpfsOptions } from '../model/volume/tmpfs-options.ts';
+import { BIND_RECURSIVE, hasTmpfsOptions } from './mount-options.ts';
 import { Entry, filled, PlaceError, wrong } from './reader.ts';
-import { BIND_RECURSIVE, hasTmpfsOptions, type MountSpec } from './spec.ts';
 import type { Surroundings } from './surroundings.ts';
 
 /**
  * Reads the `volumes`, `tmpfs` and `shm_size` keys of a service. For the same target, `volumes` wins, because docker
  * reads only that key.
  */
-export function readMounts(service: Entry, around: Surroundings): MountSpec[] {
+export function readMounts(service: Entry, around: Surroundings): MountJson[] {
   const volumes = service.at('volumes');
   const tmpfs = service.at('tmpfs');
   const mounts = volumes.isGiven ? volumes.list.map((each) => mount(each, around)) : [];
@@ -24,7 +25,7 @@ export function readMounts(service: Entry, around: Surroundings): MountSpec[] {
 const placeOf = (target = '') => target.replace(/\/+$/, '');
 
 /** Parses a `tmpfs` entry such as `/run` or `/run:size=64m,mode=755,uid=1000,exec`. */
-function shortTmpfs(entry: Entry): MountSpec {
+function shortTmpfs(entry: Entry): MountJson {
   const [Target = '', words = ''] = entry.text.split(/:(.*)/);
   if (!Target.startsWith('/')) throw wrong(entry.path, 'PATH or PATH:OPTIONS', entry.value);
   const options = new Map<string, string | undefined>();
@@ -58,13 +59,13 @@ function shortTmpfs(entry: Entry): MountSpec {
   };
 }
 
-function sharedMemory(size: Entry): MountSpec[] {
+function sharedMemory(size: Entry): MountJson[] {
   if (!size.isGiven || size.bytes === 0) return [];
   return [{ Type: 'tmpfs', Target: '/dev/shm', TmpfsOptions: { SizeBytes: size.bytes } }];
 }
 
 /** Parses a `volumes` entry: `NAME:/path:ro`, `/host:/path`, or the long syntax. */
-function mount(entry: Entry, around: Surroundings): MountSpec {
+function mount(entry: Entry, around: Surroundings): MountJson {
   if (typeof entry.value === 'string') return shortMount(entry, entry.value, around);
   const at = (key: string) => entry.at(key);
   const type = at('type').isGiven ? at('type').text : 'volume';
@@ -98,7 +99,7 @@ function mount(entry: Entry, around: Surroundings): MountSpec {
   };
 }
 
-function bindOptions(bind: Entry): NonNullable<MountSpec['BindOptions']> {
+function bindOptions(bind: Entry): NonNullable<MountJson['BindOptions']> {
   const creates = bind.at('create_host_path');
   const recursive = bind.at('recursive');
   const field = BIND_RECURSIVE.find(([word]) => word === recursive.value)?.[1];
@@ -109,7 +110,7 @@ function bindOptions(bind: Entry): NonNullable<MountSpec['BindOptions']> {
   };
 }
 
-function shortMount(entry: Entry, text: string, around: Surroundings): MountSpec {
+function shortMount(entry: Entry, text: string, around: Surroundings): MountJson {
   const [first = '', target, words = '', ...more] = text.split(':');
   if (first === '' || target === '' || more.length > 0) {
     throw wrong(entry.path, 'SOURCE:TARGET or SOURCE:TARGET:ro', text);
@@ -143,6 +144,6 @@ function checkFolder(source: Entry): void {
   }
 }
 
-function volumeOptions(name: string, around: Surroundings, own: MountSpec['VolumeOptions']) {
+function volumeOptions(name: string, around: Surroundings, own: MountJson['VolumeOptions']) {
   return filled('VolumeOptions', { ...own, ...around.volume(name) });
 }

@@ -1,3 +1,11 @@
+import type {
+  ContainerSpecJson,
+  FileReferenceJson,
+  PortJson,
+  ResourcesJson,
+  ServiceSpecJson,
+  UpdateConfigJson,
+} from '../docker/api/service-spec.ts';
 import { withTag } from '../docker/reference.ts';
 import { messageOf } from '../errors.ts';
 import { CRON_SCHEDULE_LABEL, STACK_IMAGE_LABEL, STACK_LABEL } from '../labels/names.ts';
@@ -7,19 +15,11 @@ import { shortPorts } from './ports.ts';
 import { readPrivileges, readSwap } from './privileges.ts';
 import { readMounts } from './read-mounts.ts';
 import { Entry, filled, isFilled, PlaceError, wrong } from './reader.ts';
-import type {
-  ContainerSpec,
-  FileReference,
-  PortSpec,
-  ResourcesSpec,
-  ServiceSpec,
-  UpdateSpec,
-} from './spec.ts';
 import type { Surroundings } from './surroundings.ts';
 import { labelsOfService } from './x-labels.ts';
 
 /** Converts one service of a Compose file to the body of `POST /services/create`. */
-export function readService(name: string, service: Entry, around: Surroundings): ServiceSpec {
+export function readService(name: string, service: Entry, around: Surroundings): ServiceSpecJson {
   const { stack } = around;
   const ofStack = stack === '' ? {} : { [STACK_LABEL]: stack };
   const deploy = service.at('deploy');
@@ -159,7 +159,7 @@ function platform(entry: Entry): readonly string[] {
  * Returns the service mode. `isRun` is set if the service has a schedule or others wait for it to complete. The mode
  * then defaults to `replicated-job`.
  */
-function modeOf(service: Entry, isRun: boolean): NonNullable<ServiceSpec['Mode']> {
+function modeOf(service: Entry, isRun: boolean): NonNullable<ServiceSpecJson['Mode']> {
   const deploy = service.at('deploy');
   const mode = deploy.at('mode');
   const given = deploy.at('replicas').isGiven ? deploy.at('replicas') : service.at('scale');
@@ -186,7 +186,7 @@ function container(
   service: Entry,
   ofStack: Readonly<Record<string, string>>,
   around: Surroundings,
-): ContainerSpec {
+): ContainerSpecJson {
   const at = (key: string) => service.at(key);
   const dns = {
     ...at('dns').as('Nameservers', ({ texts }) => texts),
@@ -278,7 +278,7 @@ function ulimit([name, entry]: readonly [string, Entry]) {
   };
 }
 
-function healthcheck(entry: Entry): NonNullable<ContainerSpec['Healthcheck']> {
+function healthcheck(entry: Entry): NonNullable<ContainerSpecJson['Healthcheck']> {
   if (entry.at('disable').isGiven && entry.at('disable').flag) return { Test: ['NONE'] };
   const test = (each: Entry) =>
     typeof each.value === 'string' ? ['CMD-SHELL', each.value] : each.texts;
@@ -297,7 +297,7 @@ function file(
   field: 'SecretName' | 'ConfigName',
   entry: Entry,
   around: Surroundings,
-): FileReference {
+): FileReferenceJson {
   const isShort = typeof entry.value === 'string';
   const source = isShort ? entry : entry.at('source');
   const target = isShort ? undefined : entry.at('target');
@@ -313,7 +313,7 @@ function file(
   };
 }
 
-function resources(entry: Entry): ResourcesSpec {
+function resources(entry: Entry): ResourcesJson {
   return sparse({
     ...entry.at('cpus').as('NanoCPUs', nanoCpus),
     ...entry.at('memory').as('MemoryBytes', ({ bytes }) => bytes),
@@ -328,7 +328,7 @@ function resources(entry: Entry): ResourcesSpec {
   });
 }
 
-function update(entry: Entry): UpdateSpec {
+function update(entry: Entry): UpdateConfigJson {
   return sparse(
     {
       // Default to 1, because the API treats 0 as updating all tasks at once.
@@ -376,7 +376,7 @@ function networks(name: string, entry: Entry, around: Surroundings) {
 const LOCAL_NETWORKS = ['host', 'bridge', 'none'];
 
 /** Parses a `ports` entry: `8080:80`, `8000-8002:80-82/udp`, `80`, or the long syntax. */
-function ports(entry: Entry): readonly PortSpec[] {
+function ports(entry: Entry): readonly PortJson[] {
   if (typeof entry.value !== 'object') {
     const short = shortPorts(entry.text);
     if (short === undefined) {
@@ -385,7 +385,7 @@ function ports(entry: Entry): readonly PortSpec[] {
     return short.ports;
   }
   const published = entry.at('published');
-  const port: PortSpec = {
+  const port: PortJson = {
     Protocol: entry.at('protocol').isGiven ? entry.at('protocol').text : 'tcp',
     TargetPort: entry.at('target').count,
     PublishMode: entry.at('mode').isGiven ? entry.at('mode').text : 'ingress',
@@ -398,7 +398,7 @@ function ports(entry: Entry): readonly PortSpec[] {
   return range.ports.map((each) => ({ ...each, ...port }));
 }
 
-function byPort(a: PortSpec, b: PortSpec): number {
+function byPort(a: PortJson, b: PortJson): number {
   const published = (a.PublishedPort ?? 0) - (b.PublishedPort ?? 0);
   return published || (a.TargetPort ?? 0) - (b.TargetPort ?? 0) || compare(a.Protocol, b.Protocol);
 }

@@ -1,7 +1,8 @@
+import type { StringMap } from '../docker/api/common.ts';
+import type { MountJson, ServiceSpecJson } from '../docker/api/service-spec.ts';
 import { STACK_LABEL } from '../labels/names.ts';
 import { readService } from './read-service.ts';
 import { Entry, isTree, type Tree, wrong } from './reader.ts';
-import type { MountSpec, ServiceSpec, Words } from './spec.ts';
 import type { Surroundings } from './surroundings.ts';
 
 /** The body of `POST /networks/create`. */
@@ -12,16 +13,16 @@ export type NetworkBody = Readonly<{
   Attachable: boolean;
   Internal: boolean;
   EnableIPv6?: boolean;
-  Labels: Words;
-  Options: Words;
+  Labels: StringMap;
+  Options: StringMap;
   IPAM?: Readonly<{
     Driver?: string;
-    Options?: Words;
+    Options?: StringMap;
     Config: readonly Readonly<{
       Subnet?: string;
       IPRange?: string;
       Gateway?: string;
-      AuxiliaryAddresses?: Words;
+      AuxiliaryAddresses?: StringMap;
     }>[];
   }>;
 }>;
@@ -30,11 +31,11 @@ export type NetworkBody = Readonly<{
 export type StackFile = Readonly<{
   kind: 'secret' | 'config';
   name: string;
-  labels: Words;
+  labels: StringMap;
   /** The template driver. With `golang`, placeholders in the content are expanded for each task. */
   template: string;
   /** The plugin that provides a secret. If it is set, the content is empty. */
-  driver?: Readonly<{ Name: string; Options?: Words }>;
+  driver?: Readonly<{ Name: string; Options?: StringMap }>;
   /** The source of the content. */
   source: Readonly<{ kind: 'file' | 'environment' | 'content'; text: string; path: string }>;
 }>;
@@ -45,7 +46,7 @@ export type Wait = 'started' | 'healthy' | 'completed';
 export type Need = Readonly<{ service: string; on: string; until: Wait }>;
 
 export type Stack = Readonly<{
-  services: readonly ServiceSpec[];
+  services: readonly ServiceSpecJson[];
   /** The stack's non-external networks that at least one service uses. */
   networks: readonly NetworkBody[];
   files: readonly StackFile[];
@@ -196,12 +197,12 @@ function nameOf(options: Entry, key: string, stack: string): string {
   return isTree(external.value) && external.at('name').isGiven ? external.at('name').text : key;
 }
 
-const labelsOf = (options: Entry, stack: string): Words => ({
+const labelsOf = (options: Entry, stack: string): StringMap => ({
   ...(options.at('labels').isGiven && options.at('labels').words),
   [STACK_LABEL]: stack,
 });
 
-function volumeOptions(options: Entry, stack: string): MountSpec['VolumeOptions'] {
+function volumeOptions(options: Entry, stack: string): MountJson['VolumeOptions'] {
   if (isExternal(options)) return undefined;
   const driver = {
     ...options.at('driver').as('Name', ({ text }) => text),

@@ -1,5 +1,5 @@
+import type { MountJson } from '../docker/api/service-spec.ts';
 import type { Entry } from './reader.ts';
-import type { MountSpec } from './spec.ts';
 
 /** The context that is needed to convert one service of a Compose file. */
 export type Surroundings = Readonly<{
@@ -12,5 +12,5 @@ export type Surroundings = Readonly<{
   nameOf: (kind: 'networks' | 'volumes' | 'secrets' | 'configs', entry: Entry) => string;
   /** Reports whether another service waits for this one to complete. */
   isAwaited: (service: string) => boolean;
-  volume: (name: string) => MountSpec['VolumeOptions'];
+  volume: (name: string) => MountJson['VolumeOptions'];
 }>;

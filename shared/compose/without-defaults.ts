@@ -1,10 +1,10 @@
-import type { MountSpec, ServiceSpec, UpdateSpec } from './spec.ts';
+import type { MountJson, ServiceSpecJson, UpdateConfigJson } from '../docker/api/service-spec.ts';
 
 /**
  * Returns the spec without the default values that the API reports whether or not a file set them. Two specs that
  * differ only in those values describe the same service.
  */
-export function withoutDefaults(spec: ServiceSpec): ServiceSpec {
+export function withoutDefaults(spec: ServiceSpecJson): ServiceSpecJson {
   const { ContainerSpec: container, RestartPolicy: restart } = spec.TaskTemplate;
   const mounts = container?.Mounts?.map(mountWithoutDefaults);
   const task = {
@@ -21,9 +21,9 @@ export function withoutDefaults(spec: ServiceSpec): ServiceSpec {
 }
 
 const RESTART = { Condition: 'any', MaxAttempts: 0 };
-const UPDATE: UpdateSpec = { FailureAction: 'pause', Order: 'stop-first' };
+const UPDATE: UpdateConfigJson = { FailureAction: 'pause', Order: 'stop-first' };
 
-function mountWithoutDefaults(mount: MountSpec): MountSpec {
+function mountWithoutDefaults(mount: MountJson): MountJson {
   return replaced(mount, 'BindOptions', without(mount.BindOptions, { Propagation: 'rprivate' }));
 }
 

@@ -1,22 +1,21 @@
+import type { StringMap } from '../docker/api/common.ts';
+import type {
+  ContainerSpecJson,
+  FileReferenceJson,
+  MountJson,
+  PortJson,
+  ResourcesJson,
+  ServiceSpecJson,
+  UpdateConfigJson,
+} from '../docker/api/service-spec.ts';
 import { formatSingleUnitDuration } from '../docker/duration.ts';
 import { isSameImageName, withoutDigest, withTag } from '../docker/reference.ts';
 import { formatExactSize } from '../docker/size.ts';
 import { STACK_IMAGE_LABEL, STACK_LABEL } from '../labels/names.ts';
 import { escaped } from './interpolate.ts';
+import { BIND_RECURSIVE, hasTmpfsOptions } from './mount-options.ts';
 import { writePrivilegesAndSwap } from './privileges.ts';
 import { isTree, type Tree } from './reader.ts';
-import {
-  BIND_RECURSIVE,
-  type ContainerSpec,
-  type FileReference,
-  hasTmpfsOptions,
-  type MountSpec,
-  type PortSpec,
-  type ResourcesSpec,
-  type ServiceSpec,
-  type UpdateSpec,
-  type Words,
-} from './spec.ts';
 import { withoutDefaults } from './without-defaults.ts';
 
 /**
@@ -24,7 +23,7 @@ import { withoutDefaults } from './without-defaults.ts';
  * that Compose cannot express. The file declares every network, volume, secret and config that the services refer to.
  */
 export function writeStack(
-  services: readonly ServiceSpec[],
+  services: readonly ServiceSpecJson[],
   stack: string,
   networkName: (id: string) => string,
 ): Tree {
@@ -55,7 +54,7 @@ class Parts {
    * Declares an object and returns its key in the Compose file, which is its name without the stack prefix. `labels`
    * identify an object that belongs to the stack but has a custom name.
    */
-  keyOf(kind: Kind, name: string, options: Tree = {}, labels: Words = {}): string {
+  keyOf(kind: Kind, name: string, options: Tree = {}, labels: StringMap = {}): string {
     if (this.#stack === '') return name;
     const key = shortName(name, this.#stack);
     const isOwn = key !== name && (kind === 'networks' || kind === 'volumes');
@@ -89,7 +88,7 @@ function tree(fields: Readonly<Record<string, unknown>>): Tree {
 
 function serviceTree(
   name: string,
-  spec: ServiceSpec,
+  spec: ServiceSpecJson,
   parts: Parts,
   networkName: (id: string) => string,
 ): Tree {
@@ -121,7 +120,7 @@ function serviceTree(
 }
 
 /** Returns the image name as written in the original Compose file, unless the image has been changed since. */
-function imageOf({ Labels, TaskTemplate }: ServiceSpec): string | undefined {
+function imageOf({ Labels, TaskTemplate }: ServiceSpecJson): string | undefined {
   const named = Labels?.[STACK_IMAGE_LABEL];
   const image = TaskTemplate.ContainerSpec?.Image;
   const live = image === undefined ? undefined : withoutDigest(image);
@@ -129,13 +128,13 @@ function imageOf({ Labels, TaskTemplate }: ServiceSpec): string | undefined {
   return isSame ? named : live;
 }
 
-function withoutOwn(labels: Words = {}): Words {
+function withoutOwn(labels: StringMap = {}): StringMap {
   return Object.fromEntries(
     Object.entries(labels).filter(([key]) => key !== STACK_LABEL && key !== STACK_IMAGE_LABEL),
   );
 }
 
-function containerTree(container: ContainerSpec, parts: Parts): Tree {
+function containerTree(container: ContainerSpecJson, parts: Parts): Tree {
   const { Healthcheck: health, DNSConfig: dns, Mounts: mounts = [] } = container;
   return {
     entrypoint: container.Command,
@@ -198,7 +197,7 @@ function environment(lines: readonly string[]): unknown {
   return Object.keys(map).length === lines.length ? map : lines;
 }
 
-function mount(each: MountSpec, parts: Parts): unknown {
+function mount(each: MountJson, parts: Parts): unknown {
   const { Type = 'volume', Source = '', Target = '', ReadOnly, BindOptions: bind } = each;
   const driver = each.VolumeOptions?.DriverConfig;
   const source =
@@ -241,7 +240,7 @@ function mount(each: MountSpec, parts: Parts): unknown {
   });
 }
 
-function shortTmpfs({ Target, ReadOnly, TmpfsOptions }: MountSpec): string {
+function shortTmpfs({ Target, ReadOnly, TmpfsOptions }: MountJson): string {
   const { SizeBytes, Mode, Options = [] } = TmpfsOptions ?? {};
   const words = [
     ...(ReadOnly ? ['ro'] : []),
@@ -256,7 +255,7 @@ function octal(mode: number | undefined): string | undefined {
   return mode ? mode.toString(8) : undefined;
 }
 
-function file(kind: 'secrets' | 'configs', reference: FileReference, parts: Parts): unknown {
+function file(kind: 'secrets' | 'configs', reference: FileReferenceJson, parts: Parts): unknown {
   const name = reference.SecretName ?? reference.ConfigName ?? '';
   const key = parts.keyOf(kind, name);
   const { Name = '', UID = '0', GID = '0', Mode = 0o444 } = reference.File ?? {};
@@ -271,7 +270,7 @@ function file(kind: 'secrets' | 'configs', reference: FileReference, parts: Part
   });
 }
 
-function port({ Protocol = 'tcp', TargetPort, PublishedPort, PublishMode }: PortSpec): unknown {
+function port({ Protocol = 'tcp', TargetPort, PublishedPort, PublishMode }: PortJson): unknown {
   if (PublishMode === 'host') {
     return tree({
       target: TargetPort,
@@ -284,7 +283,7 @@ function port({ Protocol = 'tcp', TargetPort, PublishedPort, PublishMode }: Port
   return `${PublishedPort ? `${PublishedPort}:` : ''}${TargetPort}${suffix}`;
 }
 
-function deployTree(spec: ServiceSpec): Tree {
+function deployTree(spec: ServiceSpecJson): Tree {
   const { Resources, RestartPolicy: restart, Placement: placement } = spec.TaskTemplate;
   return tree({
     ...modeTree(spec.Mode),
@@ -312,7 +311,7 @@ function deployTree(spec: ServiceSpec): Tree {
   });
 }
 
-function modeTree(mode: ServiceSpec['Mode']): Tree {
+function modeTree(mode: ServiceSpecJson['Mode']): Tree {
   if (mode?.Global) return { mode: 'global' };
   if (mode?.GlobalJob) return { mode: 'global-job' };
   if (mode?.ReplicatedJob) {
@@ -321,7 +320,7 @@ function modeTree(mode: ServiceSpec['Mode']): Tree {
   return { replicas: mode?.Replicated?.Replicas ?? 1 };
 }
 
-function updateTree(update: UpdateSpec | undefined): Tree {
+function updateTree(update: UpdateConfigJson | undefined): Tree {
   return tree({
     parallelism: update?.Parallelism,
     delay: duration(update?.Delay || undefined),
@@ -332,7 +331,7 @@ function updateTree(update: UpdateSpec | undefined): Tree {
   });
 }
 
-function resources(given: ResourcesSpec | undefined): Tree {
+function resources(given: ResourcesJson | undefined): Tree {
   const generic = (given?.GenericResources ?? []).flatMap(({ DiscreteResourceSpec: discrete }) =>
     discrete ? { discrete_resource_spec: { kind: discrete.Kind, value: discrete.Value } } : [],
   );

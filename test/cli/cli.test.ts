@@ -1,5 +1,4 @@
 import test from 'ava';
-import type { ServiceSpecJson } from '../../cli/engine/types.ts';
 import { cronText, forced } from '../../cli/jobs/cron.ts';
 import { nodeRows, serviceRows, taskRows } from '../../cli/output/rows.ts';
 import {
@@ -9,6 +8,7 @@ import {
   serviceSpec,
 } from '../../cli/service/service-spec.ts';
 import { ageText, table } from '../../cli/terminal/table.ts';
+import type { ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
 
 const FLAGS: ServiceFlags = {
   name: 'web',
@@ -138,6 +138,7 @@ test('scalePair() reads SERVICE=N and refuses the rest', (t) => {
 test('rows show the leader, the replicas, and a slot with its history', (t) => {
   const node = (id: string, hostname: string, leader: boolean) => ({
     ID: id,
+    Version: { Index: 1 },
     Spec: { Role: 'manager', Availability: 'active' },
     Description: { Hostname: hostname, Engine: { EngineVersion: '1' } },
     Status: { State: 'ready', Addr: '10.0.0.1' },

@@ -1,9 +1,9 @@
 import test from 'ava';
+import type { NodeJson, ServiceJson, TaskJson } from '../../shared/docker/api/swarm.ts';
 import { restarted, scaledTo } from '../../web/actions.ts';
 import { eventRow } from '../../web/events.ts';
 import { clusterOf, inOrder, taskOf } from '../../web/model.ts';
 import { withSamples } from '../../web/scaling.ts';
-import type { NodeJson, ServiceJson, TaskJson } from '../../web/types.ts';
 
 const service = (name: string, running: number, wanted: number, more = {}): ServiceJson => ({
   ID: name,
@@ -122,9 +122,14 @@ test('withSamples() adds only what is new, in the order of time', (t) => {
     Reason: '',
     Message: '',
     Held: false,
-    Metrics: [{ Name: 'cpu', Ratio: 0.5 }, { Name: 'queue', Ratio: 1.5 }, { Name: 'lost' }],
+    Metrics: [{ Name: 'cpu', Ratio: 0.5 }, { Name: 'queue', Ratio: 1.5 }, { Name: 'lost' }].map(
+      (metric) => ({ Target: 1, Counted: 1, Missing: 0, NotReady: 0, ...metric }),
+    ),
+    Proposed: To,
+    Stabilized: To,
+    Limited: To,
   });
-  const shown = { ServiceID: 'a', ServiceName: 'a', Replicas: 2 };
+  const shown = { ServiceID: 'a', ServiceName: 'a', Replicas: 2, ReadyTasks: 2, SetByHand: false };
   const first = withSamples([], { ...shown, Last: record(3, 3), Records: [record(1, 2)] });
   const second = withSamples(first, { ...shown, Last: record(4, 3), Records: [record(1, 2)] });
   t.deepEqual(

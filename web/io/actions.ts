@@ -1,9 +1,9 @@
 import { removeStack } from '../../shared/compose/apply.ts';
+import type { NodeJson, ServiceJson } from '../../shared/docker/api/swarm.ts';
 import { type Action, restarted, scaledTo, tasksText } from '../actions.ts';
 import type { NodeRow, ServiceRow } from '../model.ts';
 import type { ObjectRow } from '../objects.ts';
 import type { StackRow } from '../stacks.ts';
-import type { NodeJson, ServiceJson } from '../types.ts';
 import { change, cluster, remove } from './api.ts';
 
 export function scale({ id, name, wanted }: ServiceRow, isScaled: boolean): Action {

@@ -1,19 +1,11 @@
+import type { ContainerJson } from '../../shared/docker/api/container.ts';
+import type { EventJson, NetworkJson, VolumeJson } from '../../shared/docker/api/engine.ts';
+import type { AutoscalingJson, NodeLoadJson } from '../../shared/docker/api/extensions.ts';
+import type { FileJson, NodeJson, ServiceJson, TaskJson } from '../../shared/docker/api/swarm.ts';
 import { type EventRow, eventRow } from '../events.ts';
 import { type LogLine, LogReader } from '../log-frames.ts';
 import { type Cluster, clusterOf, type Task, taskOf } from '../model.ts';
 import { containerRows, fileRows, networkRows, type ObjectRow, volumeRows } from '../objects.ts';
-import type {
-  AutoscalingJson,
-  ContainerJson,
-  EventJson,
-  FileJson,
-  NetworkJson,
-  NodeJson,
-  NodeLoadJson,
-  ServiceJson,
-  TaskJson,
-  VolumeJson,
-} from '../types.ts';
 import { CallError, get, stream } from './api.ts';
 import { pause, repeat, seen } from './repeat.ts';
 

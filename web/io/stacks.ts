@@ -6,10 +6,10 @@ import { loadCompose } from '../../shared/compose/load.ts';
 import { type Node, nodeOf, wrongAt } from '../../shared/compose/node.ts';
 import { planOf, type Step } from '../../shared/compose/plan.ts';
 import { isTree, PlaceError } from '../../shared/compose/reader.ts';
-import type { ServiceSpec } from '../../shared/compose/spec.ts';
 import { readStack, type Stack, type StackFile } from '../../shared/compose/stack.ts';
 import { writeStack } from '../../shared/compose/write-stack.ts';
-import type { FileJson, NetworkJson } from '../types.ts';
+import type { NetworkJson } from '../../shared/docker/api/engine.ts';
+import type { FileJson, ServiceJson } from '../../shared/docker/api/swarm.ts';
 import { cluster, get } from './api.ts';
 import { refresh } from './feeds.ts';
 
@@ -24,16 +24,14 @@ export type Original = Readonly<{
   files: ReadonlySet<string>;
 }>;
 
-type Live = Readonly<{ ID: string; Spec: ServiceSpec }>;
-
 /** Generates the Compose file that describes the running services. */
 export async function loadOriginal({ stack, service }: Subject): Promise<Original> {
   const { value: networks } = await get<NetworkJson[]>('networks');
   const names = new Map(networks.map(({ Id, Name }) => [Id, Name]));
   const services = service
-    ? [(await get<Live>(`services/${encodeURIComponent(service)}`)).value]
+    ? [(await get<ServiceJson>(`services/${encodeURIComponent(service)}`)).value]
     : stack
-      ? (await get<Live[]>(`services?${ofStack(stack)}`)).value
+      ? (await get<ServiceJson[]>(`services?${ofStack(stack)}`)).value
       : [];
   const specs = services.map(({ Spec }) => Spec);
   const file = writeStack(specs, stack, (id) => names.get(id) ?? id);

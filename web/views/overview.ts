@@ -1,8 +1,8 @@
 import { h } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
+import type { AutoscalingJson } from '../../shared/docker/api/extensions.ts';
 import type { EventRow } from '../events.ts';
 import type { Cluster, NodeRow, ServiceRow } from '../model.ts';
-import type { AutoscalingJson } from '../types.ts';
 import { List } from './list.ts';
 import { bytes, Panel, type Shared } from './parts.ts';
 import { drawEvent, drawNode, drawService } from './rows.ts';

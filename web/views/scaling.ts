@@ -1,10 +1,10 @@
 import { h } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import uPlot from 'uplot';
+import type { ScaleRecordJson } from '../../shared/docker/api/extensions.ts';
 import { watchScaling } from '../io/feeds.ts';
 import { themeChanges } from '../io/theme.ts';
 import { decisionsOf, type Sample, withSamples } from '../scaling.ts';
-import type { ScaleRecordJson } from '../types.ts';
 import { List } from './list.ts';
 import { Time } from './parts.ts';
 

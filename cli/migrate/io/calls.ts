@@ -1,15 +1,15 @@
+import type { ServiceJson } from '../../../shared/docker/api/swarm.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import { emptied } from '../../service/io/drained.ts';
-import type { Service } from '../docker-types.ts';
 import { parked, restarted, stopped } from '../marks.ts';
 
 /** Fetches the current spec of a service and updates the service with the result of `change`. */
 export async function changeService(
   engine: Engine,
   id: string,
-  change: (spec: Service['Spec']) => Service['Spec'],
+  change: (spec: ServiceJson['Spec']) => ServiceJson['Spec'],
 ): Promise<void> {
-  const { Version, Spec } = await engine.get<Service>(`/services/${id}`);
+  const { Version, Spec } = await engine.get<ServiceJson>(`/services/${id}`);
   await engine.post(`/services/${id}/update?version=${Version.Index}`, change(Spec));
 }
 
@@ -21,7 +21,7 @@ export async function stopService(
   signal: AbortSignal,
 ): Promise<void> {
   await changeService(from, id, (spec) => stopped(spec, hosts));
-  const { Spec } = await from.get<Service>(`/services/${id}`);
+  const { Spec } = await from.get<ServiceJson>(`/services/${id}`);
   await emptied(from, id, signal, (Spec.TaskTemplate.ContainerSpec?.StopGracePeriod ?? 0) / 1e6);
 }
 

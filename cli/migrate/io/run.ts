@@ -1,9 +1,9 @@
 import { addAbortSignal } from 'node:stream';
+import type { NodeJson } from '../../../shared/docker/api/swarm.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import { clearProgress, printLine, showBytes, warn } from '../../output/io/output.ts';
 import { converge } from '../../service/io/converge.ts';
 import type { ContainerBody } from '../differences.ts';
-import type { Node } from '../docker-types.ts';
 import { parked } from '../marks.ts';
 import type {
   FileJob,
@@ -104,7 +104,7 @@ export class Migration {
   }
 
   async #updateNode({ id, labels, availability }: NodeJob): Promise<void> {
-    const { Spec, Version } = await this.#engine.get<Node>(`/nodes/${id}`);
+    const { Spec, Version } = await this.#engine.get<NodeJson>(`/nodes/${id}`);
     const spec = { ...Spec, Labels: labels, Availability: availability };
     await this.#engine.post(`/nodes/${id}/update?version=${Version.Index}`, spec);
   }

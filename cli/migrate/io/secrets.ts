@@ -1,8 +1,8 @@
 import { setTimeout as delay } from 'node:timers/promises';
+import type { TaskJson } from '../../../shared/docker/api/swarm.ts';
 import { MIGRATE_HELPER_LABEL } from '../../../shared/labels/names.ts';
 import { FrameReader } from '../../../shared/stream-frames.ts';
 import type { Engine } from '../../engine/io/engine.ts';
-import type { Task } from '../docker-types.ts';
 import { CAT, SLEEP } from './helper-image.ts';
 
 export type Secret = Readonly<{ id: string; name: string }>;
@@ -74,7 +74,7 @@ async function gone(from: Engine, container: string): Promise<void> {
 async function started(from: Engine, serviceId: string, signal: AbortSignal): Promise<string> {
   const end = Date.now() + STARTED_WITHIN_MS;
   for (;;) {
-    const [task] = await from.get<Task[]>('/tasks', { service: [serviceId] });
+    const [task] = await from.get<TaskJson[]>('/tasks', { service: [serviceId] });
     const { State = 'new', Err = '', ContainerStatus } = task?.Status ?? {};
     const id = ContainerStatus?.ContainerID ?? '';
     if (State === 'running' && id !== '') return id;

@@ -1,17 +1,19 @@
+import type { ContainerInspectJson } from '../../../shared/docker/api/container.ts';
+import type {
+  ImageJson,
+  InfoJson,
+  NetworkJson,
+  VolumeJson,
+} from '../../../shared/docker/api/engine.ts';
+import type {
+  FileJson,
+  NodeJson,
+  ServiceJson,
+  TaskJson,
+} from '../../../shared/docker/api/swarm.ts';
 import { MIGRATE_HELPER_LABEL } from '../../../shared/labels/names.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import { EngineError } from '../../engine/io/engine.ts';
-import type {
-  Container,
-  DockerInfo,
-  Image,
-  NamedFile,
-  Network,
-  Node,
-  Service,
-  Task,
-  Volume,
-} from '../docker-types.ts';
 import type { OldWorld } from '../worlds.ts';
 
 type SwarmAnswer = Readonly<{ DefaultAddrPool?: readonly string[] | null; SubnetSize?: number }>;
@@ -21,23 +23,23 @@ const isHelper = (labels: Readonly<Record<string, string>> | null | undefined) =
 
 /** Reads everything that can be migrated from Docker, without changing anything. */
 export async function readOld(from: Engine): Promise<OldWorld> {
-  const info = await from.get<DockerInfo>('/info');
+  const info = await from.get<InfoJson>('/info');
   const { LocalNodeState: state, ControlAvailable: isManager } = info.Swarm;
   if (state !== 'active' && state !== 'inactive') {
     throw new Error(`cannot migrate while Docker's swarm state is "${state}": see "docker info"`);
   }
   const role = state === 'inactive' ? 'alone' : isManager ? 'manager' : 'worker';
   const cluster = role === 'manager' ? await readCluster(from) : NO_CLUSTER;
-  const networks = await from.get<Network[]>('/networks');
+  const networks = await from.get<NetworkJson[]>('/networks');
   const listed =
     await from.get<{ Id: string; Labels: Record<string, string> }[]>('/containers/json?all=1');
-  const containers: Container[] = [];
+  const containers: ContainerInspectJson[] = [];
   for (const { Id, Labels } of listed) {
     if (isHelper(Labels)) continue;
-    const found = await unlessGone(from.get<Container>(`/containers/${Id}/json`));
+    const found = await unlessGone(from.get<ContainerInspectJson>(`/containers/${Id}/json`));
     if (found !== undefined) containers.push(found);
   }
-  const { Volumes } = await from.get<{ Volumes: Volume[] | null }>('/volumes');
+  const { Volumes } = await from.get<{ Volumes: VolumeJson[] | null }>('/volumes');
   return {
     ...cluster,
     hostname: info.Name,
@@ -49,7 +51,7 @@ export async function readOld(from: Engine): Promise<OldWorld> {
     networkNames: await networkNames(from, networks, cluster.services),
     containers,
     volumes: Volumes ?? [],
-    images: await from.get<Image[]>('/images/json'),
+    images: await from.get<ImageJson[]>('/images/json'),
   };
 }
 
@@ -63,13 +65,13 @@ const NO_CLUSTER = {
 } as const;
 
 async function readCluster(from: Engine) {
-  const nodes = await from.get<Node[]>('/nodes');
-  const services = await from.get<Service[]>('/services');
-  const tasks = await from.get<Task[]>('/tasks', { 'desired-state': ['running'] });
+  const nodes = await from.get<NodeJson[]>('/nodes');
+  const services = await from.get<ServiceJson[]>('/services');
+  const tasks = await from.get<TaskJson[]>('/tasks', { 'desired-state': ['running'] });
   const { DefaultAddrPool, SubnetSize } = await from.get<SwarmAnswer>('/swarm');
   const hostnames = new Map(nodes.map(({ ID, Description }) => [ID, Description.Hostname]));
   const hostsOf = new Map<string, string[]>();
-  for (const { ServiceID, NodeID = '' } of tasks) {
+  for (const { ServiceID = '', NodeID = '' } of tasks) {
     const hosts = hostsOf.get(ServiceID) ?? [];
     const host = hostnames.get(NodeID);
     if (host !== undefined && !hosts.includes(host)) hosts.push(host);
@@ -80,8 +82,8 @@ async function readCluster(from: Engine) {
     services: services.filter(({ Spec }) => !isHelper(Spec.Labels)),
     hostsOf,
     pools: { pools: DefaultAddrPool ?? [], subnetSize: SubnetSize ?? 0 },
-    configs: await from.get<NamedFile[]>('/configs'),
-    secrets: await from.get<NamedFile[]>('/secrets'),
+    configs: await from.get<FileJson[]>('/configs'),
+    secrets: await from.get<FileJson[]>('/secrets'),
   };
 }
 
@@ -91,8 +93,8 @@ async function readCluster(from: Engine) {
  */
 async function networkNames(
   from: Engine,
-  networks: readonly Network[],
-  services: readonly Service[],
+  networks: readonly NetworkJson[],
+  services: readonly ServiceJson[],
 ): Promise<ReadonlyMap<string, string>> {
   const names = new Map(networks.map(({ Id, Name }) => [Id, Name]));
   const targets = services.flatMap(({ Spec }) =>
@@ -101,7 +103,7 @@ async function networkNames(
   for (const target of new Set(targets)) {
     if (names.has(target)) continue;
     const path = `/networks/${encodeURIComponent(target)}?scope=swarm`;
-    const found = await unlessGone(from.get<Network>(path));
+    const found = await unlessGone(from.get<NetworkJson>(path));
     if (found !== undefined) names.set(target, found.Name);
   }
   return names;

@@ -1,44 +1,42 @@
 import { extract } from 'tar-stream';
+import type { ContainerInspectJson } from '../../../shared/docker/api/container.ts';
+import type {
+  ImageJson,
+  InfoJson,
+  NetworkJson,
+  VolumeJson,
+} from '../../../shared/docker/api/engine.ts';
+import type { FileJson, NodeJson, ServiceJson } from '../../../shared/docker/api/swarm.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import { volumePath } from '../../volume/io/volume-file.ts';
-import type {
-  Container,
-  DockerInfo,
-  Image,
-  NamedFile,
-  Network,
-  Node,
-  Service,
-  Volume,
-} from '../docker-types.ts';
 import { namesOf } from '../image-names.ts';
 import type { NewVolume, NewWorld } from '../worlds.ts';
 
 /** Reads the objects that already exist in Shoal. Only the volumes named in `volumes` are inspected. */
 export async function readNew(engine: Engine, volumes: ReadonlySet<string>): Promise<NewWorld> {
-  const info = await engine.get<DockerInfo>('/info');
+  const info = await engine.get<InfoJson>('/info');
   const isManager = info.Swarm.LocalNodeState === 'active' && info.Swarm.ControlAvailable;
   const ofCluster = async <T>(path: string) => (isManager ? await engine.get<T[]>(path) : []);
-  const images = await engine.get<Image[]>('/images/json');
+  const images = await engine.get<ImageJson[]>('/images/json');
   const listed = await engine.get<{ Id: string }[]>('/containers/json?all=1');
   return {
     hostname: info.Name,
     isManager,
     logDriver: info.LoggingDriver,
-    nodes: await ofCluster<Node>('/nodes'),
-    services: await ofCluster<Service>('/services'),
-    networks: await engine.get<Network[]>('/networks'),
-    configs: await ofCluster<NamedFile>('/configs'),
-    secrets: await ofCluster<NamedFile>('/secrets'),
+    nodes: await ofCluster<NodeJson>('/nodes'),
+    services: await ofCluster<ServiceJson>('/services'),
+    networks: await engine.get<NetworkJson[]>('/networks'),
+    configs: await ofCluster<FileJson>('/configs'),
+    secrets: await ofCluster<FileJson>('/secrets'),
     containers: await Promise.all(
-      listed.map(({ Id }) => engine.get<Container>(`/containers/${Id}/json`)),
+      listed.map(({ Id }) => engine.get<ContainerInspectJson>(`/containers/${Id}/json`)),
     ),
     volumes: await readVolumes(engine, volumes),
     images: new Set(images.flatMap((image) => [image.Id, ...namesOf(image)])),
   };
 }
 
-type VolumesAnswer = Readonly<{ Volumes: readonly Volume[] | null }>;
+type VolumesAnswer = Readonly<{ Volumes: readonly VolumeJson[] | null }>;
 
 async function readVolumes(
   engine: Engine,

@@ -1,9 +1,12 @@
 import { setTimeout as delay } from 'node:timers/promises';
+import type { ContainerInspectJson } from '../../../shared/docker/api/container.ts';
+import type { NetworkJson } from '../../../shared/docker/api/engine.ts';
+import type { ServiceSpecJson } from '../../../shared/docker/api/service-spec.ts';
+import type { ServiceJson } from '../../../shared/docker/api/swarm.ts';
 import { MIGRATE_SOURCE_LABEL } from '../../../shared/labels/names.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import { canonical } from '../canonical.ts';
 import { type ContainerBody, containerDifferences, serviceDifferences } from '../differences.ts';
-import type { Container, Network, Service, ServiceSpec } from '../docker-types.ts';
 
 /** Maximum number of differences that an error message lists. */
 const MAX_LISTED = 10;
@@ -26,10 +29,10 @@ export async function verifyContainer(
   id: string,
   body: ContainerBody,
 ): Promise<void> {
-  const original = await from.get<Container>(
+  const original = await from.get<ContainerInspectJson>(
     `/containers/${body.Labels?.[MIGRATE_SOURCE_LABEL]}/json`,
   );
-  const successor = await engine.get<Container>(`/containers/${id}/json`);
+  const successor = await engine.get<ContainerInspectJson>(`/containers/${id}/json`);
   const differences = containerDifferences(original, body, successor);
   // With the containerd image store, Docker has another ID for the same image.
   const isSameImage =
@@ -48,13 +51,16 @@ async function layersOf(engine: Engine, image: string): Promise<string> {
 export async function verifyService(
   engine: Engine,
   id: string,
-  expected: ServiceSpec,
+  expected: ServiceSpecJson,
 ): Promise<void> {
-  const { Spec } = await engine.get<Service>(`/services/${id}`);
+  const { Spec } = await engine.get<ServiceJson>(`/services/${id}`);
   const names = new Map<string, string>();
   for (const { Target } of Spec.TaskTemplate.Networks ?? []) {
     if (expected.TaskTemplate.Networks?.some((one) => one.Target === Target)) continue;
-    names.set(Target, (await engine.get<Network>(`/networks/${encodeURIComponent(Target)}`)).Name);
+    names.set(
+      Target,
+      (await engine.get<NetworkJson>(`/networks/${encodeURIComponent(Target)}`)).Name,
+    );
   }
   const differences = serviceDifferences(expected, Spec, names);
   if (differences.length > 0) throw new MismatchError(differences);
@@ -67,7 +73,9 @@ export async function verifyStarted(
   signal: AbortSignal,
 ): Promise<void> {
   await delay(SETTLE_MS, undefined, { signal });
-  const { State } = await engine.get<Container>(`/containers/${encodeURIComponent(name)}/json`);
+  const { State } = await engine.get<ContainerInspectJson>(
+    `/containers/${encodeURIComponent(name)}/json`,
+  );
   if (State.Status !== 'running' && State.ExitCode) {
     throw new Error(
       `the new container exited with code ${State.ExitCode} immediately after it started`,

@@ -1,5 +1,5 @@
+import type { ServiceJson } from '../../../shared/docker/api/swarm.ts';
 import type { Engine } from '../../engine/io/engine.ts';
-import type { ServiceJson } from '../../engine/types.ts';
 import { completions } from '../../jobs/job-progress.ts';
 
 const POLL_MS = 200;

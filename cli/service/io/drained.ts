@@ -1,5 +1,5 @@
+import type { TaskJson } from '../../../shared/docker/api/swarm.ts';
 import type { Engine } from '../../engine/io/engine.ts';
-import type { TaskJson } from '../../engine/types.ts';
 
 const POLL_MS = 500;
 /** Extra time to wait after the drain deadline, because tasks still get their stop grace period, which can be long. */

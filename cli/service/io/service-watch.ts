@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
+import type { ServiceJson, TaskJson } from '../../../shared/docker/api/swarm.ts';
 import { printable } from '../../../shared/text.ts';
 import type { Engine } from '../../engine/io/engine.ts';
-import type { ServiceJson, TaskJson } from '../../engine/types.ts';
 import { type ServiceState, serviceState } from '../service-state.ts';
 
 const POLL_MS = 300;

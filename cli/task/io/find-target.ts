@@ -1,5 +1,5 @@
+import type { NodeJson, TaskJson } from '../../../shared/docker/api/swarm.ts';
 import { type Engine, EngineError } from '../../engine/io/engine.ts';
-import type { NodeJson, TaskJson } from '../../engine/types.ts';
 import { chooseTask, parseTaskReference, type Target } from '../task-reference.ts';
 
 const NOT_FOUND = 404;

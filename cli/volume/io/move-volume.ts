@@ -1,7 +1,7 @@
 import { addAbortSignal } from 'node:stream';
 import { setTimeout as delay } from 'node:timers/promises';
+import type { NodeJson, ServiceJson, TaskJson } from '../../../shared/docker/api/swarm.ts';
 import { type Engine, EngineError } from '../../engine/io/engine.ts';
-import type { NodeJson, ServiceJson, TaskJson } from '../../engine/types.ts';
 import { printNote } from '../../output/io/output.ts';
 import {
   type Asked,

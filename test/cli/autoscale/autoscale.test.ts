@@ -7,9 +7,9 @@ import {
   replayText,
   topText,
 } from '../../../cli/autoscale/autoscale-text.ts';
-import type { AutoscalingJson, RecordJson } from '../../../cli/engine/types.ts';
 import { screenText } from '../../../cli/terminal/screen-text.ts';
 import { labelsOfCompose, settingsOfTree } from '../../../shared/compose/x-autoscale.ts';
+import type { AutoscalingJson, ScaleRecordJson } from '../../../shared/docker/api/extensions.ts';
 import { parseSettings } from '../../../shared/model/autoscale/settings.ts';
 
 test('settingsChange() makes settings of flags', (t) => {
@@ -132,7 +132,7 @@ for (const [tree, message] of [
   });
 }
 
-const LAST: RecordJson = {
+const LAST: ScaleRecordJson = {
   At: '2026-01-01T10:00:05.000Z',
   From: 2,
   To: 4,
@@ -157,6 +157,7 @@ const LAST: RecordJson = {
   Held: false,
 };
 const STATE: AutoscalingJson = {
+  ServiceID: 's',
   ServiceName: 'web',
   Replicas: 2,
   ReadyTasks: 2,
@@ -261,7 +262,7 @@ test('screenText() says how many lines do not fit', (t) => {
 });
 
 test('replayText() says which decisions would be others now', (t) => {
-  const replayed = (Replay: RecordJson['Replay']) => ({ ...LAST, ...(Replay && { Replay }) });
+  const replayed = (Replay: ScaleRecordJson['Replay']) => ({ ...LAST, ...(Replay && { Replay }) });
   const text = replayText({
     ...STATE,
     Records: [

@@ -1,10 +1,10 @@
 import test from 'ava';
 import { canonical } from '../../../cli/migrate/canonical.ts';
-import type { ServiceSpec } from '../../../cli/migrate/docker-types.ts';
 import { stopped } from '../../../cli/migrate/marks.ts';
 import { plan } from '../../../cli/migrate/plan.ts';
 import { itemsOf, type Options, type VolumeJob } from '../../../cli/migrate/plan-types.ts';
 import type { NewWorld, OldWorld } from '../../../cli/migrate/worlds.ts';
+import type { ServiceSpecJson } from '../../../shared/docker/api/service-spec.ts';
 import {
   MIGRATE_COPY_LABEL,
   MIGRATE_SOURCE_LABEL,
@@ -41,7 +41,7 @@ function planned(
 /** Returns the service as an earlier migration would have created it in Shoal. */
 function taken(one: ReturnType<typeof service>, source?: string): NewWorld['services'][number] {
   const digest = source ?? OPTIONS.digest(canonical(one.Spec));
-  const spec: ServiceSpec = { ...one.Spec, Labels: { [MIGRATE_SOURCE_LABEL]: digest } };
+  const spec: ServiceSpecJson = { ...one.Spec, Labels: { [MIGRATE_SOURCE_LABEL]: digest } };
   return { ...one, ID: `new-${one.Spec.Name}`, Spec: spec };
 }
 

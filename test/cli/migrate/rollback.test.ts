@@ -1,10 +1,11 @@
 // Tests rolling back a migration, including one that was interrupted.
+
 import test from 'ava';
 import { Engine } from '../../../cli/engine/io/engine.ts';
-import type { Container } from '../../../cli/migrate/docker-types.ts';
 import { Migration } from '../../../cli/migrate/io/run.ts';
 import { runRollback } from '../../../cli/migrate/io/run-rollback.ts';
 import { rollback } from '../../../cli/migrate/rollback.ts';
+import type { ContainerInspectJson } from '../../../shared/docker/api/container.ts';
 import {
   MIGRATE_SOURCE_LABEL,
   MIGRATE_STARTS_LABEL,
@@ -15,7 +16,7 @@ import { container, mounted, NEW, OLD } from './worlds.ts';
 
 const stopped = (name: string) =>
   container(name, { State: { Running: false }, ...mounted('data') });
-const successor = (old: Container, isRunning: boolean, labels = {}) =>
+const successor = (old: ContainerInspectJson, isRunning: boolean, labels = {}) =>
   container('here', {
     State: { Running: isRunning },
     Config: { Image: 'web:1', Labels: { [MIGRATE_SOURCE_LABEL]: old.Id, ...labels } },
@@ -24,7 +25,13 @@ const successor = (old: Container, isRunning: boolean, labels = {}) =>
 test('containers go back that were stopped for one here, whether that runs or not', (t) => {
   const [runs, failed, never, copying, own] = ['runs', 'failed', 'never', 'copying', 'own'].map(
     stopped,
-  ) as [Container, Container, Container, Container, Container];
+  ) as [
+    ContainerInspectJson,
+    ContainerInspectJson,
+    ContainerInspectJson,
+    ContainerInspectJson,
+    ContainerInspectJson,
+  ];
   const labels = { [MIGRATE_STOPPED_LABEL]: 'copying' };
   const volumes = new Map([['data', { labels, isEmpty: true, isUsed: false }]]);
   const containers = [

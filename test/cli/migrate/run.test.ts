@@ -1,4 +1,5 @@
 // Executes migration plans from a fake Docker to a Shoal manager on a real socket.
+
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
@@ -6,10 +7,10 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import test from 'ava';
 import { Engine } from '../../../cli/engine/io/engine.ts';
-import type { NamedFile, Service } from '../../../cli/migrate/docker-types.ts';
 import { openMigration } from '../../../cli/migrate/io/open.ts';
 import { Migration } from '../../../cli/migrate/io/run.ts';
 import { itemsOf } from '../../../cli/migrate/plan-types.ts';
+import type { FileJson, ServiceJson } from '../../../shared/docker/api/swarm.ts';
 import { MIGRATE_HELPER_LABEL } from '../../../shared/labels/names.ts';
 import { EngineHost } from '../../support/engine-host.ts';
 import { FakeDocker } from '../../support/fake-docker.ts';
@@ -61,12 +62,12 @@ test('a service moves with its volume and its secret, and back', async (t) => {
   docker.addService('killed', { Labels: { [MIGRATE_HELPER_LABEL]: 'secrets' } });
   const migration = await open();
   await migration.run(migration.plan(STOP));
-  const [service] = await engine.get<Service[]>('/services');
+  const [service] = await engine.get<ServiceJson[]>('/services');
   t.is(service?.Spec.Name, 'db');
   t.is(service?.Spec.Mode?.Replicated?.Replicas, 1);
   t.is(service?.Spec.EndpointSpec?.Ports?.[0]?.PublishedPort, 8080);
   t.is(await readFile(join(host.folder, 'volumes/data/_data/rows'), 'utf8'), 'one\n');
-  const [found] = await engine.get<NamedFile[]>('/secrets');
+  const [found] = await engine.get<FileJson[]>('/secrets');
   const secret = host.store.get('secret', found?.ID ?? '');
   t.is(Buffer.from(secret?.spec?.data ?? []).toString(), 'hush');
   t.deepEqual(modeOf(docker), STANDS_STILL);
@@ -127,7 +128,7 @@ test('services that share a volume move together, or none does', async (t) => {
   });
   const old = [...docker.services.values()].map(({ Spec }) => Spec.Mode);
   t.deepEqual(old, [RUNS, RUNS]);
-  const here = await engine.get<Service[]>('/services');
+  const here = await engine.get<ServiceJson[]>('/services');
   t.deepEqual(
     here.map(({ Spec }) => Spec.Mode),
     [STANDS_STILL, STANDS_STILL],

@@ -1,14 +1,9 @@
-import type {
-  Container,
-  Image,
-  Network,
-  Node,
-  Service,
-  ServiceSpec,
-  Volume,
-} from '../../../cli/migrate/docker-types.ts';
 import type { Options } from '../../../cli/migrate/plan-types.ts';
 import type { NewWorld, OldWorld } from '../../../cli/migrate/worlds.ts';
+import type { ContainerInspectJson } from '../../../shared/docker/api/container.ts';
+import type { ImageJson, NetworkJson, VolumeJson } from '../../../shared/docker/api/engine.ts';
+import type { ServiceSpecJson } from '../../../shared/docker/api/service-spec.ts';
+import type { NodeJson, ServiceJson } from '../../../shared/docker/api/swarm.ts';
 
 /** Fixtures for the old and new state of a migration. Fields that a test omits have Docker's defaults. */
 export const OPTIONS: Options = {
@@ -49,23 +44,23 @@ export const NEW: NewWorld = {
   images: new Set(),
 };
 
-export function node(id: string, hostname: string, spec: Partial<Node['Spec']> = {}): Node {
+export function node(id: string, hostname: string, spec: Partial<NodeJson['Spec']> = {}): NodeJson {
   return {
     ID: id,
     Version: { Index: 1 },
     Spec: { Role: 'worker', Availability: 'active', Labels: {}, ...spec },
     Description: { Hostname: hostname },
-    Status: { Addr: '0.0.0.0' },
+    Status: { State: 'ready', Addr: '0.0.0.0' },
   };
 }
 
-type ContainerSpec = NonNullable<ServiceSpec['TaskTemplate']['ContainerSpec']>;
+type ContainerSpec = NonNullable<ServiceSpecJson['TaskTemplate']['ContainerSpec']>;
 
 export function service(
   name: string,
   container: Partial<ContainerSpec> = {},
-  spec: Partial<ServiceSpec> = {},
-): Service {
+  spec: Partial<ServiceSpecJson> = {},
+): ServiceJson {
   return {
     ID: `id-${name}`,
     Version: { Index: 1 },
@@ -87,11 +82,11 @@ export const volumeMount = (name: string) => ({
   Mounts: [{ Type: 'volume', Source: name, Target: '/data' }],
 });
 
-export function volume(name: string, more: Partial<Volume> = {}): Volume {
+export function volume(name: string, more: Partial<VolumeJson> = {}): VolumeJson {
   return { Name: name, Driver: 'local', Labels: null, Options: null, ...more };
 }
 
-export function network(name: string, more: Partial<Network> = {}): Network {
+export function network(name: string, more: Partial<NetworkJson> = {}): NetworkJson {
   return {
     Id: `id-${name}`,
     Name: name,
@@ -105,9 +100,9 @@ export function network(name: string, more: Partial<Network> = {}): Network {
 
 export function container(
   name: string,
-  more: Partial<Container> = {},
-  hostConfig: Container['HostConfig'] = {},
-): Container {
+  more: Partial<ContainerInspectJson> = {},
+  hostConfig: ContainerInspectJson['HostConfig'] = {},
+): ContainerInspectJson {
   const id = `${name}-`.padEnd(64, '0');
   return {
     Id: id,
@@ -126,4 +121,4 @@ export const mounted = (name: string) => ({
   Mounts: [{ Type: 'volume', Name: name, Destination: '/data', RW: true }],
 });
 
-export const WEB: Image = { Id: 'sha256:web', RepoTags: ['web:1'], RepoDigests: [], Size: 5e6 };
+export const WEB: ImageJson = { Id: 'sha256:web', RepoTags: ['web:1'], RepoDigests: [], Size: 5e6 };

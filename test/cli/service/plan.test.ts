@@ -5,10 +5,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import anyTest, { type TestFn } from 'ava';
 import { Engine } from '../../../cli/engine/io/engine.ts';
-import type { TaskJson } from '../../../cli/engine/types.ts';
 import { plansOfDocker } from '../../../cli/service/io/docker-plan.ts';
 import { explainPlacement, placementText, plansOutput } from '../../../cli/service/placement.ts';
 import { dockerArguments, planOfSpec } from '../../../cli/service/plan.ts';
+import type { TaskJson } from '../../../shared/docker/api/swarm.ts';
 import { until } from '../../e2e/support/cluster.ts';
 import { EngineHost } from '../../support/engine-host.ts';
 

@@ -1,6 +1,6 @@
 import test from 'ava';
-import type { ServiceJson, TaskJson } from '../../../cli/engine/types.ts';
 import { serviceState } from '../../../cli/service/service-state.ts';
+import type { ServiceJson, TaskJson } from '../../../shared/docker/api/swarm.ts';
 
 const REPLICATED = { Replicated: { Replicas: 2 } };
 const JOB = { ReplicatedJob: { TotalCompletions: 1 } };

@@ -1,8 +1,8 @@
 import test from 'ava';
-import type { NodeJson, TaskJson } from '../../../cli/engine/types.ts';
 import { arrival, isContent, parseEnd } from '../../../cli/task/copy-ends.ts';
 import { parseForward } from '../../../cli/task/port-forward.ts';
 import { chooseTask, parseTaskReference } from '../../../cli/task/task-reference.ts';
+import type { NodeJson, TaskJson } from '../../../shared/docker/api/swarm.ts';
 
 const ID = 'a'.repeat(25);
 const nodes = ['h1', 'db.example'].map((Hostname, i) => ({

@@ -1,10 +1,11 @@
 // Moves a volume between two hosts of a cluster, using the real manager, relay and file tool.
+
 import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { Engine } from '../../../cli/engine/io/engine.ts';
-import type { NodeJson, TaskJson } from '../../../cli/engine/types.ts';
 import { type Move, moveVolume } from '../../../cli/volume/io/move-volume.ts';
+import type { NodeJson, TaskJson } from '../../../shared/docker/api/swarm.ts';
 import { containerConfig } from '../../support/container-config.ts';
 import { EngineHost } from '../../support/engine-host.ts';
 

@@ -5,8 +5,8 @@ import { noteText } from '../../../shared/compose/check.ts';
 import { differenceOf } from '../../../shared/compose/io/difference.ts';
 import { yamlText } from '../../../shared/compose/io/yaml.ts';
 import { planOf } from '../../../shared/compose/plan.ts';
-import type { ServiceSpec } from '../../../shared/compose/spec.ts';
 import { writeStack } from '../../../shared/compose/write-stack.ts';
+import type { ServiceSpecJson } from '../../../shared/docker/api/service-spec.ts';
 import { loadFiles, stackOf } from '../../support/compose.ts';
 
 const FILE = `
@@ -201,7 +201,7 @@ test('planOf() carries over what changed and leaves the rest of a live service a
       ContainerSpec: { Image: 'web:1', Env: ['A=1'], Isolation: 'x' },
     },
   };
-  const next = update?.kind === 'update' && update.change(live as ServiceSpec);
+  const next = update?.kind === 'update' && update.change(live as ServiceSpecJson);
   t.like(next, {
     Mode: { Replicated: { Replicas: 4 } },
     Autoscale: { kept: true },
@@ -414,7 +414,7 @@ test('any tmpfs is refused by its place, or stays the same when it is written an
   fc.assert(
     fc.property(fc.array(word, { maxLength: 4 }), (words) => {
       const line = JSON.stringify(`/t:${words.join(',')}`.replaceAll('$', '$$$$'));
-      let services: readonly ServiceSpec[];
+      let services: readonly ServiceSpecJson[];
       try {
         services = read(`services: {a: {image: a, tmpfs: ${line}}}`);
       } catch (error) {

@@ -1,0 +1,13 @@
+/** A JSON object with string values, such as labels or driver options. */
+export type StringMap = Readonly<Record<string, string>>;
+
+/** The fields that all Swarm objects have. An update must name the current `Version.Index`. */
+export type SwarmObjectJson = Readonly<{
+  ID: string;
+  Version: Readonly<{ Index: number }>;
+  CreatedAt?: string;
+  UpdatedAt?: string;
+}>;
+
+/** A log, volume or secret driver. */
+export type DriverJson = Readonly<{ Name?: string; Options?: StringMap }>;

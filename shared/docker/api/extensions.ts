@@ -1,0 +1,56 @@
+// The responses of the routes that Shoal adds to Docker's API.
+import type { StringMap } from './common.ts';
+
+export type AutoscalingJson = Readonly<{
+  ServiceID: string;
+  ServiceName: string;
+  Replicas: number;
+  ReadyTasks: number;
+  SetByHand: boolean;
+  /**
+   * `Settings` are the declared settings, and `Effective` adds the defaults. Both are absent if the service is not
+   * autoscaled.
+   */
+  Settings?: StringMap;
+  Effective?: StringMap;
+  Last?: ScaleRecordJson;
+  Records: readonly ScaleRecordJson[];
+}>;
+
+export type ScaleRecordJson = Readonly<{
+  At: string;
+  From: number;
+  To: number;
+  Reason: string;
+  Message: string;
+  Metrics: readonly ReadingJson[];
+  Proposed: number;
+  Stabilized: number;
+  Limited: number;
+  Held: boolean;
+  Replay?: Readonly<{ Again?: ScaleRecordJson; Differs: readonly string[] }>;
+}>;
+
+export type ReadingJson = Readonly<{
+  Name: string;
+  Value?: number;
+  Target: number;
+  Ratio?: number;
+  Counted: number;
+  Missing: number;
+  NotReady: number;
+  Proposal?: number;
+  Error?: string;
+}>;
+
+/** One finding in the response of `GET /doctor`. */
+export type FindingJson = Readonly<{ Check: string; Level: string; Text: string; Remedy: string }>;
+
+/** The current resource usage of a node, including processes that are not tasks. */
+export type NodeLoadJson = Readonly<{
+  NodeID: string;
+  /** Fraction of all CPUs in use. */
+  CPU: number;
+  /** Fraction of memory in use. */
+  Memory: number;
+}>;

@@ -1,0 +1,74 @@
+import type { DriverJson, StringMap, SwarmObjectJson } from './common.ts';
+import type { PortJson, ResourcesJson, ServiceSpecJson, TaskSpecJson } from './service-spec.ts';
+
+export type SwarmJson = Readonly<{ JoinTokens: Readonly<{ Worker: string; Manager: string }> }>;
+
+export type NodeJson = SwarmObjectJson &
+  Readonly<{
+    Spec: Readonly<{
+      Name?: string;
+      Role: string;
+      Availability: string;
+      Labels?: StringMap | null;
+    }>;
+    Description: Readonly<{
+      Hostname: string;
+      Resources?: ResourcesJson;
+      Platform?: Readonly<{ Architecture?: string; OS?: string }>;
+      Engine?: Readonly<{ EngineVersion?: string; Labels?: StringMap }>;
+    }>;
+    Status: Readonly<{
+      State: string;
+      Addr?: string;
+      Message?: string;
+      DiskPressure?: boolean;
+      OutwardOnly?: boolean;
+    }>;
+    ManagerStatus?: Readonly<{ Leader?: boolean; Reachability: string; Addr?: string }>;
+  }>;
+
+export type ServiceJson = SwarmObjectJson &
+  Readonly<{
+    Spec: ServiceSpecJson;
+    PreviousSpec?: ServiceSpecJson;
+    Endpoint?: Readonly<{ Ports?: readonly PortJson[] | null }>;
+    UpdateStatus?: Readonly<{ State?: string; Message?: string }>;
+    /** Run times of a job. `LastExecution` is set if it has run, and `NextExecution` if it has a schedule. */
+    JobStatus?: Readonly<{ LastExecution?: string; NextExecution?: string }>;
+    /** The reason why the service's addresses or ports could not be allocated. */
+    AllocationError?: string;
+    ServiceStatus?: Readonly<{
+      RunningTasks: number;
+      DesiredTasks: number;
+      CompletedTasks?: number;
+    }>;
+  }>;
+
+export type TaskJson = Readonly<{
+  ID: string;
+  /** Absent or empty for the network attachment of a standalone container. */
+  ServiceID?: string;
+  Slot?: number;
+  NodeID?: string;
+  Spec: TaskSpecJson;
+  DesiredState: string;
+  Status: Readonly<{
+    Timestamp: string;
+    State: string;
+    Message?: string;
+    Err?: string;
+    ContainerStatus?: Readonly<{ ContainerID?: string }>;
+  }>;
+}>;
+
+/** A secret or config. The API never returns the data of a secret. */
+export type FileJson = SwarmObjectJson &
+  Readonly<{
+    Spec: Readonly<{
+      Name: string;
+      Labels?: StringMap | null;
+      Data?: string;
+      Driver?: DriverJson | undefined;
+      Templating?: DriverJson;
+    }>;
+  }>;
