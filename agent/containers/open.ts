@@ -12,7 +12,7 @@ import { StartLimit } from '../host/process/start-limit.ts';
 import { IMAGES, TRUST } from '../image/open.ts';
 import type { HostAttachment, NamedNetworkChange } from '../network/bridge/types.ts';
 import { HOST_NETWORKS } from '../network/open.ts';
-import { HealthBook } from './common/health-book.ts';
+import { HealthStore } from './common/health-store.ts';
 import { imageUsers } from './common/image-users.ts';
 import { hostNameFiles } from './common/io/name-files.ts';
 import type { TaskDefaults } from './common/task-defaults.ts';
@@ -21,7 +21,7 @@ import { DiskReserve } from './disk/io/reserve.ts';
 import { stateDisks } from './disk/io/usage.ts';
 import { DiskMonitor } from './disk/monitor.ts';
 import type { PressureSettings } from './disk/pressure.ts';
-import { publishContainerLives, publishHealth } from './events/container-events.ts';
+import { publishHealth, publishLifecycleEvents } from './events/container-events.ts';
 import { eventedRuntime } from './events/evented-runtime.ts';
 import { type EventBus, LocalEventBus } from './events/events.ts';
 import { networkEvent } from './events/network-events.ts';
@@ -34,16 +34,16 @@ import { cgroupMounts } from './runtime/io/cgroup-files.ts';
 import { hostConfinement } from './runtime/io/confinement.ts';
 import { waitReady } from './runtime/io/containerd-daemon.ts';
 import { type ContainerdPathName, ContainerdProcess } from './runtime/io/containerd-process.ts';
-import { dockerFolderSource } from './runtime/io/docker-folder.ts';
+import { dockerDataRootSource } from './runtime/io/docker-data-root.ts';
 import { engineSocketSource } from './runtime/io/engine-socket.ts';
 import { limitFacts } from './runtime/io/host.ts';
-import { isGoingDown } from './runtime/io/systemd.ts';
+import { isShuttingDown } from './runtime/io/systemd.ts';
 import { ContainerdRuntime } from './runtime/runtime.ts';
 import { shimGroups } from './runtime/shim-group.ts';
 import type { ContainerConfig } from './runtime/types.ts';
 import { HostConnections } from './standalone/connections.ts';
 import { StandaloneContainers } from './standalone/containers.ts';
-import { HalfDoneFiles } from './standalone/io/half-done.ts';
+import { PendingOperationFiles } from './standalone/io/pending-operations.ts';
 import { Lifecycle } from './standalone/lifecycle.ts';
 import { LocalVolumes } from './volume/io/local-volumes.ts';
 import { kernelMounter } from './volume/io/mounter.ts';
@@ -55,7 +55,7 @@ export const CONTAINERD_PROCESS = token<ContainerdProcess>('ContainerdProcess');
 export const DISK = token<DiskMonitor>('Disk');
 export const EVENTS = token<EventBus>('Events');
 export const FILES = token<ContainerFiles>('Files');
-export const HEALTH = token<HealthBook>('Health');
+export const HEALTH = token<HealthStore>('Health');
 export const RUNTIME = token<ContainerdRuntime>('Runtime');
 export const STANDALONE =
   token<Readonly<{ standalone: StandaloneContainers; lifecycle: Lifecycle }>>('Standalone');
@@ -130,7 +130,7 @@ export function openContainers(context: Context, ports: ContainersPorts) {
     followRuntime(): void {
       const runtime = resolve(RUNTIME);
       lifetime.background(
-        publishContainerLives({ runtime, events: resolve(EVENTS) }, signal),
+        publishLifecycleEvents({ runtime, events: resolve(EVENTS) }, signal),
         'cannot publish container events',
       );
       lifetime.background(
@@ -188,12 +188,12 @@ async function startRuntime(context: Context, ports: ContainersPorts): Promise<R
   await runtime.open(starting);
   limit.end();
   lifetime.defer(async () => {
-    const isSystemShutdown = await isGoingDown();
+    const isSystemShutdown = await isShuttingDown();
     await resolve(LOG_FORWARDERS).close();
     await runtime.close();
     if (!isSystemShutdown) return;
     log.info('stopping all containers, because the system is shutting down');
-    await runtime.endAll();
+    await runtime.stopAll();
   });
   return { containerdVersion, isColdStart: !isRunning };
 }
@@ -230,7 +230,7 @@ function registerRuntime({ flags, paths, log }: Context): void {
       logFollower: resolve(LOG_FORWARDERS),
       dockerRoot: paths.stateDir,
       bindSource: (bind) =>
-        engineSocketSource(dockerFolderSource(bind, { own: paths.stateDir }), {
+        engineSocketSource(dockerDataRootSource(bind, { own: paths.stateDir }), {
           own: paths.apiSocket,
           kept: paths.keptSocket,
         }),
@@ -244,7 +244,7 @@ function registerRuntime({ flags, paths, log }: Context): void {
   });
   provide(HEALTH, () => {
     const deps = { runtime: resolve(RUNTIME), events: resolve(EVENTS), log };
-    return new HealthBook((id, status) => void publishHealth(deps, id, status));
+    return new HealthStore((id, status) => void publishHealth(deps, id, status));
   });
 }
 
@@ -336,7 +336,7 @@ function registerStandalone({ flags, paths, log }: Context): void {
       volumes: resolve(VOLUMES),
       volumeClaims: resolve(VOLUME_CLAIMS),
       networks: resolve(HOST_NETWORKS),
-      halfDone: new HalfDoneFiles(paths.pendingOperations),
+      halfDone: new PendingOperationFiles(paths.pendingOperations),
       events,
       host: async () => ({
         hostname: flags.hostname,

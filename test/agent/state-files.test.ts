@@ -6,10 +6,10 @@ import test, { type ExecutionContext } from 'ava';
 import type { CacheEntry } from '../../agent/builder/solver/cache-table.ts';
 import { CacheFiles } from '../../agent/builder/solver/io/cache-files.ts';
 import { assignmentFile } from '../../agent/cluster/task/io/assignment-file.ts';
-import { readPlace } from '../../agent/containers/log-drivers/io/place-file.ts';
-import { ContainerFolders } from '../../agent/containers/runtime/io/container-folder.ts';
-import { decodeLife, NEW_LIFE } from '../../agent/containers/runtime/record.ts';
-import { HalfDoneFiles } from '../../agent/containers/standalone/io/half-done.ts';
+import { readPosition } from '../../agent/containers/log-drivers/io/position-file.ts';
+import { ContainerDirectories } from '../../agent/containers/runtime/io/container-directories.ts';
+import { decodeStatus, INITIAL_STATUS } from '../../agent/containers/runtime/record.ts';
+import { PendingOperationFiles } from '../../agent/containers/standalone/io/pending-operations.ts';
 import { SignatureFiles } from '../../agent/image/trust/io/signature-files.ts';
 import { definitionFile } from '../../agent/network/bridge/io/definition-file.ts';
 import type { HostNetwork } from '../../agent/network/bridge/types.ts';
@@ -105,26 +105,26 @@ test('a damaged record of the build cache is dropped', async (t) => {
 
 test('damaged files of a container count as missing', (t) => {
   const folder = directory(t);
-  for (const content of damagedVersions(JSON.stringify({ ...NEW_LIFE, exitCode: 3 }))) {
-    t.deepEqual(decodeLife(content), NEW_LIFE);
+  for (const content of damagedVersions(JSON.stringify({ ...INITIAL_STATUS, exitCode: 3 }))) {
+    t.deepEqual(decodeStatus(content), INITIAL_STATUS);
   }
   for (const content of damagedVersions('{"inode":1,"offset":2,"at":""}')) {
     writeFileSync(join(folder, 'log-sent.json'), content);
-    t.is(readPlace(folder), undefined);
+    t.is(readPosition(folder), undefined);
   }
-  const notes = new HalfDoneFiles(join(folder, 'notes'));
+  const notes = new PendingOperationFiles(join(folder, 'notes'));
   for (const content of damagedVersions('["volume"]')) {
     writeFileSync(join(folder, 'notes', 'id'), content);
-    t.like(notes.left(), [{ id: 'id', volumes: { length: 0 } }]);
+    t.like(notes.leftovers(), [{ id: 'id', volumes: { length: 0 } }]);
   }
 });
 
 test("a container's name files are restored if they are empty or missing, and otherwise kept", (t) => {
   const root = directory(t);
-  const folders = new ContainerFolders(join(root, 'state'), join(root, 'run'));
+  const folders = new ContainerDirectories(join(root, 'state'), join(root, 'run'));
   const config = containerConfig('', { hostname: 'web', hosts: 'hosts', resolvConf: 'servers' });
   const { hostname, hosts, resolvConf } = folders.paths(config);
-  folders.make(config, []);
+  folders.create(config, []);
   rmSync(hostname);
   writeFileSync(hosts, '');
   writeFileSync(resolvConf, 'edited');

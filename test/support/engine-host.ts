@@ -34,7 +34,7 @@ import { volumeRoutes, volumeRoutesOfNodes } from '../../agent/api/relay/volume-
 import { FetchedContexts } from '../../agent/builder/context/io/fetched-contexts.ts';
 import { spdxDocument } from '../../agent/builder/sbom/spdx.ts';
 import type { Inventory } from '../../agent/builder/sbom/types.ts';
-import { HealthBook } from '../../agent/containers/common/health-book.ts';
+import { HealthStore } from '../../agent/containers/common/health-store.ts';
 import { VolumeClaims } from '../../agent/containers/common/volume-claims.ts';
 import { DiskMonitor } from '../../agent/containers/disk/monitor.ts';
 import type { DiskUsage } from '../../agent/containers/disk/pressure.ts';
@@ -44,7 +44,7 @@ import { networkEvent } from '../../agent/containers/events/network-events.ts';
 import { volumeEvent } from '../../agent/containers/events/volume-events.ts';
 import { ContainerFiles } from '../../agent/containers/files/container-files.ts';
 import { StandaloneContainers } from '../../agent/containers/standalone/containers.ts';
-import { HalfDoneFiles } from '../../agent/containers/standalone/io/half-done.ts';
+import { PendingOperationFiles } from '../../agent/containers/standalone/io/pending-operations.ts';
 import { Lifecycle } from '../../agent/containers/standalone/lifecycle.ts';
 import { LocalVolumes } from '../../agent/containers/volume/io/local-volumes.ts';
 import { kernelMounter } from '../../agent/containers/volume/io/mounter.ts';
@@ -191,7 +191,7 @@ export class EngineHost {
   readonly #stop = new AbortController();
   #managerGone = new AbortController();
   readonly #running: Promise<unknown>[] = [];
-  readonly health = new HealthBook();
+  readonly health = new HealthStore();
   /** Calls the API directly, without a socket. */
   readonly dispatch: Dispatch;
   readonly #server: EngineServer;
@@ -260,7 +260,7 @@ export class EngineHost {
       volumes,
       volumeClaims: this.volumeClaims,
       networks: this.networks,
-      halfDone: new HalfDoneFiles(join(folder, 'half-done')),
+      halfDone: new PendingOperationFiles(join(folder, 'half-done')),
       events: this.events,
       host: async () => OPTIONS_HOST,
       clock: systemClock,
@@ -301,7 +301,7 @@ export class EngineHost {
       files: new ContainerFiles({
         runtime: this.runtime,
         tool: new FileTool('/missing'),
-        layers: { folders: async () => [], user: async () => ({ uid: 0, gid: 0 }) },
+        layers: { directories: async () => [], user: async () => ({ uid: 0, gid: 0 }) },
       }),
       builder: this.builder,
       contexts,

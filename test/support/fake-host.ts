@@ -282,7 +282,7 @@ export class FakeRuntime implements Runtime {
     };
   }
 
-  folderOf(id: string): string {
+  directoryOf(id: string): string {
     return `/state/${id}`;
   }
 

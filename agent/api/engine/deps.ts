@@ -7,7 +7,7 @@ import type { Random } from '../../../shared/random.ts';
 import type { Contexts } from '../../builder/context/types.ts';
 import type { ImagePackages } from '../../builder/sbom/io/image-packages.ts';
 import type { Builder } from '../../builder/types.ts';
-import type { HealthBook } from '../../containers/common/health-book.ts';
+import type { HealthStore } from '../../containers/common/health-store.ts';
 import type { VolumeClaims } from '../../containers/common/volume-claims.ts';
 import type { DiskMonitor } from '../../containers/disk/monitor.ts';
 import type { EventBus } from '../../containers/events/events.ts';
@@ -58,7 +58,7 @@ export type EngineDeps = Readonly<{
   /** Networks local to this host. They are available with or without a cluster. */
   networks: HostNetworks;
   /** Health status of local containers that have a health check. */
-  health: Pick<HealthBook, 'of'>;
+  health: Pick<HealthStore, 'get'>;
   /** Builds images. Undefined if this host cannot build. */
   builder?: Builder;
   contexts: Contexts;

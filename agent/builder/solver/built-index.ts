@@ -1,5 +1,5 @@
 import type { Clock } from '../../../shared/clock.ts';
-import type { RestingRoots } from '../../containers/runtime/io/container-root.ts';
+import type { StoppedRoots } from '../../containers/runtime/io/container-root.ts';
 import type { OciMount } from '../../containers/runtime/oci.ts';
 import { manifestLabels } from '../../image/gc-labels.ts';
 import type { ContainerdImages } from '../../image/images.ts';
@@ -30,7 +30,7 @@ export type BuiltIndexDeps = Readonly<{
     name: string,
     signal: AbortSignal,
   ) => Promise<object>;
-  roots: RestingRoots;
+  roots: StoppedRoots;
   clock: Clock;
 }>;
 
@@ -141,7 +141,8 @@ export class BuiltIndex implements Built {
       [part, ...rest]: readonly BuiltImage[],
       shown: readonly OciMount[],
     ): Promise<T> => {
-      if (part === undefined) return roots.show([viewOf([])], shown, { id, readOnly: true }, use);
+      if (part === undefined)
+        return roots.withMounted([viewOf([])], shown, { id, readOnly: true }, use);
       const destination = `/${part.platform.replaceAll('/', '_')}`;
       return part.withRoot((source) =>
         show(rest, [...shown, { type: 'bind', source, destination, options: ['rbind', 'ro'] }]),

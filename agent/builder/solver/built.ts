@@ -1,7 +1,7 @@
 import type { Clock } from '../../../shared/clock.ts';
 import { ShoalError } from '../../../shared/errors.ts';
 import { Limiter } from '../../../shared/limiter.ts';
-import type { RestingRoots } from '../../containers/runtime/io/container-root.ts';
+import type { StoppedRoots } from '../../containers/runtime/io/container-root.ts';
 import type { ContainerdImages } from '../../image/images.ts';
 import type { ContentStore } from '../../image/io/content.ts';
 import { sha256 } from '../../image/io/digest.ts';
@@ -33,7 +33,7 @@ export type BuiltDeps = Readonly<{
   layers: ImageLayers;
   cache: StepCache;
   snapshots: BuildSnapshots;
-  roots: RestingRoots;
+  roots: StoppedRoots;
   platform: Platform;
   clock: Clock;
 }>;
@@ -177,7 +177,7 @@ export class BuiltImage implements Built {
     const snapshot = cache.byId(this.files.id)?.snapshot ?? this.files.snapshot;
     const view = viewOf(await snapshots.directories(snapshot));
     const id = `built-${clockId(this.#deps.clock)}`;
-    return roots.show([view], [], { id, readOnly: true }, use);
+    return roots.withMounted([view], [], { id, readOnly: true }, use);
   }
 
   close(): Promise<void> {

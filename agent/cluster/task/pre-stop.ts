@@ -3,7 +3,7 @@ import { nsToMs } from '../../../shared/docker/units.ts';
 import type { Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { Log } from '../../../shared/log.ts';
 import { preStopOf } from '../../../shared/model/service/rollout-labels.ts';
-import { runInside } from '../../containers/common/run-inside.ts';
+import { execInContainer } from '../../containers/common/exec-in-container.ts';
 import type { Stop } from '../../containers/common/stop-container.ts';
 import type { Runtime } from '../../containers/runtime/types.ts';
 
@@ -26,7 +26,7 @@ export async function runPreStop(
   const graceMs = grace === undefined ? GRACE_MS : nsToMs(grace);
   const startedAtMs = deps.clock.monotonicMs();
   const over = new AbortController();
-  const ran = runInside(
+  const ran = execInContainer(
     deps,
     containerId,
     command,

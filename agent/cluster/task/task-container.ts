@@ -3,7 +3,7 @@ import { type Clock, sleep } from '../../../shared/clock.ts';
 import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
 import type { Config, PortConfig, Secret, Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { Log } from '../../../shared/log.ts';
-import type { HealthBook } from '../../containers/common/health-book.ts';
+import type { HealthStore } from '../../containers/common/health-store.ts';
 import type { HostNameFiles } from '../../containers/common/name-files.ts';
 import {
   type AnonymousVolumes,
@@ -47,7 +47,7 @@ export type TaskContainerDeps = Readonly<{
   hostNetworks: WiringDeps['hostNetworks'];
   volumes: VolumeSource;
   volumeClaims: VolumeClaims;
-  health: HealthBook;
+  health: HealthStore;
   host: HostFacts;
   hostNames(): Promise<HostNameFiles>;
   secret(id: string): Secret | undefined;
@@ -170,7 +170,7 @@ export class TaskContainer {
         this.#retry(() => deps.runtime.create(config, image, contents, signal), note),
       );
     } finally {
-      deps.volumeClaims.end(id);
+      deps.volumeClaims.release(id);
       steps.end();
     }
   }

@@ -5,7 +5,7 @@ import type { Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { Log } from '../../../shared/log.ts';
 import { within } from '../../../shared/within.ts';
 import { monitorHealth } from '../../containers/common/health.ts';
-import type { HealthBook } from '../../containers/common/health-book.ts';
+import type { HealthStore } from '../../containers/common/health-store.ts';
 import { type Outcome, stopContainer } from '../../containers/common/stop-container.ts';
 import { withImageHealthcheck } from '../../containers/runtime/image-defaults.ts';
 import type { Runtime } from '../../containers/runtime/types.ts';
@@ -20,7 +20,7 @@ import type { Progress, Result } from './state-machine.ts';
 export type TaskProcessDeps = Readonly<{
   runtime: Runtime;
   images: Images;
-  health: HealthBook;
+  health: HealthStore;
   openPorts: OpenPorts;
   hasUnread: HasUnread;
   ownTables: Pick<OwnTables, 'caughtUp'>;

@@ -2,8 +2,8 @@ import { type Clock, sleep } from '../../../shared/clock.ts';
 import { nsToMs } from '../../../shared/docker/units.ts';
 import type { Healthcheck } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { Runtime } from '../runtime/types.ts';
-import type { HealthBook } from './health-book.ts';
-import { runInside } from './run-inside.ts';
+import { execInContainer } from './exec-in-container.ts';
+import type { HealthStore } from './health-store.ts';
 
 export type Health = Readonly<{ healthy: boolean; output: string }>;
 
@@ -66,7 +66,7 @@ export async function* monitorHealth(options: {
   /** Resolves when the container is ready or the signal aborts. */
   up: () => Promise<void>;
   goesOn?: boolean;
-  book: HealthBook;
+  book: HealthStore;
   signal: AbortSignal;
 }): AsyncGenerator<Health> {
   const { clock, signal, book, containerId } = options;
@@ -84,7 +84,7 @@ export async function* monitorHealth(options: {
     const waitMs = isStarting(state, check, clock.monotonicMs())
       ? nsToMs(check.startIntervalNs) || START_INTERVAL_MS
       : nsToMs(check.intervalNs) || INTERVAL_MS;
-    if (!(await sleptWell(clock, waitMs, signal))) return;
+    if (!(await sleepUnlessAborted(clock, waitMs, signal))) return;
     if ((await options.runtime.get(containerId))?.state.status === 'paused') continue;
     const startedAtMs = clock.now();
     const probe = await runProbe(
@@ -99,7 +99,7 @@ export async function* monitorHealth(options: {
     const next = afterProbe(state, probe, check, clock.monotonicMs());
     state = next.state;
     const { exitCode, output } = probe;
-    book.note(
+    book.record(
       containerId,
       { startedAtMs, endedAtMs: clock.now(), exitCode, output },
       { status: statusOf(state), failingStreak: state.failures },
@@ -122,7 +122,11 @@ function commandOf(test: readonly string[]): readonly string[] | undefined {
   return undefined;
 }
 
-async function sleptWell(clock: Clock, delayMs: number, signal: AbortSignal): Promise<boolean> {
+async function sleepUnlessAborted(
+  clock: Clock,
+  delayMs: number,
+  signal: AbortSignal,
+): Promise<boolean> {
   try {
     await sleep(clock, delayMs, signal);
     return true;
@@ -141,7 +145,7 @@ async function runProbe(
   signal: AbortSignal,
 ): Promise<Probe> {
   const limits = { timeoutMs, outputBytes: OUTPUT_BYTES };
-  const ran = await runInside({ runtime, clock }, containerId, cmd, limits, signal);
+  const ran = await execInContainer({ runtime, clock }, containerId, cmd, limits, signal);
   if (ran.kind === 'failed') return { ok: false, output: ran.message, exitCode: -1 };
   if (ran.kind === 'late') {
     const output = `Health check exceeded timeout (${timeoutMs} ms)`;

@@ -11,13 +11,13 @@ export async function removeWithVolumes(
   { runtime, volumes }: { runtime: Pick<Runtime, 'list' | 'remove'>; volumes: AnonymousVolumes },
   id: string,
 ): Promise<void> {
-  const names = volumesOfOne(await runtime.list(), id);
+  const names = exclusiveVolumes(await runtime.list(), id);
   await runtime.remove(id, { force: true });
   if (names.length > 0) await volumes.removeAnonymous(names);
 }
 
 /** Returns the volumes that only this container uses. This excludes volumes shared through `--volumes-from`. */
-export function volumesOfOne(containers: readonly Container[], id: string): string[] {
+export function exclusiveVolumes(containers: readonly Container[], id: string): string[] {
   const volumesOf = ({ config }: Container) =>
     config.mounts.flatMap((mount) => (mount.type === 'volume' ? [mount.name] : []));
   const own = containers.filter(({ config }) => config.id === id).flatMap(volumesOf);

@@ -74,7 +74,7 @@ export function checkTemplates({ name, labels, task }: ServiceSpec): void {
 }
 
 /** Looks up the secrets and configs assigned to this node by id. */
-export type HeldFiles = Readonly<{
+export type AssignedFiles = Readonly<{
   secret: (id: string) => Secret | undefined;
   config: (id: string) => Config | undefined;
 }>;
@@ -83,25 +83,25 @@ export type HeldFiles = Readonly<{
 export type FileContent = Readonly<{ data: Uint8Array; isSecret: boolean }>;
 
 /** Returns the contents of a task's secrets followed by its configs, in spec order. */
-export function fileContents(task: Task, host: HostFacts, held: HeldFiles): FileContent[] {
+export function fileContents(task: Task, host: HostFacts, held: AssignedFiles): FileContent[] {
   const { secrets = [], configs = [] } = task.spec?.container ?? {};
   return [
     ...secrets.map(({ secretId, secretName }) =>
-      filled('secret', secretName, held.secret(secretId), task, host, held),
+      expanded('secret', secretName, held.secret(secretId), task, host, held),
     ),
     ...configs.map(({ configId, configName }) =>
-      filled('config', configName, held.config(configId), task, host, held),
+      expanded('config', configName, held.config(configId), task, host, held),
     ),
   ];
 }
 
-function filled(
+function expanded(
   kind: 'secret' | 'config',
   name: string,
   file: Secret | Config | undefined,
   task: Task,
   host: HostFacts,
-  held: HeldFiles,
+  held: AssignedFiles,
 ): FileContent {
   const { data, templating = '' } = specOf(kind, name, file);
   if (templating === '') return { data, isSecret: kind === 'secret' };
@@ -141,7 +141,7 @@ export function specOf(
 function functionsOf(
   task: Task,
   context: Fields,
-  held: HeldFiles,
+  held: AssignedFiles,
   usesSecret: () => void,
 ): Functions {
   const { env = [], secrets = [], configs = [] } = task.spec?.container ?? {};

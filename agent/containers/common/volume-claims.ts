@@ -8,7 +8,7 @@ export class VolumeClaims {
   }
 
   /** Releases a container's claims after its creation has succeeded or failed. */
-  end(containerId: string): void {
+  release(containerId: string): void {
     this.#byContainer.delete(containerId);
   }
 

@@ -48,7 +48,7 @@ export async function publishHealth(
  * Publishes container start and exit events until the signal aborts. They come from the runtime, which is the only
  * source of their correct order.
  */
-export async function publishContainerLives(
+export async function publishLifecycleEvents(
   { runtime, events }: Readonly<{ runtime: Pick<Runtime, 'events'>; events: EventBus }>,
   signal: AbortSignal,
 ): Promise<void> {

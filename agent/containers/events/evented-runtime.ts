@@ -4,7 +4,7 @@ import type { EventBus } from './events.ts';
 
 /**
  * Wraps the runtime that tasks use so that container operations publish events. Start and exit events come from
- * `publishContainerLives`.
+ * `publishLifecycleEvents`.
  */
 export function eventedRuntime(runtime: Runtime, events: EventBus): Runtime {
   const tell = async (id: string, action: string, extra: Readonly<Record<string, string>> = {}) => {
@@ -50,7 +50,7 @@ export function eventedRuntime(runtime: Runtime, events: EventBus): Runtime {
     logs: (id, query, signal) => runtime.logs(id, query, signal),
     stats: (id) => runtime.stats(id),
     writtenBytes: (id) => runtime.writtenBytes(id),
-    folderOf: (id) => runtime.folderOf(id),
+    directoryOf: (id) => runtime.directoryOf(id),
     processes: (id) => runtime.processes(id),
   };
 }

@@ -29,7 +29,7 @@ export interface EventBus {
 }
 
 /** Number of past events to keep. Docker keeps 256. */
-const KEPT_EVENTS = 1024;
+const MAX_PAST_EVENTS = 1024;
 
 export class LocalEventBus implements EventBus {
   readonly #clock: Clock;
@@ -46,7 +46,7 @@ export class LocalEventBus implements EventBus {
     this.#lastNs = stamped.atNs;
     this.#ring.push(stamped);
     // Shifting 1024 references is cheap enough that a real ring buffer is not worth the complexity.
-    if (this.#ring.length > KEPT_EVENTS) this.#ring.shift();
+    if (this.#ring.length > MAX_PAST_EVENTS) this.#ring.shift();
     for (const listener of this.#listeners) listener(stamped);
   }
 

@@ -11,7 +11,7 @@ import { type PathStat, parsePathStat } from './path-stat.ts';
 export type ContainerFilesOptions = Readonly<{
   runtime: Pick<Runtime, 'get' | 'withRoot'>;
   tool: FileTool;
-  layers: Pick<ContainerLayers, 'folders' | 'user'>;
+  layers: Pick<ContainerLayers, 'directories' | 'user'>;
 }>;
 
 /** Options for extracting an archive. */
@@ -85,7 +85,7 @@ export class ContainerFiles {
 
   /** Returns the container's changes relative to its image, with parents before their children. */
   async changes(id: string, signal: AbortSignal): Promise<Change[]> {
-    const folders = await this.#layers.folders(id);
+    const folders = await this.#layers.directories(id);
     return parseChanges((await this.#tool.read(['changes', ...folders], signal)).toString());
   }
 

@@ -7,8 +7,8 @@ import type { Random } from '../../../shared/random.ts';
 import { BLOCK_BYTES } from '../runtime/io/log-file.ts';
 import type { ContainerConfig, LogLine } from '../runtime/types.ts';
 import type { Destination } from './io/destination.ts';
-import { type LogPlace, LogTail } from './io/log-tail.ts';
-import { readPlace, writePlace } from './io/place-file.ts';
+import { type LogPosition, LogTail } from './io/log-tail.ts';
+import { readPosition, writePosition } from './io/position-file.ts';
 import { LineParts } from './line-parts.ts';
 
 export type ForwarderOptions = Readonly<{
@@ -24,10 +24,10 @@ const POLL_MAX_MS = 1_000;
 const SAVE_EVERY_MS = 1_000;
 const RETRY = { firstMs: 200, lastMs: 15_000 };
 /**
- * How long to retry the last lines of a removed container. STOP_MS is the limit for all containers at daemon shutdown.
+ * How long to retry the last lines of a removed container. STOP_TIMEOUT_MS is the limit for all containers at daemon shutdown.
  */
-const REMOVED_MS = 60_000;
-const STOP_MS = 3_000;
+const REMOVED_GRACE_MS = 60_000;
+const STOP_TIMEOUT_MS = 3_000;
 
 /** Forwards container logs to external receivers. After any interruption, it resumes from the saved position. */
 export class LogForwarders {
@@ -70,47 +70,47 @@ export class LogForwarders {
     await forwarder?.release();
   }
 
-  /** Stops all forwarders, waiting up to STOP_MS. Unsent lines are sent after the daemon restarts. */
+  /** Stops all forwarders, waiting up to STOP_TIMEOUT_MS. Unsent lines are sent after the daemon restarts. */
   async close(): Promise<void> {
     for (const forwarder of this.#all.values()) forwarder.stop();
     this.#all.clear();
-    await Promise.race([Promise.all(this.#running), sleep(this.#options.clock, STOP_MS)]);
+    await Promise.race([Promise.all(this.#running), sleep(this.#options.clock, STOP_TIMEOUT_MS)]);
   }
 }
 
 class Forwarder {
   readonly #config: ContainerConfig;
-  readonly #folder: string;
+  readonly #directory: string;
   readonly #options: ForwarderOptions;
   readonly #tail: LogTail;
   readonly #parts: LineParts;
   /** Maximum backlog in non-blocking mode, beyond which lines are dropped. */
   readonly #bufferBytes: number | undefined;
   /** The position up to which the log has been sent. */
-  #place: LogPlace | undefined;
-  #readTo: LogPlace | undefined;
+  #position: LogPosition | undefined;
+  #readTo: LogPosition | undefined;
   #isSaved = true;
   #cannotSave = false;
   #savedAtMs = 0;
   #removedAtMs: number | undefined;
   #isStopped = false;
-  #isOver = false;
+  #isFinished = false;
   #wake = new AbortController();
 
   constructor(config: ContainerConfig, folder: string, options: ForwarderOptions) {
     this.#config = config;
-    this.#folder = folder;
+    this.#directory = folder;
     this.#options = options;
-    this.#place = readPlace(folder);
-    this.#readTo = this.#place;
+    this.#position = readPosition(folder);
+    this.#readTo = this.#position;
     this.#parts = new LineParts(options.random);
-    this.#tail = new LogTail(`${folder}/logs`, this.#place);
+    this.#tail = new LogTail(`${folder}/logs`, this.#position);
     const { logOptions = {} } = config;
     this.#bufferBytes = logOptions.mode === 'non-blocking' ? logBufferBytes(logOptions) : undefined;
   }
 
   async release(): Promise<void> {
-    if (this.#isOver) return;
+    if (this.#isFinished) return;
     await this.#tail.open().catch((error: unknown) => {
       const why = { container: this.#config.id, error: messageOf(error) };
       this.#options.log.warn('failed to read the remaining logs of a removed container', why);
@@ -130,7 +130,7 @@ class Forwarder {
       destination = await this.#options.destination(this.#config);
       await this.#forward(destination);
     } finally {
-      this.#isOver = true;
+      this.#isFinished = true;
       this.#save();
       destination?.transport.close?.();
       await this.#tail.close();
@@ -146,7 +146,7 @@ class Forwarder {
       if (next === 'failed') return;
       if (next !== undefined) {
         [pollMs, quietMs] = [POLL_MIN_MS, 0];
-        if (await this.#pass(to, next.lines, next.place)) continue;
+        if (await this.#sendBatch(to, next.lines, next.place)) continue;
         return;
       }
       if (isLast) break;
@@ -160,7 +160,11 @@ class Forwarder {
   }
 
   /** Sends the lines of one read. Returns false if the forwarder gave up. */
-  async #pass(to: Destination, lines: readonly LogLine[], place: LogPlace): Promise<boolean> {
+  async #sendBatch(
+    to: Destination,
+    lines: readonly LogLine[],
+    place: LogPosition,
+  ): Promise<boolean> {
     const events = to.joiner?.push(lines) ?? lines.map((line) => this.#parts.mark(line));
     if (!(await this.#send(to, events))) return false;
     // Keep the saved position before a buffered event so that a crash does not lose it. If an earlier event was
@@ -183,8 +187,8 @@ class Forwarder {
     return isSent;
   }
 
-  #advance(place: LogPlace | undefined): void {
-    this.#place = place;
+  #advance(place: LogPosition | undefined): void {
+    this.#position = place;
     this.#isSaved = false;
     if (this.#options.clock.monotonicMs() - this.#savedAtMs >= SAVE_EVERY_MS) this.#save();
   }
@@ -203,7 +207,7 @@ class Forwarder {
       } catch (error) {
         const why = { ...about, error: messageOf(error) };
         if (failures === 1) log.warn('failed to read container log, retrying', why);
-        if (this.#isStopped || this.#isTooLate()) return 'failed';
+        if (this.#isStopped || this.#isExpired()) return 'failed';
         // Close the files so that the next read reopens them, unless the container has been removed.
         if (this.#removedAtMs === undefined) await this.#tail.close();
         await this.#pause(backoffMs(failures, RETRY, random));
@@ -212,9 +216,9 @@ class Forwarder {
   }
 
   /** Reports whether the container was removed so long ago that its last lines should be dropped. */
-  #isTooLate(): boolean {
+  #isExpired(): boolean {
     const removed = this.#removedAtMs;
-    return removed !== undefined && this.#options.clock.monotonicMs() - removed > REMOVED_MS;
+    return removed !== undefined && this.#options.clock.monotonicMs() - removed > REMOVED_GRACE_MS;
   }
 
   /**
@@ -234,7 +238,7 @@ class Forwarder {
         const why = { ...about, error: messageOf(error) };
         if (failures === 1) log.warn('failed to forward container log, retrying', why);
         if (this.#isStopped) return false;
-        if (this.#isTooLate()) {
+        if (this.#isExpired()) {
           log.warn('dropped the unsent logs of a removed container', why);
           return false;
         }
@@ -258,10 +262,10 @@ class Forwarder {
    * duplicates.
    */
   #save(): void {
-    if (this.#isSaved || this.#place === undefined) return;
+    if (this.#isSaved || this.#position === undefined) return;
     this.#savedAtMs = this.#options.clock.monotonicMs();
     try {
-      writePlace(this.#folder, this.#place);
+      writePosition(this.#directory, this.#position);
       this.#isSaved = true;
       this.#cannotSave = false;
     } catch (error) {

@@ -5,7 +5,7 @@ import type { Origin } from './origin.ts';
 
 /** Maximum payload of one chunk, chosen to avoid IP fragmentation. Docker uses the same size. */
 const CHUNK_BYTES = 1_420 - 12;
-const MOST_CHUNKS = 128;
+const MAX_CHUNKS = 128;
 const END = Uint8Array.of(0);
 
 export type GelfOptions = Readonly<{
@@ -52,7 +52,7 @@ export function gelfEncoder(origin: Origin, { transport, compress, random }: Gel
 function chunksOf(message: Uint8Array, random: Random): Uint8Array[] {
   if (message.length <= CHUNK_BYTES) return [message];
   const count = Math.ceil(message.length / CHUNK_BYTES);
-  if (count > MOST_CHUNKS) return []; // GELF allows no more chunks. A 16 KiB line never reaches this limit.
+  if (count > MAX_CHUNKS) return []; // GELF allows no more chunks. A 16 KiB line never reaches this limit.
   const id = Uint8Array.from({ length: 8 }, () => Math.floor(random.next() * 256));
   return Array.from({ length: count }, (_, index) => {
     const part = message.subarray(index * CHUNK_BYTES, (index + 1) * CHUNK_BYTES);

@@ -27,7 +27,7 @@ type CdiEdits = Readonly<{
 }>;
 
 /** Directories that the CDI standard defines for specification files. Later directories take precedence. */
-export const CDI_FOLDERS: readonly string[] = ['/etc/cdi', '/var/run/cdi'];
+export const CDI_DIRS: readonly string[] = ['/etc/cdi', '/var/run/cdi'];
 
 /** Device kinds for `--gpus`. The first kind that the host has is used. */
 const GPU_KINDS = ['nvidia.com/gpu', 'amd.com/gpu'];

@@ -13,7 +13,7 @@ export type CgroupLimits = Readonly<{
 }>;
 
 /** Extends `CgroupLimits` with limits that `GET /info` does not report. */
-export type CgroupAbilities = CgroupLimits &
+export type CgroupSupport = CgroupLimits &
   Readonly<{
     MemoryReservation: boolean;
     MemorySwappiness: boolean;
@@ -29,14 +29,14 @@ export type LimitFacts = Readonly<{
   cgroupVersion: 1 | 2;
   /** Whether systemd manages the cgroup tree, so that containers can be placed in its slices. */
   hasSlices: boolean;
-  abilities: CgroupAbilities;
+  abilities: CgroupSupport;
   /** Available CPUs and NUMA nodes in the kernel's list format, such as `0-3`. */
   processors: string;
   memoryNodes: string;
 }>;
 
 /** Read access to the cgroup file system, used to detect supported limits. */
-export interface CgroupLook {
+export interface CgroupProbe {
   exists(path: string): boolean;
   /** Returns the contents of the root's cgroup.controllers file (v2 only). */
   controllers(root: string): string;
@@ -48,7 +48,7 @@ export interface CgroupLook {
  * Detects the supported limits. On v2, a controller provides all of its limits. On v1, the kernel may be built without
  * some of them.
  */
-export function cgroupLimits(mounts: CgroupMounts, look: CgroupLook): CgroupLimits {
+export function cgroupLimits(mounts: CgroupMounts, look: CgroupProbe): CgroupLimits {
   if (mounts.version === 2) {
     const { root } = mounts;
     const controllers = new Set(look.controllers(root).split(/\s+/));
@@ -80,7 +80,7 @@ export function cgroupLimits(mounts: CgroupMounts, look: CgroupLook): CgroupLimi
   };
 }
 
-export function cgroupAbilities(mounts: CgroupMounts, look: CgroupLook): CgroupAbilities {
+export function cgroupSupport(mounts: CgroupMounts, look: CgroupProbe): CgroupSupport {
   const limits = cgroupLimits(mounts, look);
   if (mounts.version === 2) {
     const hasIo = look.controllers(mounts.root).split(/\s+/).includes('io');

@@ -1,10 +1,10 @@
 import type { Mount } from '../../../shared/gen/containerd/types.ts';
 import { Limiter } from '../../../shared/limiter.ts';
 import type { Attachment } from './io/attachment.ts';
-import { type LifeRecord, NEW_LIFE, restingState } from './record.ts';
-import type { ContainerConfig, ContainerEnd, ContainerState } from './types.ts';
+import { INITIAL_STATUS, type StatusRecord, stoppedState } from './record.ts';
+import type { ContainerConfig, ContainerExit, ContainerState } from './types.ts';
 
-type Waiter = Readonly<{ resolve: (end: ContainerEnd) => void; reject: (error: unknown) => void }>;
+type Waiter = Readonly<{ resolve: (end: ContainerExit) => void; reject: (error: unknown) => void }>;
 
 /** In-memory state of one container. All changes run inside `serial`, one at a time. */
 export class Entry {
@@ -14,7 +14,7 @@ export class Entry {
   /** Containers with the same value share a shim. */
   shimGroup: string | undefined;
   readonly serial = new Limiter(1);
-  life: LifeRecord;
+  life: StatusRecord;
   state: ContainerState;
   /**
    * Root file system mounts, cached when the snapshot is created so that the first start does not have to fetch them.
@@ -44,11 +44,11 @@ export class Entry {
   removing = false;
   readonly #waiters = new Set<Waiter>();
 
-  constructor(config: ContainerConfig, life: LifeRecord, cgroup: string) {
+  constructor(config: ContainerConfig, life: StatusRecord, cgroup: string) {
     this.config = config;
     this.cgroup = cgroup;
     this.life = life;
-    this.state = restingState(life);
+    this.state = stoppedState(life);
   }
 
   get alive(): boolean {
@@ -60,10 +60,10 @@ export class Entry {
     return this.life.startedAtMs > 0 && this.life.finishedAtMs === 0;
   }
 
-  began(pid: number, startedAtMs: number, paused = false): void {
+  markStarted(pid: number, startedAtMs: number, paused = false): void {
     // As in Docker, inspect keeps showing when the previous run ended.
     const { finishedAtMs } = this.life;
-    this.life = { ...NEW_LIFE, startedAtMs };
+    this.life = { ...INITIAL_STATUS, startedAtMs };
     this.state = { ...this.life, finishedAtMs, status: paused ? 'paused' : 'running', pid };
     this.wasKilled = false;
     this.taskLeft = true;
@@ -75,9 +75,9 @@ export class Entry {
     if (this.alive) this.state = { ...this.state, status: isPaused ? 'paused' : 'running' };
   }
 
-  ended(life: LifeRecord): void {
+  markExited(life: StatusRecord): void {
     this.life = life;
-    this.state = { ...restingState(life), status: 'exited' };
+    this.state = { ...stoppedState(life), status: 'exited' };
     const end = this.end();
     for (const waiter of this.#waiters) waiter.resolve(end);
     this.#waiters.clear();
@@ -85,28 +85,28 @@ export class Entry {
 
   failedToStart(error: string, exitCode: number): void {
     this.life = { ...this.life, error, exitCode };
-    this.state = restingState(this.life);
+    this.state = stoppedState(this.life);
   }
 
-  gone(error: unknown): void {
+  markRemoved(error: unknown): void {
     for (const waiter of this.#waiters) waiter.reject(error);
     this.#waiters.clear();
-    this.endWaiting();
+    this.closeWaitingClients();
   }
 
   /** Closes the clients that are waiting for a start, because there will be no output for them. */
-  endWaiting(): void {
+  closeWaitingClients(): void {
     for (const client of this.waiting) client.end();
     this.waiting.clear();
   }
 
-  end(): ContainerEnd {
+  end(): ContainerExit {
     const { exitCode, oomKilled, finishedAtMs, error } = this.life;
     return { exitCode, oomKilled, atMs: finishedAtMs, ...(error !== '' && { error }) };
   }
 
   /** Resolves the next time the container exits. */
-  nextEnd(signal: AbortSignal): Promise<ContainerEnd> {
+  nextExit(signal: AbortSignal): Promise<ContainerExit> {
     return new Promise((resolve, reject) => {
       if (signal.aborted) {
         reject(signal.reason);

@@ -9,12 +9,12 @@ import type { Fifos } from './io/fifos.ts';
 import { type FileLimits, fileLimits, restoreHardLimit, withSoftLimit } from './io/file-limits.ts';
 import { runningUserFiles } from './io/user-files.ts';
 import type { OciProcess } from './oci.ts';
-import { refusalText } from './refusal.ts';
 import type { ShimEndpoint } from './shim-endpoint.ts';
 import { execProcess } from './spec.ts';
+import { startErrorMessage } from './start-errors.ts';
 import type { ExecConfig, ExecProcess } from './types.ts';
 
-export type ExecParts = Readonly<{
+export type ExecDeps = Readonly<{
   client: ContainerdClient;
   store: ContainerStore;
   fifos: Fifos;
@@ -24,23 +24,23 @@ export type ExecParts = Readonly<{
 }>;
 
 /** Maximum number of cached runs. Health checks and users tend to exec into the same containers repeatedly. */
-const MAX_KEPT = 32;
+const MAX_CACHED = 32;
 
 /** The init process spec and the shim endpoint of one run of a container. */
 type Run = Readonly<{ pid: number; process: OciProcess; shim: ShimEndpoint }>;
 
 /** Starts exec processes in running containers. */
 export class Execs {
-  readonly #parts: ExecParts;
+  readonly #deps: ExecDeps;
   /** Cached runs by container ID. */
   readonly #runs = new Map<string, Run>();
 
-  constructor(parts: ExecParts) {
-    this.#parts = parts;
+  constructor(parts: ExecDeps) {
+    this.#deps = parts;
   }
 
   async start(entry: Entry, exec: ExecConfig, signal: AbortSignal): Promise<ExecProcess> {
-    const { client, store, fifos, capabilities } = this.#parts;
+    const { client, store, fifos, capabilities } = this.#deps;
     const { id } = entry.config;
     const { pid } = entry.state;
     const { process: first, shim } = await this.#run(id, pid);
@@ -69,21 +69,25 @@ export class Execs {
       if (!isShoalError(error, 'internal') || !/OCI runtime exec failed/.test(error.message)) {
         throw error;
       }
-      throw new ShoalError('invalid-argument', refusalText(error.message, exec.cmd[0] ?? ''), {
-        cause: error,
-      });
+      throw new ShoalError(
+        'invalid-argument',
+        startErrorMessage(error.message, exec.cmd[0] ?? ''),
+        {
+          cause: error,
+        },
+      );
     }
   }
 
   async #run(id: string, pid: number): Promise<Run> {
     const kept = this.#runs.get(id);
     if (kept?.pid === pid) return kept;
-    const { store } = this.#parts;
+    const { store } = this.#deps;
     const run = { pid, process: await store.firstProcess(id), shim: store.shimOf(id) };
     this.#runs.delete(id);
     this.#runs.set(id, run);
     const [oldest] = this.#runs.keys();
-    if (this.#runs.size > MAX_KEPT && oldest !== undefined) this.#runs.delete(oldest);
+    if (this.#runs.size > MAX_CACHED && oldest !== undefined) this.#runs.delete(oldest);
     return run;
   }
 
@@ -92,7 +96,7 @@ export class Execs {
       await restoreHardLimit(pid, limits);
     } catch (error) {
       // Log at debug level, because this repeats for every health check on a host that is not allowed to raise limits.
-      this.#parts.log.debug('failed to raise the open file limit of an exec process', {
+      this.#deps.log.debug('failed to raise the open file limit of an exec process', {
         pid,
         error: messageOf(error),
       });

@@ -3,7 +3,7 @@ import type { ImageConfig } from '../../image/types.ts';
 import type { ContainerConfig } from './types.ts';
 
 /** Container settings that default to the image's values. */
-type Open = Pick<
+type Defaultable = Pick<
   ContainerConfig,
   'entrypoint' | 'cmd' | 'env' | 'workingDir' | 'user' | 'labels' | 'stopSignal'
 >;
@@ -12,7 +12,7 @@ type Open = Pick<
  * Fills unset container settings from the image, like `docker create`. Overriding the entrypoint also discards the
  * image's command. Callers apply this once, when they build a `ContainerConfig`.
  */
-export function withImageDefaults(config: Open, image: ImageConfig): Open {
+export function withImageDefaults(config: Defaultable, image: ImageConfig): Defaultable {
   const ownEntrypoint = config.entrypoint.length > 0;
   return {
     entrypoint: ownEntrypoint ? config.entrypoint : image.entrypoint,

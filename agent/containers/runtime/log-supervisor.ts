@@ -3,13 +3,13 @@ import { type Clock, sleep } from '../../../shared/clock.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import type { Log } from '../../../shared/log.ts';
 import { within } from '../../../shared/within.ts';
-import type { ContainerFolders } from './io/container-folder.ts';
+import type { ContainerDirectories } from './io/container-directories.ts';
 import { ContainerPipes } from './io/container-pipes.ts';
 import type { LogHelper } from './io/log-helper.ts';
 import { watchLogHelper } from './io/log-helper-watch.ts';
 
 export type LogSupervisorDeps = Readonly<{
-  folders: ContainerFolders;
+  folders: ContainerDirectories;
   logHelper: LogHelper;
   clock: Clock;
   log: Log;
@@ -18,8 +18,8 @@ export type LogSupervisorDeps = Readonly<{
 type Supervision = { stop: AbortController; keepsStdin: boolean; pipes?: ContainerPipes };
 
 /** Maximum time for which a stalled helper delays a container's start. */
-const GREETING_WITHIN_MS = 2_000;
-const RESTART_PAUSES = { firstMs: 50, lastMs: 5_000 };
+const GREETING_TIMEOUT_MS = 2_000;
+const RESTART_BACKOFF = { firstMs: 50, lastMs: 5_000 };
 /** Maximum number of consecutive restarts. The count is reset when a helper has run for `STABLE_MS`. */
 const MAX_RESTARTS = 10;
 const STABLE_MS = 60_000;
@@ -55,7 +55,7 @@ export class LogSupervisor {
         held.resolve();
         if (this.#supervised.get(id) === supervision) this.#supervised.delete(id);
       });
-    await within(clock, GREETING_WITHIN_MS, held.promise);
+    await within(clock, GREETING_TIMEOUT_MS, held.promise);
   }
 
   /** Call this before a client attaches that closes the container's stdin when it is done. */
@@ -75,7 +75,7 @@ export class LogSupervisor {
   async #run(id: string, supervision: Supervision, onHeld: () => void): Promise<void> {
     const { folders, log } = this.#deps;
     const { signal } = supervision.stop;
-    const watch = watchLogHelper(folders.folder(id));
+    const watch = watchLogHelper(folders.directory(id));
     signal.addEventListener('abort', watch.close, { once: true });
     try {
       const helper = await watch.process;
@@ -102,7 +102,7 @@ export class LogSupervisor {
     const { logHelper, clock, log } = this.#deps;
     for (let restarts = 1; restarts <= MAX_RESTARTS; restarts++) {
       log.warn('container log helper exited, restarting the helper', { id, restarts });
-      if (restarts > 1) await sleep(clock, doubledMs(restarts - 1, RESTART_PAUSES), signal);
+      if (restarts > 1) await sleep(clock, doubledMs(restarts - 1, RESTART_BACKOFF), signal);
       const startedMs = clock.now();
       const code = await pipes.runHelper(logHelper.path, signal).catch((error) => {
         signal.throwIfAborted();

@@ -33,7 +33,7 @@ export function logTimeMs(at: string): number {
 }
 
 /** Matches a line against a query. `after` means that this line and all later ones are past the query's end time. */
-export function judgeLine(line: LogLine, query: LogQuery): 'show' | 'skip' | 'after' {
+export function matchLine(line: LogLine, query: LogQuery): 'show' | 'skip' | 'after' {
   if (query.sinceMs > 0 || query.untilMs > 0) {
     const atMs = logTimeMs(line.at);
     if (query.untilMs > 0 && atMs > query.untilMs) return 'after';
@@ -46,8 +46,8 @@ export function judgeLine(line: LogLine, query: LogQuery): 'show' | 'skip' | 'af
  * Splits chunks into lines and buffers an incomplete line until the next chunk. Returned lines may share memory with
  * the chunks.
  */
-export class LineCutter {
-  #held: Uint8Array = new Uint8Array();
+export class LineSplitter {
+  #pending: Uint8Array = new Uint8Array();
 
   push(chunk: Uint8Array): Uint8Array[] {
     const lines: Uint8Array[] = [];
@@ -56,19 +56,20 @@ export class LineCutter {
       const end = chunk.indexOf(NEWLINE, from);
       if (end < 0) break;
       const piece = chunk.subarray(from, end);
-      lines.push(this.#held.length === 0 ? piece : join(this.#held, piece));
-      this.#held = new Uint8Array();
+      lines.push(this.#pending.length === 0 ? piece : join(this.#pending, piece));
+      this.#pending = new Uint8Array();
       from = end + 1;
     }
     const rest = chunk.subarray(from);
-    if (this.#held.length + rest.length <= MAX_LINE_BYTES) this.#held = join(this.#held, rest);
-    else this.#held = new Uint8Array();
+    if (this.#pending.length + rest.length <= MAX_LINE_BYTES)
+      this.#pending = join(this.#pending, rest);
+    else this.#pending = new Uint8Array();
     return lines;
   }
 
   /** Discards the buffered incomplete line. Call this when its file has ended. */
   reset(): void {
-    this.#held = new Uint8Array();
+    this.#pending = new Uint8Array();
   }
 }
 

@@ -25,7 +25,7 @@ const READ_ONLY = 'ro';
  */
 export function mounts(config: ContainerConfig, paths: BoundPaths): OciMount[] {
   const own = [
-    ...config.mounts.flatMap((mount) => ownMount(mount) ?? []),
+    ...config.mounts.flatMap((mount) => toOciMount(mount) ?? []),
     ...config.files.map((file, index) => bind(paths.files[index] ?? '', file.target, true)),
     ...(paths.init === undefined ? [] : [bind(paths.init.source, paths.init.target, true)]),
   ];
@@ -90,7 +90,7 @@ function defaultMounts(config: ContainerConfig, sharedMemory: string | undefined
 /**
  * Converts a container mount to an OCI mount. Returns undefined for an image mount that is not mounted on the host yet.
  */
-function ownMount(mount: ContainerMount): OciMount | undefined {
+function toOciMount(mount: ContainerMount): OciMount | undefined {
   switch (mount.type) {
     case 'bind': {
       const propagation = mount.propagation || 'rprivate';

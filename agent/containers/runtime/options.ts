@@ -20,12 +20,12 @@ export type ContainerSecurity = Readonly<{
 export type ContainerDefaults = Readonly<{ noNewPrivileges?: boolean; shmBytes?: number }>;
 
 /** The namespace of another container, identified by its ID. */
-type OfContainer = `container:${string}`;
+type ContainerNamespaceRef = `container:${string}`;
 
 export type ContainerNamespaces = Readonly<{
-  pid?: 'host' | OfContainer;
+  pid?: 'host' | ContainerNamespaceRef;
   /** With `none`, the container has no /dev/shm. With `shareable`, other containers can join its IPC namespace. */
-  ipc?: 'private' | 'none' | 'shareable' | 'host' | OfContainer;
+  ipc?: 'private' | 'none' | 'shareable' | 'host' | ContainerNamespaceRef;
   uts?: 'host';
   cgroup?: 'host' | 'private';
 }>;

@@ -1,6 +1,6 @@
 import { parseJson } from '../../../shared/json-fields.ts';
 import { isBoolean, isNumber, isString, objectWith, optional } from '../../../shared/json-shape.ts';
-import { cgroupPath } from './cgroup-place.ts';
+import { cgroupPath } from './cgroup-location.ts';
 import type { ContainerConfig, ContainerMount, ContainerState } from './types.ts';
 
 /** Name of the extension in containerd's container record that stores the `ContainerConfig`. */
@@ -8,7 +8,7 @@ export const CONFIG_EXTENSION = 'shoal.config';
 export const CONFIG_TYPE = 'shoal/container-config/v1';
 
 /** Start and exit status of a container. Shoal stores it in a file, because containerd discards it with the task. */
-export type LifeRecord = Readonly<{
+export type StatusRecord = Readonly<{
   startedAtMs: number;
   finishedAtMs: number;
   exitCode: number;
@@ -16,7 +16,7 @@ export type LifeRecord = Readonly<{
   error: string;
 }>;
 
-export const NEW_LIFE: LifeRecord = {
+export const INITIAL_STATUS: StatusRecord = {
   startedAtMs: 0,
   finishedAtMs: 0,
   exitCode: 0,
@@ -25,7 +25,7 @@ export const NEW_LIFE: LifeRecord = {
 };
 
 /** Reports whether a container's files must survive a power loss. A container of `docker run --rm` is removed after one. */
-export function outlivesReboot(config: ContainerConfig): boolean {
+export function survivesReboot(config: ContainerConfig): boolean {
   return config.standalone?.autoRemove !== true;
 }
 
@@ -68,7 +68,7 @@ export function cgroupIn(spec: Uint8Array | undefined): string | undefined {
   return path === undefined ? undefined : cgroupPath(path);
 }
 
-const LIFE = objectWith({
+const STATUS_SCHEMA = objectWith({
   startedAtMs: optional(isNumber),
   finishedAtMs: optional(isNumber),
   exitCode: optional(isNumber),
@@ -77,13 +77,15 @@ const LIFE = objectWith({
 });
 
 /** A container whose record is missing or damaged counts as never started. */
-export function decodeLife(text: string | undefined): LifeRecord {
+export function decodeStatus(text: string | undefined): StatusRecord {
   const life = parseJson(text ?? '{}');
-  return LIFE(life) ? { ...NEW_LIFE, ...(life as Partial<LifeRecord>) } : NEW_LIFE;
+  return STATUS_SCHEMA(life)
+    ? { ...INITIAL_STATUS, ...(life as Partial<StatusRecord>) }
+    : INITIAL_STATUS;
 }
 
 /** Returns the state of a container that has no task, because it has exited or was never started. */
-export function restingState(life: LifeRecord): ContainerState {
+export function stoppedState(life: StatusRecord): ContainerState {
   return { ...life, status: life.startedAtMs > 0 ? 'exited' : 'created', pid: 0 };
 }
 

@@ -8,21 +8,21 @@ import { layerFolders, syncLayer } from '../../host/containerd/io/snapshot-files
 import { FileTool } from '../../host/file-tool/io/file-tool.ts';
 import { signalMember } from '../../host/process/io/processes.ts';
 import type { Image } from '../../image/types.ts';
-import { cgroupPlace } from './cgroup-place.ts';
+import { cgroupLocation } from './cgroup-location.ts';
 import { Entry } from './entry.ts';
 import { Execs } from './execs.ts';
 import { CgroupFiles, cgroupMounts } from './io/cgroup-files.ts';
-import { ApparmorHost, openToContainers, selinuxHost } from './io/confinement.ts';
-import { ContainerFolders } from './io/container-folder.ts';
-import { RestingRoots, withRunningRoot } from './io/container-root.ts';
+import { ApparmorHost, labelForContainers, selinuxHost } from './io/confinement.ts';
+import { ContainerDirectories } from './io/container-directories.ts';
+import { StoppedRoots, withRunningRoot } from './io/container-root.ts';
 import { ContainerStore } from './io/container-store.ts';
-import { linkLayerRecords } from './io/docker-folder.ts';
+import { linkLayerRecords } from './io/docker-data-root.ts';
 import { Fifos } from './io/fifos.ts';
 import { coreCount, hostFacts } from './io/host.ts';
 import { ImageMounts } from './io/image-mounts.ts';
 import { LogHelper } from './io/log-helper.ts';
 import { chooseOciRuntime } from './io/oci-runtime.ts';
-import { labelledMounts } from './io/root-folder.ts';
+import { labelledMounts } from './io/root-marker.ts';
 import { SharedMemory } from './io/shared-memory.ts';
 import { Subpaths } from './io/subpaths.ts';
 import { ImageUserFiles } from './io/user-files.ts';
@@ -33,9 +33,9 @@ import { LogSupervisor } from './log-supervisor.ts';
 import { mounts } from './mounts.ts';
 import { isSpecifiedAtStart } from './namespaces.ts';
 import type { ContainerDefaults } from './options.ts';
-import { NEW_LIFE, outlivesReboot } from './record.ts';
+import { INITIAL_STATUS, survivesReboot } from './record.ts';
 import type { HostFacts } from './spec.ts';
-import { Specifier } from './specifier.ts';
+import { SpecBuilder } from './spec-builder.ts';
 import { Starter } from './starter.ts';
 import { ContainerStreams } from './streams.ts';
 import { ContainerTable } from './table.ts';
@@ -44,7 +44,7 @@ import type {
   Container,
   ContainerChange,
   ContainerConfig,
-  ContainerEnd,
+  ContainerExit,
   ContainerMount,
   ContainerResources,
   ContainerStats,
@@ -56,7 +56,7 @@ import type {
   Runtime,
   RuntimeEvent,
   StreamChoice,
-  VolumeHolder,
+  VolumeMounter,
 } from './types.ts';
 
 export type RuntimeOptions = Readonly<{
@@ -101,7 +101,7 @@ export type RuntimeOptions = Readonly<{
   /** Returns the host path to mount for a bind mount. Defaults to the mount's source. */
   bindSource?: (bind: Extract<ContainerMount, { type: 'bind' }>) => string;
   /** Mounts volumes on demand. If undefined, volumes are treated as plain directories. */
-  volumes?: VolumeHolder;
+  volumes?: VolumeMounter;
   logFollower?: LogFollower;
   /**
    * Maximum number of concurrent starts. Defaults to two per core, because in measurements more only slowed each start.
@@ -128,15 +128,15 @@ export class ContainerdRuntime implements Runtime {
   readonly ociRuntime: string;
   readonly #options: RuntimeOptions;
   readonly #host: Omit<HostFacts, 'apparmorProfile' | 'cgroupParent' | 'processOf'>;
-  readonly #specifier: Specifier;
+  readonly #specBuilder: SpecBuilder;
   readonly #sharedMemory: SharedMemory;
   readonly #imageMounts: ImageMounts;
   readonly #store: ContainerStore;
-  readonly #folders: ContainerFolders;
+  readonly #directories: ContainerDirectories;
   readonly #cgroups: CgroupFiles;
   readonly #volumeContents: VolumeContents;
   readonly #subpaths: Subpaths;
-  readonly #restingRoots: RestingRoots;
+  readonly #stoppedRoots: StoppedRoots;
   readonly #starts: Limiter;
   readonly #table: ContainerTable;
   readonly #streams: ContainerStreams;
@@ -151,12 +151,12 @@ export class ContainerdRuntime implements Runtime {
     const selinux = selinuxHost(options.log);
     this.#host = hostFacts(hierarchies, { ...options, selinux });
     this.#cgroups = new CgroupFiles(hierarchies);
-    this.#folders = new ContainerFolders(stateDir, runDir);
-    if (options.dockerRoot) linkLayerRecords(options.dockerRoot, this.#folders.folder(''));
+    this.#directories = new ContainerDirectories(stateDir, runDir);
+    if (options.dockerRoot) linkLayerRecords(options.dockerRoot, this.#directories.directory(''));
     if (selinux !== undefined)
-      openToContainers(
+      labelForContainers(
         selinux,
-        [...this.#folders.roots, ...(options.sharedFolders ?? [])],
+        [...this.#directories.roots, ...(options.sharedFolders ?? [])],
         options.log,
       );
     const fifos = new Fifos(`${runDir}/fifos`);
@@ -175,10 +175,10 @@ export class ContainerdRuntime implements Runtime {
     const users = new ImageUserFiles(client, snapshotter);
     this.#sharedMemory = new SharedMemory(`${runDir}/shm`);
     this.#imageMounts = new ImageMounts(client, snapshotter, `${runDir}/images`);
-    this.#specifier = new Specifier({
+    this.#specBuilder = new SpecBuilder({
       host: this.#host,
       apparmor: new ApparmorHost(options.log),
-      folders: this.#folders,
+      folders: this.#directories,
       users,
       sharedMemory: this.#sharedMemory,
       defaults: options.defaults ?? {},
@@ -186,13 +186,13 @@ export class ContainerdRuntime implements Runtime {
     });
     this.#volumeContents = new VolumeContents(`${runDir}/image-view`, options.fileToolPath);
     this.#subpaths = new Subpaths(`${runDir}/subpaths`);
-    this.#restingRoots = new RestingRoots(`${runDir}/roots`, fileTool);
+    this.#stoppedRoots = new StoppedRoots(`${runDir}/roots`, fileTool);
     const width = options.startConcurrency ?? STARTS_PER_CORE * coreCount();
     this.#starts = new Limiter(width);
     this.#table = new ContainerTable({
       client,
       store: this.#store,
-      folders: this.#folders,
+      folders: this.#directories,
       cgroups: this.#cgroups,
       cgroupOf: (id) => this.#newCgroup({ id }),
       width,
@@ -200,7 +200,7 @@ export class ContainerdRuntime implements Runtime {
       log: options.log,
     });
     this.#logSupervisor = new LogSupervisor({
-      folders: this.#folders,
+      folders: this.#directories,
       logHelper,
       clock: options.clock,
       log: options.log,
@@ -208,7 +208,7 @@ export class ContainerdRuntime implements Runtime {
     this.#streams = new ContainerStreams({
       table: this.#table,
       store: this.#store,
-      folders: this.#folders,
+      folders: this.#directories,
       fifos,
       logHelper,
       logSupervisor: this.#logSupervisor,
@@ -218,10 +218,10 @@ export class ContainerdRuntime implements Runtime {
     this.#starter = new Starter({
       table: this.#table,
       store: this.#store,
-      folders: this.#folders,
+      folders: this.#directories,
       streams: this.#streams,
       logSupervisor: this.#logSupervisor,
-      specifier: this.#specifier,
+      specifier: this.#specBuilder,
       sharedMemory: this.#sharedMemory,
       imageMounts: this.#imageMounts,
       subpaths: this.#subpaths,
@@ -266,12 +266,12 @@ export class ContainerdRuntime implements Runtime {
    * Stops all containers with their stop signals when the host shuts down. Call this after `close`, so that the exits
    * are not recorded. At the next start, the containers then count as lost in a reboot rather than as completed.
    */
-  async endAll(): Promise<void> {
+  async stopAll(): Promise<void> {
     const running = this.#table.all().filter(({ alive }) => alive);
     await Promise.all(
       running.map(async ({ config: { id, stopSignal, stopGraceMs } }) => {
         await this.#store.kill(id, signalNumber(stopSignal) ?? SIGTERM);
-        if (!(await this.#store.ends(id, stopGraceMs))) await this.#store.kill(id, SIGKILL);
+        if (!(await this.#store.waitForExit(id, stopGraceMs))) await this.#store.kill(id, SIGKILL);
       }),
     );
   }
@@ -288,20 +288,23 @@ export class ContainerdRuntime implements Runtime {
       throw new ShoalError('already-exists', `container ${id} already exists`);
     }
     const cgroup = this.#newCgroup(config);
-    const entry = new Entry(config, NEW_LIFE, cgroup);
+    const entry = new Entry(config, INITIAL_STATUS, cgroup);
     this.#table.add(entry);
     await entry.serial.run(async () => {
       let release: (() => Promise<void>) | undefined;
       try {
-        release = await this.#options.volumes?.hold(config);
+        release = await this.#options.volumes?.acquire(config);
         const processOf = (other: string) => this.#table.need(other).state.pid;
         const bound = this.#withBoundSources(config);
-        this.#folders.make(config, files);
-        const spec = await this.#specifier.specify(entry, bound, processOf);
+        this.#directories.create(config, files);
+        const spec = await this.#specBuilder.build(entry, bound, processOf);
         entry.mounts = await this.#store.create(config, spec, this.#streams.runtimeFor(config));
-        await this.#volumeContents.fill(entry.mounts, config.mounts);
-        if (outlivesReboot(config)) {
-          await Promise.all([this.#folders.sync(config), syncLayer(layerFolders(entry.mounts)[0])]);
+        await this.#volumeContents.populate(entry.mounts, config.mounts);
+        if (survivesReboot(config)) {
+          await Promise.all([
+            this.#directories.sync(config),
+            syncLayer(layerFolders(entry.mounts)[0]),
+          ]);
         }
         entry.isSpecified = !isSpecifiedAtStart(config);
         signal.throwIfAborted();
@@ -324,7 +327,7 @@ export class ContainerdRuntime implements Runtime {
     change?: ContainerChange,
   ): Promise<{ pid: number; startedAtMs: number }> {
     const entry = this.#table.need(id);
-    const release = await this.#options.volumes?.hold(entry.config);
+    const release = await this.#options.volumes?.acquire(entry.config);
     try {
       return await entry.serial.run(() =>
         this.#starts.run(() => {
@@ -361,10 +364,10 @@ export class ContainerdRuntime implements Runtime {
             `cannot remove container "${entry.config.name}": container is running: stop the container before removing or force remove`,
           );
         }
-        await this.#killForGood(entry);
+        await this.#forceKill(entry);
       }
       // Retry if the container was started while this removal was queued.
-      if (await entry.serial.run(() => this.#removeResting(entry))) return;
+      if (await entry.serial.run(() => this.#removeStopped(entry))) return;
     }
   }
 
@@ -377,9 +380,9 @@ export class ContainerdRuntime implements Runtime {
     return entry && { config: entry.config, state: entry.state };
   }
 
-  async wait(id: string, signal: AbortSignal): Promise<ContainerEnd> {
+  async wait(id: string, signal: AbortSignal): Promise<ContainerExit> {
     const entry = this.#table.need(id);
-    return entry.state.status === 'exited' ? entry.end() : entry.nextEnd(signal);
+    return entry.state.status === 'exited' ? entry.end() : entry.nextExit(signal);
   }
 
   events(signal: AbortSignal): AsyncIterable<RuntimeEvent> {
@@ -410,7 +413,7 @@ export class ContainerdRuntime implements Runtime {
       } catch (error) {
         // The process may have exited before its exit event arrived. Report that the container is not running.
         if (isShoalError(error, 'unavailable')) throw error;
-        await this.#store.ends(id, EXIT_NOTICE_MS);
+        await this.#store.waitForExit(id, EXIT_NOTICE_MS);
         await this.#table.refresh(entry);
         this.#table.running(id);
         throw error;
@@ -456,9 +459,9 @@ export class ContainerdRuntime implements Runtime {
       if (entry.alive) return withRunningRoot(entry.state.pid, use);
       // The caller may change /etc/passwd or /etc/group.
       entry.isSpecified = false;
-      const release = await this.#options.volumes?.hold(entry.config);
+      const release = await this.#options.volumes?.acquire(entry.config);
       try {
-        return await this.#withRestingRoot(entry, use);
+        return await this.#withStoppedRoot(entry, use);
       } finally {
         await release?.();
       }
@@ -480,8 +483,8 @@ export class ContainerdRuntime implements Runtime {
     return this.#table.get(id)?.cgroup;
   }
 
-  folderOf(id: string): string {
-    return this.#folders.folder(id);
+  directoryOf(id: string): string {
+    return this.#directories.directory(id);
   }
 
   async writtenBytes(id: string): Promise<number> {
@@ -502,26 +505,26 @@ export class ContainerdRuntime implements Runtime {
   #change(entry: Entry, change: ContainerChange): void {
     const config = { ...entry.config, ...change };
     if (change.hosts !== undefined) {
-      this.#folders.restore(config);
-      this.#folders.writeNames(config);
+      this.#directories.restore(config);
+      this.#directories.writeNames(config);
     } else if (change.resolvConf !== undefined) {
-      this.#folders.replaceResolvConf(entry.config, change.resolvConf);
+      this.#directories.replaceResolvConf(entry.config, change.resolvConf);
     }
     entry.isSpecified = false;
     entry.config = config;
   }
 
-  async #withRestingRoot<T>(entry: Entry, use: (root: string) => Promise<T>): Promise<T> {
+  async #withStoppedRoot<T>(entry: Entry, use: (root: string) => Promise<T>): Promise<T> {
     const { config } = entry;
-    const held = await this.#subpaths.hold(config);
+    const held = await this.#subpaths.pin(config);
     try {
       entry.mounts ??= await this.#store.mounts(config);
-      this.#folders.restore(config);
+      this.#directories.restore(config);
       const bound = this.#withBoundSources({ ...config, mounts: held.mounts });
-      const paths = { ...this.#folders.paths(bound), init: undefined };
+      const paths = { ...this.#directories.paths(bound), init: undefined };
       const binds = mounts(bound, paths).filter(({ type }) => type === 'bind');
       const root = labelledMounts(entry.mounts, this.#host.selinux, bound);
-      return await this.#restingRoots.show(root, binds, config, use);
+      return await this.#stoppedRoots.withMounted(root, binds, config, use);
     } finally {
       await held.release();
     }
@@ -534,7 +537,7 @@ export class ContainerdRuntime implements Runtime {
     if (!signalMember(entry.state.pid, id, signal)) await this.#store.kill(id, signal);
   }
 
-  async #killForGood(entry: Entry): Promise<void> {
+  async #forceKill(entry: Entry): Promise<void> {
     entry.removing = true;
     const { id } = entry.config;
     const timeout = new AbortController();
@@ -543,7 +546,7 @@ export class ContainerdRuntime implements Runtime {
         new ShoalError('deadline-exceeded', `container ${id} did not exit after being killed`),
       ),
     );
-    const end = entry.nextEnd(timeout.signal);
+    const end = entry.nextExit(timeout.signal);
     end.catch(() => undefined);
     try {
       await this.#signal(entry, SIGKILL);
@@ -555,7 +558,7 @@ export class ContainerdRuntime implements Runtime {
     }
   }
 
-  async #removeResting(entry: Entry): Promise<boolean> {
+  async #removeStopped(entry: Entry): Promise<boolean> {
     if (entry.alive) return false;
     if (!this.#table.holds(entry)) return true;
     entry.removing = true;
@@ -563,7 +566,7 @@ export class ContainerdRuntime implements Runtime {
     await this.#discard(entry);
     this.#table.drop(entry);
     // A container that never ran had no exit event to trigger the unmounting of its volumes.
-    if (entry.config.mounts.length > 0) await this.#options.volumes?.settle();
+    if (entry.config.mounts.length > 0) await this.#options.volumes?.unmountUnused();
     return true;
   }
 
@@ -573,7 +576,7 @@ export class ContainerdRuntime implements Runtime {
   async #discard(entry: Entry): Promise<void> {
     const { id } = entry.config;
     await this.#options.logFollower?.release(id);
-    await this.#folders.remove(id);
+    await this.#directories.remove(id);
     await this.#sharedMemory.remove(id);
     await this.#imageMounts.remove(id);
     if (!entry.isClean) {
@@ -584,7 +587,7 @@ export class ContainerdRuntime implements Runtime {
   }
 
   #followLog(config: ContainerConfig): void {
-    this.#options.logFollower?.follow(config, this.#folders.folder(config.id));
+    this.#options.logFollower?.follow(config, this.#directories.directory(config.id));
   }
 
   #withBoundSources(config: ContainerConfig): ContainerConfig {
@@ -598,6 +601,6 @@ export class ContainerdRuntime implements Runtime {
   }
 
   #newCgroup(config: Pick<ContainerConfig, 'id' | 'cgroupParent'>): string {
-    return cgroupPlace(config, this.#options.cgroupParent()).path;
+    return cgroupLocation(config, this.#options.cgroupParent()).path;
   }
 }

@@ -29,7 +29,7 @@ export function parseSeccomp(
   const { defaultAction, syscalls = [], archMap = [], architectures = [] } = profile;
   if (!defaultAction && syscalls.length === 0) return undefined;
   if (architectures.length > 0 && archMap.length > 0) {
-    throw refused(
+    throw invalidProfile(
       "both 'architectures' and 'archMap' are specified in the seccomp profile, use either 'architectures' or 'archMap'",
     );
   }
@@ -61,7 +61,7 @@ export function parseSeccomp(
         : [mapped.architecture, ...(mapped.subArchitectures ?? [])],
     syscalls: syscalls.filter(applies).map(({ name, names = [], action, errnoRet, args }) => {
       if (name && names.length > 0) {
-        throw refused(
+        throw invalidProfile(
           "both 'name' and 'names' are specified in the seccomp profile, use either 'name' or 'names'",
         );
       }
@@ -75,9 +75,9 @@ function decode(text: string): Profile {
     const profile: unknown = JSON.parse(text);
     if (typeof profile === 'object' && profile !== null) return profile as Profile;
   } catch (error) {
-    throw refused(`Decoding seccomp profile failed: ${messageOf(error)}`);
+    throw invalidProfile(`Decoding seccomp profile failed: ${messageOf(error)}`);
   }
-  throw refused('Decoding seccomp profile failed: expected an object');
+  throw invalidProfile('Decoding seccomp profile failed: expected an object');
 }
 
 type Given<T> = { [K in keyof T]?: Exclude<T[K], undefined> };
@@ -88,6 +88,6 @@ function given<T extends object>(fields: T): Given<T> {
   return Object.fromEntries(entries) as Given<T>;
 }
 
-function refused(message: string): ShoalError {
+function invalidProfile(message: string): ShoalError {
   return new ShoalError('invalid-argument', message);
 }

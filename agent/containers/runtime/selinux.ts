@@ -4,7 +4,7 @@ import type { ContainerConfig } from './types.ts';
 export type SelinuxContexts = Readonly<{ process: string; files: string }>;
 
 /** Default contexts from the container-selinux package. */
-const USUAL: SelinuxContexts = {
+const DEFAULT_CONTEXTS: SelinuxContexts = {
   process: 'system_u:system_r:container_t:s0',
   files: 'system_u:object_r:container_file_t:s0',
 };
@@ -17,7 +17,10 @@ const CATEGORIES = 1024;
 export function selinuxContexts(lxcContexts: string): SelinuxContexts {
   const value = (key: string, fallback: string) =>
     new RegExp(`^\\s*${key}\\s*=\\s*"?([^"\\s]+)`, 'm').exec(lxcContexts)?.[1] ?? fallback;
-  return { process: value('process', USUAL.process), files: value('file', USUAL.files) };
+  return {
+    process: value('process', DEFAULT_CONTEXTS.process),
+    files: value('file', DEFAULT_CONTEXTS.files),
+  };
 }
 
 /**
@@ -35,7 +38,7 @@ export function containerContexts(
   if (labels.length === 0 && isOfHost) return undefined;
   const asked = Object.fromEntries(labels.map((label) => splitOnce(label, ':')));
   const { user, role, type, level, filetype } = asked;
-  const own = ownContexts(ofHost, id);
+  const own = withMcsCategories(ofHost, id);
   return {
     process: changed(own.process, { user, role, type, level }),
     files: changed(own.files, { user, type: filetype, level }),
@@ -43,15 +46,15 @@ export function containerContexts(
 }
 
 /** System directories. Relabeling one recursively for a container would leave the host unable to boot. */
-const OF_SYSTEM = new Set(
+const SYSTEM_PATHS = new Set(
   '/ /bin /boot /dev /etc /home /lib /lib64 /media /opt /proc /root /run /sbin /srv /sys /tmp /usr /usr/bin /usr/lib /usr/lib64 /usr/sbin /var /var/lib /var/log'.split(
     ' ',
   ),
 );
 
 /** Reports whether a path must not be relabeled, as in `-v /usr:/usr:Z`. Subdirectories can be relabeled. */
-export function isOfSystem(path: string): boolean {
-  return OF_SYSTEM.has(path);
+export function isSystemPath(path: string): boolean {
+  return SYSTEM_PATHS.has(path);
 }
 
 type Parts = Readonly<Partial<Record<'user' | 'role' | 'type' | 'level', string | undefined>>>;
@@ -70,7 +73,7 @@ function splitOnce(text: string, by: string): [string, string] {
  * Adds two MCS categories that isolate the container from the files and processes of other containers. They are derived
  * from the random container ID, so they are the same at every start.
  */
-function ownContexts(ofHost: SelinuxContexts, id: string): SelinuxContexts {
+function withMcsCategories(ofHost: SelinuxContexts, id: string): SelinuxContexts {
   const first = Number.parseInt(id.slice(0, 8), 16) % CATEGORIES;
   const step = 1 + (Number.parseInt(id.slice(8, 16), 16) % (CATEGORIES - 1));
   const [low, high] = [first, (first + step) % CATEGORIES].sort((a, b) => a - b);

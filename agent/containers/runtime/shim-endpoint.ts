@@ -51,7 +51,7 @@ function socket(address: string, version: number): ShimEndpoint {
  * kill their containers. Returns undefined if it is safe to start. `versionLine` is the output of `containerd
  * --version`.
  */
-export function refusesShims(
+export function shimIncompatibility(
   versionLine: string,
   shims: readonly Extract<ShimEndpoint, { kind: 'socket' }>[],
 ): string | undefined {

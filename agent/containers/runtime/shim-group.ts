@@ -3,12 +3,12 @@ import type { ContainerConfig } from './types.ts';
 /**
  * Maximum number of containers per shim. They all die with the shim, so only containers of the same owner share one.
  */
-const SHARED_BY = 16;
+const CONTAINERS_PER_SHIM = 16;
 /** Number of groups that are filled in parallel, because a shim creates only one container at a time. */
-const SIDE_BY_SIDE = 4;
-const BLOCK = SHARED_BY * SIDE_BY_SIDE;
+const PARALLEL_GROUPS = 4;
+const BLOCK = CONTAINERS_PER_SHIM * PARALLEL_GROUPS;
 /** Maximum number of owners to track. The owner that has gone longest without a new container is evicted. */
-const OWNERS_MOST = 1024;
+const MAX_OWNERS = 1024;
 
 /**
  * Returns a function that assigns containers to shim groups. A dedicated shim costs 2.4 MiB and about 8 ms of CPU at
@@ -29,16 +29,16 @@ export function shimGroups(
     made.delete(owner);
     made.set(owner, number + 1);
     const [oldest] = made;
-    if (made.size > OWNERS_MOST && oldest !== undefined) {
+    if (made.size > MAX_OWNERS && oldest !== undefined) {
       made.delete(oldest[0]);
-      forgotten = Math.max(forgotten, wholeBlocks(oldest[1]));
+      forgotten = Math.max(forgotten, roundUpToBlock(oldest[1]));
     }
     const block = Math.floor(number / BLOCK);
-    return `${owner}-${nonce}-${block * SIDE_BY_SIDE + (number % SIDE_BY_SIDE)}`;
+    return `${owner}-${nonce}-${block * PARALLEL_GROUPS + (number % PARALLEL_GROUPS)}`;
   };
 }
 
 /** Rounds up to the start of the next block of groups. */
-function wholeBlocks(number: number): number {
+function roundUpToBlock(number: number): number {
   return Math.ceil(number / BLOCK) * BLOCK;
 }

@@ -1,7 +1,7 @@
 import { ShoalError } from '../../../shared/errors.ts';
 import { capabilities, capabilitySets } from './capabilities.ts';
 import { type CdiSpec, withCdiDevices } from './cdi.ts';
-import { cgroupPlace } from './cgroup-place.ts';
+import { cgroupLocation } from './cgroup-location.ts';
 import { MASKED_PATHS, NETWORK_SYSCTLS, READONLY_PATHS } from './defaults.ts';
 import { deviceAccess, type HostDevices } from './devices.ts';
 import { containerEnv, hostnameOf, withHome } from './environment.ts';
@@ -112,7 +112,7 @@ export function buildSpec(
       readonlyPaths: security.readonlyPaths ?? (privileged ? [] : READONLY_PATHS),
       ...(selinux === undefined ? {} : { mountLabel: selinux.files }),
       // Keep this after all user-controlled keys, because `cgroupIn` searches for it from the end.
-      cgroupsPath: cgroupPlace(config, host.cgroupParent).specified,
+      cgroupsPath: cgroupLocation(config, host.cgroupParent).specified,
     },
   };
   return withCdiDevices(spec, config.devices, host.cdiSpecs, host.devices);

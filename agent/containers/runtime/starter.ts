@@ -3,29 +3,29 @@ import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
 import type { Mount } from '../../../shared/gen/containerd/types.ts';
 import type { Log } from '../../../shared/log.ts';
 import type { Entry } from './entry.ts';
-import type { ContainerFolders } from './io/container-folder.ts';
+import type { ContainerDirectories } from './io/container-directories.ts';
 import type { ContainerStore, TaskStreams } from './io/container-store.ts';
 import { correctFirstProcess } from './io/crun-fixes.ts';
 import type { ImageMounts } from './io/image-mounts.ts';
-import { labelledMounts } from './io/root-folder.ts';
+import { labelledMounts } from './io/root-marker.ts';
 import type { SharedMemory } from './io/shared-memory.ts';
 import type { Subpaths } from './io/subpaths.ts';
 import type { LogSupervisor } from './log-supervisor.ts';
 import { startFailureCode } from './record.ts';
-import { refusalText } from './refusal.ts';
 import type { SelinuxContexts } from './selinux.ts';
-import type { Specifier } from './specifier.ts';
+import type { SpecBuilder } from './spec-builder.ts';
+import { startErrorMessage } from './start-errors.ts';
 import type { ContainerStreams } from './streams.ts';
 import { type ContainerTable, noSuchContainer } from './table.ts';
 import type { ContainerConfig } from './types.ts';
 
-export type StarterParts = Readonly<{
+export type StarterDeps = Readonly<{
   table: ContainerTable;
   store: ContainerStore;
-  folders: ContainerFolders;
+  folders: ContainerDirectories;
   streams: ContainerStreams;
   logSupervisor: LogSupervisor;
-  specifier: Specifier;
+  specifier: SpecBuilder;
   sharedMemory: SharedMemory;
   imageMounts: ImageMounts;
   subpaths: Subpaths;
@@ -44,46 +44,46 @@ const START_TRIES = 3;
 
 /** Starts containers. It builds the OCI spec, creates the task, and rolls back on failure. */
 export class Starter {
-  readonly #parts: StarterParts;
+  readonly #deps: StarterDeps;
 
-  constructor(parts: StarterParts) {
-    this.#parts = parts;
+  constructor(parts: StarterDeps) {
+    this.#deps = parts;
   }
 
   /** Starts the container unless it is already running. Must be called inside `entry.serial`. */
   async start(entry: Entry, signal: AbortSignal): Promise<{ pid: number; startedAtMs: number }> {
     const { config } = entry;
     const { id } = config;
-    if (!this.#parts.table.holds(entry)) throw noSuchContainer(id);
+    if (!this.#deps.table.holds(entry)) throw noSuchContainer(id);
     if (entry.alive) return { pid: entry.state.pid, startedAtMs: entry.state.startedAtMs };
     // An earlier start that got no response may have succeeded. If so, use the running task.
-    if (entry.taskLeft) await this.#lookFirst(entry);
+    if (entry.taskLeft) await this.#refreshOrThrow(entry);
     if (entry.alive) return { pid: entry.state.pid, startedAtMs: entry.state.startedAtMs };
-    if (entry.taskLeft) await this.#parts.table.dropTask(entry, 'kill');
-    entry.mounts ??= await this.#parts.store.mounts(config);
+    if (entry.taskLeft) await this.#deps.table.dropTask(entry, 'kill');
+    entry.mounts ??= await this.#deps.store.mounts(config);
     entry.oomSeen = false;
-    const release = await this.#specify(entry);
+    const release = await this.#buildSpec(entry);
     try {
       entry.taskLeft = true;
       entry.isClean = false;
-      const root = labelledMounts(entry.mounts, this.#parts.selinux, config);
-      const pid = await this.#parts.streams.during(config, (streams) =>
+      const root = labelledMounts(entry.mounts, this.#deps.selinux, config);
+      const pid = await this.#deps.streams.during(config, (streams) =>
         this.#createTask(entry, root, streams),
       );
       if (!entry.alive) this.#correct(pid, config);
-      if (!entry.alive) await this.#parts.logSupervisor.supervise(id);
+      if (!entry.alive) await this.#deps.logSupervisor.supervise(id);
       entry.hasStreams = true;
-      await this.#parts.streams.connectWaiting(entry);
+      await this.#deps.streams.connectWaiting(entry);
       const size = entry.terminalSize;
       if (size !== undefined && config.tty) {
-        await this.#parts.store.resizeTask(id, size.width, size.height);
+        await this.#deps.store.resizeTask(id, size.width, size.height);
       }
       if (entry.alive) return { pid, startedAtMs: entry.state.startedAtMs };
       // A containerd call cannot be cancelled, so an aborted start waits for the call and then rolls back.
       signal.throwIfAborted();
-      const startedAtMs = this.#parts.clock.now();
-      await this.#parts.store.startTask(id);
-      await this.#parts.table.began(entry, pid, startedAtMs);
+      const startedAtMs = this.#deps.clock.now();
+      await this.#deps.store.startTask(id);
+      await this.#deps.table.recordStart(entry, pid, startedAtMs);
       return { pid, startedAtMs };
     } catch (error) {
       throw await this.#startFailed(entry, error, signal);
@@ -97,22 +97,22 @@ export class Starter {
    * Rebuilds the OCI spec, because the container or the host may have changed. This is skipped for the first start
    * after creation. Returns a function that releases the temporary subpath mounts once the container has mounted them.
    */
-  async #specify(entry: Entry): Promise<() => Promise<void>> {
+  async #buildSpec(entry: Entry): Promise<() => Promise<void>> {
     if (entry.isSpecified) {
       entry.isSpecified = false;
       return async () => undefined;
     }
     const { config } = entry;
-    this.#parts.folders.restore(config);
+    this.#deps.folders.restore(config);
     if (config.namespaces?.ipc === 'shareable')
-      await this.#parts.sharedMemory.make(config, this.#parts.shmBytes);
-    const processOf = (other: string) => this.#parts.table.running(other).state.pid;
-    const mounts = await this.#parts.imageMounts.make(config);
-    const held = await this.#parts.subpaths.hold({ id: config.id, mounts });
+      await this.#deps.sharedMemory.mount(config, this.#deps.shmBytes);
+    const processOf = (other: string) => this.#deps.table.running(other).state.pid;
+    const mounts = await this.#deps.imageMounts.mount(config);
+    const held = await this.#deps.subpaths.pin({ id: config.id, mounts });
     try {
-      const bound = this.#parts.withBoundSources({ ...config, mounts: held.mounts });
-      const spec = await this.#parts.specifier.specify(entry, bound, processOf);
-      await this.#parts.store.configure(config, spec);
+      const bound = this.#deps.withBoundSources({ ...config, mounts: held.mounts });
+      const spec = await this.#deps.specifier.build(entry, bound, processOf);
+      await this.#deps.store.configure(config, spec);
       return held.release;
     } catch (error) {
       await held.release();
@@ -124,7 +124,7 @@ export class Starter {
     try {
       correctFirstProcess(pid, oomScoreAdj);
     } catch (error) {
-      this.#parts.log.debug(
+      this.#deps.log.debug(
         'failed to set the OOM score or the owner of /dev/null for a container',
         {
           id,
@@ -141,24 +141,24 @@ export class Starter {
     const { id } = entry.config;
     for (let tries = 1; ; tries += 1) {
       try {
-        return await this.#parts.store.createTask(id, mounts, streams);
+        return await this.#deps.store.createTask(id, mounts, streams);
       } catch (error) {
         const leftover = isShoalError(error, 'already-exists');
         const shimGone = isShoalError(error, 'internal') && SHIM_GONE.test(error.message);
         if (tries === START_TRIES || !(leftover || shimGone)) throw error;
-        this.#parts.log.debug('retrying container start', { id, error: error.message });
-        if (leftover) await this.#lookFirst(entry);
+        this.#deps.log.debug('retrying container start', { id, error: error.message });
+        if (leftover) await this.#refreshOrThrow(entry);
         if (entry.alive) return entry.state.pid;
         // The task is left over from a start that was interrupted by a crash of shoald or containerd.
-        await this.#parts.store.killAndDeleteTask(id);
-        await this.#parts.table.endOrphan(id);
+        await this.#deps.store.killAndDeleteTask(id);
+        await this.#deps.table.killOrphan(id);
       }
     }
   }
 
   /** Refreshes the container's state before a leftover task is killed, because that task may be running. */
-  async #lookFirst(entry: Entry): Promise<void> {
-    if (await this.#parts.table.refresh(entry)) return;
+  async #refreshOrThrow(entry: Entry): Promise<void> {
+    if (await this.#deps.table.refresh(entry)) return;
     throw new ShoalError(
       'unavailable',
       `cannot start container ${entry.config.id}: failed to get its state from the shim; try again later`,
@@ -170,23 +170,23 @@ export class Starter {
     if (isShoalError(error, 'unavailable')) return error;
     // The shim may have failed or not responded while containerd was down. The next start or removal retries the
     // cleanup.
-    entry.taskLeft = await this.#parts.store.killAndDeleteTask(entry.config.id).then(
+    entry.taskLeft = await this.#deps.store.killAndDeleteTask(entry.config.id).then(
       () => false,
       () => true,
     );
-    entry.endWaiting();
+    entry.closeWaitingClients();
     if (signal.aborted) return error;
     const [program = ''] = [...entry.config.entrypoint, ...entry.config.cmd];
     const refused = isShoalError(error) && /OCI runtime (create|start) failed/.test(error.message);
     const failure = refused
       ? new ShoalError(
           'invalid-argument',
-          `failed to create task for container: ${refusalText(error.message, program)}`,
+          `failed to create task for container: ${startErrorMessage(error.message, program)}`,
           { cause: error },
         )
       : error;
     entry.failedToStart(messageOf(failure), startFailureCode(messageOf(failure)));
-    await this.#parts.table.saveLife(entry);
+    await this.#deps.table.saveStatus(entry);
     return failure;
   }
 }

@@ -2,7 +2,7 @@ import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import type { Log } from '../../../shared/log.ts';
 import type { Entry } from './entry.ts';
 import { Attachment } from './io/attachment.ts';
-import type { ContainerFolders } from './io/container-folder.ts';
+import type { ContainerDirectories } from './io/container-directories.ts';
 import type { ContainerStore, TaskStreams } from './io/container-store.ts';
 import type { Fifos } from './io/fifos.ts';
 import { readLogFiles } from './io/log-files.ts';
@@ -11,10 +11,10 @@ import type { LogSupervisor } from './log-supervisor.ts';
 import type { ContainerTable } from './table.ts';
 import type { AttachedStreams, ContainerConfig, LogLine, LogQuery, StreamChoice } from './types.ts';
 
-export type StreamParts = Readonly<{
+export type StreamDeps = Readonly<{
   table: ContainerTable;
   store: ContainerStore;
-  folders: ContainerFolders;
+  folders: ContainerDirectories;
   fifos: Fifos;
   logHelper: LogHelper;
   logSupervisor: LogSupervisor;
@@ -27,19 +27,19 @@ const LOGS_UNREADABLE = 'configured logging driver does not support reading';
 
 /** Manages container I/O, which covers log helper setup, attached clients, terminal sizes and reading logs. */
 export class ContainerStreams {
-  readonly #parts: StreamParts;
+  readonly #deps: StreamDeps;
 
-  constructor(parts: StreamParts) {
-    this.#parts = parts;
+  constructor(parts: StreamDeps) {
+    this.#deps = parts;
   }
 
   /**
    * Returns the OCI runtime to use. A container with stdin but no terminal gets a wrapper that provides its stdin pipe.
    */
   runtimeFor({ id, openStdin, tty }: ContainerConfig): string {
-    const { folders, logHelper, ociRuntime } = this.#parts;
+    const { folders, logHelper, ociRuntime } = this.#deps;
     const isPiped = openStdin && !tty && logHelper.servesClients;
-    return isPiped ? logHelper.runtimeWithStdin(folders.folder(id)) : ociRuntime;
+    return isPiped ? logHelper.runtimeWithStdin(folders.directory(id)) : ociRuntime;
   }
 
   /**
@@ -49,9 +49,9 @@ export class ContainerStreams {
     config: ContainerConfig,
     create: (streams: TaskStreams) => Promise<number>,
   ): Promise<number> {
-    const { folders, fifos, logHelper, ociRuntime } = this.#parts;
+    const { folders, fifos, logHelper, ociRuntime } = this.#deps;
     const { id, tty, openStdin } = config;
-    const folder = folders.folder(id);
+    const folder = folders.directory(id);
     const output = logHelper.uri(folders.logs(id), {
       maxBytes: config.logMaxBytes,
       maxFiles: config.logDriver === 'none' ? 0 : Math.max(1, config.logMaxFiles),
@@ -59,19 +59,19 @@ export class ContainerStreams {
       bufferBytes: config.logBufferBytes ?? 0,
     });
     if (!openStdin || !logHelper.servesClients) return create({ output, tty, stdin: '' });
-    const pipe = await fifos.take();
+    const pipe = await fifos.acquire();
     try {
       logHelper.linkStdin(folder, pipe, ociRuntime, tty);
       return await create({ output, tty, stdin: tty ? pipe : '' });
     } finally {
       logHelper.unlinkStdin(folder);
-      await fifos.give(pipe, false);
+      await fifos.release(pipe, false);
     }
   }
 
   async attach(id: string, streams: StreamChoice, signal: AbortSignal): Promise<AttachedStreams> {
     signal.throwIfAborted();
-    const { table, logHelper } = this.#parts;
+    const { table, logHelper } = this.#deps;
     const entry = table.need(id);
     if (!logHelper.servesClients) {
       throw new ShoalError(
@@ -92,7 +92,7 @@ export class ContainerStreams {
 
   /** Connects the clients that attached before the start. This runs before the container can produce output. */
   async connectWaiting(entry: Entry): Promise<void> {
-    const { log } = this.#parts;
+    const { log } = this.#deps;
     const { id } = entry.config;
     const waiting = [...entry.waiting];
     entry.waiting.clear();
@@ -106,17 +106,17 @@ export class ContainerStreams {
   }
 
   async resize(id: string, width: number, height: number): Promise<void> {
-    const entry = this.#parts.table.need(id);
+    const entry = this.#deps.table.need(id);
     entry.terminalSize = { width, height };
-    if (entry.alive) await this.#parts.store.resizeTask(id, width, height);
+    if (entry.alive) await this.#deps.store.resizeTask(id, width, height);
   }
 
   logs(id: string, query: LogQuery, signal: AbortSignal): AsyncIterable<readonly LogLine[]> {
-    const entry = this.#parts.table.need(id);
+    const entry = this.#deps.table.need(id);
     if (entry.config.logDriver === 'none') {
       throw new ShoalError('unimplemented', LOGS_UNREADABLE);
     }
-    const folder = this.#parts.folders.logs(id);
+    const folder = this.#deps.folders.logs(id);
     // After `docker wait` returns, the log helper may still be writing the last lines, so wait for them.
     const isWhole = () => entry.alive || entry.logsDone;
     if (!query.follow && !isWhole()) {
@@ -126,12 +126,12 @@ export class ContainerStreams {
   }
 
   #connect(id: string, client: Attachment, waitedFor: boolean): Promise<void> {
-    if (client.endsStdin) this.#parts.logSupervisor.releaseStdin(id);
-    return client.connect(this.#parts.folders.folder(id), waitedFor);
+    if (client.endsStdin) this.#deps.logSupervisor.releaseStdin(id);
+    return client.connect(this.#deps.folders.directory(id), waitedFor);
   }
 
   #logsOver(entry: Entry): boolean {
-    if (!this.#parts.table.holds(entry)) return true;
+    if (!this.#deps.table.holds(entry)) return true;
     // A container that has not started yet may still produce output, unless its start failed.
     const waiting = entry.state.status === 'created' && entry.state.error === '';
     return !waiting && !entry.alive && entry.logsDone;

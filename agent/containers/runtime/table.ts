@@ -5,19 +5,19 @@ import { Limiter } from '../../../shared/limiter.ts';
 import type { Log } from '../../../shared/log.ts';
 import type { ContainerdClient } from '../../host/containerd/io/containerd.ts';
 import { processStartMs } from '../../host/process/io/processes.ts';
-import { Absence } from './absence.ts';
 import { Broadcast } from './broadcast.ts';
 import { Entry } from './entry.ts';
 import type { CgroupFiles } from './io/cgroup-files.ts';
-import type { ContainerFolders } from './io/container-folder.ts';
+import type { ContainerDirectories } from './io/container-directories.ts';
 import type { ContainerStore } from './io/container-store.ts';
 import { type TaskEvent, taskEvents, toMs } from './io/task-events.ts';
+import { OutageWatcher } from './outage-watcher.ts';
 import type { RuntimeEvent } from './types.ts';
 
 export type TableOptions = Readonly<{
   client: ContainerdClient;
   store: ContainerStore;
-  folders: ContainerFolders;
+  folders: ContainerDirectories;
   cgroups: CgroupFiles;
   /** Returns the cgroup path for a new container, relative to each hierarchy. */
   cgroupOf: (id: string) => string;
@@ -30,7 +30,7 @@ export type TableOptions = Readonly<{
 const RECONNECT_MIN_MS = 50;
 const RECONNECT_MAX_MS = 2_000;
 const ORPHANS_AFTER_MS = [0, 2_000];
-const LOOK_AGAIN_MS = 2_000;
+const REFRESH_RETRY_MS = 2_000;
 const KILLED = 128 + 9;
 /** Exit codes that containerd reports for a task whose shim has died. */
 const DEAD_SHIM_CODES = [KILLED, 255];
@@ -49,13 +49,13 @@ export class ContainerTable {
   #following: Promise<void> | undefined;
   #sweeps: readonly Timer[] = [];
   /** Containers whose state containerd could not report, with their retry timers. */
-  readonly #doubtful = new Map<Entry, Timer>();
+  readonly #refreshRetries = new Map<Entry, Timer>();
 
-  readonly #absence: Absence;
+  readonly #outageWatcher: OutageWatcher;
 
   constructor(options: TableOptions) {
     this.#options = options;
-    this.#absence = new Absence({ ...options, cgroupOf: (id) => this.#cgroupOf(id) });
+    this.#outageWatcher = new OutageWatcher({ ...options, cgroupOf: (id) => this.#cgroupOf(id) });
     this.#deletes = new Limiter(options.width);
   }
 
@@ -63,7 +63,7 @@ export class ContainerTable {
    * Call this before starting containerd. It preserves the exit codes of containers that exit before `open` lists them.
    */
   beginWithoutContainerd(): void {
-    this.#absence.begin();
+    this.#outageWatcher.start();
   }
 
   /** Resolves once all existing containers are loaded. */
@@ -81,8 +81,8 @@ export class ContainerTable {
 
   async close(): Promise<void> {
     this.#closing.abort();
-    this.#absence.end();
-    for (const timer of [...this.#sweeps, ...this.#doubtful.values()]) timer.cancel();
+    this.#outageWatcher.stop();
+    for (const timer of [...this.#sweeps, ...this.#refreshRetries.values()]) timer.cancel();
     await this.#following;
   }
 
@@ -125,7 +125,7 @@ export class ContainerTable {
   drop(entry: Entry): void {
     const { id } = entry.config;
     if (this.holds(entry)) this.#entries.delete(id);
-    entry.gone(noSuchContainer(id));
+    entry.markRemoved(noSuchContainer(id));
   }
 
   /**
@@ -144,7 +144,7 @@ export class ContainerTable {
             continue;
           }
           await this.#resync();
-          this.#absence.end();
+          this.#outageWatcher.stop();
           delayMs = RECONNECT_MIN_MS;
           onListed();
           this.#events.emit({ kind: 'resync' });
@@ -153,7 +153,7 @@ export class ContainerTable {
         if (signal.aborted) return;
         log.warn('lost connection to containerd, reconnecting', { error: messageOf(error) });
       }
-      if (!signal.aborted) this.#absence.begin();
+      if (!signal.aborted) this.#outageWatcher.start();
       await sleep(clock, delayMs, signal).catch(() => undefined);
       delayMs = Math.min(delayMs * 2, RECONNECT_MAX_MS);
     }
@@ -170,7 +170,7 @@ export class ContainerTable {
     if (event.id !== event.containerId) return;
     const { pid, exitCode, atMs } = event;
     // Queue the event, because a short-lived container often exits before its start call returns.
-    this.#inTurn(entry, async () => {
+    this.#enqueue(entry, async () => {
       if (!entry.alive) return;
       // PID 0 means that the shim died and containerd could not query it.
       if (pid === 0) await this.refresh(entry);
@@ -217,10 +217,10 @@ export class ContainerTable {
       // The container was either removed during the listing or left by a creation with an unknown outcome.
       if (known === undefined && !first && !(await store.exists(id))) continue;
       const { config, cgroup = this.#options.cgroupOf(id) } = record;
-      const entry = known ?? new Entry(config, this.#options.folders.readLife(id), cgroup);
+      const entry = known ?? new Entry(config, this.#options.folders.readStatus(id), cgroup);
       if (known === undefined) this.add(entry);
       const { busy } = entry.serial;
-      const turn = this.#inTurn(entry, async () => {
+      const turn = this.#enqueue(entry, async () => {
         const listed = tasks.get(id);
         // The list omits tasks whose shims responded slowly, and it is stale if the container started or exited in the
         // meantime. Query the task again in both cases.
@@ -240,7 +240,7 @@ export class ContainerTable {
     for (const timer of this.#sweeps) timer.cancel();
     this.#sweeps = ORPHANS_AFTER_MS.map((delayMs) =>
       this.#options.clock.after(delayMs, () => {
-        this.#endOrphans().catch((error) => {
+        this.#killOrphans().catch((error) => {
           this.#options.log.warn('failed to stop orphaned containerd tasks', {
             error: messageOf(error),
           });
@@ -253,7 +253,7 @@ export class ContainerTable {
    * Kills tasks that were being created when containerd died. containerd does not list or kill them, and they block a
    * new task with the same ID.
    */
-  async #endOrphans(): Promise<void> {
+  async #killOrphans(): Promise<void> {
     if (this.#closing.signal.aborted) return;
     const { store, log } = this.#options;
     const bundles = store.bundles();
@@ -263,12 +263,12 @@ export class ContainerTable {
       const turns = lost.map(({ id }) => {
         const entry = this.#entries.get(id);
         return entry === undefined
-          ? this.endOrphan(id)
-          : this.#inTurn(entry, () => this.endOrphan(id));
+          ? this.killOrphan(id)
+          : this.#enqueue(entry, () => this.killOrphan(id));
       });
       await Promise.all(turns);
     }
-    for (const { pid, why } of await store.endIdleShims()) {
+    for (const { pid, why } of await store.stopIdleShims()) {
       log.warn('cannot safely stop an orphaned shim, leaving it running', { pid, why });
     }
   }
@@ -276,13 +276,13 @@ export class ContainerTable {
   /**
    * Kills a task that containerd lost. It checks again first, because the task may have been started or deleted since.
    */
-  async endOrphan(id: string): Promise<void> {
+  async killOrphan(id: string): Promise<void> {
     const { store, cgroups, log } = this.#options;
     if ((await store.task(id)) !== undefined) return;
     const bundle = store.bundles().find((each) => each.id === id);
     if (bundle === undefined) return;
     try {
-      await store.endLostTask(bundle);
+      await store.cleanUpLostTask(bundle);
     } catch (error) {
       if (!isShoalError(error, 'failed-precondition')) throw error;
       const why = error.message;
@@ -314,8 +314,8 @@ export class ContainerTable {
         const startedAtMs = entry.unresolved
           ? entry.life.startedAtMs
           : processStartMs(task.pid, clock.now());
-        entry.began(task.pid, startedAtMs, task.status !== TaskStatus.RUNNING);
-        await this.saveLife(entry);
+        entry.markStarted(task.pid, startedAtMs, task.status !== TaskStatus.RUNNING);
+        await this.saveStatus(entry);
         return;
       }
       case TaskStatus.STOPPED:
@@ -328,7 +328,7 @@ export class ContainerTable {
         // The shim was killed or the host went down.
         entry.taskLeft = false;
         if (entry.unresolved) {
-          const end = this.#absence.endOf(entry.config.id);
+          const end = this.#outageWatcher.exitOf(entry.config.id);
           entry.oomSeen ||= end?.oomKilled === true;
           // A container that this process saw running cannot have been lost in a reboot.
           const error = end === undefined && entry.alive ? SHIM_DIED : '';
@@ -350,8 +350,8 @@ export class ContainerTable {
         return;
       default:
         // The shim did not respond to containerd within two seconds. Assume that the container is running, and retry.
-        if (entry.unresolved && !entry.alive) entry.began(0, entry.life.startedAtMs);
-        this.#lookAgain(entry);
+        if (entry.unresolved && !entry.alive) entry.markStarted(0, entry.life.startedAtMs);
+        this.#refreshLater(entry);
     }
   }
 
@@ -359,26 +359,26 @@ export class ContainerTable {
     return this.#entries.get(id)?.cgroup ?? this.#options.cgroupOf(id);
   }
 
-  #lookAgain(entry: Entry): void {
-    if (this.#closing.signal.aborted || this.#doubtful.has(entry)) return;
+  #refreshLater(entry: Entry): void {
+    if (this.#closing.signal.aborted || this.#refreshRetries.has(entry)) return;
     const look = () => {
-      this.#doubtful.delete(entry);
-      if (this.holds(entry)) void this.#inTurn(entry, () => this.refresh(entry));
+      this.#refreshRetries.delete(entry);
+      if (this.holds(entry)) void this.#enqueue(entry, () => this.refresh(entry));
     };
-    this.#doubtful.set(entry, this.#options.clock.after(LOOK_AGAIN_MS, look));
+    this.#refreshRetries.set(entry, this.#options.clock.after(REFRESH_RETRY_MS, look));
   }
 
   /** Records a start. Must be called inside `entry.serial`, so that the start event precedes the exit event. */
-  async began(entry: Entry, pid: number, startedAtMs: number): Promise<void> {
+  async recordStart(entry: Entry, pid: number, startedAtMs: number): Promise<void> {
     const { config } = entry;
-    entry.began(pid, startedAtMs);
+    entry.markStarted(pid, startedAtMs);
     this.#events.emit({ kind: 'start', id: config.id, config });
-    await this.saveLife(entry);
+    await this.saveStatus(entry);
   }
 
   /** Saves the outcome of a start. A failed write is only logged, because it does not change that outcome. */
-  async saveLife({ config, life }: Entry): Promise<void> {
-    await this.#options.folders.storeLife(config, life).catch((error: unknown) => {
+  async saveStatus({ config, life }: Entry): Promise<void> {
+    await this.#options.folders.storeStatus(config, life).catch((error: unknown) => {
       const facts = { id: config.id, error: messageOf(error) };
       this.#options.log.error('failed to save container state', facts);
     });
@@ -396,7 +396,7 @@ export class ContainerTable {
     let stored = true;
     if (!entry.removing) {
       try {
-        await this.#options.folders.storeLife(entry.config, life);
+        await this.#options.folders.storeStatus(entry.config, life);
       } catch (error) {
         stored = false;
         this.#options.log.error(
@@ -408,7 +408,7 @@ export class ContainerTable {
         );
       }
     }
-    entry.ended(life);
+    entry.markExited(life);
     const { config } = entry;
     this.#events.emit({ kind: 'exit', id, exitCode, oomKilled, startedAtMs, atMs, config });
     if (stored) await this.dropTask(entry);
@@ -434,7 +434,7 @@ export class ContainerTable {
   }
 
   /** Queues background work in `entry.serial`. A failure is logged and schedules a refresh of the container. */
-  #inTurn(entry: Entry, work: () => Promise<unknown>): Promise<void> {
+  #enqueue(entry: Entry, work: () => Promise<unknown>): Promise<void> {
     const done = entry.serial.run(work).then(() => undefined);
     return done.catch((error) => {
       const { id } = entry.config;
@@ -442,7 +442,7 @@ export class ContainerTable {
         id,
         error: messageOf(error),
       });
-      this.#lookAgain(entry);
+      this.#refreshLater(entry);
     });
   }
 }

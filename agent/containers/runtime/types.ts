@@ -230,11 +230,11 @@ export type ContainerState = Readonly<{
 /**
  * Keeps a container's volumes mounted during creation and start. After that, the running state marks them as in use.
  */
-export interface VolumeHolder {
+export interface VolumeMounter {
   /** Mounts the container's volumes if necessary. Call the returned function when the operation is complete. */
-  hold(config: ContainerConfig): Promise<() => Promise<void>>;
+  acquire(config: ContainerConfig): Promise<() => Promise<void>>;
   /** Unmounts volumes that no container uses. */
-  settle(): Promise<void>;
+  unmountUnused(): Promise<void>;
 }
 
 /** Follows container logs to forward them to a log driver. */
@@ -297,7 +297,7 @@ export interface ExecProcess {
 }
 
 /** How a container's run ended. `error` is set when the runtime failed, as opposed to the container's process. */
-export type ContainerEnd = Readonly<{
+export type ContainerExit = Readonly<{
   exitCode: number;
   oomKilled: boolean;
   atMs: number;
@@ -453,7 +453,7 @@ export interface Runtime {
   list(): Promise<readonly Container[]>;
   get(id: string): Promise<Container | undefined>;
   /** Resolves when the container exits, or immediately if it has already exited. */
-  wait(id: string, signal: AbortSignal): Promise<ContainerEnd>;
+  wait(id: string, signal: AbortSignal): Promise<ContainerExit>;
   events(signal: AbortSignal): AsyncIterable<RuntimeEvent>;
   exec(id: string, exec: ExecConfig, signal: AbortSignal): Promise<ExecProcess>;
   /** Attaches to the streams of the init process. Call this before `start` to receive all output. */
@@ -485,7 +485,7 @@ export interface Runtime {
   /** Returns the size of the container's writable layer. This walks the whole layer. */
   writtenBytes(id: string): Promise<number>;
   /** Returns the host directory that contains the container's `logs/log`, `hosts`, `hostname` and `resolv.conf`. */
-  folderOf(id: string): string;
+  directoryOf(id: string): string;
   /** Returns the host PIDs of the container's processes. */
   processes(id: string): Promise<readonly number[]>;
 }

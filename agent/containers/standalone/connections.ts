@@ -50,7 +50,7 @@ export class HostConnections {
         if (config.standalone === undefined) return ofTask(config) ?? [];
         const attachment = attachmentFor(config);
         if (attachment === undefined || config.network.mode !== 'netns') return attachment ?? [];
-        // `wiredBy` stored these endpoints, so they are HostEndpoints.
+        // `attachmentChange` stored these endpoints, so they are HostEndpoints.
         const joined = config.network.endpoints as readonly HostEndpoint[];
         return { ...attachment, joined };
       }),
@@ -64,15 +64,15 @@ export class HostConnections {
     const request = requestOf(config.standalone);
     const [, otherId] = /^container:(.+)$/.exec(request.hostConfig.networkMode) ?? [];
     if (otherId !== undefined) {
-      return news(config, sharedWith(await runtime.get(otherId), otherId));
+      return changeIfDifferent(config, sharedWith(await runtime.get(otherId), otherId));
     }
     const attachment = attachmentFor(config);
     if (attachment === undefined) return undefined;
     const wiring = await networks.attach(attachment, new AbortController().signal);
-    this.#tell('connect', config, wiring);
-    const change = wiredBy(request, config, wiring, await this.#deps.host());
+    this.#emit('connect', config, wiring);
+    const change = attachmentChange(request, config, wiring, await this.#deps.host());
     const linked = linkEnv(config.name, await this.#linked(request, config.name));
-    return news(config, linked.length === 0 ? change : { ...change, linkEnv: linked });
+    return changeIfDifferent(config, linked.length === 0 ? change : { ...change, linkEnv: linked });
   }
 
   /** Returns the `--link` targets on the default network. On other networks, links only provide DNS names. */
@@ -99,10 +99,10 @@ export class HostConnections {
     const wiring = networks.statusOf(config.id);
     if (wiring === undefined) return;
     await networks.detach(config.id);
-    this.#tell('disconnect', config, wiring);
+    this.#emit('disconnect', config, wiring);
   }
 
-  #tell(action: string, config: ContainerConfig, { endpoints }: HostNetworkStatus): void {
+  #emit(action: string, config: ContainerConfig, { endpoints }: HostNetworkStatus): void {
     for (const { networkId, networkName } of endpoints) {
       this.#deps.events.publish({
         type: 'network',
@@ -119,7 +119,10 @@ export class HostConnections {
 }
 
 /** Returns the change, or undefined if the configuration already has these values. */
-function news(config: ContainerConfig, change: ContainerChange): ContainerChange | undefined {
+function changeIfDifferent(
+  config: ContainerConfig,
+  change: ContainerChange,
+): ContainerChange | undefined {
   const isNew = Object.entries(change).some(
     ([key, value]) => !sameValue(config[key as keyof ContainerChange], value),
   );
@@ -134,7 +137,7 @@ function attachmentFor(config: ContainerConfig): HostAttachment | undefined {
 /**
  * Returns the configuration change for a new attachment, including name files with the addresses assigned for this run.
  */
-function wiredBy(
+function attachmentChange(
   request: CreateRequest,
   { hostname }: ContainerConfig,
   wiring: HostNetworkStatus,

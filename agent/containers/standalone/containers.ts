@@ -8,7 +8,7 @@ import type { Random } from '../../../shared/random.ts';
 import type { ImageGate } from '../../image/trust/types.ts';
 import type { Image, Images } from '../../image/types.ts';
 import type { HostNetworks } from '../../network/bridge/types.ts';
-import { volumesOfOne } from '../common/remove-container.ts';
+import { exclusiveVolumes } from '../common/remove-container.ts';
 import type { VolumeClaims } from '../common/volume-claims.ts';
 import { containerEvent } from '../events/container-events.ts';
 import type { EventBus } from '../events/events.ts';
@@ -26,12 +26,12 @@ import { type CreateRequest, checkRequest, requestOf } from './options/request.t
 import { updateOf } from './options/update-request.ts';
 
 /** Records container creations and removals in progress, so that the daemon can clean up after a crash. */
-export interface HalfDone {
+export interface PendingOperations {
   begin(work: Readonly<{ id: string; volumes: readonly string[] }>): void;
   end(id: string): void;
   /** Makes all earlier calls of `end` survive a power loss. */
   sync(): Promise<void>;
-  left(): readonly Readonly<{ id: string; volumes: readonly string[]; sinceMs: number }>[];
+  leftovers(): readonly Readonly<{ id: string; volumes: readonly string[]; sinceMs: number }>[];
 }
 
 export type StandaloneDeps = Readonly<{
@@ -42,7 +42,7 @@ export type StandaloneDeps = Readonly<{
   volumes: Volumes;
   volumeClaims: VolumeClaims;
   networks: Pick<HostNetworks, 'rename' | 'unlink'>;
-  halfDone: HalfDone;
+  halfDone: PendingOperations;
   events: EventBus;
   host: () => Promise<OptionsHost>;
   clock: Clock;
@@ -59,7 +59,7 @@ export class StandaloneContainers {
    * Containers whose creation is incomplete. The state is `left` if the creation failed because containerd was
    * unavailable.
    */
-  readonly #halfMade = new Map<string, 'making' | 'left'>();
+  readonly #incomplete = new Map<string, 'making' | 'left'>();
 
   constructor(deps: StandaloneDeps) {
     this.#deps = deps;
@@ -67,8 +67,8 @@ export class StandaloneContainers {
 
   /** Removes containers that an earlier process left partially created or removed. Call it first at startup. */
   async open(): Promise<void> {
-    for (const left of this.#deps.halfDone.left()) {
-      await this.#takeAway(left).catch((error: unknown) => {
+    for (const left of this.#deps.halfDone.leftovers()) {
+      await this.#removeIncomplete(left).catch((error: unknown) => {
         if (!isDiskFault(error)) throw error;
         const fields = { id: left.id, error: messageOf(error) };
         this.#deps.log.warn('failed to finish removing a container', fields);
@@ -81,9 +81,9 @@ export class StandaloneContainers {
     const { runtime, halfDone, log } = this.#deps;
     for await (const event of runtime.events(signal)) {
       if (event.kind !== 'resync') continue;
-      for (const left of halfDone.left()) {
-        if (this.#halfMade.get(left.id) !== 'left') continue;
-        await this.#takeAway(left).catch((error: unknown) =>
+      for (const left of halfDone.leftovers()) {
+        if (this.#incomplete.get(left.id) !== 'left') continue;
+        await this.#removeIncomplete(left).catch((error: unknown) =>
           log.warn('failed to remove a partially created container', {
             id: left.id,
             error: messageOf(error),
@@ -96,11 +96,15 @@ export class StandaloneContainers {
   /**
    * Reports whether a container's creation is in progress or has failed. Such a container must be hidden from users.
    */
-  isHalfMade(id: string): boolean {
-    return this.#halfMade.has(id);
+  isIncomplete(id: string): boolean {
+    return this.#incomplete.has(id);
   }
 
-  async #takeAway({ id, volumes: own, sinceMs }: ReturnType<HalfDone['left']>[number]) {
+  async #removeIncomplete({
+    id,
+    volumes: own,
+    sinceMs,
+  }: ReturnType<PendingOperations['leftovers']>[number]) {
     const { runtime, volumes, volumeClaims, halfDone } = this.#deps;
     const startedAtMs = (await runtime.get(id))?.state.startedAtMs ?? 0;
     // Keep a container that was started after the marker was written. Its removal failed, and the user got that error.
@@ -109,8 +113,8 @@ export class StandaloneContainers {
       await volumes.removeAnonymous(own);
     }
     halfDone.end(id);
-    this.#halfMade.delete(id);
-    volumeClaims.end(id);
+    this.#incomplete.delete(id);
+    volumeClaims.release(id);
   }
 
   /**
@@ -141,7 +145,7 @@ export class StandaloneContainers {
       );
       const own = wanted.flatMap((each) => ('anonymous' in each ? [each.name] : []));
       halfDone.begin({ id: containerId, volumes: own });
-      this.#halfMade.set(containerId, 'making');
+      this.#incomplete.set(containerId, 'making');
       volumeClaims.add(
         containerId,
         wanted.map((each) => each.name),
@@ -157,24 +161,24 @@ export class StandaloneContainers {
       } catch (error) {
         // containerd is unavailable, so the partial container can only be removed later.
         if (isShoalError(error, 'unavailable')) {
-          this.#halfMade.set(containerId, 'left');
+          this.#incomplete.set(containerId, 'left');
           throw error;
         }
         await volumes.removeAnonymous(own);
-        this.#made(containerId);
+        this.#finishCreate(containerId);
         throw error;
       }
-      this.#made(containerId);
+      this.#finishCreate(containerId);
       if (!request.hostConfig.autoRemove) await halfDone.sync();
       return { id: containerId, warnings: [...planned.warnings] };
     });
   }
 
   /** Clears the creation marker, after success or failure. */
-  #made(id: string): void {
+  #finishCreate(id: string): void {
     this.#deps.halfDone.end(id);
-    this.#halfMade.delete(id);
-    this.#deps.volumeClaims.end(id);
+    this.#incomplete.delete(id);
+    this.#deps.volumeClaims.release(id);
   }
 
   /**
@@ -184,11 +188,11 @@ export class StandaloneContainers {
   async remove(id: string, options: Readonly<{ force: boolean; volumes: boolean }>): Promise<void> {
     const { runtime, lifecycle, volumes, halfDone, events } = this.#deps;
     const container = await this.#need(id);
-    if (!options.force) this.#refuseWhileUp(container);
+    if (!options.force) this.#rejectIfRunning(container);
     await lifecycle.endFor(id, options.force, async () => {
       // Check again, because a start may have been in progress.
-      if (!options.force) this.#refuseWhileUp(await this.#need(id));
-      const own = options.volumes ? volumesOfOne(await runtime.list(), id) : [];
+      if (!options.force) this.#rejectIfRunning(await this.#need(id));
+      const own = options.volumes ? exclusiveVolumes(await runtime.list(), id) : [];
       try {
         halfDone.begin({ id, volumes: own });
       } catch (error) {
@@ -220,7 +224,7 @@ export class StandaloneContainers {
   async rename(id: string, asked: string): Promise<void> {
     const { runtime, events } = this.#deps;
     const { config } = await this.#need(id);
-    refuseTask(config, 'rename');
+    rejectIfTask(config, 'rename');
     if (asked === '' || asked === '/') {
       throw new ShoalError('invalid-argument', 'Neither old nor new names may be empty');
     }
@@ -244,7 +248,7 @@ export class StandaloneContainers {
     return lifecycle.change(id, async () => {
       const { config } = await this.#need(id);
       const { resources, standalone } = config;
-      if (standalone === undefined) throw taskRefusal(config, 'update');
+      if (standalone === undefined) throw taskContainerError(config, 'update');
       const { limits } = await this.#deps.host();
       const update = updateOf(standalone, limits, body);
       if (!sameValue(update.resources, resources)) await runtime.update(id, update.resources);
@@ -280,7 +284,7 @@ export class StandaloneContainers {
     });
   }
 
-  #refuseWhileUp(container: Container): void {
+  #rejectIfRunning(container: Container): void {
     const { config, state } = container;
     const refuse = (why: string) =>
       new ShoalError('failed-precondition', `cannot remove container "${config.name}": ${why}`);
@@ -324,11 +328,11 @@ export class StandaloneContainers {
 }
 
 /** Throws if the container belongs to a task, because the managers control those. */
-export function refuseTask(config: ContainerConfig, what: string): void {
-  if (config.standalone === undefined) throw taskRefusal(config, what);
+export function rejectIfTask(config: ContainerConfig, what: string): void {
+  if (config.standalone === undefined) throw taskContainerError(config, what);
 }
 
-function taskRefusal({ id }: ContainerConfig, what: string): ShoalError {
+function taskContainerError({ id }: ContainerConfig, what: string): ShoalError {
   return new ShoalError(
     'failed-precondition',
     `cannot ${what} container ${id}: the container belongs to a service task: use "docker service update"`,

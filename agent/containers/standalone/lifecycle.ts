@@ -3,7 +3,7 @@ import { isShoalError, messageOf } from '../../../shared/errors.ts';
 import type { Log } from '../../../shared/log.ts';
 import { SIGKILL, SIGTERM, signalNumber } from '../../../shared/model/container/signal.ts';
 import { within } from '../../../shared/within.ts';
-import type { HealthBook } from '../common/health-book.ts';
+import type { HealthStore } from '../common/health-store.ts';
 import { type Stop, stopContainer } from '../common/stop-container.ts';
 import { containerEvent } from '../events/container-events.ts';
 import type { EventBus } from '../events/events.ts';
@@ -16,7 +16,7 @@ export type LifecycleDeps = Readonly<{
   /** A runtime that publishes an event for each operation. */
   runtime: Runtime;
   connections: Connections;
-  health: HealthBook;
+  health: HealthStore;
   events: EventBus;
   /** Removes an exited container and its anonymous volumes. */
   remove: (id: string) => Promise<void>;

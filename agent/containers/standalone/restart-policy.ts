@@ -1,7 +1,7 @@
 import type { StandaloneRecord } from '../runtime/standalone-record.ts';
 
 /** The fields of a container's record that affect restarts. */
-export type Kept = Pick<StandaloneRecord, 'restartPolicy' | 'restartCount' | 'stopped'>;
+export type RestartState = Pick<StandaloneRecord, 'restartPolicy' | 'restartCount' | 'stopped'>;
 
 export type Run = Readonly<{
   exitCode: number;
@@ -11,35 +11,35 @@ export type Run = Readonly<{
 }>;
 
 // Docker's backoff parameters.
-const FIRST_PAUSE_MS = 100;
-const LONGEST_PAUSE_MS = 60_000;
-const STEADY_MS = 10_000;
+const INITIAL_DELAY_MS = 100;
+const MAX_DELAY_MS = 60_000;
+const STABLE_AFTER_MS = 10_000;
 
 /** Returns the delay before an exited container is restarted, or undefined if it should not be restarted. */
-export function pauseAfterRun(kept: Kept, run: Run): number | undefined {
-  if (kept.stopped || !asksForMore(kept, run.exitCode)) return undefined;
-  if (run.lastPauseMs === 0 || run.ranMs >= STEADY_MS) return FIRST_PAUSE_MS;
-  return Math.min(run.lastPauseMs * 2, LONGEST_PAUSE_MS);
+export function restartDelayMs(kept: RestartState, run: Run): number | undefined {
+  if (kept.stopped || !shouldRestart(kept, run.exitCode)) return undefined;
+  if (run.lastPauseMs === 0 || run.ranMs >= STABLE_AFTER_MS) return INITIAL_DELAY_MS;
+  return Math.min(run.lastPauseMs * 2, MAX_DELAY_MS);
 }
 
 /**
  * Reports whether a stopped container should start when the daemon starts. Unlike `unless-stopped`, `always` also
  * starts a container that the user stopped.
  */
-export function startsWithDaemon(kept: Kept, exitCode: number): boolean {
+export function startsWithDaemon(kept: RestartState, exitCode: number): boolean {
   if (kept.restartPolicy.name === 'always') return true;
-  return !kept.stopped && asksForMore(kept, exitCode);
+  return !kept.stopped && shouldRestart(kept, exitCode);
 }
 
 /**
  * Returns the restart count after a start at daemon startup. `on-failure` increments it, and the other policies reset
  * it.
  */
-export function countWithDaemon({ restartPolicy, restartCount }: Kept): number {
+export function countWithDaemon({ restartPolicy, restartCount }: RestartState): number {
   return restartPolicy.name === 'on-failure' ? restartCount + 1 : 0;
 }
 
-function asksForMore({ restartPolicy, restartCount }: Kept, exitCode: number): boolean {
+function shouldRestart({ restartPolicy, restartCount }: RestartState, exitCode: number): boolean {
   const { name, maximumRetryCount } = restartPolicy;
   if (name !== 'on-failure') return name !== 'no';
   return exitCode !== 0 && (maximumRetryCount === 0 || restartCount < maximumRetryCount);

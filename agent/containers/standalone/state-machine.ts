@@ -1,7 +1,7 @@
 import { unreachable } from '../../../shared/unreachable.ts';
 import type { StandaloneRecord } from '../runtime/standalone-record.ts';
 import type { ContainerConfig } from '../runtime/types.ts';
-import { pauseAfterRun, startsWithDaemon } from './restart-policy.ts';
+import { restartDelayMs, startsWithDaemon } from './restart-policy.ts';
 
 /** Describes which resources a container holds. In every phase except `stopped`, an exit remains to be handled. */
 export type Phase =
@@ -187,7 +187,7 @@ function applyRestartPolicy(
   policy: ExitPolicy,
   { exitCode, ranMs }: Readonly<{ exitCode: number; ranMs: number }>,
 ): Transition {
-  const delayMs = pauseAfterRun(policy, { exitCode, ranMs, lastPauseMs: state.lastDelayMs });
+  const delayMs = restartDelayMs(policy, { exitCode, ranMs, lastPauseMs: state.lastDelayMs });
   if (delayMs === undefined) return { state };
   return schedule({ ...state, lastDelayMs: delayMs }, delayMs, false);
 }

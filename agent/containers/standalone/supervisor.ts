@@ -4,7 +4,7 @@ import { Limiter } from '../../../shared/limiter.ts';
 import type { Log } from '../../../shared/log.ts';
 import { unreachable } from '../../../shared/unreachable.ts';
 import { monitorHealth } from '../common/health.ts';
-import type { HealthBook } from '../common/health-book.ts';
+import type { HealthStore } from '../common/health-store.ts';
 import type { ContainerChange, ContainerConfig, Runtime } from '../runtime/types.ts';
 import { isUp, requireContainer } from './container-status.ts';
 import type { ContainerRecords } from './records.ts';
@@ -34,7 +34,7 @@ export interface Connections {
 type SupervisorDeps = Readonly<{
   runtime: Runtime;
   connections: Connections;
-  health: HealthBook;
+  health: HealthStore;
   records: ContainerRecords;
   /** Removes the container because of `--rm`. Never rejects. */
   autoRemove: (id: string) => Promise<void>;

@@ -1,11 +1,11 @@
 import { messageOf } from '../../../shared/errors.ts';
 import { Limiter } from '../../../shared/limiter.ts';
 import type { Log } from '../../../shared/log.ts';
-import type { Container, ContainerConfig, RuntimeEvent, VolumeHolder } from '../runtime/types.ts';
-import type { MountedFolders } from './types.ts';
+import type { Container, ContainerConfig, RuntimeEvent, VolumeMounter } from '../runtime/types.ts';
+import type { VolumeMounts } from './types.ts';
 
 export type MountedVolumesDeps = Readonly<{
-  folders: MountedFolders;
+  folders: VolumeMounts;
   /** Returns all containers on this host. */
   containers(): Promise<readonly Container[]>;
   log: Log;
@@ -15,32 +15,32 @@ export type MountedVolumesDeps = Readonly<{
  * Keeps device and plugin volumes mounted while a container that uses them is running or about to run. Usage is derived
  * from the container list instead of persistent reference counts, so it is still correct after a crash.
  */
-export class MountedVolumes implements VolumeHolder {
+export class MountedVolumes implements VolumeMounter {
   readonly #deps: MountedVolumesDeps;
   /** Number of containers being created or started, by volume. */
-  readonly #held = new Map<string, number>();
+  readonly #pendingUsers = new Map<string, number>();
   /** Serializes mounts and unmounts per volume, so that one unresponsive server does not block other volumes. */
-  readonly #turns = new Map<string, Limiter>();
+  readonly #locks = new Map<string, Limiter>();
 
   constructor(deps: MountedVolumesDeps) {
     this.#deps = deps;
   }
 
-  async hold(config: ContainerConfig): Promise<() => Promise<void>> {
+  async acquire(config: ContainerConfig): Promise<() => Promise<void>> {
     const names = volumesOf(config);
     if (names.length === 0) return async () => undefined;
-    for (const name of names) this.#held.set(name, (this.#held.get(name) ?? 0) + 1);
+    for (const name of names) this.#pendingUsers.set(name, (this.#pendingUsers.get(name) ?? 0) + 1);
     const release = async () => {
       for (const name of names) {
-        const left = (this.#held.get(name) ?? 1) - 1;
-        if (left > 0) this.#held.set(name, left);
-        else this.#held.delete(name);
+        const left = (this.#pendingUsers.get(name) ?? 1) - 1;
+        if (left > 0) this.#pendingUsers.set(name, left);
+        else this.#pendingUsers.delete(name);
       }
-      await this.settle(names);
+      await this.unmountUnused(names);
     };
     try {
       await Promise.all(
-        names.map((name) => this.#turn(name, () => this.#deps.folders.mount(name))),
+        names.map((name) => this.#withLock(name, () => this.#deps.folders.mount(name))),
       );
       return release;
     } catch (error) {
@@ -50,7 +50,7 @@ export class MountedVolumes implements VolumeHolder {
   }
 
   /** Unmounts the named volumes, or all volumes, if they are unused. A failed unmount is retried on the next call. */
-  async settle(names?: readonly string[]): Promise<void> {
+  async unmountUnused(names?: readonly string[]): Promise<void> {
     const { folders, log } = this.#deps;
     // An error here must not fail the creation or removal of a container.
     const mounted = await folders.mounted().catch((error: unknown) => {
@@ -64,16 +64,16 @@ export class MountedVolumes implements VolumeHolder {
 
   /** Unmounts unused volumes at startup and after each container exit, until the event stream ends. */
   async follow(events: AsyncIterable<RuntimeEvent>): Promise<void> {
-    await this.settle();
+    await this.unmountUnused();
     for await (const { kind } of events)
-      if (kind === 'exit' || kind === 'resync') await this.settle();
+      if (kind === 'exit' || kind === 'resync') await this.unmountUnused();
   }
 
   async #unmountUnused(name: string): Promise<void> {
     const { folders, containers, log } = this.#deps;
     try {
-      await this.#turn(name, async () => {
-        if (this.#held.has(name)) return;
+      await this.#withLock(name, async () => {
+        if (this.#pendingUsers.has(name)) return;
         const users = (await containers()).filter(({ state }) => state.status !== 'exited');
         if (users.some(({ config }) => volumesOf(config).includes(name))) return;
         await folders.unmount(name);
@@ -83,13 +83,13 @@ export class MountedVolumes implements VolumeHolder {
     }
   }
 
-  async #turn(name: string, work: () => Promise<void>): Promise<void> {
-    const turns = this.#turns.get(name) ?? new Limiter(1);
-    this.#turns.set(name, turns);
+  async #withLock(name: string, work: () => Promise<void>): Promise<void> {
+    const turns = this.#locks.get(name) ?? new Limiter(1);
+    this.#locks.set(name, turns);
     try {
       await turns.run(work);
     } finally {
-      if (!turns.busy) this.#turns.delete(name);
+      if (!turns.busy) this.#locks.delete(name);
     }
   }
 }

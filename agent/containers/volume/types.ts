@@ -62,7 +62,7 @@ export interface Volumes {
 }
 
 /** Mounts and unmounts device and plugin volumes. The methods do nothing for plain directory volumes. */
-export interface MountedFolders {
+export interface VolumeMounts {
   /** Returns the names of the mounted volumes. */
   mounted(): Promise<readonly string[]>;
   mount(name: string): Promise<void>;

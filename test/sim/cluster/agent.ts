@@ -2,7 +2,7 @@ import type { ManagerLink, SessionStream } from '../../../agent/cluster/session/
 import { ManagerDirectory } from '../../../agent/cluster/session/managers.ts';
 import { AgentSession } from '../../../agent/cluster/session/session.ts';
 import { TaskManager } from '../../../agent/cluster/task/manager.ts';
-import { HealthBook } from '../../../agent/containers/common/health-book.ts';
+import { HealthStore } from '../../../agent/containers/common/health-store.ts';
 import { VolumeClaims } from '../../../agent/containers/common/volume-claims.ts';
 import type { Images } from '../../../agent/image/types.ts';
 import type { DataPlane } from '../../../agent/network/model/types.ts';
@@ -103,7 +103,7 @@ export class Agent {
       volumeClaims: new VolumeClaims(),
       openPorts: async () => new Set(['80/tcp']),
       hasUnread: async () => false,
-      health: new HealthBook(),
+      health: new HealthStore(),
       hostNames: async () => ({ resolvConf: '', hosts: '' }),
       host: { nodeId: hostname, hostname, architecture: 'x86_64', os: 'linux', address },
       file: {

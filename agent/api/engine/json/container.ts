@@ -1,5 +1,5 @@
 import { humanDuration } from '../../../../shared/docker/duration.ts';
-import type { HealthView } from '../../../containers/common/health-book.ts';
+import type { HealthView } from '../../../containers/common/health-store.ts';
 import type { ContainerConfig, ContainerState } from '../../../containers/runtime/types.ts';
 import type { ImageConfig } from '../../../image/types.ts';
 import type { Call } from '../../http/http.ts';

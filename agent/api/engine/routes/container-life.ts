@@ -1,5 +1,5 @@
 import { SIGKILL, signalNumber } from '../../../../shared/model/container/signal.ts';
-import { refuseTask } from '../../../containers/standalone/containers.ts';
+import { rejectIfTask } from '../../../containers/standalone/containers.ts';
 import { type Call, empty, HttpError, isTrue, json, type Reply } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
 import type { EngineDeps } from '../deps.ts';
@@ -17,7 +17,7 @@ export function containerLifeRoutes(deps: Deps): Route[] {
       'POST /containers/{id}/start',
       async (call) => {
         const { config, state } = await find(call);
-        refuseTask(config, 'start');
+        rejectIfTask(config, 'start');
         if (state.status === 'running') return empty(304);
         await deps.lifecycle.start(config.id);
         return empty(204);
@@ -34,7 +34,7 @@ export function containerLifeRoutes(deps: Deps): Route[] {
       'POST /containers/{id}/restart',
       async (call) => {
         const { config } = await find(call);
-        refuseTask(config, 'restart');
+        rejectIfTask(config, 'restart');
         await deps.lifecycle.restart(config.id, stopOptions(call));
         return empty(204);
       },

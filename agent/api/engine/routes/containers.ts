@@ -70,7 +70,7 @@ async function list(deps: Deps, call: Call): Promise<Reply> {
   checkValues(filters, 'health', (value) => HEALTH_STATES.includes(value));
   checkValues(filters, 'exited', (value) => /^\d+$/.test(value));
   const everything = (await deps.runtime.list())
-    .filter(({ config }) => !deps.standalone.isHalfMade(config.id))
+    .filter(({ config }) => !deps.standalone.isIncomplete(config.id))
     .map((one) => shown(deps, one));
   const limit = Number(call.query.get('limit') ?? '0');
   if (!Number.isInteger(limit))
@@ -96,7 +96,7 @@ async function list(deps: Deps, call: Call): Promise<Reply> {
     .filter(
       (one) =>
         (all || UP.includes(one.state.status)) &&
-        matches(filters, one, images, deps.health.of(one.config.id)?.status) &&
+        matches(filters, one, images, deps.health.get(one.config.id)?.status) &&
         portsMatch(openPortsJson(one, images.get(one.config.imageId)?.config)) &&
         (before === undefined || one.config.createdAtMs < before) &&
         (since === undefined || one.config.createdAtMs > since),
@@ -107,7 +107,7 @@ async function list(deps: Deps, call: Call): Promise<Reply> {
   const rows = wanted.slice(0, limit > 0 ? limit : wanted.length).map(async (one) => {
     const image = images.get(one.config.imageId);
     return {
-      ...containerSummaryJson(one, now, image?.config, deps.health.of(one.config.id)),
+      ...containerSummaryJson(one, now, image?.config, deps.health.get(one.config.id)),
       ...(withSize && (await containerSizes(deps.runtime, one, image?.sizeBytes))),
     };
   });
@@ -181,8 +181,8 @@ async function inspect(deps: Deps, execs: ExecTable, call: Call): Promise<Reply>
   const image = await deps.images.get(container.config.imageId).catch(() => undefined);
   return json({
     ...containerJson(shown(deps, container), image?.config, {
-      health: deps.health.of(container.config.id),
-      folder: deps.runtime.folderOf(container.config.id),
+      health: deps.health.get(container.config.id),
+      folder: deps.runtime.directoryOf(container.config.id),
       execIds: container.state.pid > 0 ? execs.unfinished(container.config.id) : [],
       ociRuntime: deps.host.ociRuntime.name,
       cgroupVersion: deps.host.cgroupVersion,

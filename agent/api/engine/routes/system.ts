@@ -2,7 +2,7 @@ import { messageOf } from '../../../../shared/errors.ts';
 import type { ClusterInfo } from '../../../../shared/gen/shoal/v1/control.ts';
 import { LOG_DRIVERS } from '../../../../shared/model/logging/log-driver.ts';
 import { parseCidr } from '../../../../shared/model/network/cidr.ts';
-import { CDI_FOLDERS } from '../../../containers/runtime/cdi.ts';
+import { CDI_DIRS } from '../../../containers/runtime/cdi.ts';
 import { limitWarnings } from '../../../containers/runtime/cgroup-limits.ts';
 import type { Container } from '../../../containers/runtime/types.ts';
 import type { Volume } from '../../../containers/volume/types.ts';
@@ -200,7 +200,7 @@ async function infoJson(deps: Deps, call: Call) {
       ...(host.confinement?.selinux ? ['name=selinux'] : []),
       ...(host.confinement?.noNewPrivileges ? ['name=no-new-privileges'] : []),
     ],
-    CDISpecDirs: CDI_FOLDERS,
+    CDISpecDirs: CDI_DIRS,
     ...(devices.length > 0 && { DiscoveredDevices: devices.map((ID) => ({ Source: 'cdi', ID })) }),
     ...(call.api >= 49 && { FirewallBackend: { Driver: 'nftables' } }),
     ...(call.api >= 46 && {

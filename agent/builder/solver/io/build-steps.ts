@@ -12,7 +12,7 @@ import { isShoalError, ShoalError } from '../../../../shared/errors.ts';
 import { newHexId } from '../../../../shared/ids.ts';
 import type { Random } from '../../../../shared/random.ts';
 import { unreachable } from '../../../../shared/unreachable.ts';
-import { placeIn, readUserFiles } from '../../../containers/runtime/io/user-files.ts';
+import { readUserFiles, resolvePathIn } from '../../../containers/runtime/io/user-files.ts';
 import { decompressed } from '../../../image/io/decompress.ts';
 import { sha256 } from '../../../image/io/digest.ts';
 import type { CopySource, CopyStep, FilesFrom, Step } from '../../plan-types.ts';
@@ -348,7 +348,7 @@ export class BuildSteps implements Steps {
       return;
     }
     for (const match of matches) {
-      const place = placeIn([folder], match);
+      const place = resolvePathIn([folder], match);
       if (place === undefined || !archives.includes(match)) {
         await files
           .copy({ folder }, { ...choice, patterns: [literal(match)] }, draft, options, signal)
@@ -374,7 +374,7 @@ function isIndependentOfBase({ isLinked, owner, mode }: CopyStep): boolean {
 }
 
 async function isArchive(folder: string, path: string): Promise<boolean> {
-  const place = placeIn([folder], path);
+  const place = resolvePathIn([folder], path);
   if (place === undefined || !statSync(join(folder, place)).isFile()) return false;
   return isTarFile(join(folder, place));
 }
@@ -385,13 +385,13 @@ function namesBy(folder: string, pattern: string): readonly string[] {
   for (const part of pattern.split('/')) {
     found = found.flatMap((above) => {
       if (!hasWildcards(part)) return [join(above, part)];
-      const place = above === '' ? '' : placeIn([folder], above);
+      const place = above === '' ? '' : resolvePathIn([folder], above);
       if (place === undefined || !statSync(join(folder, place)).isDirectory()) return [];
       const names = readdirSync(join(folder, place)).filter((name) => matchesName(name, part));
       return names.sort().map((name) => join(above, name));
     });
   }
-  return found.filter((path) => placeIn([folder], path) !== undefined);
+  return found.filter((path) => resolvePathIn([folder], path) !== undefined);
 }
 
 /** Escapes wildcard characters such as `*` in a path. */

@@ -5,7 +5,7 @@ import type { Clock } from '../../../../shared/clock.ts';
 import { Limiter } from '../../../../shared/limiter.ts';
 import type { Log } from '../../../../shared/log.ts';
 import type { Random } from '../../../../shared/random.ts';
-import { RestingRoots } from '../../../containers/runtime/io/container-root.ts';
+import { StoppedRoots } from '../../../containers/runtime/io/container-root.ts';
 import type { ContainerdClient } from '../../../host/containerd/io/containerd.ts';
 import { FileTool } from '../../../host/file-tool/io/file-tool.ts';
 import type { ProxySettings } from '../../../host/http/proxy.ts';
@@ -95,7 +95,7 @@ export function openBuilder(options: BuilderOptions): EngineBuilder {
       random,
     }),
     layers,
-    roots: new RestingRoots(join(runDir, 'roots'), tool),
+    roots: new StoppedRoots(join(runDir, 'roots'), tool),
     remote,
     runtime,
     mark: new BuildMarker(join(stateDir, 'building')),

@@ -2,7 +2,7 @@ import { chmodSync, chownSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } f
 import { join } from 'node:path';
 import { ShoalError } from '../../../../shared/errors.ts';
 import { unreachable } from '../../../../shared/unreachable.ts';
-import { placeIn } from '../../../containers/runtime/io/user-files.ts';
+import { resolvePathIn } from '../../../containers/runtime/io/user-files.ts';
 import type { OciMount } from '../../../containers/runtime/oci.ts';
 import { orMissing } from '../../errors.ts';
 import type { FilesFrom, RunMount, RunStep } from '../../plan-types.ts';
@@ -107,7 +107,7 @@ export class StepMounter {
   ): Promise<void> {
     const layers = 'folder' in root ? [root.folder] : root.layers;
     const isWhole = source.split('/').every((part) => part === '' || part === '.');
-    const inside = isWhole ? '' : placeIn(layers, source);
+    const inside = isWhole ? '' : resolvePathIn(layers, source);
     if (inside === undefined) throw new ShoalError('invalid-argument', `"${source}": not found`);
     mkdirSync(place);
     if (!isWritable) made.outside.push(...toolMount(viewOf(layers), place));

@@ -17,19 +17,19 @@ import type { Random } from '../../../../shared/random.ts';
 import { hostNameFiles } from '../../../containers/common/io/name-files.ts';
 import { hostsFile, resolvConf } from '../../../containers/common/name-files.ts';
 import type { TaskDefaults } from '../../../containers/common/task-defaults.ts';
-import { cgroupPath, isSlice } from '../../../containers/runtime/cgroup-place.ts';
+import { cgroupPath, isSlice } from '../../../containers/runtime/cgroup-location.ts';
 import { CompiledFilters } from '../../../containers/runtime/compiled-filters.ts';
 import { CgroupFiles, cgroupMounts } from '../../../containers/runtime/io/cgroup-files.ts';
 import { ApparmorHost, selinuxHost } from '../../../containers/runtime/io/confinement.ts';
 import { hostFacts } from '../../../containers/runtime/io/host.ts';
 import { LogHelper } from '../../../containers/runtime/io/log-helper.ts';
 import { chooseOciRuntime } from '../../../containers/runtime/io/oci-runtime.ts';
-import { labelledMounts } from '../../../containers/runtime/io/root-folder.ts';
-import { placeIn, readUserFiles } from '../../../containers/runtime/io/user-files.ts';
+import { labelledMounts } from '../../../containers/runtime/io/root-marker.ts';
+import { readUserFiles, resolvePathIn } from '../../../containers/runtime/io/user-files.ts';
 import { type OciMount, type OciSpec, ociJson } from '../../../containers/runtime/oci.ts';
 import type { ContainerDefaults } from '../../../containers/runtime/options.ts';
-import { plainExecError, refusalText } from '../../../containers/runtime/refusal.ts';
 import { buildSpec, type HostFacts } from '../../../containers/runtime/spec.ts';
+import { plainExecError, startErrorMessage } from '../../../containers/runtime/start-errors.ts';
 import type { ContainerNetwork } from '../../../containers/runtime/types.ts';
 import type { HostNetworkStatus, HostNetworks } from '../../../network/bridge/types.ts';
 import type { RunStep } from '../../plan-types.ts';
@@ -310,7 +310,7 @@ export class StepRuntime {
     if (text === '') return;
     const [line = ''] = text.trim().split('\n').slice(-1);
     const reason = line.replace(/^\S+: /, '').replace(/^\[.*?\] /, '');
-    const message = refusalText(`OCI runtime create failed: ${reason}`, program);
+    const message = startErrorMessage(`OCI runtime create failed: ${reason}`, program);
     throw new ShoalError('invalid-argument', message.replace(/: unknown(?=$|: )/, ''));
   }
 
@@ -362,7 +362,7 @@ function missingMountPoints({ folders }: Draft, mounts: readonly OciMount[]): re
     const names = destination.split('/').filter(Boolean);
     for (let length = names.length; length > 0; length -= 1) {
       const path = names.slice(0, length).join('/');
-      if (missing.has(path) || placeIn(folders, path) !== undefined) break;
+      if (missing.has(path) || resolvePathIn(folders, path) !== undefined) break;
       missing.add(path);
     }
   }
@@ -375,7 +375,7 @@ function missingMountPoints({ folders }: Draft, mounts: readonly OciMount[]): re
  */
 function removeStubs({ folders: [own = ''] }: Draft, places: readonly string[]): void {
   for (const place of places) {
-    const inside = placeIn([own], place);
+    const inside = resolvePathIn([own], place);
     if (inside === undefined) continue;
     const path = join(own, inside);
     const found = lstatSync(path);

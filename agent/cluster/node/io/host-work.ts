@@ -4,7 +4,7 @@ import { newHexId } from '../../../../shared/ids.ts';
 import { systemClock, systemRandom } from '../../../../shared/io/system.ts';
 import type { Log } from '../../../../shared/log.ts';
 import { registryAuth } from '../../../api/engine/registry-auth.ts';
-import type { HealthBook } from '../../../containers/common/health-book.ts';
+import type { HealthStore } from '../../../containers/common/health-store.ts';
 import { hostNameFiles } from '../../../containers/common/io/name-files.ts';
 import type { VolumeClaims } from '../../../containers/common/volume-claims.ts';
 import type { DiskMonitor } from '../../../containers/disk/monitor.ts';
@@ -41,7 +41,7 @@ export type HostParts = Readonly<{
   volumeClaims: VolumeClaims;
   events: EventBus;
   disk: DiskMonitor;
-  health: HealthBook;
+  health: HealthStore;
   /** Attachments of standalone containers to cluster networks. */
   guests: ClusterLinks;
   networks: HostNetworks;

@@ -16,7 +16,7 @@ export class ContainerLayers {
   }
 
   /** Returns the container's layer directories, topmost first, starting with its writable layer. */
-  async folders(id: string): Promise<readonly string[]> {
+  async directories(id: string): Promise<readonly string[]> {
     const request = { snapshotter: this.#snapshotter, key: id };
     return layerFolders((await this.#client.call(SnapshotsService.mounts, request)).mounts);
   }

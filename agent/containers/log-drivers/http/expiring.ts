@@ -9,7 +9,7 @@ export type Lease<T> = Readonly<{ value: T; validMs: number }>;
 export class Expiring<T> {
   readonly #clock: Clock;
   readonly #fetch: () => Promise<Lease<T>>;
-  #kept: Readonly<{ value: T; untilMs: number }> | undefined;
+  #cached: Readonly<{ value: T; untilMs: number }> | undefined;
   #fetching: Promise<T> | undefined;
 
   constructor(clock: Clock, fetch: () => Promise<Lease<T>>) {
@@ -18,10 +18,10 @@ export class Expiring<T> {
   }
 
   async get(): Promise<T> {
-    if (this.#kept && this.#clock.monotonicMs() < this.#kept.untilMs) return this.#kept.value;
+    if (this.#cached && this.#clock.monotonicMs() < this.#cached.untilMs) return this.#cached.value;
     this.#fetching ??= this.#fetch()
       .then(({ value, validMs }) => {
-        this.#kept = { value, untilMs: this.#clock.monotonicMs() + validMs / 2 };
+        this.#cached = { value, untilMs: this.#clock.monotonicMs() + validMs / 2 };
         return value;
       })
       .finally(() => {
@@ -31,6 +31,6 @@ export class Expiring<T> {
   }
 
   forget(): void {
-    this.#kept = undefined;
+    this.#cached = undefined;
   }
 }

@@ -8,32 +8,32 @@ import type { LogLine } from '../../runtime/types.ts';
  * A position in a container's log. The file is identified by inode, so the position survives the renames of log
  * rotation.
  */
-export type LogPlace = Readonly<{
+export type LogPosition = Readonly<{
   inode: number;
   offset: number;
   /** Timestamp of the last line read. Used to resume if the file no longer exists. */
   at: string;
 }>;
 
-const BEGINNING: LogPlace = { inode: 0, offset: 0, at: '' };
+const BEGINNING: LogPosition = { inode: 0, offset: 0, at: '' };
 const NEWLINE = 10;
 
 /** Reads a container's rotated log files from a given position and tracks its progress. */
 export class LogTail {
-  readonly #folder: string;
-  readonly #turns = new Limiter(1);
-  #place: LogPlace;
+  readonly #directory: string;
+  readonly #queue = new Limiter(1);
+  #position: LogPosition;
   #files: LogFile[] = [];
   /** Lines before this time are skipped, because they were already read from a file that no longer exists. */
   #seenUntil = '';
 
-  constructor(folder: string, place: LogPlace = BEGINNING) {
-    this.#folder = folder;
-    this.#place = place;
+  constructor(folder: string, place: LogPosition = BEGINNING) {
+    this.#directory = folder;
+    this.#position = place;
   }
 
-  get place(): LogPlace {
-    return this.#place;
+  get position(): LogPosition {
+    return this.#position;
   }
 
   get hasNewerFile(): boolean {
@@ -41,13 +41,13 @@ export class LogTail {
   }
 
   /** Returns the next lines and the position after them, or undefined at the end of the log. */
-  next(): Promise<{ lines: readonly LogLine[]; place: LogPlace } | undefined> {
-    return this.#turns.run(() => this.#next());
+  next(): Promise<{ lines: readonly LogLine[]; place: LogPosition } | undefined> {
+    return this.#queue.run(() => this.#next());
   }
 
   /** Opens all unread files so that they remain readable after they are deleted. */
   open(): Promise<void> {
-    return this.#turns.run(async () => {
+    return this.#queue.run(async () => {
       await this.#open();
       // Decompress now, because that needs the log directory, which is about to be deleted.
       for (const file of this.#files) await file.text();
@@ -58,44 +58,44 @@ export class LogTail {
   async skipTo(mostBytes: number): Promise<number> {
     let skipped = 0;
     for (;;) {
-      const behind = await this.#turns.run(() => this.#behind());
+      const behind = await this.#queue.run(() => this.#unreadBytes());
       if (behind <= mostBytes) return skipped;
-      const before = this.#place;
+      const before = this.#position;
       if ((await this.next()) === undefined) return skipped;
-      const isSame = this.#place.inode === before.inode;
-      skipped += this.#place.offset - (isSame ? before.offset : 0);
+      const isSame = this.#position.inode === before.inode;
+      skipped += this.#position.offset - (isSame ? before.offset : 0);
     }
   }
 
-  async #next(): Promise<{ lines: readonly LogLine[]; place: LogPlace } | undefined> {
+  async #next(): Promise<{ lines: readonly LogLine[]; place: LogPosition } | undefined> {
     for (;;) {
       await this.#open();
       const [file, newer] = this.#files;
       if (file === undefined) return undefined;
-      const { offset } = this.#place;
+      const { offset } = this.#position;
       const block = await readBlock(await file.text(), offset);
       const end = block.lastIndexOf(NEWLINE) + 1;
       if (end > 0) {
         const lines = linesIn(block.subarray(0, end)).filter(({ at }) => at >= this.#seenUntil);
-        const at = lines.at(-1)?.at ?? this.#place.at;
-        this.#place = { inode: file.inode, offset: offset + end, at };
-        return { lines, place: this.#place };
+        const at = lines.at(-1)?.at ?? this.#position.at;
+        this.#position = { inode: file.inode, offset: offset + end, at };
+        return { lines, place: this.#position };
       }
       if (newer === undefined) return undefined;
       this.#files.shift();
       await file.close();
-      this.#place = { inode: newer.inode, offset: 0, at: this.#place.at };
+      this.#position = { inode: newer.inode, offset: 0, at: this.#position.at };
     }
   }
 
   async #open(): Promise<void> {
     const last = this.#files.at(-1);
-    const found = await openFiles(this.#folder, last);
+    const found = await openFiles(this.#directory, last);
     if (last !== undefined) {
       this.#files.push(...found);
       return;
     }
-    const { inode, offset, at } = this.#place;
+    const { inode, offset, at } = this.#position;
     // Compressing a file frees its inode for reuse, so also compare the first timestamp.
     const begins = await Promise.all(found.map((file) => file.firstAt()));
     const index = found.findLastIndex(
@@ -106,18 +106,18 @@ export class LogTail {
       await Promise.all(found.splice(0, index).map((file) => file.close()));
     } else {
       this.#seenUntil = at;
-      this.#place = { inode: found[0]?.inode ?? 0, offset: 0, at };
+      this.#position = { inode: found[0]?.inode ?? 0, offset: 0, at };
     }
     this.#files = found;
   }
 
   /** Returns the number of unread bytes. */
-  async #behind(): Promise<number> {
+  async #unreadBytes(): Promise<number> {
     await this.#open();
     const sizes = await Promise.all(
       this.#files.map(async (file) => (await (await file.text()).stat()).size),
     );
-    return sizes.reduce((sum, size) => sum + size, 0) - this.#place.offset;
+    return sizes.reduce((sum, size) => sum + size, 0) - this.#position.offset;
   }
 
   async close(): Promise<void> {

@@ -14,8 +14,8 @@ export interface Transport {
 
 export type TlsFiles = Readonly<{ ca: string; cert: string; key: string; skipVerify: boolean }>;
 
-const CONNECT_MS = 10_000;
-const SEND_MS = 30_000;
+const CONNECT_TIMEOUT_MS = 10_000;
+const SEND_TIMEOUT_MS = 30_000;
 
 export function udpTransport(host: string, port: number): Transport {
   const open = () => {
@@ -42,10 +42,10 @@ export function udpTransport(host: string, port: number): Transport {
 }
 
 /** Returns the acknowledgement that the receiver will send for a packet. */
-export type AnswerTo = (packet: Uint8Array) => string;
+export type ExpectedAck = (packet: Uint8Array) => string;
 
 /** Size of the acknowledgement buffer. It exceeds the acknowledgements for any single read of a log. */
-const MOST_ANSWER_CHARS = 1 << 20;
+const MAX_ACK_CHARS = 1 << 20;
 
 /**
  * Sends packets in order over one connection. With `answerTo`, a send completes only after every packet is
@@ -53,7 +53,7 @@ const MOST_ANSWER_CHARS = 1 << 20;
  */
 function streamTransport(
   connect: () => Socket,
-  answerTo: AnswerTo | undefined,
+  answerTo: ExpectedAck | undefined,
   connected = 'connect',
 ): Transport {
   let open: Promise<Socket> | undefined;
@@ -64,7 +64,7 @@ function streamTransport(
   const opened = async () => {
     const socket = connect();
     socket.unref();
-    await within(CONNECT_MS, socket, (done, failed) => {
+    await within(CONNECT_TIMEOUT_MS, socket, (done, failed) => {
       socket.once(connected, done);
       socket.once('error', failed);
     });
@@ -83,12 +83,12 @@ function streamTransport(
         throw error;
       });
       try {
-        await within(SEND_MS, socket, (done, failed) => {
+        await within(SEND_TIMEOUT_MS, socket, (done, failed) => {
           const written = (error?: Error | null) => {
             if (error) failed(error);
             else if (answerTo === undefined) done();
           };
-          if (answerTo !== undefined) awaitAnswers(socket, packets.map(answerTo), done);
+          if (answerTo !== undefined) awaitAcks(socket, packets.map(answerTo), done);
           socket.write(Buffer.concat(packets), written);
         });
       } catch (error) {
@@ -106,11 +106,11 @@ function streamTransport(
   };
 }
 
-function awaitAnswers(socket: Socket, answers: readonly string[], done: () => void): void {
+function awaitAcks(socket: Socket, answers: readonly string[], done: () => void): void {
   const missing = new Set(answers);
   let text = '';
   const read = (data: Buffer) => {
-    text = (text + data.toString('latin1')).slice(-MOST_ANSWER_CHARS);
+    text = (text + data.toString('latin1')).slice(-MAX_ACK_CHARS);
     for (const answer of missing) if (text.includes(answer)) missing.delete(answer);
     if (missing.size > 0) return;
     socket.off('data', read);
@@ -119,11 +119,11 @@ function awaitAnswers(socket: Socket, answers: readonly string[], done: () => vo
   socket.on('data', read);
 }
 
-export function tcpTransport(host: string, port: number, answerTo?: AnswerTo): Transport {
+export function tcpTransport(host: string, port: number, answerTo?: ExpectedAck): Transport {
   return streamTransport(() => connectTcp({ host, port }), answerTo);
 }
 
-export function unixTransport(path: string, answerTo?: AnswerTo): Transport {
+export function unixTransport(path: string, answerTo?: ExpectedAck): Transport {
   return streamTransport(() => connectTcp({ path }), answerTo);
 }
 
@@ -132,7 +132,7 @@ export function tlsTransport(
   host: string,
   port: number,
   files: TlsFiles,
-  answerTo?: AnswerTo,
+  answerTo?: ExpectedAck,
 ): Transport {
   const read = (path: string) => (path === '' ? undefined : readFileSync(path));
   const connect = () =>
@@ -203,9 +203,9 @@ function startSender(program: string, path: string) {
       child.stdin.write(Buffer.concat(framed));
       // The helper blocks if the receiver stops reading.
       const timer = setTimeout(() => {
-        finish.reject(tooLate(SEND_MS));
+        finish.reject(timeoutError(SEND_TIMEOUT_MS));
         child.kill('SIGKILL');
-      }, SEND_MS);
+      }, SEND_TIMEOUT_MS);
       timer.unref();
       try {
         await finish.promise;
@@ -226,7 +226,7 @@ async function within(
   const closed = () => reject(new ShoalError('unavailable', 'the connection was closed'));
   const timer = setTimeout(() => {
     socket.destroy();
-    reject(tooLate(limitMs));
+    reject(timeoutError(limitMs));
   }, limitMs);
   timer.unref();
   socket.once('close', closed);
@@ -239,6 +239,6 @@ async function within(
   }
 }
 
-function tooLate(limitMs: number): ShoalError {
+function timeoutError(limitMs: number): ShoalError {
   return new ShoalError('deadline-exceeded', `no response within ${limitMs / 1_000} s`);
 }

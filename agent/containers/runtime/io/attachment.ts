@@ -1,17 +1,17 @@
 import type { Socket } from 'node:net';
 import { ShoalError } from '../../../../shared/errors.ts';
 import { FrameReader } from '../../../../shared/stream-frames.ts';
-import { HeldOutput } from '../held-output.ts';
 import { logTimeMs } from '../logs.ts';
+import { OutputBuffer } from '../output-buffer.ts';
 import type { AttachedStreams, StreamChoice } from '../types.ts';
 import { connectToLogHelper } from './log-helper-watch.ts';
-import { roomIn } from './writable.ts';
+import { waitForDrain } from './writable.ts';
 
 /** Flags in the first byte that a client sends to the log helper. See `logger/attach.c`. */
 const STDIN = 1;
 const STDOUT = 2;
 const STDERR = 4;
-const ENDS_STDIN = 8;
+const CLOSES_STDIN = 8;
 const WAITED_FOR = 16;
 
 /** A client attached to a container's streams through the log helper's socket. */
@@ -23,7 +23,7 @@ export class Attachment implements AttachedStreams {
   #socket: Socket | undefined;
   #attachedAtMs = 0;
   /** When this buffer is full, the socket is paused and the log helper buffers further output. */
-  readonly #held = new HeldOutput({
+  readonly #buffer = new OutputBuffer({
     pause: () => this.#socket?.pause(),
     resume: () => this.#socket?.resume(),
   });
@@ -72,9 +72,9 @@ export class Attachment implements AttachedStreams {
     }
   }
 
-  async *output(): ReturnType<HeldOutput['read']> {
+  async *output(): ReturnType<OutputBuffer['read']> {
     try {
-      yield* this.#held.read();
+      yield* this.#buffer.read();
     } finally {
       this.end();
     }
@@ -84,7 +84,7 @@ export class Attachment implements AttachedStreams {
     await this.#ready.promise;
     const socket = this.#socket;
     if (socket === undefined || !socket.writable) return;
-    if (!socket.write(data)) await roomIn(socket);
+    if (!socket.write(data)) await waitForDrain(socket);
   }
 
   async closeStdin(): Promise<void> {
@@ -97,7 +97,7 @@ export class Attachment implements AttachedStreams {
     this.#finished = true;
     this.#socket?.destroy();
     this.#ready.resolve();
-    this.#held.finish();
+    this.#buffer.finish();
   }
 
   #take(stream: number, data: Uint8Array): void {
@@ -106,7 +106,7 @@ export class Attachment implements AttachedStreams {
       this.#ready.resolve();
       return;
     }
-    this.#held.push(stream === 1 ? 1 : 2, data);
+    this.#buffer.push(stream === 1 ? 1 : 2, data);
   }
 
   #flags(waitedFor: boolean): number {
@@ -115,7 +115,7 @@ export class Attachment implements AttachedStreams {
       (stdin ? STDIN : 0) |
       (stdout ? STDOUT : 0) |
       (stderr ? STDERR : 0) |
-      (this.endsStdin ? ENDS_STDIN : 0) |
+      (this.endsStdin ? CLOSES_STDIN : 0) |
       (waitedFor ? WAITED_FOR : 0)
     );
   }

@@ -4,9 +4,9 @@ import { promisify } from 'node:util';
 import { ShoalError } from '../../../../shared/errors.ts';
 import { isAtLeast } from '../kernel-version.ts';
 import { propagationProblem } from '../propagation.ts';
-import { isOfSystem, type SelinuxContexts } from '../selinux.ts';
+import { isSystemPath, type SelinuxContexts } from '../selinux.ts';
 import type { ContainerMount } from '../types.ts';
-import { dockerFolderAdvice } from './docker-folder.ts';
+import { dockerDataRootHint } from './docker-data-root.ts';
 
 const run = promisify(execFile);
 /** Timeout for relabeling, which allows for trees with millions of files. */
@@ -52,7 +52,7 @@ async function prepareBind(mount: Bind, selinux: Contexts | undefined): Promise<
     if (!mount.createSource) {
       throw new ShoalError(
         'invalid-argument',
-        `invalid mount config for type "bind": bind source path does not exist: ${source}${dockerFolderAdvice(source)}`,
+        `invalid mount config for type "bind": bind source path does not exist: ${source}${dockerDataRootHint(source)}`,
       );
     }
     mkdirSync(source, { recursive: true });
@@ -62,7 +62,7 @@ async function prepareBind(mount: Bind, selinux: Contexts | undefined): Promise<
   const problem = propagationProblem(real, mount.propagation, mountinfo);
   if (problem !== undefined) throw new ShoalError('invalid-argument', problem);
   if (relabel !== undefined && selinux !== undefined) {
-    if (isOfSystem(source) || isOfSystem(real)) {
+    if (isSystemPath(source) || isSystemPath(real)) {
       throw new ShoalError(
         'invalid-argument',
         `error setting label on mount source '${source}': SELinux relabeling of ${source} is not allowed`,

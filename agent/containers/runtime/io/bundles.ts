@@ -12,7 +12,7 @@ export const TASKS = 'io.containerd.runtime.v2.task';
 
 /** Lists the bundles of one namespace. Throws if the directory is unreadable, rather than assuming that it is empty. */
 export function bundlesIn(folder: string): Bundle[] {
-  return foldersIn(folder).map((id) => bundleIn(folder, id));
+  return directoriesIn(folder).map((id) => bundleIn(folder, id));
 }
 
 /** Reads one bundle. If the task does not exist, the result has no shim. */
@@ -47,10 +47,10 @@ export function specOf(id: string, { state, namespace }: Tasks): OciSpec | undef
 /** Lists the bundles of all namespaces. */
 export function allBundles(state: string): Bundle[] {
   const tasks = join(state, TASKS);
-  return foldersIn(tasks).flatMap((namespace) => bundlesIn(join(tasks, namespace)));
+  return directoriesIn(tasks).flatMap((namespace) => bundlesIn(join(tasks, namespace)));
 }
 
-function foldersIn(folder: string): string[] {
+function directoriesIn(folder: string): string[] {
   try {
     // containerd prefixes a bundle's name with a dot while it removes the bundle.
     return readdirSync(folder).filter((name) => !name.startsWith('.'));

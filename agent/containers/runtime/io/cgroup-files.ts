@@ -84,7 +84,7 @@ export class CgroupFiles {
   async remove(path: string, withinMs = REMOVE_MS): Promise<void> {
     let left = this.#roots();
     for (let waitedMs = 0; waitedMs < withinMs; waitedMs += REMOVE_DELAY_MS) {
-      left = left.filter((root) => !removeOrEnd(join(root, path)));
+      left = left.filter((root) => !removeOrKill(join(root, path)));
       if (left.length === 0) return;
       await delay(REMOVE_DELAY_MS);
     }
@@ -139,7 +139,7 @@ export class CgroupFiles {
 }
 
 /** Returns true if the cgroup is removed. Otherwise, kills its processes so that a later attempt can remove it. */
-function removeOrEnd(folder: string): boolean {
+function removeOrKill(folder: string): boolean {
   try {
     rmdirSync(folder);
     return true;

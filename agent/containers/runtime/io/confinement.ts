@@ -7,7 +7,7 @@ import { type SelinuxContexts, selinuxContexts } from '../selinux.ts';
 
 const LOADED_PROFILES = '/sys/kernel/security/apparmor/profiles';
 const PATH = `${process.env.PATH}:/usr/sbin:/sbin`;
-const WITHIN_MS = 30_000;
+const TIMEOUT_MS = 30_000;
 
 /** Reports whether AppArmor is enabled and whether SELinux is enforcing. */
 export function hostConfinement(): { apparmor: boolean; selinux: boolean } {
@@ -68,7 +68,7 @@ function loadProfile(): void {
   execFileSync('apparmor_parser', ['--skip-cache', '--replace'], {
     input: text,
     env: { ...process.env, PATH },
-    timeout: WITHIN_MS,
+    timeout: TIMEOUT_MS,
     stdio: ['pipe', 'ignore', 'pipe'],
   });
 }
@@ -96,7 +96,7 @@ export function selinuxHost(log: Log): SelinuxContexts | undefined {
 }
 
 /** Labels directories so that containers can access files that are later created in them, which inherit the label. */
-export function openToContainers(
+export function labelForContainers(
   { files }: SelinuxContexts,
   folders: readonly string[],
   log: Log,
@@ -104,7 +104,7 @@ export function openToContainers(
   try {
     for (const folder of folders) mkdirSync(folder, { recursive: true });
     execFileSync('chcon', [files, ...folders], {
-      timeout: WITHIN_MS,
+      timeout: TIMEOUT_MS,
       stdio: ['ignore', 'ignore', 'pipe'],
     });
   } catch (error) {

@@ -26,13 +26,13 @@ export async function withRunningRoot<T>(
 }
 
 /** Temporarily mounts the file systems of stopped containers, each in its own directory. */
-export class RestingRoots {
-  readonly #folder: string;
+export class StoppedRoots {
+  readonly #directory: string;
   readonly #tool: FileTool;
 
   /** Takes exclusive ownership of `folder` and unmounts anything that a crash left in it. */
   constructor(folder: string, tool: FileTool) {
-    this.#folder = folder;
+    this.#directory = folder;
     this.#tool = tool;
     mkdirSync(folder, { recursive: true, mode: 0o700 });
     for (const name of readdirSync(folder)) {
@@ -43,13 +43,13 @@ export class RestingRoots {
   }
 
   /** Mounts `root` and then `binds` in order, calls `use` with the result, and unmounts everything. */
-  async show<T>(
+  async withMounted<T>(
     root: readonly Mount[],
     binds: readonly OciMount[],
     options: Readonly<{ id: string; readOnly: boolean }>,
     use: (root: string) => Promise<T>,
   ): Promise<T> {
-    const folder = join(this.#folder, options.id);
+    const folder = join(this.#directory, options.id);
     mkdirSync(folder, { recursive: true });
     try {
       for (const mount of root) await mountLayers(mount, folder);

@@ -12,7 +12,7 @@ import type { Mount } from '../../../../shared/gen/containerd/types.ts';
 import { Limiter } from '../../../../shared/limiter.ts';
 import type { ContainerdClient } from '../../../host/containerd/io/containerd.ts';
 import type { FileTool } from '../../../host/file-tool/io/file-tool.ts';
-import { isSlice } from '../cgroup-place.ts';
+import { isSlice } from '../cgroup-location.ts';
 import { type OciProcess, type OciResources, type OciSpec, ociJson } from '../oci.ts';
 import { CONFIG_EXTENSION, CONFIG_TYPE, cgroupIn, decodeConfig, encodeConfig } from '../record.ts';
 import type { ShimEndpoint } from '../shim-endpoint.ts';
@@ -20,28 +20,28 @@ import type { ContainerConfig } from '../types.ts';
 import { type Bundle, shimOf, specOf } from './bundles.ts';
 import { limitLayer } from './layer-limit.ts';
 import {
-  endOfTask,
-  endShim,
-  endTask,
+  cleanUpTask,
   listBundles,
   listShims,
   type Shim,
+  stopShim,
   type TaskOwner,
+  waitViaShim,
 } from './orphans.ts';
-import { isMarked, markRoot } from './root-folder.ts';
+import { isMarked, markRoot } from './root-marker.ts';
 import { withShim } from './shim-client.ts';
 
 const RUNTIME = 'io.containerd.runc.v2';
 const SPEC_TYPE = 'types.containerd.io/opencontainers/runtime-spec/1/Spec';
 const RESOURCES_TYPE = 'types.containerd.io/opencontainers/runtime-spec/1/LinuxResources';
 /** Minimum age at which a shim can count as idle. A shim starts before its address is recorded in the bundle. */
-const SHIM_GROWN_MS = 1_500;
+const MIN_SHIM_AGE_MS = 1_500;
 /** Creating a task takes 60 ms on an idle host, but several seconds when 100 are created at once. */
 const CREATE_DEADLINE_MS = 120_000;
 const START_TIMEOUT_MS = 30_000;
 const LIST_DEADLINE_MS = 120_000;
 /** Concurrency for fetching tasks individually when the full list is too large for one message. */
-const GETS_AT_ONCE = 16;
+const GET_CONCURRENCY = 16;
 
 export type TaskStreams = Readonly<{
   output: string;
@@ -126,7 +126,7 @@ export class ContainerStore {
       },
     };
     await this.#client.call(ContainersService.create, { container });
-    return this.#makeSnapshot(config);
+    return this.#createSnapshot(config);
   }
 
   /** Replaces the stored configuration, and the OCI spec if one is given. */
@@ -165,11 +165,11 @@ export class ContainerStore {
       return mounts;
     } catch (error) {
       if (!isShoalError(error, 'not-found')) throw error;
-      return this.#makeSnapshot(config);
+      return this.#createSnapshot(config);
     }
   }
 
-  async #makeSnapshot(config: ContainerConfig): Promise<readonly Mount[]> {
+  async #createSnapshot(config: ContainerConfig): Promise<readonly Mount[]> {
     const { id, chainId } = config;
     const prepare = { snapshotter: this.#snapshotter, key: id, parent: chainId, labels: {} };
     const { mounts } = await this.#client.call(SnapshotsService.prepare, prepare);
@@ -219,33 +219,35 @@ export class ContainerStore {
   }
 
   /** Waits for a task's exit by calling its shim directly. Throws if the shim cannot report it. */
-  endOfTask(bundle: Bundle, signal: AbortSignal) {
-    return endOfTask(bundle, this.#owner, signal);
+  waitViaShim(bundle: Bundle, signal: AbortSignal) {
+    return waitViaShim(bundle, this.#owner, signal);
   }
 
   /** Cleans up a task that containerd has lost. Throws `failed-precondition` if it is not safe to do so. */
-  endLostTask(bundle: Bundle): Promise<void> {
-    return endTask(bundle, this.#owner);
+  cleanUpLostTask(bundle: Bundle): Promise<void> {
+    return cleanUpTask(bundle, this.#owner);
   }
 
   /**
    * Terminates shims that no task refers to, except those that have just started. Returns the shims that could not be
    * terminated, each with the reason.
    */
-  async endIdleShims(): Promise<readonly Readonly<{ pid: number; why: string }>[]> {
+  async stopIdleShims(): Promise<readonly Readonly<{ pid: number; why: string }>[]> {
     const isIdle = ({ ageMs, sockets }: Shim) => {
       const shims = this.bundles().map(({ shim }) => shim);
       // If a bundle has an unknown format, any shim could belong to it.
       if (shims.some(({ kind }) => kind === 'unknown')) return false;
       const used = new Set(shims.flatMap((shim) => (shim.kind === 'socket' ? [shim.path] : [])));
       // Every shim has a socket from the start. If none was found, the lookup failed.
-      return ageMs > SHIM_GROWN_MS && sockets.length > 0 && !sockets.some((path) => used.has(path));
+      return (
+        ageMs > MIN_SHIM_AGE_MS && sockets.length > 0 && !sockets.some((path) => used.has(path))
+      );
     };
     const left: { pid: number; why: string }[] = [];
     for (const shim of listShims(this.#owner)) {
       if (!isIdle(shim)) continue;
       try {
-        await endShim(shim, this.#owner, () => isIdle(shim));
+        await stopShim(shim, this.#owner, () => isIdle(shim));
       } catch (error) {
         left.push({ pid: shim.pid, why: messageOf(error) });
       }
@@ -356,7 +358,7 @@ export class ContainerStore {
   }
 
   /** Waits for a task's init process to exit. Returns false on timeout. */
-  async ends(id: string, withinMs: number): Promise<boolean> {
+  async waitForExit(id: string, withinMs: number): Promise<boolean> {
     if (withinMs <= 0) return false; // A deadline of 0 would wait forever.
     const request = { containerId: id, execId: '' };
     const call = this.#client.call(TasksService.wait, request, { deadlineMs: withinMs });
@@ -380,7 +382,7 @@ export class ContainerStore {
       if (!isShoalError(error, 'resource-exhausted')) throw error;
     }
     const found = new Map<string, TaskProcess>();
-    const limiter = new Limiter(GETS_AT_ONCE);
+    const limiter = new Limiter(GET_CONCURRENCY);
     const get = async (id: string) => {
       const task = await this.task(id);
       if (task !== undefined) found.set(id, task);

@@ -3,12 +3,21 @@ import { join } from 'node:path';
 import { messageOf } from '../../../../shared/errors.ts';
 import { parseYamlDocument } from '../../../../shared/io/yaml-document.ts';
 import type { Log } from '../../../../shared/log.ts';
-import { CDI_FOLDERS, type CdiSpec } from '../cdi.ts';
+import { CDI_DIRS, type CdiSpec } from '../cdi.ts';
 import type { HostDevices } from '../devices.ts';
 import type { OciDevice } from '../oci.ts';
 
 /** Entries of /dev to skip. They are terminals, per-process files, or files of other container managers. */
-const LEFT_OUT = new Set(['pts', 'shm', 'fd', 'mqueue', 'console', '.lxc', '.lxd-mounts', '.udev']);
+const SKIPPED_ENTRIES = new Set([
+  'pts',
+  'shm',
+  'fd',
+  'mqueue',
+  'console',
+  '.lxc',
+  '.lxd-mounts',
+  '.udev',
+]);
 
 export const hostDevices: HostDevices = {
   at: (path) => {
@@ -18,11 +27,11 @@ export const hostDevices: HostDevices = {
       return undefined; // The path does not exist.
     }
   },
-  all: () => devicesIn('/dev', '/dev', LEFT_OUT),
+  all: () => devicesIn('/dev', '/dev', SKIPPED_ENTRIES),
 };
 
 /** Reads the host's CDI specification files. Unreadable files are logged and skipped. */
-export function readCdiSpecs(log: Log, folders: readonly string[] = CDI_FOLDERS): CdiSpec[] {
+export function readCdiSpecs(log: Log, folders: readonly string[] = CDI_DIRS): CdiSpec[] {
   return folders.flatMap((folder) =>
     namesIn(folder)
       .filter((name) => /\.(json|ya?ml)$/.test(name))

@@ -35,7 +35,7 @@ export interface ExecCalls {
 }
 
 const TIMEOUT_MS = 30_000;
-const ASK_AGAIN_MS = 100;
+const RETRY_MS = 100;
 
 /**
  * Returns the operations for an exec, which call the shim directly if its address is known. containerd would proxy all
@@ -43,11 +43,11 @@ const ASK_AGAIN_MS = 100;
  */
 export function execCalls(client: ContainerdClient, shim: ShimEndpoint, name: ExecName): ExecCalls {
   return shim.kind === 'socket'
-    ? new CallsByShim(shim, client.namespace, name)
-    : new CallsByContainerd(client, name);
+    ? new ShimExecCalls(shim, client.namespace, name)
+    : new ContainerdExecCalls(client, name);
 }
 
-class CallsByShim implements ExecCalls {
+class ShimExecCalls implements ExecCalls {
   readonly #path: string;
   readonly #shim: ShimClient;
   readonly #name: Readonly<{ id: string; execId: string }>;
@@ -76,7 +76,7 @@ class CallsByShim implements ExecCalls {
         return (await this.#shim.wait(this.#name.id, this.#name.execId)).exitStatus;
       } catch (error) {
         if (!isShoalError(error, 'unavailable') || !(await accepts(this.#path))) return undefined;
-        await delay(ASK_AGAIN_MS);
+        await delay(RETRY_MS);
       }
     }
   }
@@ -102,7 +102,7 @@ class CallsByShim implements ExecCalls {
   }
 }
 
-class CallsByContainerd implements ExecCalls {
+class ContainerdExecCalls implements ExecCalls {
   readonly #client: ContainerdClient;
   readonly #name: ExecName;
 
@@ -127,7 +127,7 @@ class CallsByContainerd implements ExecCalls {
       } catch (error) {
         if (!isShoalError(error, 'unavailable')) return undefined;
         // containerd is restarting. The process keeps running under its shim.
-        await delay(ASK_AGAIN_MS);
+        await delay(RETRY_MS);
       }
     }
   }

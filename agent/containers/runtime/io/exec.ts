@@ -3,19 +3,19 @@ import type { Socket } from 'node:net';
 import { isShoalError } from '../../../../shared/errors.ts';
 import { SIGKILL } from '../../../../shared/model/container/signal.ts';
 import type { ContainerdClient } from '../../../host/containerd/io/containerd.ts';
-import { HeldOutput } from '../held-output.ts';
 import { type OciProcess, ociJson } from '../oci.ts';
-import { plainExecError } from '../refusal.ts';
+import { OutputBuffer } from '../output-buffer.ts';
 import type { ShimEndpoint } from '../shim-endpoint.ts';
+import { plainExecError } from '../start-errors.ts';
 import type { ExecProcess } from '../types.ts';
 import { type ExecCalls, execCalls } from './exec-calls.ts';
-import { endReader, type Fifos, openReader, openWriter } from './fifos.ts';
-import { roomIn } from './writable.ts';
+import { type Fifos, openReader, openWriter, unblockReader } from './fifos.ts';
+import { waitForDrain } from './writable.ts';
 
 const KILLED = 128 + SIGKILL;
 
 /** Polling interval for output after the process has exited. Reads and EOF wake the loop immediately. */
-const LOOK_MS = 50;
+const POLL_MS = 50;
 /** Time after the exit for which the pipes can be idle before they are closed. A child process may keep them open. */
 const LINGER_MS = 1_000;
 /** Time after the exit for which the output is kept if no reader has started. */
@@ -67,15 +67,15 @@ class Exec implements ExecProcess {
   readonly #readers: Array<{ stream: 1 | 2; path: string; socket: Socket; ended: boolean }> = [];
   #stdin: Promise<Socket> | undefined;
   /** When this buffer is full, the pipes are paused and the process blocks. */
-  readonly #held = new HeldOutput({
+  readonly #buffer = new OutputBuffer({
     pause: () => this.#each((socket) => socket.pause()),
     resume: () => {
       this.#each((socket) => socket.resume());
-      this.#moved?.();
+      this.#notifyProgress?.();
     },
   });
-  /** Wakes `#change` when output is read or a stream ends. */
-  #moved: (() => void) | undefined;
+  /** Wakes `#waitForProgress` when output is read or a stream ends. */
+  #notifyProgress: (() => void) | undefined;
   #lastDataAtMs = 0;
   #exit: Promise<number> | undefined;
   #finished = false;
@@ -90,7 +90,7 @@ class Exec implements ExecProcess {
   }
 
   async open(streams: ExecStreams): Promise<void> {
-    if (streams.stdin) this.#paths.stdin = await this.#fifos.take();
+    if (streams.stdin) this.#paths.stdin = await this.#fifos.acquire();
     if (streams.stdout) this.#paths.stdout = await this.#reader(1);
     if (streams.stderr) this.#paths.stderr = await this.#reader(2);
   }
@@ -133,10 +133,10 @@ class Exec implements ExecProcess {
     await this.#release();
   }
 
-  async *output(): ReturnType<HeldOutput['read']> {
+  async *output(): ReturnType<OutputBuffer['read']> {
     this.#reading = true;
     try {
-      yield* this.#held.read();
+      yield* this.#buffer.read();
     } finally {
       this.discard();
     }
@@ -144,14 +144,14 @@ class Exec implements ExecProcess {
 
   /** Discards all further output. */
   discard(): void {
-    this.#held.discard();
+    this.#buffer.discard();
   }
 
   async writeStdin(data: Uint8Array): Promise<void> {
     const socket = await this.#stdin;
     if (socket === undefined || socket.destroyed) return;
     // Apply backpressure until the process reads the data or exits.
-    if (!socket.write(data)) await roomIn(socket);
+    if (!socket.write(data)) await waitForDrain(socket);
   }
 
   async closeStdin(): Promise<void> {
@@ -161,7 +161,7 @@ class Exec implements ExecProcess {
     await new Promise<void>((resolve) => socket.once('close', resolve).end(() => socket.destroy()));
     // The shim holds its own write end so that stdin outlives the client. This call closes that end. The process still
     // reads the remaining data first.
-    await ignoreEnded(this.#calls.closeStdin());
+    await ignoreExited(this.#calls.closeStdin());
   }
 
   async resize(width: number, height: number): Promise<void> {
@@ -173,21 +173,21 @@ class Exec implements ExecProcess {
   }
 
   kill(signal: number): Promise<void> {
-    return ignoreEnded(this.#calls.kill(signal));
+    return ignoreExited(this.#calls.kill(signal));
   }
 
   async #reader(stream: 1 | 2): Promise<string> {
-    const path = await this.#fifos.take();
+    const path = await this.#fifos.acquire();
     const reader = { stream, path, socket: openReader(path), ended: false };
     this.#readers.push(reader);
     const end = () => {
       reader.ended = true;
-      this.#moved?.();
+      this.#notifyProgress?.();
     };
     reader.socket
       .on('data', (data: Buffer) => {
         this.#lastDataAtMs = performance.now();
-        this.#held.push(stream, this.#hasOutput ? data : this.#firstOutput(data));
+        this.#buffer.push(stream, this.#hasOutput ? data : this.#firstOutput(data));
       })
       .on('end', end)
       .on('error', end)
@@ -210,14 +210,14 @@ class Exec implements ExecProcess {
       this.#lastDataAtMs = endedAtMs;
       while (!this.#drained()) {
         if (!this.#reading && performance.now() - endedAtMs > UNREAD_MS) this.discard();
-        const idle = this.#held.isEmpty && performance.now() - this.#lastDataAtMs > LINGER_MS;
+        const idle = this.#buffer.isEmpty && performance.now() - this.#lastDataAtMs > LINGER_MS;
         if (idle) break;
-        await this.#change(LOOK_MS);
+        await this.#waitForProgress(POLL_MS);
       }
       return code;
     } finally {
       const isOver = this.#drained();
-      if (isOver) this.#held.finish();
+      if (isOver) this.#buffer.finish();
       const closed = this.#close();
       // If all output has been read, the caller does not need to wait for the shim to delete the process.
       if (isOver)
@@ -231,24 +231,24 @@ class Exec implements ExecProcess {
     await this.#calls.delete().catch(() => undefined);
     this.#calls.close();
     const untilMs = performance.now() + LINGER_MS;
-    while (!this.#drained() && performance.now() < untilMs) await this.#change(LOOK_MS);
+    while (!this.#drained() && performance.now() < untilMs) await this.#waitForProgress(POLL_MS);
     this.#finished = true;
-    this.#held.finish();
+    this.#buffer.finish();
     await this.#release();
   }
 
   /** Resolves when output is read, a stream ends, or `withinMs` has passed. */
-  async #change(withinMs: number): Promise<void> {
+  async #waitForProgress(withinMs: number): Promise<void> {
     const { promise, resolve } = Promise.withResolvers<void>();
     const timer = setTimeout(resolve, withinMs);
-    this.#moved = resolve;
+    this.#notifyProgress = resolve;
     await promise;
     clearTimeout(timer);
-    this.#moved = undefined;
+    this.#notifyProgress = undefined;
   }
 
   #drained(): boolean {
-    return this.#held.isEmpty && this.#readers.every((reader) => reader.ended);
+    return this.#buffer.isEmpty && this.#readers.every((reader) => reader.ended);
   }
 
   #each(apply: (socket: Socket) => void): void {
@@ -258,18 +258,18 @@ class Exec implements ExecProcess {
   async #release(): Promise<void> {
     for (const { socket, path, ended } of this.#readers) {
       socket.destroy();
-      await this.#fifos.give(path, ended && this.#finished);
+      await this.#fifos.release(path, ended && this.#finished);
     }
     const { stdin } = this.#paths;
     if (stdin === undefined) return;
     (await this.#stdin?.catch(() => undefined))?.destroy();
-    endReader(stdin);
-    await this.#fifos.give(stdin, false);
+    unblockReader(stdin);
+    await this.#fifos.release(stdin, false);
   }
 }
 
 /** Ignores the errors that a call returns after the process has exited and been deleted from its shim. */
-async function ignoreEnded(call: Promise<void>): Promise<void> {
+async function ignoreExited(call: Promise<void>): Promise<void> {
   try {
     await call;
   } catch (error) {

@@ -15,40 +15,40 @@ const OPEN_DELAY_MS = 10;
 
 /** A pool of FIFOs for process streams. They are created in batches and reused when that is safe. */
 export class Fifos {
-  readonly #folder: string;
+  readonly #directory: string;
   readonly #spare: string[] = [];
-  #making: Promise<void> | undefined;
+  #creating: Promise<void> | undefined;
 
   /**
    * Empties `folder`, because FIFOs from a previous shoald process are no longer connected to anything on this side.
    */
   constructor(folder: string) {
-    this.#folder = folder;
+    this.#directory = folder;
     rmSync(folder, { recursive: true, force: true });
     mkdirSync(folder, { recursive: true, mode: 0o700 });
   }
 
-  async take(): Promise<string> {
+  async acquire(): Promise<string> {
     for (;;) {
       const path = this.#spare.pop();
       if (path !== undefined) return path;
-      this.#making ??= this.#make().finally(() => {
-        this.#making = undefined;
+      this.#creating ??= this.#createBatch().finally(() => {
+        this.#creating = undefined;
       });
-      await this.#making;
+      await this.#creating;
     }
   }
 
   /**
    * Returns a FIFO to the pool or deletes it. `drained` means that it reached EOF, so it is empty, closed and reusable.
    */
-  async give(path: string, drained: boolean): Promise<void> {
+  async release(path: string, drained: boolean): Promise<void> {
     if (drained && this.#spare.length < BATCH) this.#spare.push(path);
     else await rm(path, { force: true });
   }
 
-  async #make(): Promise<void> {
-    const paths = Array.from({ length: BATCH }, () => join(this.#folder, randomUUID()));
+  async #createBatch(): Promise<void> {
+    const paths = Array.from({ length: BATCH }, () => join(this.#directory, randomUUID()));
     try {
       await promisify(execFile)('mkfifo', ['-m', '600', ...paths]);
     } catch (error) {
@@ -84,7 +84,7 @@ export async function openWriter(path: string): Promise<Socket> {
 }
 
 /** Unblocks a reader that is waiting for a writer, by opening and closing the write end. */
-export function endReader(path: string): void {
+export function unblockReader(path: string): void {
   try {
     closeSync(openSync(path, constants.O_WRONLY | constants.O_NONBLOCK));
   } catch {

@@ -4,7 +4,7 @@ import { isAlive, textOf } from '../../../host/process/io/processes.ts';
 import type { OciProcess } from '../oci.ts';
 
 const run = promisify(execFile);
-const WITHIN_MS = 5_000;
+const TIMEOUT_MS = 5_000;
 const TYPE = 'RLIMIT_NOFILE';
 
 export type FileLimits = Readonly<{ soft: number; hard: number }>;
@@ -29,7 +29,7 @@ export function withSoftLimit(process: OciProcess, { soft }: FileLimits): OciPro
 export async function restoreHardLimit(pid: number, { soft, hard }: FileLimits): Promise<void> {
   if (soft === hard) return;
   const args = ['--pid', String(pid), `--nofile=${soft}:${hard}`];
-  await run('prlimit', args, { timeout: WITHIN_MS }).catch((error) => {
+  await run('prlimit', args, { timeout: TIMEOUT_MS }).catch((error) => {
     if (isAlive(pid)) throw error;
   });
 }

@@ -6,9 +6,9 @@ import { capabilitiesIn } from '../capabilities.ts';
 import type { CgroupMounts } from '../cgroup.ts';
 import {
   type CgroupLimits,
-  type CgroupLook,
-  cgroupAbilities,
+  type CgroupProbe,
   cgroupLimits,
+  cgroupSupport,
   type LimitFacts,
 } from '../cgroup-limits.ts';
 import type { SelinuxContexts } from '../selinux.ts';
@@ -46,7 +46,7 @@ export function hostFacts(
   };
 }
 
-const CGROUP_LOOK: CgroupLook = {
+const CGROUP_PROBE: CgroupProbe = {
   exists: existsSync,
   controllers: (root) => readOr(`${root}/cgroup.controllers`, ''),
   groups: namesIn,
@@ -54,7 +54,7 @@ const CGROUP_LOOK: CgroupLook = {
 
 /** Returns the limits that this host's cgroups can enforce. */
 export function hostLimits(mounts: CgroupMounts): CgroupLimits {
-  return cgroupLimits(mounts, CGROUP_LOOK);
+  return cgroupLimits(mounts, CGROUP_PROBE);
 }
 
 export function limitFacts(mounts: CgroupMounts): LimitFacts {
@@ -62,7 +62,7 @@ export function limitFacts(mounts: CgroupMounts): LimitFacts {
     cpus: availableParallelism(),
     cgroupVersion: mounts.version,
     hasSlices: mounts.version === 2 && hasSystemd(),
-    abilities: cgroupAbilities(mounts, CGROUP_LOOK),
+    abilities: cgroupSupport(mounts, CGROUP_PROBE),
     processors: readOr('/sys/devices/system/cpu/online', '0'),
     // A kernel without NUMA support has a single node.
     memoryNodes: readOr('/sys/devices/system/node/online', '0'),

@@ -17,24 +17,24 @@ const run = promisify(execFile);
 export class ImageMounts {
   readonly #client: ContainerdClient;
   readonly #snapshotter: string;
-  readonly #folder: string;
+  readonly #directory: string;
 
   /** Takes exclusive ownership of `folder`. */
   constructor(client: ContainerdClient, snapshotter: string, folder: string) {
     this.#client = client;
     this.#snapshotter = snapshotter;
-    this.#folder = folder;
+    this.#directory = folder;
   }
 
   /**
    * Mounts the images and returns the container's mounts, with each image mount's `source` set to the image's root on
    * the host.
    */
-  async make({ id, mounts }: ContainerConfig): Promise<readonly ContainerMount[]> {
+  async mount({ id, mounts }: ContainerConfig): Promise<readonly ContainerMount[]> {
     return Promise.all(
       mounts.map(async (mount, index) => {
         if (mount.type !== 'image') return mount;
-        const place = join(this.#folder, id, String(index));
+        const place = join(this.#directory, id, String(index));
         if (!isMounted(place)) {
           mkdirSync(place, { recursive: true, mode: 0o700 });
           for (const layers of await this.#view(keyOf(id, index), mount.chainId)) {
@@ -47,7 +47,7 @@ export class ImageMounts {
   }
 
   async remove(id: string): Promise<void> {
-    const folder = join(this.#folder, id);
+    const folder = join(this.#directory, id);
     if (!existsSync(folder)) return;
     for (const index of readdirSync(folder)) {
       const place = join(folder, index);

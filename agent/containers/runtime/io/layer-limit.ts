@@ -16,7 +16,7 @@ export async function limitLayer(
   mounts: readonly Mount[],
   bytes: number,
 ): Promise<void> {
-  const folders = writtenFolders(mounts);
+  const folders = writableDirectories(mounts);
   // containerd never reuses snapshot numbers, so they make unique project IDs.
   const [, number] = /\/snapshots\/(\d+)(?:\/|$)/.exec(folders[0] ?? '') ?? [];
   if (number === undefined) throw new ShoalError('invalid-argument', UNSUPPORTED);
@@ -33,7 +33,7 @@ export async function limitLayer(
  * Returns the directories that the quota must cover. overlayfs creates files in its work directory and then moves them
  * to the layer.
  */
-function writtenFolders(mounts: readonly Mount[]): string[] {
+function writableDirectories(mounts: readonly Mount[]): string[] {
   return mounts.flatMap(({ type, source, options }) =>
     type === 'bind'
       ? [source]

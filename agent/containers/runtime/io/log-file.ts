@@ -13,14 +13,14 @@ const GZIP_HEAD = 10;
 export class LogFile {
   /** Inode of the uncompressed file. It can be reused once that file is deleted and closed. */
   readonly inode: number;
-  readonly #folder: string;
+  readonly #directory: string;
   readonly #opened: FileHandle;
   /** Timestamp of the first line. It is set only for a compressed file, in which case `#opened` contains gzip data. */
   readonly #firstAt: string | undefined;
   #text: Promise<FileHandle> | undefined;
 
   private constructor(folder: string, opened: FileHandle, inode: number, firstAt?: string) {
-    this.#folder = folder;
+    this.#directory = folder;
     this.#opened = opened;
     this.inode = inode;
     this.#firstAt = firstAt;
@@ -47,7 +47,7 @@ export class LogFile {
    */
   text(): Promise<FileHandle> {
     if (this.#firstAt === undefined) return Promise.resolve(this.#opened);
-    this.#text ??= unpacked(this.#opened, this.#folder);
+    this.#text ??= unpacked(this.#opened, this.#directory);
     return this.#text;
   }
 

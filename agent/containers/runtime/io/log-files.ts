@@ -1,7 +1,7 @@
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { findTail, judgeLine, LineCutter, oldestLogFile, parseLogLine } from '../logs.ts';
+import { findTail, LineSplitter, matchLine, oldestLogFile, parseLogLine } from '../logs.ts';
 import type { LogLine, LogQuery } from '../types.ts';
 import { BLOCK_BYTES, LogFile, readBlock } from './log-file.ts';
 
@@ -24,7 +24,7 @@ export async function* readLogFiles(
     const from = query.tail >= 0 ? await tailStart(files, query.tail) : { file: 0, position: 0 };
     await closeAll(files.splice(0, from.file));
     let { position } = from;
-    const cutter = new LineCutter();
+    const cutter = new LineSplitter();
     let pollMs = POLL_MIN_MS;
     for (;;) {
       signal.throwIfAborted();
@@ -71,7 +71,7 @@ function wantedLines(
   for (const text of texts) {
     const line = parseLogLine(text);
     if (line === undefined) continue;
-    const verdict = judgeLine(line, query);
+    const verdict = matchLine(line, query);
     if (verdict === 'after') return { lines, isOver: true };
     if (verdict === 'show') lines.push(line);
   }

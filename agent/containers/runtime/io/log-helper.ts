@@ -18,7 +18,7 @@ const OCI_RUNTIME = 'oci-runtime';
 const STDIN = 'stdin';
 const ANONYMOUS = 'anonymous';
 
-export type KeptLog = Readonly<{
+export type LogRotation = Readonly<{
   /** Maximum size of a file. 0 disables rotation. */
   maxBytes: number;
   /** Maximum number of files. 0 disables logging. */
@@ -52,7 +52,7 @@ export class LogHelper {
    * Returns the helper's `binary://` URI. All options share one query parameter, because containerd passes parameters
    * in random order.
    */
-  uri(folder: string, { maxBytes, maxFiles, compress, bufferBytes }: KeptLog): string {
+  uri(folder: string, { maxBytes, maxFiles, compress, bufferBytes }: LogRotation): string {
     const path = this.path.split('/').map(encodeURIComponent).join('/');
     const more = this.#keepsFiles ? [compress ? 1 : 0, bufferBytes] : [];
     const to = [maxBytes, maxFiles, ...more, folder].join(',');

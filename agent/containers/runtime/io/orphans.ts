@@ -65,7 +65,7 @@ export function listShims(owner: TaskOwner): Shim[] {
 }
 
 /** Waits for a task's exit by calling its shim. Throws if the shim cannot report it. */
-export async function endOfTask(
+export async function waitViaShim(
   { id, shim }: Bundle,
   owner: TaskOwner,
   signal: AbortSignal,
@@ -82,7 +82,7 @@ export async function endOfTask(
  * kills that task, and it refuses to create it again. Throws `failed-precondition` without changing anything if the
  * task is not such an interrupted creation.
  */
-export async function endTask(bundle: Bundle, owner: TaskOwner): Promise<void> {
+export async function cleanUpTask(bundle: Bundle, owner: TaskOwner): Promise<void> {
   const { id, path, shim } = bundle;
   if (shim.kind === 'unknown') throw new ShoalError('failed-precondition', shim.why);
   const [running] = processIds().filter(
@@ -95,7 +95,7 @@ export async function endTask(bundle: Bundle, owner: TaskOwner): Promise<void> {
   if (shim.kind === 'none') {
     const own = shimProcesses(owner).filter((shim) => shim.id === id);
     await killTree(own.map(({ pid }) => pid));
-  } else await withShim(optionsOf(shim, owner), (client) => endInShim(client, id));
+  } else await withShim(optionsOf(shim, owner), (client) => killViaShim(client, id));
   const options = { timeout: TIMEOUT_MS, env: { PATH: `${process.env.PATH}:/usr/sbin:/sbin` } };
   // The following steps can fail because there is nothing to clean up.
   const remove = ['--root', owner.root, 'delete', '--force', id];
@@ -113,7 +113,7 @@ export async function endTask(bundle: Bundle, owner: TaskOwner): Promise<void> {
  * If the shim is still alive and idle, it kills the shim and its descendants. Throws `failed-precondition` if a
  * container runs in the shim.
  */
-export async function endShim(
+export async function stopShim(
   { pid, id, sockets }: Shim,
   owner: TaskOwner,
   stillIdle: () => boolean,
@@ -140,7 +140,7 @@ function optionsOf(shim: Readonly<{ path: string; version?: number }>, { namespa
   return { ...shim, namespace, timeoutMs: SHIM_TIMEOUT_MS };
 }
 
-async function endInShim(shim: ShimClient, id: string): Promise<void> {
+async function killViaShim(shim: ShimClient, id: string): Promise<void> {
   try {
     await shim.kill(id, '', SIGKILL);
   } catch (error) {

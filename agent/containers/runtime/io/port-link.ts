@@ -1,10 +1,10 @@
 import { spawn } from 'node:child_process';
 import { ShoalError } from '../../../../shared/errors.ts';
 import type { PortLink } from '../types.ts';
-import { roomIn } from './writable.ts';
+import { waitForDrain } from './writable.ts';
 
 /** Connection timeout. A server that takes longer to accept a loopback connection is assumed to hang. */
-const CONNECT_WITHIN_MS = 10_000;
+const CONNECT_TIMEOUT_MS = 10_000;
 
 /**
  * Connects to a loopback port in the network namespace of `pid`. Node cannot enter a namespace, so each connection uses
@@ -20,9 +20,9 @@ export async function linkToPort(program: string, pid: number, port: number): Pr
   });
   stdin.on('error', () => undefined); // The end of the output already signals that the connection is closed.
   const late = setTimeout(() => {
-    complaint.text = `no response within ${CONNECT_WITHIN_MS / 1_000} seconds`;
+    complaint.text = `no response within ${CONNECT_TIMEOUT_MS / 1_000} seconds`;
     child.kill('SIGKILL');
-  }, CONNECT_WITHIN_MS);
+  }, CONNECT_TIMEOUT_MS);
   const connected = Promise.withResolvers<void>();
   child.once('error', () =>
     connected.reject(
@@ -48,7 +48,7 @@ export async function linkToPort(program: string, pid: number, port: number): Pr
   return {
     output: () => stdout,
     write: async (data) => {
-      if (!stdin.destroyed && !stdin.write(data)) await roomIn(stdin);
+      if (!stdin.destroyed && !stdin.write(data)) await waitForDrain(stdin);
     },
     end: () => void stdin.end(),
     close: () => {

@@ -6,35 +6,35 @@ import type { ContainerConfig } from '../types.ts';
 import { isMounted } from './container-root.ts';
 
 const run = promisify(execFile);
-const OF_HOST = '/dev/shm';
-const USUAL_BYTES = 64 * 1024 * 1024;
+const HOST_SHM = '/dev/shm';
+const DEFAULT_BYTES = 64 * 1024 * 1024;
 
 /** Manages shared /dev/shm mounts. Each container with a shareable IPC namespace gets a tmpfs on the host. */
 export class SharedMemory {
-  readonly #folder: string;
+  readonly #directory: string;
 
   /** Takes exclusive ownership of `folder`. */
   constructor(folder: string) {
-    this.#folder = folder;
+    this.#directory = folder;
   }
 
   /** Returns the host directory to mount as /dev/shm, or undefined if the container has a private one. */
   source({ id, namespaces: { ipc } = {} }: Pick<ContainerConfig, 'id' | 'namespaces'>) {
-    if (ipc === 'host') return OF_HOST;
+    if (ipc === 'host') return HOST_SHM;
     const owner = ipc === 'shareable' ? id : /^container:(.+)$/.exec(ipc ?? '')?.[1];
     if (owner === undefined) return undefined;
-    const place = join(this.#folder, owner);
+    const place = join(this.#directory, owner);
     // If the other container has no tmpfs, it uses the host's IPC namespace.
-    return owner === id || existsSync(place) ? place : OF_HOST;
+    return owner === id || existsSync(place) ? place : HOST_SHM;
   }
 
   /** Mounts a new tmpfs and discards the contents of the previous run. Call this before each start. */
-  async make(
+  async mount(
     { id, shmBytes }: Pick<ContainerConfig, 'id' | 'shmBytes'>,
-    usualBytes = USUAL_BYTES,
+    usualBytes = DEFAULT_BYTES,
   ): Promise<void> {
     await this.remove(id);
-    const place = join(this.#folder, id);
+    const place = join(this.#directory, id);
     mkdirSync(place, { recursive: true, mode: 0o700 });
     const options = `noexec,nosuid,nodev,mode=1777,size=${shmBytes ?? usualBytes}`;
     await run('mount', ['-t', 'tmpfs', 'shm', place, '-o', options]);
@@ -42,7 +42,7 @@ export class SharedMemory {
 
   /** Unmounts a container's tmpfs from the host. Containers that share it keep their mounts. */
   async remove(id: string): Promise<void> {
-    const place = join(this.#folder, id);
+    const place = join(this.#directory, id);
     if (!existsSync(place)) return;
     if (isMounted(place)) {
       await run('umount', ['--lazy', place]);

@@ -14,8 +14,8 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { messageOf, ShoalError } from '../../../../shared/errors.ts';
 import type { ContainerConfig, ContainerMount } from '../types.ts';
-import { openBelow } from './below.ts';
 import { isMounted } from './container-root.ts';
+import { openBeneath } from './open-beneath.ts';
 
 const run = promisify(execFile);
 
@@ -25,39 +25,39 @@ const run = promisify(execFile);
  * private path that the container then mounts.
  */
 export class Subpaths {
-  readonly #folder: string;
+  readonly #directory: string;
 
   /** Takes exclusive ownership of `folder` and unmounts anything that a crash left in it. */
   constructor(folder: string) {
-    this.#folder = folder;
+    this.#directory = folder;
     mkdirSync(folder, { recursive: true, mode: 0o700 });
-    for (const name of readdirSync(folder)) takeDown(join(folder, name));
+    for (const name of readdirSync(folder)) unmount(join(folder, name));
   }
 
   /**
    * Returns the container's mounts with each subpath pinned until `release`. A container that has mounted them is
    * unaffected by `release`.
    */
-  async hold({ id, mounts }: Pick<ContainerConfig, 'id' | 'mounts'>): Promise<{
+  async pin({ id, mounts }: Pick<ContainerConfig, 'id' | 'mounts'>): Promise<{
     mounts: readonly ContainerMount[];
     release: () => Promise<void>;
   }> {
     const places: string[] = [];
     const release = async () => {
-      for (const place of places.splice(0)) takeDown(place);
+      for (const place of places.splice(0)) unmount(place);
     };
     const held: ContainerMount[] = [];
     try {
       for (const [index, mount] of mounts.entries()) {
-        const whole = wholeOf(mount);
+        const whole = subpathOf(mount);
         if (whole === undefined) {
           held.push(mount);
           continue;
         }
-        const place = join(this.#folder, `${id}-${index}`);
+        const place = join(this.#directory, `${id}-${index}`);
         // The mount is left over from an earlier start whose cleanup failed.
-        if (existsSync(place)) takeDown(place);
-        await show(whole, place, places);
+        if (existsSync(place)) unmount(place);
+        await bindMount(whole, place, places);
         held.push({ ...mount, source: place } as ContainerMount);
       }
       return { mounts: held, release };
@@ -70,7 +70,7 @@ export class Subpaths {
 
 type Part = Readonly<{ root: string; subpath: string; name: string }>;
 
-function wholeOf(mount: ContainerMount): Part | undefined {
+function subpathOf(mount: ContainerMount): Part | undefined {
   if (mount.type === 'volume' && mount.subpath) {
     const { source, subpath, name } = mount;
     return { root: source.slice(0, -subpath.length - 1), subpath, name: `volume ${name}` };
@@ -81,10 +81,10 @@ function wholeOf(mount: ContainerMount): Part | undefined {
   return undefined;
 }
 
-async function show({ root, subpath, name }: Part, place: string, places: string[]) {
+async function bindMount({ root, subpath, name }: Part, place: string, places: string[]) {
   let file: number;
   try {
-    file = openBelow(root, subpath, { isRoot: false });
+    file = openBeneath(root, subpath, { isRoot: false });
   } catch (error) {
     const missing = (error as NodeJS.ErrnoException).code === 'ENOENT';
     const why = missing ? 'no such file or directory' : messageOf(error);
@@ -104,7 +104,7 @@ async function show({ root, subpath, name }: Part, place: string, places: string
   }
 }
 
-function takeDown(place: string): void {
+function unmount(place: string): void {
   if (isMounted(place)) execFileSync('umount', ['--lazy', place]);
   if (lstatSync(place).isDirectory()) rmdirSync(place);
   else unlinkSync(place);

@@ -9,7 +9,7 @@ export function hasSystemd(): boolean {
 }
 
 /** Reports whether systemd is shutting down or rebooting the host. */
-export async function isGoingDown(): Promise<boolean> {
+export async function isShuttingDown(): Promise<boolean> {
   if (!hasSystemd()) return false;
   // The command fails in every state except "running", but it always prints the state.
   const { stdout = '' } = await promisify(execFile)('systemctl', ['is-system-running'], {

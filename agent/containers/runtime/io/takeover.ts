@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { ShoalError } from '../../../../shared/errors.ts';
-import { refusesShims } from '../shim-endpoint.ts';
+import { shimIncompatibility } from '../shim-endpoint.ts';
 import { allBundles } from './bundles.ts';
 import { accepts } from './containerd-daemon.ts';
 
@@ -22,7 +22,7 @@ export async function checkTakeover(state: string, path: string): Promise<void> 
   if (alive.length === 0) return;
   const options = { env: { PATH: path } };
   const { stdout } = await promisify(execFile)('containerd', ['--version'], options);
-  const refusal = refusesShims(stdout, alive);
+  const refusal = shimIncompatibility(stdout, alive);
   if (refusal !== undefined) throw new ShoalError('failed-precondition', refusal);
   if (path.split(':').some((folder) => existsSync(join(folder, SHIM)))) return;
   throw new ShoalError(

@@ -7,7 +7,7 @@ const HEADER_BYTES = 10;
 const REQUEST = 1;
 const RESPONSE = 2;
 /** The protocol's maximum message size. A peer that sends more is not a shim. */
-const MAX_ANSWER_BYTES = 4 << 20;
+const MAX_RESPONSE_BYTES = 4 << 20;
 
 export type TtrpcCall = Readonly<{
   service: string;
@@ -58,7 +58,7 @@ export class TtrpcConnection {
         reject(error);
       };
       const onAbort = () => fail(signal?.reason);
-      const late = () => fail(unanswered(`no response to ${method} in ${timeoutMs} ms`));
+      const late = () => fail(unavailableError(`no response to ${method} in ${timeoutMs} ms`));
       const timer = timeoutMs === 0 ? undefined : setTimeout(late, timeoutMs);
       this.#waiting.set(stream, {
         resolve: (payload) => {
@@ -88,8 +88,10 @@ export class TtrpcConnection {
     this.#socket = socket;
     this.#received = Buffer.alloc(0);
     socket.on('data', (chunk) => this.#onData(socket, chunk));
-    socket.on('error', (error) => this.#lost(socket, () => unanswered(messageOf(error))));
-    socket.on('close', () => this.#lost(socket, () => unanswered('connection closed by peer')));
+    socket.on('error', (error) => this.#lost(socket, () => unavailableError(messageOf(error))));
+    socket.on('close', () =>
+      this.#lost(socket, () => unavailableError('connection closed by peer')),
+    );
     return socket;
   }
 
@@ -105,8 +107,8 @@ export class TtrpcConnection {
     this.#received = this.#received.length === 0 ? chunk : Buffer.concat([this.#received, chunk]);
     while (this.#received.length >= HEADER_BYTES) {
       const length = this.#received.readUInt32BE(0);
-      if (length > MAX_ANSWER_BYTES || this.#received.readUInt8(8) !== RESPONSE) {
-        this.#lost(socket, () => unanswered('invalid ttrpc response frame'));
+      if (length > MAX_RESPONSE_BYTES || this.#received.readUInt8(8) !== RESPONSE) {
+        this.#lost(socket, () => unavailableError('invalid ttrpc response frame'));
         return;
       }
       const end = HEADER_BYTES + length;
@@ -114,7 +116,7 @@ export class TtrpcConnection {
       const waiter = this.#waiting.get(this.#received.readUInt32BE(4));
       const body = this.#received.subarray(HEADER_BYTES, end);
       this.#received = this.#received.subarray(end);
-      if (waiter !== undefined) answer(waiter, body);
+      if (waiter !== undefined) handleResponse(waiter, body);
     }
   }
 
@@ -134,18 +136,18 @@ export class TtrpcConnection {
   }
 }
 
-function answer({ resolve, fail }: Waiter, body: Uint8Array): void {
+function handleResponse({ resolve, fail }: Waiter, body: Uint8Array): void {
   try {
     const { status, payload } = TtrpcResponse.decode(body);
     const { code = 0, message = '' } = status ?? {};
     if (code === 0) resolve(payload);
     else fail(containerdError({ code, details: message }));
   } catch (error) {
-    fail(unanswered(`cannot decode the response: ${messageOf(error)}`));
+    fail(unavailableError(`cannot decode the response: ${messageOf(error)}`));
   }
 }
 
-function unanswered(why: string): ShoalError {
+function unavailableError(why: string): ShoalError {
   return new ShoalError('unavailable', `shim: ${why}`);
 }
 

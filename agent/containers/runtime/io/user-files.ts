@@ -6,7 +6,7 @@ import type { ContainerdClient } from '../../../host/containerd/io/containerd.ts
 import { layerFolders } from '../../../host/containerd/io/snapshot-files.ts';
 import type { ContainerConfig } from '../types.ts';
 import type { UserFiles } from '../user.ts';
-import { readBelow } from './below.ts';
+import { readBeneath } from './open-beneath.ts';
 
 const MAX_CACHED = 64;
 const MAX_FILE_BYTES = 1 << 20;
@@ -64,7 +64,7 @@ export function readUserFiles(layers: readonly string[]): UserFiles {
 
 /** Reads the user files of a running container. This is safe even if the container modifies the paths concurrently. */
 export function runningUserFiles(root: string): UserFiles {
-  const read = (path: string) => readBelow(root, path, MAX_FILE_BYTES);
+  const read = (path: string) => readBeneath(root, path, MAX_FILE_BYTES);
   return { passwd: read('/etc/passwd'), group: read('/etc/group') };
 }
 
@@ -83,8 +83,8 @@ export function mountedPasswd(
     ...config.files.map(({ target }, index) => [resolve('/', target), files[index]] as const),
   ]);
   const [file, directory] = [sources.get('/etc/passwd'), sources.get('/etc')];
-  if (file) return readBelow('/', file, MAX_FILE_BYTES);
-  return directory ? readBelow(directory, 'passwd', MAX_FILE_BYTES) : undefined;
+  if (file) return readBeneath('/', file, MAX_FILE_BYTES);
+  return directory ? readBeneath(directory, 'passwd', MAX_FILE_BYTES) : undefined;
 }
 
 /** Reads a file from the union of `layers`. Returns an empty string if it does not exist. */
@@ -99,13 +99,13 @@ function readIn(layers: readonly string[], path: string): string {
  * Resolves the symlinks in a directory path within the union of `layers`. Returns undefined if there is no such
  * directory.
  */
-export function folderIn(layers: readonly string[], path: string): string | undefined {
+export function resolveDirectoryIn(layers: readonly string[], path: string): string | undefined {
   const found = follow(layers, path);
   return found?.kind === 'folder' ? found.inside : undefined;
 }
 
-/** Like `folderIn`, but also accepts a file. */
-export function placeIn(layers: readonly string[], path: string): string | undefined {
+/** Like `resolveDirectoryIn`, but also accepts a file. */
+export function resolvePathIn(layers: readonly string[], path: string): string | undefined {
   return follow(layers, path)?.inside;
 }
 

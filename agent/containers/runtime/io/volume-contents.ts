@@ -8,7 +8,7 @@ import { syncDirectory } from '../../../../shared/io/disk-sync.ts';
 import { Limiter } from '../../../../shared/limiter.ts';
 import { layerFolders } from '../../../host/containerd/io/snapshot-files.ts';
 import type { ContainerMount } from '../types.ts';
-import { folderIn } from './user-files.ts';
+import { resolveDirectoryIn } from './user-files.ts';
 
 type VolumeMount = Extract<ContainerMount, { type: 'volume' }>;
 
@@ -53,7 +53,7 @@ rm -rf "$6"`;
 export class VolumeContents {
   readonly #view: string;
   readonly #tool: string;
-  readonly #turns = new Limiter(1);
+  readonly #locks = new Limiter(1);
 
   /**
    * Takes exclusive ownership of `folder`, which is only used as a mount point. `tool` is the path of the file tool.
@@ -67,14 +67,14 @@ export class VolumeContents {
   /**
    * Populates the empty volumes among `mounts`. `root` is the root file system of the container that will mount them.
    */
-  async fill(root: readonly Mount[], mounts: readonly ContainerMount[]): Promise<void> {
-    const fresh = mounts.filter((mount) => mount.type === 'volume').filter(mayBeFilled);
+  async populate(root: readonly Mount[], mounts: readonly ContainerMount[]): Promise<void> {
+    const fresh = mounts.filter((mount) => mount.type === 'volume').filter(canPopulate);
     if (fresh.length === 0) return;
     const layers = layerFolders(root);
-    await this.#turns.run(async () => {
+    await this.#locks.run(async () => {
       for (const mount of fresh) {
-        const folder = folderIn(layers, mount.target);
-        if (folder !== undefined && mayBeFilled(mount)) await this.#copy(layers, folder, mount);
+        const folder = resolveDirectoryIn(layers, mount.target);
+        if (folder !== undefined && canPopulate(mount)) await this.#copy(layers, folder, mount);
       }
     });
   }
@@ -98,7 +98,7 @@ export class VolumeContents {
   }
 }
 
-function mayBeFilled({ source, noCopy }: VolumeMount): boolean {
+function canPopulate({ source, noCopy }: VolumeMount): boolean {
   if (noCopy === true) return false;
   return readdirSync(source).length === 0 || readdirSync(dirname(source)).includes(COPYING);
 }

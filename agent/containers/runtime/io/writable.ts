@@ -4,7 +4,7 @@ import type { Writable } from 'node:stream';
  * Resolves when the stream drains or closes. Removes both listeners, because this can be called millions of times per
  * stream.
  */
-export function roomIn(stream: Writable): Promise<void> {
+export function waitForDrain(stream: Writable): Promise<void> {
   return new Promise((resolve) => {
     const done = () => {
       stream.off('drain', done);

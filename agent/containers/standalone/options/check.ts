@@ -26,20 +26,20 @@ import type { HostConfigRequest } from './host-config.ts';
 /** Validates the `Config` part of a request. Throws ShoalError `invalid-argument` with Docker's messages. */
 export function checkConfig(config: ConfigRequest): void {
   const { env, workingDir, stopSignal, healthcheck } = config;
-  refuseIf(
+  rejectIf(
     workingDir !== '' && !workingDir.startsWith('/'),
     `the working directory '${workingDir}' is invalid, it needs to be an absolute path`,
   );
-  refuseIf(
+  rejectIf(
     stopSignal !== '' && signalNumber(stopSignal) === undefined,
     `invalid signal: ${stopSignal}`,
   );
   const wrong = env.find((entry) => entry === '' || entry.startsWith('='));
-  refuseIf(wrong !== undefined, `invalid environment variable: ${wrong}`);
+  rejectIf(wrong !== undefined, `invalid environment variable: ${wrong}`);
   const problem = healthcheck && healthcheckProblem(healthcheck, 'Healthcheck');
-  if (problem !== undefined) throw refused(problem);
+  if (problem !== undefined) throw invalidArgument(problem);
   for (const port of config.exposedPorts) {
-    refuseIf(!isPort(port), `invalid port specification: ${JSON.stringify(port)}`);
+    rejectIf(!isPort(port), `invalid port specification: ${JSON.stringify(port)}`);
   }
 }
 
@@ -53,7 +53,7 @@ const MODES = {
 /** Validates the `HostConfig` part of a request, and rejects options that Linux or Shoal does not support. */
 export function checkHostConfig(config: ConfigRequest, asked: HostConfigRequest): void {
   checkRestartPolicy(asked.restartPolicy);
-  refuseIf(
+  rejectIf(
     asked.autoRemove && asked.restartPolicy.name !== 'no',
     "can't create 'AutoRemove' container with restart policy",
   );
@@ -64,44 +64,44 @@ export function checkHostConfig(config: ConfigRequest, asked: HostConfigRequest)
     try {
       capabilities(names, []);
     } catch (error) {
-      throw refused(`invalid ${field}: ${(error as Error).message}`);
+      throw invalidArgument(`invalid ${field}: ${(error as Error).message}`);
     }
   }
   for (const limit of asked.ulimits) {
     const problem = ulimitProblem(limit);
-    if (problem !== undefined) throw refused(problem);
+    if (problem !== undefined) throw invalidArgument(problem);
   }
   for (const name of Object.keys(asked.sysctls)) {
-    refuseIf(!isSysctlName(name), `${JSON.stringify(name)} is not a valid sysctl name`);
+    rejectIf(!isSysctlName(name), `${JSON.stringify(name)} is not a valid sysctl name`);
   }
-  refuseIf('' in asked.annotations, EMPTY_ANNOTATION);
+  rejectIf('' in asked.annotations, EMPTY_ANNOTATION);
   for (const host of asked.extraHosts) checkExtraHost(host);
   for (const server of asked.dns) {
-    refuseIf(parseIp(server) === undefined, `bad nameserver address: ${server}`);
+    rejectIf(parseIp(server) === undefined, `bad nameserver address: ${server}`);
   }
   checkPorts(asked);
   checkNamespaces(config, asked);
   for (const { cgroupPermissions } of asked.devices) {
-    refuseIf(!/^[rwm]*$/.test(cgroupPermissions), `invalid device mode: ${cgroupPermissions}`);
+    rejectIf(!/^[rwm]*$/.test(cgroupPermissions), `invalid device mode: ${cgroupPermissions}`);
   }
   asked.deviceCgroupRules.forEach(parseDeviceRule);
   checkDeviceRequests(asked);
-  refuseIf(asked.shmSize < 0, 'SHM size can not be less than 0');
-  refuseIf(
+  rejectIf(asked.shmSize < 0, 'SHM size can not be less than 0');
+  rejectIf(
     Math.abs(asked.oomScoreAdj) > 1000,
     `Invalid value ${asked.oomScoreAdj}, range for oom score adj is [-1000, 1000]`,
   );
-  refuseIf(
+  rejectIf(
     !['', 'default'].includes(asked.isolation),
     `invalid isolation '${asked.isolation}' on linux`,
   );
-  refuseIf(
+  rejectIf(
     !['', ...OCI_RUNTIMES, 'io.containerd.runc.v2'].includes(asked.runtime),
     `unknown or invalid runtime name: ${asked.runtime}`,
   );
   checkStorage(asked.storageOpt);
   const { type: name, config: options } = asked.logConfig;
-  refuseIf(
+  rejectIf(
     name !== '' && !isLogDriver(name) && !MISSING_LOG_DRIVERS.includes(name),
     `logger: no log driver named '${name}' is registered`,
   );
@@ -112,7 +112,7 @@ export function checkHostConfig(config: ConfigRequest, asked: HostConfigRequest)
   const isKnown = (option: string) =>
     isLogOption(option) || (name === '' && isForwardingOption(option));
   const unknown = Object.keys(options).find((option) => !isKnown(option));
-  refuseIf(
+  rejectIf(
     unknown !== undefined,
     `unknown log opt '${unknown}' for ${name || 'json-file'} log driver`,
   );
@@ -120,7 +120,7 @@ export function checkHostConfig(config: ConfigRequest, asked: HostConfigRequest)
     ([option, value]) =>
       isKeptLogOption(option) && value !== UNLIMITED_LOG && !logNumber(option, value),
   );
-  refuseIf(
+  rejectIf(
     wrong !== undefined,
     `invalid value for ${wrong?.join(': ')}: expected a size such as 10m`,
   );
@@ -131,8 +131,8 @@ export function checkHostConfig(config: ConfigRequest, asked: HostConfigRequest)
  */
 function checkStorage(options: HostConfigRequest['storageOpt']): void {
   for (const [name, value] of Object.entries(options)) {
-    refuseIf(name.toLowerCase() !== 'size', `Unknown option ${name}`);
-    refuseIf(!parseSize(value), `invalid size: '${value}': expected a size such as size=10G`);
+    rejectIf(name.toLowerCase() !== 'size', `Unknown option ${name}`);
+    rejectIf(!parseSize(value), `invalid size: '${value}': expected a size such as size=10G`);
   }
 }
 
@@ -146,7 +146,8 @@ const EMPTY_ANNOTATION =
   'invalid Annotations: the empty string is not permitted as an annotation key';
 
 export function checkRestartPolicy({ name, maximumRetryCount }: RestartPolicy): void {
-  const refuse = (why: string) => refused(`invalid restart policy: maximum retry count ${why}`);
+  const refuse = (why: string) =>
+    invalidArgument(`invalid restart policy: maximum retry count ${why}`);
   if (maximumRetryCount < 0) throw refuse('cannot be negative');
   if (maximumRetryCount !== 0 && name !== 'on-failure') {
     throw refuse("can only be used with 'on-failure'");
@@ -156,8 +157,8 @@ export function checkRestartPolicy({ name, maximumRetryCount }: RestartPolicy): 
 /** Validates an `--add-host` value of the form `NAME:ADDRESS`. */
 function checkExtraHost(host: string): void {
   const [, name = '', address = ''] = /^([^:]*):(.*)$/.exec(host) ?? [];
-  refuseIf(name === '', `bad format for add-host: ${JSON.stringify(host)}`);
-  refuseIf(
+  rejectIf(name === '', `bad format for add-host: ${JSON.stringify(host)}`);
+  rejectIf(
     address !== HOST_GATEWAY && parseIp(address) === undefined,
     `invalid IP address in add-host: ${JSON.stringify(address)}`,
   );
@@ -165,13 +166,13 @@ function checkExtraHost(host: string): void {
 
 function checkPorts({ portBindings }: HostConfigRequest): void {
   for (const [port, bindings] of Object.entries(portBindings)) {
-    refuseIf(!isPort(port), `invalid port specification: ${JSON.stringify(port)}`);
+    rejectIf(!isPort(port), `invalid port specification: ${JSON.stringify(port)}`);
     for (const { hostIp, hostPort } of bindings) {
-      refuseIf(
+      rejectIf(
         hostPort !== '' && portRange(hostPort) === undefined,
         `invalid port specification: ${JSON.stringify(hostPort)}`,
       );
-      refuseIf(hostIp !== '' && parseIp(hostIp) === undefined, `invalid IP address: ${hostIp}`);
+      rejectIf(hostIp !== '' && parseIp(hostIp) === undefined, `invalid IP address: ${hostIp}`);
     }
   }
 }
@@ -185,21 +186,21 @@ function checkNamespaces(config: ConfigRequest, asked: HostConfigRequest): void 
   ] as const;
   for (const [kind, mode] of modes) {
     const isOther = (kind === 'IPC' || kind === 'PID') && /^container:./.test(mode);
-    refuseIf(!isOther && !MODES[kind].includes(mode), `invalid ${kind} mode: ${mode}`);
+    rejectIf(!isOther && !MODES[kind].includes(mode), `invalid ${kind} mode: ${mode}`);
   }
-  refuseIf(
+  rejectIf(
     !['', 'host'].includes(asked.usernsMode),
     `invalid USER mode: ${asked.usernsMode}: user namespace remapping is not enabled on this host; use --user`,
   );
-  refuseIf(
+  rejectIf(
     asked.utsMode === 'host' && config.hostname !== '',
     'conflicting options: hostname and the UTS mode',
   );
-  refuseIf(
+  rejectIf(
     asked.utsMode === 'host' && config.domainname !== '',
     'conflicting options: domainname and the UTS mode',
   );
-  refuseIf(
+  rejectIf(
     asked.networkMode === 'host' && asked.links.length > 0,
     "conflicting options: host type networking can't be used with links. This would result in undefined behavior",
   );
@@ -220,7 +221,7 @@ function checkNamespaces(config: ConfigRequest, asked: HostConfigRequest): void 
     [config.exposedPorts.length > 0, 'port exposing and the container type network mode'],
   ] as const;
   for (const [is, what] of conflicts) {
-    refuseIf(is, what === NO_SUCH_FORM ? what : `conflicting options: ${what}`);
+    rejectIf(is, what === NO_SUCH_FORM ? what : `conflicting options: ${what}`);
   }
 }
 
@@ -229,16 +230,16 @@ const NO_SUCH_FORM = 'invalid network mode: invalid container format container:<
 function checkDeviceRequests({ deviceRequests }: HostConfigRequest): void {
   for (const { driver, count, deviceIds, capabilities: wanted, options } of deviceRequests) {
     if (driver === 'cdi') {
-      refuseIf(count !== 0, 'unexpected count in CDI device request');
-      refuseIf(Object.keys(options).length > 0, 'unexpected options in CDI device request');
+      rejectIf(count !== 0, 'unexpected count in CDI device request');
+      rejectIf(Object.keys(options).length > 0, 'unexpected options in CDI device request');
       continue;
     }
-    refuseIf(
+    rejectIf(
       count !== 0 && deviceIds.length > 0,
       'cannot set both Count and DeviceIDs on device request',
     );
     const sets = wanted.map((set) => `[${set.join(' ')}]`).join(' ');
-    refuseIf(
+    rejectIf(
       !['', 'nvidia', 'amd'].includes(driver) || !wanted.some((set) => set.includes('gpu')),
       `could not select device driver ${JSON.stringify(driver)} with capabilities: [${sets}]`,
     );
@@ -258,10 +259,10 @@ export function portRange(text: string): { first: number; last: number } | undef
   return low === undefined || first > last || last > 65_535 ? undefined : { first, last };
 }
 
-function refuseIf(isWrong: boolean, message: string): void {
-  if (isWrong) throw refused(message);
+function rejectIf(isWrong: boolean, message: string): void {
+  if (isWrong) throw invalidArgument(message);
 }
 
-function refused(message: string): ShoalError {
+function invalidArgument(message: string): ShoalError {
   return new ShoalError('invalid-argument', message);
 }

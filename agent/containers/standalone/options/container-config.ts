@@ -12,7 +12,7 @@ import type { Image } from '../../../image/types.ts';
 import type { HostNameFiles } from '../../common/name-files.ts';
 import type { TaskDefaults } from '../../common/task-defaults.ts';
 import type { LimitFacts } from '../../runtime/cgroup-limits.ts';
-import { isSlice } from '../../runtime/cgroup-place.ts';
+import { isSlice } from '../../runtime/cgroup-location.ts';
 import { withImageDefaults, withImageHealthcheck } from '../../runtime/image-defaults.ts';
 import { defaultSwapBytes } from '../../runtime/limits.ts';
 import type { ContainerDevices, ContainerNamespaces } from '../../runtime/options.ts';
@@ -20,10 +20,10 @@ import type { ContainerConfig, ContainerNetwork } from '../../runtime/types.ts';
 import type { HostConfigRequest } from './host-config.ts';
 import { limitsOf } from './limits.ts';
 import { mountsOf, plannedMounts, type VolumeRequest } from './mounts.ts';
-import { DEFAULT_NETWORK, nameFilesOf, uselessDriverOptions, withProtocol } from './networks.ts';
+import { DEFAULT_NETWORK, ignoredDriverOptions, nameFilesOf, withProtocol } from './networks.ts';
 import { type CreateRequest, requestJson } from './request.ts';
 import { securityOf } from './security.ts';
-import { type Confinement, uselessOptions } from './warnings.ts';
+import { type Confinement, ignoredOptionWarnings } from './warnings.ts';
 
 /** The properties of this host that affect a container's configuration. */
 export type OptionsHost = HostNameFiles &
@@ -106,7 +106,7 @@ function containerConfigOf(
       ...merged,
       entrypoint: [...merged.entrypoint],
       cmd: [...merged.cmd],
-      env: shownEnv(config.env, image.config.env),
+      env: inspectEnv(config.env, image.config.env),
       workingDir: config.workingDir || image.config.workingDir,
       stopSignal: config.stopSignal || image.config.stopSignal,
       hostname,
@@ -122,8 +122,8 @@ function containerConfigOf(
   return {
     warnings: [
       ...warnings,
-      ...uselessOptions(request.hostConfig, host.confinement),
-      ...uselessDriverOptions(request.networking),
+      ...ignoredOptionWarnings(request.hostConfig, host.confinement),
+      ...ignoredDriverOptions(request.networking),
     ],
     config: {
       id: containerId,
@@ -173,7 +173,7 @@ function containerConfigOf(
 }
 
 /** Returns `Config.Env` as Docker stores it: the request's entries, then those of the image that the request does not name. */
-function shownEnv(own: readonly string[], ofImage: readonly string[]): string[] {
+function inspectEnv(own: readonly string[], ofImage: readonly string[]): string[] {
   const nameOf = (entry: string) => entry.split('=', 1)[0];
   const named = new Set(own.map(nameOf));
   return [...own, ...ofImage.filter((entry) => !named.has(nameOf(entry)))];

@@ -1,11 +1,11 @@
 import { ShoalError } from '../../../../shared/errors.ts';
-import type { CgroupAbilities, LimitFacts } from '../../runtime/cgroup-limits.ts';
+import type { CgroupSupport, LimitFacts } from '../../runtime/cgroup-limits.ts';
 import type { BlockLimits } from '../../runtime/options.ts';
 import type { ContainerResources } from '../../runtime/types.ts';
 import type { LimitsRequest } from './host-config.ts';
 
 /** Docker's minimum memory limit. A container cannot start with less. */
-const LEAST_MEMORY = 6 * 1024 * 1024;
+const MIN_MEMORY = 6 * 1024 * 1024;
 
 /**
  * Converts the requested resource limits using Docker's rules and messages. Invalid limits throw `invalid-argument`,
@@ -18,7 +18,7 @@ export function limitsOf(
   isUpdate = false,
 ): { resources: ContainerResources; warnings: string[] } {
   const warnings: string[] = [];
-  const able = (ability: keyof CgroupAbilities, isAsked: boolean, warning: string) => {
+  const able = (ability: keyof CgroupSupport, isAsked: boolean, warning: string) => {
     if (!isAsked || host.abilities[ability]) return isAsked;
     warnings.push(warning);
     return false;
@@ -48,12 +48,12 @@ export function limitsOf(
   };
 }
 
-type Able = (ability: keyof CgroupAbilities, isAsked: boolean, warning: string) => boolean;
+type Supported = (ability: keyof CgroupSupport, isAsked: boolean, warning: string) => boolean;
 
-function memoryOf(asked: LimitsRequest, isUpdate: boolean, able: Able) {
+function memoryOf(asked: LimitsRequest, isUpdate: boolean, able: Supported) {
   const { memory, memoryReservation, memorySwap, memorySwappiness = -1 } = asked;
-  refuseIf(memory !== 0 && memory < LEAST_MEMORY, 'Minimum memory limit allowed is 6MB');
-  refuseIf(
+  rejectIf(memory !== 0 && memory < MIN_MEMORY, 'Minimum memory limit allowed is 6MB');
+  rejectIf(
     asked.kernelMemory !== 0 || asked.kernelMemoryTcp !== 0,
     'kernel memory limits are not supported (deprecated since Linux 5.4): use --memory, which includes kernel memory',
   );
@@ -67,15 +67,15 @@ function memoryOf(asked: LimitsRequest, isUpdate: boolean, able: Able) {
     hasMemory && memorySwap !== -1,
     'Your kernel does not support swap limit capabilities or the cgroup is not mounted. Memory limited without swap.',
   );
-  refuseIf(
+  rejectIf(
     memory > 0 && memorySwap > 0 && memorySwap < memory,
     'Minimum memoryswap limit should be larger than memory limit, see usage',
   );
-  refuseIf(
+  rejectIf(
     memory === 0 && memorySwap > 0 && !isUpdate,
     'You should always set the Memory limit when using Memoryswap limit, see usage',
   );
-  refuseIf(
+  rejectIf(
     memorySwappiness < -1 || memorySwappiness > 100,
     `Invalid value: ${memorySwappiness}, valid memory swappiness range is 0-100`,
   );
@@ -84,11 +84,11 @@ function memoryOf(asked: LimitsRequest, isUpdate: boolean, able: Able) {
     memorySwappiness >= 0,
     'Your kernel does not support memory swappiness capabilities or the cgroup is not mounted. Memory swappiness discarded.',
   );
-  refuseIf(
-    memoryReservation !== 0 && memoryReservation < LEAST_MEMORY,
+  rejectIf(
+    memoryReservation !== 0 && memoryReservation < MIN_MEMORY,
     'Minimum memory reservation allowed is 6MB',
   );
-  refuseIf(
+  rejectIf(
     memory > 0 && memory < memoryReservation,
     'Minimum memory limit can not be less than memory reservation limit, see usage',
   );
@@ -113,36 +113,36 @@ function memoryOf(asked: LimitsRequest, isUpdate: boolean, able: Able) {
   };
 }
 
-function cpuOf(asked: LimitsRequest, host: LimitFacts, able: Able) {
+function cpuOf(asked: LimitsRequest, host: LimitFacts, able: Supported) {
   const { nanoCpus, cpuPeriod, cpuQuota, cpuShares } = asked;
   const { cpuRealtimePeriod, cpuRealtimeRuntime, cpusetCpus, cpusetMems } = asked;
   const conflict = (name: string) =>
     `Conflicting options: Nano CPUs and CPU ${name} cannot both be set`;
-  refuseIf(nanoCpus > 0 && cpuPeriod > 0, conflict('Period'));
-  refuseIf(nanoCpus > 0 && cpuQuota > 0, conflict('Quota'));
-  refuseIf(
+  rejectIf(nanoCpus > 0 && cpuPeriod > 0, conflict('Period'));
+  rejectIf(nanoCpus > 0 && cpuQuota > 0, conflict('Quota'));
+  rejectIf(
     nanoCpus > 0 && !host.abilities.CpuCfsQuota,
     'NanoCPUs can not be set, as your kernel does not support CPU CFS scheduler or the cgroup is not mounted',
   );
-  refuseIf(
+  rejectIf(
     nanoCpus < 0 || nanoCpus > host.cpus * 1e9,
     `range of CPUs is from 0.01 to ${host.cpus}.00, as there are only ${host.cpus} CPUs available`,
   );
-  refuseIf(cpuShares < 0, `invalid CPU shares (${cpuShares}): value must be a positive integer`);
-  refuseIf(
+  rejectIf(cpuShares < 0, `invalid CPU shares (${cpuShares}): value must be a positive integer`);
+  rejectIf(
     cpuPeriod !== 0 && (cpuPeriod < 1_000 || cpuPeriod > 1_000_000),
     'CPU cfs period can not be less than 1ms (i.e. 1000) or larger than 1s (i.e. 1000000)',
   );
-  refuseIf(cpuQuota > 0 && cpuQuota < 1_000, 'CPU cfs quota can not be less than 1ms (i.e. 1000)');
-  refuseIf(
+  rejectIf(cpuQuota > 0 && cpuQuota < 1_000, 'CPU cfs quota can not be less than 1ms (i.e. 1000)');
+  rejectIf(
     (cpuRealtimePeriod !== 0 || cpuRealtimeRuntime !== 0) && !host.abilities.CpuRealtime,
     'kernel does not support CPU real-time scheduler',
   );
-  refuseIf(
+  rejectIf(
     cpuRealtimePeriod !== 0 && cpuRealtimeRuntime > cpuRealtimePeriod,
     'cpu real-time runtime cannot be higher than cpu real-time period',
   );
-  refuseIf(asked.cpuCount !== 0 || asked.cpuPercent !== 0, onWindows('CpuCount and CpuPercent'));
+  rejectIf(asked.cpuCount !== 0 || asked.cpuPercent !== 0, onWindows('CpuCount and CpuPercent'));
   const hasCfs = able(
     'CpuCfsQuota',
     cpuPeriod !== 0 || cpuQuota !== 0,
@@ -172,13 +172,13 @@ function cpuOf(asked: LimitsRequest, host: LimitFacts, able: Able) {
   };
 }
 
-function blockOf(asked: LimitsRequest, able: Able): BlockLimits {
+function blockOf(asked: LimitsRequest, able: Supported): BlockLimits {
   const { blkioWeight } = asked;
-  refuseIf(
+  rejectIf(
     blkioWeight !== 0 && (blkioWeight < 10 || blkioWeight > 1000),
     'Range of blkio weight is from 10 to 1000',
   );
-  refuseIf(
+  rejectIf(
     asked.ioMaximumBandwidth !== 0 || asked.ioMaximumIOps !== 0,
     'Invalid QoS settings: linux does not support Maximum IO Bandwidth or Maximum IO IOps',
   );
@@ -223,15 +223,15 @@ function blockOf(asked: LimitsRequest, able: Able): BlockLimits {
 function checkSet(field: string, what: string, asked: string, available: string): void {
   if (asked === '') return;
   const wanted = numbersIn(asked);
-  refuseIf(wanted === undefined, `Invalid value ${asked} for cpuset ${field}`);
+  rejectIf(wanted === undefined, `Invalid value ${asked} for cpuset ${field}`);
   const there = new Set(numbersIn(available));
-  refuseIf(
+  rejectIf(
     (wanted ?? []).some((number) => !there.has(number)),
     `Requested ${what} are not available - requested ${asked}, available: ${available}`,
   );
 }
 
-const MOST_PROCESSORS = 8192;
+const MAX_PROCESSORS = 8192;
 
 /** Parses a cpuset list such as `0-2,4`. Returns undefined if it is invalid. */
 function numbersIn(set: string): number[] | undefined {
@@ -239,7 +239,7 @@ function numbersIn(set: string): number[] | undefined {
   for (const part of set.split(',')) {
     const [, first, last = first] = /^\s*(\d+)(?:-(\d+))?\s*$/.exec(part) ?? [];
     const [low, high] = [Number(first), Number(last)];
-    if (first === undefined || high < low || high > MOST_PROCESSORS) return undefined;
+    if (first === undefined || high < low || high > MAX_PROCESSORS) return undefined;
     for (let number = low; number <= high; number += 1) numbers.push(number);
   }
   return numbers;
@@ -249,6 +249,6 @@ function onWindows(fields: string): string {
   return `invalid option: ${fields} are only supported for Windows containers`;
 }
 
-function refuseIf(isWrong: boolean, message: string): void {
+function rejectIf(isWrong: boolean, message: string): void {
   if (isWrong) throw new ShoalError('invalid-argument', message);
 }

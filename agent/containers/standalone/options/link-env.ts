@@ -10,7 +10,7 @@ export type LinkedContainer = Readonly<{
 }>;
 
 /** Variables that are specific to each container and are not passed through a link. */
-const LEFT_OUT = ['HOME', 'PATH'];
+const EXCLUDED_VARIABLES = ['HOME', 'PATH'];
 
 /**
  * Returns the legacy environment variables for `--link`, which describe the target's address and environment. For
@@ -37,7 +37,7 @@ export function linkEnv(name: string, links: readonly LinkedContainer[]): string
       }),
       `${prefix}_NAME=/${name}/${alias}`,
       ...config.env
-        .filter((entry) => !LEFT_OUT.includes(entry.split('=')[0] ?? ''))
+        .filter((entry) => !EXCLUDED_VARIABLES.includes(entry.split('=')[0] ?? ''))
         .map((entry) => `${prefix}_ENV_${entry}`),
     ];
   });

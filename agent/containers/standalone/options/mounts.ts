@@ -24,7 +24,10 @@ export type PlannedMount =
   | Readonly<{ mount: ContainerMount; volume?: undefined }>
   | Readonly<{ volume: VolumeRequest; readOnly: boolean; noCopy: boolean; subpath: string }>;
 
-type Asked = Pick<HostConfigRequest, 'binds' | 'mounts' | 'tmpfs' | 'volumesFrom' | 'volumeDriver'>;
+type MountOptions = Pick<
+  HostConfigRequest,
+  'binds' | 'mounts' | 'tmpfs' | 'volumesFrom' | 'volumeDriver'
+>;
 
 /**
  * Returns all mounts of a container. Its own mounts override those from `--volumes-from`, and each `declared` path
@@ -32,7 +35,7 @@ type Asked = Pick<HostConfigRequest, 'binds' | 'mounts' | 'tmpfs' | 'volumesFrom
  * request. Throws `invalid-argument` with Docker's messages.
  */
 export function plannedMounts(
-  asked: Asked,
+  asked: MountOptions,
   declared: readonly string[],
   find: (container: string) => ContainerConfig | undefined,
   images: ReadonlyMap<string, Image>,
@@ -49,7 +52,7 @@ export function plannedMounts(
   const seen = new Set<string>();
   for (const planned of own) {
     const target = targetOf(planned);
-    if (seen.has(target)) throw refused(`Duplicate mount point: ${target}`);
+    if (seen.has(target)) throw invalidArgument(`Duplicate mount point: ${target}`);
     seen.add(target);
     byTarget.set(target, planned);
   }
@@ -95,11 +98,11 @@ function mountsFrom(
   find: (container: string) => ContainerConfig | undefined,
 ): ContainerMount[] {
   const [name = '', mode = ''] = splitOnce(from);
-  if (name === '') throw refused('volumes-from specification cannot be an empty string');
+  if (name === '') throw invalidArgument('volumes-from specification cannot be an empty string');
   const { readOnly, propagation, noCopy } = parseMode(mode);
-  if (propagation !== undefined || noCopy) throw refused(`invalid mode: ${mode}`);
+  if (propagation !== undefined || noCopy) throw invalidArgument(`invalid mode: ${mode}`);
   const other = find(name);
-  if (other === undefined) throw refused(`No such container: ${name}`);
+  if (other === undefined) throw invalidArgument(`No such container: ${name}`);
   return other.mounts
     .filter(({ type }) => type !== 'tmpfs')
     .map((mount) => ({
@@ -111,7 +114,7 @@ function mountsFrom(
 
 /** Parses a `-v` value of the form `TARGET`, `SOURCE:TARGET` or `SOURCE:TARGET:MODE`. */
 function plannedBind(bind: string, driver: string): PlannedMount {
-  const invalid = (why = '') => refused(`invalid volume specification: '${bind}'${why}`);
+  const invalid = (why = '') => invalidArgument(`invalid volume specification: '${bind}'${why}`);
   const parts = bind.split(':');
   const [first = '', second, mode = ''] = parts;
   if (first === '' || parts.length > 3) throw invalid();
@@ -166,7 +169,7 @@ function isMode(text: string): boolean {
 }
 
 function parseMode(mode: string) {
-  if (mode !== '' && !isMode(mode)) throw refused(`invalid mode: ${mode}`);
+  if (mode !== '' && !isMode(mode)) throw invalidArgument(`invalid mode: ${mode}`);
   const words = mode.split(',');
   const relabel = words.includes('Z') ? 'private' : words.includes('z') ? 'shared' : undefined;
   return {
@@ -180,12 +183,12 @@ function parseMode(mode: string) {
 /** Converts a `--mount` option. */
 function plannedMount(asked: MountRequest, images: ReadonlyMap<string, Image>): PlannedMount {
   const { type, source, target, readOnly, bind, volume, tmpfs, image } = asked;
-  const invalid = (why: string) => refused(mountProblem(type, why));
+  const invalid = (why: string) => invalidArgument(mountProblem(type, why));
   const others = { bind, volume, tmpfs, image };
   for (const [name, options] of Object.entries(others)) {
     if (name !== type && options !== undefined) {
       const field = `${name.charAt(0).toUpperCase()}${name.slice(1)}Options`;
-      throw refused(`${field} must not be specified on mount type ${JSON.stringify(type)}`);
+      throw invalidArgument(`${field} must not be specified on mount type ${JSON.stringify(type)}`);
     }
   }
   const problem = target === '' ? 'field Target must not be empty' : targetProblem(target);
@@ -199,7 +202,9 @@ function plannedMount(asked: MountRequest, images: ReadonlyMap<string, Image>): 
         throw invalid(`invalid propagation mode: ${propagation}`);
       }
       if (bind?.readOnlyNonRecursive && bind.readOnlyForceRecursive) {
-        throw refused('mount options conflict: ReadOnlyNonRecursive && ReadOnlyForceRecursive');
+        throw invalidArgument(
+          'mount options conflict: ReadOnlyNonRecursive && ReadOnlyForceRecursive',
+        );
       }
       return {
         mount: {
@@ -259,7 +264,7 @@ function plannedMount(asked: MountRequest, images: ReadonlyMap<string, Image>): 
       const subpath = image?.subpath ?? '';
       if (!isLocal(subpath)) throw invalid('subpath must be a relative path within the volume');
       const chainId = images.get(source)?.chainId;
-      if (chainId === undefined) throw refused(`No such image: ${source}`);
+      if (chainId === undefined) throw invalidArgument(`No such image: ${source}`);
       return {
         mount: { type, image: source, chainId, subpath, target: clean(target), readOnly: true },
       };
@@ -272,7 +277,7 @@ function plannedMount(asked: MountRequest, images: ReadonlyMap<string, Image>): 
 /** Parses a `--tmpfs TARGET:OPTIONS` option. */
 function plannedTmpfs(target: string, text: string): PlannedMount {
   const problem = targetProblem(target);
-  if (problem !== undefined) throw refused(problem);
+  if (problem !== undefined) throw invalidArgument(problem);
   const options = tmpfsOptions(text.split(','));
   return {
     mount: {
@@ -306,7 +311,7 @@ function mountProblem(type: string, why: string): string {
 /** Validates a volume name. Docker's message mentions host directories, because users often meant a relative path. */
 function checkVolumeName(name: string): void {
   if (name === '' || isVolumeName(name)) return;
-  throw refused(
+  throw invalidArgument(
     `create ${name}: ${JSON.stringify(name)} includes invalid characters for a local volume name, only "[a-zA-Z0-9][a-zA-Z0-9_.-]" are allowed. If you intended to pass a host directory, use absolute path`,
   );
 }
@@ -330,6 +335,6 @@ function splitOnce(text: string): [string, string] {
   return at < 0 ? [text, ''] : [text.slice(0, at), text.slice(at + 1)];
 }
 
-function refused(message: string): ShoalError {
+function invalidArgument(message: string): ShoalError {
   return new ShoalError('invalid-argument', message);
 }

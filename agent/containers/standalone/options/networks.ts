@@ -68,7 +68,7 @@ export const networkingConfig: Codec<EndpointsRequest> = struct<EndpointsRequest
   endpoints: ['EndpointsConfig', mapOf(endpointConfig)],
 });
 
-type Asked = Readonly<{
+type NetworkOptions = Readonly<{
   config: ConfigRequest;
   hostConfig: HostConfigRequest;
   networking: NetworkingRequest;
@@ -76,29 +76,31 @@ type Asked = Readonly<{
 
 /** Docker's name for the default network. */
 export const DEFAULT_NETWORK = 'bridge';
-const USUAL_NAMES = ['', 'default', DEFAULT_NETWORK];
+const CANONICAL_NAMES = ['', 'default', DEFAULT_NETWORK];
 
-export function checkNetworking({ hostConfig, networking }: Asked): void {
+export function checkNetworking({ hostConfig, networking }: NetworkOptions): void {
   for (const [name, endpoint] of Object.entries(networking.endpoints)) {
     const { addresses, driverOptions } = endpoint;
     const { ipv4 = '', ipv6 = '' } = addresses ?? {};
     if (ipv4 !== '' && parseIp(ipv4) === undefined) {
-      throw refused(`invalid endpoint settings:\ninvalid IPv4 address: ${ipv4}`);
+      throw invalidArgument(`invalid endpoint settings:\ninvalid IPv4 address: ${ipv4}`);
     }
-    const isUsual = USUAL_NAMES.includes(name) || ['host', 'none'].includes(name);
+    const isUsual = CANONICAL_NAMES.includes(name) || ['host', 'none'].includes(name);
     if (isUsual && (ipv4 !== '' || ipv6 !== '')) {
-      throw refused(
-        `invalid config for network ${usualName(name)}: invalid endpoint settings:\n` +
+      throw invalidArgument(
+        `invalid config for network ${canonicalName(name)}: invalid endpoint settings:\n` +
           '* user specified IP address is supported on user defined networks only\n' +
           '* user specified IP address is supported only when connecting to networks with user configured subnets',
       );
     }
     checkEndpointOptions(driverOptions);
   }
-  const others = Object.keys(networking.endpoints).filter((name) => !USUAL_NAMES.includes(name));
+  const others = Object.keys(networking.endpoints).filter(
+    (name) => !CANONICAL_NAMES.includes(name),
+  );
   const isAlone = /^(host|none|container:.*)$/.test(hostConfig.networkMode);
   if (isAlone && others.some((name) => name !== hostConfig.networkMode)) {
-    throw refused(
+    throw invalidArgument(
       `conflicting options: cannot attach both user-defined and non-user-defined network-modes`,
     );
   }
@@ -107,13 +109,13 @@ export function checkNetworking({ hostConfig, networking }: Asked): void {
 /**
  * Returns warnings for driver options that have no effect. As in Docker, they do not prevent creating the container.
  */
-export function uselessDriverOptions({ endpoints }: NetworkingRequest): string[] {
+export function ignoredDriverOptions({ endpoints }: NetworkingRequest): string[] {
   return Object.values(endpoints).flatMap(({ driverOptions }) => endpointWarnings(driverOptions));
 }
 
 /** Returns the container's network attachment, or undefined for the `host`, `none` and `container:` modes. */
 export function attachmentOf(
-  asked: Asked,
+  asked: NetworkOptions,
   container: Readonly<{ id: string; name: string; hostname: string }>,
 ): HostAttachment | undefined {
   const { config, hostConfig } = asked;
@@ -129,8 +131,8 @@ export function attachmentOf(
   };
 }
 
-function endpointsOf({ config, hostConfig, networking }: Asked): EndpointRequest[] {
-  const first = usualName(hostConfig.networkMode);
+function endpointsOf({ config, hostConfig, networking }: NetworkOptions): EndpointRequest[] {
+  const first = canonicalName(hostConfig.networkMode);
   const named = namedEndpoints(hostConfig, networking);
   return [...named]
     .sort(([, a], [, b]) => b.gatewayPriority - a.gatewayPriority)
@@ -153,13 +155,13 @@ function namedEndpoints(
   { networkMode }: HostConfigRequest,
   { endpoints, isOff = false }: NetworkingRequest,
 ): Map<string, EndpointConfig> {
-  const given = Object.entries(endpoints).map(([name, one]) => [usualName(name), one] as const);
+  const given = Object.entries(endpoints).map(([name, one]) => [canonicalName(name), one] as const);
   if (given.length > 0 || isOff) return new Map(given);
-  return new Map([[usualName(networkMode), endpointConfig.decode({}, '')]]);
+  return new Map([[canonicalName(networkMode), endpointConfig.decode({}, '')]]);
 }
 
-function usualName(name: string): string {
-  return USUAL_NAMES.includes(name) ? DEFAULT_NETWORK : name;
+function canonicalName(name: string): string {
+  return CANONICAL_NAMES.includes(name) ? DEFAULT_NETWORK : name;
 }
 
 export function endpointRequest(network: string, endpoint: EndpointConfig): EndpointRequest {
@@ -179,7 +181,7 @@ export function endpointRequest(network: string, endpoint: EndpointConfig): Endp
 }
 
 /** Returns the request with a network added, or removed if `endpoint` is undefined. */
-export function withEndpoint<T extends Asked>(
+export function withEndpoint<T extends NetworkOptions>(
   asked: T,
   network: Readonly<{ id: string; name: string }>,
   endpoint: EndpointConfig | undefined,
@@ -233,7 +235,7 @@ const LOCALHOST = '127.0.0.1';
  * own.
  */
 export function nameFilesOf(
-  { config, hostConfig, networking }: Asked,
+  { config, hostConfig, networking }: NetworkOptions,
   hostname: string,
   wiring: HostNetworkStatus | undefined,
   host: HostNameFiles & Readonly<{ gateway: string }>,
@@ -261,6 +263,6 @@ export function nameFilesOf(
   };
 }
 
-function refused(message: string): ShoalError {
+function invalidArgument(message: string): ShoalError {
   return new ShoalError('invalid-argument', message);
 }

@@ -2,13 +2,13 @@ import { ShoalError } from '../../../../shared/errors.ts';
 import type { ContainerSecurity } from '../../runtime/options.ts';
 import type { HostConfigRequest } from './host-config.ts';
 
-type Asked = Pick<
+type SecurityOptions = Pick<
   HostConfigRequest,
   'securityOpt' | 'privileged' | 'maskedPaths' | 'readonlyPaths'
 >;
 
 /** Converts the security options. Throws `invalid-argument` with Docker's message for an invalid option. */
-export function securityOf(asked: Asked): ContainerSecurity {
+export function securityOf(asked: SecurityOptions): ContainerSecurity {
   const { securityOpt, privileged, maskedPaths, readonlyPaths } = asked;
   const options = securityOpt.map(parseOption);
   const last = (name: string) => options.findLast((option) => option.name === name)?.value;

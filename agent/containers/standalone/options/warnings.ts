@@ -11,7 +11,7 @@ const IGNORED_VOLUME_DRIVER =
 const CONSISTENCIES = ['cached', 'delegated', 'consistent'];
 
 /** Returns a warning for each option that has no effect on this host. As in Docker, the container is still created. */
-export function uselessOptions(asked: HostConfigRequest, host: Confinement): string[] {
+export function ignoredOptionWarnings(asked: HostConfigRequest, host: Confinement): string[] {
   const { mounts, binds, logConfig } = asked;
   const { apparmor = 'unconfined', labels = [] } = securityOf(asked);
   const consistency = [

@@ -20,7 +20,7 @@ import { checkVolumeOptions } from '../../../../shared/model/volume/volume-optio
 import type { Random } from '../../../../shared/random.ts';
 import { type MountRequest, mountRequest } from '../mount-line.ts';
 import { checkVolumeName, LOCAL_DRIVER } from '../names.ts';
-import type { MountedFolders, Volume, VolumeChange, Volumes } from '../types.ts';
+import type { Volume, VolumeChange, VolumeMounts, Volumes } from '../types.ts';
 import type { Mounter } from './mounter.ts';
 import type { PluginVolume, VolumePlugins } from './volume-plugins.ts';
 
@@ -54,7 +54,7 @@ export type LocalVolumesDeps = Readonly<{
  * The metadata is written last and atomically, so a directory without it is not a volume yet. While containers use a
  * plugin volume, the plugin's current path for it is bind mounted on `_data`.
  */
-export class LocalVolumes implements Volumes, MountedFolders {
+export class LocalVolumes implements Volumes, VolumeMounts {
   readonly #directory: string;
   readonly #clock: Clock;
   readonly #random: Random;
@@ -63,7 +63,7 @@ export class LocalVolumes implements Volumes, MountedFolders {
   readonly #onChange: LocalVolumesDeps['onChange'];
   #warnings: readonly string[] = [];
   /** Creations in progress. Several tasks can request the same new volume at once, and it must be created only once. */
-  readonly #making = new Map<string, Promise<Volume>>();
+  readonly #creating = new Map<string, Promise<Volume>>();
 
   /** Names of the mounted volumes. Loaded on first use. */
   #mounted: Promise<Set<string>> | undefined;
@@ -83,7 +83,7 @@ export class LocalVolumes implements Volumes, MountedFolders {
     const theirs = await this.#plugins?.list();
     this.#warnings = [...own.flatMap(({ damage }) => damage ?? []), ...(theirs?.warnings ?? [])];
     const others = (theirs?.volumes ?? []).filter(({ name }) => !names.has(name));
-    return [...own, ...others.map((one) => this.#volume(foreign(one)))];
+    return [...own, ...others.map((one) => this.#volume(externalRecord(one)))];
   }
 
   async drivers(): Promise<readonly string[]> {
@@ -107,7 +107,7 @@ export class LocalVolumes implements Volumes, MountedFolders {
     const own = await this.#read(name);
     if (own !== undefined) return own;
     const theirs = await this.#plugins?.find(name);
-    return theirs && this.#volume(foreign(theirs));
+    return theirs && this.#volume(externalRecord(theirs));
   }
 
   async get(name: string): Promise<Volume> {
@@ -123,12 +123,12 @@ export class LocalVolumes implements Volumes, MountedFolders {
     const name = asked === '' ? newHexId(this.#random) : asked;
     checkVolumeName(name);
     if (driver === '' || driver === LOCAL_DRIVER) checkVolumeOptions(options, `create ${name}: `);
-    let making = this.#making.get(name);
+    let making = this.#creating.get(name);
     if (making === undefined) {
       const createdAtMs = this.#clock.now();
-      making = this.#make({ name, driver, labels, options, createdAtMs, anonymous });
-      this.#making.set(name, making);
-      const done = () => this.#making.delete(name);
+      making = this.#create({ name, driver, labels, options, createdAtMs, anonymous });
+      this.#creating.set(name, making);
+      const done = () => this.#creating.delete(name);
       making.then(done, done);
     }
     const volume = await making;
@@ -163,7 +163,7 @@ export class LocalVolumes implements Volumes, MountedFolders {
     }
     // A device may be mounted on it, and that device's files must not be deleted.
     if (volume.damage !== undefined) await this.unmount(name);
-    else if (!isFolder(volume)) {
+    else if (!isPlainDirectory(volume)) {
       try {
         await this.unmount(name);
         if (volume.driver !== LOCAL_DRIVER) await this.#plugins?.remove(volume.driver, name);
@@ -187,7 +187,7 @@ export class LocalVolumes implements Volumes, MountedFolders {
 
   async mount(name: string): Promise<void> {
     const volume = await this.#read(name);
-    if (volume === undefined || isFolder(volume)) return;
+    if (volume === undefined || isPlainDirectory(volume)) return;
     const { mountpoint: target } = volume;
     const mounted = await this.#mountedNames();
     // Check every time. If the device was unmounted externally, writes would go to the host's disk.
@@ -202,7 +202,7 @@ export class LocalVolumes implements Volumes, MountedFolders {
   async unmount(name: string): Promise<void> {
     const volume = await this.#read(name).catch(this.#asDamaged(name));
     if (volume?.damage !== undefined) await this.#mounter.unmount(volume.mountpoint);
-    else if (volume !== undefined && !isFolder(volume)) {
+    else if (volume !== undefined && !isPlainDirectory(volume)) {
       await this.#mounter.unmount(volume.mountpoint);
       const isTheirs = (await this.#plugins?.mounted())?.includes(name);
       if (isTheirs) await this.#plugins?.unmount(volume.driver, name);
@@ -219,7 +219,7 @@ export class LocalVolumes implements Volumes, MountedFolders {
 
   async sizeBytes(name: string): Promise<number> {
     const volume = await this.get(name);
-    if (!isFolder(volume)) return 0;
+    if (!isPlainDirectory(volume)) return 0;
     let total = 0;
     for await (const { size } of filesOf(volume)) total += size;
     return total;
@@ -253,7 +253,7 @@ export class LocalVolumes implements Volumes, MountedFolders {
     this.#mounted ??= (async () => {
       const mounted = new Set(await this.#plugins?.mounted());
       for (const volume of await this.#recorded()) {
-        if (isFolder(volume)) continue;
+        if (isPlainDirectory(volume)) continue;
         if (await this.#mounter.isMounted(volume.mountpoint)) mounted.add(volume.name);
       }
       return mounted;
@@ -264,7 +264,7 @@ export class LocalVolumes implements Volumes, MountedFolders {
     return this.#mounted;
   }
 
-  async #make(asked: Stored): Promise<Volume> {
+  async #create(asked: Stored): Promise<Volume> {
     const { name, options = {} } = asked;
     const existing = await this.#read(name);
     if (existing !== undefined) return existing;
@@ -321,12 +321,12 @@ async function* filesOf({ mountpoint }: Volume): AsyncGenerator<Stats> {
 }
 
 /** Reports whether a volume is a plain directory, which needs no mount. */
-export function isFolder({ driver, options }: Pick<Volume, 'driver' | 'options'>): boolean {
+export function isPlainDirectory({ driver, options }: Pick<Volume, 'driver' | 'options'>): boolean {
   return driver === LOCAL_DRIVER && mountRequest(options) === undefined;
 }
 
 /** Returns the record for a plugin volume that was not created through this host. */
-function foreign({ name, driver, createdAtMs }: PluginVolume): Stored {
+function externalRecord({ name, driver, createdAtMs }: PluginVolume): Stored {
   return { name, driver, createdAtMs, labels: {}, anonymous: false };
 }
 

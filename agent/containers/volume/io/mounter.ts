@@ -13,7 +13,7 @@ import {
 } from '../mount-line.ts';
 
 /** Timeout for a mount command. The kernel retries an unresponsive server for minutes. */
-const LIMIT_MS = 60_000;
+const TIMEOUT_MS = 60_000;
 
 export interface Mounter {
   /** Mounts a device. Throws ShoalError `failed-precondition` with the device and the kernel's error. */
@@ -82,7 +82,7 @@ function runCommand(...[command, args, extra]: Parameters<Run>): ReturnType<Run>
     const child = spawn(command, args, {
       env: { PATH: '/usr/sbin:/usr/bin:/sbin:/bin', LC_ALL: 'C' },
       stdio: ['ignore', 'ignore', 'pipe', extra ?? 'ignore'],
-      timeout: LIMIT_MS,
+      timeout: TIMEOUT_MS,
       killSignal: 'SIGKILL',
     });
     let printed = '';
@@ -91,7 +91,7 @@ function runCommand(...[command, args, extra]: Parameters<Run>): ReturnType<Run>
     });
     child.on('error', reject);
     child.on('close', (code, signal) => {
-      const late = signal === null ? '' : `timed out after ${LIMIT_MS / 1000} s`;
+      const late = signal === null ? '' : `timed out after ${TIMEOUT_MS / 1000} s`;
       resolve({ status: code ?? -1, printed: printed || late });
     });
   });

@@ -5,10 +5,10 @@ import { syncDirectory } from '../../../../shared/io/disk-sync.ts';
 import { syncTree } from '../../../host/disk/io/tree-sync.ts';
 import type { FileTool } from '../../../host/file-tool/io/file-tool.ts';
 import { splitOnNul } from '../../../host/file-tool/split-on-nul.ts';
+import { requireCompleteArchive } from '../complete-archive.ts';
 import { checkVolumeName } from '../names.ts';
 import type { Volume } from '../types.ts';
-import { wholeArchive } from '../whole-archive.ts';
-import { isFolder, type LocalVolumes } from './local-volumes.ts';
+import { isPlainDirectory, type LocalVolumes } from './local-volumes.ts';
 
 export type VolumeArchivesDeps = Readonly<{
   /** The directory in which `volumes` stores its volumes. */
@@ -59,7 +59,7 @@ export class VolumeArchives {
       freeBytes: bsize * bavail,
     };
     if (volume === undefined) return state;
-    if (!isFolder(volume)) return { ...state, isFolder: false };
+    if (!isPlainDirectory(volume)) return { ...state, isFolder: false };
     const isEmpty = (await readdir(volume.mountpoint)).length === 0;
     return { ...state, isEmpty, usedBytes: await volumes.diskBytes(volume) };
   }
@@ -70,7 +70,7 @@ export class VolumeArchives {
    */
   async pack(name: string, signal: AbortSignal): Promise<AsyncIterable<Uint8Array>> {
     const { volumes, directory, tool } = this.#deps;
-    mustBeFolder(await volumes.get(name));
+    requirePlainDirectory(await volumes.get(name));
     const { output } = tool.start(['pack', join(directory, name), '/_data', TOP], signal);
     return (await splitOnNul(output)).rest;
   }
@@ -88,14 +88,14 @@ export class VolumeArchives {
   ): Promise<void> {
     checkVolumeName(name);
     const { volumes, directory, tool } = this.#deps;
-    if (this.#restoring.has(name)) throw refused(name, 'another restore is in progress');
+    if (this.#restoring.has(name)) throw restoreError(name, 'another restore is in progress');
     this.#restoring.add(name);
     const folder = join(directory, `${UNFINISHED}${name}`);
     try {
       const before = await this.#free(name, users);
       await rm(folder, { recursive: true, force: true });
       await mkdir(folder, { recursive: true, mode: 0o700 });
-      await tool.feed(['unpack', folder, '/', '-', '-'], wholeArchive(tar), signal);
+      await tool.feed(['unpack', folder, '/', '-', '-'], requireCompleteArchive(tar), signal);
       const [top, ...others] = await readdir(folder);
       if (top !== TOP || others.length > 0 || !(await lstat(join(folder, TOP))).isDirectory()) {
         throw new ShoalError(
@@ -111,7 +111,7 @@ export class VolumeArchives {
         await rename(join(folder, TOP), mountpoint);
       } catch (error) {
         if (before === undefined) await volumes.remove(name, { force: true, users: await users() });
-        throw refused(name, messageOf(error));
+        throw restoreError(name, messageOf(error));
       }
       await syncDirectory(join(directory, name));
     } finally {
@@ -136,12 +136,15 @@ export class VolumeArchives {
     const volume = await this.#deps.volumes.get(name).catch(ifMissing);
     const holding = await users();
     if (holding.length > 0) {
-      throw refused(name, `it is in use by ${holding.join(', ')}: remove these containers first`);
+      throw restoreError(
+        name,
+        `it is in use by ${holding.join(', ')}: remove these containers first`,
+      );
     }
     if (volume === undefined) return undefined;
-    mustBeFolder(volume);
+    requirePlainDirectory(volume);
     if ((await readdir(volume.mountpoint)).length > 0) {
-      throw refused(
+      throw restoreError(
         name,
         'it is not empty: remove the volume first, or restore under another name',
       );
@@ -155,14 +158,14 @@ function ifMissing(error: unknown): undefined {
   if (!isShoalError(error, 'not-found')) throw error;
 }
 
-function mustBeFolder(volume: Volume): void {
-  if (isFolder(volume)) return;
+function requirePlainDirectory(volume: Volume): void {
+  if (isPlainDirectory(volume)) return;
   throw new ShoalError(
     'unimplemented',
     `volume ${volume.name} is backed by a device or a plugin: use the backup tools of that storage`,
   );
 }
 
-function refused(name: string, why: string): ShoalError {
+function restoreError(name: string, why: string): ShoalError {
   return new ShoalError('failed-precondition', `cannot restore volume ${name}: ${why}`);
 }

@@ -7,9 +7,9 @@ import type { VolumeOptions } from '../../../../shared/model/volume/volume-optio
 import type { PluginClient } from '../../../../shared/plugins/io/plugin-client.ts';
 
 /** The same timeout as Docker's. Some plugins have to provision a disk first. */
-const LONG_MS = 120_000;
+const LONG_TIMEOUT_MS = 120_000;
 /** Timeout for lookups, so that one hung plugin does not block volume listings. */
-const SHORT_MS = 5_000;
+const SHORT_TIMEOUT_MS = 5_000;
 const DRIVER = 'VolumeDriver';
 
 /** A volume as reported by its plugin. */
@@ -27,13 +27,13 @@ export type PluginVolumeList = Readonly<{
  */
 export class VolumePlugins {
   readonly #client: Pick<PluginClient, 'names' | 'call'>;
-  readonly #folder: string;
+  readonly #directory: string;
   /** Caches whether each plugin is a volume driver. A plugin that did not respond is queried again. */
   readonly #kinds = new Map<string, boolean>();
 
   constructor(client: Pick<PluginClient, 'names' | 'call'>, folder: string) {
     this.#client = client;
-    this.#folder = folder;
+    this.#directory = folder;
   }
 
   /** Returns the names of the plugins that implement the volume driver API. */
@@ -49,26 +49,31 @@ export class VolumePlugins {
     try {
       isDriver = await this.#isDriver(driver);
     } catch (error) {
-      throw worded(`create ${name}: error looking up volume plugin ${driver}`, error);
+      throw withErrorPrefix(`create ${name}: error looking up volume plugin ${driver}`, error);
     }
     if (!isDriver) {
       const why = `create ${name}: plugin ${driver} does not implement ${DRIVER}`;
       throw new ShoalError('invalid-argument', why);
     }
-    await this.#call(driver, 'Create', { Name: name, Opts: options }, LONG_MS);
+    await this.#call(driver, 'Create', { Name: name, Opts: options }, LONG_TIMEOUT_MS);
   }
 
   async remove(driver: string, name: string): Promise<void> {
-    await this.#call(driver, 'Remove', { Name: name }, LONG_MS);
+    await this.#call(driver, 'Remove', { Name: name }, LONG_TIMEOUT_MS);
   }
 
   /** Mounts a volume and returns the path of its files. */
   async mount(driver: string, name: string): Promise<string> {
-    await mkdir(this.#folder, { recursive: true, mode: 0o700 });
+    await mkdir(this.#directory, { recursive: true, mode: 0o700 });
     // Write the marker first. Without it, a crash would leave the volume mounted with no Unmount call to follow.
     await writeFile(this.#mark(name), driver);
     try {
-      const { Mountpoint: path } = await this.#call(driver, 'Mount', ticket(name), LONG_MS);
+      const { Mountpoint: path } = await this.#call(
+        driver,
+        'Mount',
+        mountRequestBody(name),
+        LONG_TIMEOUT_MS,
+      );
       if (typeof path === 'string' && isAbsolute(path)) return path;
       const why = `plugin "${driver}" mounted volume ${name} but returned no mount point`;
       throw new ShoalError('failed-precondition', why);
@@ -80,13 +85,13 @@ export class VolumePlugins {
   }
 
   async unmount(driver: string, name: string): Promise<void> {
-    await this.#call(driver, 'Unmount', ticket(name), LONG_MS);
+    await this.#call(driver, 'Unmount', mountRequestBody(name), LONG_TIMEOUT_MS);
     await this.#forget(name);
   }
 
   /** Returns the volumes that plugins have mounted for this host. */
   async mounted(): Promise<readonly string[]> {
-    return readdir(this.#folder).catch((error: NodeJS.ErrnoException) => {
+    return readdir(this.#directory).catch((error: NodeJS.ErrnoException) => {
       if (error.code === 'ENOENT') return [];
       throw error;
     });
@@ -99,7 +104,7 @@ export class VolumePlugins {
       (await this.#client.names()).map(async (driver) => {
         try {
           if (!(await this.#isDriver(driver))) return [];
-          const { Volumes: found } = await this.#call(driver, 'List', {}, SHORT_MS);
+          const { Volumes: found } = await this.#call(driver, 'List', {}, SHORT_TIMEOUT_MS);
           return Array.isArray(found) ? found.flatMap((one) => volumeOf(driver, one)) : [];
         } catch (error) {
           warnings.push(`list ${driver}: ${messageOf(error)}`);
@@ -115,7 +120,7 @@ export class VolumePlugins {
     const found = await Promise.all(
       (await this.drivers()).map(async (driver) => {
         try {
-          const { Volume: one } = await this.#call(driver, 'Get', { Name: name }, SHORT_MS);
+          const { Volume: one } = await this.#call(driver, 'Get', { Name: name }, SHORT_TIMEOUT_MS);
           return volumeOf(driver, one);
         } catch {
           return []; // The protocol reports a missing volume as a generic error.
@@ -128,7 +133,12 @@ export class VolumePlugins {
   async #isDriver(name: string): Promise<boolean> {
     const known = this.#kinds.get(name);
     if (known !== undefined) return known;
-    const { Implements: kinds } = await this.#client.call(name, 'Plugin.Activate', {}, SHORT_MS);
+    const { Implements: kinds } = await this.#client.call(
+      name,
+      'Plugin.Activate',
+      {},
+      SHORT_TIMEOUT_MS,
+    );
     const is = Array.isArray(kinds) && kinds.includes(DRIVER);
     this.#kinds.set(name, is);
     return is;
@@ -139,7 +149,7 @@ export class VolumePlugins {
   }
 
   #mark(name: string): string {
-    return join(this.#folder, name);
+    return join(this.#directory, name);
   }
 
   async #forget(name: string): Promise<void> {
@@ -151,7 +161,7 @@ export class VolumePlugins {
  * Returns the body of a Mount or Unmount request. The ID is stable across daemon restarts, because plugins can track
  * mounts by ID.
  */
-function ticket(name: string) {
+function mountRequestBody(name: string) {
   return { Name: name, ID: `shoald-${name}` };
 }
 
@@ -161,7 +171,7 @@ function volumeOf(driver: string, value: unknown): PluginVolume[] {
   return [{ driver, name: textOf(value.Name), createdAtMs }];
 }
 
-function worded(what: string, error: unknown): unknown {
+function withErrorPrefix(what: string, error: unknown): unknown {
   if (!isShoalError(error)) return error;
   return new ShoalError(error.code, `${what}: ${error.message}`, { cause: error });
 }

@@ -1,6 +1,6 @@
 import test from 'ava';
 import { TaskManager } from '../../../../agent/cluster/task/manager.ts';
-import { HealthBook } from '../../../../agent/containers/common/health-book.ts';
+import { HealthStore } from '../../../../agent/containers/common/health-store.ts';
 import { VolumeClaims } from '../../../../agent/containers/common/volume-claims.ts';
 import type { Container, Runtime } from '../../../../agent/containers/runtime/types.ts';
 import type { Images } from '../../../../agent/image/types.ts';
@@ -41,7 +41,7 @@ function manager(
     volumeClaims: new VolumeClaims(),
     openPorts: async () => new Set<string>(),
     hasUnread: async () => false,
-    health: new HealthBook(),
+    health: new HealthStore(),
     hostNames: async () => ({ resolvConf: '', hosts: '' }),
     host: {
       nodeId: 'node',

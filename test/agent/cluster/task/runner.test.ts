@@ -1,6 +1,6 @@
 import test from 'ava';
 import { type RunnerDeps, TaskRunner } from '../../../../agent/cluster/task/runner.ts';
-import { HealthBook } from '../../../../agent/containers/common/health-book.ts';
+import { HealthStore } from '../../../../agent/containers/common/health-store.ts';
 import { VolumeClaims } from '../../../../agent/containers/common/volume-claims.ts';
 import type { Container, Runtime } from '../../../../agent/containers/runtime/types.ts';
 import type { Images } from '../../../../agent/image/types.ts';
@@ -22,7 +22,7 @@ function setUp() {
   const images = new FakeImages();
   const clock = new ManualClock();
   const changes: string[] = [];
-  const health = new HealthBook((id, status) => changes.push(`${id} ${status}`));
+  const health = new HealthStore((id, status) => changes.push(`${id} ${status}`));
   const reports: TaskStatus[] = [];
   let next = 0;
   const listening = new Set<string>();
@@ -486,25 +486,25 @@ test('what a health check found is kept with its container, the last five times'
   const runner = new TaskRunner(deps, task, undefined);
   await settle();
   const id = runtime.onlyId;
-  t.like(health.of(id), { status: 'starting', failingStreak: 0, log: [] });
+  t.like(health.get(id), { status: 'starting', failingStreak: 0, log: [] });
   await clock.advance(3_000);
-  t.like(health.of(id), { status: 'starting', failingStreak: 3 });
+  t.like(health.get(id), { status: 'starting', failingStreak: 3 });
   await clock.advance(4_000);
-  t.like(health.of(id), { status: 'healthy', failingStreak: 1 });
+  t.like(health.get(id), { status: 'healthy', failingStreak: 1 });
   t.deepEqual(
-    health.of(id)?.log.map(({ exitCode, output }) => [exitCode, output]),
+    health.get(id)?.log.map(({ exitCode, output }) => [exitCode, output]),
     [1, 0, 0, 0, 1].map((code) => [code, `exit\n  ${code}\n`]),
   );
   runner.remove();
   await runner.done;
-  t.is(health.of(id), undefined);
+  t.is(health.get(id), undefined);
 });
 
 test('a container without a health check has no health', async (t) => {
   const { deps, runtime, health } = setUp();
   new TaskRunner(deps, wanted(), undefined);
   await settle();
-  t.is(health.of(runtime.onlyId), undefined);
+  t.is(health.get(runtime.onlyId), undefined);
 });
 
 test('the drain delay of the service comes between the last new connection and the signal', async (t) => {

@@ -4,7 +4,7 @@ import {
   type HealthState,
   monitorHealth,
 } from '../../../../agent/containers/common/health.ts';
-import { HealthBook } from '../../../../agent/containers/common/health-book.ts';
+import { HealthStore } from '../../../../agent/containers/common/health-store.ts';
 import type { Runtime } from '../../../../agent/containers/runtime/types.ts';
 import type { Healthcheck } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
@@ -80,7 +80,7 @@ test('a check that ended while this program did not run has not exceeded its tim
     containerId: 'c1',
     check: { ...CHECK, startPeriodNs: 0, retries: 1 },
     up: async () => undefined,
-    book: new HealthBook(),
+    book: new HealthStore(),
     signal: stop.signal,
   });
   const first = verdicts.next();

@@ -1,7 +1,7 @@
 import test from 'ava';
 import {
+  type AssignedFiles,
   fileContents,
-  type HeldFiles,
   templateData,
 } from '../../../../agent/containers/common/task-template.ts';
 import { expand } from '../../../../agent/host/template/expand.ts';
@@ -64,7 +64,7 @@ test('a global task’s slot is its node, a job’s slots count from 0', (t) => 
 
 /** The task's files, with these templates for the secret `url` and the config `app`. */
 function filesOf(url: string, app: string, templating = 'golang') {
-  const held: HeldFiles = {
+  const held: AssignedFiles = {
     secret: (id) =>
       id === 's1'
         ? secretFixture({ id, spec: { data: Buffer.from('s3c{{ret') } })

@@ -21,7 +21,7 @@ import test, { type ExecutionContext } from 'ava';
 import { LogForwarders } from '../../../../agent/containers/log-drivers/forwarders.ts';
 import { destinationOf } from '../../../../agent/containers/log-drivers/io/destination.ts';
 import { LogTail } from '../../../../agent/containers/log-drivers/io/log-tail.ts';
-import { readPlace } from '../../../../agent/containers/log-drivers/io/place-file.ts';
+import { readPosition } from '../../../../agent/containers/log-drivers/io/position-file.ts';
 import {
   datagramTransport,
   tcpTransport,
@@ -324,7 +324,7 @@ test('a compressed file is told from a later one with its inode, and is read aft
   const first = new LogTail(folder);
   t.deepEqual([await next(first), await next(first)], ['line 1.line 2.', 'line 3.']);
   log.lines(1);
-  const [resumed, late] = [new LogTail(folder, first.place), new LogTail(folder)];
+  const [resumed, late] = [new LogTail(folder, first.position), new LogTail(folder)];
   t.is(await next(resumed), 'line 4.');
   await late.open();
   rmSync(folder, { recursive: true });
@@ -351,10 +351,10 @@ for (const end of ['silence', 'removal', 'stop'] as const) {
     log.lines(4);
     all.follow(config, log.folder);
     await until(() => sent.length > 0);
-    if (end !== 'silence') t.is(readPlace(log.folder), undefined);
+    if (end !== 'silence') t.is(readPosition(log.folder), undefined);
     if (end === 'removal') await all.release(config.id);
     if (end === 'stop') await all.close();
-    await until(() => readPlace(log.folder) !== undefined);
+    await until(() => readPosition(log.folder) !== undefined);
     t.deepEqual(sent, ['line 1.\nline 2.\n', 'line 3.\nline 4.\n']);
     await all.close();
   });

@@ -1,8 +1,8 @@
 import test from 'ava';
 import type { CgroupMounts } from '../../../../agent/containers/runtime/cgroup.ts';
 import {
-  cgroupAbilities,
   cgroupLimits,
+  cgroupSupport,
   limitWarnings,
 } from '../../../../agent/containers/runtime/cgroup-limits.ts';
 
@@ -60,7 +60,7 @@ test('cgroup v1: a limit is there where the kernel has its file', (t) => {
 
 test('each version lacks abilities that the other has', (t) => {
   const lacking = (mounts: CgroupMounts, files: readonly string[], controllers = '') =>
-    Object.entries(cgroupAbilities(mounts, look(files, controllers)))
+    Object.entries(cgroupSupport(mounts, look(files, controllers)))
       .filter(([, able]) => !able)
       .map(([name]) => name);
   const v2 = ['/cg/system.slice/memory.swap.max'];

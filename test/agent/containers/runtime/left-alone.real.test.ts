@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import anyTest, { type TestFn } from 'ava';
-import { ContainerFolders } from '../../../../agent/containers/runtime/io/container-folder.ts';
+import { ContainerDirectories } from '../../../../agent/containers/runtime/io/container-directories.ts';
 import { soon, TestHost } from '../../../support/container-host.ts';
 
 const test = anyTest as TestFn;
@@ -70,7 +70,7 @@ test.serial(
     const id = await host.run('exec sleep 600');
     const folder = mkdtempSync(join(tmpdir(), 'shoal-folders-'));
     t.teardown(() => rmSync(folder, { recursive: true, force: true }));
-    const folders = new ContainerFolders(folder, folder);
+    const folders = new ContainerDirectories(folder, folder);
     for (const each of [id, 'ended']) mkdirSync(folders.logs(each), { recursive: true });
     t.deepEqual(await folders.removeOthers(new Set()), [id]);
     t.true(existsSync(folders.logs(id)));

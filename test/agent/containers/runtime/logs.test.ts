@@ -1,9 +1,9 @@
 import test from 'ava';
 import {
   findTail,
-  judgeLine,
-  LineCutter,
+  LineSplitter,
   logTimeMs,
+  matchLine,
   oldestLogFile,
   parseLogLine,
 } from '../../../../agent/containers/runtime/logs.ts';
@@ -41,18 +41,18 @@ test('times keep their fraction of a millisecond', (t) => {
 test('lines are chosen by stream and time', (t) => {
   const line = { stream: 1 as const, at: AT, data: bytes(''), partial: false };
   const ms = logTimeMs(AT);
-  t.is(judgeLine(line, QUERY), 'show');
-  t.is(judgeLine(line, { ...QUERY, stdout: false }), 'skip');
-  t.is(judgeLine(line, { ...QUERY, sinceMs: ms + 1 }), 'skip');
-  t.is(judgeLine(line, { ...QUERY, sinceMs: ms }), 'show');
-  t.is(judgeLine(line, { ...QUERY, untilMs: ms - 1 }), 'after');
+  t.is(matchLine(line, QUERY), 'show');
+  t.is(matchLine(line, { ...QUERY, stdout: false }), 'skip');
+  t.is(matchLine(line, { ...QUERY, sinceMs: ms + 1 }), 'skip');
+  t.is(matchLine(line, { ...QUERY, sinceMs: ms }), 'show');
+  t.is(matchLine(line, { ...QUERY, untilMs: ms - 1 }), 'after');
 });
 
 test('however a text is cut into chunks, its lines come out whole', (t) => {
   fc.assert(
     fc.property(fc.array(fc.string({ maxLength: 40 })), fc.array(fc.nat(20)), (parts, cuts) => {
       const whole = parts.map((part) => part.replaceAll('\n', '')).join('\n');
-      const cutter = new LineCutter();
+      const cutter = new LineSplitter();
       const lines: string[] = [];
       let rest = bytes(`${whole}\n`);
       for (const cut of [...cuts, rest.length]) {

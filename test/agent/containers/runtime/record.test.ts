@@ -2,11 +2,11 @@ import test from 'ava';
 import {
   cgroupIn,
   decodeConfig,
-  decodeLife,
+  decodeStatus,
   encodeConfig,
-  NEW_LIFE,
-  restingState,
+  INITIAL_STATUS,
   startFailureCode,
+  stoppedState,
 } from '../../../../agent/containers/runtime/record.ts';
 import { containerConfig } from '../../../support/container-config.ts';
 
@@ -43,14 +43,14 @@ test('a container stays in the cgroup that its specification names', (t) => {
 });
 
 test('a torn life record is a container of which nothing is known', (t) => {
-  t.deepEqual(decodeLife('{"startedAtMs":5,"exi'), NEW_LIFE);
-  t.deepEqual(decodeLife(undefined), NEW_LIFE);
-  t.deepEqual(decodeLife('{"startedAtMs":5}'), { ...NEW_LIFE, startedAtMs: 5 });
+  t.deepEqual(decodeStatus('{"startedAtMs":5,"exi'), INITIAL_STATUS);
+  t.deepEqual(decodeStatus(undefined), INITIAL_STATUS);
+  t.deepEqual(decodeStatus('{"startedAtMs":5}'), { ...INITIAL_STATUS, startedAtMs: 5 });
 });
 
 test('without a task a container was never started, or has ended', (t) => {
-  t.is(restingState(NEW_LIFE).status, 'created');
-  t.is(restingState({ ...NEW_LIFE, startedAtMs: 1 }).status, 'exited');
+  t.is(stoppedState(INITIAL_STATUS).status, 'created');
+  t.is(stoppedState({ ...INITIAL_STATUS, startedAtMs: 1 }).status, 'exited');
 });
 
 test('a start that failed has the code that a shell would give', (t) => {

@@ -143,7 +143,7 @@ async function killHelper(id: string) {
   const dead = helperOf(id);
   process.kill(dead ?? Number.NaN, 'SIGKILL');
   await until('a new log helper', async () => {
-    const watch = watchLogHelper(host.runtime.folderOf(id));
+    const watch = watchLogHelper(host.runtime.directoryOf(id));
     const helper = await watch.process.finally(watch.close);
     return typeof helper === 'object' && helper.pid !== dead;
   });

@@ -1,7 +1,7 @@
 import test from 'ava';
 import {
   containerContexts,
-  isOfSystem,
+  isSystemPath,
   selinuxContexts,
 } from '../../../../agent/containers/runtime/selinux.ts';
 import fc from '../../../support/properties.ts';
@@ -44,5 +44,5 @@ test('parts of the contexts are chosen, or all confinement is left out', (t) => 
 
 test('folders of the system keep their context, and what people put below them may change it', (t) => {
   const paths = ['/', '/usr', '/home', '/home/ann', '/srv/web', '/var/lib/app'];
-  t.deepEqual(paths.filter(isOfSystem), ['/', '/usr', '/home']);
+  t.deepEqual(paths.filter(isSystemPath), ['/', '/usr', '/home']);
 });

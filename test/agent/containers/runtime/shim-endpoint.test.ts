@@ -1,8 +1,8 @@
 import test from 'ava';
 import {
   type FileText,
-  refusesShims,
   shimEndpoint,
+  shimIncompatibility,
 } from '../../../../agent/containers/runtime/shim-endpoint.ts';
 
 const PATH = '/run/containerd/s/abc';
@@ -37,15 +37,18 @@ for (const [what, file] of Object.entries<FileText>({
   });
 }
 
-test('refusesShims() keeps containerd 1.x from hosts with containers of 2.x', (t) => {
+test('shimIncompatibility() keeps containerd 1.x from hosts with containers of 2.x', (t) => {
   const shims = [2, 3, 3].map((version) => ({ kind: 'socket', path: PATH, version }) as const);
   const line = (version: string) => `containerd github.com/containerd/containerd ${version} abc`;
   t.regex(
-    refusesShims(line('1.7.24~ds1'), shims) ?? '',
+    shimIncompatibility(line('1.7.24~ds1'), shims) ?? '',
     /^containerd 1\.7\.24~ds1 .* 2 containers/,
   );
-  t.regex(refusesShims(line('v1.6.20'), shims) ?? '', /^containerd 1\.6\.20 /);
-  t.is(refusesShims(line('1.7.24'), shims.slice(0, 1)), undefined);
-  t.is(refusesShims('containerd github.com/containerd/containerd/v2 2.1.9 abc', shims), undefined);
-  t.is(refusesShims('another build', shims), undefined);
+  t.regex(shimIncompatibility(line('v1.6.20'), shims) ?? '', /^containerd 1\.6\.20 /);
+  t.is(shimIncompatibility(line('1.7.24'), shims.slice(0, 1)), undefined);
+  t.is(
+    shimIncompatibility('containerd github.com/containerd/containerd/v2 2.1.9 abc', shims),
+    undefined,
+  );
+  t.is(shimIncompatibility('another build', shims), undefined);
 });

@@ -1,7 +1,7 @@
 import test from 'ava';
 import { Entry } from '../../../../agent/containers/runtime/entry.ts';
-import { NEW_LIFE } from '../../../../agent/containers/runtime/record.ts';
-import { Starter, type StarterParts } from '../../../../agent/containers/runtime/starter.ts';
+import { INITIAL_STATUS } from '../../../../agent/containers/runtime/record.ts';
+import { Starter, type StarterDeps } from '../../../../agent/containers/runtime/starter.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
 import { silentLog } from '../../../../shared/log.ts';
 import { containerConfig } from '../../../support/container-config.ts';
@@ -25,9 +25,9 @@ test('what a start leaves while containerd is away is not forgotten', async (t) 
     logSupervisor: { supervise: async () => undefined },
     clock: new ManualClock(),
     log: silentLog,
-  } as unknown as StarterParts;
+  } as unknown as StarterDeps;
   const start = async () => {
-    const entry = new Entry(containerConfig('true'), NEW_LIFE, '');
+    const entry = new Entry(containerConfig('true'), INITIAL_STATUS, '');
     entry.isSpecified = true;
     entry.mounts = [];
     const started = new Starter(parts).start(entry, new AbortController().signal);

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, utimesSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import { HealthBook } from '../../../../agent/containers/common/health-book.ts';
+import { HealthStore } from '../../../../agent/containers/common/health-store.ts';
 import { VolumeClaims } from '../../../../agent/containers/common/volume-claims.ts';
 import { LocalEventBus } from '../../../../agent/containers/events/events.ts';
 import type {
@@ -11,7 +11,7 @@ import type {
   Runtime,
 } from '../../../../agent/containers/runtime/types.ts';
 import { StandaloneContainers } from '../../../../agent/containers/standalone/containers.ts';
-import { HalfDoneFiles } from '../../../../agent/containers/standalone/io/half-done.ts';
+import { PendingOperationFiles } from '../../../../agent/containers/standalone/io/pending-operations.ts';
 import { Lifecycle } from '../../../../agent/containers/standalone/lifecycle.ts';
 import { LocalVolumes } from '../../../../agent/containers/volume/io/local-volumes.ts';
 import { kernelMounter } from '../../../../agent/containers/volume/io/mounter.ts';
@@ -67,7 +67,7 @@ function host(t: { teardown(fn: () => void): void }) {
     random: systemRandom,
   });
   const notes = join(folder, 'half-done');
-  const halfDone = new HalfDoneFiles(notes);
+  const halfDone = new PendingOperationFiles(notes);
   const volumeClaims = new VolumeClaims();
   const unlinked: string[] = [];
   const image = imageFixture();
@@ -75,7 +75,7 @@ function host(t: { teardown(fn: () => void): void }) {
   const lifecycle = new Lifecycle({
     ...common,
     connections: { connect: async () => undefined, disconnect: async () => undefined },
-    health: new HealthBook(),
+    health: new HealthStore(),
     remove: async () => undefined,
     log: silentLog,
   });
@@ -151,7 +151,7 @@ test('volumes that nobody named go with their container when asked, or when it c
   runtime.create = () => Promise.reject(new Error('no space left'));
   await t.throwsAsync(standalone.create('web', WEB), { message: 'no space left' });
   t.is(await volumeCount(), 0);
-  t.deepEqual(halfDone.left(), []);
+  t.deepEqual(halfDone.leftovers(), []);
 });
 
 test('what a crash left half made or half removed is gone after the next start', async (t) => {
@@ -160,7 +160,7 @@ test('what a crash left half made or half removed is gone after the next start',
   const own = await volumes.list();
   halfDone.begin({ id, volumes: own.map(({ name }) => name) });
   await standalone.open();
-  t.deepEqual([containers.size, await volumeCount(), halfDone.left().length], [0, 0, 0]);
+  t.deepEqual([containers.size, await volumeCount(), halfDone.leftovers().length], [0, 0, 0]);
 });
 
 test('one that was started after its removal had failed is in use, and stays', async (t) => {
@@ -170,12 +170,12 @@ test('one that was started after its removal had failed is in use, and stays', a
   runtime.remove = () => Promise.reject(new Error('containerd is away'));
   await t.throwsAsync(standalone.remove(id, { force: false, volumes: true }));
   runtime.remove = remove;
-  t.is(halfDone.left().length, 1);
+  t.is(halfDone.leftovers().length, 1);
   // Backdate the marker, as if the removal had failed long ago.
   utimesSync(join(notes, id), 1, 1);
   await lifecycle.start(id);
   await standalone.open();
-  t.deepEqual([containers.size, await volumeCount(), halfDone.left().length], [1, 1, 0]);
+  t.deepEqual([containers.size, await volumeCount(), halfDone.leftovers().length], [1, 1, 0]);
 });
 
 test('a container that is starting is not removed without force', async (t) => {
@@ -187,7 +187,7 @@ test('a container that is starting is not removed without force', async (t) => {
   });
   await started;
   t.is(containers.get(id)?.state.status, 'running');
-  t.deepEqual(halfDone.left(), []);
+  t.deepEqual(halfDone.leftovers(), []);
 });
 
 test('what could not be made as containerd went away is hidden, and taken away when it is back', async (t) => {
@@ -197,22 +197,22 @@ test('what could not be made as containerd went away is hidden, and taken away w
   runtime.create = async (config, ...rest) => {
     await create(config, ...rest);
     const [volume] = await volumes.list();
-    seen = [standalone.isHalfMade(config.id), volumeClaims.usersOf(volume?.name ?? '')];
+    seen = [standalone.isIncomplete(config.id), volumeClaims.usersOf(volume?.name ?? '')];
     throw new ShoalError('unavailable', 'containerd is away');
   };
   await t.throwsAsync(standalone.create('web', WEB), { message: 'containerd is away' });
   const [id = ''] = containers.keys();
   t.deepEqual(seen, [true, [id]]);
-  t.true(standalone.isHalfMade(id));
+  t.true(standalone.isIncomplete(id));
   const stop = new AbortController();
   const following = standalone.follow(stop.signal);
-  while (standalone.isHalfMade(id)) await new Promise(setImmediate);
+  while (standalone.isIncomplete(id)) await new Promise(setImmediate);
   stop.abort();
   await following;
-  t.deepEqual([containers.size, await volumeCount(), halfDone.left().length], [0, 0, 0]);
+  t.deepEqual([containers.size, await volumeCount(), halfDone.leftovers().length], [0, 0, 0]);
   runtime.create = create;
   const other = await standalone.create('web', WEB);
-  t.false(standalone.isHalfMade(other.id));
+  t.false(standalone.isIncomplete(other.id));
   const [volume] = await volumes.list();
   t.deepEqual(volumeClaims.usersOf(volume?.name ?? ''), [], 'it is listed now');
 });

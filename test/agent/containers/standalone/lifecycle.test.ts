@@ -1,5 +1,5 @@
 import test from 'ava';
-import { HealthBook } from '../../../../agent/containers/common/health-book.ts';
+import { HealthStore } from '../../../../agent/containers/common/health-store.ts';
 import { LocalEventBus } from '../../../../agent/containers/events/events.ts';
 import { Broadcast } from '../../../../agent/containers/runtime/broadcast.ts';
 import type { StandaloneRecord } from '../../../../agent/containers/runtime/standalone-record.ts';
@@ -60,7 +60,7 @@ class Host {
         },
         disconnect: async () => void this.log.push('disconnect'),
       },
-      health: new HealthBook(),
+      health: new HealthStore(),
       events: new LocalEventBus(this.clock),
       // Like StandaloneContainers.remove, this calls back into the lifecycle.
       remove: (id) =>

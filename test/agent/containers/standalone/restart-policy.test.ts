@@ -1,7 +1,7 @@
 import test from 'ava';
 import type { RestartPolicy } from '../../../../agent/containers/runtime/standalone-record.ts';
 import {
-  pauseAfterRun,
+  restartDelayMs,
   startsWithDaemon,
 } from '../../../../agent/containers/standalone/restart-policy.ts';
 
@@ -25,7 +25,7 @@ for (const [title, record, exitCode, again, withDaemon] of [
   ['on-failure:3, after three restarts', kept('on-failure', false, 3, 3), 1, false, false],
 ] as const) {
   test(`${title}: ${again ? 'starts' : 'does not start'} again, ${withDaemon ? 'starts' : 'does not start'} with the daemon`, (t) => {
-    const pause = pauseAfterRun(record, { exitCode, ranMs: 50, lastPauseMs: 0 });
+    const pause = restartDelayMs(record, { exitCode, ranMs: 50, lastPauseMs: 0 });
     t.is(pause !== undefined, again);
     t.is(startsWithDaemon(record, exitCode), withDaemon);
   });
@@ -35,10 +35,10 @@ test('the pause doubles up to a minute, and begins anew after ten seconds of run
   const pauses: number[] = [];
   let lastPauseMs = 0;
   for (let run = 0; run < 12; run += 1) {
-    lastPauseMs = pauseAfterRun(kept('always'), { exitCode: 1, ranMs: 9_999, lastPauseMs }) ?? -1;
+    lastPauseMs = restartDelayMs(kept('always'), { exitCode: 1, ranMs: 9_999, lastPauseMs }) ?? -1;
     pauses.push(lastPauseMs);
   }
   const expected = [100, 200, 400, 800, 1600, 3200, 6400, 12_800, 25_600, 51_200, 60_000, 60_000];
   t.deepEqual(pauses, expected);
-  t.is(pauseAfterRun(kept('always'), { exitCode: 1, ranMs: 10_000, lastPauseMs }), 100);
+  t.is(restartDelayMs(kept('always'), { exitCode: 1, ranMs: 10_000, lastPauseMs }), 100);
 });

@@ -54,21 +54,21 @@ function setUp(mounted: string[] = []) {
 test('a volume is mounted for the first container and unmounted after the last', async (t) => {
   const { volumes, log, add, end } = setUp();
   const [a, b] = [add('created', 'data'), add('created', 'data')];
-  for (const { config } of [a, b]) await (await volumes.hold(config))();
+  for (const { config } of [a, b]) await (await volumes.acquire(config))();
   t.deepEqual(log, ['mount data']);
   end(a);
-  await volumes.settle();
+  await volumes.unmountUnused();
   t.deepEqual(log, ['mount data']);
   end(b);
-  await volumes.settle();
+  await volumes.unmountUnused();
   t.deepEqual(log, ['mount data', 'unmount data']);
 });
 
 test('a volume stays mounted while a container that had ended is started again', async (t) => {
   const { volumes, log, add } = setUp();
   const container = add('exited', 'data');
-  const release = await volumes.hold(container.config);
-  await volumes.settle();
+  const release = await volumes.acquire(container.config);
+  await volumes.unmountUnused();
   t.deepEqual(log, ['mount data']);
   await release();
   t.deepEqual(log, ['mount data', 'unmount data']);
@@ -84,7 +84,7 @@ test('mounts that a crash left are kept for containers that run, others go', asy
 
 test('a volume that cannot be unmounted does not keep others mounted', async (t) => {
   const { volumes, log } = setUp(['stuck', 'data']);
-  await volumes.settle();
+  await volumes.unmountUnused();
   t.deepEqual(log, ['unmount data']);
 });
 
@@ -92,9 +92,9 @@ test('a device that cannot be mounted fails its container, and holds nothing', a
   const { volumes, log, add, end, fail } = setUp();
   const container = add('created', 'data');
   fail(new Error('no such device'));
-  await t.throwsAsync(volumes.hold(container.config), { message: 'no such device' });
+  await t.throwsAsync(volumes.acquire(container.config), { message: 'no such device' });
   fail(undefined);
-  const release = await volumes.hold(container.config);
+  const release = await volumes.acquire(container.config);
   end(container);
   await release();
   await settle();

@@ -51,8 +51,8 @@ async function findKeys(host: CloudHost): Promise<Lease<AwsKeys>> {
   if (fixed !== undefined) return { value: fixed, validMs: VALID_MS };
   const path = env.AWS_CONTAINER_CREDENTIALS_RELATIVE_URI;
   if (path) return containerKeys(host, path);
-  const [role] = (await ofInstance(host, ROLES)).text.split('\n');
-  return leaseOf(host, await ofInstance(host, `${ROLES}${role}`));
+  const [role] = (await instanceMetadata(host, ROLES)).text.split('\n');
+  return leaseOf(host, await instanceMetadata(host, `${ROLES}${role}`));
 }
 
 async function profileKeys(host: CloudHost): Promise<AwsKeys | undefined> {
@@ -78,7 +78,7 @@ async function findRegion(host: CloudHost): Promise<Lease<string>> {
     host.env.AWS_REGION ||
     host.env.AWS_DEFAULT_REGION ||
     (await readProfile(host)).get('region') ||
-    (await ofInstance(host, 'placement/region')).text.trim();
+    (await instanceMetadata(host, 'placement/region')).text.trim();
   return { value, validMs: Number.POSITIVE_INFINITY };
 }
 
@@ -93,7 +93,7 @@ async function readProfile({ env, home }: CloudHost): Promise<ReadonlyMap<string
 }
 
 /** Queries the EC2 metadata service, using an IMDSv2 session token if one is available. */
-async function ofInstance({ addresses, metadata }: CloudHost, path: string): Promise<Answer> {
+async function instanceMetadata({ addresses, metadata }: CloudHost, path: string): Promise<Answer> {
   const base = addresses.awsMetadata;
   if (base === undefined) throw new ShoalError('unavailable', 'AWS_EC2_METADATA_DISABLED is set');
   const session = await metadata(below(base, 'latest/api/token'), {

@@ -9,13 +9,13 @@ import type { CloudHost } from './cloud-host.ts';
 import { type Answer, refusal } from './exchange.ts';
 
 /** A Compute Engine instance. */
-type Machine = Readonly<{
+type Instance = Readonly<{
   project: string;
   instance: Readonly<{ zone: string; name: string; id: string }>;
 }>;
 export type GoogleAccount = Readonly<{
   token: Expiring<string>;
-  machine: Expiring<Machine | undefined>;
+  machine: Expiring<Instance | undefined>;
 }>;
 
 const SCOPE = 'https://www.googleapis.com/auth/logging.write';
@@ -25,12 +25,13 @@ const HOUR_S = 3_600;
 export function googleAccount(host: CloudHost): GoogleAccount {
   return {
     token: new Expiring(host.clock, () => findToken(host)),
-    machine: new Expiring(host.clock, () => findMachine(host)),
+    machine: new Expiring(host.clock, () => findInstance(host)),
   };
 }
 
-async function findMachine(host: CloudHost): Promise<Lease<Machine | undefined>> {
-  const read = async (path: string): Promise<string> => (await ofMachine(host, path)).text.trim();
+async function findInstance(host: CloudHost): Promise<Lease<Instance | undefined>> {
+  const read = async (path: string): Promise<string> =>
+    (await instanceMetadata(host, path)).text.trim();
   try {
     const project = await read('project/project-id');
     const [zone, name, id] = await Promise.all([
@@ -51,8 +52,8 @@ async function findToken(host: CloudHost): Promise<Lease<string>> {
   const path = host.env.GOOGLE_APPLICATION_CREDENTIALS || (existsSync(usual) ? usual : '');
   try {
     const { fields } = await (path
-      ? byFile(host, path)
-      : ofMachine(host, 'instance/service-accounts/default/token'));
+      ? tokenFromFile(host, path)
+      : instanceMetadata(host, 'instance/service-accounts/default/token'));
     const value = textOf(fields.access_token);
     if (value === '') throw new ShoalError('unavailable', 'the response contains no access token');
     return { value, validMs: (Number(fields.expires_in) || HOUR_S) * 1_000 };
@@ -64,7 +65,10 @@ async function findToken(host: CloudHost): Promise<Lease<string>> {
   }
 }
 
-async function byFile({ addresses, clock, remote }: CloudHost, path: string): Promise<Answer> {
+async function tokenFromFile(
+  { addresses, clock, remote }: CloudHost,
+  path: string,
+): Promise<Answer> {
   const file = jsonFields((await readTextFile(path)).text);
   const url = textOf(file.token_uri) || addresses.googleToken;
   const grant = grantOf(file, url, Math.floor(clock.now() / 1_000));
@@ -113,7 +117,7 @@ function grantOf(file: JsonFields, aud: string, iat: number): Record<string, str
   };
 }
 
-async function ofMachine({ addresses, metadata }: CloudHost, path: string): Promise<Answer> {
+async function instanceMetadata({ addresses, metadata }: CloudHost, path: string): Promise<Answer> {
   const url = below(addresses.googleMetadata, `computeMetadata/v1/${path}`);
   const answer = await metadata(url, { headers: { 'metadata-flavor': 'Google' } });
   if (answer.status !== 200) throw refusal('the metadata service', answer, []);

@@ -13,7 +13,7 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import anyTest, { type TestFn } from 'ava';
-import { RestingRoots } from '../../../../../agent/containers/runtime/io/container-root.ts';
+import { StoppedRoots } from '../../../../../agent/containers/runtime/io/container-root.ts';
 import { FileTool } from '../../../../../agent/host/file-tool/io/file-tool.ts';
 import { sanitized } from '../../../../support/c-programs.ts';
 
@@ -34,8 +34,8 @@ test.before(async () => {
 });
 test.after.always(() => rmSync(folder, { recursive: true }));
 
-function rootsBy(name: string): RestingRoots {
-  return new RestingRoots(here(`${name} roots`), new FileTool(here(name)));
+function rootsBy(name: string): StoppedRoots {
+  return new StoppedRoots(here(`${name} roots`), new FileTool(here(name)));
 }
 
 function bind(source: string, destination: string, option = 'rw') {
@@ -71,7 +71,7 @@ for (const name of Object.keys(TOOLS)) {
       bind(file, '/up/b'),
       bind(file, '/existing'),
     ];
-    await roots.show(mounts, binds, OPTIONS, async (seen) => {
+    await roots.withMounted(mounts, binds, OPTIONS, async (seen) => {
       for (const path of ['data/deep/file', 'real/a', 'real/b', 'existing']) {
         t.is(readFileSync(join(seen, path), 'utf8'), 'bound', path);
       }
@@ -81,7 +81,7 @@ for (const name of Object.keys(TOOLS)) {
     t.deepEqual(readdirSync(join(volume, 'deep')), ['file']);
     t.is(readFileSync(join(root, 'existing'), 'utf8'), 'covered');
     await t.throwsAsync(
-      roots.show(mounts, [bind(file, '/dangling')], OPTIONS, async () => undefined),
+      roots.withMounted(mounts, [bind(file, '/dangling')], OPTIONS, async () => undefined),
       { message: 'invalid mount target: path component dangling is a symbolic link' },
     );
     t.deepEqual(readdirSync(outside), []);
@@ -108,7 +108,7 @@ for (const name of Object.keys(TOOLS)) {
           ...places.map((place) => bind(file, `/data/way/${place}`)),
         ];
         // The mount is allowed to fail. What matters is that nothing outside the root changes.
-        const work = roots.show(mounts, binds, OPTIONS, async () => {
+        const work = roots.withMounted(mounts, binds, OPTIONS, async () => {
           shown += 1;
           t.is(readFileSync(join(outside, 'there'), 'utf8'), 'of the host');
         });

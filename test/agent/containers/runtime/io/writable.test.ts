@@ -1,6 +1,6 @@
 import { Writable } from 'node:stream';
 import test from 'ava';
-import { roomIn } from '../../../../../agent/containers/runtime/io/writable.ts';
+import { waitForDrain } from '../../../../../agent/containers/runtime/io/writable.ts';
 
 test('a stream that is full again and again keeps no listeners', async (t) => {
   const stream = new Writable({
@@ -9,11 +9,11 @@ test('a stream that is full again and again keeps no listeners', async (t) => {
   });
   for (let count = 0; count < 100; count++) {
     t.false(stream.write('more than fits'));
-    await roomIn(stream);
+    await waitForDrain(stream);
   }
   t.deepEqual([stream.listenerCount('drain'), stream.listenerCount('close')], [0, 0]);
   stream.write('more than fits');
-  const room = roomIn(stream);
+  const room = waitForDrain(stream);
   stream.destroy();
   await room;
   t.pass('one that is closed holds nobody up');

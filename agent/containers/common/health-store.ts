@@ -24,7 +24,7 @@ const LOG_MAX_PROBES = 5;
 /**
  * Stores the health check results of this host's containers in memory. After a daemon restart, the checks start over.
  */
-export class HealthBook {
+export class HealthStore {
   readonly #views = new Map<string, HealthView>();
   readonly #changed: (containerId: string, status: HealthView['status']) => void;
 
@@ -36,7 +36,7 @@ export class HealthBook {
   }
 
   /** Returns a container's health, or undefined if it has no health check. */
-  of(containerId: string): HealthView | undefined {
+  get(containerId: string): HealthView | undefined {
     return this.#views.get(containerId);
   }
 
@@ -44,7 +44,7 @@ export class HealthBook {
     this.#views.set(containerId, { status: 'starting', failingStreak: 0, log: [], check });
   }
 
-  note(
+  record(
     containerId: string,
     probe: ProbeRecord,
     now: Pick<HealthView, 'status' | 'failingStreak'>,

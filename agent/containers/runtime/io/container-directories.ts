@@ -16,10 +16,10 @@ import { syncDirectory } from '../../../../shared/io/disk-sync.ts';
 import { replaceFile } from '../../../../shared/io/replace-file.ts';
 import { syncTree } from '../../../host/disk/io/tree-sync.ts';
 import { namesIn, processIds, textOf } from '../../../host/process/io/processes.ts';
-import { decodeLife, type LifeRecord, outlivesReboot } from '../record.ts';
+import { decodeStatus, type StatusRecord, survivesReboot } from '../record.ts';
 import type { ContainerPaths } from '../spec.ts';
 import type { ContainerConfig } from '../types.ts';
-import { MOUNT_ID_FILE } from './docker-folder.ts';
+import { MOUNT_ID_FILE } from './docker-data-root.ts';
 
 const TMPFS_MAGIC = 0x01021994;
 const SMALL_LOG_BYTES = 16 << 20;
@@ -31,7 +31,7 @@ const SMALL_LOG_BYTES = 16 << 20;
  * Small files are written synchronously. They only go to the page cache, so using the thread pool would cost more than
  * the write.
  */
-export class ContainerFolders {
+export class ContainerDirectories {
   readonly #stateDir: string;
   readonly #runDir: string;
 
@@ -51,7 +51,7 @@ export class ContainerFolders {
   }
 
   /** Returns a container's on-disk directory. */
-  folder(id: string): string {
+  directory(id: string): string {
     return join(this.#stateDir, id);
   }
 
@@ -76,12 +76,12 @@ export class ContainerFolders {
    * Creates a container's files. Throws `failed-precondition` if it has secrets and the run directory is not on a
    * tmpfs.
    */
-  make(config: ContainerConfig, data: readonly Uint8Array[]): void {
+  create(config: ContainerConfig, data: readonly Uint8Array[]): void {
     const paths = this.paths(config);
     mkdirSync(this.logs(config.id), { recursive: true, mode: 0o710 });
     this.writeNames(config);
-    writeFileSync(join(this.folder(config.id), MOUNT_ID_FILE), config.id);
-    if (config.files.some((file) => file.kind === 'secret')) this.#makeSecretFolder(config.id);
+    writeFileSync(join(this.directory(config.id), MOUNT_ID_FILE), config.id);
+    if (config.files.some((file) => file.kind === 'secret')) this.#createSecretDirectory(config.id);
     config.files.forEach((file, index) => {
       const path = paths.files[index] ?? '';
       // Keep the file private until its owner is set.
@@ -115,13 +115,13 @@ export class ContainerFolders {
   async sync({ id, files }: ContainerConfig): Promise<void> {
     const hasConfigs = files.some(({ kind }) => kind !== 'secret');
     const syncOwn = hasConfigs ? syncTree : syncDirectory;
-    await Promise.all([syncOwn(this.folder(id)), syncDirectory(this.#stateDir)]);
+    await Promise.all([syncOwn(this.directory(id)), syncDirectory(this.#stateDir)]);
   }
 
   /** Recreates generated files that a power loss has emptied or removed. These files are never synced. */
   restore(config: ContainerConfig): void {
     const { hostname, hosts, resolvConf } = this.paths(config);
-    const mountId = join(this.folder(config.id), MOUNT_ID_FILE);
+    const mountId = join(this.directory(config.id), MOUNT_ID_FILE);
     const isLost = (path: string) => !statSync(path, { throwIfNoEntry: false })?.size;
     mkdirSync(this.logs(config.id), { recursive: true, mode: 0o710 });
     if (isLost(mountId)) writeFileSync(mountId, config.id);
@@ -154,23 +154,23 @@ export class ContainerFolders {
     return running;
   }
 
-  readLife(id: string): LifeRecord {
+  readStatus(id: string): StatusRecord {
     try {
-      return decodeLife(readFileSync(join(this.#stateDir, id, 'life.json'), 'utf8'));
+      return decodeStatus(readFileSync(join(this.#stateDir, id, 'life.json'), 'utf8'));
     } catch {
-      return decodeLife(undefined);
+      return decodeStatus(undefined);
     }
   }
 
   /** Saves the record, durably unless the container is removed after a power loss anyway. */
-  async storeLife(config: ContainerConfig, life: LifeRecord): Promise<void> {
-    const path = join(this.folder(config.id), 'life.json');
-    if (outlivesReboot(config)) await replaceFile(path, JSON.stringify(life));
+  async storeStatus(config: ContainerConfig, life: StatusRecord): Promise<void> {
+    const path = join(this.directory(config.id), 'life.json');
+    if (survivesReboot(config)) await replaceFile(path, JSON.stringify(life));
     // In place, because ext4 starts writing a file to the disk when it is renamed over another.
     else writeFileSync(path, JSON.stringify(life), { mode: 0o600 });
   }
 
-  #makeSecretFolder(id: string): void {
+  #createSecretDirectory(id: string): void {
     if (statfsSync(this.#runDir).type !== TMPFS_MAGIC) {
       throw new ShoalError(
         'failed-precondition',

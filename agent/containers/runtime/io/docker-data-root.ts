@@ -2,7 +2,7 @@
 import { existsSync, lstatSync, mkdirSync, symlinkSync } from 'node:fs';
 import { posix } from 'node:path';
 
-const DOCKER_FOLDER = '/var/lib/docker';
+const DOCKER_DATA_ROOT = '/var/lib/docker';
 /** Name of a file in each container's directory. See `linkLayerRecords`. */
 export const MOUNT_ID_FILE = 'mount-id';
 
@@ -13,9 +13,9 @@ type Bind = Readonly<{ source: string; readOnly: boolean }>;
  * the whole directory. Backup tools and dashboards read the volumes, which have the same layout in `own`. A writable
  * bind of the whole directory is not redirected, because an engine in a container would overwrite Shoal's state.
  */
-export function dockerFolderSource(
+export function dockerDataRootSource(
   { source, readOnly }: Bind,
-  { own, docker = DOCKER_FOLDER }: Readonly<{ own: string; docker?: string }>,
+  { own, docker = DOCKER_DATA_ROOT }: Readonly<{ own: string; docker?: string }>,
 ): string {
   const rest = posix.relative(docker, source);
   const isOurs = rest === '' ? readOnly : `${rest}/`.startsWith('volumes/');
@@ -25,8 +25,8 @@ export function dockerFolderSource(
 }
 
 /** Returns a hint for a missing bind source that only Docker provides, or an empty string for any other source. */
-export function dockerFolderAdvice(source: string): string {
-  const rest = posix.relative(DOCKER_FOLDER, source);
+export function dockerDataRootHint(source: string): string {
+  const rest = posix.relative(DOCKER_DATA_ROOT, source);
   if (rest === '') return ": mount this path read-only to get Shoal's data directory instead";
   if (!`${rest}/`.startsWith('containers/')) return '';
   return ': Shoal does not write JSON log files: read logs through /var/run/docker.sock, or set a log driver';

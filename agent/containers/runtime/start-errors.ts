@@ -10,7 +10,7 @@ const FILTER_TOO_LARGE =
  * Returns the reason why a process cannot start, in runc's wording and with the suffix ": unknown". The docker CLI derives its exit
  * code from this text. `program` is the first word of the command.
  */
-export function refusalText(message: string, program: string): string {
+export function startErrorMessage(message: string, program: string): string {
   const text = inRuncWording(message, program);
   if (/permission denied/i.test(text)) return text;
   // dockerd appends these texts. The first one makes the CLI exit with 126.

@@ -1,7 +1,7 @@
 import type { ContainerConfig } from './types.ts';
 
 /** The location of a container's cgroup. */
-export type CgroupPlace = Readonly<{
+export type CgroupLocation = Readonly<{
   /** Path relative to the root of each hierarchy. */
   path: string;
   /** Value of `cgroupsPath` in the OCI spec. */
@@ -17,10 +17,10 @@ const PREFIX = 'shoal';
  * Returns the location of a container's cgroup. `parent` is used if the container sets no cgroup parent. If the cgroup
  * parent is a systemd slice, the container gets a scope in that slice and is subject to its limits.
  */
-export function cgroupPlace(
+export function cgroupLocation(
   { id, cgroupParent = '' }: Pick<ContainerConfig, 'id' | 'cgroupParent'>,
   parent: string,
-): CgroupPlace {
+): CgroupLocation {
   if (isSlice(cgroupParent)) {
     const path = `${slicePath(cgroupParent)}/${PREFIX}-${id}.scope`;
     return { path, specified: `${cgroupParent}:${PREFIX}:${id}`, isScope: true };

@@ -2,25 +2,25 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { replaceFileSync } from '../../../../shared/io/replace-file.ts';
 import { isNumber, isString, objectWith } from '../../../../shared/json-shape.ts';
-import type { LogPlace } from './log-tail.ts';
+import type { LogPosition } from './log-tail.ts';
 
 /** Name of the file in the container's directory that stores the forwarding position. */
 const NAME = 'log-sent.json';
 
-const PLACE = objectWith({ inode: isNumber, offset: isNumber, at: isString });
+const POSITION = objectWith({ inode: isNumber, offset: isNumber, at: isString });
 
 /** Returns undefined if nothing was sent yet or the file is damaged. The log is then sent from its beginning. */
-export function readPlace(folder: string): LogPlace | undefined {
+export function readPosition(folder: string): LogPosition | undefined {
   try {
     const place: unknown = JSON.parse(readFileSync(join(folder, NAME), 'utf8'));
-    return PLACE(place) ? (place as LogPlace) : undefined;
+    return POSITION(place) ? (place as LogPosition) : undefined;
   } catch {
     return undefined;
   }
 }
 
 /** Saves the forwarding position. Does nothing if the container has been removed. */
-export function writePlace(folder: string, place: LogPlace): void {
+export function writePosition(folder: string, place: LogPosition): void {
   try {
     replaceFileSync(join(folder, NAME), JSON.stringify(place));
   } catch (error) {

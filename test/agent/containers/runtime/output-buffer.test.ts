@@ -1,9 +1,9 @@
 import test from 'ava';
-import { HeldOutput } from '../../../../agent/containers/runtime/held-output.ts';
+import { OutputBuffer } from '../../../../agent/containers/runtime/output-buffer.ts';
 
 function held() {
   const calls: string[] = [];
-  const output = new HeldOutput({
+  const output = new OutputBuffer({
     pause: () => calls.push('pause'),
     resume: () => calls.push('resume'),
   });

@@ -1,10 +1,10 @@
 /** Maximum amount of unread output. The source is paused at this limit. */
-const MAX_HELD_BYTES = 256 << 10;
+const MAX_BUFFERED_BYTES = 256 << 10;
 
 type Chunk = Readonly<{ stream: 1 | 2; data: Uint8Array }>;
 
 /** Buffers a process's output until it is read, and applies backpressure to the source. */
-export class HeldOutput {
+export class OutputBuffer {
   readonly #source: Readonly<{ pause: () => void; resume: () => void }>;
   #chunks: Chunk[] = [];
   #bytes = 0;
@@ -24,7 +24,7 @@ export class HeldOutput {
     if (this.#discarding) return;
     this.#chunks.push({ stream, data });
     this.#bytes += data.length;
-    if (this.#bytes >= MAX_HELD_BYTES) this.#source.pause();
+    if (this.#bytes >= MAX_BUFFERED_BYTES) this.#source.pause();
     this.#wake?.();
   }
 
@@ -48,7 +48,7 @@ export class HeldOutput {
       const chunk = this.#chunks.shift();
       if (chunk !== undefined) {
         this.#bytes -= chunk.data.length;
-        if (this.#bytes < MAX_HELD_BYTES) this.#source.resume();
+        if (this.#bytes < MAX_BUFFERED_BYTES) this.#source.resume();
         yield chunk;
         continue;
       }

@@ -3,17 +3,17 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
 import {
-  dockerFolderAdvice,
-  dockerFolderSource,
+  dockerDataRootHint,
+  dockerDataRootSource,
   linkLayerRecords,
-} from '../../../../../agent/containers/runtime/io/docker-folder.ts';
+} from '../../../../../agent/containers/runtime/io/docker-data-root.ts';
 
 test('binds of Docker’s data get ours on a host without it', (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'shoal-folder-'));
   t.teardown(() => rmSync(folder, { recursive: true }));
   const [own, docker] = [join(folder, 'shoal'), join(folder, 'docker')];
   const bound = (source: string, readOnly: boolean) =>
-    dockerFolderSource({ source, readOnly }, { own, docker });
+    dockerDataRootSource({ source, readOnly }, { own, docker });
   t.is(bound(`${docker}/`, true), own);
   t.is(bound(`${docker}/volumes`, false), `${own}/volumes`);
   t.true(existsSync(`${own}/volumes`), 'also before the first volume');
@@ -27,9 +27,9 @@ test('binds of Docker’s data get ours on a host without it', (t) => {
 });
 
 test('a missing source that only Docker has comes with advice', (t) => {
-  t.regex(dockerFolderAdvice('/var/lib/docker/'), /mount this path read-only/);
-  t.regex(dockerFolderAdvice('/var/lib/docker/containers'), /or set a log driver/);
-  t.is(dockerFolderAdvice('/srv/containers'), '');
+  t.regex(dockerDataRootHint('/var/lib/docker/'), /mount this path read-only/);
+  t.regex(dockerDataRootHint('/var/lib/docker/containers'), /or set a log driver/);
+  t.is(dockerDataRootHint('/srv/containers'), '');
 });
 
 test('the link to the records of layers is relative, and is made once', (t) => {

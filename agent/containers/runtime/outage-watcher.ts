@@ -2,9 +2,9 @@ import { messageOf } from '../../../shared/errors.ts';
 import type { Log } from '../../../shared/log.ts';
 import type { CgroupFiles } from './io/cgroup-files.ts';
 import type { ContainerStore } from './io/container-store.ts';
-import type { ContainerEnd } from './types.ts';
+import type { ContainerExit } from './types.ts';
 
-export type AbsenceDeps = Readonly<{
+export type OutageWatcherDeps = Readonly<{
   store: ContainerStore;
   cgroups: CgroupFiles;
   /** Returns a container's cgroup path, relative to the root of each hierarchy. */
@@ -16,25 +16,25 @@ export type AbsenceDeps = Readonly<{
  * Collects container exits directly from the shims while containerd is down. When containerd 1.7 or later starts, it
  * deletes tasks that exited in the meantime, and their exit codes would be lost.
  */
-export class Absence {
-  readonly #deps: AbsenceDeps;
-  readonly #ends = new Map<string, ContainerEnd>();
-  #stop: AbortController | undefined;
+export class OutageWatcher {
+  readonly #deps: OutageWatcherDeps;
+  readonly #exits = new Map<string, ContainerExit>();
+  #abort: AbortController | undefined;
 
-  constructor(deps: AbsenceDeps) {
+  constructor(deps: OutageWatcherDeps) {
     this.#deps = deps;
   }
 
   /** Starts waiting on the shims. Call this after containerd has stopped and before it can restart. */
-  begin(): void {
-    if (this.#stop !== undefined) return;
+  start(): void {
+    if (this.#abort !== undefined) return;
     const { store, log } = this.#deps;
-    this.#stop = new AbortController();
-    const { signal } = this.#stop;
+    this.#abort = new AbortController();
+    const { signal } = this.#abort;
     try {
       for (const bundle of store.bundles()) {
-        store.endOfTask(bundle, signal).then(
-          (end) => this.#note(bundle.id, end),
+        store.waitViaShim(bundle, signal).then(
+          (end) => this.#record(bundle.id, end),
           (error) => {
             if (signal.aborted) return;
             log.debug('failed to get container exit status from the shim', {
@@ -51,23 +51,23 @@ export class Absence {
     }
   }
 
-  endOf(id: string): ContainerEnd | undefined {
-    return this.#ends.get(id);
+  exitOf(id: string): ContainerExit | undefined {
+    return this.#exits.get(id);
   }
 
   /**
    * Stops waiting and discards the collected exits. Call this after containerd is back and the exits have been
    * recorded.
    */
-  end(): void {
-    this.#stop?.abort();
-    this.#stop = undefined;
-    this.#ends.clear();
+  stop(): void {
+    this.#abort?.abort();
+    this.#abort = undefined;
+    this.#exits.clear();
   }
 
   /** Records an exit. The OOM kill count is read now because containerd removes the cgroup when it restarts. */
-  #note(id: string, end: Readonly<{ exitCode: number; atMs: number }>): void {
+  #record(id: string, end: Readonly<{ exitCode: number; atMs: number }>): void {
     const { cgroups, cgroupOf } = this.#deps;
-    this.#ends.set(id, { ...end, oomKilled: cgroups.oomKills(cgroupOf(id)) > 0 });
+    this.#exits.set(id, { ...end, oomKilled: cgroups.oomKills(cgroupOf(id)) > 0 });
   }
 }

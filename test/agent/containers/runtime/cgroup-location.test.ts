@@ -1,9 +1,12 @@
 import test from 'ava';
-import { cgroupPath, cgroupPlace } from '../../../../agent/containers/runtime/cgroup-place.ts';
+import {
+  cgroupLocation,
+  cgroupPath,
+} from '../../../../agent/containers/runtime/cgroup-location.ts';
 
 test('a container lies with all others, below a group of its own choice, or in a slice', (t) => {
   const place = (cgroupParent?: string) =>
-    cgroupPlace({ id: 'c1', ...(cgroupParent && { cgroupParent }) }, '/shoal');
+    cgroupLocation({ id: 'c1', ...(cgroupParent && { cgroupParent }) }, '/shoal');
   t.deepEqual(place(), { path: '/shoal/c1', specified: '/shoal/c1', isScope: false });
   t.is(place('/mine').path, '/mine/c1');
   t.is(place('/mine.slice').path, '/mine.slice/c1');

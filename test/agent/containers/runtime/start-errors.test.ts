@@ -1,5 +1,8 @@
 import test from 'ava';
-import { plainExecError, refusalText } from '../../../../agent/containers/runtime/refusal.ts';
+import {
+  plainExecError,
+  startErrorMessage,
+} from '../../../../agent/containers/runtime/start-errors.ts';
 
 const CREATE = 'failed to create shim task: OCI runtime create failed: ';
 const RUNC = `${CREATE}runc create failed: unable to start container process: `;
@@ -61,33 +64,33 @@ const cases: [reason: string, program: string, text: string][] = [
 ];
 for (const [reason, program, text] of cases) {
   test(`crun's "${reason}" of "${program}" is told in runc's words`, (t) => {
-    t.is(refusalText(`${CREATE}${reason}: unknown`, program), `${RUNC}${text}: unknown`);
+    t.is(startErrorMessage(`${CREATE}${reason}: unknown`, program), `${RUNC}${text}: unknown`);
   });
 }
 
 test('what runc says, and what nobody knows, stays', (t) => {
   const own = `${RUNC}exec: "/x": permission denied: unknown`;
-  t.is(refusalText(own, '/x'), own);
+  t.is(startErrorMessage(own, '/x'), own);
   t.is(
-    refusalText(`${CREATE}mount: Invalid argument`, '/x'),
+    startErrorMessage(`${CREATE}mount: Invalid argument`, '/x'),
     `${CREATE}mount: Invalid argument: unknown`,
   );
 });
 
 test('a further process is refused as such', (t) => {
   t.is(
-    refusalText('OCI runtime exec failed: open executable: Permission denied: unknown', '/x'),
+    startErrorMessage('OCI runtime exec failed: open executable: Permission denied: unknown', '/x'),
     'OCI runtime exec failed: exec failed: unable to start container process: exec: "/x": permission denied: unknown',
   );
 });
 
 test('errors about the type of a file get the suffixes that dockerd adds', (t) => {
   t.regex(
-    refusalText(`${CREATE}open \`/a/x\`: Not a directory`, '/a/x'),
+    startErrorMessage(`${CREATE}open \`/a/x\`: Not a directory`, '/a/x'),
     /exec: "\/a\/x": stat \/a\/x: not a directory: unknown: Are you trying to mount a directory/,
   );
   const directory = `${RUNC}exec: "/etc": is a directory: unknown`;
-  t.is(refusalText(directory, '/etc'), `${directory}: permission denied`);
+  t.is(startErrorMessage(directory, '/etc'), `${directory}: permission denied`);
 });
 
 test('a failed execve is reported in one plain line, and other output is unchanged', (t) => {

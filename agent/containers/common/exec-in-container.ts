@@ -3,7 +3,7 @@ import { messageOf } from '../../../shared/errors.ts';
 import { ownTime } from '../../../shared/own-time.ts';
 import type { Runtime } from '../runtime/types.ts';
 
-export type RanInside =
+export type ExecResult =
   | Readonly<{ kind: 'ended'; exitCode: number; output: string }>
   | Readonly<{ kind: 'late' }>
   /** The command could not be run, or the signal aborted. */
@@ -12,13 +12,13 @@ export type RanInside =
 /**
  * Runs a command in a container as the container's user, for at most `timeoutMs`. Returns the beginning of its output.
  */
-export async function runInside(
+export async function execInContainer(
   { runtime, clock }: Readonly<{ runtime: Pick<Runtime, 'exec'>; clock: Clock }>,
   containerId: string,
   cmd: readonly string[],
   { timeoutMs, outputBytes }: Readonly<{ timeoutMs: number; outputBytes: number }>,
   signal: AbortSignal,
-): Promise<RanInside> {
+): Promise<ExecResult> {
   const late = new AbortController();
   // The command may finish while the daemon is stalled. ownTime() lets its result be read before the timeout fires.
   const timer = ownTime(clock).after(timeoutMs, () => late.abort());

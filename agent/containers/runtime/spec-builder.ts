@@ -3,7 +3,7 @@ import { layerFolders } from '../../host/containerd/io/snapshot-files.ts';
 import { CompiledFilters } from './compiled-filters.ts';
 import { prepareBinds } from './io/binds.ts';
 import type { ApparmorHost } from './io/confinement.ts';
-import type { ContainerFolders } from './io/container-folder.ts';
+import type { ContainerDirectories } from './io/container-directories.ts';
 import type { SharedMemory } from './io/shared-memory.ts';
 import { type ImageUserFiles, mountedPasswd, readUserFiles } from './io/user-files.ts';
 import type { OciSpec } from './oci.ts';
@@ -14,10 +14,10 @@ import type { ContainerConfig } from './types.ts';
 
 const SHIM_GROUP = 'io.containerd.runc.v2.group';
 
-export type SpecifierParts = Readonly<{
+export type SpecBuilderDeps = Readonly<{
   host: Omit<HostFacts, 'apparmorProfile' | 'cgroupParent' | 'processOf'>;
   apparmor: ApparmorHost;
-  folders: ContainerFolders;
+  folders: ContainerDirectories;
   users: ImageUserFiles;
   sharedMemory: SharedMemory;
   defaults: ContainerDefaults;
@@ -29,7 +29,7 @@ export type SpecifierParts = Readonly<{
  * Container state that persists when the spec is rebuilt. The shim group is kept so that a rebuild does not use up
  * another slot.
  */
-type Specified = {
+type BuiltSpec = {
   readonly cgroup: string;
   shimGroup: string | undefined;
   /** The root file system, once it exists. */
@@ -37,25 +37,25 @@ type Specified = {
 };
 
 /** Builds OCI specs from the host's current features and running containers. */
-export class Specifier {
-  readonly #parts: SpecifierParts;
+export class SpecBuilder {
+  readonly #deps: SpecBuilderDeps;
   readonly #filters: CompiledFilters;
 
-  constructor(parts: SpecifierParts) {
-    this.#parts = parts;
+  constructor(parts: SpecBuilderDeps) {
+    this.#deps = parts;
     this.#filters = new CompiledFilters(parts.host.architecture);
   }
 
   /**
    * Builds a container's OCI spec. The bind sources in `config` must already be resolved to the host paths to mount.
    */
-  async specify(
-    container: Specified,
+  async build(
+    container: BuiltSpec,
     config: ContainerConfig,
     processOf: HostFacts['processOf'],
   ): Promise<OciSpec> {
-    const { host, apparmor, folders, users, sharedMemory, shimGroup } = this.#parts;
-    const { noNewPrivileges, shmBytes } = this.#parts.defaults;
+    const { host, apparmor, folders, users, sharedMemory, shimGroup } = this.#deps;
+    const { noNewPrivileges, shmBytes } = this.#deps.defaults;
     const own = containerContexts(host.selinux, config);
     const labels = own && host.selinux && { own, ofAll: host.selinux };
     const mounts = await prepareBinds(config.mounts, labels, host.kernelVersion);

@@ -4,7 +4,7 @@ import { ShoalError } from '../../../shared/errors.ts';
 const BLOCK = 512;
 
 /** Passes a tar stream through. Throws `invalid-argument` at the end if the archive is truncated. */
-export async function* wholeArchive(
+export async function* requireCompleteArchive(
   tar: AsyncIterable<Uint8Array>,
 ): AsyncGenerator<Uint8Array, void, void> {
   let end = new Uint8Array();

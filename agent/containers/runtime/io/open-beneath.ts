@@ -13,7 +13,7 @@ const MAX_LINKS = 40;
  * If `isRoot` is set, `root` is the container's root and symlinks resolve against it. Otherwise, a path that escapes
  * `root` throws `invalid-argument`. System errors are passed through.
  */
-export function openBelow(root: string, path: string, { isRoot }: { isRoot: boolean }): number {
+export function openBeneath(root: string, path: string, { isRoot }: { isRoot: boolean }): number {
   const opened = [openSync(root, O_PATH | constants.O_DIRECTORY)];
   const leave = (count: number) => {
     for (const file of opened.splice(count)) closeSync(file);
@@ -26,7 +26,7 @@ export function openBelow(root: string, path: string, { isRoot }: { isRoot: bool
       left = rest;
       if (name === '' || name === '.') continue;
       if (name === '..') {
-        if (opened.length === 1 && !isRoot) throw leadsOut(path);
+        if (opened.length === 1 && !isRoot) throw escapeError(path);
         leave(Math.max(1, opened.length - 1));
         continue;
       }
@@ -40,7 +40,7 @@ export function openBelow(root: string, path: string, { isRoot }: { isRoot: bool
         throw new ShoalError('invalid-argument', `${path}: too many levels of symbolic links`);
       const target = readlinkSync(at);
       if (target.startsWith('/')) {
-        if (!isRoot) throw leadsOut(path);
+        if (!isRoot) throw escapeError(path);
         leave(1);
       }
       left = [...target.split('/'), ...left];
@@ -55,10 +55,10 @@ export function openBelow(root: string, path: string, { isRoot }: { isRoot: bool
  * Reads a file from a running container's root. Returns an empty string unless it is a regular file of at most
  * `maxBytes`.
  */
-export function readBelow(root: string, path: string, maxBytes: number): string {
+export function readBeneath(root: string, path: string, maxBytes: number): string {
   let file: number;
   try {
-    file = openBelow(root, path, { isRoot: true });
+    file = openBeneath(root, path, { isRoot: true });
   } catch {
     return '';
   }
@@ -72,7 +72,7 @@ export function readBelow(root: string, path: string, maxBytes: number): string 
   }
 }
 
-function leadsOut(path: string): ShoalError {
+function escapeError(path: string): ShoalError {
   return new ShoalError(
     'invalid-argument',
     `${path}: a symbolic link points outside the base directory`,

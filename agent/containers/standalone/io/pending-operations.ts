@@ -5,26 +5,26 @@ import { parseJson } from '../../../../shared/json-fields.ts';
 import { arrayOf, isString } from '../../../../shared/json-shape.ts';
 
 /** A container that is being created or removed, and its anonymous volumes. */
-export type HalfDone = Readonly<{ id: string; volumes: readonly string[] }>;
+export type PendingOperation = Readonly<{ id: string; volumes: readonly string[] }>;
 
 /**
  * Marker files for operations that need cleanup if this process crashes, one per container. They are not synced when
  * written. The page cache survives a process crash, and a sync would add disk latency to every container start.
  */
-export class HalfDoneFiles {
-  readonly #folder: string;
+export class PendingOperationFiles {
+  readonly #directory: string;
 
   constructor(folder: string) {
-    this.#folder = folder;
+    this.#directory = folder;
     mkdirSync(folder, { recursive: true, mode: 0o700 });
   }
 
-  begin({ id, volumes }: HalfDone): void {
-    writeFileSync(join(this.#folder, id), JSON.stringify(volumes), { mode: 0o600 });
+  begin({ id, volumes }: PendingOperation): void {
+    writeFileSync(join(this.#directory, id), JSON.stringify(volumes), { mode: 0o600 });
   }
 
   end(id: string): void {
-    rmSync(join(this.#folder, id), { force: true });
+    rmSync(join(this.#directory, id), { force: true });
   }
 
   /**
@@ -32,12 +32,12 @@ export class HalfDoneFiles {
    * removed.
    */
   sync(): Promise<void> {
-    return syncDirectory(this.#folder);
+    return syncDirectory(this.#directory);
   }
 
-  left(): (HalfDone & Readonly<{ sinceMs: number }>)[] {
-    return readdirSync(this.#folder).map((id) => {
-      const path = join(this.#folder, id);
+  leftovers(): (PendingOperation & Readonly<{ sinceMs: number }>)[] {
+    return readdirSync(this.#directory).map((id) => {
+      const path = join(this.#directory, id);
       const noted = parseJson(readFileSync(path, 'utf8'));
       // If the marker is corrupt, the volumes remain until they are pruned.
       const volumes = arrayOf(isString)(noted) ? (noted as string[]) : [];
