@@ -45,6 +45,7 @@ import { HostConnections } from './standalone/connections.ts';
 import { StandaloneContainers } from './standalone/containers.ts';
 import { PendingOperationFiles } from './standalone/io/pending-operations.ts';
 import { Lifecycle } from './standalone/lifecycle.ts';
+import { removeStandalone } from './standalone/removal.ts';
 import { LocalVolumes } from './volume/io/local-volumes.ts';
 import { kernelMounter } from './volume/io/mounter.ts';
 import { VolumeArchives } from './volume/io/volume-archives.ts';
@@ -56,15 +57,16 @@ export const DISK = token<DiskMonitor>('Disk');
 export const EVENTS = token<EventBus>('Events');
 export const FILES = token<ContainerFiles>('Files');
 export const HEALTH = token<HealthStore>('Health');
+export const LIFECYCLE = token<Lifecycle>('Lifecycle');
 export const RUNTIME = token<ContainerdRuntime>('Runtime');
-export const STANDALONE =
-  token<Readonly<{ standalone: StandaloneContainers; lifecycle: Lifecycle }>>('Standalone');
+export const STANDALONE = token<StandaloneContainers>('Standalone');
 export const VOLUMES = token<LocalVolumes>('Volumes');
 export const VOLUME_ARCHIVES = token<VolumeArchives>('VolumeArchives');
 export const VOLUME_CLAIMS = token<VolumeClaims>('VolumeClaims');
 const CONNECTIONS = token<HostConnections>('Connections');
 const LOG_FORWARDERS = token<LogForwarders>('LogForwarders');
 const MOUNTED_VOLUMES = token<MountedVolumes>('MountedVolumes');
+const PENDING_OPERATIONS = token<PendingOperationFiles>('PendingOperations');
 
 /** Shim group owner for standalone containers. Tasks are grouped by service instead. */
 const STANDALONE_SHIMS = 'standalone';
@@ -152,7 +154,8 @@ export function openContainers(context: Context, ports: ContainersPorts) {
 
     /** Finishes interrupted operations on standalone containers, and applies their restart policies. */
     async startStandalone({ isColdStart }: RuntimeStart): Promise<void> {
-      const { standalone, lifecycle } = resolve(STANDALONE);
+      const standalone = resolve(STANDALONE);
+      const lifecycle = resolve(LIFECYCLE);
       await standalone.open();
       lifetime.background(standalone.follow(signal), 'cannot remove partially created containers');
       lifetime.background(lifecycle.follow(signal), 'cannot watch for container exits');
@@ -314,30 +317,40 @@ function registerStandalone({ flags, paths, log }: Context): void {
         events: resolve(EVENTS),
       }),
   );
-  provide(STANDALONE, () => {
+  provide(PENDING_OPERATIONS, () => new PendingOperationFiles(paths.pendingOperations));
+  provide(LIFECYCLE, () => {
     const runtime = resolve(RUNTIME);
     const events = resolve(EVENTS);
-    // Read these once. Reading them per container would get slower as each running container adds mounts.
-    const facts = { limits: limitFacts(cgroupMounts()), confinement: hostConfinement() };
-    const lifecycle = new Lifecycle({
+    const removal = {
+      runtime,
+      events,
+      volumes: resolve(VOLUMES),
+      halfDone: resolve(PENDING_OPERATIONS),
+    };
+    return new Lifecycle({
       runtime: eventedRuntime(runtime, events),
       connections: resolve(CONNECTIONS),
       health: resolve(HEALTH),
       events,
-      remove: (id) => standalone.remove(id, { force: false, volumes: true }),
+      remove: (id, guard) => removeStandalone(removal, guard, id, { force: false, volumes: true }),
       clock,
       log,
     });
-    const standalone: StandaloneContainers = new StandaloneContainers({
+  });
+  provide(STANDALONE, () => {
+    const runtime = resolve(RUNTIME);
+    // Read these once. Reading them per container would get slower as each running container adds mounts.
+    const facts = { limits: limitFacts(cgroupMounts()), confinement: hostConfinement() };
+    return new StandaloneContainers({
       runtime,
-      lifecycle,
+      lifecycle: resolve(LIFECYCLE),
       images: resolve(IMAGES),
       gate: resolve(TRUST),
       volumes: resolve(VOLUMES),
       volumeClaims: resolve(VOLUME_CLAIMS),
       networks: resolve(HOST_NETWORKS),
-      halfDone: new PendingOperationFiles(paths.pendingOperations),
-      events,
+      halfDone: resolve(PENDING_OPERATIONS),
+      events: resolve(EVENTS),
       host: async () => ({
         hostname: flags.hostname,
         gateway: flags.hostGateway,
@@ -350,6 +363,5 @@ function registerStandalone({ flags, paths, log }: Context): void {
       random,
       log,
     });
-    return { standalone, lifecycle };
   });
 }

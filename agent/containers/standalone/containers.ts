@@ -1,5 +1,5 @@
 import type { Clock } from '../../../shared/clock.ts';
-import { isDiskFault, isOutOfSpace } from '../../../shared/disk-errors.ts';
+import { isDiskFault } from '../../../shared/disk-errors.ts';
 import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
 import { newHexId } from '../../../shared/ids.ts';
 import type { Log } from '../../../shared/log.ts';
@@ -8,14 +8,12 @@ import type { Random } from '../../../shared/random.ts';
 import type { ImageGate } from '../../image/trust/types.ts';
 import type { Image, Images } from '../../image/types.ts';
 import type { HostNetworks } from '../../network/bridge/types.ts';
-import { exclusiveVolumes } from '../common/remove-container.ts';
 import type { VolumeClaims } from '../common/volume-claims.ts';
 import { containerEvent } from '../events/container-events.ts';
 import type { EventBus } from '../events/events.ts';
 import { checkLogTag } from '../log-drivers/origin.ts';
 import type { Container, ContainerConfig, Runtime } from '../runtime/types.ts';
 import type { Volumes } from '../volume/types.ts';
-import { isUp } from './container-status.ts';
 import type { Lifecycle } from './lifecycle.ts';
 import { checkName, nameTaken, randomName } from './names.ts';
 import { type OptionsHost, planContainer } from './options/container-config.ts';
@@ -24,6 +22,7 @@ import { linkOf } from './options/networks.ts';
 import { checkPlatform } from './options/platform.ts';
 import { type CreateRequest, checkRequest, requestOf } from './options/request.ts';
 import { updateOf } from './options/update-request.ts';
+import { type RemoveOptions, removeStandalone } from './removal.ts';
 
 /** Records container creations and removals in progress, so that the daemon can clean up after a crash. */
 export interface PendingOperations {
@@ -185,25 +184,8 @@ export class StandaloneContainers {
    * Removes a container. With `volumes`, also removes its anonymous volumes. Unless `force` is set, throws Docker's
    * error if it is running.
    */
-  async remove(id: string, options: Readonly<{ force: boolean; volumes: boolean }>): Promise<void> {
-    const { runtime, lifecycle, volumes, halfDone, events } = this.#deps;
-    const container = await this.#need(id);
-    if (!options.force) this.#rejectIfRunning(container);
-    await lifecycle.endFor(id, options.force, async () => {
-      // Check again, because a start may have been in progress.
-      if (!options.force) this.#rejectIfRunning(await this.#need(id));
-      const own = options.volumes ? exclusiveVolumes(await runtime.list(), id) : [];
-      try {
-        halfDone.begin({ id, volumes: own });
-      } catch (error) {
-        // The marker only matters after a crash, and this removal may be the way to free space.
-        if (!isOutOfSpace(error)) throw error;
-      }
-      await runtime.remove(id, { force: options.force });
-      await volumes.removeAnonymous(own);
-      halfDone.end(id);
-      events.publish(containerEvent(container.config, 'destroy'));
-    });
+  remove(id: string, options: RemoveOptions): Promise<void> {
+    return removeStandalone(this.#deps, this.#deps.lifecycle, id, options);
   }
 
   /** Resolves the images that the request uses as mounts. */
@@ -282,20 +264,6 @@ export class StandaloneContainers {
       }));
       await networks.unlink(found.id, alias);
     });
-  }
-
-  #rejectIfRunning(container: Container): void {
-    const { config, state } = container;
-    const refuse = (why: string) =>
-      new ShoalError('failed-precondition', `cannot remove container "${config.name}": ${why}`);
-    const first = 'stop the container before removing or force remove';
-    if (state.status === 'paused') {
-      throw refuse('container is paused and must be unpaused first');
-    }
-    if (isUp(container)) throw refuse(`container is running: ${first}`);
-    if (this.#deps.lifecycle.isRestarting(config.id)) {
-      throw refuse(`container is restarting: ${first}`);
-    }
   }
 
   /** Reserves a name for a container while `use` runs. */

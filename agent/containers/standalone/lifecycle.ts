@@ -10,6 +10,7 @@ import type { EventBus } from '../events/events.ts';
 import type { Container, Runtime } from '../runtime/types.ts';
 import { isUp, requireContainer } from './container-status.ts';
 import { ContainerRecords, type RecordChange } from './records.ts';
+import type { RemovalGuard } from './removal.ts';
 import { type Connections, ContainerSupervisor, NEVER_ABORTED } from './supervisor.ts';
 
 export type LifecycleDeps = Readonly<{
@@ -19,7 +20,7 @@ export type LifecycleDeps = Readonly<{
   health: HealthStore;
   events: EventBus;
   /** Removes an exited container and its anonymous volumes. */
-  remove: (id: string) => Promise<void>;
+  remove: (id: string, guard: RemovalGuard) => Promise<void>;
   clock: Clock;
   log: Log;
 }>;
@@ -33,7 +34,7 @@ const KILL_WAIT_MS = 10_000;
  * restarts the container as configured. `state-machine.ts` defines these transitions, and each active container has a
  * supervisor that executes them.
  */
-export class Lifecycle {
+export class Lifecycle implements RemovalGuard {
   readonly #deps: LifecycleDeps;
   readonly #records: ContainerRecords;
   readonly #supervisors = new Map<string, ContainerSupervisor>();
@@ -224,7 +225,7 @@ export class Lifecycle {
 
   async #autoRemove(id: string): Promise<void> {
     try {
-      await this.#deps.remove(id);
+      await this.#deps.remove(id, this);
     } catch (error) {
       if (isShoalError(error, 'not-found')) return;
       this.#deps.log.error('failed to remove an exited container (--rm)', {
