@@ -79,35 +79,25 @@ async function rates(mounts: CgroupMounts, parent: string, pid: number): Promise
   }
 }
 
-test.serial(
-  'v1: a fifth of a core is measured as one, beside memory, pids and network',
-  async (t) => {
-    if (v1.version !== 1) {
-      t.pass('this host has no cgroups v1');
-      return;
-    }
-    const { cpu = '', cpuacct = '', memory = '', pids = '' } = v1.roots;
-    await withBusyBox(t, [...new Set([cpu, cpuacct, memory, pids])], async (parent, pid) => {
-      const found = await rates(v1, parent, pid);
-      t.log(found);
-      t.true((found.cpuCores ?? 0) > 0.02 && (found.cpuCores ?? 1) < 0.35, `${found.cpuCores}`);
-      t.is(found.pids, 1);
-      t.is(found.networkBytes, 0, 'a network of its own, where nobody speaks');
-      t.true((found.memoryBytes ?? -1) >= 0 && (found.memoryBytes ?? 1e9) < 64 << 20);
-      t.is(
-        (await rates(v1, parent, process.pid)).networkBytes,
-        undefined,
-        'the host’s own network',
-      );
-    });
-  },
-);
+const testOnV1 = v1.version === 1 ? test.serial : test.serial.skip;
+const testOnHybrid = existsSync(UNIFIED) ? testOnV1 : test.serial.skip;
 
-test.serial('v2: CPU is measured; controllers that the host lacks are absent', async (t) => {
-  if (!existsSync(UNIFIED) || v1.version !== 1) {
-    t.pass('this host has no such tree');
-    return;
-  }
+testOnV1('v1: a fifth of a core is measured as one, beside memory, pids and network', async (t) => {
+  if (v1.version !== 1) throw new Error('this test requires cgroups v1');
+  const { cpu = '', cpuacct = '', memory = '', pids = '' } = v1.roots;
+  await withBusyBox(t, [...new Set([cpu, cpuacct, memory, pids])], async (parent, pid) => {
+    const found = await rates(v1, parent, pid);
+    t.log(found);
+    t.true((found.cpuCores ?? 0) > 0.02 && (found.cpuCores ?? 1) < 0.35, `${found.cpuCores}`);
+    t.is(found.pids, 1);
+    t.is(found.networkBytes, 0, 'a network of its own, where nobody speaks');
+    t.true((found.memoryBytes ?? -1) >= 0 && (found.memoryBytes ?? 1e9) < 64 << 20);
+    t.is((await rates(v1, parent, process.pid)).networkBytes, undefined, 'the host’s own network');
+  });
+});
+
+testOnHybrid('v2: CPU is measured; controllers that the host lacks are absent', async (t) => {
+  if (v1.version !== 1) throw new Error('this test requires cgroups v1');
   const { cpu = '' } = v1.roots;
   await withBusyBox(t, [cpu, UNIFIED], async (parent, pid) => {
     const found = await rates({ version: 2, root: UNIFIED }, parent, pid);

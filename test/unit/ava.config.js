@@ -1,0 +1,4 @@
+import { availableParallelism } from 'node:os';
+import base from '../../ava.config.js';
+
+export default { ...base, concurrency: availableParallelism(), files: ['test/unit/batch-*.ts'] };

@@ -1,0 +1,3 @@
+import { declareBatch } from './batch.ts';
+
+declareBatch(0, 4);

@@ -1,0 +1,3 @@
+import { declareBatch } from './batch.ts';
+
+declareBatch(1, 4);
