@@ -44,7 +44,7 @@ export async function superviseLeadership(
   await aborted(signal);
   unsubscribe();
   await changes;
-  reign?.end.abort(new Error('the manager stops'));
+  reign?.end.abort(new Error('the manager is shutting down'));
   await reign?.done;
 }
 
@@ -61,11 +61,11 @@ async function guarded(
   while (!signal.aborted) {
     try {
       await run(signal);
-      if (!signal.aborted) log.error('a leader loop ended by itself', { loop: name });
+      if (!signal.aborted) log.error('leader loop exited unexpectedly', { loop: name });
     } catch (error) {
       if (signal.aborted) return;
       const stack = error instanceof Error ? error.stack : undefined;
-      log.error('a leader loop broke', { loop: name, error: messageOf(error), stack });
+      log.error('leader loop failed', { loop: name, error: messageOf(error), stack });
     }
     await sleep(clock, RESTART_AFTER_MS, signal).catch(() => undefined); // The loop condition handles an abort.
   }

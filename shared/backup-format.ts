@@ -54,13 +54,13 @@ export function encodePreamble(header: FileHeader): Uint8Array {
 export function headerLength(preamble: Uint8Array): number {
   const magic = new TextDecoder().decode(preamble.subarray(0, MAGIC.length));
   if (preamble.length < PREAMBLE_BYTES || magic !== MAGIC) {
-    throw new BackupFileError('this is not a backup made by Shoal');
+    throw new BackupFileError('the file is not a Shoal backup');
   }
   const view = new DataView(preamble.buffer, preamble.byteOffset, preamble.length);
   const version = view.getUint16(8);
   if (version !== FILE_VERSION) {
     throw new BackupFileError(
-      `the backup has format version ${version}, this shoal reads ${FILE_VERSION}: use the version that made it`,
+      `the backup has format version ${version}, but this version of Shoal supports ${FILE_VERSION}: use the version that created the backup`,
     );
   }
   const length = view.getUint32(10);
@@ -84,9 +84,10 @@ export function decodeHeader(bytes: Uint8Array): FileHeader {
     Number.isSafeInteger(header.objects) &&
     kdf?.name === 'scrypt' &&
     typeof kdf.salt === 'string';
-  if (!isWhole) throw damaged('its header is not complete');
+  if (!isWhole) throw damaged('its header is incomplete');
   // The header is used before it is authenticated, so limit its parameters to prevent memory exhaustion.
-  if (kdf.N > 1 << 20 || kdf.r > 16 || kdf.p > 16) throw damaged('its key derivation is absurd');
+  if (kdf.N > 1 << 20 || kdf.r > 16 || kdf.p > 16)
+    throw damaged('its key derivation parameters are out of range');
   return header;
 }
 

@@ -42,16 +42,17 @@ export async function* backupFrames(chunks: AsyncIterable<Uint8Array>): AsyncGen
         if (waiting < LENGTH_BYTES) break;
         const head = take(LENGTH_BYTES);
         wanted = new DataView(head.buffer, head.byteOffset).getUint32(0);
-        if (wanted > LARGEST_BACKUP_MESSAGE_BYTES) throw notABackup(`a part of ${wanted} bytes`);
+        if (wanted > LARGEST_BACKUP_MESSAGE_BYTES)
+          throw notABackup(`invalid message size of ${wanted} bytes`);
       }
       if (waiting < wanted) break;
       yield take(wanted);
       wanted = undefined;
     }
   }
-  if (wanted !== undefined || waiting > 0) throw notABackup('it ends too early');
+  if (wanted !== undefined || waiting > 0) throw notABackup('unexpected end of data');
 }
 
 function notABackup(why: string): ShoalError {
-  return new ShoalError('invalid-argument', `this is not a whole backup: ${why}`);
+  return new ShoalError('invalid-argument', `the backup is incomplete or damaged: ${why}`);
 }

@@ -20,10 +20,11 @@ export function decodeText(bytes: Uint8Array): DecodedText {
   const encoding = encodingOf(bytes);
   const decoded = decodeAs(encoding, bytes);
   if (decoded === undefined) throw refused(`it is damaged: not valid ${nameOf(encoding)}`);
-  if (UNPRINTABLE.test(decoded)) throw refused('it holds control characters: it is not plain text');
+  if (UNPRINTABLE.test(decoded))
+    throw refused('it contains control characters: it is not plain text');
   if (decoded.startsWith('{\\rtf')) throw refused('it is rich text (RTF), not plain text');
   if (encoding === 'windows-1252' && UNLIKELY_WESTERN.some((pattern) => pattern.test(decoded))) {
-    throw refused('it is neither UTF-8 nor UTF-16, and its code page is not certain');
+    throw refused('it is neither UTF-8 nor UTF-16, and its code page cannot be detected');
   }
   return { text: decoded.replace(/\r\n?/g, '\n'), encoding };
 }
@@ -91,7 +92,7 @@ function unmarkedUtf16(bytes: Uint8Array): TextEncoding {
     return decoded !== undefined && !UNPRINTABLE.test(decoded) && !/[\p{Cn}\p{Co}]/u.test(decoded);
   };
   const [isLittle, isBig] = [isText('utf-16le'), isText('utf-16be')];
-  if (isLittle === isBig) throw refused('it holds NUL bytes: it is not plain text');
+  if (isLittle === isBig) throw refused('it contains NUL bytes: it is not plain text');
   return isLittle ? 'utf-16le' : 'utf-16be';
 }
 

@@ -1,3 +1,3 @@
 export function unreachable(value: never): never {
-  throw new TypeError(`Unhandled case: ${JSON.stringify(value)}`);
+  throw new TypeError(`unhandled case: ${JSON.stringify(value)}`);
 }

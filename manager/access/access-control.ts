@@ -67,7 +67,8 @@ export class AccessControl {
   }
 
   async identify({ kind, secret }: IdentifyRequest, signal?: AbortSignal): Promise<Identity> {
-    if (kind !== 'token' && kind !== 'session') throw invalid('kind: use token or session');
+    if (kind !== 'token' && kind !== 'session')
+      throw invalid('invalid credential kind: expected token or session');
     // This replica may not have a newly created credential yet, so catch up before rejecting it. A valid one needs no
     // read barrier.
     if (findSecret(this.#deps, kind, secret) === undefined) {
@@ -89,7 +90,7 @@ export class AccessControl {
       case 'provider':
         return await this.#beginOfProvider(proof.value, signal);
       default:
-        throw invalid('the proof to sign in with is missing');
+        throw invalid('no sign-in credentials were provided');
     }
   }
 
@@ -152,7 +153,7 @@ export class AccessControl {
     if (this.#attempts >= MAX_ATTEMPTS) {
       throw new ShoalError(
         'resource-exhausted',
-        'too many sign-ins at once: try again in a moment',
+        'too many concurrent sign-in attempts: try again in a moment',
       );
     }
     this.#attempts += 1;
@@ -163,7 +164,7 @@ export class AccessControl {
         if (!(await secrets.isPassword(password, user?.passwordHash)) || user === undefined) {
           this.#failuresOfName.failed(key);
           this.#failuresOfAddress.failed(from);
-          throw unauthenticated('the name or the password is wrong');
+          throw unauthenticated('incorrect user name or password');
         }
         // The address keeps its count. Otherwise an attacker could reset it by signing in to an account of their own.
         this.#failuresOfName.succeeded(key);
@@ -184,7 +185,7 @@ export class AccessControl {
     const seconds = Math.ceil(waitMs / 1_000);
     throw new ShoalError(
       'resource-exhausted',
-      `too many wrong passwords: try again in ${seconds} s`,
+      `too many failed sign-in attempts: try again in ${seconds} s`,
     );
   }
 
@@ -221,7 +222,7 @@ export class AccessControl {
       const user = link && this.#deps.store.get('user', link.userId);
       if (link !== undefined && user !== undefined)
         return await this.#write(user, [removeAction('credential', link.id)], signal);
-      throw unauthenticated('the link was used already, or has expired: ask for a new one');
+      throw unauthenticated('the sign-in link has expired or was already used: request a new one');
     }, signal);
   }
 

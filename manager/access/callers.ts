@@ -25,7 +25,7 @@ export function callerOf(view: View, claim: Claim | undefined, nowMs: number): C
   if (user !== undefined) return callerWith(user, undefined, way, from);
   throw new ShoalError(
     'unauthenticated',
-    `the certificate is of ${JSON.stringify(name)}, and the cluster has no such user: add it with "shoal user add", or use the certificate of a user`,
+    `the client certificate is for user ${JSON.stringify(name)}, who does not exist in this cluster: add the user with "shoal user add", or use another certificate`,
   );
 }
 
@@ -47,8 +47,8 @@ export function callerBy(
   throw new ShoalError(
     'unauthenticated',
     way === 'session'
-      ? 'the session is over: sign in again'
-      : 'the token is unknown, or was removed, or has expired',
+      ? 'the session has expired: sign in again'
+      : 'the token is invalid, revoked or expired',
   );
 }
 

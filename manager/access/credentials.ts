@@ -33,17 +33,21 @@ export async function createCredential(
 ): Promise<NewCredential> {
   const { store, clock } = deps;
   const { kind, name, lifeMs, role } = request;
-  if (kind !== 'token' && kind !== 'link') throw invalid('kind: use token or link');
+  if (kind !== 'token' && kind !== 'link')
+    throw invalid('invalid credential kind: expected token or link');
   const user = findUser(store, request.user);
-  if (lifeMs < 0) throw invalid('the time until it expires is negative');
-  if (kind === 'link' && lifeMs > LONGEST_LINK_MS) throw invalid('a link lives for a day at most');
+  if (lifeMs < 0) throw invalid('the expiry duration cannot be negative');
+  if (kind === 'link' && lifeMs > LONGEST_LINK_MS)
+    throw invalid('a sign-in link cannot be valid for more than 24 hours');
   const isTaken = (other: Credential) => other.name === name;
   if (kind === 'token') {
     if (!/^[\w.@+-]{1,64}$/.test(name)) {
-      throw invalid('the name of a token has 1 to 64 letters, digits and . _ @ + -');
+      throw invalid('invalid token name: use 1 to 64 letters, digits and . _ @ + -');
     }
     if (credentialsOf(store, user.id, ['token']).some(isTaken)) {
-      throw precondition(`user ${user.spec?.name} has a token ${name} already: remove it first`);
+      throw precondition(
+        `user ${user.spec?.name} already has a token named ${name}: remove it first`,
+      );
     }
   }
   const life = lifeMs || (kind === 'link' ? LINK_LIFE_MS : 0);
@@ -123,7 +127,9 @@ export function findToken(view: ReadView, reference: string): Credential {
   const [first, second] = named;
   if (first === undefined) throw notFound('token', reference);
   if (second !== undefined) {
-    throw invalid(`several users have a token ${reference}: use its id, from "shoal token ls"`);
+    throw invalid(
+      `multiple users have a token named ${reference}: use the token ID from "shoal token ls"`,
+    );
   }
   return first;
 }
@@ -163,7 +169,9 @@ function makeRoom({ store, clock }: AccessDeps, user: User, kind: CredentialKind
     .sort((a, b) => (a.meta?.version ?? 0) - (b.meta?.version ?? 0));
   if (rest.length >= MOST[kind]) {
     if (kind === 'token') {
-      throw precondition(`user ${user.spec?.name} has ${MOST.token} tokens already: remove some`);
+      throw precondition(
+        `user ${user.spec?.name} has reached the limit of ${MOST.token} tokens: remove unused tokens`,
+      );
     }
     over.push(...rest.slice(0, rest.length - MOST[kind] + 1));
   }

@@ -94,22 +94,23 @@ export class ProviderSignIn {
   /** Finishes a sign-in and returns the verified identity. Throws ShoalError `unauthenticated`. */
   async finish(answer: ProviderAnswer, signal?: AbortSignal): Promise<ProvedIdentity> {
     const settings = this.#settings();
-    if (settings === undefined) throw precondition('the cluster has no provider of identities');
+    if (settings === undefined)
+      throw precondition('no identity provider is configured for this cluster');
     const secret = this.#secretOf(settings);
     const claims = await this.#client.finish(settings, secret, answer, signal);
     const name = claims[settings.claim];
     if (typeof name !== 'string' || name === '') {
-      throw unauthenticated(`the provider does not tell the claim ${settings.claim}`);
+      throw unauthenticated(`the identity provider did not return the claim ${settings.claim}`);
     }
     const { iss: issuer = settings.issuer, sub: subject } = claims;
     if (typeof issuer !== 'string' || typeof subject !== 'string' || subject === '') {
-      throw unauthenticated('the ID token of the provider has no issuer or no subject');
+      throw unauthenticated('the ID token from the identity provider has no issuer or subject');
     }
     const account = { issuer, subject };
     // Require a verified address, because some providers let users enter someone else's.
     if (settings.claim === 'email' && !isTrue(claims.email_verified)) {
       throw unauthenticated(
-        `the provider has not verified the address ${name}: use another claim, for example preferred_username`,
+        `the identity provider has not verified the email address ${name}: use another claim, for example preferred_username`,
       );
     }
     if (settings.groups.length > 0) {
@@ -118,7 +119,7 @@ export class ProviderSignIn {
     const user = userBoundTo(this.#view, account) ?? this.#view.byName('user', name);
     if (user !== undefined) return { name, account, rights: undefined };
     throw unauthenticated(
-      `the provider knows you as ${name}, and the cluster has no such user: ask an administrator to add it`,
+      `the identity provider authenticated you as ${name}, but the cluster has no such user: ask an administrator to add it`,
     );
   }
 
@@ -134,7 +135,7 @@ export class ProviderSignIn {
     const data = secretData(this.#view, clientSecret);
     if (data !== undefined) return Buffer.from(data).toString().trim();
     throw precondition(
-      `sign-in: the cluster has no secret ${clientSecret}, which client-secret names`,
+      `sign-in: secret ${clientSecret}, specified in client-secret, was not found`,
     );
   }
 }
@@ -144,15 +145,15 @@ export function parseProvider(data: Uint8Array): ProviderSettings {
   const values = parseObject(data);
   const unknown = Object.keys(values).find((key) => !KEYS.includes(key));
   if (unknown !== undefined)
-    throw wrong(unknown.slice(0, 100), `unknown key: use ${KEYS.join(', ')}`);
+    throw wrong(unknown.slice(0, 100), `unknown key: expected one of ${KEYS.join(', ')}`);
   const groups = groupList.decode(values.groups, 'groups').map(({ group, ...given }) => {
-    if (group === '') throw wrong('groups', 'each needs the name of a "group"');
+    if (group === '') throw wrong('groups', 'each entry requires a "group" name');
     return { group, rights: rightsGiven(group, given) };
   });
   const word = (key: string, fallback?: string): string => {
     const value = values[key] ?? fallback;
     if (typeof value === 'string' && (value !== '' || fallback === '')) return value;
-    throw wrong(key, 'use a text that is not empty');
+    throw wrong(key, 'must be a non-empty string');
   };
   const clientAuth = CLIENT_AUTH_METHODS.find((method) => method === values['client-auth']);
   if (clientAuth === undefined && values['client-auth'] !== undefined) {
@@ -197,14 +198,14 @@ function rightsOf(
   const told = claims[groupsClaim];
   if (told === undefined) {
     throw unauthenticated(
-      `the provider does not tell the claim ${groupsClaim}, which names your groups: an administrator can let it`,
+      `the identity provider did not return the groups claim ${groupsClaim}: ask an administrator to enable it`,
     );
   }
   const own: readonly unknown[] = Array.isArray(told) ? told : [told];
   const found = groups.find(({ group }) => own.includes(group));
   if (found !== undefined) return found.rights;
   throw unauthenticated(
-    `the provider knows you as ${name}, and none of your groups may use this cluster`,
+    `the identity provider authenticated you as ${name}, but none of your groups has access to this cluster`,
   );
 }
 
@@ -215,9 +216,9 @@ function isTrue(claim: unknown): boolean {
 
 function checkIssuer(issuer: string): string {
   const url = URL.parse(issuer);
-  if (url === null) throw wrong('issuer', 'use an address, for example https://login.example');
+  if (url === null) throw wrong('issuer', 'must be a URL, for example https://login.example');
   if (url.protocol === 'https:' || isLoopback(url)) return issuer;
-  throw wrong('issuer', 'use https: what comes by http could be from anybody');
+  throw wrong('issuer', 'must use https, because http responses cannot be authenticated');
 }
 
 /**
@@ -240,7 +241,7 @@ function parseObject(data: Uint8Array): Readonly<Record<string, unknown>> {
   }
   throw new ShoalError(
     'invalid-argument',
-    'sign-in: use a JSON object with "issuer" and "client-id"',
+    'sign-in: the config must be a JSON object with "issuer" and "client-id"',
   );
 }
 

@@ -27,7 +27,9 @@ export async function createUser(
   if (password !== '') checkPassword(password);
   checkFeature(store, 'users');
   if (store.count('user') >= MOST_USERS) {
-    throw precondition(`there are ${MOST_USERS} users already: remove some first`);
+    throw precondition(
+      `the cluster has reached the limit of ${MOST_USERS} users: remove unused users`,
+    );
   }
   if (store.byName('user', spec.name) !== undefined) throw alreadyExists(spec.name);
   const passwordHash = password === '' ? '' : await secrets.hashPassword(password);
@@ -118,11 +120,13 @@ export function checkedLimit(limit: AccessLimit | undefined): AccessLimit | unde
   if (terms.length === 0) return undefined;
   // An empty prefix would match every name, which is the opposite of a restriction.
   if (terms.some((term) => term === '' || term.startsWith('='))) {
-    throw invalid('a prefix or label of a scope is empty: leave it out for the whole cluster');
+    throw invalid(
+      'a scope cannot contain an empty prefix or label: omit the scope to grant access to the whole cluster',
+    );
   }
   if (terms.length > MOST_TERMS || terms.some((term) => term.length > MOST_TERM_LENGTH)) {
     throw invalid(
-      `a scope has at most ${MOST_TERMS} prefixes and labels, of ${MOST_TERM_LENGTH} characters`,
+      `a scope can have at most ${MOST_TERMS} prefixes and labels, each at most ${MOST_TERM_LENGTH} characters long`,
     );
   }
   return { prefixes, labels };
@@ -134,7 +138,9 @@ export function checkedSpec(given: UserSpec | undefined): UserSpec {
   const role = parseRole(spec.role);
   const limit = checkedLimit(spec.limit);
   if (role === 'admin' && limit !== undefined) {
-    throw invalid('an admin cannot have a scope: nodes and users have none. Use the role operator');
+    throw invalid(
+      'an admin cannot have a scope, because nodes and users are cluster-wide: use the operator role',
+    );
   }
   return { name: spec.name, role, limit, mayUseHosts: role !== 'admin' && spec.mayUseHosts };
 }
@@ -143,15 +149,13 @@ function checkName(name: string): void {
   // Allow the characters of certificate names and of the email addresses that identity providers send.
   if (/^[A-Za-z0-9][A-Za-z0-9_.@+-]{0,127}$/.test(name)) return;
   throw invalid(
-    `invalid name of a user ${JSON.stringify(name)}: use up to 128 letters, digits and . _ @ + -, with a letter or digit first`,
+    `invalid user name ${JSON.stringify(name)}: use up to 128 letters, digits and . _ @ + -, starting with a letter or digit`,
   );
 }
 
 function checkPassword(password: string): void {
   if (password.length >= LEAST_PASSWORD && password.length <= MOST_PASSWORD) return;
-  throw invalid(
-    `the password is too short or too long: use ${LEAST_PASSWORD} to ${MOST_PASSWORD} characters`,
-  );
+  throw invalid(`invalid password length: use ${LEAST_PASSWORD} to ${MOST_PASSWORD} characters`);
 }
 
 function alreadyExists(name: string): ShoalError {

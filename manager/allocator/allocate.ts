@@ -76,10 +76,10 @@ export function allocateNetwork(
 ): Network | Refusal {
   const asked = askedVxlan(network.spec?.driverOptions);
   if (asked !== undefined && ledger.vniTaken(asked)) {
-    return new Refusal(`VXLAN network number ${asked} is in use by another network`);
+    return new Refusal(`VXLAN ID ${asked} is in use by another network`);
   }
   const vni = asked ?? nextVni(ledger);
-  if (vni === undefined) return new Refusal('no VXLAN network number is free: remove a network');
+  if (vni === undefined) return new Refusal('no VXLAN ID is available: remove an unused network');
   const wanted = wantedIpam(network, vni);
   // The ingress network does not hide its subnet from containers.
   const around = network.spec?.ingress ? { ...surroundings, hostRoutes: [] } : surroundings;
@@ -146,7 +146,7 @@ function fromDefaultPools(
   const subnet = choose(hostRoutes) ?? choose([]);
   if (subnet === undefined) {
     return new Refusal(
-      `no free /${prefix} subnet in ${texts.join(', ')}: remove a network or give one a subnet`,
+      `no free /${prefix} subnet in ${texts.join(', ')}: remove a network or specify a subnet`,
     );
   }
   const gateway = config.gateway || formatIp(defaultGateway(subnet));
@@ -155,7 +155,7 @@ function fromDefaultPools(
 
 function asGiven(ledger: Ledger, config: IpamConfig, mine: readonly Cidr[]): Filled | Refusal {
   const subnet = parseCidr(config.subnet);
-  if (subnet === undefined) return new Refusal(`"${config.subnet}" is not a subnet`);
+  if (subnet === undefined) return new Refusal(`"${config.subnet}" is not a valid subnet`);
   const range = config.range === '' ? undefined : parseCidr(config.range);
   if (config.range !== '' && (range === undefined || !contains(subnet, range))) {
     return new Refusal(`range "${config.range}" is not within subnet ${config.subnet}`);
@@ -165,7 +165,8 @@ function asGiven(ledger: Ledger, config: IpamConfig, mine: readonly Cidr[]): Fil
     return new Refusal(`gateway "${config.gateway}" is not within subnet ${config.subnet}`);
   }
   for (const other of mine) {
-    if (cidrsOverlap(other, subnet)) return new Refusal(`subnet ${config.subnet} is given twice`);
+    if (cidrsOverlap(other, subnet))
+      return new Refusal(`subnet ${config.subnet} is specified more than once`);
   }
   for (const { network, pools } of ledger.networks.values()) {
     const overlapping = pools.find((pool) => cidrsOverlap(pool.subnet, subnet));
@@ -226,7 +227,7 @@ function allocatePorts(ledger: Ledger, service: Service): PortConfig[] | Refusal
       const found = ledger.ports.dynamic(port.protocol);
       if (found === undefined) {
         return new Refusal(
-          `no free ${port.protocol} port between ${FIRST_DYNAMIC_PORT} and ${LAST_DYNAMIC_PORT}: give a published port`,
+          `no free ${port.protocol} port between ${FIRST_DYNAMIC_PORT} and ${LAST_DYNAMIC_PORT}: specify a published port`,
         );
       }
       port.publishedPort = found;
@@ -401,7 +402,7 @@ function takeWanted(ledger: Ledger, known: NetworkPools, wanted: IpAddress): str
   return pool.has(wanted.value)
     ? new Refusal('Address already in use', id)
     : new Refusal(
-        `address ${address} is not in the range that containers on network ${known.network.spec?.name} get`,
+        `address ${address} is outside the range that network ${known.network.spec?.name} assigns to containers`,
         id,
       );
 }

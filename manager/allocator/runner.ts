@@ -267,8 +267,11 @@ class Allocator implements LoopBody {
     try {
       return allocate();
     } catch (error) {
-      this.#deps.log.error(`could not allocate a ${what}`, { id, error: messageOf(error) });
-      return new Refusal(`the allocator failed: ${messageOf(error)}`);
+      this.#deps.log.error(`failed to allocate network resources for a ${what}`, {
+        id,
+        error: messageOf(error),
+      });
+      return new Refusal(`network allocation failed: ${messageOf(error)}`);
     }
   }
 

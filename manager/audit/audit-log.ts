@@ -122,7 +122,7 @@ export class AuditLog {
         await this.#file.append(category, lines);
       } catch (error) {
         this.#lost += lines.length;
-        this.#log.error('changes are missing in the audit log', {
+        this.#log.error('failed to record some changes in the audit log', {
           lines: this.#lost,
           error: messageOf(error),
         });

@@ -26,13 +26,14 @@ export const decide: Decide = (spec, memory, input, nowMs) => {
     record: plainRecord(replicas, reason, message, nowMs),
     memory: kept,
   });
-  if (rules.mode === 'off') return answer('off', 'not scaled: its mode is off', EMPTY_MEMORY);
+  if (rules.mode === 'off')
+    return answer('off', 'not scaled: autoscaling mode is off', EMPTY_MEMORY);
   const known = recall(memory, rules, replicas, nowMs);
   const limits = limitsAt(rules, nowMs);
   // If the autoscaler has not set a count yet, zero counts as a manual change only if the spec's minimum is above 0.
   const own = input.setReplicas ?? (rules.min > 0 ? undefined : 0);
   if (replicas === 0 && limits.min > 0 && own !== 0) {
-    const message = `not scaled: set to none by hand, though the least is ${tasks(limits.min)}; scale it to 1 to begin again`;
+    const message = `not scaled: manually set to 0 replicas, although the minimum is ${tasks(limits.min)}; scale the service to 1 to resume autoscaling`;
     return answer('disabled-at-zero', message, known);
   }
 
@@ -111,20 +112,23 @@ function holdOf(
     const until = clock(hand.sinceMs + BY_HAND_HOLD_MS);
     return {
       reason: 'scaled-by-hand',
-      message: `set from ${hand.from} to ${replicas} by hand at ${clock(hand.sinceMs)}, held until ${until}${would}`,
+      message: `manually scaled from ${hand.from} to ${replicas} at ${clock(hand.sinceMs)}, held until ${until}${would}`,
     };
   }
   if (to < replicas && updating) {
-    return { reason: 'updating', message: `held while an update is under way: ${message}` };
+    return { reason: 'updating', message: `held while an update is in progress: ${message}` };
   }
   const unplaced = views.filter(({ phase }) => phase === 'unplaced').length;
   // Scaling up for load waits until pending tasks are placed. Scaling up to the minimum does not.
   if (to > replicas && unplaced > 0 && reason !== 'below-min') {
-    const waiting = unplaced === 1 ? '1 task waits' : `${unplaced} tasks wait`;
-    return { reason: 'unplaced', message: `held while ${waiting} for room: ${message}` };
+    const waiting = unplaced === 1 ? '1 task is' : `${unplaced} tasks are`;
+    return {
+      reason: 'unplaced',
+      message: `held while ${waiting} waiting for capacity: ${message}`,
+    };
   }
   if (mode === 'recommend' && to !== replicas) {
-    return { reason, message: `only recommended: ${message}` };
+    return { reason, message: `recommendation only: ${message}` };
   }
   return undefined;
 }

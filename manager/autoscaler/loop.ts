@@ -273,7 +273,7 @@ export class AutoscaleLoop implements LoopBody {
         this.#complainedAtMs.set(service.id, monotonicMs);
         const stack = error instanceof Error ? error.stack : undefined;
         const fields = { service: service.id, error: messageOf(error), stack };
-        this.#deps.log.error('could not decide about a service', fields);
+        this.#deps.log.error('failed to make a scaling decision for a service', fields);
       }
       return undefined;
     }

@@ -5,7 +5,7 @@ import type { Read } from './readings.ts';
 export function loadSentence(read: Read, window: 'stable' | 'fast'): string {
   const { name, target, counted, missing, notReady, value, fastValue } = read.reading;
   const at = quantity((window === 'fast' ? fastValue : value) ?? 0, read.unit);
-  const per = read.unit === 'percent' ? '' : counted > 0 ? ' a task' : ' a replica';
+  const per = read.unit === 'percent' ? '' : counted > 0 ? ' per task' : ' per replica';
   const over = counted > 0 ? ` over ${tasks(counted)}` : '';
   const without = missing > 0 ? `, ${missing} without samples` : '';
   const young = notReady > 0 ? `, ${notReady} not ready` : '';
@@ -20,5 +20,5 @@ export function loadPhrase(read: Read, replicas: number): string {
   const each = quantity(target, read.unit);
   return counted > 0
     ? `${at} ${each}`
-    : `${at} ${quantity(target * replicas, read.unit)} (${each} a replica)`;
+    : `${at} ${quantity(target * replicas, read.unit)} (${each} per replica)`;
 }

@@ -53,16 +53,22 @@ export function readMetrics(
     const name = metricName(metric);
     const given: MetricInput = input.metrics[index] ?? {
       kind: 'error',
-      error: 'it was not read',
+      error: 'no reading is available',
       failures: 0,
     };
     if (rule.kind === 'broken') return failed(name, rule, rule.error, undefined);
-    if (!(rule.target > 0)) return failed(name, rule, 'its target is not above 0', undefined);
+    if (!(rule.target > 0))
+      return failed(name, rule, 'the target must be greater than 0', undefined);
     if (given.kind === 'error') {
       return failed(name, rule, given.error, fallbackOf(rules, given.failures));
     }
     if (given.kind !== rule.kind) {
-      return failed(name, rule, `it was read by ${given.kind}, not by ${rule.kind}`, undefined);
+      return failed(
+        name,
+        rule,
+        `got a reading of type ${given.kind}, expected ${rule.kind}`,
+        undefined,
+      );
     }
     if (given.kind === 'value' && rule.kind === 'value') {
       return readValue(name, rule, given.value, input.replicas, toleranceOf(rules));
@@ -70,13 +76,13 @@ export function readMetrics(
     if (given.kind === 'tasks' && rule.kind === 'tasks') {
       return readTasks(name, rule, given.loads, rules, input, nowMs);
     }
-    return failed(name, rule, 'it was not read', undefined);
+    return failed(name, rule, 'no reading is available', undefined);
   });
 }
 
 function ruleOf(metric: AutoscaleMetric, { request }: DecisionInput): Rule {
   const kind = metric.kind;
-  if (kind === undefined) return { kind: 'broken', target: 0, error: 'its kind is not known' };
+  if (kind === undefined) return { kind: 'broken', target: 0, error: 'unknown metric type' };
   switch (kind.$case) {
     case 'cpu':
     case 'memory': {
@@ -91,8 +97,8 @@ function ruleOf(metric: AutoscaleMetric, { request }: DecisionInput): Rule {
         return { ...rule, target: utilization, request: whole, unit: 'percent' };
       }
       const error = cpu
-        ? 'tasks reserve no CPU and have no limit: reserve some, or give the target in cores'
-        : 'tasks reserve no memory and have no limit: reserve some, or give the target in bytes';
+        ? 'tasks have no CPU reservation or limit: set one, or specify the target in cores'
+        : 'tasks have no memory reservation or limit: set one, or specify the target in bytes';
       return { kind: 'broken', target: utilization, error };
     }
     case 'network':
@@ -168,7 +174,7 @@ function readTasks(
   const counts = { counted: seen.counted, missing: seen.missing, notReady: seen.notReady };
   if (seen.counted === 0) {
     const error =
-      seen.missing > 0 ? `no samples of ${tasks(seen.missing)}` : noneReady(input.tasks);
+      seen.missing > 0 ? `no samples from ${tasks(seen.missing)}` : noneReady(input.tasks);
     return {
       ...unmeasured(name, rule, error),
       reading: { ...emptyReading(name, rule.target), ...counts, error },
@@ -222,12 +228,12 @@ export function isNoneReady(views: readonly TaskView[]): boolean {
 
 /** Explains why there are no samples when no task is past its warm-up. */
 function noneReady(views: readonly TaskView[]): string {
-  if (views.length === 0) return 'there is no task';
+  if (views.length === 0) return 'the service has no tasks';
   if (!isNoneReady(views)) return 'no task has been ready long enough';
   const unplaced = views.filter(({ phase }) => phase === 'unplaced').length;
   const starting = views.length - unplaced;
   return [
-    ...(unplaced === 0 ? [] : [`${tasks(unplaced)} without room on any node`]),
+    ...(unplaced === 0 ? [] : [`${tasks(unplaced)} waiting for capacity`]),
     ...(starting === 0 ? [] : [`${tasks(starting)} not ready yet`]),
   ].join(', ');
 }

@@ -11,7 +11,7 @@ import { plainRecord } from './records.ts';
  * count.
  */
 export function switchOff(service: Service, nowMs: number): StoreAction {
-  const message = 'scaling was switched off: the count stays as it is';
+  const message = 'autoscaling was disabled: the replica count is unchanged';
   return scaleDecisionAction({
     serviceId: service.id,
     record: plainRecord(replicasOf(service.spec) ?? 0, 'off', message, nowMs),

@@ -53,11 +53,11 @@ export function want(question: Question): Wanted {
   if (replicas === 0 && limits.min === 0) return atNone(question);
   const by = bySchedule(limits, nowMs);
   if (replicas > limits.max) {
-    const message = `the most is ${tasks(limits.max)}${by}: ${replicas} -> ${limits.max}`;
+    const message = `the maximum is ${tasks(limits.max)}${by}: ${replicas} -> ${limits.max}`;
     return { ...unchanged(question), to: limits.max, reason: 'above-max', message };
   }
   if (replicas < limits.min) {
-    const message = `the least is ${tasks(limits.min)}${by}: ${replicas} -> ${limits.min}`;
+    const message = `the minimum is ${tasks(limits.min)}${by}: ${replicas} -> ${limits.min}`;
     return { ...unchanged(question), to: limits.min, reason: 'below-min', message };
   }
   return toNone(question) ?? byMetrics(question);
@@ -69,12 +69,13 @@ function atNone(question: Question): Wanted {
   const first = Math.min(Math.max(1, limits.min), limits.max);
   const same = { ...unchanged(question), activeAtMs: nowMs, to: first };
   if (input.knocks > 0) {
-    const who = input.knocks === 1 ? '1 connection waits' : `${input.knocks} connections wait`;
+    const who =
+      input.knocks === 1 ? '1 connection is waiting' : `${input.knocks} connections are waiting`;
     return { ...same, reason: 'woken', message: `${who}: 0 -> ${first}` };
   }
   const active = reads.find((read) => read.active === true);
   if (active !== undefined) {
-    const message = `${loadSentence(active, 'stable')} is above its activation: 0 -> ${first}`;
+    const message = `${loadSentence(active, 'stable')} is above the activation threshold: 0 -> ${first}`;
     return { ...same, reason: 'activated', message };
   }
   const fallback = fallbackOf(reads);
@@ -86,7 +87,11 @@ function atNone(question: Question): Wanted {
   const idle = unchanged(question);
   const broken = reads.filter((read) => read.state === 'failed');
   if (broken.length > 0) return { ...idle, reason: 'metric-failed', message: failures(broken) };
-  return { ...idle, reason: 'idle', message: 'nothing asks for a task' };
+  return {
+    ...idle,
+    reason: 'idle',
+    message: 'idle: no metric is active and no connection is waiting',
+  };
 }
 
 /** Scales to zero from any count, like KEDA, based only on the time since the last load. */
@@ -128,7 +133,7 @@ function byMetrics(question: Question): Wanted {
       ? `${failures(broken)}, the fallback is ${tasks(fallback?.replicas ?? replicas)}`
       : loadSentence(best.read, best.window);
   if (broken.length > 0 && proposed < replicas) {
-    const message = `kept at ${replicas}: ${failures(broken)}; ${load} asks for ${proposed}`;
+    const message = `kept at ${replicas}: ${failures(broken)}; ${load} calls for ${proposed}`;
     const reason = broken.some((read) => read.state === 'failed') ? 'metric-failed' : 'no-samples';
     return { ...base, reason, message, proposed, fastAtMs, recommended: replicas };
   }
@@ -145,11 +150,11 @@ function byMetrics(question: Question): Wanted {
   const to = allowed(limited);
   const result = { ...base, to, proposed, stabilized, limited, fastAtMs, recommended: proposed };
 
-  const asked = to === proposed ? '' : ` (it asks for ${proposed}`;
+  const asked = to === proposed ? '' : ` (the metric calls for ${proposed}`;
   if (to !== replicas) {
     const cut =
       to !== limited
-        ? `, the ${to > replicas ? `most is ${limits.max}` : `least is ${least}`})`
+        ? `, the ${to > replicas ? `maximum is ${limits.max}` : `minimum is ${least}`})`
         : limited !== stabilized
           ? ', the rate of change is limited)'
           : stable.by
@@ -168,23 +173,23 @@ function byMetrics(question: Question): Wanted {
   if (stable.replicas === replicas && stable.by !== undefined) {
     const up = proposed > replicas;
     const until = clock(stable.by.atMs + (up ? windows.upMs : windows.downMs));
-    const message = `would go to ${goal}, held until ${until} since ${recommended(stable.by)}: ${load}`;
+    const message = `would scale to ${goal}, held until ${until} because ${recommended(stable.by)}: ${load}`;
     return { ...result, reason: up ? 'stabilized-up' : 'stabilized-down', message };
   }
   if (stabilized !== stable.replicas) {
     const until = clock(fastAtMs + METRIC_WINDOW_MS);
-    const message = `would go to ${allowed(stable.replicas)}, held until ${until} by the fast window: ${load}`;
+    const message = `would scale to ${allowed(stable.replicas)}, held until ${until} by the fast window: ${load}`;
     return { ...result, reason: 'fast-window-holds', message };
   }
   if (limited === replicas) {
     const disabled = (proposed > replicas ? rules.up : rules.down).select === 'disabled';
     const why = disabled
-      ? `${proposed > replicas ? 'raising' : 'lowering'} it is disabled`
+      ? `scaling ${proposed > replicas ? 'up' : 'down'} is disabled`
       : 'the rate policies allow no more changes now';
     return {
       ...result,
       reason: 'rate-limited',
-      message: `would go to ${goal}, but ${why}: ${load}`,
+      message: `would scale to ${goal}, but ${why}: ${load}`,
     };
   }
   return { ...result, ...atLimit(question, to, proposed, load) };
@@ -194,7 +199,10 @@ type Verdict = Readonly<{ reason: ScaleReason; message: string }>;
 
 function steady({ rules, replicas }: Question, best: Best | undefined, load: string): Verdict {
   if (best === undefined) {
-    return { reason: 'fallback', message: `kept at ${replicas}: ${load}; it never lowers` };
+    return {
+      reason: 'fallback',
+      message: `kept at ${replicas}: ${load}; a fallback never scales down`,
+    };
   }
   const { reading, stable } = best.read;
   const tolerance = { up: rules.toleranceUp, down: rules.toleranceDown };
@@ -202,7 +210,7 @@ function steady({ rules, replicas }: Question, best: Best | undefined, load: str
   const unknown = reading.missing + reading.notReady;
   const seen = (reading.value ?? 0) / reading.target;
   if (unknown > 0 && reading.counted > 0 && !withinTolerance(seen, tolerance)) {
-    const message = `steady: ${load}; too little is known of those for a change`;
+    const message = `steady: ${load}; too many tasks lack usable samples to scale`;
     return { reason: 'not-ready', message };
   }
   if (inside) {
@@ -222,18 +230,18 @@ function atLimit(question: Question, to: number, proposed: number, load: string)
   if (proposed > to) {
     return {
       reason: 'at-max',
-      message: `at the most of ${tasks(limits.max)}${by}: ${load} asks for ${proposed}`,
+      message: `at the maximum of ${tasks(limits.max)}${by}: ${load} calls for ${proposed}`,
     };
   }
   if (limits.min === 0) {
     const endMs = lastActive(question) + nsToMs(rules.cooldownToZeroNs);
     const until = dayAndClock(Math.max(nowMs, endMs), nowMs);
-    const message = `kept at 1 until ${until}, when the cooldown to none ends: ${load}`;
+    const message = `kept at 1 until ${until}, when the scale-to-zero cooldown ends: ${load}`;
     return { reason: 'cooling-down', message };
   }
   return {
     reason: 'at-min',
-    message: `at the least of ${tasks(limits.min)}${by}: ${load} asks for ${proposed}`,
+    message: `at the minimum of ${tasks(limits.min)}${by}: ${load} calls for ${proposed}`,
   };
 }
 

@@ -80,7 +80,7 @@ async function make(
   const name = backupName(id, forMs);
   const failed = (error: unknown) => {
     const message = messageOf(error).slice(0, MAX_ERROR);
-    if (!signal.aborted) log.warn('a backup failed', { name, error: message });
+    if (!signal.aborted) log.warn('failed to create backup', { name, error: message });
     return { failedAtMs: clock.now(), error: message };
   };
   try {
@@ -88,13 +88,13 @@ async function make(
     const words = passphraseOf(deps, schedule.passphraseSecret);
     const bytes = await files.put(name, fileOf(deps, words, signal), signal);
     const made = { doneUntilMs: forMs, requests, madeAtMs: clock.now(), name, bytes };
-    log.info('a backup is made', { name, bytes });
+    log.info('backup created', { name, bytes });
     try {
       const run = { clusterId: id, limits: schedule, writtenForMs: forMs, nowMs: clock.now() };
       const locked = await applyRetention(files, run, signal);
       if (locked.length > 0) log.info('expired backups are still locked', { count: locked.length });
     } catch (error) {
-      const message = `${name} is made, but older ones cannot be removed: ${messageOf(error)}`;
+      const message = `backup ${name} was created, but older backups cannot be removed: ${messageOf(error)}`;
       return () => ({ ...made, ...failed(new Error(message)) });
     }
     return () => ({ ...made, failedAtMs: 0, error: '' });
@@ -119,7 +119,7 @@ async function* messagesOf(deps: BackupDeps, signal: AbortSignal): AsyncGenerato
 
 function passphraseOf({ store }: BackupsDeps, name: string): string {
   const data = secretData(store, name);
-  if (data === undefined) throw new ShoalError('not-found', `there is no secret ${name}`);
+  if (data === undefined) throw new ShoalError('not-found', `secret ${name} not found`);
   return backupPassphrase(data);
 }
 

@@ -125,7 +125,7 @@ export class CertificateAuthority {
               : [removeAction('node', pooled.replaces)]),
           ];
     await this.#deps.writer.write(actions, signal);
-    this.#deps.log.info('a node has joined', { nodeId, role: roleName(role) });
+    this.#deps.log.info('node joined the cluster', { nodeId, role: roleName(role) });
     return this.#answer(nodeId, role, certificatePem, cluster, root);
   }
 
@@ -198,10 +198,12 @@ export class CertificateAuthority {
     const node = store.get('node', holder.nodeId);
     if (node === undefined) throw new NodeRemovedError(holder.nodeId);
     if (!this.#isLastOf(node, certificatePem)) {
-      throw unproven('it is not the last certificate of the node');
+      throw unproven('the certificate is not the latest one issued to the node');
     }
     const renewed = await this.renew(holder.nodeId, csrPem, signal);
-    this.#deps.log.info('a node is back by its former certificate', { nodeId: holder.nodeId });
+    this.#deps.log.info('node re-authenticated with its previous certificate', {
+      nodeId: holder.nodeId,
+    });
     return renewed;
   }
 
@@ -241,7 +243,10 @@ export class CertificateAuthority {
   #root(): { cluster: Cluster; root: RootCa } {
     const cluster = this.#deps.store.cluster();
     if (cluster?.rootCa === undefined) {
-      throw new ShoalError('unavailable', 'the cluster is not set up yet: try again in a moment');
+      throw new ShoalError(
+        'unavailable',
+        'the cluster is not initialized yet: try again in a moment',
+      );
     }
     return { cluster, root: cluster.rootCa };
   }
@@ -256,7 +261,7 @@ export class CertificateAuthority {
     if (rootDigest !== this.#deps.signer.rootDigest(root.certificatePem)) {
       throw new ShoalError(
         'permission-denied',
-        'invalid join token: it is a token of another cluster',
+        'invalid join token: the token belongs to another cluster',
       );
     }
     if (parsed.grant !== undefined) {
@@ -323,14 +328,14 @@ export class CertificateAuthority {
 function staleToken(command: string): ShoalError {
   return new ShoalError(
     'permission-denied',
-    `invalid join token: it is no longer valid; see \`${command}\` for the present one`,
+    `invalid join token: the token is no longer valid; run \`${command}\` to get the current one`,
   );
 }
 
 function unproven(why: string): ShoalError {
   return new ShoalError(
     'unauthenticated',
-    `the node cannot be let in again by its former certificate: ${why}; it has to join anew`,
+    `cannot re-authenticate the node with its previous certificate: ${why}; the node must rejoin the cluster`,
   );
 }
 

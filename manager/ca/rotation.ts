@@ -71,7 +71,7 @@ class RotationBody implements LoopBody {
     if (this.#settled?.nextPem !== nextPem) this.#settled = { nextPem, sinceMs: nowMs };
     const leftMs = this.#settled.sinceMs + SETTLE_MS - nowMs;
     if (leftMs > 0) return { units: [], wakeInMs: leftMs };
-    log.info('the old root certificate is dropped');
+    log.info('root rotation complete: removing the old root certificate');
     const next: Cluster = { ...cluster.cluster, rootCa: finishRotation(rootCa, clock.now()) };
     return { units: [[updateAction('cluster', next)]] };
   }

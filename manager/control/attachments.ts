@@ -49,7 +49,10 @@ export async function createAttachment(
   const known = store.get('task', request.id);
   if (known !== undefined) {
     if (!isAttachment(known) || known.nodeId !== nodeId) {
-      throw new ShoalError('permission-denied', `${request.id} is not an attachment of this node`);
+      throw new ShoalError(
+        'permission-denied',
+        `${request.id} is not a network attachment of this node`,
+      );
     }
     const [had, has] = [known.spec?.networks, task.spec?.networks];
     if (sameValue(had, has)) return;
@@ -62,7 +65,7 @@ export async function createAttachment(
   if (own.length >= MAX_ATTACHMENTS) {
     throw new ShoalError(
       'resource-exhausted',
-      `this node has ${own.length} containers on networks of the cluster: it can have no more`,
+      `this node has reached the limit of ${own.length} container attachments to swarm networks`,
     );
   }
   const former = own.filter(
@@ -93,7 +96,10 @@ export async function attachmentReady(
   }
   if (task !== undefined) await removeAttachments({ store, writer }, task.nodeId, [id], signal);
   throw task === undefined
-    ? new ShoalError('unavailable', 'the attachment went while it was made: try again')
+    ? new ShoalError(
+        'unavailable',
+        'the network attachment was removed while it was being created: try again',
+      )
     : precondition(task.status?.err ?? '');
 }
 
@@ -145,12 +151,14 @@ function settled(
 }
 
 function checkRequest({ id, containerId, containerName, aliases }: AttachNetworkRequest): void {
-  if (!isId(id)) throw invalid(`id ${JSON.stringify(id)} is not an id`);
-  if (!/^[0-9a-f]{64}$/.test(containerId)) throw invalid('container_id: 64 hex digits are needed');
+  if (!isId(id)) throw invalid(`invalid attachment ID ${JSON.stringify(id)}`);
+  if (!/^[0-9a-f]{64}$/.test(containerId))
+    throw invalid('container_id: must be 64 hexadecimal digits');
   const names = [containerName, ...aliases];
-  if (names.length > MAX_ALIASES) throw invalid(`a container has at most ${MAX_ALIASES} aliases`);
+  if (names.length > MAX_ALIASES)
+    throw invalid(`a container can have at most ${MAX_ALIASES} aliases`);
   if (names.some((name) => name === '' || name.length > MAX_NAME_LENGTH)) {
-    throw invalid(`names and aliases have 1 to ${MAX_NAME_LENGTH} characters`);
+    throw invalid(`container names and aliases must be 1 to ${MAX_NAME_LENGTH} characters long`);
   }
 }
 
@@ -163,7 +171,7 @@ function attachable(view: ReadView, reference: string): Network {
   if (network.spec?.attachable && isNodeLocal(network.spec)) {
     throw new ShoalError(
       'failed-precondition',
-      `the ${network.spec.driver} network ${network.spec.name} is for services only: for containers create one without --scope swarm`,
+      `the ${network.spec.driver} network ${network.spec.name} is for services only: to attach containers, create a network without --scope swarm`,
     );
   }
   if (network.spec?.attachable && !network.spec.ingress) return network;

@@ -30,7 +30,7 @@ export function backupStatusOf(
       backupSchedule.target === '' &&
       backupSchedule.requests !== before?.backupSchedule?.requests
     ) {
-      throw invalid('backups: none are set up: use shoal backup schedule');
+      throw invalid('backups: no backup target is configured: use shoal backup schedule');
     }
     return backupStatus;
   }
@@ -45,7 +45,7 @@ function check(schedule: BackupSchedule, store: Pick<ReadView, 'byName'>): void 
     const cron = parseCron(schedule.schedule);
     if (cron === undefined || nextTime({ cron, timezone: '' }, 0) === undefined) {
       throw invalid(
-        `backups: "${schedule.schedule}" is not a schedule: use five fields as cron has them, for example "0 3 * * *", or @daily`,
+        `backups: "${schedule.schedule}" is not a valid schedule: use a five-field cron expression, for example "0 3 * * *", or @daily`,
       );
     }
   }
@@ -54,16 +54,16 @@ function check(schedule: BackupSchedule, store: Pick<ReadView, 'byName'>): void 
       `backups: "${schedule.timeZone}" is not a time zone: use an IANA name, for example Europe/Berlin`,
     );
   }
-  if (schedule.keepForMs < 0) throw invalid('backups: an age cannot be negative');
+  if (schedule.keepForMs < 0) throw invalid('backups: the retention period cannot be negative');
   const secret = (name: string, what: string): Uint8Array => {
-    if (name === '') throw invalid(`backups: name a secret of the cluster with ${what}`);
+    if (name === '') throw invalid(`backups: specify the secret that contains ${what}`);
     const found = secretData(store, name);
     if (found === undefined) throw notFound('secret', name);
     return found;
   };
   backupPassphrase(secret(schedule.passphraseSecret, 'the passphrase'));
   if (target.kind === 's3') {
-    const credentials = secret(schedule.credentialsSecret, "the store's credentials");
+    const credentials = secret(schedule.credentialsSecret, 'the S3 credentials');
     checkS3Keys(credentials, schedule.credentialsProfile);
   }
   if (schedule.caSecret !== '') secret(schedule.caSecret, 'root certificates');

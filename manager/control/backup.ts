@@ -24,7 +24,7 @@ export async function* backup(
   await consensus.readBarrier(signal);
   const cluster = store.cluster();
   if (cluster?.rootCa === undefined) {
-    throw new ShoalError('unavailable', 'the cluster is not set up yet: try again');
+    throw new ShoalError('unavailable', 'the cluster is not initialized yet: try again');
   }
   const { certificatePem, keyPem } = cluster.rootCa;
   const header = {

@@ -98,7 +98,7 @@ function withNewSecrets(root: RootCa, request: UpdateClusterRequest, random: Ran
 function requireCluster(view: ReadView): Cluster {
   const cluster = view.cluster();
   if (cluster === undefined) {
-    throw new ShoalError('unavailable', 'the cluster is not set up yet: try again');
+    throw new ShoalError('unavailable', 'the cluster is not initialized yet: try again');
   }
   return cluster;
 }

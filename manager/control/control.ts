@@ -143,7 +143,7 @@ export class Control {
 
   async #create({ object }: CreateRequest, signal?: AbortSignal): Promise<StoreObject> {
     const kind = object?.kind;
-    if (kind === undefined) throw invalid('the object to create is missing');
+    if (kind === undefined) throw invalid('the request has no object to create');
     switch (kind.$case) {
       case 'service': {
         const spec = required(kind.value.spec, 'service');
@@ -185,7 +185,7 @@ export class Control {
   ): Promise<StoreObject> {
     const kind = request.object?.kind;
     const { id, version, rollback, registryAuthFrom, removeAutoscale = false } = request;
-    if (kind === undefined) throw invalid('the object to update is missing');
+    if (kind === undefined) throw invalid('the request has no object to update');
     switch (kind.$case) {
       case 'service': {
         if (request.serviceAction !== undefined) {
@@ -212,9 +212,9 @@ export class Control {
         return this.#answer(kind.$case, updated);
       }
       case 'network':
-        throw unimplemented('networks cannot be changed: remove the network and create it anew');
+        throw unimplemented('networks cannot be updated: remove the network and create it again');
       default:
-        throw invalid(`a ${kind.$case} cannot be updated by a client this way`);
+        throw invalid(`a ${kind.$case} cannot be updated through this API`);
     }
   }
 
@@ -365,7 +365,8 @@ export class Control {
     const { store, consensus } = this.#deps;
     // The index can come from another manager that is ahead of this replica.
     if (from > store.index) await consensus.readBarrier(signal);
-    if (from > store.index) throw invalid(`after_index: ${from} lies in the future`);
+    if (from > store.index)
+      throw invalid(`after_index: ${from} is ahead of the current store index`);
     yield* this.#events(store.watch({ from, signal }), wanted);
   }
 
@@ -418,6 +419,6 @@ function isWanted(change: Change, wanted: ReadonlySet<string>): boolean {
 }
 
 function required<T>(spec: T | undefined, kind: string): T {
-  if (spec === undefined) throw invalid(`the spec of the ${kind} is missing`);
+  if (spec === undefined) throw invalid(`the ${kind} spec is missing`);
   return spec;
 }

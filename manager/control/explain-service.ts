@@ -63,11 +63,11 @@ function explainRebalancing(view: RebalanceView, service: Service): string {
   const policy = rebalancePolicyOf(service.spec?.labels ?? {});
   if (policy === undefined) return '';
   const verdict = judge(view, service, policy);
-  if (verdict.kind === 'held') return `no task moves by itself now: ${verdict.reason}`;
+  if (verdict.kind === 'held') return `automatic rebalancing is on hold: ${verdict.reason}`;
   const { length } = verdict.moves;
-  if (length === 0) return 'it is as even as the room on the nodes allows';
+  if (length === 0) return 'tasks are as evenly spread as node capacity allows';
   const after = service.spec?.labels[REBALANCE_AFTER_LABEL];
-  return `${length} ${length === 1 ? 'task moves' : 'tasks move'} once nodes and tasks are quiet for ${after}`;
+  return `${length} ${length === 1 ? 'task' : 'tasks'} will move once nodes and tasks have been stable for ${after}`;
 }
 
 function explainTasks(
@@ -83,7 +83,7 @@ function explainTasks(
     if (stateOf(task) < TaskState.ASSIGNED) return err || service.allocationError || message;
     const awaited = task.serviceLabels[PARTITION_LABEL];
     if (awaited !== undefined && store.get('node', task.nodeId)?.status?.state === NodeState.DOWN) {
-      return `its host is down: ${PARTITION_LABEL} ${awaited} says when another one takes its place`;
+      return `the node is down: ${PARTITION_LABEL} ${awaited} determines when the task is replaced`;
     }
     // Tasks with the same spec version on the same node have the same explanation.
     const key = `${task.specVersion}/${task.nodeId}`;

@@ -96,7 +96,7 @@ function checkFileSpec(kind: FileKind, spec: FileSpec): void {
       throw invalid(
         `secret driver ${JSON.stringify(spec.driver.name)} is not valid: use the name of a plugin's socket, such as vault for /run/docker/plugins/vault.sock`,
       );
-    if (spec.data.length > 0) throw invalid('a secret has data or a driver, not both');
+    if (spec.data.length > 0) throw invalid('a secret cannot have both data and a driver');
   } else if (spec.data.length === 0 || spec.data.length >= max) {
     throw invalid(`${kind} data must be larger than 0 and less than ${max} bytes`);
   }

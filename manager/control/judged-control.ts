@@ -162,7 +162,7 @@ export class JudgedControl {
       const serviceName = task.name.slice(0, task.name.lastIndexOf('.'));
       const service = this.#deps.store.byName('service', serviceName);
       const isSeen = service !== undefined && sees(toStoreObject('service', service));
-      return isSeen ? task : { ...task, name: 'a task of others' };
+      return isSeen ? task : { ...task, name: 'a task outside your scope' };
     });
     return { ...planned, displaced };
   }

@@ -185,10 +185,12 @@ function checkFilters(kind: Kind, request: ListRequest): void {
   for (const [filter, kinds] of Object.entries(only)) {
     const given = request[filter as keyof typeof only].length > 0;
     if (given && !(kinds as readonly string[]).includes(kind)) {
-      throw invalid(`invalid filter '${filter}': it is for ${kinds.join(', ')}, not for ${kind}`);
+      throw invalid(
+        `invalid filter '${filter}': it applies to ${kinds.join(', ')}, not to ${kind}`,
+      );
     }
   }
   if (request.upToDate && kind !== 'task') {
-    throw invalid(`invalid filter 'upToDate': it is for task, not for ${kind}`);
+    throw invalid(`invalid filter 'upToDate': it applies to task, not to ${kind}`);
   }
 }

@@ -54,7 +54,7 @@ function backupMetrics(view: ReadView): Metric[] {
     gauge('shoal_backup_failed', 'Whether the last backup failed: 1 or 0.', Number(error !== '')),
     gauge(
       'shoal_backup_last_made_timestamp_seconds',
-      'When the last scheduled backup was made; 0: none was.',
+      'Time of the last successful scheduled backup, or 0 if there is none.',
       madeAtMs / 1000,
     ),
   ];
@@ -65,32 +65,40 @@ function raftMetrics(status: ConsensusStatus, nowMs: number): Metric[] {
   const voters = members.filter(({ learner }) => !learner);
   const silentMs = isLeader ? 0 : Math.max(0, nowMs - status.leaderHeardAtMs);
   return [
-    gauge('swarm_manager_leader', 'Whether this manager leads: 1 or 0.', Number(isLeader)),
+    gauge(
+      'swarm_manager_leader',
+      'Whether this manager is the Raft leader: 1 or 0.',
+      Number(isLeader),
+    ),
     gauge(
       'shoal_raft_has_leader',
-      'Whether this manager knows a leader: 1 or 0. Without one nothing can be changed.',
+      'Whether this manager has a Raft leader: 1 or 0. The cluster state cannot change without one.',
       Number(status.leaderRaftId !== undefined),
     ),
-    gauge('shoal_raft_term', 'Term of consensus; each election begins a new one.', status.term),
-    gauge('shoal_raft_commit_index', 'Last entry known to be committed.', status.commitIndex),
+    gauge('shoal_raft_term', 'Current Raft term. Each election starts a new term.', status.term),
+    gauge(
+      'shoal_raft_commit_index',
+      'Index of the last Raft entry known to be committed.',
+      status.commitIndex,
+    ),
     gauge(
       'shoal_raft_applied_index',
-      'Last entry in the store of this manager.',
+      "Index of the last Raft entry applied to this manager's store.",
       status.appliedIndex,
     ),
-    gauge('shoal_raft_members', 'Managers that vote.', voters.length),
+    gauge('shoal_raft_members', 'Number of voting managers.', voters.length),
     ...(isLeader
       ? [
           gauge(
             'shoal_raft_members_reachable',
-            'Managers that vote and answer the leader; only the leader has this.',
+            'Number of voting managers that the leader can reach. Reported only by the leader.',
             voters.filter(({ active }) => active).length,
           ),
         ]
       : []),
     gauge(
       'shoal_raft_leader_silent_seconds',
-      'Time since this manager heard of its leader.',
+      "Time since this manager's last contact with the leader.",
       silentMs / 1000,
     ),
   ];
@@ -110,7 +118,7 @@ function clusterMetrics(view: ReadView, nowMs: number): Metric[] {
   return [
     gauge(
       'swarm_manager_nodes',
-      'Nodes by state.',
+      'Number of nodes by state.',
       NODE_STATES.map(([word, state]) => [{ state: word }, inState(state)] as const),
     ),
     gauge(
@@ -132,12 +140,12 @@ function clusterMetrics(view: ReadView, nowMs: number): Metric[] {
     ),
     gauge(
       'swarm_manager_tasks_total',
-      'Tasks by state.',
+      'Number of tasks by state.',
       [...tasks].map(([state, count]) => [{ state: taskStateName(state) }, count] as const),
     ),
     gauge(
       'shoal_task_longest_pending_seconds',
-      'How long the task waits that has waited for a node the longest.',
+      'Time that the oldest pending task has been waiting for a node.',
       (nowMs - waitingSinceMs) / 1000,
     ),
     ...TABLES.filter((table) => table !== 'node' && table !== 'task').map((table) =>
@@ -159,14 +167,14 @@ function serviceMetrics(view: ReadView): Metric[] {
   return [
     gauge(
       'shoal_service_tasks_desired',
-      'Tasks that a service shall have.',
+      'Desired number of tasks of a service.',
       services.map(
         ({ labels, mode, counts }) => [{ ...labels, mode }, counts.desiredTasks] as const,
       ),
     ),
     gauge(
       'shoal_service_tasks_running',
-      'Tasks of a service that run, on nodes that are up.',
+      'Number of running tasks of a service on nodes that are up.',
       services.map(
         ({ labels, mode, counts }) => [{ ...labels, mode }, counts.runningTasks] as const,
       ),
@@ -183,22 +191,22 @@ function hostPoolMetrics(view: ReadView): Metric[] {
   return [
     gauge(
       'shoal_pool_hosts',
-      'Hosts that the host program was asked for, by state.',
+      'Number of hosts in the host pool by state.',
       POOL_HOST_STATES.map((state) => [{ state }, inState(state)] as const),
     ),
     gauge(
       'shoal_pool_hosts_max',
-      'Hosts that the host program may be asked for.',
+      'Maximum number of hosts in the host pool.',
       cluster?.spec?.hostPool?.max ?? 0,
     ),
     gauge(
       'shoal_pool_hosts_failing',
-      'Hosts whose last call of the host program failed.',
+      'Number of hosts for which the last host-program call failed.',
       pool.hosts.filter(({ failures }) => failures > 0).length,
     ),
     counter(
       'shoal_pool_hosts_given_up_total',
-      'Hosts that never joined, since the cluster began.',
+      'Total number of provisioned hosts that never joined the cluster.',
       pool.givenUp,
     ),
   ];
@@ -217,12 +225,12 @@ export function autoscaleMetrics(scaled: readonly ServiceAutoscaling[]): Metric[
   return [
     gauge(
       'shoal_autoscale_tasks',
-      'Tasks that the autoscaler gives a service.',
+      'Number of replicas that the autoscaler has chosen for a service.',
       asked.map(({ labels, tasks }) => [labels, tasks] as const),
     ),
     gauge(
       'shoal_autoscale_ratio',
-      'A metric of a service by its target: above 1 it asks for more tasks. Absent while it cannot be read.',
+      "Ratio of a service's metric to its target. A value above 1 calls for more replicas. Absent while the metric cannot be read.",
       readings.flatMap(({ labels, reading }) =>
         reading.ratio === undefined ? [] : [[labels, reading.ratio] as const],
       ),

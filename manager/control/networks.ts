@@ -80,7 +80,7 @@ function checkVxlan(view: ReadView, { driverOptions }: NetworkSpec): void {
   if (asked === undefined) return;
   for (const { vni, spec } of view.all('network')) {
     if (vni !== asked && askedVxlan(spec?.driverOptions) !== asked) continue;
-    throw precondition(`VXLAN network number ${asked} is in use by network ${spec?.name}`);
+    throw precondition(`VXLAN ID ${asked} is in use by network ${spec?.name}`);
   }
 }
 

@@ -133,7 +133,7 @@ function checkDemotion(view: ReadView, node: Node, status: ConsensusStatus): voi
   const quorum = Math.floor(left.length / 2) + 1;
   if (alive < quorum) {
     throw precondition(
-      `can't remove member from the raft: this would result in a loss of quorum (${alive} of the ${left.length} managers left are reachable, ${quorum} are needed)`,
+      `can't remove member from the raft: this would result in a loss of quorum (${alive} of the ${left.length} remaining managers are reachable, ${quorum} are needed)`,
     );
   }
 }

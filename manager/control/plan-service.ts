@@ -64,11 +64,11 @@ export async function planService(
   };
   const object = change?.value.object?.kind;
   if (change === undefined || object?.$case !== 'service') {
-    throw invalid('a plan needs the spec of a service');
+    throw invalid('a service spec is required to compute a plan');
   }
   const { spec } = object.value;
   if (change.$case === 'create') {
-    if (spec === undefined) throw invalid('the spec of the service is missing');
+    if (spec === undefined) throw invalid('the service spec is missing');
     await createService({ ...deps, writer }, spec, signal);
   } else {
     const { id, version, rollback, registryAuthFrom, removeAutoscale = false } = change.value;

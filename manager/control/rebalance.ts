@@ -27,7 +27,9 @@ export async function rebalance(
     throw invalid(`budget ${budget} is not valid: use a number of tasks from 1 to ${MOST_MOVES}`);
   }
   if (['updating', 'rollback_started'].includes(service.updateStatus?.state ?? '')) {
-    throw precondition(`service ${name} is being updated: wait for the end of it, or pause it`);
+    throw precondition(
+      `service ${name} is being updated: wait for the update to finish, or pause it`,
+    );
   }
   const nowMs = clock.now();
   const cluster = new Mirror();

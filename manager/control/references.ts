@@ -44,7 +44,7 @@ function resolveNetworks(
   return wanted.map((attachment) => {
     const target = networkId(view, attachment.target);
     if (seen.has(target)) {
-      throw invalid(`TaskSpec: network ${attachment.target} is given twice`);
+      throw invalid(`TaskSpec: network ${attachment.target} is specified more than once`);
     }
     seen.add(target);
     for (const alias of attachment.aliases) {
@@ -117,7 +117,7 @@ function findFile(
   if (found === undefined || (name !== '' && name !== actual)) {
     const isReplaced = found === undefined && view.byName(kind, name) !== undefined;
     const hint = isReplaced
-      ? ': it was rotated or created anew, and its earlier content is gone'
+      ? ': it was rotated or recreated, and its previous content no longer exists'
       : '';
     throw invalid(`${kind} not found: ${name || id}${hint}`);
   }
@@ -174,7 +174,7 @@ function checkTargets<R extends { file?: FileTarget | undefined }>(
 function checkSourceSecrets(view: ReadView, spec: ServiceSpec): void {
   for (const [secret, metric] of sourceSecrets(spec)) {
     if (secretData(view, secret) !== undefined) continue;
-    throw invalid(`Autoscale: secret not found: ${secret}, which metric ${metric} is read with`);
+    throw invalid(`Autoscale: secret not found: ${secret} (used by metric ${metric})`);
   }
 }
 

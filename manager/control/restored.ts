@@ -19,7 +19,7 @@ export function restoredObjects(
   const actions: StoreAction[] = [];
   for (const { managerStatus: _, ...node } of view.all('node')) {
     const { spec, status } = node;
-    const message = 'not heard since the cluster was restored from a backup';
+    const message = 'no heartbeat since the cluster was restored from a backup';
     actions.push(
       updateAction('node', {
         ...node,

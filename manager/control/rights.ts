@@ -70,7 +70,7 @@ export function checkCall(caller: Caller, path: JudgedPath): void {
     checkRight(caller, rule.action, nameless(rule.kind));
     return;
   }
-  throw new ShoalError('permission-denied', `${path} is for the hosts of the cluster themselves`);
+  throw new ShoalError('permission-denied', `${path} can only be called by cluster nodes`);
 }
 
 /** Throws ShoalError `permission-denied`, naming the missing permission, unless the caller can perform the action. */

@@ -33,7 +33,7 @@ function changedStatus(service: Service, action: Action, nowMs: number): UpdateS
   const isRollback = status?.state.startsWith('rollback') ?? false;
   if (action === 'pause') {
     if (status?.state !== 'updating' && status?.state !== 'rollback_started') {
-      throw precondition(`service ${name} has no update under way that could be paused`);
+      throw precondition(`service ${name} has no update in progress to pause`);
     }
     const message = `${isRollback ? 'rollback' : 'update'} paused by request: use "shoal service resume ${name}"`;
     return {
@@ -49,12 +49,12 @@ function changedStatus(service: Service, action: Action, nowMs: number): UpdateS
   const isCanary = status.heldBy === 'canary';
   if (action === 'promote' && !isCanary) {
     throw precondition(
-      `the update of ${name} does not wait for this: use "shoal service resume ${name}"`,
+      `the update of ${name} is not awaiting canary promotion: use "shoal service resume ${name}"`,
     );
   }
   if (action === 'resume' && isCanary) {
     throw precondition(
-      `the update of ${name} waits after its first tasks: use "shoal service promote ${name}", or "shoal service abort ${name}"`,
+      `the update of ${name} is paused after its canary tasks: use "shoal service promote ${name}", or "shoal service abort ${name}"`,
     );
   }
   return {

@@ -29,14 +29,14 @@ export function checkRoomForUpdate(
   if (spec.mode?.$case === 'global') {
     if (!limit.isPort) return; // The per-node replica limit does not apply to global services.
     throw precondition(
-      `start-first cannot update ${spec.name}: its new task would need ${limit.why} while the old one has it: ${advice}`,
+      `cannot update ${spec.name} with start-first: the new task would need ${limit.why} while the old task still uses it: ${advice}`,
     );
   }
   const replicas = replicasOf(spec) ?? 0;
   const nodes = nodesFor(view, spec);
   if (replicas + 1 <= nodes * limit.perNode) return;
   throw precondition(
-    `start-first cannot update ${spec.name}: it needs room for one task more than its ${replicas}, and ${limit.why} allows ${limit.perNode} on each of ${nodes} nodes: ${advice}, or fewer replicas`,
+    `cannot update ${spec.name} with start-first: the update needs one task in addition to the ${replicas} replicas, but ${limit.why} allows only ${limit.perNode} on each of ${nodes} nodes: ${advice}, or fewer replicas`,
   );
 }
 
@@ -47,7 +47,7 @@ function limitOf(spec: ServiceSpec): Limit | undefined {
     ({ publishMode, publishedPort }) => publishMode === 'host' && publishedPort !== 0,
   );
   if (port !== undefined) {
-    return { perNode: 1, why: `port ${port.publishedPort} of the host`, isPort: true };
+    return { perNode: 1, why: `host port ${port.publishedPort}`, isPort: true };
   }
   const perNode = spec.task?.placement?.maxReplicasPerNode ?? 0;
   return perNode > 0 ? { perNode, why: 'replicas-max-per-node', isPort: false } : undefined;

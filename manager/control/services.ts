@@ -88,7 +88,7 @@ export async function updateService(
   if (wanted === undefined) {
     throw options.rollback
       ? precondition(`service ${reference} does not have a previous spec`)
-      : invalid('the new spec of the service is missing');
+      : invalid('the new service spec is missing');
   }
   const kept = withAutoscale(withRegistryAuth(wanted, stored, options), stored, options);
   const judged = judge(store, kept, stored.id);
@@ -255,7 +255,7 @@ function updatedCron(
   if (!isForced) return updated;
   if (isBlocked(updated)) {
     throw precondition(
-      `the last run of ${spec.name} is not over: wait for it, or set cron.concurrency to replace or allow`,
+      `the previous run of ${spec.name} has not finished: wait for it, or set cron.concurrency to replace or allow`,
     );
   }
   return withNextRun(updated, updated.cron.followedUntilMs, nowMs);

@@ -39,7 +39,7 @@ export async function nextSigning(
     (next !== undefined || before.externalCas.length > 0)
   ) {
     throw invalid(
-      'a CA certificate needs its key or a server that has it: use --ca-key or --external-ca',
+      'a CA certificate requires its private key or an external CA: use --ca-key or --external-ca',
     );
   }
   const rootCa = isSame
@@ -65,7 +65,7 @@ function nextRoot(
 ): SigningRoot | undefined {
   const { rootCertificatePem: certificatePem, rootKeyPem: keyPem } = request;
   if (certificatePem === '' && keyPem !== '')
-    throw invalid('a CA key needs its certificate: use --ca-cert');
+    throw invalid('a CA key requires its certificate: use --ca-cert');
   if (certificatePem === '')
     return spec.forceRotate === before.forceRotate ? undefined : roots.create(clock.now());
   // Skip the expiry check for the current signing root, because supplying its key may be the only way to rotate away
@@ -85,7 +85,7 @@ async function crossSigned(
 ): Promise<string> {
   if (root.rotation !== undefined) {
     throw precondition(
-      'the root certificate is being rotated already: wait for its end, or remove the nodes that `docker node ls` shows as ready and in need of rotation',
+      'a root certificate rotation is already in progress: wait for it to finish, or remove the nodes whose TLS status in `docker node ls` is "Needs Rotation"',
     );
   }
   if (root.keyPem !== '') return deps.roots.crossSign(next.certificatePem, root, deps.clock.now());
@@ -99,7 +99,7 @@ function ofRoot(server: ExternalCa, certificatePem: string): ExternalCa {
   if (server.certificatePem === '' || isSamePem(server.certificatePem, certificatePem))
     return { ...server, certificatePem };
   throw invalid(
-    `external CA ${server.url} is not for the root that signs: use "docker swarm ca --rotate --ca-cert FILE --external-ca ..."`,
+    `external CA ${server.url} does not match the current root certificate: use "docker swarm ca --rotate --ca-cert FILE --external-ca ..."`,
   );
 }
 

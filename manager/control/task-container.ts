@@ -52,7 +52,7 @@ export async function findTaskContainer(
   const find = async () => {
     checkRight(caller, 'use', nameless('host'));
     if (task !== undefined) return placeOf(store, task);
-    throw new ShoalError('not-found', `no task has the container ${container}`);
+    throw new ShoalError('not-found', `no task found for container ${container}`);
   };
   if (task === undefined || action === '') return find();
   const subject = {

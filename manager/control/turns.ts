@@ -36,7 +36,7 @@ export class Turns {
     if (this.#waiting.length >= this.#maxWaiting) {
       throw new ShoalError(
         'resource-exhausted',
-        `${this.#waiting.length} changes wait for their turn already: try again later`,
+        `too many pending changes (${this.#waiting.length}): try again later`,
       );
     }
     await new Promise<void>((start) => {

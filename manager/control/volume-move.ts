@@ -70,13 +70,18 @@ async function tryStep(
   if (step === 'release' && !isSame) return service.id;
   if (step === 'hold') checkHold(service, move);
   else if (!isSame) {
-    throw precondition(`tasks of ${name} wait for volume ${move.volume} no longer: begin anew`);
+    throw precondition(
+      `the hold on service ${name} for moving volume ${move.volume} has expired: start the move again`,
+    );
   }
   const volumeMove = step === 'hold' || step === 'renew' ? move : undefined;
   const tasks = [...store.tasksOfService(service.id)];
   // A replacement that is created after this step would start on the old node.
   if (step === 'place' && tasks.some((task) => hasNoSuccessor(task, tasks, move))) {
-    throw new ShoalError('out-of-sequence', `tasks of ${name} have yet to get successors`);
+    throw new ShoalError(
+      'out-of-sequence',
+      `replacement tasks for service ${name} have not been created yet`,
+    );
   }
   const changed =
     step === 'hold'
@@ -98,23 +103,32 @@ function isSameMove(a: VolumeMove, b: VolumeMove): boolean {
 /** Throws unless the service's tasks can be stopped and restarted on another node with this volume. */
 function checkHold({ spec, volumeMove }: Service, { volume }: VolumeMove): void {
   const name = spec?.name ?? '';
-  const refuse = (why: string) => precondition(`volume ${volume} cannot move with ${name}: ${why}`);
+  const refuse = (why: string) =>
+    precondition(`cannot move volume ${volume} of service ${name}: ${why}`);
   if (volumeMove !== undefined) {
-    throw refuse(`volume ${volumeMove.volume} of it is being moved: wait a minute after its end`);
+    throw refuse(
+      `volume ${volumeMove.volume} is already being moved: try again one minute after that move ends`,
+    );
   }
   if (spec?.mode?.$case !== 'replicated') {
-    throw refuse('only tasks of replicated services change their node: remove the service first');
+    throw refuse(
+      'only tasks of replicated services can move to another node: remove the service first',
+    );
   }
   if (spec.task?.restart?.condition === 'none') {
-    throw refuse('its tasks are not started again (--restart-condition none): scale it to 0 first');
+    throw refuse(
+      'tasks are not restarted (--restart-condition none): scale the service to 0 first',
+    );
   }
   if (placementOf(spec.labels)?.volume === 'ignore') {
-    throw refuse('its label shoal.place-volume lets tasks start without their volumes: remove it');
+    throw refuse(
+      'the label shoal.place-volume lets tasks start without their volumes: remove the label',
+    );
   }
   const others = localVolumes(spec.task).filter((other) => other !== volume);
   if (others.length > 0) {
     throw refuse(
-      `its tasks also use ${others.join(', ')} on the same node: scale it to 0, move each volume, and bind it to the new node by a constraint`,
+      `the tasks also use ${others.join(', ')} on the same node: scale the service to 0, move each volume, and pin the service to the new node with a constraint`,
     );
   }
 }

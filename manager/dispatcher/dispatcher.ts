@@ -197,7 +197,9 @@ export class Dispatcher {
       ]);
     } finally {
       this.#unsubscribe();
-      this.#closeAll(new ShoalError('unavailable', 'this manager stops: use another one'));
+      this.#closeAll(
+        new ShoalError('unavailable', 'this manager is shutting down: use another manager'),
+      );
     }
   }
 
@@ -245,7 +247,9 @@ export class Dispatcher {
   async #read(session: DispatcherSession, requests: AsyncIterable<AgentMessage>): Promise<void> {
     const clock = ownTime(this.#deps.clock);
     const late = clock.after(HELLO_WITHIN_MS, () =>
-      session.close(new ShoalError('deadline-exceeded', 'no hello came in time')),
+      session.close(
+        new ShoalError('deadline-exceeded', "timed out waiting for the agent's hello message"),
+      ),
     );
     try {
       for await (const { message } of requests) {
@@ -266,7 +270,9 @@ export class Dispatcher {
 
   #received(session: DispatcherSession, message: NonNullable<AgentMessage['message']>): void {
     if (session.hello === undefined && message.$case !== 'hello') {
-      session.close(new ShoalError('failed-precondition', 'a session begins with a hello'));
+      session.close(
+        new ShoalError('failed-precondition', 'the first message of a session must be a hello'),
+      );
       return;
     }
     switch (message.$case) {
@@ -316,7 +322,9 @@ export class Dispatcher {
         break;
       } catch (error) {
         if (signal.aborted) return;
-        this.#deps.log.debug('the replica is not current yet', { error: messageOf(error) });
+        this.#deps.log.debug('failed to catch up with the leader, retrying', {
+          error: messageOf(error),
+        });
         await sleep(clock, BARRIER_RETRY_MS, signal).catch(() => undefined);
       }
     }
@@ -357,14 +365,14 @@ export class Dispatcher {
       const leaseMs = this.#leaderSeenMs + LEADER_LEASE_MS - clock.monotonicMs();
       await sleep(clock, Math.max(SUPERVISE_MS, leaseMs + 1), signal).catch(() => undefined);
       if (!this.#hasLeader() && this.#sessions.size > 0) {
-        log.warn('no leader: sessions are closed', { sessions: this.#sessions.size });
+        log.warn('no leader: closing agent sessions', { sessions: this.#sessions.size });
         this.#closeAll(leaderless());
       }
       const silentMaxMs =
         ABANDONED_WINDOWS * MISSED_HEARTBEATS * Math.max(1_000, this.#facts.heartbeatPeriodMs);
       for (const session of this.#sessions.values()) {
         if (clock.monotonicMs() - session.lastHeardMs < silentMaxMs) continue;
-        session.close(new ShoalError('deadline-exceeded', 'no heartbeat came'));
+        session.close(new ShoalError('deadline-exceeded', 'timed out waiting for a heartbeat'));
         this.#ended(session);
       }
     }
@@ -398,6 +406,6 @@ function isDown(node: Node | undefined): boolean {
 function leaderless(): ShoalError {
   return new ShoalError(
     'unavailable',
-    'this manager has lost the leader of the cluster: use another manager',
+    'this manager has lost contact with the cluster leader: use another manager',
   );
 }

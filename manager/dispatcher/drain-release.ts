@@ -118,12 +118,17 @@ export class DrainRelease {
         const nodes = (lagging.length > 0 ? lagging.map((node) => this.#describe(node)) : behind) // An older leader only sets `behind`.
           .join(', ');
         if (nodes !== '') {
-          log.warn('tasks stop though some hosts may still send them connections', { nodes });
+          log.warn('stopping tasks although some nodes may still route connections to them', {
+            nodes,
+          });
         }
         return;
       }
       const nodes = awaited.map((node) => this.#describe(node)).join(', ');
-      if (!isLong) log.warn('tasks wait to stop: hosts still send them connections', { nodes });
+      if (!isLong)
+        log.warn('delaying task shutdown: some nodes still route connections to the tasks', {
+          nodes,
+        });
       isLong = true;
       for (const { taskId, nodeId } of drains) {
         if (this.#drains.explain(taskId, nodes)) this.#deps.changed(nodeId, taskId);
@@ -143,7 +148,9 @@ export class DrainRelease {
       try {
         return await awaitApplied(request, signal);
       } catch (error) {
-        log.debug('the leader does not say who is up to date', { error: messageOf(error) });
+        log.debug('failed to ask the leader which nodes have applied the update', {
+          error: messageOf(error),
+        });
         await sleep(clock, RETRY_MS, signal).catch(() => undefined);
       }
     }

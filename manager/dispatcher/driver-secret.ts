@@ -50,7 +50,7 @@ export async function driverSecret(
   ) {
     throw new ShoalError(
       'permission-denied',
-      `task ${taskId} does not run on node ${nodeId} with secret ${secretId} of a driver`,
+      `task ${taskId} is not running on node ${nodeId} or does not use the driver-backed secret ${secretId}`,
     );
   }
   try {
@@ -78,7 +78,9 @@ async function ask(call: PluginCall, plugin: string, request: JsonFields): Promi
   const value = Buffer.from(text, 'base64');
   if (value.toString('base64') !== text) throw refused('returned a value that is not base64');
   if (value.length === 0 || value.length >= MAX_DATA_BYTES.secret) {
-    throw refused(`returned ${value.length} bytes: a secret has 1 to ${MAX_DATA_BYTES.secret - 1}`);
+    throw refused(
+      `returned ${value.length} bytes: a secret must be 1 to ${MAX_DATA_BYTES.secret - 1} bytes long`,
+    );
   }
   return { value, doNotReuse: answer.DoNotReuse === true };
 }

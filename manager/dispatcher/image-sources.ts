@@ -26,7 +26,7 @@ export function imageSources(
 ): FoundSources {
   const task = view.get('task', taskId);
   if (task?.nodeId !== nodeId || !isHeld(task) || !isWanted(task.desiredState)) {
-    throw new ShoalError('permission-denied', `task ${taskId} does not run on node ${nodeId}`);
+    throw new ShoalError('permission-denied', `task ${taskId} is not running on node ${nodeId}`);
   }
   const image = imageOf(task);
   const digest = digestOfName(image);

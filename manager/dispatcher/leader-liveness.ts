@@ -146,7 +146,7 @@ export class LeaderLiveness {
           waitMs === undefined ? undefined : clock.after(waitMs, () => this.#bell.ring());
       }
     } catch (error) {
-      log.error('liveness ended', { error: messageOf(error) });
+      log.error('node liveness tracking failed', { error: messageOf(error) });
       throw error;
     } finally {
       unsubscribe();
@@ -175,13 +175,13 @@ export class LeaderLiveness {
     const actions = changedNodes(store, changes).map((node) => updateAction('node', node));
     if (actions.length === 0) return true;
     for (const { nodeId, status } of changes) {
-      log.info('node state', { nodeId, state: status.state, reason: status.message });
+      log.info('node state changed', { nodeId, state: status.state, reason: status.message });
     }
     try {
       await writeInBatches(writer, actions, signal);
       return true;
     } catch (error) {
-      if (!signal.aborted) log.debug('node states are not written', { error: messageOf(error) });
+      if (!signal.aborted) log.debug('failed to write node states', { error: messageOf(error) });
       return false;
     }
   }

@@ -145,7 +145,7 @@ export class LivenessReport {
         latestMs = clock.monotonicMs() + this.#periodMs();
       } catch (error) {
         latestMs = clock.monotonicMs() + DIGEST_RETRY_MS;
-        log.debug('the leader is not told who lives', { error: messageOf(error) });
+        log.debug('failed to report node liveness to the leader', { error: messageOf(error) });
       }
     }
     this.#behind?.cancel();

@@ -231,7 +231,7 @@ function judge(
 ): NodeChange | undefined {
   const isDown = node.status?.state === NodeState.DOWN;
   if (seen.departedAtMs !== undefined) {
-    return isDown ? undefined : down(node, 'the node said goodbye');
+    return isDown ? undefined : down(node, 'the node shut down gracefully');
   }
   if (at.nowMs >= at.deadlineMs || seen.heard === undefined) return undefined;
   // The timeout that a new leader grants is not enough to mark a down node as ready.
@@ -250,7 +250,7 @@ function lastSignMs(seen: Seen): number {
 
 function lost(node: Node, silentMs: number): NodeChange {
   const name = node.description?.hostname || node.id;
-  const heard = `not heard for ${Math.round(silentMs)} ms`;
+  const heard = `no heartbeat for ${Math.round(silentMs)} ms`;
   return down(node, `heartbeat failure for node ${name}: ${heard}`);
 }
 

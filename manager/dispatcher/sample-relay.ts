@@ -92,7 +92,7 @@ export class SampleRelay {
         }
       } catch (error) {
         if (signal.aborted) return;
-        log.debug('the leader is not told what was measured', { error: messageOf(error) });
+        log.debug('failed to send load samples to the leader', { error: messageOf(error) });
         // Wait a full period even if wake-ups are pending, because a new leader will not be available within 5 ms.
         await sleep(clock, BATCH_PERIOD_MS, signal).catch(() => undefined);
         this.#putBack(taken.slice(sent));

@@ -64,7 +64,7 @@ export class StatusRelay {
     }
     if (pending.changes.size > SESSION_MAX_CHANGES) {
       this.#pending.delete(session);
-      const why = `more than ${SESSION_MAX_CHANGES} unsent task statuses of one node`;
+      const why = `more than ${SESSION_MAX_CHANGES} task status updates from this node are waiting to be sent to the leader`;
       session.close(new ShoalError('resource-exhausted', why));
       return;
     }
@@ -97,7 +97,7 @@ export class StatusRelay {
         this.#putBack(taken);
         failures += 1;
         const code = error instanceof ShoalError ? error.code : 'internal';
-        log.debug('task statuses are not reported yet', { code, error: messageOf(error) });
+        log.debug('failed to report task statuses, retrying', { code, error: messageOf(error) });
         await sleep(clock, backoffMs(failures, RETRY, random), signal).catch(() => undefined);
         this.#bell.ring();
       }

@@ -59,7 +59,7 @@ export function pendingTasks(tasks: readonly Task[], nowMs: number, pendingMs: n
   if (oldest === undefined) return {};
   if (oldest.dueMs > nowMs) return { againAtMs: oldest.dueMs };
   const { status } = oldest.task;
-  const why = status?.err || status?.message || 'it has not been scheduled yet';
+  const why = status?.err || status?.message || 'not scheduled yet';
   const count = waiting.filter(({ dueMs }) => dueMs <= nowMs).length;
   return { message: `${count} pending for more than ${pendingMs / 1000} s: ${why}` };
 }
@@ -87,7 +87,7 @@ export function crashLoop(service: Service, tasks: readonly Task[], nowMs: numbe
   }
   if (found === undefined) return {};
   const { slot, last, untilMs } = found;
-  const why = last.status?.err || last.status?.message || 'no reason is known';
+  const why = last.status?.err || last.status?.message || 'unknown reason';
   const message = `${slot} failed ${CRASHES} times in ${CRASHES_WITHIN_MS / 60_000} minutes: ${why}`;
   return { message, againAtMs: untilMs };
 }
@@ -100,7 +100,7 @@ export function unreadableMetric(scaling: Autoscaling | undefined): Finding {
 
 export function nodeDown({ status }: Node): Finding {
   if (status?.state !== NodeState.DOWN) return {};
-  return { message: status.message || 'the node does not answer' };
+  return { message: status.message || 'the node is not responding' };
 }
 
 /** Detects disk pressure. A down node is skipped, because its report is outdated and it has its own alert. */

@@ -54,7 +54,7 @@ export async function deliver(
         if (signal.aborted) return;
         if (!isNoLongerKept(error)) throw error;
         const gap = { after: position.index, through: store.index, atMs: clock.now() };
-        deps.log.warn('events are lost: the history does not reach back to them', gap);
+        deps.log.warn('some events were lost: they are no longer in the event history', gap);
         await sendUntilDone(deps, sink, [gapEvent(source, gap)], signal);
         position.move(gap.through, true);
       }
@@ -84,17 +84,17 @@ async function sendUntilDone(
     signal.throwIfAborted();
     const late = new AbortController();
     const timer = clock.after(ANSWER_WITHIN_MS, () =>
-      late.abort(new ShoalError('deadline-exceeded', 'there is no answer in time')),
+      late.abort(new ShoalError('deadline-exceeded', 'timed out waiting for a response')),
     );
     try {
       await sink.send(events, AbortSignal.any([signal, late.signal]));
-      if (failures > 0) log.info('events are sent again', { failures });
+      if (failures > 0) log.info('event delivery resumed', { failures });
       return;
     } catch (error) {
       signal.throwIfAborted();
       failures += 1;
       const retryInMs = backoffMs(failures, RETRY, random);
-      log.warn('events cannot be sent', { error: messageOf(error), failures, retryInMs });
+      log.warn('failed to send events', { error: messageOf(error), failures, retryInMs });
       timer.cancel();
       await sleep(clock, retryInMs, signal);
     } finally {

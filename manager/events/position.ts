@@ -54,7 +54,7 @@ export class Position {
         await writer.write([action], signal);
       } catch (error) {
         if (signal.aborted) return;
-        log.debug('the position of an event sink is not stored yet', { error: messageOf(error) });
+        log.debug('failed to store the event sink position, retrying', { error: messageOf(error) });
         this.#bell.ring();
       }
     }

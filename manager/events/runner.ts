@@ -30,7 +30,7 @@ export async function runEvents(deps: DeliveryDeps, signal: AbortSignal): Promis
       const ids = new Set(declared.map(({ id }) => id));
       for (const [id, { stop, ended }] of deliveries) {
         if (ids.has(id)) continue;
-        stop.abort(new Error('the sink is no longer declared'));
+        stop.abort(new Error('the event sink was removed'));
         await ended; // wait, or the delivery could store its position again
         deliveries.delete(id);
       }
@@ -65,7 +65,7 @@ async function keepDelivering(
     try {
       await deliver(deps, config, signal);
     } catch (error) {
-      deps.log.error('the event sink cannot be served', { error: messageOf(error) });
+      deps.log.error('event sink delivery failed, restarting', { error: messageOf(error) });
       await sleep(deps.clock, RESTART_AFTER_MS, signal).catch(() => undefined); // the loop condition handles the abort
     }
   }
@@ -84,6 +84,9 @@ async function forget(
       signal,
     );
   } catch (error) {
-    if (!signal.aborted) log.debug('old positions stay for now', { error: messageOf(error) });
+    if (!signal.aborted)
+      log.debug('failed to remove the positions of deleted event sinks', {
+        error: messageOf(error),
+      });
   }
 }

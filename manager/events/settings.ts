@@ -46,18 +46,18 @@ export function parseSink(data: Uint8Array): SinkSettings {
   if (unknown !== undefined) {
     throw wrong(
       unknown.slice(0, 100),
-      `unknown key of a ${kind} sink: use ${KEYS[kind].join(', ')}`,
+      `unknown key for a ${kind} sink: use ${KEYS[kind].join(', ')}`,
     );
   }
   const text = (key: string, fallback = ''): string => {
     const value = values[key] ?? fallback;
-    if (typeof value !== 'string') throw wrong(key, 'use a text');
+    if (typeof value !== 'string') throw wrong(key, 'must be a string');
     return value;
   };
   const count = (key: string, fallback: number): number => {
     const value = values[key] ?? fallback;
     if (typeof value !== 'number' || !Number.isSafeInteger(value) || value < 1) {
-      throw wrong(key, 'use a whole number from 1');
+      throw wrong(key, 'must be a positive integer');
     }
     return value;
   };
@@ -95,7 +95,7 @@ function targetOf(
   count: (key: string, fallback: number) => number,
 ): SinkTarget {
   const url = text('url');
-  if (url === '') throw wrong('url', 'it is missing');
+  if (url === '') throw wrong('url', 'is required');
   switch (kind) {
     case 'webhook':
       parseHttpUrl(url);
@@ -105,14 +105,14 @@ function targetOf(
       const subject = text('subject', 'shoal.events');
       // Wildcards and whitespace have special meanings in the NATS protocol.
       if (!/^[^\s.*>]+(\.[^\s.*>]+)*$/.test(subject)) {
-        throw wrong('subject', 'use words with dots between them, for example shoal.events');
+        throw wrong('subject', 'must be dot-separated words, for example shoal.events');
       }
       return { kind, url, subject };
     }
     default: {
       parseRedisAddresses(url);
       const stream = text('stream', 'shoal:events');
-      if (stream === '') throw wrong('stream', 'it is empty');
+      if (stream === '') throw wrong('stream', 'cannot be empty');
       return { kind, url, stream, maxLength: count('max-length', DEFAULT_MAX_LENGTH) };
     }
   }
@@ -121,7 +121,7 @@ function targetOf(
 function eventTypes(value: unknown): string[] {
   if (value === undefined) return [];
   const isList = Array.isArray(value) && value.every((type) => EVENT_TYPES.includes(type));
-  if (!isList) throw wrong('events', `use a list of ${EVENT_TYPES.join(', ')}`);
+  if (!isList) throw wrong('events', `must be a list of ${EVENT_TYPES.join(', ')}`);
   return value;
 }
 
@@ -135,7 +135,10 @@ function parseObject(data: Uint8Array): Readonly<Record<string, unknown>> {
     });
   }
   if (typeof value !== 'object' || value === null || Array.isArray(value)) {
-    throw new ShoalError('invalid-argument', 'event sink: use a JSON object with "type" and "url"');
+    throw new ShoalError(
+      'invalid-argument',
+      'event sink: the config must be a JSON object with "type" and "url"',
+    );
   }
   return value as Readonly<Record<string, unknown>>;
 }

@@ -74,11 +74,13 @@ export function demandOf(view: DemandView): Demand {
   return {
     hosts: Math.max(0, hosts - adding),
     reason:
-      hosts === 0 ? '' : `no room for tasks of ${listed(names(view.waiting.filter(isHelped)))}`,
+      hosts === 0
+        ? ''
+        : `insufficient capacity for tasks of ${listed(names(view.waiting.filter(isHelped)))}`,
     note:
       unhelped.length === 0 || hosts === adding + most
         ? ''
-        : `a host of the pool is no help to ${listed(names(unhelped))}: ${refusal}`,
+        : `a new pool host could not run tasks of ${listed(names(unhelped))}: ${refusal}`,
   };
 }
 

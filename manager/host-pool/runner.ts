@@ -38,7 +38,7 @@ const LONGEST_SLEEP_MS = 3600_000;
 const DRAIN_WITHIN_MS = 600_000;
 const NO_DEMAND: Demand = { hosts: 0, reason: '', note: '' };
 const NO_PROGRAM =
-  'the manager that leads has no host-program: set it in the shoald.yaml of each manager';
+  'host-program is not configured on the leader: set it in the shoald.yaml of each manager';
 
 export type HostPoolDeps = LeaderDeps &
   Readonly<{
@@ -142,7 +142,10 @@ class PoolLoop implements LoopBody {
     this.#heard = 0;
     for (const report of this.#reports) {
       if (report.kind !== 'report') continue;
-      this.#deps.log[report.level]('host pool', { host: report.host, message: report.message });
+      this.#deps.log[report.level]('host pool event', {
+        host: report.host,
+        message: report.message,
+      });
     }
     this.#reports = [];
     this.#call();

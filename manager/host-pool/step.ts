@@ -115,14 +115,14 @@ class Step {
     if (error !== undefined) {
       const failures = host.failures + 1;
       this.#hosts.set(name, { ...host, failures, error, failedAtMs: this.#view.nowMs });
-      const what = action === 'add' ? 'make it' : 'take it back';
-      this.#report('warn', host, `the program did not ${what}: ${error}`);
+      const what = action === 'add' ? 'provision the host' : 'remove the host';
+      this.#report('warn', host, `the host program failed to ${what}: ${error}`);
     } else if (action === 'add') {
       this.#hosts.set(name, { ...host, accepted: true, failures: 0, error: '' });
     } else {
       this.#hosts.delete(name);
       if (host.nodeId !== '') this.#effects.push({ kind: 'forget', nodeId: host.nodeId });
-      this.#report('info', host, 'it was taken back');
+      this.#report('info', host, 'host removed');
     }
   }
 
@@ -134,14 +134,14 @@ class Step {
         const { description } = seen.node;
         this.#pool = { ...this.#pool, lastJoinedAtMs: nowMs, sample: description };
         this.#move(host, 'joined', '');
-        this.#report('info', host, 'it has joined');
+        this.#report('info', host, 'host joined the cluster');
       } else if (this.#isOver(host.sinceMs + nsToMs(spec.joinWithinNs))) this.#giveUp(host);
     } else if (host.state === 'joined') {
-      if (seen === undefined) this.#move(host, 'removing', 'its node was removed from the cluster');
+      if (seen === undefined) this.#move(host, 'removing', 'the node was removed from the cluster');
       else if (seen.isDown && seen.idleSinceMs !== undefined) {
         // The node's tasks were already rescheduled, so there is nothing to drain.
         if (this.#isOver(seen.idleSinceMs + nsToMs(spec.idleNs))) {
-          this.#move(host, 'removing', 'its node is down');
+          this.#move(host, 'removing', 'the node is down');
         }
       }
     } else if (host.state === 'draining') {
@@ -150,7 +150,7 @@ class Step {
         this.#kept += 1;
         this.#effects.push({ kind: 'activate', nodeId: host.nodeId });
         this.#move(host, 'joined', '');
-        this.#report('info', host, 'it is kept: tasks wait for room');
+        this.#report('info', host, 'host reactivated: tasks are waiting for capacity');
       } else if (this.#isOver(host.sinceMs + DRAIN_WITHIN_MS)) {
         this.#move(host, 'removing', host.reason);
       }
@@ -174,7 +174,7 @@ class Step {
       this.#effects.push({ kind: 'drain', nodeId: host.nodeId });
       const reason = `idle for ${Math.round((nowMs - idleSinceMs) / 1000)} s`;
       this.#move(host, 'draining', reason);
-      this.#report('info', host, `it is drained: ${reason}`);
+      this.#report('info', host, `draining host: ${reason}`);
     }
   }
 
@@ -203,7 +203,7 @@ class Step {
         reason,
       };
       this.#hosts.set(host.name, host);
-      this.#report('info', host, `it is asked for: ${reason}`);
+      this.#report('info', host, `provisioning host: ${reason}`);
     }
     this.#note(wanted, isPaused);
   }
@@ -220,9 +220,10 @@ class Step {
   #note(wanted: number, isPaused: boolean): void {
     const { spec, demand } = this.#view;
     const reasons = [demand.note];
-    if (wanted > 0 && isPaused) reasons.unshift('the last host never joined: it waits a while');
+    if (wanted > 0 && isPaused)
+      reasons.unshift('provisioning is paused because the last host never joined');
     else if (wanted > 0 && this.#hosts.size >= spec.max) {
-      reasons.unshift(`there are ${this.#hosts.size} hosts of at most ${spec.max}`);
+      reasons.unshift(`the pool has ${this.#hosts.size} hosts, and the maximum is ${spec.max}`);
     }
     const note = reasons.filter((reason) => reason !== '').join('; ');
     if (note !== this.#pool.note) this.#pool = { ...this.#pool, note };
@@ -232,7 +233,7 @@ class Step {
   #giveUp(host: PoolHost): void {
     const { nowMs, spec } = this.#view;
     const why = host.error === '' ? '' : `: ${host.error}`;
-    const reason = `it did not join within ${nsToMs(spec.joinWithinNs) / 1000} s${why}`;
+    const reason = `the host did not join within ${nsToMs(spec.joinWithinNs) / 1000} s${why}`;
     const givenUp = this.#pool.givenUp + 1;
     this.#pool = { ...this.#pool, lastGivenUpAtMs: nowMs, givenUp };
     this.#move(host, 'removing', reason);

@@ -186,7 +186,7 @@ export class LogBroker {
       if (request.options?.follow !== true && !signal.aborted) await all;
     } finally {
       anySignal.removeEventListener('abort', onAbort);
-      stop.abort(new ShoalError('cancelled', 'the reader of the logs is gone'));
+      stop.abort(new ShoalError('cancelled', 'the log reader disconnected'));
     }
     return round;
   }
@@ -196,7 +196,7 @@ export class LogBroker {
     const { store, sessions, log } = this.#deps;
     const clock = ownTime(this.#deps.clock);
     if (this.#open.size >= SUBSCRIPTIONS_MAX || this.#open.has(request.id)) {
-      const why = `${this.#open.size} log subscriptions are open on this manager: close some`;
+      const why = `too many open log subscriptions on this manager (${this.#open.size}): close some and try again`;
       throw new ShoalError('resource-exhausted', why);
     }
     const selector = request.selector ?? { serviceIds: [], taskIds: [] };
@@ -282,7 +282,10 @@ export class LogBroker {
         return isOld;
       } catch (error) {
         if (signal.aborted) return false;
-        log.warn('no logs from a manager', { manager: address, error: messageOf(error) });
+        log.warn('failed to read logs from another manager', {
+          manager: address,
+          error: messageOf(error),
+        });
         if (subscription.options?.follow !== true) return false;
         if (hasBegun) return part(nothing()).then(() => false);
         await sleep(clock, PEER_RETRY_MS, signal).catch(() => undefined);

@@ -17,7 +17,7 @@ export function resolveSelector(view: ReadView, selector: LogSelector | undefine
     return reference;
   });
   if (serviceIds.length + taskIds.length === 0) {
-    throw new ShoalError('invalid-argument', 'selector: name a service or a task');
+    throw new ShoalError('invalid-argument', 'the log selector must specify a service or a task');
   }
   return { serviceIds, taskIds };
 }

@@ -88,7 +88,7 @@ export class LocalSubscription {
   sessionEnded(nodeId: string): void {
     const asked = this.#asked.get(nodeId);
     if (asked === undefined || asked.publishing > 0 || this.isFollowing) return;
-    this.#giveUp(nodeId, 'its session ended');
+    this.#giveUp(nodeId, 'the agent session ended');
   }
 
   /** Registers a node's stream. Returns false if its logs were not requested or the subscription is closed. */
@@ -123,7 +123,7 @@ export class LocalSubscription {
     if (asked === undefined) return;
     asked.publishing -= 1;
     if (end.kind === 'broken') {
-      this.#note(nodeId, 'its stream broke off');
+      this.#note(nodeId, 'the stream was interrupted');
       if (this.isFollowing) this.batches.close();
     } else if (this.#subscription.resume === undefined || end.isResumed) {
       this.ends.push({ nodeId, error: end.error });
@@ -140,7 +140,7 @@ export class LocalSubscription {
     for (const [nodeId, asked] of [...this.#asked]) {
       if (this.batches.isFull) asked.progressMs = nowMs;
       else if (nowMs - asked.progressMs >= NODE_PATIENCE_MS) {
-        this.#giveUp(nodeId, `nothing came for ${NODE_PATIENCE_MS} ms`);
+        this.#giveUp(nodeId, `no data received for ${NODE_PATIENCE_MS} ms`);
       }
     }
   }

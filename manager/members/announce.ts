@@ -51,11 +51,11 @@ export async function announceAddresses(deps: AnnounceDeps, signal: AbortSignal)
       try {
         if (target === undefined) await joinHere(request, signal);
         else await joinAt(target, request, signal);
-        log.info('told the managers a new address', { address: request.address });
+        log.info('announced new address to the managers', { address: request.address });
         break;
       } catch (error) {
         if (signal.aborted) return;
-        log.warn('cannot tell the managers a new address yet', {
+        log.warn('failed to announce new address to the managers, retrying', {
           manager: target,
           error: messageOf(error),
         });

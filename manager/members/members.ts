@@ -75,12 +75,19 @@ export class Members {
     const raftId = isMove ? request.raftId : newId(random);
     if (!isMove) await this.#removeMembersOf(nodeId, signal);
     else if (!membersOf(status, nodeId).some((own) => own.raftId === raftId)) {
-      throw new ShoalError('failed-precondition', `${raftId} is no member: it must join anew`);
+      throw new ShoalError(
+        'failed-precondition',
+        `${raftId} is not a Raft member: the manager must rejoin the cluster`,
+      );
     }
     const member: RaftMember = { raftId, nodeId, address, raftAddress };
     await consensus.addMember(member, signal);
     await this.#setStatus(nodeId, member, signal);
-    log.info(isMove ? 'a manager has moved' : 'a manager has joined', { nodeId, raftId, address });
+    log.info(isMove ? 'manager address changed' : 'manager joined the Raft group', {
+      nodeId,
+      raftId,
+      address,
+    });
     const members = consensus.status().members.map((each) => each.member);
     const others = members.filter((other) => other.raftId !== raftId);
     return { raftId, members: [...others, member] };
@@ -92,7 +99,7 @@ export class Members {
     const status = this.#requireLeader();
     const isLeader = membersOf(status, nodeId).some(({ raftId }) => raftId === status.raftId);
     if (isLeader && status.members.some(({ member }) => member.nodeId !== nodeId)) {
-      log.info('handing over leadership: this manager leaves', { nodeId });
+      log.info('transferring leadership before leaving the Raft group', { nodeId });
       await consensus.transferLeadership(undefined, signal);
       throw new NotLeaderError(undefined); // the next leader removes this node
     }
@@ -109,9 +116,9 @@ export class Members {
       const { nodeId } = step;
       try {
         await this.#carryOut(step, signal);
-        if (step.kind === 'leave') log.info('a manager was taken out', { nodeId });
+        if (step.kind === 'leave') log.info('removed manager from the Raft group', { nodeId });
         if (step.kind === 'remove') {
-          log.warn('an orphaned member was taken out', {
+          log.warn('removed orphaned Raft member', {
             nodeId,
             raftId: step.raftId,
             why: step.why,
@@ -119,7 +126,7 @@ export class Members {
         }
       } catch (error) {
         if (signal.aborted || isShoalError(error, 'unavailable')) return; // left to the next leader
-        log.warn('cannot bring a manager in line', {
+        log.warn('cannot reconcile Raft membership', {
           nodeId,
           step: step.kind,
           error: messageOf(error),

@@ -58,7 +58,7 @@ function stepsOfManager(node: Node, own: readonly MemberView[]): MemberStep[] {
 
 function uselessBecause(view: MemberView, named: MemberView | undefined): string | undefined {
   if (view.silentMs < ORPHAN_AFTER_MS) return undefined;
-  if (view.learner) return 'it never caught up and is not heard';
-  if (named !== undefined && named !== view) return 'its node has a newer identity';
+  if (view.learner) return 'the learner never caught up and is unreachable';
+  if (named !== undefined && named !== view) return 'the node rejoined with a new Raft ID';
   return undefined;
 }

@@ -17,7 +17,10 @@ export function parseAddress(text: string, defaultPort: number): Address {
   const host = bracketed ?? plain;
   const port = digits === undefined ? defaultPort : Number(digits);
   if (host === undefined || port < 1 || port > 65_535) {
-    throw new ShoalError('invalid-argument', `${shown(text)} is no address: write host:port`);
+    throw new ShoalError(
+      'invalid-argument',
+      `${shown(text)} is not a valid address: use host:port`,
+    );
   }
   return { host, port };
 }
@@ -28,7 +31,7 @@ export function parseHttpUrl(text: string): URL {
   if (url === undefined || (url.protocol !== 'http:' && url.protocol !== 'https:')) {
     throw new ShoalError(
       'invalid-argument',
-      `${shown(text)} is no URL: write http://host:port/path`,
+      `${shown(text)} is not a valid URL: use http://host:port/path`,
     );
   }
   refuseCredentials(url);
@@ -53,7 +56,7 @@ export type Server = Address & Readonly<{ tls: boolean }>;
  * Parses a comma-separated list of `nats://host:4222` or `tls://host:4222` URLs. Throws ShoalError `invalid-argument`.
  */
 export function parseNatsUrls(text: string): Server[] {
-  const expected = 'server of NATS: write nats://host:4222 or tls://host:4222';
+  const expected = 'NATS server URL: use nats://host:4222 or tls://host:4222';
   return parseServers(text, /^(?:nats|(tls)):\/\//, NATS_PORT, expected);
 }
 
@@ -62,7 +65,7 @@ export function parseNatsUrls(text: string): Server[] {
  * ShoalError `invalid-argument`.
  */
 export function parseRedisAddresses(text: string, defaultPort = REDIS_PORT): Server[] {
-  const expected = 'address: write host:port, or rediss://host:port for TLS';
+  const expected = 'address: use host:port, or rediss://host:port for TLS';
   return parseServers(text, /^(?:redis|(rediss)):\/\//, defaultPort, expected);
 }
 
@@ -79,7 +82,7 @@ function parseServers(
     const rest = trimmed.slice(before.length).replace(/\/$/, '');
     if (rest.includes('@')) throw credentialsError();
     if (rest.includes('/')) {
-      throw new ShoalError('invalid-argument', `${shown(trimmed)} is no ${expected}`);
+      throw new ShoalError('invalid-argument', `${shown(trimmed)} is not a valid ${expected}`);
     }
     return { ...parseAddress(rest, defaultPort), tls: tls !== undefined };
   });
@@ -92,11 +95,11 @@ function refuseCredentials(url: URL): void {
 function credentialsError(): ShoalError {
   return new ShoalError(
     'invalid-argument',
-    'a user or password has no place in the URL: put it into a secret, and name that in auth',
+    'the URL must not contain a user name or password: store them in a secret, and reference it in auth',
   );
 }
 
 /** Quotes user input for an error message, unless it could contain a password. */
 function shown(text: string): string {
-  return text.includes('@') ? 'what is given' : JSON.stringify(text.slice(0, 100));
+  return text.includes('@') ? 'the value' : JSON.stringify(text.slice(0, 100));
 }

@@ -28,24 +28,27 @@ export function backupTarget(schedule: BackupSchedule): BackupTarget {
   const [, bucket, path = ''] = /^s3:\/\/([^/]*)(?:\/(.*))?$/.exec(target) ?? [];
   if (bucket === undefined) {
     if (!target.startsWith('/') || target.split('/').includes('..') || target.includes('\0')) {
-      throw wrong(`"${target}" is not a target: use an absolute path or s3://BUCKET/PREFIX`);
+      throw wrong(
+        `"${target}" is not a valid backup target: use an absolute path or s3://BUCKET/PREFIX`,
+      );
     }
-    if (endpoint !== '' || region !== '') throw wrong('a folder has no endpoint and no region');
+    if (endpoint !== '' || region !== '')
+      throw wrong('an endpoint and a region apply only to S3 targets');
     if (usesS3Options(schedule)) {
       throw wrong('a credentials profile and virtual-hosted addressing apply only to S3 targets');
     }
     return { kind: 'folder', path: target };
   }
-  if (!BUCKET.test(bucket)) throw wrong(`"${bucket}" is not the name of a bucket`);
+  if (!BUCKET.test(bucket)) throw wrong(`"${bucket}" is not a valid bucket name`);
   if (endpoint === '') {
     throw wrong(
-      'an S3 store needs its endpoint, for example https://s3.eu-central-1.amazonaws.com',
+      'an S3 target requires an endpoint, for example https://s3.eu-central-1.amazonaws.com',
     );
   }
   const url = parseHttpUrl(endpoint);
   if (url.pathname !== '/' || url.search !== '' || url.hash !== '') {
     throw wrong(
-      `the endpoint "${endpoint}" has a path: name bucket and folder in s3://BUCKET/PREFIX`,
+      `the endpoint "${endpoint}" must not have a path: specify the bucket and prefix as s3://BUCKET/PREFIX`,
     );
   }
   if (virtualHosted && /^(\[.*\]|[\d.]+)$/.test(url.hostname)) {
@@ -69,7 +72,7 @@ export function backupTarget(schedule: BackupSchedule): BackupTarget {
  */
 export function backupPassphrase(data: Uint8Array): string {
   const words = decodeText(data).text.split('\n', 1)[0] ?? '';
-  if (words === '') throw wrong('the secret with the passphrase has none in its first line');
+  if (words === '') throw wrong('the first line of the passphrase secret is empty');
   return words;
 }
 

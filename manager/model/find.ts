@@ -33,7 +33,7 @@ function oneOf<K extends string>(word: string, kinds: readonly K[]): K {
  * the hostname.
  */
 export function find<K extends Kind>(view: ReadView, kind: K, reference: string): Tables[K] {
-  if (reference === '') throw invalid(`the id or name of the ${kind} is missing`);
+  if (reference === '') throw invalid(`a ${kind} ID or name is required`);
   const byId = view.get(kind, reference);
   if (byId !== undefined) return byId;
   const named = view.byName(kind, reference);
@@ -59,7 +59,7 @@ function checkOneHost(view: ReadView, hostname: string): void {
     if (description?.hostname === hostname && status?.state !== NodeState.DOWN) live += 1;
   }
   if (live < 2) return;
-  throw invalid(`node ${hostname} is ambiguous (${live} matches found): use the id of the node`);
+  throw invalid(`node ${hostname} is ambiguous (${live} matches found): use the node ID`);
 }
 
 /** Returns the name that a list's `name` filter matches. */

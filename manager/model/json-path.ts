@@ -44,7 +44,7 @@ export function numberAt(document: unknown, steps: readonly PathStep[]): number 
     const next = stepInto(here, step);
     const name = typeof step === 'number' ? `[${step}]` : `${way === '' ? '' : '.'}${step}`;
     if (next === undefined) {
-      const where = way === '' ? 'the answer' : way;
+      const where = way === '' ? 'the response' : way;
       throw new ShoalError(
         'failed-precondition',
         `${where} is ${kindOf(here)} without ${name.replace(/^\./, '')}`,
@@ -55,8 +55,8 @@ export function numberAt(document: unknown, steps: readonly PathStep[]): number 
   }
   const value = typeof here === 'string' && NUMBER.test(here.trim()) ? Number(here) : here;
   if (typeof value !== 'number') {
-    const where = way === '' ? 'the answer' : way;
-    throw new ShoalError('failed-precondition', `${where} is ${kindOf(here)}, and no number`);
+    const where = way === '' ? 'the response' : way;
+    throw new ShoalError('failed-precondition', `${where} is ${kindOf(here)}, not a number`);
   }
   return value;
 }
@@ -75,7 +75,7 @@ function stepInto(here: unknown, step: PathStep): unknown {
 
 function kindOf(value: unknown): string {
   if (value === null) return 'null';
-  if (Array.isArray(value)) return `an array of ${value.length}`;
+  if (Array.isArray(value)) return `an array of length ${value.length}`;
   return typeof value === 'object' ? 'an object' : `a ${typeof value}`;
 }
 
@@ -83,7 +83,7 @@ function unquote(quoted: string, path: string, at: number): string {
   try {
     return String(JSON.parse(quoted));
   } catch {
-    throw wrong(path, at, 'a name that is quoted as in JSON');
+    throw wrong(path, at, 'a JSON-quoted name');
   }
 }
 
@@ -91,6 +91,6 @@ function wrong(path: string, at: number, expected: string): ShoalError {
   const found = at < path.length ? JSON.stringify(path[at]) : 'the end';
   return new ShoalError(
     'invalid-argument',
-    `path ${JSON.stringify(path.slice(0, 100))}: expected ${expected} at place ${at + 1}, found ${found}`,
+    `path ${JSON.stringify(path.slice(0, 100))}: expected ${expected} at position ${at + 1}, found ${found}`,
   );
 }

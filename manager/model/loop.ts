@@ -112,9 +112,10 @@ export async function runLeaderLoop(
         if (signal.aborted) break;
         pauseMs = backoff.next(code);
         const fields = { code, error: messageOf(error), pauseMs };
-        if (code === undefined) log.error('a round failed', { ...fields, stack: stackOf(error) });
-        else if (backoff.failures > 3) log.warn('a round could not be written', fields);
-        else log.debug('a round could not be written', fields);
+        if (code === undefined)
+          log.error('reconciliation failed', { ...fields, stack: stackOf(error) });
+        else if (backoff.failures > 3) log.warn('failed to write reconciliation results', fields);
+        else log.debug('failed to write reconciliation results', fields);
         bell.ring();
       }
       await sleep(clock, pauseMs, signal);

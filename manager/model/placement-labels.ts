@@ -36,7 +36,8 @@ type Words = {
   }>;
 };
 
-const NEIGHBOURS = 'names of services, each also with a label: "db", "db by node.labels.zone"';
+const NEIGHBOURS =
+  'service names, each with an optional node label: "db", "db by node.labels.zone"';
 const WORDS: Words = {
   near: { read: neighbours, expected: NEIGHBOURS, otherwise: [] },
   apart: { read: neighbours, expected: NEIGHBOURS, otherwise: [] },

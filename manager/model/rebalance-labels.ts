@@ -35,7 +35,7 @@ const WORDS = {
       const tasks = /^[1-9]\d{0,3}$/.test(text) ? Number(text) : Number.NaN;
       return tasks <= MOST_TASKS ? tasks : undefined;
     },
-    expected: `a number of tasks an hour from 1 to ${MOST_TASKS}`,
+    expected: `a number of tasks per hour from 1 to ${MOST_TASKS}`,
   },
 } as const;
 type Word = keyof typeof WORDS;

@@ -23,7 +23,7 @@ export function s3Keys(data: Uint8Array, profile = ''): AwsKeys {
   const keys = [profiles.get('default'), ...profiles.values()].map(keysOf).find(Boolean);
   if (keys !== undefined) return keys;
   throw invalid(
-    'backups: the secret with the credentials holds no keys: use ID:KEY, or lines with aws_access_key_id = ID and aws_secret_access_key = KEY',
+    'backups: the credentials secret contains no keys: use ID:KEY, or lines with aws_access_key_id = ID and aws_secret_access_key = KEY',
   );
 }
 

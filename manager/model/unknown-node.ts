@@ -7,6 +7,9 @@ import type { ReadView } from '../store/types.ts';
  */
 export function unknownNode(store: Pick<ReadView, 'cluster'>, nodeId: string): ShoalError {
   return store.cluster() === undefined
-    ? new ShoalError('unavailable', 'this manager has no state of its cluster yet: use another one')
+    ? new ShoalError(
+        'unavailable',
+        'this manager has not received the cluster state yet: use another manager',
+      )
     : new NodeRemovedError(nodeId);
 }

@@ -13,10 +13,10 @@ import { decideCron } from './cron.ts';
 /** Timers do not follow wall clock changes, so this limits how long the loop can miss one. */
 const LONGEST_SLEEP_MS = 3600_000;
 const MESSAGES = {
-  run: 'a job runs by its schedule',
-  skip: 'a job does not run by its schedule: its last run is not over',
+  run: 'starting scheduled job run',
+  skip: 'skipping scheduled job run: the previous run has not finished',
   miss: 'a job missed its schedule by more than cron.catch-up',
-  reset: 'the schedule of a job was followed by a wrong clock: it goes on from now',
+  reset: 'resetting job schedule: the last run was recorded with an incorrect clock',
 };
 
 /** Runs the leader loop that starts cron jobs. Resolves when `signal` aborts. */

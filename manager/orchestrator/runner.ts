@@ -111,7 +111,7 @@ class Orchestrator implements LoopBody {
         for (const unit of outcome.units) units.push(unit);
         if (outcome.wakeAtMs !== undefined) this.#wakeAtMs.set(id, outcome.wakeAtMs);
       } catch (error) {
-        this.#deps.log.error('could not reconcile a service', { id, error: messageOf(error) });
+        this.#deps.log.error('failed to reconcile service', { id, error: messageOf(error) });
         this.#wakeAtMs.set(id, nowMs + BROKEN_RETRY_MS);
       }
     }

@@ -105,7 +105,7 @@ function hold(
   all: number,
 ): void {
   const name = service.spec?.name ?? '';
-  const message = `${updated} of ${all} tasks are updated: use "shoal service promote ${name}" for the others, or "shoal service abort ${name}"`;
+  const message = `${updated} of ${all} tasks are updated: use "shoal service promote ${name}" to update the rest, or "shoal service abort ${name}"`;
   const updateStatus = {
     state: 'paused',
     startedAtMs,

@@ -31,17 +31,16 @@ export type Verdict =
 
 /** Returns why the service's tasks cannot be moved even on request, or undefined if they can. */
 export function fixedBecause({ spec }: Service): string | undefined {
-  if (spec?.mode?.$case !== 'replicated')
-    return 'it is not replicated: where its tasks run is fixed';
+  if (spec?.mode?.$case !== 'replicated') return 'only tasks of replicated services can be moved';
   const rules = placementOf(spec.labels);
   if ((rules?.volume ?? 'prefer') !== 'ignore' && hasLocalVolume(spec.task)) {
-    return 'its tasks stay where their local volumes are: set the label shoal.place-volume to ignore to let them leave those';
+    return 'tasks are pinned to their local volumes: set the label shoal.place-volume to ignore to move tasks without their data';
   }
   if (rules?.order === 'pack') {
-    return 'its label shoal.place-order fills one node before the next: set it to spread';
+    return 'the label shoal.place-order packs tasks onto as few nodes as possible: set it to spread';
   }
   if (spec.task?.restart?.condition === 'none') {
-    return 'its tasks are not started again (--restart-condition none)';
+    return 'tasks are not restarted (--restart-condition none)';
   }
   return undefined;
 }
@@ -73,22 +72,22 @@ export function judge(view: RebalanceView, service: Service, policy: RebalancePo
   const fixed = fixedBecause(service);
   if (fixed !== undefined) return { kind: 'held', reason: fixed };
   if (store.cluster()?.spec?.hostPool?.pack === true) {
-    return { kind: 'held', reason: 'the pool of hosts packs tasks on as few as it can' };
+    return { kind: 'held', reason: 'the host pool packs tasks onto as few nodes as possible' };
   }
   const state = service.updateStatus?.state ?? '';
   if (state !== '' && !state.endsWith('completed')) {
-    return { kind: 'held', reason: `its update is not over (${state})` };
+    return { kind: 'held', reason: `the service update has not completed (${state})` };
   }
-  if (service.moves !== undefined) return { kind: 'held', reason: 'tasks of it are moving' };
+  if (service.moves !== undefined) return { kind: 'held', reason: 'tasks are already being moved' };
   const running = runningTasks(store, service).length;
   const wanted = replicasOf(service.spec) ?? 0;
   if (running < wanted) {
-    return { kind: 'held', reason: `${wanted - running} of its ${wanted} tasks do not run` };
+    return { kind: 'held', reason: `${wanted - running} of ${wanted} tasks are not running` };
   }
   const left = policy.budget - movedTasks(service, nowMs);
   if (left <= 0) {
     const untilMs = Math.min(...recent(service, nowMs).map(({ atMs }) => atMs)) + HOUR_MS;
-    const reason = `${policy.budget} tasks moved within an hour: more from ${timeText(untilMs)} on`;
+    const reason = `the budget of ${policy.budget} moves per hour is used up until ${timeText(untilMs)}`;
     return { kind: 'held', reason, untilMs };
   }
   const most = Math.max(1, Math.floor(MOST_LOOKS / Math.max(1, cluster.nodeCount)));
@@ -98,7 +97,7 @@ export function judge(view: RebalanceView, service: Service, policy: RebalancePo
     moves.length === 0 && avoided.size > 0 ? movesFor(view, service, 1, new Set()) : [];
   if (barred === undefined) return { kind: 'moves', moves };
   const name = cluster.node(barred.toNodeId)?.description?.hostname ?? barred.toNodeId;
-  return { kind: 'held', reason: `its tasks failed on ${name} within the last hour` };
+  return { kind: 'held', reason: `tasks of the service failed on ${name} within the last hour` };
 }
 
 /** Returns the service with the moves requested and charged to its budget. */

@@ -113,7 +113,10 @@ class Rebalancer implements LoopBody {
     if (verdict.kind === 'held' || verdict.moves.length === 0) return [];
     const { moves } = verdict;
     this.#turn = { serviceId: id, untilMs: monotonicMs + TURN_MS };
-    log.info('tasks move', { service: service.spec?.name, tasks: moves.length });
+    log.info('moving tasks to rebalance service', {
+      service: service.spec?.name,
+      tasks: moves.length,
+    });
     return [[updateAction('service', withMoves(service, moves, nowMs, nowMs + MOVE_WITHIN_MS))]];
   }
 

@@ -114,13 +114,13 @@ export function judge(
   if (caller === undefined) {
     return refused(
       'unauthenticated',
-      `${path} needs a client certificate of the cluster: join the cluster first`,
+      `${path} requires a client certificate issued by the cluster: join the cluster first`,
     );
   }
   if (caller.clusterId !== clusterId) {
     return refused(
       'permission-denied',
-      `the certificate of node ${caller.nodeId} is of cluster ${caller.clusterId}, not of ${clusterId}`,
+      `the certificate of node ${caller.nodeId} belongs to cluster ${caller.clusterId}, not ${clusterId}`,
     );
   }
   if (!caller.local && node === undefined) return { kind: 'node-unknown', nodeId: caller.nodeId };
@@ -130,10 +130,10 @@ export function judge(
 }
 
 const WHY_NOT: Readonly<Record<CallerKind, (path: string, nodeId: string) => string>> = {
-  none: (path) => `${path} is not for everybody`,
+  none: (path) => `${path} requires authentication`,
   worker: (path, nodeId) => `node ${nodeId} is a worker: only managers may call ${path}`,
-  manager: (path) => `${path} is for the manager's own host, by its local socket`,
-  local: (path) => `${path} is for other managers, not for the local socket`,
+  manager: (path) => `${path} can only be called through the manager's local socket`,
+  local: (path) => `${path} can only be called by other managers, not through the local socket`,
 };
 
 function kindOf(caller: Caller, node: Node | undefined): CallerKind {

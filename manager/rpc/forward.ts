@@ -62,7 +62,7 @@ export async function onLeader<T>(deps: ForwardDeps, call: LeaderCall<T>): Promi
     call.deadlineAtMs === undefined ? WAIT_FOR_LEADER_MS : call.deadlineAtMs - clock.now(),
   );
   const untilMs = clock.monotonicMs() + waitMs;
-  let refusal: ShoalError = new ShoalError('unavailable', 'the cluster has no leader at present');
+  let refusal: ShoalError = new ShoalError('unavailable', 'the cluster currently has no leader');
   for (;;) {
     call.signal.throwIfAborted();
     const route = routeTo(consensus.status());
@@ -117,7 +117,7 @@ async function whileLeader<T>(
     if (!lost.signal.aborted || call.signal.aborted) throw error;
     throw new ShoalError(
       'unknown-outcome',
-      'the leader was lost while it had the request: read the state before trying again',
+      'the leader was lost while it was handling the request: check the current state before retrying',
       { cause: error },
     );
   } finally {

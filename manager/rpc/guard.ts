@@ -175,7 +175,9 @@ export class Guard {
     const { store, clock } = this.#deps;
     try {
       if (sameValue(callerOf(store, parseClaim(claim), clock.now()), user)) return;
-      revoked.abort(new ShoalError('permission-denied', 'your rights have changed: connect again'));
+      revoked.abort(
+        new ShoalError('permission-denied', 'your permissions have changed: reconnect'),
+      );
     } catch (error) {
       revoked.abort(error);
     }

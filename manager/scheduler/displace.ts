@@ -86,7 +86,7 @@ export function displace(
         const [own, other] = [task, victim].map(({ serviceId }) => tenants.priorityOf(serviceId));
         displaced.push({
           victim,
-          reason: `displaced by ${slotName(task)}: priority ${own} is above ${other}`,
+          reason: `preempted by ${slotName(task)}: priority ${own} is higher than ${other}`,
         });
         taken.set(victim.serviceId, (taken.get(victim.serviceId) ?? 0) + 1);
         later.remove(victim);

@@ -46,20 +46,20 @@ export function explainPlace(cluster: ClusterView, group: Group, task: Task): st
   const without = withoutTask(cluster, task);
   const [verdict] = judgeNodes(without, { ...group, nodeId: own.id });
   if (verdict?.refusal !== undefined) {
-    return `it stays, but its node would not take it now: ${verdict.refusal}`;
+    return `the task stays, but its node would not accept it now: ${verdict.refusal}`;
   }
   const next = nextNode(without, group);
   if (next === undefined || next.id === own.id) {
     return group.nodeId === undefined
       ? 'the scheduler would choose this node again'
-      : 'one on each node';
+      : 'one task runs on each node';
   }
   const [best, current] = [next, own].map((node) =>
     candidateOf(without, node, without.usage(node.id), group),
   );
   const why = best && current && preference(best, current, group.rules?.order);
   const name = next.description?.hostname ?? next.id;
-  return `it stays, but ${name} would be chosen now: ${why ?? 'its placement preferences'}`;
+  return `the task stays, but ${name} would be chosen now: ${why ?? 'placement preferences'}`;
 }
 
 function withoutTask(cluster: ClusterView, task: Task): ClusterView {

@@ -228,7 +228,7 @@ function maxReplicasFilter(serviceId: string, limit: number): Filter {
     changes: true,
     passes: ({ usage }) => (usage.tasksOfService.get(serviceId) ?? 0) < limit,
     explain: () => 'max replicas per node limit exceed',
-    detail: () => `already ${limit} of its tasks`,
+    detail: () => `already runs the maximum of ${limit} replicas per node`,
   };
 }
 

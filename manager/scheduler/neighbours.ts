@@ -82,7 +82,7 @@ export function neighbourFilter(
       return count(one) > 0 || (isOwn && total === 0);
     },
     explain: (failed) =>
-      `${kind === 'near' ? 'not near' : 'not apart from'} ${name} on ${failed} ${failed === 1 ? 'node' : 'nodes'}`,
+      `${kind === 'near' ? 'affinity' : 'anti-affinity'} to ${name} not satisfied on ${failed} ${failed === 1 ? 'node' : 'nodes'}`,
     detail: () => (kind === 'near' ? `no task of ${name} ${where}` : `tasks of ${name} ${where}`),
     ...(isOwn && { placed: (node) => add(subjectValue(subject, node), 1) }),
   };

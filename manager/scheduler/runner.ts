@@ -135,7 +135,7 @@ class Scheduler implements LoopBody {
       }
       for (const victim of relieve(this.#mirror, tenants, node)) {
         tenants.stopped(victim);
-        units.push([stopAction(victim, 'its node has less than its tasks reserve')]);
+        units.push([stopAction(victim, "task reservations exceed the node's capacity")]);
       }
     }
     // If tasks were stopped above, wait for that write so that preemption sees the freed capacity.

@@ -21,13 +21,13 @@ export type Candidate = {
 
 /** Reasons for preferring one node over another, in the order of the numbers that `Compare` returns. */
 const PREFERENCES = [
-  'it did not fail tasks of the service lately',
+  'no recent task failures of the service',
   'fewer tasks of the service',
   'fewer tasks',
   'more free memory',
   'more free CPU',
-  'the smaller id',
-  'it has tasks already',
+  'lower node ID',
+  'already runs tasks',
   'less free memory',
   'less free CPU',
   'more tasks',

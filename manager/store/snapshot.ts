@@ -104,15 +104,12 @@ export function tablesFromChunks(
     if (chunk.index !== writtenAt || chunk.index > index) {
       throw new ShoalError(
         'internal',
-        `Cannot restore the snapshot of index ${index}: a chunk of index ${chunk.index} is in it`,
+        `cannot restore the snapshot at index ${index}: it contains a chunk of index ${chunk.index}`,
       );
     }
     for (const { kind } of chunk.objects) {
       if (kind === undefined) {
-        throw new ShoalError(
-          'internal',
-          'Cannot restore a snapshot with an unknown kind of object',
-        );
+        throw new ShoalError('internal', 'cannot restore a snapshot with an unknown object kind');
       }
       const { $case: table, value } = kind;
       const known = before.get(table, value.id);

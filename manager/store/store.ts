@@ -116,7 +116,9 @@ export class Store implements WatchableStore, StateMachine {
 
   apply(index: number, data: Uint8Array): void {
     if (index <= this.#index) {
-      throw new RangeError(`Cannot apply entry ${index}: the store is at ${this.#index} already`);
+      throw new RangeError(
+        `cannot apply entry ${index}: the store is already at index ${this.#index}`,
+      );
     }
     const transaction = StoreTransaction.decode(data);
     const result = evaluate(this.#tables, transaction, index);
@@ -137,7 +139,9 @@ export class Store implements WatchableStore, StateMachine {
 
   restore(index: number, chunks: Iterable<Uint8Array>): void {
     if (index < this.#index) {
-      throw new RangeError(`Cannot restore index ${index}: the store is at ${this.#index} already`);
+      throw new RangeError(
+        `cannot restore index ${index}: the store is already at index ${this.#index}`,
+      );
     }
     const tables = tablesFromChunks(index, chunks, this.#tables);
     const changes = difference(this.#tables, tables);
@@ -163,7 +167,7 @@ export class Store implements WatchableStore, StateMachine {
       if (batch === 'gone') {
         throw new ShoalError(
           'resource-exhausted',
-          'this watcher is too slow: the changes it has not read are no longer kept; list again',
+          'the watcher is too slow: its unread changes are no longer kept; list again',
         );
       }
       if (batch === undefined) {

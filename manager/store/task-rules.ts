@@ -13,10 +13,10 @@ export function forbiddenTaskChange(from: Task, to: Task): string | undefined {
   }
   if (to.desiredState < from.desiredState) {
     const [was, is] = [taskStateName(from.desiredState), taskStateName(to.desiredState)];
-    return `task ${from.id} cannot be wanted ${is} again: it is wanted ${was}`;
+    return `the desired state of task ${from.id} cannot go back to ${is} from ${was}`;
   }
   if (from.nodeId !== '' && to.nodeId !== from.nodeId) {
-    return `task ${from.id} is on node ${from.nodeId} and cannot move: make another task`;
+    return `task ${from.id} is assigned to node ${from.nodeId} and cannot be reassigned: create a new task`;
   }
   return undefined;
 }

@@ -109,10 +109,12 @@ class Draft {
         return undefined;
       case 'require':
         if (Object.hasOwn(VERSION_GATES, action.value.name)) return undefined;
-        throw new TypeError(`Cannot apply an entry that needs the feature ${action.value.name}`);
+        throw new TypeError(`cannot apply an entry that needs the feature ${action.value.name}`);
       case undefined:
         // A newer version wrote this action. Skipping it would make the replicas diverge silently.
-        throw new TypeError('Cannot apply an entry with an action that this version does not know');
+        throw new TypeError(
+          'cannot apply an entry with an action that this version does not support',
+        );
     }
   }
 
@@ -131,9 +133,10 @@ class Draft {
   }
 
   #create({ kind }: StoreObject): Rejection | undefined {
-    if (kind === undefined) return reject('invalid-argument', 'the object to create is missing');
+    if (kind === undefined) return reject('invalid-argument', 'the action has no object to create');
     const { $case: table, value: object } = kind;
-    if (object.id === '') return reject('invalid-argument', `${table} to create has no id`);
+    if (object.id === '')
+      return reject('invalid-argument', `cannot create a ${table} without an ID`);
     if (this.#get(table, object.id) !== undefined) {
       return reject('already-exists', `${table} ${object.id} already exists`);
     }
@@ -153,7 +156,7 @@ class Draft {
   }
 
   #update({ kind }: StoreObject): Rejection | undefined {
-    if (kind === undefined) return reject('invalid-argument', 'the object to update is missing');
+    if (kind === undefined) return reject('invalid-argument', 'the action has no object to update');
     const { $case: table, value: object } = kind;
     const stored = this.#get(table, object.id);
     if (stored === undefined) return reject('not-found', `${table} ${object.id} not found`);
@@ -186,7 +189,7 @@ class Draft {
   }
 
   #remove({ kind: table, id, version }: ObjectRef): Rejection | undefined {
-    if (!isTableName(table)) return reject('invalid-argument', `there is no table "${table}"`);
+    if (!isTableName(table)) return reject('invalid-argument', `unknown table "${table}"`);
     const stored = this.#get(table, id);
     if (stored === undefined) return reject('not-found', `${table} ${id} not found`);
     if (version !== 0 && version !== this.#versionBefore(table, id)) return outOfSequence;

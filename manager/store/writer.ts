@@ -72,7 +72,10 @@ export class StoreWriter implements Writer {
   #settle(id: string): number {
     const outcome = this.#pending.get(id);
     if (outcome === undefined) {
-      throw new ShoalError('internal', `transaction ${id} was committed, but not applied here`);
+      throw new ShoalError(
+        'internal',
+        `transaction ${id} was committed, but was not applied on this manager`,
+      );
     }
     if (outcome.kind === 'rejected') throw new ShoalError(outcome.code, outcome.message);
     return outcome.index;
@@ -129,7 +132,7 @@ function encodeTransaction(id: string, atMs: number, actions: readonly StoreActi
     if (part.length > MAX_OBJECT_BYTES) {
       throw new ShoalError(
         'resource-exhausted',
-        `an object of ${part.length} bytes is too large: at most ${MAX_OBJECT_BYTES} are possible`,
+        `an object of ${part.length} bytes is too large: the maximum is ${MAX_OBJECT_BYTES}`,
       );
     }
     size += part.length;
@@ -138,7 +141,7 @@ function encodeTransaction(id: string, atMs: number, actions: readonly StoreActi
   if (size > MAX_TRANSACTION_BYTES) {
     throw new ShoalError(
       'resource-exhausted',
-      `a transaction of ${size} bytes is too large: at most ${MAX_TRANSACTION_BYTES} are possible`,
+      `a transaction of ${size} bytes is too large: the maximum is ${MAX_TRANSACTION_BYTES}`,
     );
   }
   return Buffer.concat(parts);

@@ -60,14 +60,14 @@ export function missingRight(
 ): string | undefined {
   if (object.kind === 'host') {
     if (caller.role === 'admin' || caller.mayUseHosts) return undefined;
-    return `${named(caller)} may not use the hosts themselves: this needs the role admin, or the right "hosts"`;
+    return `${named(caller)} is not allowed to access the hosts: this requires the admin role or the "hosts" permission`;
   }
   const { role, isScoped } = NEEDS[object.kind][action];
   if (!hasRole(caller.role, role)) {
-    return `${named(caller)} may not ${action} ${shown(object)}: this needs the role ${role}`;
+    return `${named(caller)} is not allowed to ${action} ${shown(object)}: this requires the ${role} role`;
   }
   if (!isScoped || isInScope(caller.scope, object)) return undefined;
-  return `${named(caller)} may not ${action} ${shown(object)}: it is outside of the scope of this user or token`;
+  return `${named(caller)} is not allowed to ${action} ${shown(object)}: it is outside of the scope of this user or token`;
 }
 
 function named({ role, name }: Caller): string {

@@ -37,7 +37,7 @@ export function parseClaim(text: string): Claim {
   if (isKnown && name !== undefined && credentialId !== undefined && from !== undefined) {
     return { way, name, credentialId, from };
   }
-  throw new ShoalError('unauthenticated', 'cannot read in whose name the call is made');
+  throw new ShoalError('unauthenticated', 'cannot parse the caller identity of the request');
 }
 
 function partsOf(text: string): (string | undefined)[] {
@@ -48,7 +48,7 @@ function partsOf(text: string): (string | undefined)[] {
   } catch (cause) {
     throw new ShoalError(
       'unauthenticated',
-      `cannot read in whose name the call is made: ${messageOf(cause)}`,
+      `cannot parse the caller identity of the request: ${messageOf(cause)}`,
       { cause },
     );
   }

@@ -84,7 +84,7 @@ export function check(file: Node): Findings {
         try {
           READERS[shape.word](new Entry(value, ''));
         } catch (error) {
-          fault(`is wrong: ${messageOf(error).replace(/^: /, '')}`);
+          fault(`is invalid: ${messageOf(error).replace(/^: /, '')}`);
         }
       }
     }
@@ -131,7 +131,7 @@ function nameOf(shape: Shape): string {
   if (shape.kind === 'choice') return shape.words.join(', ');
   if (shape.kind === 'keys')
     return `a mapping with ${Object.keys(shape.keys).slice(0, 3).join(', ')}`;
-  return { list: 'a list', mapping: 'a mapping', word: 'a word' }[kindOf(shape)];
+  return { list: 'a list', mapping: 'a mapping', word: 'a scalar' }[kindOf(shape)];
 }
 
 function unknownKey(key: string, known: Readonly<Record<string, Shape>>): string {

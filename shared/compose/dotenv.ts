@@ -43,7 +43,7 @@ export function parseDotenv(
     } else if (name !== '') found[name] = undefined;
     if (name === '' || next(BLANK) === null) {
       const line = text.slice(0, start).split('\n').length;
-      throw new Error(`line ${line}: expected NAME=VALUE, with its quotes closed`);
+      throw new Error(`line ${line}: expected NAME=VALUE with matching quotes`);
     }
   }
   return found;

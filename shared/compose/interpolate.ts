@@ -40,7 +40,9 @@ function endOfBraces(text: string, from: number): number {
     if (text.startsWith('${', at)) depth++;
     else if (text[at] === '}' && --depth === 0) return at;
   }
-  throw new Error(`"${text.slice(from - 2)}" has no closing brace: write $$ for a dollar`);
+  throw new Error(
+    `"${text.slice(from - 2)}" has no closing brace: use $$ for a literal dollar sign`,
+  );
 }
 
 function braces(inside: string, variables: Variables, unset: Unset): string {
@@ -48,7 +50,7 @@ function braces(inside: string, variables: Variables, unset: Unset): string {
   const [, mark = '', rest = ''] = /^(:?[-+?])?(.*)$/s.exec(inside.slice(name.length)) ?? [];
   if (name === '' || (mark === '' && rest !== '')) {
     throw new Error(
-      `"\${${inside}}" is no variable: use \${NAME}, \${NAME:-default}, \${NAME:?message}, or $$ for a dollar`,
+      `"\${${inside}}" is not a valid variable reference: use \${NAME}, \${NAME:-default}, \${NAME:?message}, or $$ for a literal dollar sign`,
     );
   }
   const value = valueIn(variables, name);

@@ -117,9 +117,9 @@ class Loader {
 
   #file(root: Node, variables: Variables, depth: number): Node {
     const { place } = root;
-    if (depth > MOST_DEEP) throw wrongAt(place, 'compose files include each other in a circle');
+    if (depth > MOST_DEEP) throw wrongAt(place, 'compose files include each other in a cycle');
     if (!isMapping(root.value)) {
-      throw wrongAt(place, 'a compose file has the key "services" with a service below it');
+      throw wrongAt(place, 'a compose file must have a "services" key with at least one service');
     }
     const file = interpolated(root, variables, this.#options.unset);
     const services = entriesOf(childOf(file, 'services')).map(
@@ -147,7 +147,7 @@ class Loader {
       );
     const paths = pathsOf(isMapping(entry.value) ? childOf(entry, 'path') : entry);
     const [first] = paths;
-    if (first === undefined) throw wrongAt(entry.place, 'include needs the path of a file');
+    if (first === undefined) throw wrongAt(entry.place, 'include requires a file path');
     const [project = folderOf(first)] = pathsOf(childOf(entry, 'project_directory'));
     const environments = pathsOf(childOf(entry, 'env_file'));
     const own = (environments.length > 0 ? environments : [`${project}/.env`]).flatMap((path) => {
@@ -177,7 +177,7 @@ class Loader {
         if (same !== undefined && JSON.stringify(plain(same)) !== JSON.stringify(plain(each))) {
           throw wrongAt(
             same.place,
-            `${part}.${name} is in the file included at line ${place.line}, too: change it in a file of its own, laid over by a further -c`,
+            `${part}.${name} is also defined in the file included at line ${place.line}: to override it, pass a separate file with another -c`,
           );
         }
         all.set(name, each);
@@ -198,14 +198,14 @@ class Loader {
     const path =
       other === undefined ? place.file : absolutePath(other.place.folder, String(other.value));
     const key = `${name} of ${path}`;
-    if (seen.includes(key)) throw wrongAt(place, `services extend each other in a circle: ${key}`);
+    if (seen.includes(key)) throw wrongAt(place, `services extend each other in a cycle: ${key}`);
     const there =
       other === undefined
         ? file
         : interpolated(this.#parse(path, folderOf(path), place), variables, this.#options.unset);
     const found = childOf(childOf(there, 'services'), name);
     if (found === undefined)
-      throw wrongAt(place, `extends: there is no service "${name}" in ${path || 'this file'}`);
+      throw wrongAt(place, `extends: service "${name}" not found in ${path || 'this file'}`);
     const base = this.#extended(found, there, variables, [...seen, key]);
     const own = withEntries(
       service,
@@ -282,7 +282,7 @@ function withProfiles(file: Node, { profiles }: LoadOptions): Node {
       if (childOf(node, 'required')?.value === false) return false;
       throw wrongAt(
         node.place,
-        `service ${name} needs ${other}, which is only there with --profile ${names}`,
+        `service ${name} depends on ${other}, which is only enabled with --profile ${names}`,
       );
     };
     const list = isList(needs.value) ? needs.value : [];
@@ -360,7 +360,7 @@ function variablesOf(
       notes.push({
         place: { ...place, line: own },
         path: name,
-        text: `has its ${kept} in the value`,
+        text: `includes the ${kept} as part of its value`,
       });
     }
     return [name, { value, place }];
@@ -376,7 +376,7 @@ function withSeccompProfiles(file: Node, { files, variables }: LoadOptions): Nod
     const text = files.text(path);
     if (text === undefined) throw wrongAt(option.place, `${path} does not exist`);
     if (!isTree(parseJson(text)))
-      throw wrongAt(option.place, `${path} is not a seccomp profile in JSON`);
+      throw wrongAt(option.place, `${path} is not a JSON seccomp profile`);
     return { ...option, value: `seccomp=${text.trim().replaceAll(/\n\s*/g, '')}` };
   };
   return withPart(file, 'services', (_, service) => {

@@ -13,7 +13,7 @@ export function readPrivileges(options: readonly string[]): PrivilegesJson {
 /** Returns a warning if services do not support the security option. */
 export function securityRemark(option: string): string | undefined {
   return (seccompFile(option) ?? privilegeOf(option, {})) === undefined
-    ? 'has no effect in a cluster: services take no-new-privileges, seccomp, label and apparmor=unconfined'
+    ? 'has no effect in a cluster: services support only no-new-privileges, seccomp, label and apparmor=unconfined'
     : undefined;
 }
 
@@ -66,7 +66,7 @@ export function readSwap(
   if (memoryBytes === 0 || total.bytes < memoryBytes) {
     throw wrong(
       total.path,
-      'memory and swap together: set mem_limit too, and not above it',
+      'the total of memory and swap: also set mem_limit, and keep it at or below this value',
       total.value,
     );
   }

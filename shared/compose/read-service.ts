@@ -24,7 +24,7 @@ export function readService(name: string, service: Entry, around: Surroundings):
   const ofStack = stack === '' ? {} : { [STACK_LABEL]: stack };
   const deploy = service.at('deploy');
   const image = service.at('image');
-  if (!image.isGiven) throw wrong(image.path, 'the name of an image');
+  if (!image.isGiven) throw wrong(image.path, 'an image name');
   const own = ownLabels(service);
   const mode = modeOf(service, around.isAwaited(name) || CRON_SCHEDULE_LABEL in own);
   const isJob = 'ReplicatedJob' in mode || 'GlobalJob' in mode;
@@ -166,7 +166,11 @@ function modeOf(service: Entry, isRun: boolean): NonNullable<ServiceSpecJson['Mo
   const replicas = given.isGiven ? given.count : 1;
   const word = mode.isGiven ? mode.text : isRun ? 'replicated-job' : 'replicated';
   if (given.isGiven && word.startsWith('global')) {
-    throw wrong(given.path, `no number of tasks: with mode ${word} each node has one`, given.value);
+    throw wrong(
+      given.path,
+      `no replica count: mode ${word} runs one task on each node`,
+      given.value,
+    );
   }
   switch (word) {
     case 'replicated':

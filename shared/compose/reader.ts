@@ -44,7 +44,7 @@ export class Entry {
     const { value } = this;
     if (typeof value === 'string') return value;
     if (typeof value === 'number' || typeof value === 'boolean') return String(value);
-    throw wrong(this.path, 'a text', value);
+    throw wrong(this.path, 'a string', value);
   }
 
   /** The value as a boolean. Also accepts YAML 1.1 booleans such as `yes`, which YAML 1.2 parses as strings. */
@@ -163,7 +163,7 @@ export function words(text: string, path: string): readonly string[] {
       word = undefined;
     } else word = (word ?? '') + letter;
   }
-  if (quote !== '') throw wrong(path, `a command whose ${quote} is closed`, text);
+  if (quote !== '') throw wrong(path, `a command with a closing ${quote}`, text);
   return word === undefined ? found : [...found, word];
 }
 

@@ -22,10 +22,10 @@ import {
 } from './shape.ts';
 
 const RESOURCES = 'set deploy.resources';
-const SIGHT = 'services of a network reach each other by name, on all ports';
+const SIGHT = 'services on the same network can reach each other by name on all ports';
 
 const OPEN = 'the port is open on all addresses of all hosts';
-const EVERYWHERE = `names an address, which has no effect in a cluster: ${OPEN}`;
+const EVERYWHERE = `specifies a host address, which has no effect in a cluster: ${OPEN}`;
 
 const health = keys({
   disable: flag,
@@ -59,7 +59,7 @@ const deploy = keys({
       cpus: number,
       memory: bytes,
       generic_resources: list(keys({ discrete_resource_spec: keys({ kind: text, value: count }) })),
-      devices: idle('use generic_resources, and name them on the hosts'),
+      devices: idle('use generic_resources, and declare the devices on the hosts'),
     }),
   }),
   restart_policy: keys({
@@ -122,7 +122,7 @@ const service = keys({
   command: texts,
   configs: files,
   container_name: idle(
-    'each task has a name of its own; other services use the name of the service',
+    'each task gets a generated name; other services connect by the service name',
   ),
   cpu_count: idle(RESOURCES),
   cpu_percent: idle(RESOURCES),
@@ -133,25 +133,25 @@ const service = keys({
   cpu_shares: idle(RESOURCES),
   cpus: number,
   cpuset: idle(RESOURCES),
-  credential_spec: idle('it is for Windows'),
+  credential_spec: idle('it applies only to Windows'),
   depends_on: either(
     list(text),
     map(
       keys({
         condition: choice('service_started', 'service_healthy', 'service_completed_successfully'),
         required: flag,
-        restart: idle('a task that fails is replaced by itself'),
+        restart: idle('failed tasks are replaced automatically'),
       }),
     ),
   ),
   deploy,
   develop: idle(),
   device_cgroup_rules: idle(),
-  devices: idle('bind the path of the device by volumes'),
+  devices: idle('bind-mount the device path with volumes'),
   dns: texts,
   dns_opt: list(text),
   dns_search: texts,
-  domainname: idle('use hostname with the domain in it'),
+  domainname: idle('include the domain in hostname'),
   entrypoint: texts,
   env_file: either(
     text,
@@ -169,7 +169,7 @@ const service = keys({
   image: text,
   init: flag,
   ipc: idle(),
-  isolation: idle('it is for Windows'),
+  isolation: idle('it applies only to Windows'),
   label_file: texts,
   labels: pairs,
   links: idle(SIGHT),
@@ -181,7 +181,7 @@ const service = keys({
   memswap_limit: text,
   models: idle(),
   network_mode: idle(
-    'for the network of the hosts declare an external network with the name "host", and attach it',
+    'to use the host network, declare an external network named "host" and attach the service to it',
   ),
   networks: either(
     list(text),
@@ -191,7 +191,9 @@ const service = keys({
         driver_opts: map(text),
         gw_priority: idle(),
         interface_name: text,
-        ipv4_address: idle('tasks get addresses by themselves: use the name of the service'),
+        ipv4_address: idle(
+          'task addresses are assigned automatically: connect by the service name',
+        ),
         ipv6_address: idle(),
         link_local_ips: idle(),
         mac_address: idle(),
@@ -221,9 +223,11 @@ const service = keys({
     ),
   ),
   post_start: idle(),
-  pre_start: idle('run it as a service, and wait for it with service_completed_successfully'),
+  pre_start: idle(
+    'run the command as a separate service, and wait for it with service_completed_successfully',
+  ),
   pre_stop: idle('use stop_signal and stop_grace_period'),
-  privileged: idle('name what it needs in cap_add'),
+  privileged: idle('list the required capabilities in cap_add'),
   profiles: list(text),
   provider: idle(),
   pull_policy: idle('use --resolve-image'),
@@ -243,7 +247,7 @@ const service = keys({
   tmpfs: texts,
   tty: flag,
   ulimits: map(either(number, keys({ soft: number, hard: number }))),
-  use_api_socket: idle('bind /var/run/docker.sock by volumes'),
+  use_api_socket: idle('bind-mount /var/run/docker.sock with volumes'),
   user: text,
   userns_mode: idle(),
   uts: idle(),
@@ -265,7 +269,7 @@ const service = keys({
         tmpfs: keys({ size: bytes, mode: fileMode }),
         type: choice('volume', 'bind', 'tmpfs', 'cluster', 'npipe', 'image'),
         volume: keys({
-          labels: idle('label the volume below "volumes"'),
+          labels: idle('set the labels in the top-level "volumes" section'),
           nocopy: flag,
           subpath: text,
         }),
@@ -300,7 +304,7 @@ export const COMPOSE: Shape = keys({
       attachable: flag,
       driver: remarked((driver) =>
         driver === 'bridge'
-          ? 'is for networks of one host: an overlay network takes its place'
+          ? 'is a single-host driver: an overlay network is created instead'
           : undefined,
       ),
       driver_opts: map(text),

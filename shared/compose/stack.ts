@@ -113,7 +113,10 @@ function needsOf(service: Entry, file: Entry): readonly (readonly [string, Wait]
   return all.flatMap(([name, options]) => {
     if (!file.at('services').at(name).isGiven) {
       if (options?.at('required').isGiven && !options.at('required').flag) return [];
-      throw wrong(options?.path ?? given.path, `one of the file's services: there is no "${name}"`);
+      throw wrong(
+        options?.path ?? given.path,
+        `a service defined in the file: "${name}" is not defined`,
+      );
     }
     const condition = options?.at('condition');
     return [[name, WAITS[condition?.isGiven ? condition.text : ''] ?? 'started'] as const];
@@ -152,7 +155,7 @@ function checkCircles(needs: readonly Need[], file: Entry): void {
   if (open.size > 0) {
     throw wrong(
       file.at('services').path,
-      `services that do not wait for each other: depends_on makes a circle of ${[...open].join(', ')}`,
+      `services without circular dependencies: depends_on forms a cycle among ${[...open].join(', ')}`,
     );
   }
 }
@@ -176,7 +179,7 @@ function surroundings(
       if (!isDeclared && !(kind === 'networks' && key === 'default')) {
         throw wrong(
           entry.path,
-          `one of the file's ${kind}: ${JSON.stringify(key)} is not declared below "${kind}"`,
+          `one of the file's ${kind}: ${JSON.stringify(key)} is not declared under "${kind}"`,
         );
       }
       return nameOf(declared.at(key), key, stack);

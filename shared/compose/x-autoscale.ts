@@ -10,7 +10,8 @@ const KEY = 'x-autoscale';
 export function settingsOfTree(tree: unknown): Record<string, string> {
   const settings: Record<string, string> = {};
   const put = (key: string, value: string, path: string) => {
-    if (Object.hasOwn(settings, key)) throw new Error(`${path}: ${key} is given twice`);
+    if (Object.hasOwn(settings, key))
+      throw new Error(`${path}: ${key} is specified more than once`);
     settings[key] = value;
   };
   for (const [name, value] of entriesOf(tree, KEY)) {
@@ -69,7 +70,8 @@ const TARGETS = ['target', 'cores', 'per-replica', 'average'];
 
 function putMetric(put: Put, metric: unknown, index: number, path: string): void {
   const [only, ...more] = entriesOf(metric, path).filter(([key]) => key !== 'name');
-  if (only === undefined || more.length > 0) throw new Error(`${path} must be of one kind`);
+  if (only === undefined || more.length > 0)
+    throw new Error(`${path} must specify exactly one metric type`);
   const [kindName, value] = only;
   const kind = kebab(kindName);
   if (kind === 'schedule') putSchedule(put, value, index, path);
@@ -117,7 +119,7 @@ function policyText(policy: unknown, path: string): string {
   const { per, percent, add, remove, tasks } = policy;
   const count = add ?? remove ?? tasks;
   if (per === undefined || (percent === undefined) === (count === undefined)) {
-    throw new Error(`${path}: a policy is {add: 4, per: 15s} or {percent: 100, per: 15s}`);
+    throw new Error(`${path}: a policy must be {add: 4, per: 15s} or {percent: 100, per: 15s}`);
   }
   const most = percent === undefined ? leaf(count, path) : leaf(percent, path).replace(/%?$/, '%');
   return `${most}/${leaf(per, path)}`;
@@ -127,7 +129,7 @@ function leaf(value: unknown, path: string): string {
   if (typeof value === 'string' || typeof value === 'number' || typeof value === 'boolean') {
     return String(value);
   }
-  throw new Error(`${path} must be a word or a number`);
+  throw new Error(`${path} must be a string or a number`);
 }
 
 function isTree(value: unknown): value is Tree {

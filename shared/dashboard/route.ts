@@ -45,7 +45,7 @@ export function routeOf(method: string, path: string, query: string): PageRoute 
     const call = path.slice('api/'.length);
     const isKnown = PATTERNS.get(method)?.test(call) ?? false;
     if (!isKnown || call.split('/').some((part) => /^\.*$/.test(part))) {
-      return refuse(403, `the dashboard does not make the call ${method} /${call}`);
+      return refuse(403, `the dashboard does not allow the request ${method} /${call}`);
     }
     return { kind: 'api', target: query === '' ? `/${call}` : `/${call}?${query}` };
   }

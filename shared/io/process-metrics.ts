@@ -24,7 +24,7 @@ export function processMetrics(program: string): Metric[] {
     ),
     gauge(
       'process_start_time_seconds',
-      'When the process started, in seconds since 1970.',
+      'Start time of the process in seconds since the Unix epoch.',
       of(Math.round(Date.now() / 1000 - process.uptime())),
     ),
   ];

@@ -27,7 +27,7 @@ async function readAll(stream: NodeJS.ReadableStream): Promise<Uint8Array> {
     const bytes = Buffer.from(chunk);
     length += bytes.length;
     if (length > TEXT_MAX_BYTES) {
-      throw new ShoalError('invalid-argument', 'it has more than 16 MiB: it is no text file');
+      throw new ShoalError('invalid-argument', 'it exceeds the 16 MiB limit for text files');
     }
     chunks.push(bytes);
   }
@@ -37,8 +37,8 @@ async function readAll(stream: NodeJS.ReadableStream): Promise<Uint8Array> {
 /** Returns a readable reason for a file system error. */
 export function fileReason(error: unknown): string {
   const code = error instanceof Error && 'code' in error ? error.code : undefined;
-  if (code === 'ENOENT') return 'there is no such file';
-  if (code === 'EISDIR') return 'it is a folder';
+  if (code === 'ENOENT') return 'no such file';
+  if (code === 'EISDIR') return 'it is a directory';
   if (code === 'EACCES') return 'permission denied';
   return messageOf(error);
 }

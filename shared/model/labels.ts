@@ -7,7 +7,7 @@ import { ShoalError } from '../errors.ts';
 export function checkLabels(field: string, labels: Readonly<Record<string, string>>): void {
   for (const key of Object.keys(labels)) {
     if (key.trim() === '') {
-      throw new ShoalError('invalid-argument', `${field}: a label needs a key before its value`);
+      throw new ShoalError('invalid-argument', `${field}: a label key cannot be empty`);
     }
   }
 }

@@ -151,7 +151,7 @@ export function parseRequest(bytes: Uint8Array): ParsedRequest {
   const [body, algorithm, signature] = readDer(outer.content);
   if (body?.tag !== TAG.sequence || signature?.tag !== TAG.bitString) throw notARequest();
   if (algorithm === undefined || !sameBytes(algorithm.raw, SIGNATURE_ALGORITHM)) {
-    throw new RangeError('The request is not signed with ECDSA and SHA-256');
+    throw new RangeError('the certificate request is not signed with ECDSA and SHA-256');
   }
   const publicKey = readDer(body.content)[2];
   if (publicKey?.tag !== TAG.sequence || signature.content[0] !== 0) throw notARequest();
@@ -162,7 +162,7 @@ export function parseRequest(bytes: Uint8Array): ParsedRequest {
 export function keyBitsOf(publicKey: Uint8Array): Uint8Array {
   const [outer] = readDer(publicKey);
   const bits = outer === undefined ? undefined : readDer(outer.content)[1];
-  if (bits?.tag !== TAG.bitString) throw new RangeError('Cannot parse a public key');
+  if (bits?.tag !== TAG.bitString) throw new RangeError('cannot parse public key');
   return bits.content.subarray(1);
 }
 
@@ -172,12 +172,12 @@ export function subjectOf(certificate: Uint8Array): Uint8Array {
   const [body] = outer === undefined ? [] : readDer(outer.content);
   // A version 3 certificate always has the version field, so the subject is the sixth field.
   const subject = body === undefined ? undefined : readDer(body.content)[5];
-  if (subject?.tag !== TAG.sequence) throw new RangeError('Cannot parse a certificate');
+  if (subject?.tag !== TAG.sequence) throw new RangeError('cannot parse certificate');
   return subject.raw;
 }
 
 function notARequest(): RangeError {
-  return new RangeError('Cannot parse a certificate request');
+  return new RangeError('cannot parse certificate request');
 }
 
 function sameBytes(a: Uint8Array, b: Uint8Array): boolean {

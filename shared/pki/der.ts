@@ -118,7 +118,7 @@ function checkedEnd(bytes: Uint8Array, tag: number, start: number, length: numbe
 }
 
 function malformed(at: number): RangeError {
-  return new RangeError(`Cannot parse DER at byte ${at}`);
+  return new RangeError(`cannot parse DER at byte ${at}`);
 }
 
 function encodeLength(length: number): number[] {

@@ -33,7 +33,7 @@ export function parseJoinToken(text: string): JoinToken {
     throw new ShoalError(
       'invalid-argument',
       'token: not a join token: expected SWMTKN-1-, 50 characters, a dash and 25 characters, ' +
-        'as `docker swarm join-token` prints it',
+        'as printed by `docker swarm join-token`',
     );
   }
   return { rootDigest, secret, ...(grant && { grant }) };

@@ -47,7 +47,7 @@ export function peerRefusal(
   const holder = holderOf(subject);
   if (holder === undefined) return 'the peer has no node certificate';
   if (holder.clusterId !== clusterId) {
-    return `the peer is of cluster ${holder.clusterId}, not of ${clusterId}`;
+    return `the peer belongs to cluster ${holder.clusterId}, not ${clusterId}`;
   }
   return holder.role === role ? undefined : `peer ${holder.nodeId} is not a ${role}`;
 }

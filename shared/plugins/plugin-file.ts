@@ -44,7 +44,10 @@ function addressOf(path: string, address: string, tls: PluginTls | undefined): P
   }
   const isTcp = ['tcp:', 'http:', 'https:'].includes(url?.protocol ?? '');
   if (url === undefined || !isTcp || url.hostname === '') {
-    throw unreadable(path, `"${address}" is not an address: use unix:///PATH or tcp://HOST:PORT`);
+    throw unreadable(
+      path,
+      `"${address}" is not a valid address: use unix:///PATH or tcp://HOST:PORT`,
+    );
   }
   const isSecure = url.protocol === 'https:' || tls !== undefined;
   const port = Number(url.port) || (isSecure ? 443 : 80);
@@ -62,5 +65,5 @@ function tlsOf(fields: Record<string, unknown>): PluginTls {
 }
 
 function unreadable(path: string, why: string): ShoalError {
-  return new ShoalError('failed-precondition', `cannot read the plugin's file ${path}: ${why}`);
+  return new ShoalError('failed-precondition', `cannot read plugin file ${path}: ${why}`);
 }

@@ -69,11 +69,11 @@ export function encodeCall(head: CallHead, request: Uint8Array): Uint8Array {
 /** Decodes the payload of a `call` frame. Throws ShoalError `invalid-argument` if it is malformed. */
 export function decodeCall(payload: Uint8Array): CallHead & Readonly<{ request: Buffer }> {
   const bytes = Buffer.from(payload.buffer, payload.byteOffset, payload.length);
-  if (bytes.length < CALL_BYTES) throw malformed('a call without its head');
+  if (bytes.length < CALL_BYTES) throw malformed('truncated call header');
   const deadlineMs = bytes.readUInt32LE(0);
   const pathEnd = CALL_BYTES + bytes.readUInt8(4);
   const end = pathEnd + bytes.readUInt16LE(5);
-  if (bytes.length < end) throw malformed('a call without its path');
+  if (bytes.length < end) throw malformed('truncated call path');
   return {
     path: bytes.toString('latin1', CALL_BYTES, pathEnd),
     deadlineMs: deadlineMs === 0 ? undefined : deadlineMs,
@@ -86,7 +86,7 @@ function metadataOf(text: string): Record<string, string> {
   try {
     return JSON.parse(text) as Record<string, string>;
   } catch (cause) {
-    throw malformed('metadata that are no JSON', cause);
+    throw malformed('metadata is not valid JSON', cause);
   }
 }
 
@@ -115,7 +115,7 @@ export class LinkReader {
     while (bytes.length - at >= HEADER_BYTES) {
       const length = bytes.readUInt32LE(at);
       if (length < HEADER_BYTES - 4 || length > this.#maxBytes) {
-        throw malformed(`a frame of ${length} bytes`);
+        throw malformed(`invalid frame size of ${length} bytes`);
       }
       if (bytes.length - at < 4 + length) {
         this.#need = 4 + length;
@@ -133,11 +133,7 @@ export class LinkReader {
 }
 
 function malformed(what: string, cause?: unknown): ShoalError {
-  return new ShoalError(
-    'invalid-argument',
-    `the other end of the link does not speak its language: ${what}`,
-    {
-      cause,
-    },
-  );
+  return new ShoalError('invalid-argument', `malformed RPC frame from peer: ${what}`, {
+    cause,
+  });
 }

@@ -73,7 +73,7 @@ export function toStatus(error: unknown): RpcStatus {
 /** Like `toStatus`, but also logs any error that is not a ShoalError, because that indicates a bug. */
 export function loggedStatus(error: unknown, path: string, log: Log): RpcStatus {
   if (!(error instanceof ShoalError)) {
-    log.error('a call failed unexpectedly', {
+    log.error('RPC failed with an unexpected error', {
       path,
       error: error instanceof Error ? (error.stack ?? error.message) : String(error),
     });

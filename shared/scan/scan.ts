@@ -47,13 +47,13 @@ export async function scanned(
       ...(listed.length === 0 ? ['no packages were found in the image'] : []),
       ...[...matcher.unchecked()].map(
         ([ecosystem, count]) =>
-          `packages of ${ecosystem} not checked (${count}): the database has nothing about them`,
+          `packages of ${ecosystem} not checked (${count}): the database has no advisories for them`,
       ),
       ...(foreign > 0
         ? [`packages not checked (${foreign}): advisories of their distribution are not supported`]
         : []),
       ...(unrated > 0
-        ? [`findings without a severity not shown (${unrated}): leave out --severity to see them`]
+        ? [`findings without a severity not shown (${unrated}): omit --severity to see them`]
         : []),
       ...(sbom.comment?.split('\n') ?? []),
     ].map(printable),

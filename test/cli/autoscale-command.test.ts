@@ -66,7 +66,7 @@ test.serial('flags, one after the other, and then all of it from a file', async 
   t.regex(text, /between 2 and 9/);
   t.regex(text, /^requests +50\/s$/m);
   t.regex(text, /^warmup +\S+ +default$/m);
-  await t.throwsAsync(run({ max: '1' }), { message: /Autoscale\.Min 2 is more than the 1 of max/ });
+  await t.throwsAsync(run({ max: '1' }), { message: /Autoscale\.Min 2 is greater than max \(1\)/ });
   const file = join(folder, 'x.yaml');
   await writeFile(file, 'x-autoscale:\n  max: 4\n  metrics:\n    - pids: {perReplica: 10}\n');
   await t.throwsAsync(run({ file, max: '3' }), { message: /--file replaces all settings/ });

@@ -102,7 +102,7 @@ test.serial('a file that is wrong is refused before anything is built', async (t
   const services = '{a: {build: ./nowhere, depends_on: [b]}, b: {image: b, depends_on: [a]}}';
   await writeFile(join(folder, 'wrong.yaml'), `services: ${services}`);
   await t.throwsAsync(shoal('stack', 'deploy', '-c', 'wrong.yaml', 'wrong'), {
-    message: /depends_on makes a circle/,
+    message: /depends_on forms a cycle/,
   });
 });
 

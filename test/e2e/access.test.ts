@@ -94,7 +94,7 @@ test('users have their rights by their certificates, on managers and workers', a
   // Each host authorizes requests with the user list that it received from the managers.
   for (const host of [h1, h2]) {
     await until(`${host.name} to know all users`, async () =>
-      /may not use the hosts themselves/.test((await as('vic', host, 'ps')).stderr),
+      /is not allowed to access the hosts/.test((await as('vic', host, 'ps')).stderr),
     );
   }
   await refused(as('eve', h1, 'ps'), /who does not exist in the cluster/);
@@ -105,9 +105,12 @@ test('users have their rights by their certificates, on managers and workers', a
   await allowed(as('olga', h1, create('shop_web')));
   await refused(as('olga', h1, create('blog')), /outside of the scope/);
   const mount = '--mount type=bind,source=/etc,target=/host';
-  await refused(as('olga', h1, create('shop_root', mount)), /asks for the mount of \/etc/);
-  await refused(as('olga', h1, `run --pull never --rm ${IMAGE} true`), /may not use the hosts/);
-  await refused(as('vic', h1, 'service rm shop_web'), /needs the role operator/);
+  await refused(as('olga', h1, create('shop_root', mount)), /requests the mount of \/etc/);
+  await refused(
+    as('olga', h1, `run --pull never --rm ${IMAGE} true`),
+    /is not allowed to access the hosts/,
+  );
+  await refused(as('vic', h1, 'service rm shop_web'), /requires the operator role/);
   t.notRegex((await as('vic', h1, 'swarm join-token manager')).stdout, /SWMTKN/);
   t.is((await as('vic', h1, 'service ls --format {{.Name}}')).stdout.trim(), 'shop_web');
 

@@ -42,7 +42,7 @@ test.serial('a plan tells what the same command then does, and explain why', asy
     /^web\.2 +pending +no suitable node \(scheduling constraints not satisfied on 2 nodes/m,
   );
   t.regex(why, /^web\.1 +running +h2 +the scheduler would choose this node again$/m);
-  t.regex(why, /^h2 +1 +1 +no: already 1 of its tasks$/m);
+  t.regex(why, /^h2 +1 +1 +no: already runs the maximum of 1 replicas per node$/m);
   t.regex(why, /^h3 +0 +0 +no: constraint node\.labels\.disk==ssd$/m);
   await cluster.ok(manager, 'service rm web');
 });
@@ -86,7 +86,7 @@ test.serial(
     t.is(await hostOf('urgent'), 'h3');
     t.regex(
       await cluster.ok(manager, 'service ps --no-trunc batch'),
-      /displaced by urgent\.1: priority 10 is above 0/,
+      /preempted by urgent\.1: priority 10 is higher than 0/,
     );
     await cluster.ok(manager, 'service rm cache near apart batch urgent');
   },
@@ -157,7 +157,7 @@ test.serial('a host that comes back gets its share of the tasks by itself', asyn
   const why = await shoal('service', 'explain', 'even');
   t.regex(
     why,
-    /^Rebalancing: (it is as even as the room|no task moves by itself now: tasks of it)/m,
+    /^Rebalancing: (tasks are as evenly spread as node capacity|automatic rebalancing is on hold: tasks are already being moved)/m,
   );
   await cluster.ok(manager, 'service rm even');
 });

@@ -146,7 +146,7 @@ test.serial('bind-create-src and options of a tmpfs, which other clients ask for
       Networks: [{ Target: 'flags-net', DriverOpts: { address: '10.0.1.99' } }],
     },
   });
-  t.regex(String(partOf(body, 'Warnings')), /driver option "address" of an endpoint has no effect/);
+  t.regex(String(partOf(body, 'Warnings')), /endpoint driver option "address" has no effect/);
   await holds(t, 'making', {
     mount: { spec: container('Mounts'), is: Mounts },
     'bind-create-src': ['touch /made/file && echo written', 'written'],

@@ -351,7 +351,7 @@ test.serial('an update is paused, resumed, stopped by its deadline and aborted',
   ]) {
     t.regex(
       (await cluster.docker(manager, `${update} --force ${flag} stuck`)).stderr,
-      /start-first cannot update stuck/,
+      /cannot update stuck with start-first/,
       flag,
     );
   }

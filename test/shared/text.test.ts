@@ -37,11 +37,11 @@ const REFUSED: readonly (readonly [string, Uint8Array, RegExp])[] = [
   ['a compressed file', Buffer.from([0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 3, 0x4b]), /not plain text/],
   ['rich text', Buffer.from('{\\rtf1\\ansi correct horse}'), /rich text/],
   // The bytes of each named word in the named legacy encoding.
-  ['пароль in windows-1251', Buffer.from('efe0f0eeebfc', 'hex'), /code page is not certain/],
-  ['密码 in GBK', Buffer.from('c3dcc2eb', 'hex'), /code page is not certain/],
-  ['żółw in windows-1250', Buffer.from('bff3b377', 'hex'), /code page is not certain/],
-  ['café on a Mac of 1999', Buffer.from('6361668e', 'hex'), /code page is not certain/],
-  ['Mädchen in DOS', Buffer.from('4d84646368656e', 'hex'), /code page is not certain/],
+  ['пароль in windows-1251', Buffer.from('efe0f0eeebfc', 'hex'), /code page cannot be detected/],
+  ['密码 in GBK', Buffer.from('c3dcc2eb', 'hex'), /code page cannot be detected/],
+  ['żółw in windows-1250', Buffer.from('bff3b377', 'hex'), /code page cannot be detected/],
+  ['café on a Mac of 1999', Buffer.from('6361668e', 'hex'), /code page cannot be detected/],
+  ['Mädchen in DOS', Buffer.from('4d84646368656e', 'hex'), /code page cannot be detected/],
   ['über in DOS', Buffer.from('81626572', 'hex'), /control characters/],
 ];
 for (const [name, bytes, message] of REFUSED) {

@@ -12,13 +12,13 @@ export class PlayedPeople implements Authenticator {
 
   async identify(credential: Parameters<Authenticator['identify']>[0]): Promise<Caller> {
     const caller = credential.kind === 'session' ? this.sessions.get(credential.secret) : undefined;
-    if (caller === undefined) throw new ShoalError('unauthenticated', 'the session is over');
+    if (caller === undefined) throw new ShoalError('unauthenticated', 'the session has expired');
     return caller;
   }
 
   async signIn(proof: Parameters<Authenticator['signIn']>[0], from: string) {
     if (proof.kind === 'password' && proof.name === 'guesser') {
-      throw new ShoalError('resource-exhausted', 'too many wrong passwords');
+      throw new ShoalError('resource-exhausted', 'too many failed sign-in attempts');
     }
     if (proof.kind !== 'password' || this.#passwords.get(proof.name) !== proof.password) {
       throw new ShoalError('unauthenticated', 'wrong name or password');

@@ -59,7 +59,7 @@ export const oidcClient: OidcClient = {
     } catch (cause) {
       const { status, error } = rejectionOf(cause);
       const detail = error ?? (status === undefined ? '' : `status ${status}`);
-      const why = `the provider did not confirm the sign-in: ${messageOf(cause)}${detail && ` (${detail})`}`;
+      const why = `the identity provider did not confirm the sign-in: ${messageOf(cause)}${detail && ` (${detail})`}`;
       throw new ShoalError('unauthenticated', why, { cause });
     }
   },
@@ -124,7 +124,7 @@ async function discover({ issuer, clientId }: ProviderSettings) {
       execute: isLoopback(url) ? [oidc.allowInsecureRequests] : [],
     });
   } catch (cause) {
-    const why = `cannot reach the provider of identities at ${issuer}: ${messageOf(cause)}`;
+    const why = `cannot reach the identity provider at ${issuer}: ${messageOf(cause)}`;
     throw new ShoalError('unavailable', why, { cause });
   }
 }
@@ -136,7 +136,7 @@ function parsePending(state: string): Pending {
       return { verifier, state: own, nonce };
     }
   } catch (cause) {
-    throw new ShoalError('unauthenticated', 'the sign-in was not begun here', { cause });
+    throw new ShoalError('unauthenticated', 'the sign-in state is invalid', { cause });
   }
-  throw new ShoalError('unauthenticated', 'the sign-in was not begun here: begin anew');
+  throw new ShoalError('unauthenticated', 'the sign-in state is invalid: sign in again');
 }

@@ -23,7 +23,7 @@ export function systemSecrets(): Secrets {
     if (waiting >= MOST_WAITING) {
       throw new ShoalError(
         'resource-exhausted',
-        'too many sign-ins at once: try again in a moment',
+        'too many concurrent sign-in attempts: try again in a moment',
       );
     }
     waiting += 1;
@@ -46,7 +46,7 @@ export function systemSecrets(): Secrets {
       if (kind !== 'scrypt') {
         throw new ShoalError(
           'internal',
-          'the password is stored in a way that this version does not know',
+          'the stored password hash has a format that this version does not support',
         );
       }
       const cost = { N: Number(N), r: Number(r), p: Number(p) };

@@ -41,7 +41,7 @@ export class Lease<C extends Connection> {
 
   /** Returns the connection for `id`, which identifies a server and its credentials. Rejects if `open` fails. */
   async use(id: string, open: () => Promise<C>): Promise<C> {
-    if (this.#closed) throw new Error('the source is closed');
+    if (this.#closed) throw new Error('the metric source is closed');
     if (this.#held !== id) this.release();
     this.#held = id;
     const entry = this.#entry(id);

@@ -88,7 +88,7 @@ export class Follower implements OutsideReader {
 
   #end(key: string, { stop, ended }: Followed): void {
     this.#followed.delete(key);
-    stop.abort(new ShoalError('cancelled', 'no longer followed'));
+    stop.abort(new ShoalError('cancelled', 'the metric source is no longer polled'));
     const forgotten = ended.finally(() => this.#ending.delete(forgotten));
     this.#ending.add(forgotten);
   }
@@ -104,11 +104,11 @@ export class Follower implements OutsideReader {
         const failed = readings.failures;
         try {
           readings.add(await this.#read(source, signal), clock.monotonicMs());
-          if (failed > 0) log.info('a load source answers again', { failures: failed });
+          if (failed > 0) log.info('metric source recovered', { failures: failed });
         } catch (error) {
           if (signal.aborted) return;
           readings.fail(messageOf(error));
-          if (failed === 0) log.warn('a load source fails', { error: messageOf(error) });
+          if (failed === 0) log.warn('failed to read metric source', { error: messageOf(error) });
         }
         const { failures } = readings;
         const tookMs = failures > 0 ? 0 : clock.monotonicMs() - startMs;
@@ -119,7 +119,10 @@ export class Follower implements OutsideReader {
         );
       }
     } catch (error) {
-      if (!signal.aborted) log.error('a load source is given up', { error: messageOf(error) });
+      if (!signal.aborted)
+        log.error('stopped polling metric source after an unexpected error', {
+          error: messageOf(error),
+        });
     } finally {
       source.close();
     }
@@ -134,7 +137,7 @@ export class Follower implements OutsideReader {
     const late = new Promise<never>((_, reject) => {
       giveUp.signal.addEventListener('abort', () => reject(giveUp.signal.reason), { once: true });
       timer = this.#deps.clock.after(READ_WITHIN_MS, () => {
-        const message = `${source.where}: no answer within ${READ_WITHIN_MS / 1_000} s`;
+        const message = `${source.where}: no response within ${READ_WITHIN_MS / 1_000} s`;
         giveUp.abort(new ShoalError('deadline-exceeded', message));
       });
     });
@@ -143,7 +146,7 @@ export class Follower implements OutsideReader {
       if (!Number.isFinite(value) || value < 0) {
         throw new ShoalError(
           'failed-precondition',
-          `${source.where}: the value is ${value}, and a load is 0 or more`,
+          `${source.where}: invalid metric value ${value}: must be 0 or greater`,
         );
       }
       return value;

@@ -10,18 +10,22 @@ export function valueOfAnswer(answer: unknown): number {
   if (body.status !== 'success') {
     const said = body.error;
     throw refused(
-      typeof said === 'string' ? `the query failed: ${said}` : 'this is no answer of Prometheus',
+      typeof said === 'string'
+        ? `the query failed: ${said}`
+        : 'the response is not a valid Prometheus response',
     );
   }
   const data = fieldsOf(body.data);
   const result: unknown = data.result;
   if (data.resultType === 'scalar') return sampleValue(result);
   if (data.resultType !== 'vector' || !Array.isArray(result)) {
-    throw refused(`the query gives a ${String(data.resultType)}: it must give one value`);
+    throw refused(`the query returned a ${String(data.resultType)}: expected a single value`);
   }
   if (result.length === 0) return 0;
   if (result.length > 1) {
-    throw refused(`the query gives ${result.length} series: it must give one, as sum() does`);
+    throw refused(
+      `the query returned ${result.length} series: aggregate them into one, for example with sum()`,
+    );
   }
   return sampleValue(fieldsOf(result[0]).value);
 }
@@ -36,9 +40,9 @@ export function queryPath(basePath: string, query: string, timeoutMs: number): s
 function sampleValue(sample: unknown): number {
   const text: unknown = Array.isArray(sample) ? sample[1] : undefined;
   if (typeof text !== 'string' || text.trim() === '')
-    throw refused('this is no answer of Prometheus');
+    throw refused('the response is not a valid Prometheus response');
   const value = Number(text);
-  if (!Number.isFinite(value)) throw refused(`the query gives ${text}`);
+  if (!Number.isFinite(value)) throw refused(`the query returned ${text}`);
   return value;
 }
 

@@ -13,7 +13,7 @@ export function movedTo(message: string): Elsewhere | undefined {
 /** Asks a Sentinel for the address of a master. Throws ShoalError `failed-precondition` if the name is unknown. */
 export async function masterOf(call: RedisCall, name: string): Promise<Elsewhere> {
   const answer = await call('SENTINEL', 'GET-MASTER-ADDR-BY-NAME', name);
-  if (answer === null) throw refused(`this Sentinel knows no master ${name}`);
+  if (answer === null) throw refused(`Redis Sentinel has no master named ${name}`);
   if (!Array.isArray(answer)) throw unexpected('SENTINEL GET-MASTER-ADDR-BY-NAME');
   const [host, port] = answer.map(String);
   if (host === undefined || port === undefined) {
@@ -42,7 +42,7 @@ export async function elementsOf(call: RedisCall, key: string): Promise<number> 
   if (type === 'none') return 0;
   const counter = COUNTERS[type];
   if (counter === undefined) {
-    throw refused(`key ${key} is a ${type}: only a list, zset, set or hash has a length here`);
+    throw refused(`key ${key} is a ${type}: expected a list, zset, set or hash`);
   }
   return count(await call(counter, key), counter);
 }
@@ -58,7 +58,7 @@ export async function elementsOf(call: RedisCall, key: string): Promise<number> 
 export async function backlogOf(call: RedisCall, stream: string, group: string): Promise<number> {
   const type = await typeOf(call, stream);
   if (type === 'none') return 0;
-  if (type !== 'stream') throw refused(`key ${stream} is a ${type}, and no stream`);
+  if (type !== 'stream') throw refused(`key ${stream} is a ${type}, not a stream`);
   if (group === '') return count(await call('XLEN', stream), 'XLEN');
   const found = groupOf(await call('XINFO', 'GROUPS', stream), group);
   if (found === undefined) return count(await call('XLEN', stream), 'XLEN');
@@ -118,7 +118,7 @@ function count(value: unknown, command: string): number {
 }
 
 function unexpected(command: string): ShoalError {
-  return refused(`the answer to ${command} is not one of Redis`);
+  return refused(`unexpected response to Redis command ${command}`);
 }
 
 function refused(message: string): ShoalError {

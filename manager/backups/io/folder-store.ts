@@ -18,7 +18,7 @@ export class FolderStore implements BackupStore {
 
   async put(name: string, parts: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<number> {
     return await this.#told(async () => {
-      if (!(await stat(this.#path)).isDirectory()) throw new Error('it is not a folder');
+      if (!(await stat(this.#path)).isDirectory()) throw new Error('not a directory');
       // Remove temporary files left by an earlier attempt that crashed.
       for (const left of await this.list(`${name}.`)) await this.remove(left);
       let length = 0;
@@ -50,10 +50,8 @@ export class FolderStore implements BackupStore {
     } catch (error) {
       const code = error instanceof Error && 'code' in error ? error.code : undefined;
       const why =
-        code === 'ENOENT'
-          ? 'it is not there: create or mount it on each manager'
-          : messageOf(error);
-      throw new ShoalError('unavailable', `folder ${this.#path}: ${why}`, { cause: error });
+        code === 'ENOENT' ? 'does not exist: create or mount it on each manager' : messageOf(error);
+      throw new ShoalError('unavailable', `directory ${this.#path}: ${why}`, { cause: error });
     }
   }
 }

@@ -51,7 +51,7 @@ export function authorizeFields(
   );
   const listed = [...reasons].slice(0, MAX_REASONS).join('; ');
   const kind = (after ?? before)?.kind?.$case;
-  throw new ShoalError('permission-denied', `${first}. The ${kind} asks for ${listed}`);
+  throw new ShoalError('permission-denied', `${first}. The ${kind} requests ${listed}`);
 }
 
 function findingsOf(request: Request, object: StoreObject | undefined): Finding[] {

@@ -43,7 +43,7 @@ export function logOptions(options: Strings, _: Context, driver: LogDriver): Res
 export function sysctls(values: Strings): Restriction[] {
   return Object.entries(values)
     .filter(([name]) => !NAMESPACED_SYSCTL.test(name.replaceAll('/', '.')))
-    .map(([name, value]) => setting('hosts', `the sysctl ${name} of the host`, value));
+    .map(([name, value]) => setting('hosts', `the host-wide sysctl ${name}`, value));
 }
 
 export function ulimit({ name, soft, hard }: Ulimit): Restriction[] {

@@ -27,7 +27,7 @@ export function configUse(_: string, { view }: Context, reference: ConfigReferen
 
 export function networkUse(target: string, { view }: Context): readonly Finding[] {
   if (target === 'none') return workload(target);
-  if (target === 'host') return [...workload(target), grant('hosts', 'the network of the host')];
+  if (target === 'host') return [...workload(target), grant('hosts', 'the host network')];
   return use('network', findNetwork(view, target)?.spec ?? { name: target, labels: {} });
 }
 

@@ -90,7 +90,7 @@ export function wholeObject(permission: Permission, reason: string): Restriction
 }
 
 export function unclassified(what: string, value: unknown): Restriction {
-  return setting('admin', `${what}, which Shoal does not know to be safe`, value);
+  return setting('admin', `${what}, which is not known to be safe`, value);
 }
 
 /** Reports whether the caller is allowed to change a service. */

@@ -151,7 +151,7 @@ const FILE_LABELS: KeyRules<Named> = {
 const CONFIG_LABELS: KeyRules<Named> = {
   ...FILE_LABELS,
   [EVENT_SINK_LABEL]: () => [wholeObject('admin', "the cluster's events")],
-  [SIGN_IN_LABEL]: () => [wholeObject('admin', "control of the cluster's sign-in")],
+  [SIGN_IN_LABEL]: () => [wholeObject('admin', "control of the cluster's sign-in configuration")],
 };
 
 // ---- services -------------------------------------------------------------------------------
@@ -392,7 +392,7 @@ export const NETWORK: Table<NetworkSpec, NetworkSpec> = {
   ipv6: own,
   // Validation keeps the other addresses inside the subnet.
   ipam: { subnet, range: own, gateway: own, auxAddresses: own },
-  configFrom: (name) => [setting('admin', `the configuration of the hosts' network ${name}`)],
+  configFrom: (name) => [setting('admin', `the configuration of the host-local network ${name}`)],
 };
 
 export const SECRET: Table<SecretSpec, SecretSpec> = {
@@ -459,7 +459,7 @@ function hostGrant(value: unknown, reason: string): Finding[] {
 }
 
 function confinement(value: unknown): Finding[] {
-  return value === 'default' ? [] : hostGrant(value, 'a confinement other than the default');
+  return value === 'default' ? [] : hostGrant(value, 'a non-default security profile');
 }
 
 function selinuxLabel(value: unknown): Finding[] {

@@ -16,7 +16,10 @@ const MOST_NAME = 256;
 export function checkMetrics(judged: Judged, service: ServiceSpec, spec: AutoscaleSpec): void {
   const { metrics } = spec;
   if (metrics.length > MOST_METRICS) {
-    judged.wrong(['Metrics', ''], `are ${metrics.length}: at most ${MOST_METRICS} are looked at`);
+    judged.wrong(
+      ['Metrics', ''],
+      `has ${metrics.length} metrics: at most ${MOST_METRICS} are allowed`,
+    );
     return;
   }
   if (metrics.length === 0) {
@@ -31,13 +34,13 @@ export function checkMetrics(judged: Judged, service: ServiceSpec, spec: Autosca
     if (metric.name === '' && name.length > MOST_NAME) {
       judged.wrong(
         [`Metrics[${index}]`, metricKey(metrics, index)],
-        `needs a name of its own: what it reads makes one of ${name.length} characters, and at most ${MOST_NAME} are shown`,
+        `requires an explicit name: the generated name has ${name.length} characters, and the maximum is ${MOST_NAME}`,
       );
     }
     if (seen.has(name)) {
       judged.wrong(
         [`Metrics[${index}].Name`, metricKey(metrics, index)],
-        `${JSON.stringify(name)} is given twice: give each metric a name of its own`,
+        `${JSON.stringify(name)} is used more than once: give each metric a unique name`,
       );
     }
     seen.add(name);
@@ -57,7 +60,7 @@ function checkMetric(
   const key = metricKey(spec.metrics, index);
   if (metric.name.length > 64) judged.wrong([`${path}.Name`, key], 'is longer than 64 characters');
   if (kind === undefined) {
-    judged.wrong([path, key], 'says nothing to measure: give CPU, Memory, Requests or another');
+    judged.wrong([path, key], 'has no metric type: specify CPU, Memory, Requests or another type');
     return;
   }
   switch (kind.$case) {
@@ -70,7 +73,7 @@ function checkMetric(
     case 'network':
       judged.above0([`${path}.Network.PerReplica`, key], kind.value.perReplica);
       if (isOnNetwork(service, 'host')) {
-        judged.wrong([`${path}.Network`, key], 'cannot be told apart on network host');
+        judged.wrong([`${path}.Network`, key], 'cannot be measured per task on the host network');
       }
       return;
     case 'pids':
@@ -96,7 +99,7 @@ function checkResource(
   { utilization, average }: { utilization?: number | undefined; average?: number | undefined },
 ): void {
   if ((utilization === undefined) === (average === undefined)) {
-    judged.wrong([path, key], 'needs one of Utilization and Average');
+    judged.wrong([path, key], 'requires exactly one of Utilization and Average');
     return;
   }
   if (average !== undefined) {
@@ -114,11 +117,11 @@ function checkResource(
       ? ['reservations.cpus', 'cores, like 0.5']
       : ['reservations.memory', 'a size, like 512MiB'];
   const subject = isDefault
-    ? 'names no metric, so that the share of its CPU that a task uses is looked at, which'
+    ? 'specifies no metric and defaults to CPU utilization, which'
     : `${Math.round(utilization * 1000) / 10}%`;
   judged.wrong(
     field,
-    `${subject} is a share of what a task reserves, and it reserves none: set resources.${reserve} (or limits), or give ${isDefault ? 'another metric' : instead}`,
+    `${subject} is relative to a task's reservation, but the service has none: set resources.${reserve} (or limits), or specify ${isDefault ? 'another metric' : instead}`,
   );
 }
 
@@ -135,15 +138,15 @@ function checkCounted(
   const { endpoint, task } = service;
   const why =
     endpoint?.mode === 'dnsrr'
-      ? 'endpoint mode dnsrr gives it none: use vip'
+      ? 'endpoint mode dnsrr has no virtual IP: use vip'
       : isOnNetwork(service, 'host') || isOnNetwork(service, 'none')
-        ? 'a task on network host or none has none'
+        ? 'a service on the host or none network has no virtual IP'
         : (task?.networks.length ?? 0) === 0 &&
             !endpoint?.ports.some(({ publishMode }) => publishMode !== 'host')
-          ? 'it is in no network and publishes no port in ingress mode'
+          ? 'the service has no network and publishes no port in ingress mode'
           : undefined;
   if (why !== undefined) {
-    judged.wrong([path, key], `are counted on the service’s virtual address, and ${why}`);
+    judged.wrong([path, key], `are counted on the service's virtual IP, but ${why}`);
   }
 }
 
@@ -167,7 +170,7 @@ function checkSource(judged: Judged, kind: SourceKind, path: string, key: string
     try {
       parse(value);
     } catch (error) {
-      judged.wrong(at(field, leaf), `is wrong: ${messageOf(error)}`);
+      judged.wrong(at(field, leaf), `is invalid: ${messageOf(error)}`);
     }
   };
   switch (kind.$case) {
@@ -194,13 +197,13 @@ function checkSource(judged: Judged, kind: SourceKind, path: string, key: string
   if (kind.$case !== 'nats' && kind.value.auth?.credentialsSecret) {
     judged.wrong(
       at('Auth.CredentialsSecret', 'credentials-secret'),
-      'is for NATS: this is read with a password or token',
+      'applies only to NATS: use a password or token for this source',
     );
   }
   const { perReplica = 0, activation = 0 } = kind.value.target ?? {};
   judged.above0(at('PerReplica', 'per-replica'), perReplica);
   if (!(activation >= 0)) {
-    judged.wrong(at('Activation', 'activation'), `cannot be negative, as ${activation} is`);
+    judged.wrong(at('Activation', 'activation'), `cannot be negative, got ${activation}`);
   }
 }
 

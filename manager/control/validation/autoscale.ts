@@ -56,7 +56,7 @@ function checkAll(judged: Judged, service: ServiceSpec, spec: AutoscaleSpec): vo
   if (service.mode?.$case !== 'replicated') {
     judged.wrong(
       ['', ''],
-      'needs a replicated service: a global one has a task on each node, and a job ends',
+      'requires a replicated service: global services and jobs cannot be autoscaled',
     );
     return;
   }
@@ -65,7 +65,7 @@ function checkAll(judged: Judged, service: ServiceSpec, spec: AutoscaleSpec): vo
   checkMetrics(judged, service, spec);
   checkBehaviour(judged, spec);
   if (spec.schedules.length > MOST_SCHEDULES) {
-    judged.wrong(['Schedules', 'schedule'], `are at most ${MOST_SCHEDULES}`);
+    judged.wrong(['Schedules', 'schedule'], `can have at most ${MOST_SCHEDULES} entries`);
     return;
   }
   spec.schedules.forEach((schedule, index) => {
@@ -78,7 +78,7 @@ function checkRange(judged: Judged, spec: AutoscaleSpec): void {
   const most: Where = ['Max', 'max'];
   if (max <= 0) {
     // The value is also 0 if an API client omits the field.
-    judged.wrong(most, `must be at least 1, not ${max}: give the most replicas there may be`);
+    judged.wrong(most, `must be at least 1, not ${max}: specify the maximum number of replicas`);
     return;
   }
   if (max > MAX_REPLICAS) {
@@ -86,8 +86,8 @@ function checkRange(judged: Judged, spec: AutoscaleSpec): void {
   }
   if (min === undefined) return;
   const least: Where = ['Min', 'min'];
-  if (min < 0) judged.wrong(least, `cannot be negative, as ${min} is`);
-  else if (min > max) judged.wrong(least, `${min} is more than the ${max} of max`);
+  if (min < 0) judged.wrong(least, `cannot be negative, got ${min}`);
+  else if (min > max) judged.wrong(least, `${min} is greater than max (${max})`);
   else if (min === 0) checkZero(judged, spec, least);
 }
 
@@ -98,7 +98,7 @@ function checkZero(judged: Judged, spec: AutoscaleSpec, field: Where): void {
   if (spec.metrics.some(isReadAtZero)) return;
   judged.wrong(
     field,
-    '0 needs a metric that can be read while nothing runs: requests, connections, or a source outside; else give 1',
+    '0 requires a metric that can be read with no running tasks (requests, connections or an external source): add one, or use 1',
   );
 }
 
@@ -133,7 +133,10 @@ function checkPolicies(
   policies: readonly ScalingPolicy[],
 ): void {
   if (policies.length > MOST_POLICIES) {
-    judged.wrong([`${field}.Policies`, `${way}.policies`], `are at most ${MOST_POLICIES}`);
+    judged.wrong(
+      [`${field}.Policies`, `${way}.policies`],
+      `can have at most ${MOST_POLICIES} entries`,
+    );
   }
   policies.forEach(({ change, periodNs }, index) => {
     const at = (leaf: string): Where => [`${field}.Policies[${index}]${leaf}`, `${way}.policies`];
@@ -151,7 +154,7 @@ function checkOnError(judged: Judged, spec: AutoscaleSpec): void {
   if (after > 0 && (replicas < min || replicas > max)) {
     judged.wrong(
       ['OnError.Replicas', 'on-error.replicas'],
-      `${replicas} is not within ${min} and ${max}`,
+      `${replicas} is not between ${min} and ${max}`,
     );
   }
 }
@@ -169,13 +172,13 @@ function checkSchedule(
   if (parseCron(cron) === undefined) {
     judged.wrong(
       at('Cron', 'cron'),
-      `${JSON.stringify(cron)} is no time: give minute hour day month weekday, like 0 8 * * 1-5`,
+      `${JSON.stringify(cron)} is not a valid cron expression: use minute hour day month weekday, like 0 8 * * 1-5`,
     );
   }
   if (!isTimeZone(timezone)) {
     judged.wrong(
       at('Timezone', 'timezone'),
-      `${JSON.stringify(timezone)} is unknown: give an IANA name, like Europe/Paris`,
+      `${JSON.stringify(timezone)} is not a known time zone: use an IANA name, like Europe/Paris`,
     );
   }
   judged.between(at('For', 'for'), forNs, NS_PER_SECOND, LONGEST_SCHEDULE_NS, asSeconds);
@@ -183,7 +186,7 @@ function checkSchedule(
   if (max !== undefined && (max < 1 || max > MAX_REPLICAS)) {
     judged.wrong(at('Max', 'max'), `must be from 1 to ${MAX_REPLICAS}, not ${max}`);
   }
-  if (min < 0) judged.wrong(at('Min', 'min'), `cannot be negative, as ${min} is`);
-  else if (min > most) judged.wrong(at('Min', 'min'), `${min} is more than the ${most} of max`);
+  if (min < 0) judged.wrong(at('Min', 'min'), `cannot be negative, got ${min}`);
+  else if (min > most) judged.wrong(at('Min', 'min'), `${min} is greater than max (${most})`);
   else if (min === 0) checkZero(judged, spec, at('Min', 'min'));
 }

@@ -24,7 +24,7 @@ export function checkContainerSpec(spec: ContainerSpec): void {
     ['args', spec.args],
   ] as const) {
     if (words.some((word) => word.includes('\0'))) {
-      throw invalid(`ContainerSpec: ${field}: an argument has a NUL in it`);
+      throw invalid(`ContainerSpec: ${field}: an argument contains a NUL byte`);
     }
   }
   checkHostname(spec.hostname);
@@ -61,7 +61,9 @@ function checkEnv(env: readonly string[]): void {
       throw invalid(`ContainerSpec: env: invalid environment variable: ${JSON.stringify(entry)}`);
     }
     if (entry.includes('\0')) {
-      throw invalid(`ContainerSpec: env: ${entry.split('=', 1)[0]?.slice(0, 64)} has a NUL in it`);
+      throw invalid(
+        `ContainerSpec: env: ${entry.split('=', 1)[0]?.slice(0, 64)} contains a NUL byte`,
+      );
     }
   }
 }
@@ -71,7 +73,7 @@ function checkHostname(hostname: string): void {
   if (hostname === '' || isTemplate(hostname)) return;
   if (hostname.length > 64 || !/^[a-zA-Z0-9]([a-zA-Z0-9_.-]*[a-zA-Z0-9])?$/.test(hostname)) {
     throw invalid(
-      `ContainerSpec: hostname ${JSON.stringify(hostname.slice(0, 80))} is invalid: at most 64 of [a-zA-Z0-9_.-], first and last of [a-zA-Z0-9]`,
+      `ContainerSpec: hostname ${JSON.stringify(hostname.slice(0, 80))} is invalid: use at most 64 characters from [a-zA-Z0-9_.-], starting and ending with [a-zA-Z0-9]`,
     );
   }
 }
@@ -84,7 +86,7 @@ function checkHealthcheck(check: Healthcheck | undefined): void {
   if (how === undefined || how === 'NONE') return; // The image's health check is inherited or disabled.
   if (how !== 'CMD' && how !== 'CMD-SHELL') {
     throw invalid(
-      `ContainerSpec: health check ${JSON.stringify(how)} is unknown: Test begins with NONE, CMD or CMD-SHELL`,
+      `ContainerSpec: health check ${JSON.stringify(how)} is unknown: Test must begin with NONE, CMD or CMD-SHELL`,
     );
   }
   if (rest.length === 0) throw invalid(`ContainerSpec: health check ${how} has no command`);
@@ -97,7 +99,7 @@ function checkHosts(hosts: readonly string[]): void {
     const isAddress = address === HOST_GATEWAY || parseIp(address) !== undefined;
     if (!isAddress || names.length === 0 || line.includes('\n')) {
       throw invalid(
-        `ContainerSpec: hosts: ${JSON.stringify(line)} is invalid: expected an IP address or host-gateway, and names`,
+        `ContainerSpec: hosts: ${JSON.stringify(line)} is invalid: expected an IP address or host-gateway, followed by host names`,
       );
     }
   }
@@ -109,7 +111,7 @@ function checkConfinement(privileges: Privileges | undefined): void {
     throw invalid(`ContainerSpec: invalid seccomp mode ${JSON.stringify(seccompMode)}`);
   }
   if ((seccompMode === 'custom') !== seccompProfile.length > 0) {
-    throw invalid('ContainerSpec: a seccomp profile goes with the seccomp mode "custom"');
+    throw invalid('ContainerSpec: a seccomp profile requires the seccomp mode "custom"');
   }
   if (!['', 'default', 'disabled'].includes(apparmorMode)) {
     throw invalid(`ContainerSpec: invalid AppArmor mode ${JSON.stringify(apparmorMode)}`);
@@ -130,7 +132,7 @@ function checkPrivileges(spec: ContainerSpec): void {
   }
   for (const key of Object.keys(spec.sysctls)) {
     if (!isSysctlName(key)) {
-      throw invalid(`ContainerSpec: sysctls: ${JSON.stringify(key)} is not the name of a sysctl`);
+      throw invalid(`ContainerSpec: sysctls: ${JSON.stringify(key)} is not a valid sysctl name`);
     }
   }
   for (const ulimit of spec.ulimits) {

@@ -49,7 +49,7 @@ function checkMount(mount: Mount): void {
     ['target', target],
   ]) {
     if (text?.includes('\0'))
-      throw invalid(`ContainerSpec: the ${field} of a mount has a NUL in it`);
+      throw invalid(`ContainerSpec: the ${field} of a mount contains a NUL byte`);
   }
   for (const [other, options] of [
     ['bind', mount.bind],
@@ -69,7 +69,7 @@ function checkMount(mount: Mount): void {
 }
 
 function checkBind({ source, target, bind }: Mount): void {
-  if (source === '') throw invalid(`invalid bind mount ${target}: a source is needed`);
+  if (source === '') throw invalid(`invalid bind mount ${target}: a source is required`);
   if (!isTemplate(source) && !source.startsWith('/')) {
     throw invalid(`invalid bind mount source, must be an absolute path: ${source}`);
   }
@@ -93,7 +93,7 @@ function checkVolume({ source, target, volume }: Mount): void {
     }
     if (!isVolumeName(source)) {
       throw invalid(
-        `invalid volume mount source ${JSON.stringify(source.slice(0, 80))}: only [a-zA-Z0-9][a-zA-Z0-9_.-] are allowed, and 200 of them at most`,
+        `invalid volume mount source ${JSON.stringify(source.slice(0, 80))}: only [a-zA-Z0-9][a-zA-Z0-9_.-] are allowed, up to 200 characters`,
       );
     }
   }
@@ -106,11 +106,11 @@ function checkVolume({ source, target, volume }: Mount): void {
     }
   } else if (/^[a-z0-9][\w.-]*[/:][\w./:-]{1,200}$/.test(driver)) {
     throw unimplemented(
-      `mount ${target}: volume driver ${JSON.stringify(driver)} comes by "docker plugin install", which is not supported yet: run the plugin on each host, and use the name of its socket`,
+      `mount ${target}: volume driver ${JSON.stringify(driver)} is a managed plugin ("docker plugin install"), which is not supported yet: run the plugin on each host, and use the name of its socket`,
     );
   } else if (!/^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,199}$/.test(driver)) {
     throw invalid(
-      `mount ${target}: volume driver ${JSON.stringify(driver)} is not a plugin's name`,
+      `mount ${target}: volume driver ${JSON.stringify(driver)} is not a valid plugin name`,
     );
   }
   const subpath = volume?.subpath ?? '';
@@ -134,7 +134,7 @@ function checkTmpfs({ source, target, tmpfs }: Mount): void {
   // This option changes the propagation of the container's root, which requires the permission to use hosts.
   const propagation = options.find(isPropagation);
   if (propagation !== undefined) {
-    throw invalid(`mount ${target}: a tmpfs cannot have the option ${propagation}: leave it out`);
+    throw invalid(`mount ${target}: a tmpfs cannot have the option ${propagation}: remove it`);
   }
 }
 

@@ -36,7 +36,7 @@ export function checkNetworkName(name: string): void {
   }
   if (name.length > MAX_FILE_NAME_LENGTH || !NETWORK_NAME.test(name)) {
     throw invalid(
-      `invalid network name ${JSON.stringify(name.slice(0, 80))}: at most 64 of [a-zA-Z0-9_.-], the first one of [a-zA-Z0-9]`,
+      `invalid network name ${JSON.stringify(name.slice(0, 80))}: use at most 64 characters from [a-zA-Z0-9_.-], starting with [a-zA-Z0-9]`,
     );
   }
 }

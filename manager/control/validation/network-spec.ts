@@ -55,7 +55,7 @@ export function checkNetworkSpec(spec: NetworkSpec): void {
   if (spec.ingress && spec.attachable) throw invalid('ingress network cannot be attachable');
   if (spec.ingress && isEncrypted(spec.driverOptions)) {
     throw unimplemented(
-      'an encrypted ingress network is not supported yet: leave out --opt encrypted',
+      'an encrypted ingress network is not supported yet: remove --opt encrypted',
     );
   }
   if (spec.ingress && spec.internal) throw invalid('ingress network cannot be internal');
@@ -64,7 +64,9 @@ export function checkNetworkSpec(spec: NetworkSpec): void {
     const subnet = checkIpam(config);
     if (subnet === undefined) continue;
     if (subnet.family === 6 && !spec.ipv6) {
-      throw invalid(`IPAM: subnet ${config.subnet} is of IPv6: create the network with --ipv6`);
+      throw invalid(
+        `IPAM: subnet ${config.subnet} is an IPv6 subnet: create the network with --ipv6`,
+      );
     }
     const twice = subnets.find((other) => cidrsOverlap(other, subnet));
     if (twice !== undefined) {
@@ -99,7 +101,7 @@ function checkOption(option: string, value: string, leastMtu: number): void {
   }
   if (option === VXLAN_OPTION && Number.isNaN(askedVxlan({ [option]: value }))) {
     throw invalid(
-      `option ${VXLAN_OPTION}: ${JSON.stringify(value)} must be one number from 1 to 16777215: a network has one for all its subnets`,
+      `option ${VXLAN_OPTION}: ${JSON.stringify(value)} must be one number from 1 to 16777215: all subnets of a network share one VXLAN ID`,
     );
   }
   // The Docker client shows no warning here, so a typo would silently leave the traffic unencrypted.
@@ -107,22 +109,20 @@ function checkOption(option: string, value: string, leastMtu: number): void {
     throw invalid(`unknown network option ${JSON.stringify(option)}: did you mean "encrypted"?`);
   }
   if (optionEffect(option, value) !== 'missing') return;
-  throw unimplemented(
-    `network option ${JSON.stringify(option)} is not supported yet: leave it out`,
-  );
+  throw unimplemented(`network option ${JSON.stringify(option)} is not supported yet: remove it`);
 }
 
 function checkIpam(config: IpamConfig): Cidr | undefined {
   if (config.subnet === '') {
     if (config.range !== '' || config.gateway !== '') {
-      throw invalid('IPAM: a range or a gateway needs the subnet that it lies in');
+      throw invalid('IPAM: an IP range or a gateway requires a subnet');
     }
     return undefined;
   }
   const subnet = parseCidr(config.subnet);
   if (subnet === undefined) {
     throw invalid(
-      `IPAM: invalid subnet ${JSON.stringify(config.subnet)}: expected an address and a length, like 10.10.0.0/24`,
+      `IPAM: invalid subnet ${JSON.stringify(config.subnet)}: expected CIDR notation, like 10.10.0.0/24`,
     );
   }
   if (subnet.address !== subnet.base) {
@@ -133,14 +133,14 @@ function checkIpam(config: IpamConfig): Cidr | undefined {
   const { widest, narrowest } = LENGTHS[subnet.family];
   if (subnet.prefix < widest || subnet.prefix > narrowest) {
     throw invalid(
-      `IPAM: invalid subnet ${config.subnet}: its length must be from /${widest} to /${narrowest}`,
+      `IPAM: invalid subnet ${config.subnet}: the prefix length must be from /${widest} to /${narrowest}`,
     );
   }
   if (config.range !== '') {
     const range = parseCidr(config.range);
     if (range === undefined || range.prefix < subnet.prefix || !cidrsOverlap(subnet, range)) {
       throw invalid(
-        `IPAM: range ${JSON.stringify(config.range)} is not a part of subnet ${config.subnet}`,
+        `IPAM: range ${JSON.stringify(config.range)} is not within subnet ${config.subnet}`,
       );
     }
   }
@@ -153,7 +153,8 @@ function checkIpam(config: IpamConfig): Cidr | undefined {
 
 function checkInside(what: string, text: string, subnet: Cidr): void {
   const ip = parseIp(text);
-  if (ip === undefined) throw invalid(`IPAM: ${what} ${JSON.stringify(text)} is not an address`);
+  if (ip === undefined)
+    throw invalid(`IPAM: ${what} ${JSON.stringify(text)} is not a valid IP address`);
   if (!cidrContains(subnet, ip)) {
     throw invalid(`IPAM: ${what} ${text} is not in subnet ${formatCidr(subnet)}`);
   }

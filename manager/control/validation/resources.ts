@@ -10,7 +10,7 @@ const MIN_MEMORY_BYTES = 4 * MIB;
 export function checkResources(requirements: ResourceRequirements | undefined): void {
   const { limits, reservations, swapBytes, memorySwappiness = 0 } = requirements ?? {};
   if (swapBytes !== undefined && !limits?.memoryBytes) {
-    throw invalid('swap can only be limited together with memory: set a limit of memory as well');
+    throw invalid('a swap limit requires a memory limit: set both');
   }
   if (swapBytes !== undefined && swapBytes < -1) {
     throw invalid(`invalid swap value ${swapBytes}: must be -1 (unlimited), 0 or more`);

@@ -76,7 +76,7 @@ export function checkServiceSpec(spec: ServiceSpec): void {
   ];
   if (spec.labels[REBALANCE_AFTER_LABEL] !== undefined && spec.mode?.$case !== 'replicated') {
     wrong.push(
-      `${REBALANCE_AFTER_LABEL} is for replicated services: where tasks of others run is fixed`,
+      `${REBALANCE_AFTER_LABEL} applies only to replicated services: tasks of other modes cannot be moved`,
     );
   }
   const partition = partitionError(spec.labels);
@@ -87,7 +87,7 @@ export function checkServiceSpec(spec: ServiceSpec): void {
     [spec.update, spec.rollback].some((config) => config?.order === 'start-first')
   ) {
     wrong.push(
-      `${PARTITION_LABEL} stop-after runs no task beside another: use the update and rollback order stop-first`,
+      `${PARTITION_LABEL} stop-after does not allow an old and a new task to overlap: use the update and rollback order stop-first`,
     );
   }
   if (wrong.length > 0) throw invalid(`labels: ${wrong.join('; ')}`);
@@ -109,7 +109,7 @@ export function checkServiceSpec(spec: ServiceSpec): void {
 function checkCron(spec: ServiceSpec): void {
   if (!isJob(spec)) {
     if (spec.labels[CRON_SCHEDULE_LABEL] === undefined) return;
-    throw invalid('labels: cron.schedule needs a job: use mode replicated-job or global-job');
+    throw invalid('labels: cron.schedule requires a job: use mode replicated-job or global-job');
   }
   const result = parseCronLabels(spec.labels);
   if (result?.ok === false) throw invalid(`labels: ${result.errors.join('; ')}`);
@@ -118,7 +118,9 @@ function checkCron(spec: ServiceSpec): void {
 function checkDrainDelay(labels: ServiceSpec['labels']): void {
   if (drainDelayMs(labels) !== undefined) return;
   const value = JSON.stringify(labels[DRAIN_DELAY_LABEL]);
-  throw invalid(`labels: ${DRAIN_DELAY_LABEL} ${value} is no duration up to an hour, like 10s`);
+  throw invalid(
+    `labels: ${DRAIN_DELAY_LABEL} ${value} is invalid: use a duration of up to 1h, like 10s`,
+  );
 }
 
 /**
@@ -181,7 +183,7 @@ function checkNetworkOptions(networks: TaskSpec['networks']): void {
     const name = driverOptions[INTERFACE_OPTION];
     if (name === undefined) continue;
     const problem = taken.has(name)
-      ? `interface name "${name}" is taken: use another one`
+      ? `interface name "${name}" is already in use: choose another name`
       : interfaceNameProblem(name);
     if (problem !== undefined) throw invalid(`TaskSpec: network ${target}: ${problem}`);
     taken.add(name);

@@ -29,7 +29,9 @@ export function reachesNode(
       host: address,
       port,
       checkServerIdentity: (_name, { subject }) =>
-        holderOf(subject)?.nodeId === nodeId ? undefined : new Error('another node answers'),
+        holderOf(subject)?.nodeId === nodeId
+          ? undefined
+          : new Error('the address belongs to a different node'),
     });
     const finish = (isReachable: boolean) => {
       timer.cancel();

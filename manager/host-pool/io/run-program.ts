@@ -18,7 +18,7 @@ const MOST_LINE = 300;
 export function hostProgram(path: string, log: Log, withinMs = WITHIN_MS): HostProgram {
   return {
     async call(action, { text, secret }, signal) {
-      if (signal.aborted) return 'the manager leads no more';
+      if (signal.aborted) return 'this manager is no longer the leader';
       // Use a separate process group, so that killing the program also kills its children.
       const child = spawn(path, [action], { detached: true, stdio: ['pipe', 'pipe', 'pipe'] });
       const output = { bytes: 0, stdout: '', stderr: '' };
@@ -35,19 +35,19 @@ export function hostProgram(path: string, log: Log, withinMs = WITHIN_MS): HostP
         // There is no pid if the process failed to start.
         if (child.pid !== undefined) killGroup(child.pid);
       };
-      const timer = setTimeout(() => kill(`it took longer than ${withinMs / 1000} s`), withinMs);
-      const onAbort = () => kill('the manager leads no more');
+      const timer = setTimeout(() => kill(`timed out after ${withinMs / 1000} s`), withinMs);
+      const onAbort = () => kill('this manager is no longer the leader');
       signal.addEventListener('abort', onAbort, { once: true });
       const closed = new Promise<void>((resolve) => child.once('close', () => resolve()));
       const ended = new Promise<string>((resolve) => {
         child.once('error', (error) => resolve(`cannot run ${path}: ${error.message}`));
         child.once('exit', (code, by) => {
-          resolve(code === 0 ? '' : by === null ? `exit code ${code}` : `ended by ${by}`);
+          resolve(code === 0 ? '' : by === null ? `exit code ${code}` : `killed by ${by}`);
         });
       });
       // The program does not have to read its input. Only its exit code counts.
       child.stdin.on('error', (error) =>
-        log.debug('its input was not read', { error: messageOf(error) }),
+        log.debug('failed to write to the stdin of the host program', { error: messageOf(error) }),
       );
       child.stdin.end(text);
       const why = await ended;
@@ -65,7 +65,7 @@ export function hostProgram(path: string, log: Log, withinMs = WITHIN_MS): HostP
       };
       const lines = (clean(output.stdout) + clean(output.stderr)).split('\n').filter(isText);
       for (const line of lines.slice(0, MOST_LINES)) {
-        log.info('output of the host program', { action, line: line.slice(0, MOST_LINE) });
+        log.info('host program output', { action, line: line.slice(0, MOST_LINE) });
       }
       if (killedBy !== '') return killedBy;
       const last = clean(output.stderr).split('\n').filter(isText).at(-1);

@@ -143,7 +143,7 @@ export class ConsensusClient implements Consensus {
     if (data.length === 0 || data.length > LARGEST_PROPOSAL_BYTES) {
       throw new ShoalError(
         'resource-exhausted',
-        `a write has ${data.length} bytes, 1 to ${LARGEST_PROPOSAL_BYTES} are allowed: split it`,
+        `invalid Raft proposal size of ${data.length} bytes: must be 1 to ${LARGEST_PROPOSAL_BYTES} bytes`,
       );
     }
     // Fail early based on the cached status, which saves a round trip. The node checks again.
@@ -219,7 +219,7 @@ export class ConsensusClient implements Consensus {
     this.#tellTimer?.cancel();
     this.#started.reject(why);
     this.#writes.rejectAll(
-      new ShoalError('unknown-outcome', `consensus ended before the write did: ${why.message}`),
+      new ShoalError('unknown-outcome', `Raft stopped before the write completed: ${why.message}`),
     );
     this.#orders.rejectAll(why);
     this.#reads.fail(why);
@@ -354,7 +354,7 @@ export class ConsensusClient implements Consensus {
     throwIfAborted(signal);
     this.#checkOpen();
     if (this.#orders.size >= MAX_ORDERS) {
-      throw new ShoalError('resource-exhausted', 'too many changes of members are waiting');
+      throw new ShoalError('resource-exhausted', 'too many pending Raft membership changes');
     }
     const id = this.#nextId++;
     this.#send(message(id));

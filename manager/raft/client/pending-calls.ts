@@ -25,7 +25,7 @@ export class PendingCalls {
     const onAbort = () =>
       this.reject(
         id,
-        new ShoalError('unknown-outcome', 'nobody waits any more: it may still be carried out', {
+        new ShoalError('unknown-outcome', 'the request was cancelled, but may still be applied', {
           cause: signal?.reason,
         }),
       );

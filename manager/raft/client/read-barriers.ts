@@ -72,7 +72,7 @@ export class ReadBarriers {
           'unavailable',
           this.#ports.hasRoom?.() === false
             ? NO_ROOM_WORDS
-            : `no leader answered within ${timeoutMs} ms: a majority of the managers cannot be reached`,
+            : `no leader responded within ${timeoutMs} ms: a majority of the managers cannot be reached`,
         ),
       ),
     );

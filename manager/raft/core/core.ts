@@ -174,7 +174,8 @@ export class RaftCore implements Raft {
   }
 
   ready(): Ready {
-    if (this.#outstanding !== undefined) throw broken('ready() before advance() of the last one');
+    if (this.#outstanding !== undefined)
+      throw broken('ready() called before advance() of the previous Ready');
     this.#roles.leadership?.flush();
     const softState = this.#softChanged() ? this.#soft() : undefined;
     const votesMoved = this.#votesMoved();
@@ -211,7 +212,7 @@ export class RaftCore implements Raft {
 
   advance(): void {
     const done = this.#outstanding;
-    if (done === undefined) throw broken('advance() without an outstanding ready()');
+    if (done === undefined) throw broken('advance() called without an outstanding ready()');
     this.#outstanding = undefined;
     if (done.snapshot !== undefined) this.#log.snapshotStable(done.snapshot);
     if (done.hasEntries) this.#log.stableTo(done.lastIndex, done.lastTerm);
@@ -265,9 +266,13 @@ export class RaftCore implements Raft {
 function checkOptions(options: RaftOptions): void {
   const { electionTicks, heartbeatTicks } = options;
   if (heartbeatTicks < 1 || electionTicks <= heartbeatTicks) {
-    throw new RangeError(`electionTicks must be above heartbeatTicks, and that at least 1`);
+    throw new RangeError(
+      'heartbeatTicks must be at least 1, and electionTicks must be greater than heartbeatTicks',
+    );
   }
   if (options.readMode === 'lease' && !options.checkQuorum) {
-    throw new RangeError(`readMode 'lease' needs checkQuorum: else no follower keeps the lease`);
+    throw new RangeError(
+      "readMode 'lease' requires checkQuorum, because followers do not honor the lease without it",
+    );
   }
 }

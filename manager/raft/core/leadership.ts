@@ -420,7 +420,7 @@ export class Leadership {
   /** Returns this node's own progress, which is tracked even if the node is no longer a voter. */
   #own(): Progress {
     const progress = this.#progress.get(this.#options.id);
-    if (progress === undefined) throw broken('a leader is not among its own members');
+    if (progress === undefined) throw broken('the leader is missing from its own configuration');
     return progress;
   }
 

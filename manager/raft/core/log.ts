@@ -59,10 +59,12 @@ export class RaftLog {
     const first = view.firstIndex();
     const last = view.lastIndex();
     if (commit > last) {
-      throw broken(`the log ends at ${last} but ${commit} was committed: its end has been lost`);
+      throw broken(
+        `the log ends at ${last} but ${commit} was committed: the tail of the log is lost`,
+      );
     }
     if (applied < first - 1 || applied > Math.max(commit, first - 1)) {
-      throw broken(`the state is at ${applied}, outside of the log's ${first - 1} to ${commit}`);
+      throw broken(`applied index ${applied} is outside the log range ${first - 1} to ${commit}`);
     }
     this.#view = view;
     this.#offset = last + 1;
@@ -91,7 +93,8 @@ export class RaftLog {
 
   lastTerm(): number {
     const term = this.term(this.lastIndex());
-    if (term === undefined) throw broken(`the term of the last index ${this.lastIndex()} is gone`);
+    if (term === undefined)
+      throw broken(`the term of the last index ${this.lastIndex()} is unavailable`);
     return term;
   }
 
@@ -125,7 +128,8 @@ export class RaftLog {
   slice(low: number, high: number, maxBytes: number): readonly Entry[] | undefined {
     if (low >= high) return [];
     if (low < this.firstIndex()) return undefined;
-    if (high > this.lastIndex() + 1) throw broken(`entries up to ${high} asked of a shorter log`);
+    if (high > this.lastIndex() + 1)
+      throw broken(`requested entries up to ${high}, beyond the end of the log`);
     if (low >= this.#offset) {
       return sliceBytes(this.#unstable, low - this.#offset, high - this.#offset, maxBytes);
     }
@@ -154,7 +158,7 @@ export class RaftLog {
       if (this.matches(entry.index, entry.term)) continue;
       if (entry.index <= this.#commit) {
         throw broken(
-          `a leader would replace entry ${entry.index}, committed up to ${this.#commit}`,
+          `the leader would overwrite entry ${entry.index}, but the log is committed up to ${this.#commit}`,
         );
       }
       this.#replaceFrom(entry.index, entries.slice(i));
@@ -189,7 +193,7 @@ export class RaftLog {
 
   /** Replaces the whole log with a snapshot. */
   restore(snapshot: SnapshotMeta): void {
-    if (snapshot.index <= this.#commit) throw broken('a snapshot would turn the commit index back');
+    if (snapshot.index <= this.#commit) throw broken('a snapshot would decrease the commit index');
     this.#snapshot = snapshot;
     this.#unstable = [];
     this.#offset = snapshot.index + 1;
@@ -221,7 +225,9 @@ export class RaftLog {
   /** Marks a snapshot that was handed out as durable. A newer snapshot may have replaced it since. */
   snapshotStable(snapshot: SnapshotMeta): void {
     if (this.#view.term(snapshot.index) !== snapshot.term) {
-      throw broken(`advance() before the snapshot at ${snapshot.index} was put into the log view`);
+      throw broken(
+        `advance() called before the snapshot at ${snapshot.index} was added to the log view`,
+      );
     }
     if (this.#snapshot?.index === snapshot.index) this.#snapshot = undefined;
   }
@@ -235,7 +241,9 @@ export class RaftLog {
     const count = index - this.#offset + 1;
     if (count <= 0 || this.#unstable[count - 1]?.term !== term) return;
     if (this.#view.term(index) !== term) {
-      throw broken(`advance() before entry ${index} of term ${term} was put into the log view`);
+      throw broken(
+        `advance() called before entry ${index} of term ${term} was added to the log view`,
+      );
     }
     this.#unstable = this.#unstable.length === count ? [] : this.#unstable.slice(count);
     this.#offset = index + 1;
@@ -253,7 +261,8 @@ export class RaftLog {
     if (!this.hasCommittedToHandOut(maxBytes)) return [];
     const high = this.#commitAndStable() + 1;
     const entries = this.slice(this.#applying + 1, high, maxBytes - this.#applyingBytes);
-    if (entries === undefined) throw broken(`entry ${this.#applying + 1} was compacted unapplied`);
+    if (entries === undefined)
+      throw broken(`entry ${this.#applying + 1} was compacted before it was applied`);
     const bytes = sumBytes(entries);
     this.#applying += entries.length;
     this.#applyingBytes += bytes;
@@ -264,7 +273,9 @@ export class RaftLog {
   appliedTo(index: number): void {
     if (index <= this.#applied) return; // a duplicate, or predates a snapshot restore
     if (index > this.#applying)
-      throw broken(`${index} applied, but only ${this.#applying} given out`);
+      throw broken(
+        `applied index ${index} exceeds the last entry returned for applying (${this.#applying})`,
+      );
     this.#applied = index;
     let batch = this.#batches[0];
     while (batch !== undefined && batch.last <= index) {

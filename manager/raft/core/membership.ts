@@ -42,7 +42,7 @@ export class Membership {
     const end = log.commit + 1;
     for (let next = log.applying + 1; next < end; ) {
       const page = log.slice(next, end, SCAN_BYTES);
-      if (page === undefined) throw broken(`entry ${next} was compacted unapplied`);
+      if (page === undefined) throw broken(`entry ${next} was compacted before it was applied`);
       if (page.some(isConfChange)) return false;
       next += page.length;
     }
@@ -55,10 +55,10 @@ export class Membership {
 
   /** Applies a membership change. Returns false if a restored snapshot already includes it. */
   apply(entry: Entry): boolean {
-    if (!isConfChange(entry)) throw broken(`entry ${entry.index} changes no members`);
+    if (!isConfChange(entry)) throw broken(`entry ${entry.index} is not a membership change`);
     if (entry.index <= this.#index) return false;
     if (this.#out[0] !== entry.index) {
-      throw broken(`the change of members at ${entry.index} is applied out of order`);
+      throw broken(`the membership change at ${entry.index} is applied out of order`);
     }
     this.#out.shift();
     this.#conf = changeConf(this.#conf, decodeConfChange(entry.data));
@@ -69,7 +69,7 @@ export class Membership {
   checkApplied(index: number): void {
     const first = this.#out[0];
     if (first !== undefined && first <= index) {
-      throw broken(`applied up to ${index} without the change of members at ${first}`);
+      throw broken(`applied up to ${index} without the membership change at ${first}`);
     }
   }
 

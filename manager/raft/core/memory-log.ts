@@ -40,7 +40,7 @@ export class MemoryLog implements LogView {
   entries(low: number, high: number, maxBytes: number): readonly Entry[] {
     if (low < this.firstIndex() || high > this.lastIndex() + 1) {
       throw broken(
-        `entries ${low} to ${high - 1} asked of ${this.firstIndex()} to ${this.lastIndex()}`,
+        `requested entries ${low} to ${high - 1}, but the log has ${this.firstIndex()} to ${this.lastIndex()}`,
       );
     }
     return sliceBytes(this.#entries, this.#position(low), this.#position(high), maxBytes);
@@ -71,7 +71,7 @@ export class MemoryLog implements LogView {
   /** Records a snapshot of this node's own state. The entries remain until `compact` is called. */
   setSnapshot(snapshot: SnapshotMeta): void {
     if (this.term(snapshot.index) !== snapshot.term) {
-      throw broken(`a snapshot at ${snapshot.index} does not lie on the log`);
+      throw broken(`the snapshot at ${snapshot.index} does not match the log`);
     }
     if (snapshot.index > (this.#snapshot?.index ?? 0)) this.#snapshot = snapshot;
   }

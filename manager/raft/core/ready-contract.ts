@@ -28,7 +28,7 @@ export class ReadyContract {
     const votesMoved = this.#checkHardState(ready.hardState);
     const writes = ready.entries.length > 0 || ready.snapshot !== undefined;
     if ((votesMoved || writes) && !ready.mustSync)
-      throw broken('a write that matters is not synced');
+      throw broken('a Ready that changes the term, vote or log does not set mustSync');
     for (const message of ready.messages) this.#checkBeforeSync(message, votesMoved);
     for (const message of ready.messagesAfterSync) this.#checkAfterSync(message);
     this.#checkEntries(ready);
@@ -42,12 +42,12 @@ export class ReadyContract {
   #checkHardState(next: HardState | undefined): boolean {
     if (next === undefined) return false;
     const { term, vote, commit } = next;
-    if (term < this.#term) throw broken(`the term goes back from ${this.#term} to ${term}`);
+    if (term < this.#term) throw broken(`the term decreased from ${this.#term} to ${term}`);
     if (term === this.#term && this.#vote !== undefined && vote !== this.#vote) {
       throw broken(`a second vote in term ${term}: for ${this.#vote}, then for ${vote}`);
     }
     if (commit < this.#commit)
-      throw broken(`the commit goes back from ${this.#commit} to ${commit}`);
+      throw broken(`the commit index decreased from ${this.#commit} to ${commit}`);
     if (commit > this.#log.lastIndex()) {
       throw broken(`${commit} is committed but the log ends at ${this.#log.lastIndex()}`);
     }
@@ -68,7 +68,7 @@ export class ReadyContract {
         break;
       case 'vote':
       case 'vote-reply':
-        if (votesMoved) throw broken('a vote would leave before it is on disk');
+        if (votesMoved) throw broken('a vote would be sent before it is on disk');
         break;
       default:
         break;
@@ -88,17 +88,19 @@ export class ReadyContract {
     if (message.term !== this.#term) return;
     if (message.type === 'append-reply' && !message.rejected) {
       if (message.index > this.#log.lastIndex()) {
-        throw broken(`${message.index} would be acknowledged, the log ends before it`);
+        throw broken(`${message.index} would be acknowledged, but is beyond the end of the log`);
       }
     } else if (message.type === 'vote-reply' && message.granted) {
-      if (this.#vote !== message.to) throw broken(`a vote for ${message.to} is not to be stored`);
+      if (this.#vote !== message.to)
+        throw broken(`a vote for ${message.to} would be granted without being stored`);
     }
   }
 
   #checkTerm({ type, term }: Message): void {
     // Pre-votes carry a future term.
     if (type === 'pre-vote' || type === 'pre-vote-reply') return;
-    if (term > this.#term) throw broken(`a ${type} of term ${term}, stored is ${this.#term}`);
+    if (term > this.#term)
+      throw broken(`a ${type} message has term ${term}, but the stored term is ${this.#term}`);
   }
 
   /** Checks rule 2: the entries are contiguous and replace nothing that may have been applied. */
@@ -106,7 +108,7 @@ export class ReadyContract {
     const first = entries[0];
     if (first === undefined) return;
     if (first.index <= this.#handedOut) {
-      throw broken(`entry ${first.index} is written again after it was handed out`);
+      throw broken(`entry ${first.index} is overwritten after it was returned for applying`);
     }
     if (snapshot !== undefined && first.index !== snapshot.index + 1) {
       throw broken(`entry ${first.index} does not follow the snapshot at ${snapshot.index}`);
@@ -133,7 +135,7 @@ export class ReadyContract {
     let term = 0;
     for (const entry of entries) {
       if (entry.index !== index++ || entry.term < term || entry.term > this.#term) {
-        throw broken(`entry ${entry.index} of term ${entry.term} is out of place`);
+        throw broken(`entry ${entry.index} of term ${entry.term} is out of order`);
       }
       term = entry.term;
     }

@@ -213,7 +213,7 @@ export class Roles {
 
   #setTerm(term: number): void {
     if (term === this.#term) return;
-    if (term < this.#term) throw broken(`the term would go back from ${this.#term} to ${term}`);
+    if (term < this.#term) throw broken(`the term would decrease from ${this.#term} to ${term}`);
     this.#term = term;
     this.#vote = undefined;
     this.#election.redraw();

@@ -62,7 +62,8 @@ export class Sessions {
 
   /** Processes a command. Call it exactly once for each entry that has one, in log order. */
   take(index: number, command: SessionCommand): SessionVerdict {
-    if (index <= this.#appliedIndex) throw broken(`entry ${index} is taken by sessions twice`);
+    if (index <= this.#appliedIndex)
+      throw broken(`entry ${index} was applied to the client sessions twice`);
     this.#appliedIndex = index;
     if (command.kind === 'open') return this.#open(index);
     const { session: id, seq, floor, data } = command;
@@ -113,7 +114,7 @@ export class Sessions {
   /** Decodes the output of `encode`. Throws ShoalError `invalid-argument` if it is malformed. */
   static decode(bytes: Uint8Array, limits: SessionLimits): Sessions {
     const reader = new Reader(bytes);
-    if (reader.byte() !== FORMAT) throw malformed('a format of sessions that is not known');
+    if (reader.byte() !== FORMAT) throw malformed('unknown client session format');
     const sessions = new Sessions(limits);
     sessions.#appliedIndex = reader.varint();
     for (let left = reader.count(LEAST_SESSION_BYTES); left > 0; left--) {
@@ -153,7 +154,7 @@ export function encodeSessionCommand(command: SessionCommand): Uint8Array {
 /** Decodes a command. Throws ShoalError `invalid-argument` if the input is malformed. */
 export function decodeSessionCommand(bytes: Uint8Array): SessionCommand {
   const reader = new Reader(bytes);
-  if (reader.byte() !== FORMAT) throw malformed('a format of commands that is not known');
+  if (reader.byte() !== FORMAT) throw malformed('unknown command format');
   const command = readCommand(reader);
   reader.end();
   return command;
@@ -162,7 +163,7 @@ export function decodeSessionCommand(bytes: Uint8Array): SessionCommand {
 function readCommand(reader: Reader): SessionCommand {
   const kind = reader.byte();
   if (kind === OPEN) return { kind: 'open' };
-  if (kind !== WRITE) throw malformed(`unknown kind of command ${kind}`);
+  if (kind !== WRITE) throw malformed(`unknown command kind ${kind}`);
   const session = reader.varint();
   const seq = reader.varint();
   const floor = reader.varint();

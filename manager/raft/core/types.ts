@@ -13,7 +13,8 @@ export type RaftId = string & { readonly [raftIdBrand]: 'RaftId' };
 
 /** Validates a Raft id. Ids are validated once on input and trusted after that. */
 export function parseRaftId(raw: string): RaftId {
-  if (!isId(raw)) throw new RangeError(`Cannot parse raft id "${raw}": 25 of [0-9a-z] expected`);
+  if (!isId(raw))
+    throw new RangeError(`cannot parse Raft ID "${raw}": expected 25 characters from [0-9a-z]`);
   return raw as RaftId;
 }
 

@@ -105,7 +105,7 @@ export class Reader {
 
   byte(): number {
     const value = this.#bytes[this.#at++];
-    if (value === undefined) throw malformed('ends too early');
+    if (value === undefined) throw malformed('unexpected end of data');
     return value;
   }
 
@@ -116,19 +116,19 @@ export class Reader {
       const byte = this.byte();
       value += (byte & ~HIGH) * scale;
       if (byte < HIGH) {
-        if (!Number.isSafeInteger(value)) throw malformed('a number above 2^53 - 1');
+        if (!Number.isSafeInteger(value)) throw malformed('number exceeds 2^53 - 1');
         return value;
       }
       scale *= HIGH;
     }
-    throw malformed('a number that does not end');
+    throw malformed('unterminated varint');
   }
 
   /** Reads length-prefixed bytes and returns a view into the input, not a copy. */
   blob(): Uint8Array {
     const length = this.varint();
     const end = this.#at + length;
-    if (end > this.#bytes.length) throw malformed('ends too early');
+    if (end > this.#bytes.length) throw malformed('unexpected end of data');
     const data = this.#bytes.subarray(this.#at, end);
     this.#at = end;
     return data;
@@ -136,16 +136,16 @@ export class Reader {
 
   ascii(): string {
     const length = this.varint();
-    if (length > MAX_ASCII_BYTES) throw malformed('an id that is too long');
+    if (length > MAX_ASCII_BYTES) throw malformed('ID is too long');
     const start = this.#at;
-    if (start + length > this.#bytes.length) throw malformed('ends too early');
+    if (start + length > this.#bytes.length) throw malformed('unexpected end of data');
     this.#at = start + length;
     return internAscii(this.#bytes, start, length);
   }
 
   boolean(): boolean {
     const value = this.byte();
-    if (value > 1) throw malformed(`${value} where 0 or 1 was expected`);
+    if (value > 1) throw malformed(`got ${value}, expected 0 or 1`);
     return value === 1;
   }
 
@@ -155,12 +155,13 @@ export class Reader {
    */
   count(leastBytes: number): number {
     const count = this.varint();
-    if (count * leastBytes > this.#bytes.length - this.#at) throw malformed('ends too early');
+    if (count * leastBytes > this.#bytes.length - this.#at)
+      throw malformed('unexpected end of data');
     return count;
   }
 
   end(): void {
-    if (this.#at !== this.#bytes.length) throw malformed('more bytes than expected');
+    if (this.#at !== this.#bytes.length) throw malformed('unexpected trailing bytes');
   }
 }
 
@@ -169,7 +170,7 @@ export function openReader(bytes: Uint8Array): Reader {
   const reader = new Reader(bytes);
   const version = reader.byte();
   if (version !== FORMAT_VERSION) {
-    throw malformed(`format ${version}, this program knows ${FORMAT_VERSION}`);
+    throw malformed(`unsupported format ${version}, expected ${FORMAT_VERSION}`);
   }
   return reader;
 }
@@ -183,7 +184,7 @@ export function pick<T>(list: readonly T[], place: number): T {
 
 export function readId(reader: Reader): RaftId {
   const id = readOptionalId(reader);
-  if (id === undefined) throw malformed('not a raft id');
+  if (id === undefined) throw malformed('invalid Raft ID');
   return id;
 }
 
@@ -191,7 +192,7 @@ export function readId(reader: Reader): RaftId {
 export function readOptionalId(reader: Reader): RaftId | undefined {
   const id = reader.ascii();
   if (id === '') return undefined;
-  if (!isId(id)) throw malformed('not a raft id');
+  if (!isId(id)) throw malformed('invalid Raft ID');
   return id as RaftId;
 }
 

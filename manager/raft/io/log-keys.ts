@@ -59,7 +59,7 @@ export class LogKeys {
     if (keys === undefined) {
       // The `kek` file exists only while autolock is off.
       if (kek !== undefined || readWhole(disk, KEK_FILE) === undefined) throw locked(disk);
-      throw unusable(disk, `or the file "${KEK_FILE}" beside it is damaged`);
+      throw unusable(disk, `or the file "${KEK_FILE}" in the same directory is damaged`);
     }
     if (given === undefined) this.#kek = undefined;
     this.#keys = keys;
@@ -80,7 +80,7 @@ export class LogKeys {
 
   get current(): DataKey {
     const key = this.#keys.at(-1);
-    if (key === undefined) throw new ShoalError('internal', 'a log without a data key');
+    if (key === undefined) throw new ShoalError('internal', 'the Raft log has no data key');
     return key;
   }
 
@@ -246,7 +246,7 @@ function unwrap(kek: Uint8Array, wrapped: string, bound: string): Uint8Array | u
 function locked(disk: Disk): ShoalError {
   return new ShoalError(
     'failed-precondition',
-    `the Raft log in ${disk.path} is locked: the key given does not open it`,
+    `the Raft log in ${disk.path} is locked: the provided key cannot decrypt it`,
   );
 }
 
@@ -254,7 +254,7 @@ function unusable(disk: Disk, what: string, cause?: unknown): ShoalError {
   return new ShoalError(
     'failed-precondition',
     `the file "${KEYS_FILE}" in ${disk.path} ${what}: without it the log cannot be read. Remove ` +
-      'this node from the managers, put the folder aside, and let it join again as a new member',
+      'this node from the managers, move the directory aside, and rejoin the node as a new member',
     cause === undefined ? undefined : { cause },
   );
 }

@@ -60,7 +60,7 @@ function read(disk: Disk): Map<string, Uint8Array> {
 function damaged(disk: Disk): ShoalError {
   return new ShoalError(
     'failed-precondition',
-    `the file "${FILE}" in ${disk.path} is damaged: it said which member this is. Remove this node ` +
-      'from the managers, put the folder aside, and let it join again as a new member',
+    `the file "${FILE}" in ${disk.path} is damaged: the Raft member ID cannot be read. Remove this node ` +
+      'from the managers, move the directory aside, and rejoin the node as a new member',
   );
 }

@@ -132,7 +132,7 @@ export class PeerLink {
     setImmediate(() => {
       this.#doubted = undefined;
       if (this.#isAnswered || this.#socket !== socket) return;
-      this.#ports.log.warn('a manager does not answer: connecting anew', {
+      this.#ports.log.warn('Raft peer is not responding, reconnecting', {
         peer: this.#ports.peer,
       });
       socket?.destroy();
@@ -179,7 +179,7 @@ export class PeerLink {
         this.#lastRefusal = '';
         this.#pingAtMs = performance.now();
         this.#isAnswered = true;
-        this.#ports.log.debug('connected to a manager', { peer, address: member.raftAddress });
+        this.#ports.log.debug('connected to Raft peer', { peer, address: member.raftAddress });
         this.flush();
       },
       (error: unknown) => this.#refused(error),
@@ -198,7 +198,7 @@ export class PeerLink {
     if (this.#closed || why === this.#lastRefusal) return;
     this.#lastRefusal = why;
     const { peer, member, log } = this.#ports;
-    log.warn('cannot reach a manager', { peer, address: member.raftAddress, error: why });
+    log.warn('cannot reach Raft peer', { peer, address: member.raftAddress, error: why });
   }
 
   #lost(): void {
@@ -224,7 +224,7 @@ const PING = encodeFrames([{ kind: FRAME.ping, payload: new Uint8Array(0) }]);
 class RefusedError extends Error {
   readonly refusal: string;
   constructor(refusal: string) {
-    super(`the other manager refused the link: ${refusal}`);
+    super(`the Raft peer rejected the connection: ${refusal}`);
     this.refusal = refusal;
   }
 }
@@ -263,7 +263,7 @@ export function connectTo(ports: Pick<LinkPorts, 'identity' | 'member'>, hello: 
   const reader = new FrameReader(LARGEST_HELLO_BYTES);
   let welcomed = false;
   const timer = ownTime(systemClock).after(CONNECT_TIMEOUT_MS, () =>
-    socket.destroy(new Error('no connection in time')),
+    socket.destroy(new Error('connection timed out')),
   );
   socket.on('secureConnect', () => {
     socket.write(
@@ -298,5 +298,5 @@ export function connectTo(ports: Pick<LinkPorts, 'identity' | 'member'>, hello: 
 function otherNode(commonName: string | string[] | undefined, member: RaftMember) {
   // While joining, a member may be known only by its address and have no node id.
   if (member.nodeId === '' || commonName === member.nodeId) return undefined;
-  return `node ${String(commonName)} answers at the address of ${member.nodeId}`;
+  return `found node ${String(commonName)} at the address of ${member.nodeId}`;
 }

@@ -69,7 +69,7 @@ export class PeerServer {
       connection.once('close', () => this.#connections.delete(connection));
     });
     this.#server.on('tlsClientError', (error, socket) => {
-      log.debug('a TLS handshake failed', {
+      log.debug('TLS handshake failed', {
         peer: socket.remoteAddress,
         error: error.message,
       });
@@ -121,7 +121,7 @@ export class PeerServer {
     this.#sockets.add(socket);
     socket.on('close', () => this.#sockets.delete(socket));
     socket.on('error', (error) => {
-      this.#log.debug('a link of another manager failed', { error: error.message });
+      this.#log.debug('Raft peer connection failed', { error: error.message });
     });
     socket.setNoDelay(true);
     const ports = this.#ports;
@@ -163,7 +163,9 @@ class Incoming {
         if (!this.#socket.destroyed) this.#take(frame);
       });
     } catch (error) {
-      this.#ports.log.warn('a link of another manager is closed', { error: messageOf(error) });
+      this.#ports.log.warn('closing Raft peer connection after an error', {
+        error: messageOf(error),
+      });
       this.#socket.destroy();
     }
   }
@@ -184,7 +186,10 @@ class Incoming {
       const message = decodeMessage(payload);
       // The certificate authenticates only the peer of this connection, so reject any other sender.
       if (message.from !== hello.from || message.to !== this.#ports.self) {
-        throw new ShoalError('invalid-argument', 'a message of another member came by this link');
+        throw new ShoalError(
+          'invalid-argument',
+          'the sender or recipient of a Raft message does not match the connection',
+        );
       }
       // The core would accept the snapshot although its body was never stored.
       if (message.type === 'snapshot') throw unexpected(kind);
@@ -201,7 +206,7 @@ class Incoming {
     const hello = decodeHello(payload);
     const refusal = this.#refusalOf(hello);
     if (refusal !== undefined) {
-      this.#ports.log.warn('refused the link of a manager', { peer: hello.from, refusal });
+      this.#ports.log.warn('rejected Raft peer connection', { peer: hello.from, refusal });
       this.#answer(FRAME.refused, new TextEncoder().encode(refusal));
       this.#socket.end();
       return;
@@ -258,7 +263,7 @@ class Incoming {
       this.#answer(FRAME.snapshotDone);
     } catch (error) {
       snapshot.sink.abort();
-      this.#ports.log.error('a snapshot could not be kept', { error: messageOf(error) });
+      this.#ports.log.error('failed to store received snapshot', { error: messageOf(error) });
       this.#socket.destroy();
     }
   }
@@ -276,7 +281,7 @@ class Incoming {
 const NO_BYTES = new Uint8Array(0);
 
 function unexpected(kind: number): ShoalError {
-  return new ShoalError('invalid-argument', `a frame of kind ${kind} was not expected`);
+  return new ShoalError('invalid-argument', `unexpected frame kind ${kind}`);
 }
 
 function contextOf(identity: TlsIdentity) {

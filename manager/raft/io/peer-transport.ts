@@ -124,7 +124,7 @@ export class TlsPeerTransport implements PeerTransport {
         this.#events?.snapshotSent(message.to, true);
       },
       (error: unknown) => {
-        log.warn('could not send a snapshot', { to: message.to, index, error: messageOf(error) });
+        log.warn('failed to send snapshot', { to: message.to, index, error: messageOf(error) });
         this.#events?.snapshotSent(message.to, false);
       },
     );
@@ -222,7 +222,7 @@ export class TlsPeerTransport implements PeerTransport {
 
   async #stream(message: SnapshotRequest, body: SnapshotBody): Promise<void> {
     const known = this.#peers.get(message.to);
-    if (known === undefined) throw new Error('its address is not known');
+    if (known === undefined) throw new Error("the peer's address is unknown");
     const member = this.#whereItIs(message.to, known);
     const { identity } = this.#options;
     const connection = connectTo(
@@ -239,7 +239,9 @@ export class TlsPeerTransport implements PeerTransport {
       if (kind === FRAME.snapshotDone) done.resolve();
     };
     socket.on('close', () => done.reject(new Error('the connection was lost')));
-    socket.setTimeout(SNAPSHOT_PATIENCE_MS, () => socket.destroy(new Error('it takes too long')));
+    socket.setTimeout(SNAPSHOT_PATIENCE_MS, () =>
+      socket.destroy(new Error('the snapshot transfer timed out')),
+    );
     try {
       await connection.welcomed;
       const put = async (frame: Frame) => {

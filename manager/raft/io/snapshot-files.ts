@@ -88,7 +88,7 @@ export class SnapshotFiles {
       const meta = reader.meta();
       while (reader.chunk() !== undefined);
       if (meta.index !== name.index || meta.term !== name.term) {
-        throw reader.damaged(`it says to be at index ${meta.index} of term ${meta.term}`);
+        throw reader.damaged(`its header specifies index ${meta.index} of term ${meta.term}`);
       }
       return meta;
     } finally {
@@ -153,7 +153,7 @@ class FileSink implements FileSnapshotSink {
   write(chunk: Uint8Array): void {
     if (chunk.length === 0) return; // an empty chunk would mark the end
     if (chunk.length > LARGEST_CHUNK_BYTES) {
-      throw new ShoalError('internal', `a chunk of a snapshot has ${chunk.length} bytes`);
+      throw new ShoalError('internal', `invalid snapshot chunk size of ${chunk.length} bytes`);
     }
     this.#seal(chunk);
   }
@@ -237,10 +237,10 @@ class FileReader {
     this.#file = this.#openFile(disk, name);
     try {
       const head = this.#take(HEAD_BYTES);
-      if (numberAt(head, 0) !== MAGIC) throw this.damaged('it does not begin as a snapshot');
+      if (numberAt(head, 0) !== MAGIC) throw this.damaged('it has an invalid magic number');
       this.keyId = Buffer.from(head.subarray(4, 4 + KEY_ID_BYTES)).toString('hex');
       const key = keys.get(this.keyId);
-      if (key === undefined) throw this.damaged('the key that it was sealed with is gone');
+      if (key === undefined) throw this.damaged('its encryption key is missing');
       this.#cipher = new FileCipher(key, head.subarray(4 + KEY_ID_BYTES), PURPOSE);
     } catch (error) {
       this.#file.close();
@@ -254,7 +254,7 @@ class FileReader {
     try {
       return decodeSnapshotMeta(bytes);
     } catch (error) {
-      throw this.damaged('its header makes no sense', error);
+      throw this.damaged('its header is invalid', error);
     }
   }
 
@@ -263,7 +263,7 @@ class FileReader {
     const chunk = this.#unseal();
     if (chunk !== undefined && chunk.length > 0) return chunk;
     if (chunk === undefined || numberAt(this.#take(4), 0) !== 0) {
-      throw this.damaged('its end is missing');
+      throw this.damaged('its end marker is missing');
     }
     const computed = this.#crc;
     if (numberAt(this.#take(4), 0) !== computed) throw this.damaged('its checksum is wrong');
@@ -298,13 +298,13 @@ class FileReader {
     } catch (error) {
       throw this.damaged('it cannot be opened', error);
     }
-    if (file === undefined) throw this.damaged('it is gone');
+    if (file === undefined) throw this.damaged('the file does not exist');
     return file;
   }
 
   #take(length: number): Uint8Array {
     const bytes = new Uint8Array(length);
-    if (this.#file.read(bytes, this.#at) < length) throw this.damaged('it ends too early');
+    if (this.#file.read(bytes, this.#at) < length) throw this.damaged('it is truncated');
     this.#at += length;
     this.#crc = crc32(bytes, this.#crc);
     return bytes;

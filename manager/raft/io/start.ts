@@ -100,7 +100,7 @@ export async function startWorkerConsensus(options: ConsensusOptions): Promise<C
   worker.on('error', (error) => client.take([{ kind: 'fatal', error: fatalOf(error) }]));
   worker.on('exit', () => {
     stopFollowing();
-    client.ended(new ShoalError('unavailable', 'the thread of consensus has ended'));
+    client.ended(new ShoalError('unavailable', 'the Raft worker thread has exited'));
   });
   await client.started;
   return client;
@@ -185,7 +185,7 @@ function clientPorts(
 function fatalOf(error: unknown) {
   return {
     code: 'internal' as const,
-    message: `consensus failed: ${messageOf(error)}`,
+    message: `Raft failed: ${messageOf(error)}`,
     leader: undefined,
   };
 }

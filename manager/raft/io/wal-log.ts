@@ -91,7 +91,7 @@ export class WalLog implements NodeStorage {
     this.#loaded = true;
     const read = readLog(this.#disk, this.#keys);
     if (read.segments.length === 0 && this.#notes.note(BEGUN) !== undefined) {
-      throw this.#refusal('all its segments are gone');
+      throw this.#refusal('all segments are missing');
     }
     const { replay } = read;
     const entries = replay.entries();
@@ -101,7 +101,7 @@ export class WalLog implements NodeStorage {
     this.#lastIndex = this.#compacted.index + entries.length;
     if (this.#hardState.commit > this.#lastIndex) {
       throw this.#refusal(
-        `it ends at entry ${this.#lastIndex}, but ${this.#hardState.commit} were committed`,
+        `the log ends at entry ${this.#lastIndex}, but is committed up to ${this.#hardState.commit}`,
       );
     }
     this.#terms.clear();
@@ -327,7 +327,7 @@ export class WalLog implements NodeStorage {
     const last = segments.at(-1);
     if (last !== undefined) {
       const file = this.#disk.open(last.file);
-      if (file === undefined) throw this.#refusal(`${last.file} is gone`);
+      if (file === undefined) throw this.#refusal(`${last.file} is missing`);
       if (tornEnd !== undefined) {
         file.write(new Uint8Array(tornEnd - end), end);
         file.sync();

@@ -9,7 +9,7 @@ import type { ToWorker, WorkerInput } from './start.ts';
 
 /** The Raft worker thread. It runs only the log, core and transport, so that nothing else can delay them. */
 const port = parentPort;
-if (port === null) throw new Error('this file runs as a worker only');
+if (port === null) throw new Error('this module must run in a worker thread');
 const input = workerData as WorkerInput;
 const identity = new IdentityHolder(input.identity);
 const early: (readonly ToNode[])[] = [];

@@ -33,7 +33,7 @@ export class Fitness {
     this.#stuckTicks = leads && handedOut > applied && !isMoving ? this.#stuckTicks + 1 : 0;
     if (this.#stuckTicks >= STUCK_TICKS) {
       this.#stuckTicks = 0;
-      return 'the state machine takes no entries';
+      return 'the state machine is not applying entries';
     }
     return leads && diskFull && this.#ticks % this.#electionTicks === 0
       ? 'the disk is full'

@@ -101,7 +101,8 @@ export class FrameReader {
 
   #begin(): void {
     const length = new DataView(this.#header.buffer).getUint32(0);
-    if (length < 1 || length > this.#limitBytes) throw malformed(`a frame of ${length} bytes`);
+    if (length < 1 || length > this.#limitBytes)
+      throw malformed(`invalid frame size of ${length} bytes`);
     this.#payload = new Uint8Array(length - 1);
     this.#payloadLength = 0;
   }
@@ -149,14 +150,14 @@ export function decodeHello(payload: Uint8Array): Hello {
       return { version: 1, clusterId, from, to, channel, ...known };
     }
   }
-  throw malformed('not a hello');
+  throw malformed('invalid hello message');
 }
 
 function parseJson(payload: Uint8Array): unknown {
   try {
     return JSON.parse(new TextDecoder().decode(payload));
   } catch (error) {
-    throw new ShoalError('invalid-argument', 'raft: malformed bytes: not a hello', {
+    throw new ShoalError('invalid-argument', 'raft: malformed bytes: invalid hello message', {
       cause: error,
     });
   }

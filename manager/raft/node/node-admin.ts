@@ -72,7 +72,7 @@ export class NodeAdmin {
       if (proposed.order !== undefined) {
         this.#fail(proposed.order.id, {
           code: 'unknown-outcome',
-          message: 'leadership was lost before the change of members was committed',
+          message: 'leadership was lost before the membership change was committed',
           leader: undefined,
         });
       }
@@ -107,7 +107,8 @@ export class NodeAdmin {
       else {
         this.#fail(transfer.id, {
           code: 'unavailable',
-          message: 'the other member did not take over in time; this one may still lead: try again',
+          message:
+            'leadership transfer timed out, and this manager may still be the leader: try again',
           leader: undefined,
         });
       }
@@ -153,7 +154,7 @@ export class NodeAdmin {
     else {
       this.#fail(order.id, {
         code: 'unavailable',
-        message: `another change is under way (${result?.reason ?? 'of members'}): try again`,
+        message: `another change is in progress (${result?.reason ?? 'membership change'}): try again`,
         leader: undefined,
       });
     }
@@ -166,7 +167,7 @@ export class NodeAdmin {
 
   #mayAdd(order: Order & { kind: 'add' }): string | undefined {
     if (this.#ports.book.wasRemoved(order.raftId)) {
-      return `${order.raftId} was a member and has been removed: it must join under a new id`;
+      return `Raft member ${order.raftId} was removed: the manager must rejoin with a new ID`;
     }
     return isAddress(order.member.raftAddress)
       ? undefined
@@ -179,7 +180,7 @@ export class NodeAdmin {
     if (!voters.includes(order.raftId)) return undefined;
     if (order.raftId === status.id) {
       return voters.length > 1
-        ? 'the leader cannot be removed: hand over leadership first'
+        ? 'the leader cannot be removed: transfer leadership first'
         : 'the last manager cannot be removed';
     }
     const left = voters.filter((id) => id !== order.raftId);
@@ -187,7 +188,7 @@ export class NodeAdmin {
     const quorum = Math.floor(left.length / 2) + 1;
     return active.length >= quorum
       ? undefined
-      : `only ${active.length} of the ${left.length} managers left can be reached, ${quorum} are needed`;
+      : `only ${active.length} of the ${left.length} remaining managers can be reached, ${quorum} are needed`;
   }
 
   #promote(): void {

@@ -85,7 +85,7 @@ export class NodeApplying {
   /** Returns a snapshot's body. A received snapshot is on disk before its message is processed, so it must exist. */
   bodyOf(name: Pick<SnapshotPlace, 'index' | 'term'>): SnapshotBody {
     const body = this.#ports.storage.openSnapshot(name);
-    if (body === undefined) throw broken(`the body of snapshot ${name.index} is gone`);
+    if (body === undefined) throw broken(`the body of snapshot ${name.index} is missing`);
     return body;
   }
 }

@@ -69,7 +69,7 @@ export class NodeProposals {
 const LOST: PlainError = {
   code: 'unknown-outcome',
   message:
-    'leadership was lost before the write was committed, and the next leader may have it or not: ' +
-    'read before trying again',
+    'leadership was lost before the write was committed, so it may or may not be applied: ' +
+    'check the current state before retrying',
   leader: undefined,
 };

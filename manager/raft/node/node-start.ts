@@ -77,12 +77,15 @@ export function prepare({ start, clusterId }: NodeConfig, storage: NodeStorage):
     throw refusal('this manager was removed from the cluster: it must join as a new member');
   }
   if (noted !== undefined && noted.clusterId !== clusterId) {
-    throw refusal(`the Raft log is of cluster ${noted.clusterId}, this node is of ${clusterId}`);
+    throw refusal(
+      `the Raft log belongs to cluster ${noted.clusterId}, but this node belongs to cluster ${clusterId}`,
+    );
   }
   if (start.kind === 'restart' || start.kind === 'force-new') {
     if (noted === undefined) throw refusal('there is no Raft log to start from: join the cluster');
     if (start.kind === 'force-new') {
-      if (idOf(start.member) !== noted.id) throw refusal(`the Raft log is that of ${noted.id}`);
+      if (idOf(start.member) !== noted.id)
+        throw refusal(`the Raft log belongs to member ${noted.id}`);
       forceNewCluster(storage, state, start.member);
       state = storage.load();
     }
@@ -90,7 +93,7 @@ export function prepare({ start, clusterId }: NodeConfig, storage: NodeStorage):
   }
   const id = idOf(start.member);
   if (noted !== undefined && noted.id !== id) {
-    throw refusal(`the Raft log is that of member ${noted.id}, not of ${id}`);
+    throw refusal(`the Raft log belongs to member ${noted.id}, not ${id}`);
   }
   const known = start.kind === 'join' ? [...start.members, start.member] : [start.member];
   const directory = {

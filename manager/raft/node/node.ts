@@ -191,7 +191,7 @@ export class RaftNode {
       unreachable: (id) => this.#turns.guard(() => this.#raft.reportUnreachable(id)),
       snapshotSent: (id, ok) => this.#sender.snapshotSent(id, ok),
       receiveSnapshot: (message) => this.#receiveSnapshot(message),
-      removed: () => this.#turns.guard(() => this.#becomeRemoved('another member says so')),
+      removed: () => this.#turns.guard(() => this.#becomeRemoved('reported by another member')),
       wasRemoved: (id) => this.#book.wasRemoved(id),
     });
     this.#ticking.start();
@@ -254,7 +254,7 @@ export class RaftNode {
     const diskFull = this.#ports.storage.full;
     const why = this.#fitness.tick({ leads, diskFull, handedOut, applied, restored });
     if (why === undefined) return;
-    this.#ports.log.error(`${why}: handing over leadership`, { handedOut, applied });
+    this.#ports.log.error(`${why}: transferring leadership`, { handedOut, applied });
     this.#admin.transfer(0, undefined);
   }
 
@@ -308,7 +308,7 @@ export class RaftNode {
   #park(ready: Ready): void {
     this.#parked = ready;
     this.#statusDue = true;
-    this.#ports.log.error('the disk is full: this manager takes no part until there is room');
+    this.#ports.log.error('the disk is full: this manager has suspended Raft until space is freed');
     this.#proposals.close();
   }
 
@@ -317,7 +317,7 @@ export class RaftNode {
     this.#parked = undefined;
     // Time passed without ticks, so another member may be the leader by now.
     this.#raft.stalled();
-    this.#ports.log.info('there is room on the disk again');
+    this.#ports.log.info('disk space is available again: resuming Raft');
     this.#carryOut(ready);
     this.#statusDue = true;
   }
@@ -347,7 +347,7 @@ export class RaftNode {
       this.#post({ kind: 'read-ready', context, index });
     }
     for (const { context, reason } of ready.droppedReads) {
-      this.#ports.log.debug('a read was dropped', { reason });
+      this.#ports.log.debug('Raft read request was dropped', { reason });
       this.#post({ kind: 'read-dropped', context });
     }
   }
@@ -364,7 +364,7 @@ export class RaftNode {
     }
     const first = entries.find(({ term }) => term === soft.term);
     this.#leaderFromIndex = first?.index ?? this.#leaderFromIndex ?? this.#view.lastIndex();
-    this.#ports.log.info('this manager leads', { term: soft.term });
+    this.#ports.log.info('this manager is now the leader', { term: soft.term });
   }
 
   #applyChange(entry: Entry): void {
@@ -372,7 +372,7 @@ export class RaftNode {
     const removed = this.#book.apply(entry, confState);
     this.#statusDue = true;
     for (const id of removed) {
-      if (id === this.#id) this.#becomeRemoved('the change was committed');
+      if (id === this.#id) this.#becomeRemoved('the membership change was committed');
       else this.#ports.transport.tellRemoved(id);
     }
     this.#peers.update();
@@ -414,7 +414,7 @@ export class RaftNode {
     this.#turns.stop();
     this.#ticking.stop();
     this.#sender.stop();
-    this.#ports.log.error('consensus must stop', { error: messageOf(error) });
+    this.#ports.log.error('stopping Raft after a fatal error', { error: messageOf(error) });
     this.#post({ kind: 'fatal', error: toPlain(error) });
     this.#flushOutbox();
     void this.#ports.transport.close();

@@ -42,7 +42,7 @@ function parsed(input: string, file: string, folder: string): YamlEvents {
     throw wrongAt(
       { file, line: index + 1, folder },
       /^ *\t/.test(input.split('\n')[index] ?? '')
-        ? 'a tab in the indentation: use spaces'
+        ? 'tabs are not allowed in indentation: use spaces'
         : `not valid YAML: ${error.reason}`,
     );
   }
@@ -74,7 +74,7 @@ class Builder {
     if (second !== undefined) {
       throw wrongAt(
         second.place,
-        'a second document begins: a compose file has one, without "---" in it',
+        'a compose file must contain a single YAML document: remove the "---" separator',
       );
     }
     return first;
@@ -136,16 +136,13 @@ class Builder {
       const key = this.#node(place);
       const value = this.#node(key.place);
       if (typeof key.value === 'object' && key.value !== null) {
-        throw wrongAt(key.place, 'a key is a word here, not a list or a mapping');
+        throw wrongAt(key.place, 'a key must be a scalar, not a list or a mapping');
       }
       const name = key.written ?? String(key.value ?? '');
       const first = places.get(name);
       if (name === '<<') merged.push(...(Array.isArray(value.value) ? value.value : [value]));
       else if (first !== undefined) {
-        throw wrongAt(
-          key.place,
-          `the key "${name}" is there twice: line ${first.line} has it, too`,
-        );
+        throw wrongAt(key.place, `duplicate key "${name}": first defined on line ${first.line}`);
       } else {
         places.set(name, key.place);
         // If the value starts on a later line, report it at the line of its key.
@@ -157,7 +154,8 @@ class Builder {
     }
     this.#next++;
     for (const { value, place: from } of merged) {
-      if (!(value instanceof Map)) throw wrongAt(from, '"<<" takes a mapping, or a list of them');
+      if (!(value instanceof Map))
+        throw wrongAt(from, '"<<" requires a mapping or a list of mappings');
       for (const [key, each] of value) if (!own.has(key)) own.set(key, each);
     }
     return own;
@@ -178,7 +176,8 @@ class Builder {
 
   #count(more: number, place: Place): void {
     this.#size += more;
-    if (this.#size > MOST_NODES) throw wrongAt(place, 'anchors make this file too large');
+    if (this.#size > MOST_NODES)
+      throw wrongAt(place, 'the file is too large after expanding YAML aliases');
   }
 }
 

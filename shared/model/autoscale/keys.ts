@@ -50,7 +50,7 @@ export const SINGLE = {
 } as const;
 
 export const SCHEDULE = {
-  cron: anyText('five fields, like 0 8 * * 1-5'),
+  cron: anyText('a five-field cron expression, like 0 8 * * 1-5'),
   for: duration,
   min: count,
   max: count,
@@ -59,7 +59,7 @@ export const SCHEDULE = {
 
 export const address = anyText('host:port, like redis:6379');
 export const url = anyText('a URL, like http://prometheus:9090');
-const sentinel = anyText('the name of a master');
+const sentinel = anyText('the name of a Sentinel master');
 export const secret = anyText('the name of a secret');
 export const COMMON_LEAVES = {
   'per-replica': amount,
@@ -84,7 +84,7 @@ export const SOURCES = {
   },
   nats: { url, stream: anyText('a stream'), consumer: anyText('a consumer') },
   prometheus: { url, query: anyText('a query') },
-  http: { url, path: anyText('a path into the answer, like queue.depth') },
+  http: { url, path: anyText('a path into the JSON response, like queue.depth') },
 } as const;
 export type SourceKey = keyof typeof SOURCES;
 export const SOURCE_KEYS = Object.keys(SOURCES) as SourceKey[];

@@ -45,7 +45,7 @@ export function parseAutoscaleLabels(labels: Labels): LabelsResult | undefined {
     Object.keys(ALIAS_SETTINGS).find((alias) => ALIAS_SETTINGS[alias] === key) ??
     SWARM_AUTOSCALER_LABEL;
   return read(settings, label, [
-    `${SWARM_AUTOSCALER_LABEL}=true is read as autoscale.cpu=${ALIAS_CPU}: the count follows the mean CPU of its tasks instead of going one up above 85 % and one down below 25 %; give autoscale.* labels to choose`,
+    `${SWARM_AUTOSCALER_LABEL}=true is interpreted as autoscale.cpu=${ALIAS_CPU}: the replica count tracks the mean CPU usage of the tasks, instead of adding one replica above 85 % and removing one below 25 %; set autoscale.* labels to change this`,
   ]);
 }
 

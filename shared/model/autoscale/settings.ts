@@ -64,7 +64,7 @@ class Reader {
     const max =
       mode === 'off'
         ? this.#one('max', SINGLE.max)
-        : this.#needed('max', SINGLE.max, 'the most replicas there may be, like 20');
+        : this.#needed('max', SINGLE.max, 'the maximum number of replicas, like 20');
     const tolerance = this.#one('tolerance', SINGLE.tolerance);
     return {
       mode,
@@ -91,13 +91,13 @@ class Reader {
     if (text === undefined) return undefined;
     const value = words.read(text.trim());
     if (value === undefined) {
-      this.#wrong(key, `${JSON.stringify(text)} is not right: expected ${words.expected}`);
+      this.#wrong(key, `${JSON.stringify(text)} is invalid: expected ${words.expected}`);
     }
     return value;
   }
 
   #needed<T>(key: string, words: Words<T>, expected = words.expected): T | undefined {
-    if (!Object.hasOwn(this.#settings, key)) this.#wrong(key, `is missing: give ${expected}`);
+    if (!Object.hasOwn(this.#settings, key)) this.#wrong(key, `is missing: specify ${expected}`);
     return this.#one(key, words);
   }
 
@@ -153,7 +153,7 @@ class Reader {
     const perReplica = this.#needed(
       at('per-replica'),
       amount,
-      'how much of it one replica is for, like 5',
+      'the target value per replica, like 5',
     );
     const activation = this.#one(at('activation'), amount);
     const auth = {

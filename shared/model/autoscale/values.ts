@@ -128,7 +128,7 @@ const cores: Words<number> = {
     return unit === '' && value >= BARE_CORES_BELOW ? undefined : value;
   },
   write: (value) => `${value} cores`,
-  expected: 'cores, like 0.5 (from 10 on with the word: 12 cores)',
+  expected: 'cores, like 0.5 (10 or more need the unit: 12 cores)',
 };
 
 function shareOr(absolute: Words<number>): Words<Target> {
@@ -141,7 +141,7 @@ function shareOr(absolute: Words<number>): Words<Target> {
     },
     write: (target) =>
       'utilization' in target ? percent.write(target.utilization) : absolute.write(target.average),
-    expected: `a percentage of what a task reserves, like 70%, or ${absolute.expected}`,
+    expected: `a percentage of the task's reservation, like 70%, or ${absolute.expected}`,
   };
 }
 

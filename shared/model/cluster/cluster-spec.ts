@@ -102,7 +102,7 @@ export function checkClusterSpec(spec: ClusterSpec, before: ClusterSpec): void {
 
 function checkExternalCas({ externalCas }: ClusterSpec): void {
   if (externalCas.length > MAX_EXTERNAL_CAS)
-    throw invalid(`up to ${MAX_EXTERNAL_CAS} external CAs are possible`);
+    throw invalid(`at most ${MAX_EXTERNAL_CAS} external CAs are allowed`);
   for (const { protocol, url } of externalCas) {
     if (protocol.toLowerCase() !== 'cfssl')
       throw invalid(`external CA: unknown protocol "${protocol}": use cfssl`);
@@ -122,24 +122,27 @@ function checkImagePolicy(policy: ImagePolicy | undefined): void {
   if (policy === undefined) return;
   const { keysPem, repositories, vulnerabilityDb, leastSeverity } = policy;
   if (keysPem.length > MAX_POLICY_ITEMS || repositories.length > MAX_POLICY_ITEMS) {
-    throw invalid(`image policy: up to ${MAX_POLICY_ITEMS} keys and repositories are possible`);
+    throw invalid(`image policy: at most ${MAX_POLICY_ITEMS} keys and repositories are allowed`);
   }
   if (keysPem.length === 0 && vulnerabilityDb === '' && repositories.length > 0) {
-    throw invalid('image policy: repositories without a key or a vulnerability database');
+    throw invalid('image policy: repositories require a key or a vulnerability database');
   }
   if (vulnerabilityDb !== '' && !/^\/[^\0\n]{1,4095}$/.test(vulnerabilityDb)) {
     throw invalid(`image policy: "${vulnerabilityDb}" is not an absolute path`);
   }
   if (leastSeverity !== '' && (vulnerabilityDb === '' || !isSeverity(leastSeverity))) {
     throw invalid(
-      `image policy: "${leastSeverity}" needs a vulnerability database, and is low, medium, high or critical`,
+      `image policy: severity "${leastSeverity}" must be low, medium, high or critical, and requires a vulnerability database`,
     );
   }
   const isKey = (pem: string) => pem.startsWith('-----BEGIN PUBLIC KEY-----') && pem.length < 1_024;
-  if (!keysPem.every(isKey)) throw invalid('image policy: a key is not a public key in PEM');
+  if (!keysPem.every(isKey))
+    throw invalid('image policy: each key must be a PEM-encoded public key');
   const wrong = repositories.find((each) => !isImagePattern(each));
   if (wrong !== undefined) {
-    throw invalid(`image policy: "${wrong}" does not name repositories: use registry.example/*`);
+    throw invalid(
+      `image policy: "${wrong}" is not a valid repository pattern: use for example registry.example/*`,
+    );
   }
 }
 
@@ -153,7 +156,7 @@ export type AddressPools = Readonly<{ defaultAddressPools: readonly string[]; su
 export function newClusterSpec(given: ClusterSpec): ClusterSpec {
   if (given.externalCas.length > 0) {
     throw invalid(
-      'no external CA has the key of a new root: start without one, then run "docker swarm ca --rotate --ca-cert FILE --external-ca ..."',
+      'an external CA cannot sign for a newly generated root: initialize the swarm without it, then run "docker swarm ca --rotate --ca-cert FILE --external-ca ..."',
     );
   }
   const spec = completeClusterSpec(given, DEFAULT_CLUSTER_SPEC);
@@ -188,7 +191,7 @@ function checkAddressPools(pools: readonly string[], subnetSize: number): void {
     }
     if (subnetSize < pool.prefix || subnetSize > MAX_SUBNET_SIZE) {
       throw invalid(
-        `default address pool ${text}: a mask length of ${subnetSize} does not fit: it must be from ${pool.prefix} to ${MAX_SUBNET_SIZE}`,
+        `default address pool ${text}: invalid mask length ${subnetSize}: must be from ${pool.prefix} to ${MAX_SUBNET_SIZE}`,
       );
     }
     return pool;

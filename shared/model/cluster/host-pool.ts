@@ -38,7 +38,7 @@ export function checkHostPool(spec: HostPoolSpec | undefined): void {
       throw invalid(`${word} is ${spec[field]}: use a number from ${least} to ${MAX_HOSTS}`);
     }
   }
-  if (spec.min > spec.max) throw invalid(`min is ${spec.min}, above max ${spec.max}`);
+  if (spec.min > spec.max) throw invalid(`min (${spec.min}) is greater than max (${spec.max})`);
   for (const [field, word] of Object.entries(DURATIONS) as [keyof typeof DURATIONS, string][]) {
     const least = field === 'joinWithinNs' ? NS_PER_SECOND : 0;
     if (spec[field] < least || spec[field] > DAY_NS) {

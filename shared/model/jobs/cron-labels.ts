@@ -105,7 +105,7 @@ export function parseCronLabels(labels: Labels): CronResult | undefined {
 
 function readSchedule(text: string | undefined, errors: string[]): ZonedCron['cron'] | undefined {
   if (text === undefined) {
-    errors.push('cron.schedule is missing: give one, for example "0 3 * * *"');
+    errors.push('cron.schedule is missing: specify one, for example "0 3 * * *"');
     return undefined;
   }
   const cron = parseCron(text);
@@ -114,7 +114,7 @@ function readSchedule(text: string | undefined, errors: string[]): ZonedCron['cr
       'use five fields (minute, hour, day of month, month, day of week), for example "*/5 2-4 * * 1-5", or @hourly, @daily, @weekly, @monthly, @yearly';
     errors.push(wrong('schedule', text, expected));
   } else if (nextTime({ cron, timezone: '' }, 0) === undefined) {
-    errors.push(wrong('schedule', text, 'no month has such a day, so it would never run'));
+    errors.push(wrong('schedule', text, 'the date does not exist, so the job would never run'));
   }
   return cron;
 }

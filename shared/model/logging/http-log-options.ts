@@ -59,7 +59,7 @@ const FORMS: Readonly<Record<string, Form>> = {
   'awslogs-create-stream': SWITCH,
   'awslogs-format': [/^json\/emf$/, 'json/emf'],
   'awslogs-force-flush-interval-seconds': [/^[1-9]\d{0,4}$/, '1 to 99999'],
-  'gcp-project': [/^[\w.:-]+$/, 'the id of a project'],
+  'gcp-project': [/^[\w.:-]+$/, 'a project ID'],
   'gcp-log-cmd': SWITCH,
 };
 const ONE_OF = ['awslogs-datetime-format', 'awslogs-multiline-pattern', 'awslogs-format'];
@@ -80,7 +80,7 @@ export function isOn(value: string | undefined): boolean {
 export function missingHttpLogOption(driver: HttpLogDriver, options: Options): string | undefined {
   const name = REQUIRED[driver].find((each) => !options[each]);
   return (
-    name && `log driver ${driver} needs ${name}: set it by --log-opt, or in log-opts of the host`
+    name && `log driver ${driver} needs ${name}: set it with --log-opt, or in the host's log-opts`
   );
 }
 
@@ -102,7 +102,7 @@ export function wrongHttpLogOption(options: Options): string | undefined {
     }
   }
   const [one, other] = ONE_OF.filter((name) => options[name]);
-  if (other !== undefined) return `${one} and ${other} exclude each other: use one of them`;
+  if (other !== undefined) return `${one} and ${other} are mutually exclusive: use one of them`;
   const pattern = eventPattern(options);
   return typeof pattern === 'string' ? pattern : undefined;
 }

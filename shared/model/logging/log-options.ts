@@ -67,7 +67,7 @@ const TUNING = [
   'awslogs-max-buffered-events',
 ];
 const CACHE_NEEDED =
-  "log opt 'cache-disabled' is not supported: lines are sent from the copy on the host; limit it by cache-max-size and cache-max-file";
+  "log opt 'cache-disabled' is not supported: logs are forwarded from the local cache; limit its size with cache-max-size and cache-max-file";
 
 /** Reports whether any forwarding driver supports an option. */
 export function isForwardingOption(name: string): boolean {

@@ -24,14 +24,14 @@ export function checkEndpointOptions(options: EndpointOptions): void {
   if (wrong !== undefined) {
     throw new ShoalError(
       'invalid-argument',
-      `invalid sysctl "${wrong}" of an endpoint: use for example net.ipv4.conf.IFNAME.log_martians=1`,
+      `invalid endpoint sysctl "${wrong}": use for example net.ipv4.conf.IFNAME.log_martians=1`,
     );
   }
   const missing = Object.keys(options).find(
     (name) => name.startsWith(DOCKERS_OPTIONS) && !KNOWN_OPTIONS.includes(name),
   );
   if (missing !== undefined) {
-    const what = `the driver option ${missing} of an endpoint`;
+    const what = `the endpoint driver option ${missing}`;
     throw new ShoalError('unimplemented', `this is not supported yet: ${what}`);
   }
 }
@@ -46,7 +46,10 @@ export function interfaceNameProblem(name: string): string | undefined {
 export function endpointWarnings(options: EndpointOptions): string[] {
   return Object.keys(options)
     .filter((name) => !name.startsWith(DOCKERS_OPTIONS))
-    .map((name) => `The driver option "${name}" of an endpoint has no effect: no driver knows it.`);
+    .map(
+      (name) =>
+        `The endpoint driver option "${name}" has no effect: no network driver supports it.`,
+    );
 }
 
 /** Returns the sysctls of an endpoint. Their names contain the placeholder `IFNAME` instead of the interface name. */

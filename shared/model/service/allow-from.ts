@@ -11,7 +11,7 @@ export function checkAllowFrom(labels: Labels): void {
   if (wrong === undefined) return;
   throw new ShoalError(
     'invalid-argument',
-    `label ${ALLOW_FROM_LABEL}: ${JSON.stringify(wrong)} is not the name of a service: use a list like web,api`,
+    `label ${ALLOW_FROM_LABEL}: ${JSON.stringify(wrong)} is not a valid service name: use a list like web,api`,
   );
 }
 

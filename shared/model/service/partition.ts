@@ -21,7 +21,7 @@ type Labels = Readonly<Record<string, string>>;
 export function partitionError(labels: Labels): string | undefined {
   const text = labels[PARTITION_LABEL];
   if (text === undefined || read(text) !== undefined) return undefined;
-  return `${PARTITION_LABEL} ${JSON.stringify(text)} is not valid: use keep, "stop-after 2m" or "replace-after 2m", with 10s to 24h`;
+  return `${PARTITION_LABEL} ${JSON.stringify(text)} is not valid: use keep, "stop-after 2m" or "replace-after 2m", with a duration from 10s to 24h`;
 }
 
 /** Returns the partition policy of a service. Invalid labels are rejected when the service is created or updated. */

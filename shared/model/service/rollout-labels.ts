@@ -44,7 +44,7 @@ export function rolloutErrors(labels: Labels): string[] {
   const errors: string[] = [];
   for (const [label, text] of Object.entries(labels)) {
     if (label === PRE_STOP_LABEL && preStopOf(labels) === undefined) {
-      errors.push(`${label} is not valid: use a command, or a JSON list of its words`);
+      errors.push(`${label} is not valid: use a command, or a JSON array of arguments`);
     }
     if (!label.startsWith(UPDATE_PREFIX)) continue;
     const key = label.slice(UPDATE_PREFIX.length);

@@ -23,7 +23,7 @@ export function checkVolumeOptions(options: VolumeOptions, prefix = ''): void {
     if (name === 'size') throw invalid('quota size requested but no quota support');
     const missing = needed.find((other) => !options[other]);
     if (missing !== undefined) throw invalid(`missing required option: "${missing}"`);
-    if (value.includes('\0')) throw invalid(`invalid option: "${name}" has a NUL in it`);
+    if (value.includes('\0')) throw invalid(`invalid option: "${name}" contains a NUL byte`);
   }
   const { type = '', device = '' } = options;
   if (type === 'cifs' && /^(cifs:|smb:)?\/\/[^/]*:\d+(\/|$)/.test(device)) {

@@ -86,12 +86,12 @@ function lockKey(keyPem: string, unlockKey: Uint8Array | undefined): string {
 
 function openKey(keyPem: string, unlockKey: Uint8Array | undefined): string {
   if (!keyPem.includes(BEGIN_LOCKED_KEY)) return keyPem;
-  if (unlockKey === undefined) throw locked('it needs the unlock key');
+  if (unlockKey === undefined) throw locked('the unlock key is required');
   try {
     const key = createPrivateKey({ key: keyPem, passphrase: passphraseOf(unlockKey) });
     return key.export({ type: 'pkcs8', format: 'pem' }).toString();
   } catch (error) {
-    throw locked('the unlock key is not the right one', error);
+    throw locked('the unlock key is incorrect', error);
   }
 }
 

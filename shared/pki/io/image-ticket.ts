@@ -31,17 +31,17 @@ export function readImageTicket(
     const { nodeId, role, clusterId, notAfterMs } = parseCertificate(certificatePem);
     const isManager = role === 'manager' && clusterId === identity.holder.clusterId;
     if (!isManager || notAfterMs < nowMs || !isIssuedByAny(certificatePem, identity.rootsPem)) {
-      throw new Error('its certificate is not that of a manager of this cluster');
+      throw new Error('its certificate does not belong to a manager of this cluster');
     }
     const key = new X509Certificate(certificatePem).publicKey;
     if (!verify('sha256', statement(claim), { key, dsaEncoding: 'der' }, signature)) {
-      throw new Error('its signature is wrong');
+      throw new Error('its signature is invalid');
     }
     const granted = ImageClaim.decode(claim);
-    if (granted.untilMs < nowMs) throw new Error('its time is over');
+    if (granted.untilMs < nowMs) throw new Error('it has expired');
     return { claim: granted, managerId: nodeId };
   } catch (error) {
-    const why = `the ticket for an image does not count: ${messageOf(error)}`;
+    const why = `invalid image transfer ticket: ${messageOf(error)}`;
     throw new ShoalError('permission-denied', why, { cause: error });
   }
 }

@@ -15,7 +15,7 @@ export function labelledToken(rootDigest: string, secrets: JoinSecrets, labels: 
   if (bytes.length > MOST_GRANT_BYTES) {
     throw new ShoalError(
       'invalid-argument',
-      `the labels take ${bytes.length} bytes, a token holds ${MOST_GRANT_BYTES}: set some with "docker node update"`,
+      `the labels take ${bytes.length} bytes, but a join token can hold at most ${MOST_GRANT_BYTES}: set the remaining labels with "docker node update"`,
     );
   }
   const grant = bytes.toString('hex');

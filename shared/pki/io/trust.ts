@@ -70,14 +70,14 @@ export function checkRoot(certificatePem: string, keyPem: string, nowMs: number)
   try {
     certificate = new X509Certificate(certificatePem);
     if (keyPem !== '' && !certificate.checkPrivateKey(createPrivateKey(keyPem))) {
-      throw new RangeError('the key is not the one of the certificate');
+      throw new RangeError('the private key does not match the certificate');
     }
   } catch (error) {
     throw refuse(messageOf(error), error);
   }
   if (splitPem(certificatePem).length !== 1) throw refuse('it must be a single root certificate');
   if (!certificate.ca || !certificate.verify(certificate.publicKey)) {
-    throw refuse('it is not a self-signed certificate of an authority');
+    throw refuse('it is not a self-signed CA certificate');
   }
   const { asymmetricKeyType, asymmetricKeyDetails } = certificate.publicKey;
   if (asymmetricKeyType !== 'ec' || asymmetricKeyDetails?.namedCurve !== 'prime256v1') {

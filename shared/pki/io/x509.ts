@@ -219,10 +219,10 @@ export function createIdentity(
   const info = parseCertificate(certificatePem);
   const holder = holderOf({ CN: info.nodeId, O: info.clusterId, OU: ouOf(info.role) });
   if (holder === undefined) {
-    throw new ShoalError('invalid-argument', 'the certificate is not that of a node of a cluster');
+    throw new ShoalError('invalid-argument', 'the certificate is not a cluster node certificate');
   }
   if (!certificate.checkPrivateKey(createPrivateKey(keyPem))) {
-    throw new ShoalError('invalid-argument', 'the key is not the one of the certificate');
+    throw new ShoalError('invalid-argument', 'the private key does not match the certificate');
   }
   if (!isIssuedByAny(certificatePem, rootsPem)) {
     throw new ShoalError(
@@ -262,7 +262,7 @@ export function verifiedKeyOf(csrPem: string): Uint8Array {
       throw new RangeError('the key is not an ECDSA key on P-256');
     }
     if (!verify('sha256', parsed.body, { key, dsaEncoding: 'der' }, parsed.signature)) {
-      throw new RangeError('its signature was not made with its key');
+      throw new RangeError('the signature does not match the public key');
     }
     // Re-encode the key, so that untrusted bytes are never copied into a certificate.
     return key.export({ type: 'spki', format: 'der' });

@@ -114,7 +114,7 @@ export function unary<Req, Res>(
         stop();
         if (error) reject(toShoalError(error, options));
         else if (response === undefined) {
-          reject(new ShoalError('internal', `${method.path} answered without a message`));
+          reject(new ShoalError('internal', `${method.path} returned no response message`));
         } else resolve(response);
       },
     );
@@ -208,7 +208,7 @@ export async function clientStream<Req, Res>(
     (error, response) => {
       if (error) answer.reject(toShoalError(error, options));
       else if (response === undefined) {
-        answer.reject(new ShoalError('internal', `${method.path} answered without a message`));
+        answer.reject(new ShoalError('internal', `${method.path} returned no response message`));
       } else answer.resolve(response);
     },
   );
@@ -309,7 +309,7 @@ function toShoalError(error: unknown, options: RpcOptions): ShoalError {
 export function unknownOutcome(why: string, cause?: unknown): ShoalError {
   return new ShoalError(
     'unknown-outcome',
-    `the answer was lost (${why}): read the state before trying again`,
+    `the response was lost (${why}): check the current state before retrying`,
     { cause },
   );
 }

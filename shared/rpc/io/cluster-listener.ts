@@ -51,7 +51,7 @@ export async function listenForCluster(
     (socket) => {
       if (!isWelcome(socket, options.mayRecover)) {
         const { remoteAddress: peer, authorizationError } = socket;
-        log.debug('refused a client certificate', { peer, error: String(authorizationError) });
+        log.debug('rejected client certificate', { peer, error: String(authorizationError) });
         socket.destroy();
         return;
       }
@@ -61,7 +61,7 @@ export async function listenForCluster(
     },
   );
   server.on('tlsClientError', (error, socket) => {
-    log.debug('a TLS handshake failed', { error: error.message });
+    log.debug('TLS handshake failed', { error: error.message });
     socket.destroy(); // Node leaves the socket open after a handshake timeout, which would leak its descriptor.
   });
   const stop = identity.onChange((next) => server.setSecureContext(contextOptions(next)));

@@ -84,7 +84,7 @@ export class LinkClient {
   ): Promise<Res> {
     const bytes = await this.#call(method.path, method.requestSerialize(request), options, unasked);
     if (bytes === undefined) {
-      throw new ShoalError('internal', `${method.path} answered without a message`);
+      throw new ShoalError('internal', `${method.path} returned no response message`);
     }
     return method.responseDeserialize(bytes);
   }
@@ -126,7 +126,7 @@ export class LinkClient {
         if (writer.waitingBytes > HIGH_WATER_BYTES) await drained(socket);
       },
       responses,
-      cancel: () => stop.abort(new Error('the caller has ended it')),
+      cancel: () => stop.abort(new Error('the caller closed the stream')),
     };
   }
 
@@ -145,7 +145,7 @@ export class LinkClient {
     const { signal, deadlineMs, mutates = false, metadata } = options;
     if (signal?.aborted) return Promise.reject(cancelledError(signal));
     if (this.#isClosed) {
-      return Promise.reject(new ShoalError('unavailable', 'the link has been closed'));
+      return Promise.reject(new ShoalError('unavailable', 'the RPC connection is closed'));
     }
     return new Promise((resolve, reject) => {
       const open = this.#connection();
@@ -187,7 +187,7 @@ export class LinkClient {
     }
     // After this process stalls, timers fire before I/O, so the pong may have arrived and still be unread.
     setImmediate(() => {
-      if (!open.isAlive) open.socket.destroy(new Error('the other end does not answer'));
+      if (!open.isAlive) open.socket.destroy(new Error('the peer is not responding'));
     });
   }
 
@@ -279,7 +279,7 @@ export class LinkClient {
 }
 
 function unasked(): void {
-  throw new ShoalError('internal', 'one answer was expected, several came');
+  throw new ShoalError('internal', 'expected one response, but received several');
 }
 
 /** Returns the event that signals a usable socket. A TLS socket is ready only after its handshake. */
@@ -288,7 +288,7 @@ function readyEvent(socket: Socket): 'connect' | 'secureConnect' {
 }
 
 function tooLate(path: string, deadlineMs: number, mutates: boolean): ShoalError {
-  const why = `${path}: no answer within ${deadlineMs} ms`;
+  const why = `${path}: no response within ${deadlineMs} ms`;
   return mutates ? unknownOutcome(why) : new ShoalError('deadline-exceeded', why);
 }
 

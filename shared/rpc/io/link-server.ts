@@ -99,7 +99,7 @@ class LinkConnection {
         socket.destroy(error instanceof Error ? error : undefined);
       }
     });
-    socket.on('error', (error) => log.debug('a link broke', { error: error.message }));
+    socket.on('error', (error) => log.debug('RPC connection failed', { error: error.message }));
     socket.on('close', () => {
       for (const call of this.#calls.values()) call.abort(gone());
       this.#calls.clear();
@@ -136,7 +136,7 @@ class LinkConnection {
     const requests = this.#requests.get(call);
     if (requests === undefined) return; // The call has already ended.
     if (requests.isFull) {
-      const why = `${MAX_REQUESTS} requests of a call wait to be read`;
+      const why = `too many unread request messages in one call (limit ${MAX_REQUESTS})`;
       requests.fail(new ShoalError('resource-exhausted', why));
     } else requests.offer(payload as Buffer);
   }
@@ -154,10 +154,13 @@ class LinkConnection {
       const head = decodeCall(payload);
       path = head.path;
       const method = this.#methods.get(path);
-      if (method === undefined) throw new ShoalError('unimplemented', `${path} is not served here`);
-      if (this.#isClosing) throw new ShoalError('unavailable', 'this manager stops');
+      if (method === undefined) throw new ShoalError('unimplemented', `unknown RPC method ${path}`);
+      if (this.#isClosing) throw new ShoalError('unavailable', 'this manager is shutting down');
       if (this.#calls.size >= MAX_CALLS) {
-        throw new ShoalError('resource-exhausted', `${MAX_CALLS} calls are under way already`);
+        throw new ShoalError(
+          'resource-exhausted',
+          `too many concurrent calls (limit ${MAX_CALLS})`,
+        );
       }
       this.#calls.set(call, controller);
       const { deadlineMs, metadata } = head;
@@ -210,5 +213,5 @@ function peerOf({ remoteAddress, remotePort }: Socket): string | undefined {
 }
 
 function gone(): ShoalError {
-  return new ShoalError('cancelled', 'the client went away or stopped waiting');
+  return new ShoalError('cancelled', 'the client disconnected or cancelled the call');
 }

@@ -326,7 +326,7 @@ function contextOf(
 ): { context: CallContext; done: () => void } {
   const controller = new AbortController();
   const onCancel = () =>
-    controller.abort(new ShoalError('cancelled', 'the client went away or stopped waiting'));
+    controller.abort(new ShoalError('cancelled', 'the client disconnected or cancelled the call'));
   call.once('cancelled', onCancel);
   const deadline = call.getDeadline();
   const deadlineAtMs = deadline instanceof Date ? deadline.getTime() : deadline;

@@ -14,11 +14,12 @@ export async function* osvRecords(path: string): AsyncGenerator<OsvRecord, void,
   let count = 0;
   for await (const record of isZip(path) ? zipRecords(path) : textRecords(path)) {
     // Without this check, scanning with the wrong file would report no vulnerabilities.
-    if (!isOsvRecord(record)) throw new Error(`${path} has something that is no record of OSV`);
+    if (!isOsvRecord(record))
+      throw new Error(`${path} contains an entry that is not an OSV record`);
     count += 1;
     yield record;
   }
-  if (count === 0) throw new Error(`${path} has no record of OSV`);
+  if (count === 0) throw new Error(`${path} contains no OSV records`);
 }
 
 function isZip(path: string): boolean {
@@ -104,6 +105,6 @@ async function* lines(path: string): AsyncGenerator<string> {
 
 function tooLong(path: string): Error {
   return new Error(
-    `${path} is too long to be read as one text: use JSON lines, or the zip that OSV publishes`,
+    `${path} is too large to parse as one JSON document: use JSON lines, or the zip that OSV publishes`,
   );
 }

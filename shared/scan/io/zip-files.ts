@@ -38,7 +38,7 @@ export function* zipFiles(path: string): Generator<{ name: string; content: Buff
       at = nameEnd + list.readUInt16LE(at + 30) + list.readUInt16LE(at + 32);
       if (name.endsWith('/')) continue;
       if (packed > MOST_FILE_BYTES || size > MOST_FILE_BYTES || start === 0xffffffff)
-        throw new Error(`${path}, ${name}: it is too large`);
+        throw new Error(`${path}, ${name}: the file is too large`);
       const head = read(start, 30);
       if (head.readUInt32LE(0) !== LOCAL) throw damaged(path);
       const data = read(start + 30 + head.readUInt16LE(26) + head.readUInt16LE(28), packed);
@@ -74,14 +74,14 @@ function listOf(read: Read, sizeBytes: number, path: string) {
 
 function unpacked(data: Buffer, method: number, where: string): Buffer {
   if (method === STORED) return data;
-  if (method !== DEFLATED) throw new Error(`${where}: it is packed in an unknown way (${method})`);
+  if (method !== DEFLATED) throw new Error(`${where}: unsupported compression method (${method})`);
   try {
     return inflateRawSync(data, { maxOutputLength: MOST_FILE_BYTES });
   } catch (error) {
-    throw new Error(`${where}: it is damaged or too large`, { cause: error });
+    throw new Error(`${where}: the file is damaged or too large`, { cause: error });
   }
 }
 
 function damaged(path: string): Error {
-  return new Error(`${path} is a damaged zip: get it again`);
+  return new Error(`${path} is a damaged zip: download it again`);
 }

@@ -19,5 +19,5 @@ test('a daemon.json is read as editors save it', async (t) => {
   }
   writeFileSync(path, text.replace(']', ''));
   await t.throwsAsync(readHostConfig(path), { message: /daemon.json, line 3: not valid JSON/ });
-  await t.throwsAsync(readHostConfig(join(folder, 'gone')), { message: /there is no such file/ });
+  await t.throwsAsync(readHostConfig(join(folder, 'gone')), { message: /no such file/ });
 });

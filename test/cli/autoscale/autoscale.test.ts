@@ -122,10 +122,13 @@ test('x-autoscale says in a tree what labels say flat', (t) => {
 for (const [tree, message] of [
   [[], /x-autoscale must be a mapping/],
   [{ metrics: { cpu: '70%' } }, /x-autoscale\.metrics must be a list/],
-  [{ metrics: [{ cpu: '70%', memory: '80%' }] }, /metrics\[0\] must be of one kind/],
-  [{ metrics: [{ cpu: '70%' }, { cpu: '80%' }] }, /metrics\[1\]: cpu is given twice/],
-  [{ up: { policies: [{ add: 4 }] } }, /x-autoscale\.up\.policies: a policy is/],
-  [{ max: [3] }, /x-autoscale\.max must be a word or a number/],
+  [
+    { metrics: [{ cpu: '70%', memory: '80%' }] },
+    /metrics\[0\] must specify exactly one metric type/,
+  ],
+  [{ metrics: [{ cpu: '70%' }, { cpu: '80%' }] }, /metrics\[1\]: cpu is specified more than once/],
+  [{ up: { policies: [{ add: 4 }] } }, /x-autoscale\.up\.policies: a policy must be/],
+  [{ max: [3] }, /x-autoscale\.max must be a string or a number/],
 ] as const) {
   test(`x-autoscale that is wrong is told by its place: ${JSON.stringify(tree)}`, (t) => {
     t.throws(() => settingsOfTree(tree), { message });
@@ -233,7 +236,7 @@ web      2/2    1-20   cpu 140% of 70%  ########## 200%  above-target
 test('topText() shows a queue against what all replicas are for, and cuts a long error visibly', (t) => {
   const unread = {
     ...{ Name: 'redis-list jobs', Target: 2, Counted: 0, Missing: 0, NotReady: 0 },
-    Error: 'nosuchhost:6391: no answer within 2 s',
+    Error: 'nosuchhost:6391: no response within 2 s',
   };
   const queue = { ...unread, Value: 11, Ratio: 0.92, Proposal: 6 };
   const at = (metric: typeof unread): AutoscalingJson => ({
@@ -241,7 +244,7 @@ test('topText() shows a queue against what all replicas are for, and cuts a long
     Last: { ...LAST, From: 6, To: 6, Metrics: [metric] },
   });
   t.regex(topText([at(queue)]), /redis-list jobs 11 of 12 +#########\. 92% /);
-  t.regex(topText([at(unread)]), /redis-list jobs: nosuchhost:6391: no an… /);
+  t.regex(topText([at(unread)]), /redis-list jobs: nosuchhost:6391: no re… /);
 });
 
 test('topText() says so when nothing is scaled', (t) => {

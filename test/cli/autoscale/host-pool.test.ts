@@ -30,10 +30,10 @@ test('hostPoolText() shows each host, and why none is made', (t) => {
     State: 'adding',
     Since: '2026-01-01T00:00:00Z',
     NodeID: '',
-    Reason: 'no room for tasks of web',
+    Reason: 'insufficient capacity for tasks of web',
     Error: 'quota exceeded',
   };
-  const note = 'there are 3 hosts of at most 3';
+  const note = 'the pool has 3 hosts, and the maximum is 3';
   const text = hostPoolText(
     { ...POOL, Note: note, GivenUp: 2, Hosts: [host] },
     Date.UTC(2026, 0, 1, 0, 5),
@@ -46,7 +46,7 @@ test('hostPoolText() shows each host, and why none is made', (t) => {
       '2 hosts were abandoned because they did not join in time',
       '',
       'HOST     STATE   FOR        NODE  WHY',
-      'shoal-1  adding  5 minutes        no room for tasks of web; the host program failed: quota exceeded',
+      'shoal-1  adding  5 minutes        insufficient capacity for tasks of web; the host program failed: quota exceeded',
       '',
     ].join('\n'),
   );

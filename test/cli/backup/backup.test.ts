@@ -113,15 +113,17 @@ test('a bit that flipped anywhere is found, and so is a missing end', async (t) 
 test('a file of a later version, or of something else, is refused in words', async (t) => {
   const path = join(await folder(t), 'backup');
   await writeFile(path, `${MAGIC}\0\u0002\0\0\0\0`);
-  await t.throwsAsync(openBackup(path), { message: /format version 2.*version that made it/ });
+  await t.throwsAsync(openBackup(path), {
+    message: /format version 2.*version that created the backup/,
+  });
   await writeFile(path, 'PK\u0003\u0004 some archive of another kind');
-  await t.throwsAsync(openBackup(path), { message: /not a backup made by/ });
+  await t.throwsAsync(openBackup(path), { message: /not a Shoal backup/ });
   const absurd = { name: 'scrypt', N: 1 << 30, r: 8, p: 1, salt: '' } as const;
   await writeFile(
     path,
     encodePreamble({ clusterId: 'c', createdAt: '', index: 1, objects: 1, kdf: absurd }),
   );
-  await t.throwsAsync(openBackup(path), { message: /absurd/ });
+  await t.throwsAsync(openBackup(path), { message: /parameters are out of range/ });
 });
 
 const UTF16 = (text: string) => Buffer.from(`\uFEFF${text}`, 'utf16le');

@@ -12,6 +12,6 @@ test('a file that cannot be opened is named, with the reason in words', async (t
   const missing = await t.throwsAsync(open('/missing/web.tar'));
   t.is(errorText(missing), 'cannot open /missing/web.tar: no such file or directory');
   const folder = await t.throwsAsync(open('/', 'w'));
-  t.is(errorText(folder), 'cannot open /: it is a folder');
+  t.is(errorText(folder), 'cannot open /: it is a directory');
   t.is(errorText(new Error('no leader')), 'no leader');
 });

@@ -198,7 +198,7 @@ test('groups of the provider make users, and say at each sign-in what they may',
   };
   const refused = async (claims: Record<string, unknown>) =>
     (await t.throwsAsync(() => enter(claims))).message;
-  t.regex(await refused({}), /does not tell the claim groups/);
+  t.regex(await refused({}), /did not return the groups claim groups/);
   t.regex(await refused({ groups: ['sales'] }), /none of your groups/);
   t.is(the.store.byName('user', 'ann'), undefined);
   t.deepEqual(await enter({ groups: ['sales', 'shop'] }), ['operator', ['shop_']]);
@@ -358,12 +358,12 @@ test('users need managers that know them', async (t) => {
 
 /** Invalid user specs and passwords, with the expected error. */
 const WRONG: readonly [Partial<UserSpec>, string, RegExp][] = [
-  [{ name: '' }, '', /invalid name/],
-  [{ name: 'a b' }, '', /invalid name/],
+  [{ name: '' }, '', /invalid user name/],
+  [{ name: 'a b' }, '', /invalid user name/],
   [{ role: 'root' }, '', /use viewer, operator or admin/],
   [{ role: 'admin', limit: { prefixes: ['a'], labels: [] } }, '', /admin cannot have a scope/],
-  [{ limit: { prefixes: [' '], labels: [] } }, '', /is empty/],
-  [{}, 'short', /password is too short/],
+  [{ limit: { prefixes: [' '], labels: [] } }, '', /empty prefix or label/],
+  [{}, 'short', /invalid password length/],
 ];
 
 for (const [spec, password, reason] of WRONG) {

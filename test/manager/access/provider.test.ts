@@ -39,7 +39,7 @@ test('whoever has proved an identity to the provider is the user with its name, 
   };
   // A malicious page could send its visitor to the callback URL of another browser's sign-in.
   await refuse({ url: back, state: (await signIn.begin(REDIRECT_URL)).state }, /did not confirm/);
-  await refuse({ url: back, state: 'x' }, /not begun here/);
+  await refuse({ url: back, state: 'x' }, /sign-in state is invalid/);
   t.is((await signIn.finish({ url: back, state })).name, 'ann@example.org');
   await refuse({ url: back, state }, /did not confirm/);
 
@@ -129,13 +129,13 @@ const WRONG: readonly [string, RegExp][] = [
   ['[]', /JSON object/],
   ['{}', /issuer/],
   ['{"issuer":"https://l.example","client-id":"a","client-auth":"jwt"}', /client-auth: use/],
-  ['{"issuer":"x","client-id":"a"}', /issuer: use an address/],
-  ['{"issuer":"http://login.example","client-id":"a"}', /issuer: use https/],
+  ['{"issuer":"x","client-id":"a"}', /issuer: must be a URL/],
+  ['{"issuer":"http://login.example","client-id":"a"}', /issuer: must use https/],
   ['{"issuer":"https://login.example"}', /client-id/],
   ['{"issuer":"https://login.example","client-id":"a","secret":"b"}', /secret: unknown key/],
   [
     '{"issuer":"https://l.example","client-id":"a","groups":[{"role":"admin"}]}',
-    /name of a "group"/,
+    /requires a "group" name/,
   ],
   [
     '{"issuer":"https://l.example","client-id":"a","groups":[{"group":"x","role":"root"}]}',

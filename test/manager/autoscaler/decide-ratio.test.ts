@@ -311,7 +311,11 @@ const ROWS: readonly [string, Ask, Answer][] = [
   [
     '8,600 of 2,867 each for 3 stays',
     out(2867, 3, 8600),
-    { to: 3, reason: 'within-tolerance', says: /at 8600 of 8601 \(2867 a replica\), within 10 %/ },
+    {
+      to: 3,
+      reason: 'within-tolerance',
+      says: /at 8600 of 8601 \(2867 per replica\), within 10 %/,
+    },
   ],
   ['42 jobs of 5 each', out(5, 1, 42), { to: 9, reason: 'above-target' }],
   ['an empty queue goes to the least', out(5, 9, 0), { to: 1, reason: 'below-target' }],
@@ -375,7 +379,7 @@ const ROWS: readonly [string, Ask, Answer][] = [
   [
     'no reservation: utilization cannot be told',
     { ...up(0.7, 3, fill(3, 5)), input: { request: { cores: undefined, memoryBytes: undefined } } },
-    { to: 3, reason: 'metric-failed', says: /reserve no CPU/ },
+    { to: 3, reason: 'metric-failed', says: /no CPU reservation/ },
   ],
   [
     'a metric that was read another way is broken',

@@ -76,7 +76,7 @@ const ROWS: readonly [string, Ask, Answer][] = [
   [
     'a knock wakes',
     { spec: { ...zero, metrics: [requests(100)] }, replicas: 0, input: { knocks: 1 } },
-    { to: 1, reason: 'woken', says: /^1 connection waits: 0 -> 1$/ },
+    { to: 1, reason: 'woken', says: /^1 connection is waiting: 0 -> 1$/ },
   ],
   [
     'many knocks bring one task first',
@@ -232,7 +232,7 @@ const ROWS: readonly [string, Ask, Answer][] = [
       tasks: ['unplaced'],
       memory: activeAgo(100),
     },
-    { to: 1, reason: 'no-samples', says: /requests .*\(1 task without room on any node\)/ },
+    { to: 1, reason: 'no-samples', says: /requests .*\(1 task waiting for capacity\)/ },
   ],
   [
     'a task that never gets ready is tried on while somebody knocks',
@@ -311,7 +311,7 @@ const ROWS: readonly [string, Ask, Answer][] = [
   [
     'a task without a place holds an increase',
     { spec: { metrics: [list(5)] }, replicas: 2, metrics: [40], tasks: [1, 'unplaced'] },
-    { to: 8, reason: 'unplaced', held: true, says: /1 task waits for room/ },
+    { to: 8, reason: 'unplaced', held: true, says: /1 task is waiting for capacity/ },
   ],
   [
     'a task without a place does not hold a decrease',
@@ -335,7 +335,7 @@ const ROWS: readonly [string, Ask, Answer][] = [
       to: 2,
       reason: 'scaled-by-hand',
       held: true,
-      says: /^set from 3 to 8 by hand at 14:00:00, held until 14:10:00; otherwise .*8 -> 2/,
+      says: /^manually scaled from 3 to 8 at 14:00:00, held until 14:10:00; otherwise .*8 -> 2/,
     },
   ],
   [
@@ -384,7 +384,7 @@ const ROWS: readonly [string, Ask, Answer][] = [
   [
     'recommend says and does nothing',
     { spec: { mode: 'recommend', metrics: [list(5)] }, replicas: 8, metrics: [10] },
-    { to: 2, reason: 'below-target', held: true, says: /^only recommended: / },
+    { to: 2, reason: 'below-target', held: true, says: /^recommendation only: / },
   ],
   [
     'recommend without a change is not held',
@@ -436,7 +436,7 @@ const ROWS: readonly [string, Ask, Answer][] = [
     {
       to: 5,
       reason: 'at-min',
-      says: /^at the least of 5 tasks \(schedule 0 13 \* \* \* until 15:00:00\): /,
+      says: /^at the minimum of 5 tasks \(schedule 0 13 \* \* \* until 15:00:00\): /,
     },
   ],
   [
@@ -446,7 +446,7 @@ const ROWS: readonly [string, Ask, Answer][] = [
       replicas: 3,
       metrics: [40],
     },
-    { to: 3, reason: 'at-max', says: /^at the most of 3 tasks \(schedule / },
+    { to: 3, reason: 'at-max', says: /^at the maximum of 3 tasks \(schedule / },
   ],
   [
     'a schedule that is over does not',

@@ -145,7 +145,7 @@ test('a record of an earlier version is decided again', (t) => {
     to: 4,
     reason: 'not-ready',
     message:
-      'steady: cpu at 100 % of a target of 70 % over 2 tasks, 1 without samples, 1 not ready; too little is known of those for a change',
+      'steady: cpu at 100 % of a target of 70 % over 2 tasks, 1 without samples, 1 not ready; too many tasks lack usable samples to scale',
     proposed: 4,
     stabilized: 4,
     limited: 4,

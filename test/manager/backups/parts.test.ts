@@ -45,7 +45,7 @@ const dueRows: [
     { kind: 'wait', untilMs: at('04T18:00') },
   ],
   [
-    'it is asked for',
+    'provisioning host',
     { requests: 2 },
     { requests: 1, doneUntilMs: at('04T03:00') },
     '04T10:00',
@@ -105,15 +105,15 @@ test('backupTarget() knows folders and buckets', (t) => {
   const wrong: [Partial<BackupSchedule>, RegExp][] = [
     [{ target: 'backups' }, /absolute path/],
     [{ target: '/a/../etc' }, /absolute path/],
-    [{ target: '/a', region: 'x' }, /no region/],
+    [{ target: '/a', region: 'x' }, /region apply only to S3/],
     [{ target: '/a', credentialsProfile: 'work' }, /only to S3 targets/],
     [{ ...s3, endpoint: 'http://10.0.0.1:9000', virtualHosted: true }, /not an IP address/],
     [{ ...s3, endpoint: 'http://[::1]:9000', virtualHosted: true }, /not an IP address/],
-    [{ target: 's3://my-bucket' }, /needs its endpoint/],
-    [{ ...s3, target: 's3://My_Bucket' }, /name of a bucket/],
-    [{ ...s3, endpoint: 'https://s3.example/my-bucket' }, /has a path/],
+    [{ target: 's3://my-bucket' }, /requires an endpoint/],
+    [{ ...s3, target: 's3://My_Bucket' }, /not a valid bucket name/],
+    [{ ...s3, endpoint: 'https://s3.example/my-bucket' }, /must not have a path/],
     [{ ...s3, endpoint: 'https://id:key@s3.example' }, /password|credentials/],
-    [{ ...s3, endpoint: 'ftp://s3.example' }, /no URL/],
+    [{ ...s3, endpoint: 'ftp://s3.example' }, /not a valid URL/],
   ];
   for (const [fields, message] of wrong) t.throws(() => of(fields), { message }, `${message}`);
 });
@@ -125,7 +125,7 @@ test('keys and passphrase are read as people save them', (t) => {
   const file = `[default]\r\naws_access_key_id = ${keys.id}\r\nAWS_SECRET_ACCESS_KEY=${keys.secret}\r\n`;
   t.deepEqual(s3Keys(bytes(file)), keys);
   t.deepEqual(s3Keys(bytes(`\uFEFF${file}`, 'utf16le')), keys);
-  const error = t.throws(() => s3Keys(bytes('only-a-key')), { message: /holds no keys/ });
+  const error = t.throws(() => s3Keys(bytes('only-a-key')), { message: /contains no keys/ });
   t.false(error.message.includes('only-a-key'));
   t.is(backupPassphrase(bytes('\uFEFFcorrect horse\r\nmore')), 'correct horse');
   t.throws(() => backupPassphrase(bytes('\n')), { message: /first line/ });

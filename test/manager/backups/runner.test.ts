@@ -37,7 +37,7 @@ test('the leader backs up by the schedule, tells of failures, and removes what i
     passphraseSecret: 'key',
     keepCount: 2,
   });
-  await t.throwsAsync(set({ ...schedule, schedule: 'daily' }), { message: /not a schedule/ });
+  await t.throwsAsync(set({ ...schedule, schedule: 'daily' }), { message: /not a valid schedule/ });
   await t.throwsAsync(set({ ...schedule, timeZone: 'Mars' }), { message: /not a time zone/ });
   await t.throwsAsync(set({ ...schedule, passphraseSecret: 'x' }), {
     message: /secret x not found/,
@@ -68,7 +68,7 @@ test('the leader backs up by the schedule, tells of failures, and removes what i
   await set(schedule);
   await clock.advance(3600_000);
   await soon(() => told.length === 1, 90_000);
-  t.regex(told[0] ?? '', /backup-failed folder .*mounted: it is not there/);
+  t.regex(told[0] ?? '', /backup-failed folder .*mounted: does not exist/);
   t.is(metric('shoal_backup_failed'), 1);
 
   await mkdir(target);
@@ -97,7 +97,7 @@ test('the leader backs up by the schedule, tells of failures, and removes what i
   t.is(store.cluster()?.backupStatus?.requests, 1);
   const none = BackupSchedule.fromPartial({ requests: 1 });
   await set(none);
-  await t.throwsAsync(set({ ...none, requests: 2 }), { message: /none are set up/ });
+  await t.throwsAsync(set({ ...none, requests: 2 }), { message: /no backup target is configured/ });
   stop.abort();
   await ended;
 });

@@ -108,7 +108,7 @@ test('a token grants exactly the labels that an administrator has put into it', 
     await t.throwsAsync(join(formatJoinToken(refused)), { code: 'permission-denied' });
   }
   t.is(the.store.count('node'), 3);
-  t.throws(() => labelledToken(digest, the, { a: 'x'.repeat(511) }), { message: /holds 512/ });
+  t.throws(() => labelledToken(digest, the, { a: 'x'.repeat(511) }), { message: /at most 512/ });
 });
 
 const REFUSED: readonly [string, (token: string, other: string) => string, string, RegExp][] = [

@@ -161,7 +161,9 @@ test('the servers sign in turn, the cluster keeps no key, and they cross-sign th
       OUTER.certificatePem,
     ),
   );
-  await t.throwsAsync(update({ externalCas: [] }), { message: /needs its key or a server/ });
+  await t.throwsAsync(update({ externalCas: [] }), {
+    message: /requires its private key or an external CA/,
+  });
   await t.throwsAsync(update({ externalCas: servers }, { certificatePem: NEXT.certificatePem }), {
     message: /from one external root to another/,
   });
@@ -195,11 +197,11 @@ test('a wrong server or setting changes nothing', async (t) => {
   for (const [change, message] of [
     [{ protocol: 'acme' }, /use cfssl/],
     [{ url: servers[0]?.url.replace('https', 'http') ?? '' }, /use https/],
-    [{ certificatePem: NEXT.certificatePem }, /not for the root that signs/],
+    [{ certificatePem: NEXT.certificatePem }, /does not match the current root/],
   ] as const) {
     await t.throwsAsync(goExternal(servers.map((each) => ({ ...each, ...change }))), { message });
   }
-  await t.throwsAsync(goExternal([]), { message: /needs its key or a server/ });
+  await t.throwsAsync(goExternal([]), { message: /requires its private key or an external CA/ });
   await t.throwsAsync(update({ externalCas: servers }), { message: /unable to (verify|get)/ });
   t.throws(() => newClusterSpec({ ...DEFAULT_CLUSTER_SPEC, externalCas: servers }), {
     message: /swarm ca --rotate/,

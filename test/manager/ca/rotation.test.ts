@@ -182,9 +182,9 @@ test('a root that is given must be one, with its key, for a year at least', (t) 
   const leaf = issue(RootCa.fromPartial(one));
   for (const [certificate, key, message] of [
     ['nothing', one.keyPem, /cannot be used/],
-    [one.certificatePem, other.keyPem, /the key is not the one/],
+    [one.certificatePem, other.keyPem, /the private key does not match/],
     [one.certificatePem + other.certificatePem, one.keyPem, /a single root/],
-    [leaf.cert, leaf.key, /not a self-signed certificate of an authority/],
+    [leaf.cert, leaf.key, /not a self-signed CA certificate/],
   ] as const) {
     t.throws(() => checkRoot(certificate, key, nowMs), { message });
   }

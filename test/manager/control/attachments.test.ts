@@ -102,7 +102,7 @@ test('refusals say why, in the words of Docker, and leave nothing behind', async
     [{ network: 'closed' }, 'permission-denied', 'network closed not manually attachable'],
     [{ network: 'ingress' }, 'permission-denied', 'network ingress not manually attachable'],
     [{ network: 'nowhere' }, 'not-found', 'network nowhere not found'],
-    [{ id: 'short' }, 'invalid-argument', 'id "short" is not an id'],
+    [{ id: 'short' }, 'invalid-argument', 'invalid attachment ID "short"'],
     [
       { address: '10.6.0.2' },
       'failed-precondition',

@@ -258,7 +258,7 @@ test('a root rotates when it is asked for: a new one or one that is given, and o
   await asked({ taskHistoryLimit: 7 });
   t.is(stored().rootCa?.rotation, undefined, 'nobody asked for it');
   await t.throwsAsync(() => asked({}, { rootCertificatePem: createRootCa().certificatePem }), {
-    message: /needs its key or a server/,
+    message: /requires its private key or an external CA/,
   });
   await asked({ forceRotate: 1 });
   t.is(stored().rootCa?.certificatePem, root.certificatePem, 'trusted until all have followed');
@@ -269,7 +269,9 @@ test('a root rotates when it is asked for: a new one or one that is given, and o
   t.is(shown?.rotation?.keyPem, '', 'its key stays with the managers');
   await asked({ forceRotate: 1 });
   t.is(stored().rootCa?.rotation?.certificatePem, next, 'the same number asks for nothing');
-  await t.throwsAsync(() => asked({ forceRotate: 2 }), { message: /being rotated already/ });
+  await t.throwsAsync(() => asked({ forceRotate: 2 }), {
+    message: /rotation is already in progress/,
+  });
 
   const rootCa = finishRotation(stored().rootCa ?? RootCa.fromPartial({}), Date.now());
   await writer.write([updateAction('cluster', { ...stored(), rootCa })]);
@@ -295,6 +297,8 @@ test('watch() resumes after an index without a gap, and refuses one that is not 
   const next = chunks.next();
   const later = await createFile('config', 'three');
   t.is((await next).value?.events[0]?.object?.kind?.value.id, later);
-  await t.throwsAsync(() => resumed(store.index + 1).next(), { message: /lies in the future/ });
+  await t.throwsAsync(() => resumed(store.index + 1).next(), {
+    message: /ahead of the current store index/,
+  });
   end.abort();
 });

@@ -122,7 +122,7 @@ test('a secret of a driver has no data, keeps its driver, and waits until all ma
   });
   const the = await controlFixture();
   await t.throwsAsync(createFile(the, 'secret', { ...spec, data: Buffer.from('a') }), {
-    message: /not both/,
+    message: /cannot have both/,
   });
   await t.throwsAsync(
     createFile(the, 'secret', { ...spec, driver: { ...driver, name: 'a/b:1' } }),

@@ -99,8 +99,8 @@ const REACHING: readonly [string, object, object, RegExp][] = [
     /use volume "blog_db"/,
   ],
   ['a capability', { capabilityAdd: ['CAP_SYS_ADMIN'] }, {}, /the capability CAP_SYS_ADMIN/],
-  ['no seccomp', { privileges: { seccompMode: 'unconfined' } }, {}, /confinement/],
-  ['the network of the host', {}, { networks: [{ target: 'host' }] }, /the network of the host/],
+  ['no seccomp', { privileges: { seccompMode: 'unconfined' } }, {}, /non-default security profile/],
+  ['the host network', {}, { networks: [{ target: 'host' }] }, /the host network/],
   [
     'the Splunk token of the host',
     {},
@@ -344,7 +344,7 @@ test('a plan names no tasks that the caller may not see', async (t) => {
   const namesFor = async (caller: Caller) =>
     (await by(caller).planService({ change })).displaced.map(({ name }) => name);
   t.deepEqual(await namesFor(SOCKET_CALLER), ['shop_batch.1', 'blog_db.2']);
-  t.deepEqual(await namesFor(operator), ['shop_batch.1', 'a task of others']);
+  t.deepEqual(await namesFor(operator), ['shop_batch.1', 'a task outside your scope']);
 });
 
 test('a secret of a driver needs the right to use hosts', async (t) => {

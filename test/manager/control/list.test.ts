@@ -115,10 +115,10 @@ test('nodes are listed by role, hostname, labels of the node and of the engine',
 test('a filter that a kind does not know is refused', async (t) => {
   const { list } = await controlFixture();
   await t.throwsAsync(list('service', { nodeIds: ['n1'] }), {
-    message: "invalid filter 'nodeIds': it is for task, not for service",
+    message: "invalid filter 'nodeIds': it applies to task, not to service",
   });
   await t.throwsAsync(list('node', { upToDate: true }), {
-    message: "invalid filter 'upToDate': it is for task, not for node",
+    message: "invalid filter 'upToDate': it applies to task, not to node",
   });
 });
 

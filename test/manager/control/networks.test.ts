@@ -20,7 +20,7 @@ const refused: [MessageInitShape<typeof NetworkSpec>, string, ErrorCode?][] = [
   [{ name: '' }, 'name must be provided'],
   [
     { name: 'a b' },
-    'invalid network name "a b": at most 64 of [a-zA-Z0-9_.-], the first one of [a-zA-Z0-9]',
+    'invalid network name "a b": use at most 64 characters from [a-zA-Z0-9_.-], starting with [a-zA-Z0-9]',
   ],
   [{ name: 'host' }, 'operation is not permitted on predefined host network', 'permission-denied'],
   [
@@ -50,12 +50,12 @@ const refused: [MessageInitShape<typeof NetworkSpec>, string, ErrorCode?][] = [
   ]),
   [
     { ingress: true, driverOptions: { encrypted: '' } },
-    'an encrypted ingress network is not supported yet: leave out --opt encrypted',
+    'an encrypted ingress network is not supported yet: remove --opt encrypted',
     'unimplemented',
   ],
   [
     { driverOptions: { 'com.docker.network.driver.overlay.vxlanid_list': '77,78' } },
-    'option com.docker.network.driver.overlay.vxlanid_list: "77,78" must be one number from 1 to 16777215: a network has one for all its subnets',
+    'option com.docker.network.driver.overlay.vxlanid_list: "77,78" must be one number from 1 to 16777215: all subnets of a network share one VXLAN ID',
   ],
   [
     { driverOptions: { 'com.docker.network.driver.mtu': 'big' } },
@@ -67,11 +67,11 @@ const refused: [MessageInitShape<typeof NetworkSpec>, string, ErrorCode?][] = [
   ],
   [
     { ipam: [{ subnet: 'fd00:9::/64' }] },
-    'IPAM: subnet fd00:9::/64 is of IPv6: create the network with --ipv6',
+    'IPAM: subnet fd00:9::/64 is an IPv6 subnet: create the network with --ipv6',
   ],
   [
     { ipv6: true, ipam: [{ subnet: 'fd00:9::/127' }] },
-    'IPAM: invalid subnet fd00:9::/127: its length must be from /8 to /125',
+    'IPAM: invalid subnet fd00:9::/127: the prefix length must be from /8 to /125',
   ],
   [{ ingress: true, attachable: true }, 'ingress network cannot be attachable'],
   [{ ingress: true, internal: true }, 'ingress network cannot be internal'],
@@ -91,7 +91,7 @@ for (const [spec, message, code = 'invalid-argument'] of refused) {
 const refusedIpam: [Partial<IpamConfig>[], string][] = [
   [
     [{ subnet: '10.0.0.0' }],
-    'IPAM: invalid subnet "10.0.0.0": expected an address and a length, like 10.10.0.0/24',
+    'IPAM: invalid subnet "10.0.0.0": expected CIDR notation, like 10.10.0.0/24',
   ],
   [
     [{ subnet: '10.0.0.1/24' }],
@@ -99,20 +99,20 @@ const refusedIpam: [Partial<IpamConfig>[], string][] = [
   ],
   [
     [{ subnet: '10.0.0.0/30' }],
-    'IPAM: invalid subnet 10.0.0.0/30: its length must be from /8 to /29',
+    'IPAM: invalid subnet 10.0.0.0/30: the prefix length must be from /8 to /29',
   ],
-  [[{ gateway: '10.0.0.1' }], 'IPAM: a range or a gateway needs the subnet that it lies in'],
+  [[{ gateway: '10.0.0.1' }], 'IPAM: an IP range or a gateway requires a subnet'],
   [
     [{ subnet: '10.0.0.0/24', gateway: '10.0.1.1' }],
     'IPAM: gateway 10.0.1.1 is not in subnet 10.0.0.0/24',
   ],
   [
     [{ subnet: '10.0.0.0/24', range: '10.0.0.0/16' }],
-    'IPAM: range "10.0.0.0/16" is not a part of subnet 10.0.0.0/24',
+    'IPAM: range "10.0.0.0/16" is not within subnet 10.0.0.0/24',
   ],
   [
     [{ subnet: '10.0.0.0/24', auxAddresses: { router: 'x' } }],
-    'IPAM: auxiliary address router "x" is not an address',
+    'IPAM: auxiliary address router "x" is not a valid IP address',
   ],
   [
     [{ subnet: '10.0.0.0/16' }, { subnet: '10.0.3.0/24' }],
@@ -151,7 +151,7 @@ test('a VXLAN number belongs to one network', async (t) => {
   const driverOptions = { 'com.docker.network.driver.overlay.vxlanid_list': '5000' };
   await createNetwork({ name: 'one', driverOptions });
   await t.throwsAsync(createNetwork({ name: 'two', driverOptions }), {
-    message: 'VXLAN network number 5000 is in use by network one',
+    message: 'VXLAN ID 5000 is in use by network one',
   });
 });
 

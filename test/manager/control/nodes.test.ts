@@ -41,7 +41,7 @@ test('availability and labels of a node change with its version', async (t) => {
     message: 'availability 7 is unknown: expected active (0), pause (1) or drain (2)',
   });
   await t.throwsAsync(updateObject('node', node.id, version(), { spec: { labels: { '': 'x' } } }), {
-    message: 'labels: a label needs a key before its value',
+    message: 'labels: a label key cannot be empty',
   });
 });
 
@@ -54,7 +54,7 @@ test('a host that took the name of another one does not get its labels', async (
   const { control } = await controlFixture({ node: nodes });
   const get = (id: string) => control.get({ kind: 'node', id, stale: false });
   await t.throwsAsync(get('h2'), {
-    message: 'node h2 is ambiguous (2 matches found): use the id of the node',
+    message: 'node h2 is ambiguous (2 matches found): use the node ID',
   });
   t.is((await get('b')).object?.kind?.value.id, 'b');
   const alone = await controlFixture({

@@ -223,7 +223,11 @@ const GRANTS: readonly [string, object, RegExp][] = [
   ],
   ['a low OOM score', { oomScoreAdj: -1 }, /OOM score/],
   ['no SELinux label', { privileges: { selinux: { disable: true } } }, /SELinux/],
-  ['no AppArmor profile', { privileges: { apparmorMode: 'disabled' } }, /confinement/],
+  [
+    'no AppArmor profile',
+    { privileges: { apparmorMode: 'disabled' } },
+    /non-default security profile/,
+  ],
 ];
 
 for (const [what, container, message] of GRANTS) {

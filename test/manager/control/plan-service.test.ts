@@ -136,7 +136,7 @@ test('planService() tells which tasks of other services would make room', async 
       name: 'batch.1',
       from: 'h1',
       to: '',
-      reason: 'displaced by urgent.1: priority 5 is above 0',
+      reason: 'preempted by urgent.1: priority 5 is higher than 0',
     },
   ]);
 });
@@ -156,7 +156,9 @@ test('planService() judges a new service as its creation does', async (t) => {
     3,
   );
   await t.throwsAsync(create({ name: 'web', task }), { message: /name conflicts|already exists/ });
-  await t.throwsAsync(control.planService({ change: undefined }), { message: /needs the spec/ });
+  await t.throwsAsync(control.planService({ change: undefined }), {
+    message: /service spec is required/,
+  });
   t.true(isUntouched());
 });
 
@@ -256,7 +258,7 @@ test('explainService() says what the successor of a task on a lost host waits fo
   });
   t.is(
     explainService(fixture, 'db').tasks[0]?.reason,
-    'its host is down: shoal.partition stop-after 2m says when another one takes its place',
+    'the node is down: shoal.partition stop-after 2m determines when the task is replaced',
   );
 });
 
@@ -284,8 +286,8 @@ test('explainService() says why a task waits, and what is better now', async (t)
     tasks.map(({ name, reason }) => `${name}: ${reason}`),
     [
       'web.3: no suitable node (1 node not available for new tasks)',
-      'web.1: it stays, but h2 would be chosen now: fewer tasks of the service',
-      'web.2: it stays, but h2 would be chosen now: fewer tasks of the service',
+      'web.1: the task stays, but h2 would be chosen now: fewer tasks of the service',
+      'web.2: the task stays, but h2 would be chosen now: fewer tasks of the service',
     ],
   );
 });

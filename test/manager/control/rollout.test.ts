@@ -62,7 +62,7 @@ for (const [before, action, after] of [
   [status('paused'), 'resume', status('updating')],
   [status('rollback_paused'), 'resume', status('rollback_started')],
   [status('paused', 'canary'), 'promote', { ...status('updating'), promoted: true }],
-  [status('completed'), 'pause', /no update under way/],
+  [status('completed'), 'pause', /no update in progress/],
   [undefined, 'resume', /no paused update/],
   [
     status('paused', 'canary'),
@@ -122,7 +122,7 @@ for (const [what, spec, task, nodes, refusal] of [
     startFirst({ ...replicas(3), ...hostPort }),
     {},
     [1, 2, 3],
-    /port 80 of the host allows 1 on each of 3 nodes: use the update order stop-first/,
+    /host port 80 allows only 1 on each of 3 nodes: use the update order stop-first/,
   ],
   ['a port and a free node', startFirst({ ...replicas(2), ...hostPort }), {}, [1, 2], undefined],
   [
@@ -137,7 +137,7 @@ for (const [what, spec, task, nodes, refusal] of [
     startFirst(replicas(3)),
     oneEach,
     [1, 2, 3],
-    /replicas-max-per-node allows 1 on each of 3 nodes/,
+    /replicas-max-per-node allows only 1 on each of 3 nodes/,
   ],
   ['none of them runs', startFirst(replicas(3)), oneEach, [], undefined],
   ['stop-first', { ...replicas(3), ...hostPort }, {}, [1, 2, 3], undefined],
@@ -146,7 +146,7 @@ for (const [what, spec, task, nodes, refusal] of [
     startFirst({ ...everywhere, ...hostPort }),
     {},
     [1],
-    /while the old one has it/,
+    /while the old task still uses it/,
   ],
   ['a global service without', startFirst(everywhere), {}, [1], undefined],
 ] as const) {

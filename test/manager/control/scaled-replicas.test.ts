@@ -139,7 +139,7 @@ test('secrets of a source must exist, and cannot be removed while they are named
     'autoscale.redis-list.password-secret': 'redis',
   };
   await t.throwsAsync(createService({ labels }), {
-    message: 'Autoscale: secret not found: redis, which metric redis-list jobs is read with',
+    message: 'Autoscale: secret not found: redis (used by metric redis-list jobs)',
   });
   await createFile('secret', 'redis');
   const id = await createService({ labels });

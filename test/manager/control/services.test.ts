@@ -88,7 +88,7 @@ test('a policy waits until managers and hosts know of it', async (t) => {
       /^cannot use network policies: manager h1 runs Shoal 0\.1\.0, and this feature requires 0\.2\.0/,
   });
   await t.throwsAsync(createService({ name: 'db', labels: { 'shoal.allow-from': 'a b' } }), {
-    message: /"a b" is not the name of a service/,
+    message: /"a b" is not a valid service name/,
   });
   t.is(store.count('service'), 0);
 });
@@ -211,7 +211,7 @@ test('a job with a schedule runs when it is forced, not when it is created or up
     lastExecutionAtMs: clock.now(),
     cron: { followedUntilMs: createdAtMs, openRuns: [1] },
   });
-  await t.throwsAsync(update(forced(2)), { message: /the last run of web is not over/ });
+  await t.throwsAsync(update(forced(2)), { message: /the previous run of web has not finished/ });
   const hourly = await update({ labels: { 'cron.schedule': '@hourly' } });
   t.like(hourly, { specVersion: 2, cron: { followedUntilMs: clock.now(), openRuns: [1] } });
   const plain = await update({ labels: {} });
@@ -220,7 +220,7 @@ test('a job with a schedule runs when it is forced, not when it is created or up
     message: /labels: cron\.schedule "daily" is not valid/,
   });
   await t.throwsAsync(createService({ name: 'x', labels }), {
-    message: 'labels: cron.schedule needs a job: use mode replicated-job or global-job',
+    message: 'labels: cron.schedule requires a job: use mode replicated-job or global-job',
   });
 });
 
@@ -367,7 +367,7 @@ test('networks are resolved to ids by id or name, and must exist', async (t) => 
     code: 'not-found',
   });
   await t.throwsAsync(createService(on('backend', backend.id)), {
-    message: `TaskSpec: network ${backend.id} is given twice`,
+    message: `TaskSpec: network ${backend.id} is specified more than once`,
   });
   await t.throwsAsync(createService(on('ingress')), {
     message: 'Service cannot be explicitly attached to the ingress network "ingress"',
@@ -437,10 +437,10 @@ test('a follower does nothing: the error says that it is not the leader', async 
 test('a request without an object, or with one that clients do not make, is refused', async (t) => {
   const { control, create, updateObject } = await controlFixture();
   await t.throwsAsync(control.create({ object: undefined }), {
-    message: 'the object to create is missing',
+    message: 'the request has no object to create',
   });
   await t.throwsAsync(create({ kind: { $case: 'service', value: {} as never } }), {
-    message: 'the spec of the service is missing',
+    message: 'the service spec is missing',
   });
   await t.throwsAsync(create({ kind: { $case: 'task', value: {} as never } }), {
     message: 'a task cannot be created by a client',

@@ -50,12 +50,12 @@ test('tasks stop at the old node alone, and their successors are sent to the new
   const { untilMs = 0 } = (await service(id)).volumeMove ?? {};
   await step('renew');
   t.true(((await service(id)).volumeMove?.untilMs ?? 0) >= untilMs);
-  await t.throwsAsync(step('place', { volume: 'other' }), { message: /no longer/ });
+  await t.throwsAsync(step('place', { volume: 'other' }), { message: /has expired/ });
   await step('place');
   t.is(next()?.volumeNodeId, TO.id);
   t.is(other()?.volumeNodeId, 'elsewhere');
   t.is((await service(id)).volumeMove, undefined);
-  await t.throwsAsync(step('renew'), { message: /wait for volume data no longer/ });
+  await t.throwsAsync(step('renew'), { message: /for moving volume data has expired/ });
 });
 
 test('nothing is placed before the successors are there', async (t) => {
@@ -74,7 +74,7 @@ test('a move that is given up leaves the tasks where their volume is', async (t)
   const { id, step, add, service } = await setUp();
   await step('release');
   await step('hold');
-  await t.throwsAsync(step('hold'), { message: /is being moved/ });
+  await t.throwsAsync(step('hold'), { message: /is already being moved/ });
   const next = await add({ slot: 1, nodeId: '', volumeNodeId: FROM.id });
   await step('release');
   t.is((await service(id)).volumeMove, undefined);
@@ -85,7 +85,7 @@ for (const [spec, reason] of [
   [{ mode: { $case: 'global', value: {} } }, /only tasks of replicated services/],
   [
     { task: { ...container('data'), restart: { condition: 'none' } } },
-    /are not started again .*: scale it to 0/,
+    /are not restarted .*: scale the service to 0/,
   ],
   [{ labels: { 'shoal.place-volume': 'ignore' } }, /label shoal.place-volume/],
   [{ task: container('data', 'logs') }, /also use logs/],

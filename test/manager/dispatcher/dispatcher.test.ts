@@ -432,7 +432,7 @@ test('the leader is told who lives with heartbeats, twice a second at most, and 
   t.deepEqual(digests.at(-1), { managerId: 'm1', sessions: [], departed: [] });
   const node = store.get('node', 'n1');
   if (node === undefined) throw new Error('no node n1');
-  const status = { state: NodeState.DOWN, message: 'the node said goodbye', address: '' };
+  const status = { state: NodeState.DOWN, message: 'the node shut down gracefully', address: '' };
   await writer.write([updateAction('node', { ...node, status })]);
   await clock.advance(1);
   t.is(agent.end, 'ended');

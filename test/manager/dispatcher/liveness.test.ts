@@ -340,7 +340,7 @@ test('the down message names the host and its silence', (t) => {
   liveness.digest(digest('m1', { n1: 0 }), store, 0);
   liveness.digest(digest('m1', { n1: 3_000 }), store, 3_000);
   const [change] = liveness.decide(store, PERIOD_MS, 3_000).changes;
-  t.is(change?.status.message, 'heartbeat failure for node host-n1: not heard for 3000 ms');
+  t.is(change?.status.message, 'heartbeat failure for node host-n1: no heartbeat for 3000 ms');
 });
 
 test('what a node says by its session is not lost to a manager that vouches for it', (t) => {

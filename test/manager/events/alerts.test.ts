@@ -103,7 +103,7 @@ test('a node that is down is an alert until it is back or removed', async (t) =>
   await writer.write([removeAction('node', node.id)]);
   await clock.advance(2_000);
   const [begin, over] = ['begin', 'end'].map(
-    (word) => `${word} node-down: the node does not answer`,
+    (word) => `${word} node-down: the node is not responding`,
   );
   t.deepEqual(told, [begin, over, begin, over]);
   await end();

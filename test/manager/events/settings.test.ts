@@ -26,18 +26,18 @@ test('parseSink() fills in what is not said', (t) => {
 test('parseSink() names the key that is wrong', (t) => {
   const nats = { type: 'nats', url: 'nats://n' };
   const cases: readonly (readonly [unknown, RegExp])[] = [
-    [[], /use a JSON object/],
+    [[], /must be a JSON object/],
     [{}, /type: use "webhook"/],
-    [{ type: 'nats' }, /url: it is missing/],
-    [{ type: 'webhook', url: 'ftp://a' }, /"ftp:\/\/a" is no URL/],
+    [{ type: 'nats' }, /url: is required/],
+    [{ type: 'webhook', url: 'ftp://a' }, /"ftp:\/\/a" is not a valid URL/],
     [
       { type: 'webhook', url: 'http://me:hunter2@a/' },
-      /^a user or password has no place in the URL/,
+      /^the URL must not contain a user name or password/,
     ],
-    [{ ...nats, stream: 'x' }, /stream: unknown key of a nats sink: use type, url/],
-    [{ ...nats, subject: 'a.>' }, /subject: use words/],
-    [{ ...nats, events: ['task'] }, /events: use a list of service/],
-    [{ ...nats, events: 'alert' }, /events: use a list of service/],
+    [{ ...nats, stream: 'x' }, /stream: unknown key for a nats sink: use type, url/],
+    [{ ...nats, subject: 'a.>' }, /subject: must be dot-separated words/],
+    [{ ...nats, events: ['task'] }, /events: must be a list of service/],
+    [{ ...nats, events: 'alert' }, /events: must be a list of service/],
     [{ ...nats, 'pending-seconds': 0 }, /pending-seconds: use a whole number/],
     [{ ...nats, username: 5 }, /username: use a text/],
     [{ type: 'redis', url: 'r', 'max-length': 1.5 }, /max-length: use a whole number/],

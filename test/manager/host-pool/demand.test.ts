@@ -92,19 +92,19 @@ const CASES: readonly [string, Parameters<typeof demandOf>[0], number, RegExp][]
     'a task larger than any host',
     { ...view, waiting: [waiting('a', 1, reserving(9))] },
     0,
-    /no help to a: insufficient memory/,
+    /could not run tasks of a: insufficient memory/,
   ],
   [
     'a task bound to another host',
     { ...view, waiting: [waiting('a', 1, taskSpecFixture(pinned))] },
     0,
-    /no help to a: constraint node.hostname==h1/,
+    /could not run tasks of a: constraint node.hostname==h1/,
   ],
   [
     'only one of two services is helped',
     { ...view, waiting: [waiting('a', 1, reserving(9)), waiting('b', 1, reserving(8))] },
     1,
-    /no help to a/,
+    /could not run tasks of a/,
   ],
   [
     'the size of a host is not known yet',
@@ -124,7 +124,7 @@ for (const [what, given, hosts, note] of CASES) {
     const demand = demandOf(given);
     t.is(demand.hosts, hosts, JSON.stringify(demand));
     t.regex(demand.note, note);
-    if (hosts > 0) t.regex(demand.reason, /^no room for tasks of /);
+    if (hosts > 0) t.regex(demand.reason, /^insufficient capacity for tasks of /);
   });
 }
 
@@ -137,6 +137,6 @@ test('a service that no host helps is named with what is missing, and no host is
   t.deepEqual(demand, {
     hosts: 0,
     reason: '',
-    note: 'a host of the pool is no help to train: insufficient gpu (needs 1, 0 free)',
+    note: 'a new pool host could not run tasks of train: insufficient gpu (needs 1, 0 free)',
   });
 });

@@ -189,7 +189,7 @@ test('the least number of hosts is kept, and none beyond the most is made', asyn
   await service(20);
   await run(20);
   t.is(cloud.machines.size, 2);
-  t.regex(stored().hostPool?.note ?? '', /there are 2 hosts of at most 2/);
+  t.regex(stored().hostPool?.note ?? '', /the pool has 2 hosts, and the maximum is 2/);
   await set({ min: 0, max: 0 });
   await run(20);
   t.is(cloud.machines.size, 2, 'they have something to do');
@@ -256,7 +256,7 @@ test('without a program nothing is decided, and the reason is said', async (t) =
   await cluster.run(3_000);
   const pool = cluster.fixture.store.cluster()?.hostPool;
   t.deepEqual(pool?.hosts, []);
-  t.regex(pool?.note ?? '', /has no host-program/);
+  t.regex(pool?.note ?? '', /host-program is not configured/);
 });
 
 test('a pool whose object was lost is known again by the labels of its nodes', async (t) => {

@@ -48,7 +48,7 @@ test('a program that fails is told by its last words, else by its exit code', as
 
 test('a program that does not end is ended with its children', async (t) => {
   const { run } = program('hangs', `sleep 1000 & echo $! >${folder}/child; wait`, 500);
-  t.is(await run.call('add', INPUT, new AbortController().signal), 'it took longer than 0.5 s');
+  t.is(await run.call('add', INPUT, new AbortController().signal), 'timed out after 0.5 s');
   const child = readFileSync(`${folder}/child`, 'utf8').trim();
   t.throws(() => readFileSync(`/proc/${child}/cmdline`, 'utf8').length || gone(), {
     message: /ENOENT|gone/,
@@ -56,7 +56,7 @@ test('a program that does not end is ended with its children', async (t) => {
   const stop = new AbortController();
   const ended = program('again', 'sleep 1000').run.call('add', INPUT, stop.signal);
   stop.abort();
-  t.is(await ended, 'the manager leads no more');
+  t.is(await ended, 'this manager is no longer the leader');
 });
 
 /** Called for a process without a command line, which is a zombie and counts as gone. */

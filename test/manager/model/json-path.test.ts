@@ -22,15 +22,15 @@ for (const [path, steps] of PATHS) {
 }
 
 const WRONG: readonly [string, RegExp][] = [
-  ['.a', /expected a name at place 1, found "\."/],
-  ['a.', /expected a name at place 3, found the end/],
-  ['a..b', /expected a name at place 3, found "\."/],
-  ['a[', /expected an index or a quoted name and "\]" at place 3, found the end/],
-  ['a[x]', /at place 3, found "x"/],
-  ['a[1', /at place 3/],
-  ["a['b']", /at place 3/],
-  ['a[1]b', /expected "\." or "\[" at place 5, found "b"/],
-  ['a b', /expected "\." or "\[" at place 2, found " "/],
+  ['.a', /expected a name at position 1, found "\."/],
+  ['a.', /expected a name at position 3, found the end/],
+  ['a..b', /expected a name at position 3, found "\."/],
+  ['a[', /expected an index or a quoted name and "\]" at position 3, found the end/],
+  ['a[x]', /at position 3, found "x"/],
+  ['a[1', /at position 3/],
+  ["a['b']", /at position 3/],
+  ['a[1]b', /expected "\." or "\[" at position 5, found "b"/],
+  ['a b', /expected "\." or "\[" at position 2, found " "/],
 ];
 for (const [path, message] of WRONG) {
   test(`path ${JSON.stringify(path)} is refused with the place that is wrong`, (t) => {
@@ -63,20 +63,20 @@ for (const [path, value] of NUMBERS) {
 }
 
 const NO_NUMBERS: readonly [string, RegExp][] = [
-  ['words', /^words is a string, and no number$/],
-  ['empty', /^empty is a string, and no number$/],
-  ['none', /^none is null, and no number$/],
+  ['words', /^words is a string, not a number$/],
+  ['empty', /^empty is a string, not a number$/],
+  ['none', /^none is null, not a number$/],
   ['none.a', /^none is null without a$/],
-  ['yes', /^yes is a boolean, and no number$/],
-  ['items', /^items is an array of 2, and no number$/],
-  ['items[2].count', /^items is an array of 2 without \[2\]$/],
+  ['yes', /^yes is a boolean, not a number$/],
+  ['items', /^items is an array of length 2, not a number$/],
+  ['items[2].count', /^items is an array of length 2 without \[2\]$/],
   ['items[0].missing', /^items\[0\] is an object without missing$/],
-  ['items.length', /^items is an array of 2 without length$/],
-  ['list[-1]', /^list is an array of 0 without \[-1\]$/],
-  ['[0]', /^the answer is an object without \[0\]$/],
-  ['constructor.length', /^the answer is an object without constructor$/],
+  ['items.length', /^items is an array of length 2 without length$/],
+  ['list[-1]', /^list is an array of length 0 without \[-1\]$/],
+  ['[0]', /^the response is an object without \[0\]$/],
+  ['constructor.length', /^the response is an object without constructor$/],
   ['depth.toFixed', /^depth is a number without toFixed$/],
-  ['', /^the answer is an object, and no number$/],
+  ['', /^the response is an object, not a number$/],
 ];
 for (const [path, message] of NO_NUMBERS) {
   test(`there is no number at ${JSON.stringify(path)}, and it is said why`, (t) => {

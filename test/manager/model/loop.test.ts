@@ -104,7 +104,7 @@ test('a round that throws is logged and tried again, and ends nothing', async (t
   });
   await loop.clock.advance(10_000);
   t.is(loop.rounds(), 3);
-  t.deepEqual(loop.errors, ['a round failed', 'a round failed']);
+  t.deepEqual(loop.errors, ['reconciliation failed', 'reconciliation failed']);
   await loop.stop();
 });
 

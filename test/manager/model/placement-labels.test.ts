@@ -4,7 +4,7 @@ import { placementErrors, placementOf } from '../../../manager/model/placement-l
 const label = (key: string, value: string) => ({ [`shoal.place-${key}`]: value });
 
 const WRONG: readonly (readonly [Readonly<Record<string, string>>, RegExp])[] = [
-  [label('near', ''), /shoal.place-near "" is not valid: use names of services/],
+  [label('near', ''), /shoal.place-near "" is not valid: use service names/],
   [label('near', 'db by zone'), /"db by zone" is not valid/],
   [label('apart', 'db, '), /shoal.place-apart "db, " is not valid/],
   [label('order', 'random'), /shoal.place-order "random" is not valid: use spread or pack/],

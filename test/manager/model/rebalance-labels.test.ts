@@ -9,7 +9,7 @@ for (const [labels, wrong] of [
   [{ [AFTER]: ' 5m ', [BUDGET]: '3' }, undefined],
   [{ [AFTER]: '1s' }, /rebalance-after "1s" is not valid: use a duration from 5s to 24h/],
   [{ [AFTER]: 'soon' }, /for example 5m/],
-  [{ [AFTER]: '5m', [BUDGET]: '0' }, /use a number of tasks an hour from 1 to 1000/],
+  [{ [AFTER]: '5m', [BUDGET]: '0' }, /use a number of tasks per hour from 1 to 1000/],
   [{ [BUDGET]: '3' }, /rebalance-budget needs shoal\.rebalance-after/],
   [{ 'shoal.rebalance-aftr': '5m' }, /did you mean shoal\.rebalance-after\?/],
   [{ 'shoal.rebalance-x': '5m' }, /use shoal\.rebalance-after or shoal\.rebalance-budget/],

@@ -244,7 +244,7 @@ export class Group {
 
   get(name: string): Member {
     const member = this.members.get(raftId(name));
-    if (member === undefined) throw new Error(`there is no member ${name}`);
+    if (member === undefined) throw new Error(`there is not a Raft member ${name}`);
     return member;
   }
 

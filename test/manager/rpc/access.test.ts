@@ -130,7 +130,7 @@ const CALLERS: readonly Readonly<{
 
 /** Matches the error messages that only the guard produces. */
 const GUARD_WORDS =
-  /needs a client certificate|is of cluster|was removed|only managers may call|by its local socket|not for the local socket|not for everybody/;
+  /requires a client certificate|belongs to cluster|was removed|only managers may call|through the manager's local socket|not through the local socket|requires authentication/;
 const CODES: Readonly<Record<number, string>> = { 7: 'permission-denied', 16: 'unauthenticated' };
 const METHODS = [
   AccessService,

@@ -140,7 +140,7 @@ test('refusals say what to do, with the right code', (t) => {
   t.regex(refusal(path, ...callerOf('worker'), 'c'), /^permission-denied: node w is a worker/);
   t.regex(
     refusal(path, ...callerOf('manager', 'd'), 'c'),
-    /^permission-denied: .* of cluster d, not/,
+    /^permission-denied: .* belongs to cluster d, not/,
   );
 });
 

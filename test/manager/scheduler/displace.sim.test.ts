@@ -53,7 +53,7 @@ test('a task of higher priority displaces as few as it needs, and the displaced 
   const displaced = [...cluster.fixture.store.all('task')].filter(({ stopReason }) => stopReason);
   t.deepEqual(
     displaced.map(({ serviceName, stopReason }) => `${serviceName}: ${stopReason}`),
-    ['large: displaced by urgent.1: priority 10 is above 0'],
+    ['large: preempted by urgent.1: priority 10 is higher than 0'],
   );
   t.is(
     waiting(cluster, large.id)[0]?.status?.err,

@@ -55,20 +55,20 @@ const TABLE: readonly (readonly [string, Service, readonly string[], readonly st
     'near nothing waits',
     labelled('web', { near: 'db' }),
     [],
-    Array.from({ length: 3 }, () => 'no suitable node (not near db on 4 nodes)'),
+    Array.from({ length: 3 }, () => 'no suitable node (affinity to db not satisfied on 4 nodes)'),
   ],
   [
     'near an unknown service waits',
     labelled('web', { near: 'nope' }),
     ['n1'],
-    Array.from({ length: 3 }, () => 'no suitable node (not near nope on 4 nodes)'),
+    Array.from({ length: 3 }, () => 'no suitable node (affinity to nope not satisfied on 4 nodes)'),
   ],
   ['apart from an unknown service', labelled('web', { apart: 'nope' }), ['n1'], ['n0', 'n2', 'n3']],
   [
     'apart from itself by a label: one in each',
     labelled('web', { apart: 'web by node.labels.zone' }),
     [],
-    ['n0', 'n2', 'no suitable node (not apart from web on 4 nodes)'],
+    ['n0', 'n2', 'no suitable node (anti-affinity to web not satisfied on 4 nodes)'],
   ],
   [
     'all in one zone',

@@ -77,15 +77,15 @@ test('can() gives a host to admins, and to those with the right', (t) => {
 test('missingRight() names the caller, the object and the right', (t) => {
   t.is(
     missingRight(caller('viewer'), 'change', object('service')),
-    'viewer "ann" may not change service "shop_web": this needs the role operator',
+    'viewer "ann" is not allowed to change service "shop_web": this requires the operator role',
   );
   const scope = [{ prefixes: ['blog'], labels: [] }];
   t.is(
     missingRight(caller('operator', { scope }), 'change', object('service')),
-    'operator "ann" may not change service "shop_web": it is outside of the scope of this user or token',
+    'operator "ann" is not allowed to change service "shop_web": it is outside of the scope of this user or token',
   );
   t.is(
     missingRight(caller('operator'), 'change', object('host', 'h1')),
-    'operator "ann" may not use the hosts themselves: this needs the role admin, or the right "hosts"',
+    'operator "ann" is not allowed to access the hosts: this requires the admin role or the "hosts" permission',
   );
 });

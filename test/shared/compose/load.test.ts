@@ -30,16 +30,16 @@ test('a list may end below the start of its key', (t) => {
 });
 
 for (const [text, message] of [
-  ['a: 1\nb: 2\na: 3', 'a.yaml:3: the key "a" is there twice: line 1 has it, too'],
-  ['a:\n\tb: 1', 'a.yaml:2: a tab in the indentation: use spaces'],
+  ['a: 1\nb: 2\na: 3', 'a.yaml:3: duplicate key "a": first defined on line 1'],
+  ['a:\n\tb: 1', 'a.yaml:2: tabs are not allowed in indentation: use spaces'],
   ['a: *x', 'a.yaml:1: *x has no anchor &x above it'],
-  ['a: 1\n---\nb: 1', /^a.yaml:3: a second document begins/],
+  ['a: 1\n---\nb: 1', /^a.yaml:3: a compose file must contain a single YAML document/],
   ['a: [1', /^a.yaml:1: not valid YAML: /],
   [
     Array.from({ length: 9 }, (_, i) => `a${i}: &a${i} [${`*a${i - 1},`.repeat(i && 9)}1]`).join(
       '\n',
     ),
-    /^a.yaml:\d: anchors make this file too large/,
+    /^a.yaml:\d: the file is too large after expanding YAML aliases/,
   ],
 ] as const) {
   test(`parseYaml() names the line of ${JSON.stringify(text.slice(0, 20))}`, (t) => {
@@ -64,7 +64,9 @@ for (const [text, result] of [
 
 test('expanded() refuses braces that hold no variable', (t) => {
   const none = () => '';
-  t.throws(() => expanded(in_('A/b/c'), {}, none), { message: /is no variable: use/ });
+  t.throws(() => expanded(in_('A/b/c'), {}, none), {
+    message: /is not a valid variable reference: use/,
+  });
   t.throws(() => expanded('x $' + '{A', {}, none), { message: /no closing brace/ });
 });
 
@@ -157,10 +159,10 @@ services:
     volumes: { d: null },
   });
   t.throws(() => services({ 'a.yaml': 'services: {a: {extends: b}, b: {extends: a}}' }), {
-    message: /^a.yaml:1: services extend each other in a circle/,
+    message: /^a.yaml:1: services extend each other in a cycle/,
   });
   t.throws(() => services({ 'a.yaml': 'include: [a.yaml]\nservices: {a: {image: x}}' }), {
-    message: /include each other in a circle/,
+    message: /include each other in a cycle/,
   });
   t.throws(() => services({ 'a.yaml': 'services: {a: {extends: {service: b, file: no.yaml}}}' }), {
     message: 'a.yaml:1: /srv/no.yaml does not exist',
@@ -179,7 +181,7 @@ test('services of other profiles are left out', (t) => {
   const needed =
     'services:\n  web: {image: w, depends_on: [tool]}\n  tool: {image: t, profiles: [debug]}';
   t.throws(() => services({ 'a.yaml': needed }), {
-    message: 'a.yaml:2: service web needs tool, which is only there with --profile debug',
+    message: 'a.yaml:2: service web depends on tool, which is only enabled with --profile debug',
   });
 });
 

@@ -122,7 +122,7 @@ test('a service without a stack keeps its names', (t) => {
 });
 
 for (const [what, service, message] of [
-  ['no image', 'ports: []', /^line 2: services\.web\.image: expected the name of an image/],
+  ['no image', 'ports: []', /^line 2: services\.web\.image: expected an image name/],
   [
     'an unknown key',
     'imgae: b',
@@ -132,17 +132,21 @@ for (const [what, service, message] of [
   ['ports of two lengths', "image: a, ports: ['80-90:1-2']", /ports\[0\]/],
   ['a relative path', "image: a, volumes: ['./x:/x']", /an absolute path on the hosts/],
   ['an undeclared network', 'image: a, networks: [b]', /"b" is not declared/],
-  ['a wrong size', 'image: a, mem_limit: big', /mem_limit is wrong: expected a size/],
+  ['a wrong size', 'image: a, mem_limit: big', /mem_limit is invalid: expected a size/],
   [
     'a wrong duration',
     'image: a, stop_grace_period: soon',
     /a duration, for example 30s, not "soon"/,
   ],
-  ['an open quote', "image: a, command: 'sh -c \"x'", /command whose " is closed/],
+  ['an open quote', "image: a, command: 'sh -c \"x'", /command with a closing "/],
   ['a number for a list', 'image: a, ports: 80', /ports is 80: expected a list/],
-  ['tasks for each node', 'image: a, deploy: {mode: global, replicas: 2}', /each node has one/],
-  ['one that waits for itself', 'image: a, depends_on: [web]', /makes a circle of shop_web/],
-  ['one that waits for nobody', 'image: a, depends_on: [db]', /there is no "db"/],
+  [
+    'tasks for each node',
+    'image: a, deploy: {mode: global, replicas: 2}',
+    /runs one task on each node/,
+  ],
+  ['one that waits for itself', 'image: a, depends_on: [web]', /forms a cycle among shop_web/],
+  ['one that waits for nobody', 'image: a, depends_on: [db]', /"db" is not defined/],
   [
     'a secret of a driver and a file',
     'image: a}\nsecrets:\n  x: {driver: vault, file: a',
@@ -157,17 +161,17 @@ for (const [what, service, message] of [
 
 test('all mistakes are told at once, and keys without effect by their line', (t) => {
   t.throws(() => stackOf('services:\n  a: {imag: x}\n  b: {tty: perhaps}'), {
-    message: /^line 2: .*imag is unknown.*\nline 3: .*tty is wrong: expected true or false/,
+    message: /^line 2: .*imag is unknown.*\nline 3: .*tty is invalid: expected true or false/,
   });
   const { notes } = loadFiles({
     'a.yaml':
       'services:\n  a:\n    image: x\n    privileged: true\n    environment:\n      PIN: 0123\n    ports: ["127.0.0.1:80:80"]\nnetworks: {n: {driver: bridge}}',
   });
   t.deepEqual(notes.map(noteText), [
-    'a.yaml:4: services.a.privileged has no effect in a cluster: name what it needs in cap_add',
+    'a.yaml:4: services.a.privileged has no effect in a cluster: list the required capabilities in cap_add',
     'a.yaml:6: services.a.environment.PIN is the number 83: put "0123" in quotes to keep it',
-    'a.yaml:7: services.a.ports[0] names an address, which has no effect in a cluster: the port is open on all addresses of all hosts',
-    'a.yaml:8: networks.n.driver is for networks of one host: an overlay network takes its place',
+    'a.yaml:7: services.a.ports[0] specifies a host address, which has no effect in a cluster: the port is open on all addresses of all hosts',
+    'a.yaml:8: networks.n.driver is a single-host driver: an overlay network is created instead',
   ]);
 });
 
@@ -296,8 +300,8 @@ test('security_opt and swap reach the service; options that cannot are named', (
   t.is(notes.length, 1);
   t.regex(notes.map(noteText).join(), /security_opt.1.* has no effect/);
   t.throws(() => loadFiles({ main }), { message: /p\.json does not exist/ });
-  t.throws(() => loadFiles({ main, 'p.json': 'a' }), { message: /not a seccomp profile/ });
-  t.throws(() => stackOf(file('memswap_limit: 1g')), { message: /set mem_limit too/ });
+  t.throws(() => loadFiles({ main, 'p.json': 'a' }), { message: /not a JSON seccomp profile/ });
+  t.throws(() => stackOf(file('memswap_limit: 1g')), { message: /also set mem_limit/ });
 });
 
 const MOUNTING = `services:

@@ -53,7 +53,7 @@ test('a package is found by what it was built from, in its own release', async (
     'X-1 unknown 3.0.11-1~deb12u2',
   ]);
   t.deepEqual(await found(SSL, [record('Debian:13', 'openssl', fix)]), [
-    'packages of Debian:12 not checked (1): the database has nothing about them',
+    'packages of Debian:12 not checked (1): the database has no advisories for them',
   ]);
   t.deepEqual(await found(SSL, [record('Debian:12', 'libssl3', fix)]), []);
   t.deepEqual(
@@ -62,7 +62,7 @@ test('a package is found by what it was built from, in its own release', async (
   );
   t.deepEqual(await found(SSL, [record('Debian:12', 'openssl', [ZERO])]), ['X-1 unknown']);
   t.deepEqual(await found(SSL, [record('npm', 'openssl', [ZERO])]), [
-    'packages of Debian:12 not checked (1): the database has nothing about them',
+    'packages of Debian:12 not checked (1): the database has no advisories for them',
   ]);
 });
 
@@ -109,7 +109,7 @@ test('--severity leaves out what is below, and says what has none', async (t) =>
   t.deepEqual(await found(NPM, records, 'high'), [
     'B critical',
     'D high',
-    'findings without a severity not shown (1): leave out --severity to see them',
+    'findings without a severity not shown (1): omit --severity to see them',
   ]);
 });
 

@@ -74,15 +74,15 @@ test('records come from all forms of a database', async (t) => {
 });
 
 test('a wrong file is refused: it must not read as one that finds nothing', async (t) => {
-  t.is(await idsIn('empty', ''), 'FILE has no record of OSV');
-  t.is(await idsIn('none', '[]'), 'FILE has no record of OSV');
-  t.is(await idsIn('other', '{"name":"x"}'), 'FILE has something that is no record of OSV');
+  t.is(await idsIn('empty', ''), 'FILE contains no OSV records');
+  t.is(await idsIn('none', '[]'), 'FILE contains no OSV records');
+  t.is(await idsIn('other', '{"name":"x"}'), 'FILE contains an entry that is not an OSV record');
   t.regex(await idsIn('text', 'hello'), /^FILE is not JSON: /);
   t.regex(await idsIn('cut lines', `${a}\n{"id":`), /^FILE, line 2: /);
-  t.is(await idsIn('no json', zipOf({ 'notes.txt': 'x' })), 'FILE has no record of OSV');
+  t.is(await idsIn('no json', zipOf({ 'notes.txt': 'x' })), 'FILE contains no OSV records');
   t.regex(await idsIn('bad json', zipOf({ 'A.json': '{' })), /^FILE, A.json is not JSON: /);
   const whole = zipOf({ 'A.json': a, 'B.json': b });
-  t.is(await idsIn('cut', whole.subarray(0, 60)), 'FILE is a damaged zip: get it again');
+  t.is(await idsIn('cut', whole.subarray(0, 60)), 'FILE is a damaged zip: download it again');
 });
 
 test('no damaged zip hangs or breaks the reader (seed 1)', async (t) => {

@@ -70,7 +70,7 @@ export function decodeBatch(bytes: Uint8Array, firstIndex: number): Batch {
   const entries: Entry[] = [];
   for (let i = 0; i < count; i++) {
     const type = ENTRY_TYPES.get(reader.byte());
-    if (type === undefined) throw malformed('an entry of unknown type');
+    if (type === undefined) throw malformed('unknown entry type');
     const term = reader.varint();
     entries.push({ term, index: firstIndex + i, type, data: reader.blob() });
   }
@@ -101,7 +101,7 @@ export function decodeState(bytes: Uint8Array): StateRecord {
 function start(bytes: Uint8Array): Reader {
   const reader = new Reader(bytes);
   const format = reader.byte();
-  if (format !== FORMAT) throw malformed(`format ${format}, this program knows ${FORMAT}`);
+  if (format !== FORMAT) throw malformed(`unsupported format ${format}, expected ${FORMAT}`);
   return reader;
 }
 

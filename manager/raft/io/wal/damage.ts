@@ -25,13 +25,13 @@ export function judge(bytes: Uint8Array, at: number): Damage {
   const torn: Damage = { kind: 'torn', end };
   const head = readHead(bytes, at);
   if (head === undefined) {
-    if (validRecordAfter(bytes, at, end)) return rotten('there are whole records after it');
+    if (validRecordAfter(bytes, at, end)) return rotten('valid records follow it');
     if (end < at + HEADER_BYTES || lacksSector(bytes, at, at + HEADER_BYTES)) return torn;
     return rotten('its header is damaged');
   }
   const expectedEnd = at + recordBytes(head.length);
-  if (expectedEnd > bytes.length) return rotten('it reaches beyond the end of the file');
-  if (end > expectedEnd) return rotten('something was written after it');
+  if (expectedEnd > bytes.length) return rotten('it extends beyond the end of the file');
+  if (end > expectedEnd) return rotten('more data follows it');
   if (end < expectedEnd || lacksSector(bytes, at, expectedEnd)) return torn;
   return rotten('its checksum is wrong');
 }

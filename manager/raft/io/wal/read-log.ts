@@ -53,7 +53,7 @@ export function readLog(disk: Disk, keys: LogKeys): ReadLog {
         disk,
         before.file,
         end,
-        'its end is missing: the next segment follows another record',
+        'the segment is truncated: the next segment continues from a different record',
       );
     }
     const isLast = i === names.length - 1;
@@ -92,13 +92,13 @@ class SegmentReader {
     if (typeof header === 'string') throw this.#refusal(0, header);
     this.header = header;
     if (Buffer.compare(header.logId, keys.logId) !== 0) {
-      throw this.#refusal(0, 'it belongs to another log');
+      throw this.#refusal(0, 'the segment belongs to another log');
     }
     if (header.sequence !== name.sequence || header.firstIndex !== name.firstIndex) {
-      throw this.#refusal(0, 'its name is not its own');
+      throw this.#refusal(0, 'the file name does not match the segment header');
     }
     const dataKey = keys.get(header.keyId);
-    if (dataKey === undefined) throw this.#refusal(0, 'the key that it was sealed with is gone');
+    if (dataKey === undefined) throw this.#refusal(0, "the segment's encryption key is missing");
     const cipher = segmentCipher(dataKey, header.salt);
     this.#open = (at, record) => {
       return cipher.open(at, boundPart(this.#bytes.subarray(at)), record.payload);
@@ -113,7 +113,7 @@ class SegmentReader {
       const record = readRecord(this.#bytes, at);
       if (record === undefined) break;
       if (record.previous !== crc)
-        throw this.#refusal(at, 'a record does not follow the one before');
+        throw this.#refusal(at, 'a record does not chain to the previous record');
       if (record.type === 'end') {
         ended = true;
         break;
@@ -125,11 +125,14 @@ class SegmentReader {
     // The end record of an older segment may be torn. The checksum in the next segment's header reveals whether
     // anything else is missing.
     if (!isLast) return { crc, end: at, tornEnd: undefined };
-    if (ended) throw this.#refusal(at, 'the segment after it is missing');
+    if (ended) throw this.#refusal(at, 'the next segment is missing');
     const damage = judge(this.#bytes, at);
     if (damage.kind === 'rotten') throw this.#refusal(at, `a record is damaged: ${damage.why}`);
     if (this.#bytes.length < this.header.size) {
-      throw this.#refusal(this.#bytes.length, `the file was ${this.header.size} bytes long`);
+      throw this.#refusal(
+        this.#bytes.length,
+        `the file is truncated: expected ${this.header.size} bytes`,
+      );
     }
     return { crc, end: at, tornEnd: damage.kind === 'torn' ? damage.end : undefined };
   }
@@ -153,11 +156,11 @@ class SegmentReader {
     let file: DiskFile | undefined;
     try {
       file = this.#disk.open(this.#name.file);
-      if (file === undefined) throw new RangeError('it is gone');
+      if (file === undefined) throw new RangeError('the file does not exist');
       const bytes = new Uint8Array(file.size());
       return bytes.subarray(0, file.read(bytes, 0));
     } catch (error) {
-      throw this.#refusal(0, `it cannot be read: ${messageOf(error)}`, error);
+      throw this.#refusal(0, `the segment cannot be read: ${messageOf(error)}`, error);
     } finally {
       file?.close();
     }
@@ -179,8 +182,8 @@ export function refusal(
   return new ShoalError(
     'failed-precondition',
     `the Raft log in ${disk.path} cannot be trusted: ${where}${what}. Starting with it could lose ` +
-      'what the cluster has acknowledged. Remove this node from the managers, put the folder ' +
-      'aside (keep it), and let the node join again as a new member',
+      'acknowledged writes. Remove this node from the managers, move the directory ' +
+      'aside (do not delete it), and rejoin the node as a new member',
     cause === undefined ? undefined : { cause },
   );
 }

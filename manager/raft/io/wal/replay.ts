@@ -28,11 +28,11 @@ export class Replay {
     }
     const { index, term } = this.last;
     if (state.last.index === index && state.last.term === term) return undefined;
-    return `the log should go up to entry ${state.last.index} here, but it goes up to ${index}`;
+    return `expected the log to end at entry ${state.last.index} here, but it ends at ${index}`;
   }
 
   batch(batch: Batch): string | undefined {
-    if (!this.#begun) return 'the state that its segment should begin with is missing';
+    if (!this.#begun) return "the segment's initial state record is missing";
     this.hardState = batch.hardState ?? this.hardState;
     if (batch.install !== undefined) {
       this.#entries = [];
@@ -60,7 +60,7 @@ export class Replay {
   /** Returns all entries after the compaction point, or an error message if some are missing. */
   entries(): Entry[] | string {
     const cut = this.compacted.index - this.#base.index;
-    if (cut < 0) return `entry ${this.compacted.index + 1} is missing: its segment is gone`;
+    if (cut < 0) return `entry ${this.compacted.index + 1} is missing: its segment does not exist`;
     if (cut > this.#entries.length) {
       return `the log ends at ${this.last.index}, but it was compacted up to ${this.compacted.index}`;
     }

@@ -65,7 +65,8 @@ export class SegmentWriter {
   /** Writes and syncs a record. The caller must check that it fits. */
   write(type: RecordType, index: number, term: number, plain: Uint8Array): void {
     const cipher = this.#cipher;
-    if (cipher === undefined) throw new RangeError('a segment of an earlier run takes no records');
+    if (cipher === undefined)
+      throw new RangeError('cannot append to a segment from a previous run');
     const at = this.#at;
     const total = sealedRecordBytes(plain.length);
     const bytes = memoryFor(total);

@@ -79,10 +79,10 @@ export function decodeSegmentHeader(bytes: Uint8Array): SegmentHeader | string {
   if (bytes.length < SEGMENT_HEADER_BYTES) return 'the file is too short';
   const view = new DataView(bytes.buffer, bytes.byteOffset, SEGMENT_HEADER_BYTES);
   const crc = checksum(bytes.subarray(0, CRC_AT));
-  if (view.getUint32(CRC_AT) !== crc) return 'the checksum of its header is wrong';
-  if (view.getUint32(0) !== MAGIC) return 'it does not begin as a segment';
+  if (view.getUint32(CRC_AT) !== crc) return 'the segment header has an invalid checksum';
+  if (view.getUint32(0) !== MAGIC) return 'the segment has an invalid magic number';
   const format = view.getUint32(4);
-  if (format !== FORMAT) return `its format is ${format}, this program knows ${FORMAT}`;
+  if (format !== FORMAT) return `unsupported segment format ${format}, expected ${FORMAT}`;
   return {
     sequence: Number(view.getBigUint64(8)),
     firstIndex: Number(view.getBigUint64(16)),

@@ -85,7 +85,7 @@ test('a session makes calls with the rights of its person, until it is ended', a
   const viewer = { cookie: await cookieOf(dashboard, 'vera') };
   const refused = await ask(dashboard, 'DELETE', 'api/volumes/kept', { headers: viewer });
   t.is(refused.status, 403);
-  t.regex(refused.body, /viewer \\"vera\\" may not/);
+  t.regex(refused.body, /viewer \\"vera\\" is not allowed to/);
   t.is((await ask(dashboard, 'GET', 'api/services', { headers: viewer })).status, 200);
   t.is((await ask(dashboard, 'DELETE', 'api/volumes/kept', { headers })).status, 204);
 
@@ -133,7 +133,7 @@ test('calls that the page does not make are refused, also to administrators', as
   for (const path of ['api/containers/create', 'api/swarm/leave', 'api/build']) {
     const { status, body } = await ask(dashboard, 'POST', path, { headers, body: {} });
     t.is(status, 403, path);
-    t.regex(body, /does not make the call/);
+    t.regex(body, /does not allow the request/);
   }
 });
 

@@ -70,7 +70,7 @@ test.serial(
     });
     t.regex(
       created.json.Warnings?.[0] ?? '',
-      /swarm\.autoscaler=true is read as autoscale\.cpu=70%/,
+      /swarm\.autoscaler=true is interpreted as autoscale\.cpu=70%/,
     );
     t.is(created.json.Warnings?.length, 1);
     const image = { Image: 'web:1', Labels: { 'autoscale.max': '4' } };
@@ -144,7 +144,7 @@ test.serial(
     });
     const wrong = await set({ cpuu: '70%', max: 'x' });
     t.is(wrong.status, 400);
-    t.regex(wrong.json.message ?? '', /cpuu is unknown: did you mean cpu\?; max "x" is not right/);
+    t.regex(wrong.json.message ?? '', /cpuu is unknown: did you mean cpu\?; max "x" is invalid/);
     const unknown = await set({}, ['cpuu']);
     t.is(unknown.status, 400);
     t.regex(unknown.json.message ?? '', /cannot unset unknown setting cpuu/);

@@ -96,7 +96,7 @@ test('a refused request is answered with 403 and the missing right, and its rout
   };
   const { reply } = await dispatch(request);
   t.like(reply, { kind: 'json', status: 403 });
-  t.regex(JSON.stringify(reply), /operator .*ann.* may not use the hosts themselves/);
+  t.regex(JSON.stringify(reply), /operator .*ann.* is not allowed to access the hosts/);
   t.is(runs, 0);
   await dispatch({ ...request, caller: SOCKET_CALLER });
   t.is(runs, 1);

@@ -111,7 +111,7 @@ test('nothing founds or joins another cluster over a membership that is locked',
 
 for (const [message, fields] of [
   ['heartbeat time period', { spec: { ...DEFAULT_CLUSTER_SPEC, dispatcherHeartbeatNs: 5e7 } }],
-  ['a mask length of 30 does not fit', { defaultAddressPools: ['10.0.0.0/8'], subnetSize: 30 }],
+  ['invalid mask length 30', { defaultAddressPools: ['10.0.0.0/8'], subnetSize: 30 }],
   ['Datapath port number', { dataPathPort: 80 }],
 ] as const) {
   test(`a cluster that cannot begin is refused before anything is made: ${message}`, async (t) => {

@@ -131,9 +131,9 @@ for (const [path, text, expected] of [
     { kind: 'tcp', host: 'a.example', port: 9, tls: { ...TLS, caFile: '/ca.pem' } },
   ],
   ['a.json', '[]', /a\.json: it is not a JSON object$/],
-  ['a.json', '{"Addr":7}', /"" is not an address/],
-  ['a.spec', 'unix://host/x', /"unix:\/\/host\/x" is not an address: use unix:\/\/\/PATH/],
-  ['a.spec', 'file:///etc/passwd', /is not an address/],
+  ['a.json', '{"Addr":7}', /"" is not a valid address/],
+  ['a.spec', 'unix://host/x', /"unix:\/\/host\/x" is not a valid address: use unix:\/\/\/PATH/],
+  ['a.spec', 'file:///etc/passwd', /is not a valid address/],
 ] as const) {
   test(`${path} that says ${text.trim()}`, (t) => {
     if (expected instanceof RegExp) {

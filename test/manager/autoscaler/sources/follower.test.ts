@@ -125,7 +125,7 @@ test('a source that never answers fails in time, and holds up no other one', asy
   await clock.advance(60_000);
   const reading = follower.latest('s/stuck');
   t.is(reading?.kind, 'error');
-  t.is(reading?.kind === 'error' ? reading.error : '', 'fake:1: no answer within 2 s');
+  t.is(reading?.kind === 'error' ? reading.error : '', 'fake:1: no response within 2 s');
   t.true(stuck.signals.every(({ aborted }, i) => aborted || i === stuck.signals.length - 1));
   t.true(well.askedAtMs.length >= 30);
   t.is(follower.latest('s/well')?.kind, 'value');

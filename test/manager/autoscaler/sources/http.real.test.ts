@@ -78,7 +78,7 @@ test('a number is read out of a page of JSON', async (t) => {
   t.teardown(() => page.kill());
   t.is(await read(page.http()), 7);
   t.is(await read(page.http({ path: 'items[0].count' })), 3);
-  t.regex(await failure(page.http({ path: 'items[1].count' })), /items is an array of 1/);
+  t.regex(await failure(page.http({ path: 'items[1].count' })), /items is an array of length 1/);
   t.regex(await failure(page.http({ path: 'items[' })), /place 7/);
   const url = `https://127.0.0.1:${page.port}/load`;
   t.regex(await failure(page.http({ url })), /does not use TLS on this port/);
@@ -217,5 +217,8 @@ test('with https the name in the certificate counts, whichever address is dialle
     /unknown authority: set ca-secret/,
   );
   t.regex(await failure(page.http({ url: 'https://other/load', auth })), /altnames/);
-  t.regex(await failure(page.http({ url: 'http://me:hunter2@api/load' })), /put it into a secret/);
+  t.regex(
+    await failure(page.http({ url: 'http://me:hunter2@api/load' })),
+    /store them in a secret/,
+  );
 });

@@ -24,32 +24,32 @@ for (const [title, answer, value] of VALUES) {
 }
 
 const REFUSED: readonly [string, unknown, RegExp][] = [
-  ['two series', vector('1', '2'), /gives 2 series.*sum/],
-  ['no number', vector('NaN'), /gives NaN/],
-  ['infinity', vector('+Inf'), /gives \+Inf/],
+  ['two series', vector('1', '2'), /returned 2 series.*sum/],
+  ['no number', vector('NaN'), /returned NaN/],
+  ['infinity', vector('+Inf'), /returned \+Inf/],
   [
     'a matrix',
     { status: 'success', data: { resultType: 'matrix', result: [] } },
-    /gives a matrix: it must give one value/,
+    /returned a matrix: expected a single value/,
   ],
   [
     'a text',
     { status: 'success', data: { resultType: 'string', result: [1, '5'] } },
-    /gives a string/,
+    /returned a string/,
   ],
   [
     'a query that is refused',
     { status: 'error', errorType: 'bad_data', error: 'parse error: unexpected end' },
     /the query failed: parse error: unexpected end/,
   ],
-  ['another page', { hello: 1 }, /no answer of Prometheus/],
-  ['an array', [], /no answer of Prometheus/],
-  ['null', null, /no answer of Prometheus/],
-  ['an empty value', vector(''), /no answer of Prometheus/],
+  ['another page', { hello: 1 }, /not a valid Prometheus response/],
+  ['an array', [], /not a valid Prometheus response/],
+  ['null', null, /not a valid Prometheus response/],
+  ['an empty value', vector(''), /not a valid Prometheus response/],
   [
     'an element without a value',
     { status: 'success', data: { resultType: 'vector', result: [{}] } },
-    /no answer of Prometheus/,
+    /not a valid Prometheus response/,
   ],
 ];
 for (const [title, answer, message] of REFUSED) {

@@ -184,7 +184,7 @@ test('a metric that is no longer wanted leaves the connection to those that shar
   const end = new AbortController();
   const [asked, other] = [ends.read(end.signal), read(stays)];
   await delay(UNDER_WAY_MS);
-  end.abort(new ShoalError('cancelled', 'no longer followed'));
+  end.abort(new ShoalError('cancelled', 'the metric source is no longer polled'));
   ends.close();
   bench.server.resume();
   t.is(await asked, 0, 'its answer came after all');
@@ -365,7 +365,7 @@ test('a Sentinel tells where the master is, and is asked again when that one is 
   await master.kill();
   t.notRegex(await failure(source), /it answered/);
   t.is(await read(source), 1, 'the next Sentinel is one with a password, and knows another master');
-  t.regex(await failure(at({ address: both, sentinel: 'none' })), /knows no master none/);
+  t.regex(await failure(at({ address: both, sentinel: 'none' })), /has no master named none/);
 });
 
 test('a service that publishes its port is reached through this host; one that does not, is said to', async (t) => {

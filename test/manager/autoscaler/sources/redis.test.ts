@@ -53,7 +53,7 @@ test('a stream without a group is as long as it is', async (t) => {
 test('a stream that is missing has no backlog; a key of another type is an error', async (t) => {
   t.is(await backlogOf(server({ TYPE: 'none' }).call, 's', 'g'), 0);
   await t.throwsAsync(() => backlogOf(server({ TYPE: 'list' }).call, 's', 'g'), {
-    message: /key s is a list, and no stream/,
+    message: /key s is a list, not a stream/,
   });
 });
 
@@ -110,7 +110,7 @@ for (const [title, replies] of [
   test(`an answer with ${title} is an error, and not 0`, async (t) => {
     const { call } = server(replies);
     const ask = replies.TYPE === 'list' ? elementsOf(call, 's') : backlogOf(call, 's', 'g');
-    await t.throwsAsync(ask, { message: /is not one of Redis/ });
+    await t.throwsAsync(ask, { message: /unexpected response to Redis command/ });
   });
 }
 
@@ -125,6 +125,10 @@ test('a node of a cluster says where a key is; other errors say nothing of it', 
 test('a Sentinel that knows no such master, or is none, is an error', async (t) => {
   const { call } = server({ SENTINEL: ['10.0.0.1', '6379'] });
   t.deepEqual(await masterOf(call, 'db'), { host: '10.0.0.1', port: 6379 });
-  await t.throwsAsync(masterOf(server({ SENTINEL: null }).call, 'db'), { message: /no master db/ });
-  await t.throwsAsync(masterOf(server({ SENTINEL: 'OK' }).call, 'db'), { message: /not one of/ });
+  await t.throwsAsync(masterOf(server({ SENTINEL: null }).call, 'db'), {
+    message: /no master named db/,
+  });
+  await t.throwsAsync(masterOf(server({ SENTINEL: 'OK' }).call, 'db'), {
+    message: /unexpected response/,
+  });
 });

@@ -67,18 +67,25 @@ const REFUSED: [Autoscale, RegExp, Spec?][] = [
   [{}, /^Autoscale\.Max must be at least 1, not 0/],
   [{ max: -1 }, /^Autoscale\.Max must be at least 1, not -1/],
   [{ max: 1_000_001 }, /^Autoscale\.Max must be at most 1000000/],
-  [{ min: 6, max: 5 }, /^Autoscale\.Min 6 is more than the 5 of max$/],
+  [{ min: 6, max: 5 }, /^Autoscale\.Min 6 is greater than max \(5\)$/],
   [{ min: -1, max: 5 }, /^Autoscale\.Min cannot be negative/],
-  [{ min: 0, max: 5 }, /^Autoscale\.Min 0 needs a metric that can be read while nothing runs/],
-  [{ max: 5 }, /^Autoscale needs a replicated service/, { mode: { $case: 'global', value: {} } }],
+  [
+    { min: 0, max: 5 },
+    /^Autoscale\.Min 0 requires a metric that can be read with no running tasks/,
+  ],
   [
     { max: 5 },
-    /^Autoscale\.Metrics names no metric.*reserves none: set resources\.reservations\.cpus/,
+    /^Autoscale requires a replicated service/,
+    { mode: { $case: 'global', value: {} } },
+  ],
+  [
+    { max: 5 },
+    /^Autoscale\.Metrics specifies no metric.*the service has none: set resources\.reservations\.cpus/,
     { task: { container: { image: 'i' } } },
   ],
   [
     { max: 5, metrics: [cpu({ utilization: 0.7 })] },
-    /^Autoscale\.Metrics\[0\]\.CPU\.Utilization 70% is a share of what a task reserves.*cores, like 0\.5$/,
+    /^Autoscale\.Metrics\[0\]\.CPU\.Utilization 70% is relative to a task's reservation.*cores, like 0\.5$/,
     { task: { container: { image: 'i' } } },
   ],
   [
@@ -86,45 +93,45 @@ const REFUSED: [Autoscale, RegExp, Spec?][] = [
     /^Autoscale\.Metrics\[0\]\.Memory\.Utilization 80% .*reservations\.memory.*512MiB$/,
     { task: { container: { image: 'i' }, resources: { limits: { nanoCpus: 5e8 } } } },
   ],
-  [{ max: 5, metrics: [cpu({})] }, /^Autoscale\.Metrics\[0\]\.CPU needs one of/],
-  [{ max: 5, metrics: [cpu({ utilization: 0.5, average: 1 })] }, /\.CPU needs one of/],
+  [{ max: 5, metrics: [cpu({})] }, /^Autoscale\.Metrics\[0\]\.CPU requires exactly one of/],
+  [{ max: 5, metrics: [cpu({ utilization: 0.5, average: 1 })] }, /\.CPU requires exactly one of/],
   [{ max: 5, metrics: [cpu({ utilization: 0 })] }, /\.CPU\.Utilization must be above 0, not 0$/],
   [{ max: 5, metrics: [cpu({ average: Number.NaN })] }, /\.CPU\.Average must be above 0/],
-  [{ max: 5, metrics: [{}] }, /^Autoscale\.Metrics\[0\] says nothing to measure/],
+  [{ max: 5, metrics: [{}] }, /^Autoscale\.Metrics\[0\] has no metric type/],
   [
     { max: 5, metrics: [cpu({ average: 1 }), cpu({ utilization: 0.7 })] },
-    /^Autoscale\.Metrics\[1\]\.Name "cpu" is given twice/,
+    /^Autoscale\.Metrics\[1\]\.Name "cpu" is used more than once/,
   ],
-  [{ max: 5, metrics: [list(), list()] }, /\.Name "redis-list jobs" is given twice/],
+  [{ max: 5, metrics: [list(), list()] }, /\.Name "redis-list jobs" is used more than once/],
   [
     { max: 5, metrics: [list({ key: 'k'.repeat(300) })] },
-    /^Autoscale\.Metrics\[0\] needs a name of its own/,
+    /^Autoscale\.Metrics\[0\] requires an explicit name/,
   ],
   [
     { max: 5, metrics: [requests] },
-    /^Autoscale\.Metrics\[0\]\.Requests are counted on .* in no network and publishes no port/,
+    /^Autoscale\.Metrics\[0\]\.Requests are counted on .* has no network and publishes no port/,
     { endpoint: {} },
   ],
   [
     { max: 5, metrics: [requests] },
-    /endpoint mode dnsrr gives it none: use vip$/,
+    /endpoint mode dnsrr has no virtual IP: use vip$/,
     { endpoint: { mode: 'dnsrr' } },
   ],
   [
     { max: 5, metrics: [requests] },
-    /a task on network host or none has none$/,
+    /a service on the host or none network has no virtual IP$/,
     { endpoint: {}, task: { container: { image: 'i' }, networks: [{ target: 'host' }] } },
   ],
   [
     { max: 5, metrics: [{ kind: { $case: 'network', value: { perReplica: 1 } } }] },
-    /\.Network cannot be told apart on network host$/,
+    /\.Network cannot be measured per task on the host network$/,
     { endpoint: {}, task: { container: { image: 'i' }, networks: [{ target: 'host' }] } },
   ],
   [{ max: 5, metrics: [list({ address: '' })] }, /\.RedisList\.Address is missing$/],
-  [{ max: 5, metrics: [list({ address: 'a b' })] }, /\.RedisList\.Address is wrong: .*host:port/],
+  [{ max: 5, metrics: [list({ address: 'a b' })] }, /\.RedisList\.Address is invalid: .*host:port/],
   [
     { max: 5, metrics: [list({ auth: { credentialsSecret: 'nats' } })] },
-    /\.RedisList\.Auth\.CredentialsSecret is for NATS/,
+    /\.RedisList\.Auth\.CredentialsSecret applies only to NATS/,
   ],
   [{ max: 5, metrics: [list({ key: '' })] }, /\.RedisList\.Key is missing$/],
   [{ max: 5, metrics: [list({ target: {} })] }, /\.RedisList\.PerReplica must be above 0, not 0$/],
@@ -137,7 +144,7 @@ const REFUSED: [Autoscale, RegExp, Spec?][] = [
       max: 5,
       metrics: [{ kind: { $case: 'nats', value: { url: 'http://n', target: { perReplica: 1 } } } }],
     },
-    /\.Nats\.URL is wrong.*; .*\.Nats\.Stream is missing; .*\.Nats\.Consumer is missing$/,
+    /\.Nats\.URL is invalid.*; .*\.Nats\.Stream is missing; .*\.Nats\.Consumer is missing$/,
   ],
   [
     {
@@ -151,7 +158,7 @@ const REFUSED: [Autoscale, RegExp, Spec?][] = [
         },
       ],
     },
-    /\.HTTP\.URL is wrong: .*secret.*; .*\.HTTP\.Path is wrong/,
+    /\.HTTP\.URL is invalid: .*secret.*; .*\.HTTP\.Path is invalid/,
   ],
   [{ max: 5, toleranceDown: 1 }, /^Autoscale\.ToleranceDown must be from 0% to 99%, not 100%$/],
   [{ max: 5, up: { stabilizeNs: 7200 * S } }, /^Autoscale\.Up\.Stabilize must be from 0s to 3600s/],
@@ -165,12 +172,21 @@ const REFUSED: [Autoscale, RegExp, Spec?][] = [
   [{ max: 5, fast: { threshold: 0.5 } }, /^Autoscale\.Fast\.Threshold must be from 100% to/],
   [{ max: 5, warmupNs: 1e15 }, /^Autoscale\.Warmup must be from/],
   [{ max: 5, cooldownToZeroNs: -1 }, /^Autoscale\.CooldownToZero must be from/],
-  [{ max: 5, onError: { after: 3, replicas: 6 } }, /^Autoscale\.OnError\.Replicas 6 is not within/],
+  [
+    { max: 5, onError: { after: 3, replicas: 6 } },
+    /^Autoscale\.OnError\.Replicas 6 is not between/,
+  ],
   [{ max: 5, schedules: [{ ...office, cron: '* * * *' }] }, /^Autoscale\.Schedules\[0\]\.Cron /],
-  [{ max: 5, schedules: [{ ...office, timezone: 'Mars' }] }, /\.Timezone "Mars" is unknown/],
+  [
+    { max: 5, schedules: [{ ...office, timezone: 'Mars' }] },
+    /\.Timezone "Mars" is not a known time zone/,
+  ],
   [{ max: 5, schedules: [{ ...office, forNs: 0 }] }, /\.Schedules\[0\]\.For must be from/],
-  [{ max: 5, schedules: [{ ...office, min: 6 }] }, /\.Schedules\[0\]\.Min 6 is more than the 5/],
-  [{ max: 5, schedules: [{ ...office, min: 0 }] }, /\.Schedules\[0\]\.Min 0 needs a metric/],
+  [
+    { max: 5, schedules: [{ ...office, min: 6 }] },
+    /\.Schedules\[0\]\.Min 6 is greater than max \(5\)/,
+  ],
+  [{ max: 5, schedules: [{ ...office, min: 0 }] }, /\.Schedules\[0\]\.Min 0 requires a metric/],
 ];
 for (const [autoscale, message, fields] of REFUSED) {
   test(`refused: ${JSON.stringify(autoscale)} ${JSON.stringify(fields ?? {})}`, (t) => {
@@ -179,17 +195,17 @@ for (const [autoscale, message, fields] of REFUSED) {
 }
 
 const BY_LABEL: [Record<string, string>, RegExp, Spec?][] = [
-  [{ max: 'x' }, /^labels: autoscale\.max "x" is not right/],
-  [{ min: '6', max: '5' }, /^labels: autoscale\.min 6 is more/],
+  [{ max: 'x' }, /^labels: autoscale\.max "x" is invalid/],
+  [{ min: '6', max: '5' }, /^labels: autoscale\.min 6 is greater/],
   [
     { max: '5', cpu: '70%' },
-    /^labels: autoscale\.cpu 70% is a share of what a task reserves/,
+    /^labels: autoscale\.cpu 70% is relative to a task's reservation/,
     { task: { container: { image: 'i' } } },
   ],
   [{ max: '5', tolerance: '200%' }, /^labels: autoscale\.tolerance\.down must be/],
   [
     { max: '5', 'schedule.b.cron': 'x', 'schedule.b.for': '1h', 'schedule.b.min': '1' },
-    /^labels: autoscale\.schedule\.b\.cron "x" is no time/,
+    /^labels: autoscale\.schedule\.b\.cron "x" is not a valid cron expression/,
   ],
   [
     {
@@ -198,9 +214,13 @@ const BY_LABEL: [Record<string, string>, RegExp, Spec?][] = [
       'http.depth.path': 'a',
       'http.depth.per-replica': '0',
     },
-    /^labels: autoscale\.http\.depth\.url is wrong.*; labels: autoscale\.http\.depth\.per-replica must/,
+    /^labels: autoscale\.http\.depth\.url is invalid.*; labels: autoscale\.http\.depth\.per-replica must/,
   ],
-  [{ max: '5' }, /^labels: autoscale needs a replicated/, { mode: { $case: 'global', value: {} } }],
+  [
+    { max: '5' },
+    /^labels: autoscale requires a replicated/,
+    { mode: { $case: 'global', value: {} } },
+  ],
 ];
 for (const [settings, message, fields] of BY_LABEL) {
   test(`refused by the label: ${JSON.stringify(settings)}`, (t) => {

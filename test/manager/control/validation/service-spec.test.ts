@@ -35,21 +35,21 @@ const refused: [ServiceSpec, string, ErrorCode?][] = [
   [spec({ name: 'a b' }), 'name must be valid as a DNS name component'],
   [spec({ name: '-a' }), 'name must be valid as a DNS name component'],
   [spec({ name: 'a'.repeat(64) }), 'name must be 63 characters or fewer'],
-  [spec({ labels: { ' ': 'x' } }), 'labels: a label needs a key before its value'],
+  [spec({ labels: { ' ': 'x' } }), 'labels: a label key cannot be empty'],
   [
     spec({ labels: { 'shoal.drain-delay': '5' } }),
-    'labels: shoal.drain-delay "5" is no duration up to an hour, like 10s',
+    'labels: shoal.drain-delay "5" is invalid: use a duration of up to 1h, like 10s',
   ],
   [
     spec({ labels: { 'shoal.partition': 'stop-after 5s' } }),
-    'labels: shoal.partition "stop-after 5s" is not valid: use keep, "stop-after 2m" or "replace-after 2m", with 10s to 24h',
+    'labels: shoal.partition "stop-after 5s" is not valid: use keep, "stop-after 2m" or "replace-after 2m", with a duration from 10s to 24h',
   ],
   [
     spec({
       labels: { 'shoal.partition': 'stop-after 1m' },
       update: { parallelism: 1, order: 'start-first' },
     }),
-    'labels: shoal.partition stop-after runs no task beside another: use the update and rollback order stop-first',
+    'labels: shoal.partition stop-after does not allow an old and a new task to overlap: use the update and rollback order stop-first',
   ],
   [
     spec({ labels: { 'shoal.place-order': 'best' } }),
@@ -96,11 +96,11 @@ const refused: [ServiceSpec, string, ErrorCode?][] = [
     ],
   ),
   [withContainer({ env: ['=x'] }), 'ContainerSpec: env: invalid environment variable: "=x"'],
-  [withContainer({ env: ['A=b\0c'] }), 'ContainerSpec: env: A has a NUL in it'],
-  [withContainer({ args: ['\0'] }), 'ContainerSpec: args: an argument has a NUL in it'],
+  [withContainer({ env: ['A=b\0c'] }), 'ContainerSpec: env: A contains a NUL byte'],
+  [withContainer({ args: ['\0'] }), 'ContainerSpec: args: an argument contains a NUL byte'],
   [
     withContainer({ hostname: 'a b' }),
-    'ContainerSpec: hostname "a b" is invalid: at most 64 of [a-zA-Z0-9_.-], first and last of [a-zA-Z0-9]',
+    'ContainerSpec: hostname "a b" is invalid: use at most 64 characters from [a-zA-Z0-9_.-], starting and ending with [a-zA-Z0-9]',
   ],
   [
     withContainer({ dir: 'tmp' }),
@@ -123,7 +123,7 @@ const refused: [ServiceSpec, string, ErrorCode?][] = [
   ],
   [
     withContainer({ healthcheck: { test: ['curl', 'x'] } }),
-    'ContainerSpec: health check "curl" is unknown: Test begins with NONE, CMD or CMD-SHELL',
+    'ContainerSpec: health check "curl" is unknown: Test must begin with NONE, CMD or CMD-SHELL',
   ],
   [
     withContainer({ healthcheck: { test: ['CMD'] } }),
@@ -131,7 +131,7 @@ const refused: [ServiceSpec, string, ErrorCode?][] = [
   ],
   [
     withContainer({ hosts: ['db 10.0.0.1'] }),
-    'ContainerSpec: hosts: "db 10.0.0.1" is invalid: expected an IP address or host-gateway, and names',
+    'ContainerSpec: hosts: "db 10.0.0.1" is invalid: expected an IP address or host-gateway, followed by host names',
   ],
   [
     withContainer({ dns: { nameservers: ['dns.example'] } }),
@@ -143,7 +143,7 @@ const refused: [ServiceSpec, string, ErrorCode?][] = [
   ],
   [
     withContainer({ sysctls: { somaxconn: '1' } }),
-    'ContainerSpec: sysctls: "somaxconn" is not the name of a sysctl',
+    'ContainerSpec: sysctls: "somaxconn" is not a valid sysctl name',
   ],
   [
     withContainer({ ulimits: [{ name: 'files', soft: 1, hard: 1 }] }),
@@ -159,7 +159,7 @@ const refused: [ServiceSpec, string, ErrorCode?][] = [
   ],
   [
     withContainer({ privileges: { seccompMode: 'custom' } }),
-    'ContainerSpec: a seccomp profile goes with the seccomp mode "custom"',
+    'ContainerSpec: a seccomp profile requires the seccomp mode "custom"',
   ],
   [
     withContainer({ privileges: { apparmorMode: 'mine' } }),
@@ -190,7 +190,7 @@ const refused: [ServiceSpec, string, ErrorCode?][] = [
     withMount({ type: 'bind', source: 'x', target: '/x' }),
     'invalid bind mount source, must be an absolute path: x',
   ],
-  [withMount({ type: 'bind', target: '/x' }), 'invalid bind mount /x: a source is needed'],
+  [withMount({ type: 'bind', target: '/x' }), 'invalid bind mount /x: a source is required'],
   [
     withMount({ type: 'bind', source: '/a', target: '/x', bind: { propagation: 'up' } }),
     'mount /x: unknown bind propagation "up": expected one of rprivate, private, rshared, shared, rslave, slave',
@@ -205,11 +205,11 @@ const refused: [ServiceSpec, string, ErrorCode?][] = [
   ],
   [
     withMount({ type: 'volume', source: 'a/b', target: '/x' }),
-    'invalid volume mount source "a/b": only [a-zA-Z0-9][a-zA-Z0-9_.-] are allowed, and 200 of them at most',
+    'invalid volume mount source "a/b": only [a-zA-Z0-9][a-zA-Z0-9_.-] are allowed, up to 200 characters',
   ],
   [
     withMount({ type: 'volume', source: 'a', target: '/x', volume: { driver: '../x' } }),
-    'mount /x: volume driver "../x" is not a plugin\'s name',
+    'mount /x: volume driver "../x" is not a valid plugin name',
   ],
   [
     withMount({ type: 'volume', source: 'a', target: '/x', volume: { driverOptions: { o: 'b' } } }),
@@ -217,7 +217,7 @@ const refused: [ServiceSpec, string, ErrorCode?][] = [
   ],
   [
     withContainer({ hosts: ['host-gateway'] }),
-    'ContainerSpec: hosts: "host-gateway" is invalid: expected an IP address or host-gateway, and names',
+    'ContainerSpec: hosts: "host-gateway" is invalid: expected an IP address or host-gateway, followed by host names',
   ],
   [
     withMount({ type: 'volume', source: 'a', target: '/x', volume: { subpath: 'a/../../b' } }),
@@ -246,7 +246,7 @@ const refused: [ServiceSpec, string, ErrorCode?][] = [
   ],
   [
     withMount({ type: 'tmpfs', target: '/x', tmpfs: { options: ['exec', 'rshared'] } }),
-    'mount /x: a tmpfs cannot have the option rshared: leave it out',
+    'mount /x: a tmpfs cannot have the option rshared: remove it',
   ],
   [
     withMount({
@@ -259,12 +259,18 @@ const refused: [ServiceSpec, string, ErrorCode?][] = [
   ],
   [
     withMount({ type: 'volume', target: '/x', volume: { driver: 'rexray/dobs:1' } }),
-    'mount /x: volume driver "rexray/dobs:1" comes by "docker plugin install", which is not supported yet: run the plugin on each host, and use the name of its socket',
+    'mount /x: volume driver "rexray/dobs:1" is a managed plugin ("docker plugin install"), which is not supported yet: run the plugin on each host, and use the name of its socket',
     'unimplemented',
   ],
   // ---- network options
-  [withInterfaces('a', 'a'), 'TaskSpec: network n1: interface name "a" is taken: use another one'],
-  [withInterfaces('lo'), 'TaskSpec: network n0: interface name "lo" is taken: use another one'],
+  [
+    withInterfaces('a', 'a'),
+    'TaskSpec: network n1: interface name "a" is already in use: choose another name',
+  ],
+  [
+    withInterfaces('lo'),
+    'TaskSpec: network n0: interface name "lo" is already in use: choose another name',
+  ],
   [
     withInterfaces('a\nlink del b'),
     'TaskSpec: network n0: invalid interface name "a\nlink del b": use up to 15 characters',
@@ -275,7 +281,7 @@ const refused: [ServiceSpec, string, ErrorCode?][] = [
         { target: 'n', driverOptions: { 'com.docker.network.endpoint.sysctls': 'kernel.panic=1' } },
       ],
     }),
-    'invalid sysctl "kernel.panic=1" of an endpoint: use for example net.ipv4.conf.IFNAME.log_martians=1',
+    'invalid endpoint sysctl "kernel.panic=1": use for example net.ipv4.conf.IFNAME.log_martians=1',
   ],
   // ---- resources, restart, placement, logs
   [
@@ -290,10 +296,7 @@ const refused: [ServiceSpec, string, ErrorCode?][] = [
     withTask({ resources: { limits: { memoryBytes: 4_194_303 } } }),
     'invalid memory value 4194303: Must be at least 4MiB',
   ],
-  [
-    withTask({ resources: { swapBytes: 1 } }),
-    'swap can only be limited together with memory: set a limit of memory as well',
-  ],
+  [withTask({ resources: { swapBytes: 1 } }), 'a swap limit requires a memory limit: set both'],
   [
     withTask({ resources: { memorySwappiness: 101 } }),
     'invalid memory swappiness 101: must be from 0 to 100',

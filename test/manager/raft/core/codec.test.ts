@@ -206,7 +206,7 @@ test('a count that promises more entries than there are bytes allocates nothing'
     entries: [],
   });
   const promised = Uint8Array.from([...empty.subarray(0, -1), 0xff, 0xff, 0xff, 0xff, 0x7f]);
-  t.throws(() => decodeMessage(promised), { message: /ends too early/ });
+  t.throws(() => decodeMessage(promised), { message: /unexpected end of data/ });
 });
 
 test('an append of 256-byte entries costs less than 8 bytes an entry on top', (t) => {

@@ -121,7 +121,7 @@ test('isUpToDate() compares the last term first, then the length', (t) => {
 });
 
 test('a log that ends before what was committed refuses to start', (t) => {
-  t.throws(() => stored([1, 1], 3), { message: /its end has been lost/ });
+  t.throws(() => stored([1, 1], 3), { message: /the tail of the log is lost/ });
 });
 
 test('a state machine that is behind the log, or ahead of what is committed, is refused', (t) => {
@@ -130,8 +130,8 @@ test('a state machine that is behind the log, or ahead of what is committed, is 
     entries: [entry(6, 1), entry(7, 1)],
     compacted: { index: 5, term: 1 },
   });
-  t.throws(() => new RaftLog(view, 7, 4), { message: /outside of the log's 5 to 7/ });
-  t.throws(() => new RaftLog(view, 6, 7), { message: /outside of the log's 5 to 6/ });
+  t.throws(() => new RaftLog(view, 7, 4), { message: /outside the log range 5 to 7/ });
+  t.throws(() => new RaftLog(view, 6, 7), { message: /outside the log range 5 to 6/ });
   t.is(new RaftLog(view, 6, 6).applied, 6);
   t.is(new RaftLog(view, 0, 5).commit, 5, 'what is applied is committed, whatever the hint says');
 });
@@ -162,7 +162,7 @@ test('entries replaced while they were being written stay unstable (the ABA of a
 test('advancing before the view has the entries is an error of the owner', (t) => {
   const { log } = stored([]);
   log.append([entry(1, 1)]);
-  t.throws(() => log.stableTo(1, 1), { message: /before entry 1 of term 1 was put into/ });
+  t.throws(() => log.stableTo(1, 1), { message: /before entry 1 of term 1 was added to/ });
 });
 
 test('only entries that are committed and durable here are handed out, each once', (t) => {
@@ -193,7 +193,7 @@ test('what waits to be applied is bounded in bytes over several batches', (t) =>
   t.is(log.handOutCommitted(1).length, 1, 'one entry always passes');
   t.is(log.handOutCommitted(2 * size).length, 1, 'what is out already counts');
   t.deepEqual(log.handOutCommitted(2 * size), []);
-  t.throws(() => log.appliedTo(5), { message: /only 4 given out/ });
+  t.throws(() => log.appliedTo(5), { message: /returned for applying \(4\)/ });
 });
 
 test('a snapshot replaces the whole log and everything on its way to be applied', (t) => {
@@ -221,7 +221,7 @@ test('a snapshot replaces the whole log and everything on its way to be applied'
     log.handOutCommitted(ENTRY_OVERHEAD_BYTES).map(({ index }) => index),
     [11],
   );
-  t.throws(() => log.restore(snapshotAt(10, 3)), { message: /turn the commit index back/ });
+  t.throws(() => log.restore(snapshotAt(10, 3)), { message: /decrease the commit index/ });
 });
 
 test('slice() is cut by bytes across the durable and the unstable part, at least one entry', (t) => {

@@ -173,7 +173,7 @@ test('applying is refused out of order, twice it changes nothing', (t) => {
   group.pass(2);
   const [made] = a.toApply.slice(-1);
   if (made === undefined) throw new Error('nothing was committed');
-  t.throws(() => a.core.applied(made.index), { message: /without the change of members/ });
+  t.throws(() => a.core.applied(made.index), { message: /without the membership change/ });
   t.throws(() => a.core.applyConfChange({ ...made, index: made.index + 1 }), {
     message: /out of order/,
   });

@@ -46,7 +46,7 @@ test('compaction keeps the term of the last entry dropped, over and over', (t) =
   }
   t.is(log.lastIndex(), 2_000);
   t.throws(() => log.compact(1_950), { message: /beyond the newest snapshot/ });
-  t.throws(() => log.entries(1_900, 1_901, ALL), { message: /asked of 1901 to 2000/ });
+  t.throws(() => log.entries(1_900, 1_901, ALL), { message: /the log has 1901 to 2000/ });
 });
 
 test('what was compacted takes no memory, however few entries it were', async (t) => {
@@ -74,7 +74,7 @@ test('an installed snapshot is the whole log; an older one of its own is not tak
   log.install(at(9, 4));
   t.deepEqual([log.firstIndex(), log.lastIndex(), log.term(9)], [10, 9, 4]);
   log.append([entry(10, 4)]);
-  t.throws(() => log.setSnapshot(at(10, 3)), { message: /does not lie on the log/ });
+  t.throws(() => log.setSnapshot(at(10, 3)), { message: /does not match the log/ });
   log.setSnapshot(at(10, 4));
   t.is(log.snapshot()?.index, 10);
 });

@@ -76,33 +76,33 @@ for (const [what, ready, unstable] of sound) {
 }
 
 const broken: [rule: RegExp, Partial<Ready>, unstable?: readonly Entry[]][] = [
-  [/term goes back/, { hardState: { term: 1, vote: A, commit: 2 }, mustSync: true }],
+  [/term decreased/, { hardState: { term: 1, vote: A, commit: 2 }, mustSync: true }],
   [/second vote/, { hardState: { term: 2, vote: B, commit: 2 }, mustSync: true }],
-  [/commit goes back/, { hardState: { ...START, commit: 1 } }],
+  [/commit index decreased/, { hardState: { ...START, commit: 1 } }],
   [/is committed but the log ends/, { hardState: { ...START, commit: 9 } }],
-  [/not synced/, { hardState: { term: 3, vote: A, commit: 2 } }],
-  [/not synced/, { entries: [entry(5, 2)] }, [entry(5, 2)]],
+  [/does not set mustSync/, { hardState: { term: 3, vote: A, commit: 2 } }],
+  [/does not set mustSync/, { entries: [entry(5, 2)] }, [entry(5, 2)]],
   [/before it is on disk/, { messages: [accepted(5)] }, [entry(5, 2)]],
   [
-    /vote would leave/,
+    /vote would be sent/,
     { hardState: { term: 3, vote: B, commit: 2 }, mustSync: true, messages: [vote(B)] },
   ],
   [
-    /not to be stored/,
+    /without being stored/,
     { hardState: { term: 3, vote: A, commit: 2 }, mustSync: true, messagesAfterSync: [vote(B)] },
   ],
-  [/the log ends before it/, { messagesAfterSync: [accepted(9)] }],
-  [/of term 3, stored is 2/, { messagesAfterSync: [vote(A)] }],
-  [/handed out/, { entries: [entry(1, 2)], mustSync: true }],
+  [/beyond the end of the log/, { messagesAfterSync: [accepted(9)] }],
+  [/has term 3, but the stored term is 2/, { messagesAfterSync: [vote(A)] }],
+  [/returned for applying/, { entries: [entry(1, 2)], mustSync: true }],
   [
-    /out of place/,
+    /out of order/,
     { entries: [entry(5, 2), entry(7, 2)], mustSync: true },
     [entry(5, 2), entry(6, 2)],
   ],
-  [/out of place/, { entries: [entry(5, 3)], mustSync: true }, [entry(5, 3)]],
+  [/out of order/, { entries: [entry(5, 3)], mustSync: true }, [entry(5, 3)]],
   [/entries end at/, { entries: [entry(5, 2)], mustSync: true }, [entry(5, 2), entry(6, 2)]],
   [/before it is committed/, { committedEntries: [entry(2, 1), entry(3, 2)] }],
-  [/out of place/, { committedEntries: [entry(1, 1)] }],
+  [/out of order/, { committedEntries: [entry(1, 1)] }],
   [
     /durable/,
     { hardState: { ...START, commit: 5 }, committedEntries: logOf(1, 1, 2, 2, 2).slice(1) },
@@ -129,11 +129,11 @@ test('advance() before the entries or the snapshot are in the log view stops the
   const a = group.elect('a');
   a.propose('x');
   a.core.ready();
-  t.throws(() => a.core.advance(), { message: /before entry .* was put into the log view/ });
+  t.throws(() => a.core.advance(), { message: /before entry .* was added to the log view/ });
   const { confState } = group.get('b').status;
   const snapshot = { index: 9, term: 2, confState };
   const b = group.get('b');
   b.core.step({ type: 'snapshot', from: A, to: b.id, term: 2, snapshot });
   b.core.ready();
-  t.throws(() => b.core.advance(), { message: /before the snapshot at 9 was put/ });
+  t.throws(() => b.core.advance(), { message: /before the snapshot at 9 was added/ });
 });

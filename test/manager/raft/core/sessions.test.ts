@@ -66,7 +66,7 @@ test('a session is bounded by how far it may run ahead of its floor', (t) => {
 test('an entry taken twice is an error of the owner', (t) => {
   const sessions = new Sessions(LIMITS);
   sessions.take(3, OPEN);
-  t.throws(() => sessions.take(3, OPEN), { message: /taken by sessions twice/ });
+  t.throws(() => sessions.take(3, OPEN), { message: /applied to the client sessions twice/ });
 });
 
 const seqs = fc.array(
@@ -103,5 +103,5 @@ test('commands come back as they went; anything else is refused as malformed', (
       t.true(isShoalError(error, 'invalid-argument'));
     }
   }
-  t.throws(() => Sessions.decode(Uint8Array.of(9), LIMITS), { message: /not known/ });
+  t.throws(() => Sessions.decode(Uint8Array.of(9), LIMITS), { message: /unknown .* format/ });
 });

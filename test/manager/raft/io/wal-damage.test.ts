@@ -22,7 +22,7 @@ import {
 import { errno, SimDisk } from './sim-disk.ts';
 
 const none = () => false;
-const WAY_OUT = /put the folder aside \(keep it\), and let the node join again/;
+const WAY_OUT = /move the directory aside \(do not delete it\), and rejoin the node/;
 
 /** Returns a log whose last batch (entry 4) spans several sectors, and the byte range of that batch. */
 function logWithLastBatch(text = 'x'.repeat(1_700)) {
@@ -107,13 +107,13 @@ test('a torn record in the place of an acknowledged one, that others follow, is 
     content.fill(0, from + 40, to);
     content.set(content.slice(from, from + 20), to);
   });
-  t.regex(refusal(copy), /something was written after it/);
+  t.regex(refusal(copy), /more data follows it/);
 });
 
 test('records that were exchanged, or come from another log, are refused', (t) => {
   const { disk, name, from, to } = logWithLastBatch('short');
   const replayed = changed(disk, name, (content) => content.set(content.slice(from, to), to));
-  t.regex(refusal(replayed), /does not follow the one before/);
+  t.regex(refusal(replayed), /does not chain to the previous record/);
   const other = logWithLastBatch('other');
   const foreign = disk.crash(none);
   foreign.tamper(name, () => other.disk.bytesOf(other.name).slice());
@@ -142,12 +142,12 @@ test('a segment that is gone is missed', (t) => {
     copy.lose(name);
     return refusal(copy);
   });
-  t.regex(said[0] ?? '', /entry 1 is missing: its segment is gone/);
-  t.regex(said[1] ?? '', /entry 1 is missing: its segment is gone/);
-  t.regex(said[2] ?? '', /the segment after it is missing/);
+  t.regex(said[0] ?? '', /entry 1 is missing: its segment does not exist/);
+  t.regex(said[1] ?? '', /entry 1 is missing: its segment does not exist/);
+  t.regex(said[2] ?? '', /the next segment is missing/);
   const all = disk.crash(none);
   for (const name of segments(disk)) all.lose(name);
-  t.regex(refusal(all), /all its segments are gone/);
+  t.regex(refusal(all), /all segments are missing/);
   const keyless = disk.crash(none);
   keyless.lose('keys');
   t.regex(refusal(keyless), /another log/);
@@ -170,7 +170,7 @@ test('damage at the end of an older segment is refused, but for its end record',
     4,
   );
   const torn = changed(after, name, (content) => content.fill(0, end - endRecord - 8, end));
-  t.regex(refusal(torn), /its end is missing/);
+  t.regex(refusal(torn), /the segment is truncated/);
 });
 
 test('a hard state that knows of more than the log has is refused', (t) => {
@@ -178,7 +178,7 @@ test('a hard state that knows of more than the log has is refused', (t) => {
   const log = begin(disk);
   log.append({ hardState: hard(1, 0), entries: range(1, 3) });
   log.append({ hardState: hard(1, 7), entries: [] });
-  t.regex(refusal(disk.crash(none)), /ends at entry 3, but 7 were committed/);
+  t.regex(refusal(disk.crash(none)), /ends at entry 3, but is committed up to 7/);
 });
 
 test('a segment that cannot be read is refused, and not taken for an empty one', (t) => {

@@ -272,7 +272,7 @@ test('notes are durable and checked', (t) => {
     content[3] = 9;
     return content;
   });
-  t.regex(refusal(spoilt), /"notes".*join again/s);
+  t.regex(refusal(spoilt), /"notes".*rejoin the node/s);
 });
 
 test('nothing of an entry, a snapshot or a key can be read on the disk', (t) => {

@@ -91,7 +91,7 @@ test('a log is known by its owner, and is not started as another', async (t) => 
     fatal: () => t.fail('a failed start is the start’s own error'),
     logLevel: 'error',
   });
-  t.regex(await refusal(asOther), /that of member/);
+  t.regex(await refusal(asOther), /belongs to member/);
 });
 
 test('a start fails with the reason: no log, a damaged log, an address that is taken', async (t) => {
@@ -110,5 +110,5 @@ test('a start fails with the reason: no log, a damaged log, an address that is t
   for (const name of await readdir(only.folder)) {
     if (name.startsWith('wal-')) await rm(join(only.folder, name));
   }
-  t.regex(await refusal(cluster.start(only.member, { kind: 'restart' })), /segments are gone/);
+  t.regex(await refusal(cluster.start(only.member, { kind: 'restart' })), /segments are missing/);
 });

@@ -120,7 +120,7 @@ test('one that is a member already, at the same address, needs no change; at ano
 test('an id that was removed is never added again, nor a member without an address', (t) => {
   const world = new World();
   world.admin.add(1, member('x'));
-  t.regex(world.why, /has been removed: it must join under a new id/);
+  t.regex(world.why, /was removed: the manager must rejoin with a new ID/);
   world.admin.add(2, { ...member('d'), raftAddress: 'nowhere' });
   t.regex(world.why, /not host:port/);
   t.deepEqual(world.told, ['failed-precondition 1', 'failed-precondition 2']);
@@ -162,7 +162,7 @@ test('a learner may always go, and one that is no member is gone already', (t) =
 test('a leader is not removed before it has handed over, and the last one never', (t) => {
   const world = new World();
   world.admin.remove(1, id('a'));
-  t.regex(world.why, /hand over leadership first/);
+  t.regex(world.why, /transfer leadership first/);
   world.core.voters = 'a';
   world.admin.remove(2, id('a'));
   t.regex(world.why, /the last manager/);
@@ -250,7 +250,7 @@ test('leadership goes to the voter that is heard and has most of the log', (t) =
   world.core.learners = 'd';
   t.is(to('bcd', { b: { match: 90 }, c: { match: 95 } }), 'transfer c');
   t.is(to('bd', { b: { match: 90 }, c: { match: 95 } }), 'transfer b');
-  t.is(to('bcd'), 'transfer b', 'of equals the smaller id');
+  t.is(to('bcd'), 'transfer b', 'of equals lower node ID');
   t.is(to('d'), undefined);
   t.regex(world.why, /no other voting member can be reached/);
 });

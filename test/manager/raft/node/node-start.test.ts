@@ -62,11 +62,11 @@ test('a log is started as whose it is, by the cluster whose it is, and by none o
   prepare(config(bootstrap), log);
   t.deepEqual(ownerOf(log), { raftId: id('a'), clusterId: 'c', removed: false });
   t.throws(() => prepare(config(restart, 'another'), open(disk.kill())), {
-    message: /is of cluster c, this node is of another/,
+    message: /belongs to cluster c, but this node belongs to cluster another/,
   });
   for (const kind of ['force-new', 'join'] as const) {
     const start = { kind, member: member('b'), members: [] };
-    t.throws(() => prepare(config(start), open(disk.kill())), { message: /that of (member )?a+/ });
+    t.throws(() => prepare(config(start), open(disk.kill())), { message: /belongs to member a+/ });
   }
   noteRemoved(log, 'an operator wanted it');
   for (const start of [restart, forceNew, bootstrap]) {

@@ -250,12 +250,12 @@ test('a removed member says so, and its log is not started again', (t) => {
 test('a log is not started as another member or in another cluster', (t) => {
   const { disk } = alone();
   t.throws(() => new World({ kind: 'bootstrap', member: member('b'), state: [] }, disk), {
-    message: /that of member a+/,
+    message: /belongs to member a+/,
   });
   t.throws(() => new World({ kind: 'restart' }, new Disk([])), { message: /no Raft log/ });
   const identity = disk.notes.get('identity') ?? t.fail();
   disk.notes.set('identity', new TextEncoder().encode(`${id('a')} another`));
-  t.throws(() => new World({ kind: 'restart' }, disk), { message: /is of cluster another/ });
+  t.throws(() => new World({ kind: 'restart' }, disk), { message: /belongs to cluster another/ });
   if (identity instanceof Uint8Array) disk.notes.set('identity', identity);
   t.notThrows(() => new World({ kind: 'bootstrap', member: member('a'), state: [] }, disk));
 });

@@ -210,8 +210,11 @@ for (const [labels, said] of RIGHT) {
 
 /** Invalid labels without their prefix, and the expected error. */
 const WRONG: readonly (readonly [Record<string, string>, RegExp])[] = [
-  [{ enable: 'true' }, /^autoscale\.max is missing: give the most replicas there may be, like 20$/],
-  [{ max: 'many' }, /^autoscale\.max "many" is not right: expected a whole number, like 3$/],
+  [
+    { enable: 'true' },
+    /^autoscale\.max is missing: specify the maximum number of replicas, like 20$/,
+  ],
+  [{ max: 'many' }, /^autoscale\.max "many" is invalid: expected a whole number, like 3$/],
   [{ max: '-1' }, /^autoscale\.max "-1"/],
   [{ max: '1.5' }, /^autoscale\.max "1\.5"/],
   [{ max: '' }, /^autoscale\.max ""/],
@@ -284,11 +287,13 @@ test('labels of the scripts for Swarm are understood, with a word about the diff
   if (result?.ok !== true) return t.fail(JSON.stringify(result));
   t.like(result.spec, { min: 2, max: 8 });
   t.deepEqual(result.spec.metrics[0]?.kind, { $case: 'cpu', value: { utilization: 0.7 } });
-  t.regex(result.warnings[0] ?? '', /swarm\.autoscaler=true is read as autoscale\.cpu=70%/);
+  t.regex(result.warnings[0] ?? '', /swarm\.autoscaler=true is interpreted as autoscale\.cpu=70%/);
   t.is(parseAutoscaleLabels({ ...labels, 'swarm.autoscaler': 'false' }), undefined);
   t.deepEqual(parseAutoscaleLabels({ 'swarm.autoscaler': 'true' }), {
     ok: false,
-    errors: ['swarm.autoscaler.maximum is missing: give the most replicas there may be, like 20'],
+    errors: [
+      'swarm.autoscaler.maximum is missing: specify the maximum number of replicas, like 20',
+    ],
   });
   const both = parseAutoscaleLabels({ ...labels, 'autoscale.max': '5', 'autoscale.cpu': '50%' });
   t.like(both?.ok === true && both.spec, { min: undefined, max: 5 });

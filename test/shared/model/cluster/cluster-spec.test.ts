@@ -34,7 +34,7 @@ const BAD: readonly [() => unknown, string][] = [
   [() => pools(['x']), 'default address pool "x" is not an IPv4 subnet'],
   [
     () => pools(['10.0.0.0/16'], 8),
-    'default address pool 10.0.0.0/16: a mask length of 8 does not fit: it must be from 16 to 29',
+    'default address pool 10.0.0.0/16: invalid mask length 8: must be from 16 to 29',
   ],
   [
     () => pools(['10.0.0.0/8', '10.1.0.0/16']),
@@ -47,14 +47,14 @@ const BAD: readonly [() => unknown, string][] = [
     'heartbeat time period cannot be a negative duration',
   ],
   [() => spec({ dispatcherHeartbeatNs: 1 }), 'heartbeat time period must be at least 100ms'],
-  [() => spec({ labels: { ' ': 'x' } }), 'labels: a label needs a key before its value'],
+  [() => spec({ labels: { ' ': 'x' } }), 'labels: a label key cannot be empty'],
   [
     () => spec({ imagePolicy: ImagePolicy.fromPartial({ keysPem: ['x'], repositories: [] }) }),
-    'image policy: a key is not a public key in PEM',
+    'image policy: each key must be a PEM-encoded public key',
   ],
   [
     () => spec({ imagePolicy: ImagePolicy.fromPartial({ keysPem: [], repositories: ['web'] }) }),
-    'image policy: repositories without a key or a vulnerability database',
+    'image policy: repositories require a key or a vulnerability database',
   ],
   [
     () => spec({ imagePolicy: ImagePolicy.fromPartial({ vulnerabilityDb: 'osv.zip' }) }),
@@ -65,19 +65,19 @@ const BAD: readonly [() => unknown, string][] = [
       spec({
         imagePolicy: ImagePolicy.fromPartial({ vulnerabilityDb: '/osv', leastSeverity: 'bad' }),
       }),
-    'image policy: "bad" needs a vulnerability database, and is low, medium, high or critical',
+    'image policy: severity "bad" must be low, medium, high or critical, and requires a vulnerability database',
   ],
   [
     () =>
       spec({ imagePolicy: ImagePolicy.fromPartial({ keysPem: [SIGNER], repositories: ['a b'] }) }),
-    'image policy: "a b" does not name repositories: use registry.example/*',
+    'image policy: "a b" is not a valid repository pattern: use for example registry.example/*',
   ],
   [
     () =>
       spec({
         imagePolicy: ImagePolicy.fromPartial({ keysPem: Array(65).fill(SIGNER), repositories: [] }),
       }),
-    'image policy: up to 64 keys and repositories are possible',
+    'image policy: at most 64 keys and repositories are allowed',
   ],
 ];
 for (const [make, message] of BAD) {

@@ -8,7 +8,7 @@ for (const [change, wrong] of [
   [{ max: 5, min: 5 }, undefined],
   [{ max: 201 }, /^host pool: max is 201: use a number from 0 to 200$/],
   [{ max: -1 }, /max is -1/],
-  [{ min: 1 }, /^host pool: min is 1, above max 0$/],
+  [{ min: 1 }, /^host pool: min \(1\) is greater than max \(0\)$/],
   [{ maxAdding: 0 }, /adding is 0: use a number from 1 to 200/],
   [{ joinWithinNs: 0 }, /join-within is not valid: use a duration from 1s to 24h/],
   [{ idleNs: 86_401 * SECOND }, /idle is not valid: use a duration from 0s to 24h/],

@@ -42,11 +42,14 @@ test('labels say when a job runs; what they leave out has defaults', (t) => {
 });
 
 const WRONG: readonly [Record<string, string>, RegExp][] = [
-  [{ suspend: 'true' }, /^cron\.schedule is missing: give one/],
+  [{ suspend: 'true' }, /^cron\.schedule is missing: specify one/],
   [{ schedule: '* * * *' }, /^cron\.schedule "\* \* \* \*" is not valid: use five fields/],
   [{ schedule: '@reboot' }, /^cron\.schedule "@reboot" is not valid/],
   [{ schedule: 'constructor' }, /^cron\.schedule "constructor" is not valid/],
-  [{ schedule: '0 0 30 2 *' }, /^cron\.schedule "0 0 30 2 \*" is not valid: no month has/],
+  [
+    { schedule: '0 0 30 2 *' },
+    /^cron\.schedule "0 0 30 2 \*" is not valid: the date does not exist/,
+  ],
   [{ 'time-zone': 'Berlin' }, /^cron\.time-zone "Berlin" is not valid: use an IANA name/],
   [{ concurrency: 'never' }, /^cron\.concurrency "never" is not valid: use allow, forbid, replace/],
   [{ 'catch-up': '10' }, /^cron\.catch-up "10" is not valid: use a duration/],

@@ -95,7 +95,7 @@ test('drivers that send logs elsewhere take their own options, and refuse what i
     [
       'awslogs',
       { 'awslogs-datetime-format': '%Y', 'awslogs-multiline-pattern': 'a' },
-      /exclude each other/,
+      /are mutually exclusive/,
     ],
     ['awslogs', { 'awslogs-datetime-format': '%q' }, /%q is not supported/],
     ['awslogs', { 'awslogs-multiline-pattern': '(' }, /not a regular expression/],

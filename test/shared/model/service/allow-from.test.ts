@@ -17,6 +17,6 @@ for (const [service, network, allowed] of [
 
 for (const value of ['', 'web,', 'web;api', '-']) {
   test(`a list of services cannot be ${JSON.stringify(value)}`, (t) => {
-    t.throws(() => checkAllowFrom({ [LABEL]: value }), { message: /is not the name of a service/ });
+    t.throws(() => checkAllowFrom({ [LABEL]: value }), { message: /is not a valid service name/ });
   });
 }

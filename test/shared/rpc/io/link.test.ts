@@ -297,7 +297,7 @@ test('a server that answers nothing, not even pings, is given up', async (t) => 
   const client = new LinkClient(() => connect(path), { pingMs: 10 });
   const error = await t.throwsAsync(client.unary(echo, '', { mutates: true }));
   t.true(isShoalError(error, 'unknown-outcome'));
-  t.regex(error.message, /does not answer/);
+  t.regex(error.message, /is not responding/);
   dead.close();
 });
 

@@ -233,7 +233,7 @@ test('a file that cannot be used is named before anything is served', async (t) 
     checkTcpHosts([{ address: '127.0.0.1', port, tls: { ...files, ...changed } }], silentLog);
   await check({});
   const cases: readonly [Partial<typeof files>, string | RegExp][] = [
-    [{ key: '/missing' }, 'cannot read /missing: there is no such file'],
+    [{ key: '/missing' }, 'cannot read /missing: no such file'],
     [{ key: other }, `the certificate ${files.cert} does not match the key ${other}`],
     [{ ca: empty }, /empty does not contain a valid PEM certificate/],
     [{ key: files.cert }, /cert.pem does not contain a valid PEM private key/],

@@ -315,7 +315,7 @@ test('what has no effect on this host is said', async (t) => {
 test('an option that no network driver knows is kept, and said to have no effect', async (t) => {
   const { config, warnings } = await planned('--network name=front,driver-opt=org.example.a=on');
   t.deepEqual(warnings, [
-    'The driver option "org.example.a" of an endpoint has no effect: no driver knows it.',
+    'The endpoint driver option "org.example.a" has no effect: no network driver supports it.',
   ]);
   t.like(config.standalone?.networkingConfig, {
     EndpointsConfig: { front: { DriverOpts: { 'org.example.a': 'on' } } },

@@ -175,11 +175,11 @@ test('what is not there yet is refused by its name', (t) => {
     refusal({ NetworkMode: 'front' }, {}, { front: { DriverOpts: { [name]: value } } });
   t.regex(
     optioned('com.docker.network.endpoint.other', '1'),
-    /^unimplemented: .*the driver option com.docker.network.endpoint.other of an endpoint/,
+    /^unimplemented: .*the endpoint driver option com.docker.network.endpoint.other/,
   );
   t.regex(
     optioned('com.docker.network.endpoint.sysctls', 'net.ipv4.conf.eth0.log_martians=1'),
-    /^invalid-argument: invalid sysctl "net.ipv4.conf.eth0.log_martians=1" of an endpoint/,
+    /^invalid-argument: invalid endpoint sysctl "net.ipv4.conf.eth0.log_martians=1"/,
   );
 });
 
