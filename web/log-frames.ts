@@ -1,8 +1,8 @@
 export type LogLine = Readonly<{ taskId: string; at: string; isError: boolean; text: string }>;
 
-const HEAD_BYTES = 8;
+const HEADER_BYTES = 8;
 /** Maximum frame length. It is far above any real log line, so a larger length indicates an invalid frame. */
-const LONGEST_BYTES = 64 * 1024 * 1024;
+const MAX_FRAME_BYTES = 64 * 1024 * 1024;
 
 /**
  * Splits a log stream into lines. The input is either raw TTY output or Docker's multiplexed format, whose frame header
@@ -25,12 +25,13 @@ export class LogReader {
     const view = new DataView(all.buffer, all.byteOffset, all.byteLength);
     const lines: LogLine[] = [];
     let at = 0;
-    while (all.length - at >= HEAD_BYTES) {
+    while (all.length - at >= HEADER_BYTES) {
       const length = view.getUint32(at + 4);
-      if (length > LONGEST_BYTES) throw new RangeError('invalid log stream: a frame is too large');
-      const end = at + HEAD_BYTES + length;
+      if (length > MAX_FRAME_BYTES)
+        throw new RangeError('invalid log stream: a frame is too large');
+      const end = at + HEADER_BYTES + length;
       if (end > all.length) break;
-      const text = this.#decoder.decode(all.subarray(at + HEAD_BYTES, end));
+      const text = this.#decoder.decode(all.subarray(at + HEADER_BYTES, end));
       lines.push(...this.#lines(text, (all[at] ?? 0) > 1));
       at = end;
     }
@@ -47,11 +48,11 @@ export class LogReader {
 
 const LINE = /^(\d{4}-\S+) (?:(\S*com\.docker\.swarm\.task\.id=([^, ]+)\S*) )?/;
 /** Matches ANSI escape sequences, such as colours. */
-const ORDERS = new RegExp(`${String.fromCharCode(27)}\\[[0-9;?]*[A-Za-z]`, 'g');
+const ANSI_ESCAPES = new RegExp(`${String.fromCharCode(27)}\\[[0-9;?]*[A-Za-z]`, 'g');
 
 function lineOf(line: string, isError: boolean): LogLine {
   const [head = '', at = '', , taskId = ''] = LINE.exec(line) ?? [];
-  const text = line.slice(head.length).replace(ORDERS, '').replace(/\r$/, '');
+  const text = line.slice(head.length).replace(ANSI_ESCAPES, '').replace(/\r$/, '');
   return { taskId, at, isError, text };
 }
 

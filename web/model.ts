@@ -77,7 +77,7 @@ export type Cluster = Readonly<{
 
 const ENDED = new Set(['complete', 'shutdown', 'failed', 'rejected', 'remove', 'orphaned']);
 const FAILED = new Set(['failed', 'rejected', 'orphaned']);
-const GOING_WRONG = new Set(['paused', 'rollback_paused']);
+const PAUSED_UPDATE_STATES = new Set(['paused', 'rollback_paused']);
 
 export function taskOf(task: TaskJson): Task {
   const { State, Err, Message, Timestamp } = task.Status;
@@ -132,11 +132,11 @@ const byName = (a: { name: string }, b: { name: string }) => collator.compare(a.
 function serviceRow(service: ServiceJson, tasks: readonly Task[]): ServiceRow {
   const { Spec, ServiceStatus, UpdateStatus } = service;
   const { RunningTasks: running = 0, DesiredTasks: wanted = 0 } = ServiceStatus ?? {};
-  const isStopped = GOING_WRONG.has(UpdateStatus?.State ?? '');
+  const isStopped = PAUSED_UPDATE_STATES.has(UpdateStatus?.State ?? '');
   const reason = isStopped
     ? (UpdateStatus?.Message ?? 'the update is paused')
     : running < wanted
-      ? service.AllocationError || whyNot(tasks)
+      ? service.AllocationError || unavailableReason(tasks)
       : '';
   const isOff = wanted === 0 && running === 0;
   const isMoving = running !== wanted || UpdateStatus?.State === 'updating';
@@ -157,7 +157,7 @@ function serviceRow(service: ServiceJson, tasks: readonly Task[]): ServiceRow {
 }
 
 /** Explains missing replicas with the most common reason among pending tasks, or else with the latest task failure. */
-function whyNot(tasks: readonly Task[]): string {
+function unavailableReason(tasks: readonly Task[]): string {
   const waiting = tasks.filter(({ state, isWanted, reason }) => {
     return isWanted && state === 'pending' && reason !== '';
   });
@@ -222,7 +222,7 @@ export function imageName(image: string): string {
 }
 
 /** Sorts tasks. Tasks that should be running come first, by service and slot. The others follow, newest first. */
-export function inOrder(tasks: readonly Task[], names: ReadonlyMap<string, string>): Task[] {
+export function sortedTasks(tasks: readonly Task[], names: ReadonlyMap<string, string>): Task[] {
   const name = ({ serviceId }: Task) => names.get(serviceId) ?? serviceId;
   const byPlace = (a: Task, b: Task) => collator.compare(name(a), name(b)) || a.slot - b.slot;
   const byAge = (a: Task, b: Task) => (a.at < b.at ? 1 : a.at > b.at ? -1 : 0);

@@ -4,7 +4,7 @@ import type { AutoscalingJson, ScaleRecordJson } from '../shared/docker/api/exte
 export type Sample = Readonly<{ atMs: number; tasks: number; load: number | undefined }>;
 
 /** Maximum number of samples, which covers half an hour at one sample per second. */
-const KEPT = 1_800;
+const MAX_SAMPLES = 1_800;
 
 /** Appends new samples from the response's recorded decisions and latest evaluation. */
 export function withSamples(seen: readonly Sample[], shown: AutoscalingJson): readonly Sample[] {
@@ -14,7 +14,7 @@ export function withSamples(seen: readonly Sample[], shown: AutoscalingJson): re
     .filter(({ atMs }) => atMs > last)
     .sort((a, b) => a.atMs - b.atMs)
     .filter(({ atMs }, index, all) => atMs !== all[index - 1]?.atMs);
-  return added.length === 0 ? seen : [...seen, ...added].slice(-KEPT);
+  return added.length === 0 ? seen : [...seen, ...added].slice(-MAX_SAMPLES);
 }
 
 function sampleOf(record: ScaleRecordJson): Sample {

@@ -12,11 +12,11 @@ const other = document.querySelector('.other');
 const problem = document.querySelector('p');
 
 /** Opens the dashboard with a separate same-site navigation, so that the browser sends the SameSite cookie. */
-function enter(hash: string): void {
+function openDashboard(hash: string): void {
   location.replace(`./?signed-in&${location.search.slice(1)}${hash}`);
 }
 
-function tell(message: string): void {
+function showError(message: string): void {
   if (problem === null) return;
   problem.textContent = message;
   problem.hidden = message === '';
@@ -28,7 +28,7 @@ async function signIn(
   path = 'sign-in',
 ): Promise<void> {
   if (button) button.disabled = true;
-  tell('');
+  showError('');
   try {
     const answer = await fetch(path, {
       method: 'POST',
@@ -39,9 +39,9 @@ async function signIn(
       await done(answer);
       return;
     }
-    tell(((await answer.json()) as { message: string }).message);
+    showError(((await answer.json()) as { message: string }).message);
   } catch {
-    tell('Cannot connect to the server. Try again.');
+    showError('Cannot connect to the server. Try again.');
   }
   if (button) button.disabled = false;
 }
@@ -49,24 +49,24 @@ async function signIn(
 form?.querySelector('input')?.focus();
 form?.addEventListener('submit', (event) => {
   event.preventDefault();
-  void signIn(Object.fromEntries(new FormData(form)), () => enter(location.hash));
+  void signIn(Object.fromEntries(new FormData(form)), () => openDashboard(location.hash));
 });
 
 /** Redirects to the identity provider, which later redirects back. */
-async function leave(answer: Response): Promise<void> {
+async function redirectToProvider(answer: Response): Promise<void> {
   location.assign(((await answer.json()) as { url: string }).url);
 }
 
-other?.addEventListener('click', () => void signIn({}, leave, 'sign-in/provider'));
+other?.addEventListener('click', () => void signIn({}, redirectToProvider, 'sign-in/provider'));
 
 if (location.hash.startsWith(LINK)) {
   const link = decodeURIComponent(location.hash.slice(LINK.length));
   history.replaceState(null, '', location.pathname);
-  void signIn({ link }, () => enter(''));
+  void signIn({ link }, () => openDashboard(''));
 } else if (!location.search.includes('signed-in')) {
   // A signed-in user who follows a link from another site arrives without the SameSite cookie, so check for a session.
   fetch('session').then(
-    (answer) => answer.ok && enter(location.hash),
+    (answer) => answer.ok && openDashboard(location.hash),
     () => undefined, // Submitting the form reports connection errors.
   );
 }

@@ -10,14 +10,15 @@ export type StackRow = Readonly<{
   reason: string;
 }>;
 
-const WORST: readonly Level[] = ['bad', 'busy', 'ok', 'off'];
+const LEVELS_BY_SEVERITY: readonly Level[] = ['bad', 'busy', 'ok', 'off'];
 
 /** Groups the services into stacks. Unhealthy stacks come first, as in the service list. */
 export function stacksOf({ services }: Cluster): readonly StackRow[] {
   const groups = Map.groupBy(services, ({ stack }) => stack);
   groups.delete('');
   const rows = [...groups].map(([name, members]): StackRow => {
-    const level = WORST.find((each) => members.some((member) => member.level === each)) ?? 'off';
+    const level =
+      LEVELS_BY_SEVERITY.find((each) => members.some((member) => member.level === each)) ?? 'off';
     const troubled = members.find((member) => member.level === 'bad');
     return {
       name,

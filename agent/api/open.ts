@@ -30,22 +30,22 @@ import { hostRoutes } from '../network/host-routes/io/host-routes.ts';
 import { HOST_NETWORKS } from '../network/open.ts';
 import type { DaemonContext } from '../settings/open.ts';
 import { plainHostWarnings } from '../settings/tcp-host.ts';
-import { identifyBy } from './access/identify.ts';
+import { requestAuthenticator } from './access/identify.ts';
 import { ManagerAccess } from './access/io/manager-access.ts';
-import { BuildkitDoor } from './buildkit/io/door.ts';
-import { KeptFolders } from './buildkit/io/kept-folders.ts';
+import { withCachedContexts } from './buildkit/cached-contexts.ts';
+import { ContextCache } from './buildkit/io/context-cache.ts';
 import { openSessionInputs } from './buildkit/io/open-session-inputs.ts';
-import { withKeptContexts } from './buildkit/kept-contexts.ts';
+import { BuildkitServer } from './buildkit/io/server.ts';
 import { Sessions } from './buildkit/sessions.ts';
-import { openHostDashboard } from './dashboard/io/of-host.ts';
+import { openHostDashboard } from './dashboard/io/host-dashboard.ts';
 import { type ExamineDeps, examineHost } from './doctor/io/examine.ts';
 import { ControlAccess } from './engine/control-access.ts';
 import type { EngineDeps } from './engine/deps.ts';
 import { engineDispatch } from './engine/dispatch.ts';
 import { managerControl } from './engine/io/control-client.ts';
 import { daemonFacts } from './engine/io/daemon-facts.ts';
-import { openKeptSocket } from './engine/io/kept-socket.ts';
 import { serveMetrics } from './engine/io/metrics-server.ts';
+import { openPersistentSocket } from './engine/io/persistent-socket.ts';
 import { processTable } from './engine/io/process-table.ts';
 import { waitForWritableDisk } from './engine/io/read-only-start.ts';
 import { EngineServer } from './engine/io/server.ts';
@@ -60,7 +60,7 @@ import { taskRoutes } from './relay/task-routes.ts';
 import { volumeRoutes, volumeRoutesOfNodes } from './relay/volume-routes.ts';
 
 export const TASK_SERVER = token<TaskServer>('TaskServer');
-const KEPT_CONTEXTS = token<KeptFolders>('KeptContexts');
+const KEPT_CONTEXTS = token<ContextCache>('KeptContexts');
 
 /** What this subsystem needs from the cluster subsystem above it. */
 export type NodePorts = Readonly<{
@@ -86,7 +86,7 @@ export function openApi(context: DaemonContext) {
   provide(TASK_SERVER, () => new TaskServer(log.with({ part: 'relay' })));
   provide(
     KEPT_CONTEXTS,
-    () => new KeptFolders(paths.keptContexts, clock, paths.keptContextsMarker),
+    () => new ContextCache(paths.keptContexts, clock, paths.keptContextsMarker),
   );
   return {
     waitForWritableDisk: (): Promise<void> =>
@@ -106,7 +106,7 @@ export function openApi(context: DaemonContext) {
      * bind-mount it. Without it, containers get the daemon's own socket, which stops working at the next restart.
      */
     keepSocket: (): Promise<number | undefined> =>
-      openKeptSocket(paths.keptSocket, {
+      openPersistentSocket(paths.keptSocket, {
         place: (argv) => resolve(CONTAINERD_PROCESS).detachedCommand(argv),
       }).catch((error: unknown) => {
         log.warn('cannot open the persistent API socket for containers', {
@@ -131,7 +131,7 @@ async function serve(context: DaemonContext, options: ServeOptions): Promise<voi
   const access = new ControlAccess(membership, control.by);
   const authenticator = new ManagerAccess({
     socketPath: paths.managerSocket,
-    isManager: () => membership.standing().isManager,
+    isManager: () => membership.localStatus().isManager,
     hostUsers,
   });
   lifetime.defer(() => authenticator.close());
@@ -146,7 +146,7 @@ async function serve(context: DaemonContext, options: ServeOptions): Promise<voi
   const relay = {
     control: (caller: Caller) => access.controlIfManager(caller),
     hosts: new RemoteTaskHosts(identity),
-    nodeId: () => membership.standing().nodeId,
+    nodeId: () => membership.localStatus().nodeId,
   };
   const api = engineDispatch([
     ...relayedRoutes(routes, { ...relay, runtime, log }),
@@ -156,8 +156,8 @@ async function serve(context: DaemonContext, options: ServeOptions): Promise<voi
     socketPath: paths.apiSocket,
     keptSocket: options.keptSocket,
     tcpHosts: flags.tcpHosts,
-    identify: identifyBy(authenticator, hostUsers, clock),
-    http2: new BuildkitDoor({
+    identify: requestAuthenticator(authenticator, hostUsers, clock),
+    http2: new BuildkitServer({
       deps,
       tool: resolve(FILE_TOOL),
       historyDir: paths.buildHistory,
@@ -220,7 +220,7 @@ async function engineDeps(
   };
   return {
     membership: node.membership,
-    builder: withKeptContexts(resolve(BUILDER), keptContexts),
+    builder: withCachedContexts(resolve(BUILDER), keptContexts),
     access,
     people: (caller) => authenticator.by(caller),
     images: resolve(IMAGES),

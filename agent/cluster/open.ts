@@ -1,4 +1,4 @@
-// Registers this host's cluster membership and resumes it at startup. `node/io/start-side.ts` creates the components
+// Registers this host's cluster membership and resumes it at startup. `node/io/start-member.ts` creates the components
 // that exist only while the host is a member.
 
 import { fileURLToPath } from 'node:url';
@@ -19,10 +19,10 @@ import {
 } from '../network/open.ts';
 import type { DaemonContext } from '../settings/open.ts';
 import { hostInterfaces } from './node/io/description.ts';
-import { enroll, foundCluster, refoundCluster } from './node/io/enroll.ts';
-import { describeBy, endTasks, type HostParts } from './node/io/host-work.ts';
+import { createClusterIdentity, enroll, restoreClusterIdentity } from './node/io/enroll.ts';
 import { NodeStore } from './node/io/node-store.ts';
-import { startSide } from './node/io/start-side.ts';
+import { startMember } from './node/io/start-member.ts';
+import { describeNode, type HostParts, removeTasks } from './node/io/task-runtime.ts';
 import { NodeMembership } from './node/membership.ts';
 import { nodeLocalAttachment } from './task/wiring.ts';
 
@@ -45,7 +45,7 @@ export function openCluster(context: DaemonContext) {
         .networks()
         .flatMap(({ ipam }) => ipam.map(({ subnet }) => subnet)),
     taskAttachment: nodeLocalAttachment,
-    taskImages: () => resolve(MEMBERSHIP).side?.taskImages() ?? [],
+    taskImages: () => resolve(MEMBERSHIP).member?.taskImages() ?? [],
 
     /**
      * Reads the saved membership. Call it before any container starts, so that the cluster's image policy applies and
@@ -78,9 +78,9 @@ async function resume(context: DaemonContext, saved: SavedMembership): Promise<N
   return {
     membership,
     hostUsers: () => store.hostUsers,
-    identity: () => membership.side?.identity,
+    identity: () => membership.member?.identity,
     storedIdentity: async () => (await store.load())?.identity,
-    inboundProblem: (signal) => membership.side?.inboundProblem(signal),
+    inboundProblem: (signal) => membership.member?.inboundProblem(signal),
   };
 }
 
@@ -113,14 +113,15 @@ function createMembership(context: DaemonContext): NodeMembership {
     hostname: flags.hostname,
     advertiseAddress: flags.advertiseAddress,
     interfaces: hostInterfaces,
-    describe: () => describeBy(flags, ''),
-    found: (validityMs) => foundCluster(random, clock.now(), validityMs),
-    refound: (root, validityMs) => refoundCluster(root, random, clock.now(), validityMs),
+    describe: () => describeNode(flags, ''),
+    found: (validityMs) => createClusterIdentity(random, clock.now(), validityMs),
+    restoreIdentity: (root, validityMs) =>
+      restoreClusterIdentity(root, random, clock.now(), validityMs),
     enroll,
-    endManager: () => stopLeftoverManager(context),
-    endTasks: (record) => endTasks(host, record),
-    startSide: (record, identity, mode) =>
-      startSide(
+    stopManager: () => stopLeftoverManager(context),
+    removeTasks: (record) => removeTasks(host, record),
+    startMember: (record, identity, mode) =>
+      startMember(
         {
           ...host,
           store,
@@ -132,7 +133,7 @@ function createMembership(context: DaemonContext): NodeMembership {
             protocol: TASKS_PROTOCOL,
             accept: (socket) => taskServer.accept(socket),
           },
-          dismissed: () => membership.dismissed(),
+          onRemoved: () => membership.onRemoved(),
         },
         record,
         identity,

@@ -83,7 +83,7 @@ export type FlagDefaults = Readonly<{
 const LEVELS = ['debug', 'info', 'warn', 'error'] as const;
 
 /**
- * Merges the command-line flags with those from the configuration file and validates them with `judgeFlags`. An error
+ * Merges the command-line flags with those from the configuration file and validates them with `validateFlags`. An error
  * in a flag from the file includes its line number.
  */
 export function agentFlags(
@@ -96,7 +96,7 @@ export function agentFlags(
   const isGiven = (name: string) => given[name] !== undefined;
   const used = Object.entries(ofFile).filter(([name]) => !isGiven(name));
   try {
-    return judgeFlags({ ...given, ...Object.fromEntries(used) }, defaults, config);
+    return validateFlags({ ...given, ...Object.fromEntries(used) }, defaults, config);
   } catch (error) {
     const [, name = ''] = /^--([a-z-]+)/.exec(messageOf(error)) ?? [];
     if (isGiven(name) || flagLines[name] === undefined) throw error;
@@ -109,14 +109,18 @@ export function agentFlags(
  * Validates the flags. Each flag replaces the matching key in daemon.json. Lists are not merged, so that the effective
  * value is visible in one place. Throws `invalid-argument` with the name of the flag.
  */
-function judgeFlags(raw: RawFlags, defaults: FlagDefaults, { settings }: HostConfig): AgentFlags {
+function validateFlags(
+  raw: RawFlags,
+  defaults: FlagDefaults,
+  { settings }: HostConfig,
+): AgentFlags {
   const text = (name: string, fallback: string) => {
     const value = raw[name];
     return typeof value === 'string' && value !== '' ? value : fallback;
   };
   const path = (name: string, fallback: string) => {
     const value = text(name, fallback);
-    if (value !== '' && !value.startsWith('/')) throw bad(name, value, 'an absolute path');
+    if (value !== '' && !value.startsWith('/')) throw invalidFlag(name, value, 'an absolute path');
     return value.length > 1 ? value.replace(/\/+$/, '') : value;
   };
   const list = (name: string, fallback: readonly string[] = []) => {
@@ -125,13 +129,14 @@ function judgeFlags(raw: RawFlags, defaults: FlagDefaults, { settings }: HostCon
   };
   const level = text('log-level', settings.logLevel ?? 'info');
   const logLevel = LEVELS.find((known) => known === level);
-  if (logLevel === undefined) throw bad('log-level', level, LEVELS.join(', '));
+  if (logLevel === undefined) throw invalidFlag('log-level', level, LEVELS.join(', '));
   const ipForward = text('ip-forward', String(settings.ipForward ?? true));
-  if (!['true', 'false'].includes(ipForward)) throw bad('ip-forward', ipForward, 'true or false');
+  if (!['true', 'false'].includes(ipForward))
+    throw invalidFlag('ip-forward', ipForward, 'true or false');
   const runDir = path('run-dir', settings.runDir ?? '/run/shoal');
   const cgroupParent = path('cgroup-parent', '');
   if (cgroupParent === '/')
-    throw bad('cgroup-parent', cgroupParent, 'a cgroup other than the root cgroup');
+    throw invalidFlag('cgroup-parent', cgroupParent, 'a cgroup other than the root cgroup');
   const hosts = list('host');
   const unixHost = onlySocket(hosts, path('socket', ''));
   const isTls = raw.tlsverify === true || settings.tlsVerify === true;
@@ -193,7 +198,7 @@ function judgeFlags(raw: RawFlags, defaults: FlagDefaults, { settings }: HostCon
     labels: Object.fromEntries(
       list('label', settings.labels).map((entry) => {
         const at = entry.indexOf('=');
-        if (at < 1) throw bad('label', entry, 'KEY=VALUE');
+        if (at < 1) throw invalidFlag('label', entry, 'KEY=VALUE');
         return [entry.slice(0, at), entry.slice(at + 1)];
       }),
     ),
@@ -205,7 +210,11 @@ function judgeFlags(raw: RawFlags, defaults: FlagDefaults, { settings }: HostCon
 function metricsAddress(value: string): TcpAddress | undefined {
   const address = value === '' ? undefined : parseTcpAddress(value);
   if (value !== '' && address === undefined) {
-    throw bad('metrics-addr', value, 'an IP address and a port, for example 127.0.0.1:9323');
+    throw invalidFlag(
+      'metrics-addr',
+      value,
+      'an IP address and a port, for example 127.0.0.1:9323',
+    );
   }
   return address;
 }
@@ -218,7 +227,11 @@ function dashboardOf(value: string, cert: string, key: string): DashboardAddress
   }
   const address = parseTcpAddress(value);
   if (address === undefined) {
-    throw bad('dashboard-addr', value, 'an IP address and a port, for example 0.0.0.0:2378');
+    throw invalidFlag(
+      'dashboard-addr',
+      value,
+      'an IP address and a port, for example 0.0.0.0:2378',
+    );
   }
   if (cert !== '' && key === '') throw withoutEffect('dashboard-cert', 'dashboard-key');
   if (key !== '' && cert === '') throw withoutEffect('dashboard-key', 'dashboard-cert');
@@ -232,7 +245,7 @@ const isTcp = (host: string) => !host.startsWith(UNIX);
 function onlySocket(hosts: readonly string[], socket: string): string | undefined {
   const paths = hosts.filter((host) => !isTcp(host)).map((host) => host.slice(UNIX.length));
   for (const path of paths)
-    if (!path.startsWith('/')) throw bad('host', UNIX + path, 'unix:///PATH');
+    if (!path.startsWith('/')) throw invalidFlag('host', UNIX + path, 'unix:///PATH');
   const [first, second] = new Set([...paths, ...(socket === '' ? [] : [socket])]);
   if (second === undefined) return first;
   throw new ShoalError(
@@ -244,7 +257,7 @@ function onlySocket(hosts: readonly string[], socket: string): string | undefine
 function portOf(name: string, value: string, lowest: 0 | 1): number {
   const port = Number(value);
   if (/^\d{1,5}$/.test(value) && port >= lowest && port < 65_536) return port;
-  throw bad(name, value, lowest === 0 ? 'a port, or 0' : 'a port');
+  throw invalidFlag(name, value, lowest === 0 ? 'a port, or 0' : 'a port');
 }
 
 function withoutEffect(name: string, needed: string): ShoalError {
@@ -260,6 +273,6 @@ function resources(entries: readonly string[]): GenericResource[] | undefined {
   }
 }
 
-function bad(name: string, value: string, expected: string): ShoalError {
+function invalidFlag(name: string, value: string, expected: string): ShoalError {
   return new ShoalError('invalid-argument', `--${name} is "${value}": expected ${expected}`);
 }

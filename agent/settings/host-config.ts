@@ -119,9 +119,9 @@ const COMMON: Readonly<Record<string, Reader>> = {
       }),
     },
   }),
-  init: (value) => ({ taskDefaults: { init: yesOrNo(value) } }),
+  init: (value) => ({ taskDefaults: { init: booleanValue(value) } }),
   'no-new-privileges': (value) => ({
-    taskDefaults: { noNewPrivileges: yesOrNo(value) },
+    taskDefaults: { noNewPrivileges: booleanValue(value) },
   }),
   'default-shm-size': (value) => ({ taskDefaults: { shmBytes: bytes(value) } }),
   'log-opts': (value, ignore) => {
@@ -142,20 +142,20 @@ const COMMON: Readonly<Record<string, Reader>> = {
   'fixed-cidr-v6': (value) => ({ networks: { bridgeSubnet6: subnet(value, 6) } }),
   'default-address-pools': (value) => ({ networks: { pools: list(value).map(poolRange) } }),
   mtu: (value) => bridgeOption('com.docker.network.driver.mtu', positive(value)),
-  icc: (value) => bridgeOption('com.docker.network.bridge.enable_icc', yesOrNo(value)),
+  icc: (value) => bridgeOption('com.docker.network.bridge.enable_icc', booleanValue(value)),
   'ip-masq': (value) =>
-    bridgeOption('com.docker.network.bridge.enable_ip_masquerade', yesOrNo(value)),
+    bridgeOption('com.docker.network.bridge.enable_ip_masquerade', booleanValue(value)),
   ip: (value) => bridgeOption('com.docker.network.bridge.host_binding_ipv4', address(text(value))),
-  'ip-forward': (value) => ({ ipForward: yesOrNo(value) }),
-  'ip-forward-no-drop': (value) => ({ ipForwardNoDrop: yesOrNo(value) }),
-  'allow-direct-routing': (value) => ({ networks: { allowDirectRouting: yesOrNo(value) } }),
+  'ip-forward': (value) => ({ ipForward: booleanValue(value) }),
+  'ip-forward-no-drop': (value) => ({ ipForwardNoDrop: booleanValue(value) }),
+  'allow-direct-routing': (value) => ({ networks: { allowDirectRouting: booleanValue(value) } }),
   'default-network-opts': (value, ignore) => {
     const { bridge = {}, ...others } = mapOf(value, (options) => mapOf(options, text));
     for (const driver of Object.keys(others)) ignore(driver);
     return { networks: { defaultOptions: bridge } };
   },
   debug: (value) => {
-    yesOrNo(value);
+    booleanValue(value);
     return undefined;
   },
   'log-level': (value) => ({ logLevel: logLevel(text(value)) }),
@@ -165,7 +165,7 @@ const COMMON: Readonly<Record<string, Reader>> = {
 /**
  * Keys that are read only from Shoal's own file. In Docker's file, they refer to Docker's state directory and sockets.
  */
-const OWN: Readonly<Record<string, Reader>> = {
+const SHOAL_ONLY: Readonly<Record<string, Reader>> = {
   'data-root': (value) => ({ stateDir: absolutePath(value) }),
   'exec-root': (value) => ({ runDir: absolutePath(value) }),
   hosts: (value, ignore) => {
@@ -178,18 +178,18 @@ const OWN: Readonly<Record<string, Reader>> = {
       ...(tcpHosts.length > 0 && { tcpHosts }),
     };
   },
-  tlsverify: (value) => ({ tlsVerify: yesOrNo(value) }),
+  tlsverify: (value) => ({ tlsVerify: booleanValue(value) }),
   tlscacert: (value) => ({ tlsFiles: { ca: absolutePath(value) } }),
   tlscert: (value) => ({ tlsFiles: { cert: absolutePath(value) } }),
   tlskey: (value) => ({ tlsFiles: { key: absolutePath(value) } }),
 };
 
 /** All daemon.json keys that Shoal's own files accept. */
-export const KNOWN_KEYS: readonly string[] = [COMMON, OWN].flatMap(Object.keys);
+export const KNOWN_KEYS: readonly string[] = [COMMON, SHOAL_ONLY].flatMap(Object.keys);
 
 const LOG_OPTIONS = ['max-size', 'max-file', 'compress'];
 /** Docker settings whose values match Shoal's fixed behavior, so they are not reported as ignored. */
-const SO_ANYWAY: Readonly<Record<string, unknown>> = {
+const FIXED_SETTINGS: Readonly<Record<string, unknown>> = {
   'live-restore': true,
   'storage-driver': 'overlay2',
   experimental: false,
@@ -229,9 +229,9 @@ export function hostConfig(
   let settings: Partial<HostSettings> = {};
   const ignored: string[] = [];
   for (const [key, value] of Object.entries(parsed)) {
-    const reader = COMMON[key] ?? (isOwn ? OWN[key] : undefined);
+    const reader = COMMON[key] ?? (isOwn ? SHOAL_ONLY[key] : undefined);
     if (reader === undefined) {
-      if (!Object.hasOwn(SO_ANYWAY, key) || SO_ANYWAY[key] !== value) ignored.push(key);
+      if (!Object.hasOwn(FIXED_SETTINGS, key) || FIXED_SETTINGS[key] !== value) ignored.push(key);
       continue;
     }
     try {
@@ -397,7 +397,7 @@ function texts(value: unknown): string[] {
   throw new Error('expected a list of strings: ["...", "..."]');
 }
 
-function yesOrNo(value: unknown): boolean {
+function booleanValue(value: unknown): boolean {
   if (typeof value === 'boolean') return value;
   throw new Error('expected true or false');
 }

@@ -6,9 +6,9 @@ import { execFile } from 'node:child_process';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { BuildkitDoor } from '../../agent/api/buildkit/io/door.ts';
-import { KeptFolders } from '../../agent/api/buildkit/io/kept-folders.ts';
+import { ContextCache } from '../../agent/api/buildkit/io/context-cache.ts';
 import { openSessionInputs } from '../../agent/api/buildkit/io/open-session-inputs.ts';
+import { BuildkitServer } from '../../agent/api/buildkit/io/server.ts';
 import { Sessions } from '../../agent/api/buildkit/sessions.ts';
 import type { HostCheck } from '../../agent/api/doctor/types.ts';
 import { ControlAccess } from '../../agent/api/engine/control-access.ts';
@@ -17,13 +17,13 @@ import { type Dispatch, engineDispatch } from '../../agent/api/engine/dispatch.t
 import { watchRequest } from '../../agent/api/engine/io/control-client.ts';
 import { processTable } from '../../agent/api/engine/io/process-table.ts';
 import { EngineServer } from '../../agent/api/engine/io/server.ts';
-import { headOf, openChunk } from '../../agent/api/engine/list-chunk.ts';
+import { headOf, splitChunk } from '../../agent/api/engine/list-chunk.ts';
 import { engineRoutes } from '../../agent/api/engine/routes/all.ts';
 import type {
   ControlClient,
   HostFacts,
+  LocalNodeStatus,
   Membership,
-  NodeStanding,
   ObjectKind,
   ObjectOf,
 } from '../../agent/api/engine/types.ts';
@@ -182,7 +182,7 @@ export class EngineHost {
   diskUsage: DiskUsage = HEALTHY_DISK;
   readonly self: Node;
   /** The host's cluster status. Tests replace it to simulate a worker or a host outside a cluster. */
-  standing: NodeStanding;
+  localStatus: LocalNodeStatus;
   readonly membershipCalls: unknown[] = [];
   /** Error that is thrown after the last line of a service's log. */
   logsEnd: Error | undefined;
@@ -223,7 +223,7 @@ export class EngineHost {
       roots: localRoots,
     });
     this.self = namedNode('h1', NodeRole.MANAGER);
-    this.standing = {
+    this.localStatus = {
       localState: 'active',
       nodeId: this.self.id,
       nodeAddress: '10.0.0.1',
@@ -231,7 +231,7 @@ export class EngineHost {
       warnings: [],
       remoteManagers: [{ nodeId: this.self.id, address: '10.0.0.1:2377' }],
       clusterId: 'c',
-      description: this.self.description as NodeStanding['description'],
+      description: this.self.description as LocalNodeStatus['description'],
     };
     const membership = this.#membership();
     const volumesIn = (name: string) =>
@@ -324,7 +324,7 @@ export class EngineHost {
       examine: async () => this.check,
       sessionInputs: openSessionInputs({
         contexts,
-        folders: new KeptFolders(join(folder, 'kept-contexts'), systemClock),
+        folders: new ContextCache(join(folder, 'kept-contexts'), systemClock),
         runDir: join(folder, 'build'),
         clock: systemClock,
         log: silentLog,
@@ -361,7 +361,7 @@ export class EngineHost {
     this.#server = new EngineServer(this.dispatch, {
       socketPath: this.socketPath,
       tcpHosts,
-      http2: new BuildkitDoor({
+      http2: new BuildkitServer({
         deps,
         tool,
         hostGateway: '',
@@ -439,16 +439,16 @@ export class EngineHost {
   #membership(): Membership {
     const refuse = (kind: string, request: unknown) => {
       this.membershipCalls.push([kind, request]);
-      if (this.standing.localState !== 'inactive') {
+      if (this.localStatus.localState !== 'inactive') {
         throw new ShoalError(
           'unavailable',
           'This node is already part of a swarm. Use "docker swarm leave" to leave this swarm and join another one.',
         );
       }
-      this.standing = { ...this.standing, localState: 'active', isManager: true };
+      this.localStatus = { ...this.localStatus, localState: 'active', isManager: true };
     };
     return {
-      standing: () => this.standing,
+      localStatus: () => this.localStatus,
       init: async (request) => {
         refuse('init', request);
         return this.self.id;
@@ -461,7 +461,7 @@ export class EngineHost {
             'You are attempting to leave the swarm on a node that is participating as a manager. Use `--force` to suppress this message.',
           );
         }
-        this.standing = { ...this.standing, localState: 'inactive', isManager: false };
+        this.localStatus = { ...this.localStatus, localState: 'inactive', isManager: false };
       },
       unlock: async (key) => {
         if (key !== this.unlockedBy) {
@@ -470,7 +470,7 @@ export class EngineHost {
             'swarm could not be unlocked: invalid key provided',
           );
         }
-        this.standing = { ...this.standing, localState: 'active' };
+        this.localStatus = { ...this.localStatus, localState: 'active' };
       },
       clusterInfo: () => this.control.getCluster(),
       networks: () => this.joinedNetworks,
@@ -518,7 +518,7 @@ export class EngineHost {
       listHeads: async (kind, request, each, _signal, reads) => {
         const stale = reads?.stale ?? false;
         const message = ListRequest.fromPartial({ ...request, kind, stale });
-        const chunks = [...(await control.listChunks(message))].map(openChunk);
+        const chunks = [...(await control.listChunks(message))].map(splitChunk);
         for (const { index } of chunks) reads?.note(index);
         return {
           items: chunks.flatMap(({ entries }) =>

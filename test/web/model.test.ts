@@ -2,7 +2,7 @@ import test from 'ava';
 import type { NodeJson, ServiceJson, TaskJson } from '../../shared/docker/api/swarm.ts';
 import { restarted, scaledTo } from '../../web/actions.ts';
 import { eventRow } from '../../web/events.ts';
-import { clusterOf, inOrder, taskOf } from '../../web/model.ts';
+import { clusterOf, sortedTasks, taskOf } from '../../web/model.ts';
 import { withSamples } from '../../web/scaling.ts';
 
 const service = (name: string, running: number, wanted: number, more = {}): ServiceJson => ({
@@ -82,7 +82,7 @@ test('clusterOf() counts what the living tasks of a node reserve', (t) => {
   ]);
 });
 
-test('inOrder() puts tasks that ended last, the latest of them first', (t) => {
+test('sortedTasks() puts tasks that ended last, the latest of them first', (t) => {
   const tasks = [
     task('a', 'failed', { Timestamp: '1' }),
     task('a', 'failed', { Timestamp: '2' }),
@@ -94,7 +94,7 @@ test('inOrder() puts tasks that ended last, the latest of them first', (t) => {
     ['b', 'api'],
   ]);
   t.deepEqual(
-    inOrder(tasks, names).map(({ at }) => at),
+    sortedTasks(tasks, names).map(({ at }) => at),
     ['3', '0', '2', '1'],
   );
 });

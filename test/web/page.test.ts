@@ -265,11 +265,11 @@ test.serial('a node is drained and activated', async (t) => {
 
 test.serial('a manager that is gone is reported, and found again', async (t) => {
   const { host, page, complaints } = t.context;
-  const { standing } = host;
-  host.standing = { ...standing, isManager: false };
+  const { localStatus } = host;
+  host.localStatus = { ...localStatus, isManager: false };
   await page.getByRole('alert').getByText('Data may be outdated').waitFor();
   t.true(await row(page, 'services', 'web').isVisible());
-  host.standing = standing;
+  host.localStatus = localStatus;
   await page.getByRole('alert').waitFor({ state: 'detached' });
   complaints.length = 0; // The browser logs every failed response.
 });

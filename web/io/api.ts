@@ -3,17 +3,17 @@ import { exactInteger, parseExactJson } from '../../shared/json-integers.ts';
 
 /** The API path, relative to the page. */
 const API = 'api/';
-const LONGEST_WAIT_MS = 30_000;
+const REQUEST_TIMEOUT_MS = 30_000;
 /**
  * Time to wait for a response to start. A host that loses power does not close its connections, so only a timeout
  * detects it.
  */
-const LONGEST_SILENCE_MS = 10_000;
+const RESPONSE_HEADER_TIMEOUT_MS = 10_000;
 
-export type Answer<T> = Readonly<{ value: T; index: string | null }>;
+export type ApiResponse<T> = Readonly<{ value: T; index: string | null }>;
 
 /** A failed request. `status` is 0 if there was no response. */
-export class CallError extends Error {
+export class ApiError extends Error {
   readonly status: number;
 
   constructor(message: string, status = 0) {
@@ -22,7 +22,7 @@ export class CallError extends Error {
   }
 }
 
-export async function get<T>(path: string, signal?: AbortSignal): Promise<Answer<T>> {
+export async function get<T>(path: string, signal?: AbortSignal): Promise<ApiResponse<T>> {
   const response = await read(API + path, signal);
   return { value: (await response.json()) as T, index: response.headers.get('shoal-index') };
 }
@@ -42,16 +42,16 @@ export async function post<T>(path: string, body: unknown): Promise<T> {
 }
 
 export async function remove(path: string): Promise<void> {
-  await call(API + path, { method: 'DELETE', signal: within() });
+  await call(API + path, { method: 'DELETE', signal: withTimeout() });
 }
 
-/** Sends a GET request. The response must start within `LONGEST_SILENCE_MS` and finish within `LONGEST_WAIT_MS`. */
+/** Sends a GET request. The response must start within `RESPONSE_HEADER_TIMEOUT_MS` and finish within `REQUEST_TIMEOUT_MS`. */
 async function read(path: string, signal?: AbortSignal): Promise<Response> {
   const silence = new AbortController();
   const late = () => silence.abort(new DOMException('no response', 'TimeoutError'));
-  const timer = setTimeout(late, LONGEST_SILENCE_MS);
+  const timer = setTimeout(late, RESPONSE_HEADER_TIMEOUT_MS);
   try {
-    return await call(path, { signal: AbortSignal.any([within(signal), silence.signal]) });
+    return await call(path, { signal: AbortSignal.any([withTimeout(signal), silence.signal]) });
   } finally {
     clearTimeout(timer);
   }
@@ -62,12 +62,12 @@ function send(path: string, body: unknown): Promise<Response> {
     method: 'POST',
     headers: { 'content-type': 'application/json' },
     body: JSON.stringify(body),
-    signal: within(),
+    signal: withTimeout(),
   });
 }
 
-function within(signal?: AbortSignal): AbortSignal {
-  const late = AbortSignal.timeout(LONGEST_WAIT_MS);
+function withTimeout(signal?: AbortSignal): AbortSignal {
+  const late = AbortSignal.timeout(REQUEST_TIMEOUT_MS);
   return signal ? AbortSignal.any([signal, late]) : late;
 }
 
@@ -96,7 +96,7 @@ export async function stream(
 ): Promise<Readonly<{ type: string; chunks: AsyncIterable<Uint8Array> }>> {
   const response = await call(API + path, { signal });
   const type = response.headers.get('content-type') ?? '';
-  if (response.body === null) throw new CallError('The server returned an empty response');
+  if (response.body === null) throw new ApiError('The server returned an empty response');
   return { type, chunks: chunksOf(response.body) };
 }
 
@@ -126,13 +126,13 @@ async function call(path: string, options: RequestInit): Promise<Response> {
     const isEnded = error instanceof DOMException && error.name === 'AbortError';
     if (isEnded) throw error;
     const isLate = error instanceof DOMException && error.name === 'TimeoutError';
-    throw new CallError(isLate ? 'The request timed out' : 'Cannot connect to the server');
+    throw new ApiError(isLate ? 'The request timed out' : 'Cannot connect to the server');
   });
   if (response.ok) return response;
   // The session has expired. On reload, the server shows the sign-in page.
   if (response.status === SIGNED_OUT) location.reload();
   const text = await response.text();
-  throw new CallError(
+  throw new ApiError(
     messageIn(text) || `The server returned status ${response.status}`,
     response.status,
   );

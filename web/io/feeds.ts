@@ -6,8 +6,8 @@ import { type EventRow, eventRow } from '../events.ts';
 import { type LogLine, LogReader } from '../log-frames.ts';
 import { type Cluster, clusterOf, type Task, taskOf } from '../model.ts';
 import { containerRows, fileRows, networkRows, type ObjectRow, volumeRows } from '../objects.ts';
-import { CallError, get, stream } from './api.ts';
-import { pause, repeat, seen } from './repeat.ts';
+import { ApiError, get, stream } from './api.ts';
+import { pause, poll, untilVisible } from './poll.ts';
 
 export type Overview = Readonly<{
   /** The most recently fetched state, or undefined before the first fetch. */
@@ -18,9 +18,9 @@ export type Overview = Readonly<{
 }>;
 
 const RETRY_MS = 2_000;
-const KEPT_EVENTS = 500;
+const MAX_EVENTS = 500;
 const PAST_EVENTS_S = 3_600;
-const KEPT_LINES = 1_000;
+const MAX_LOG_LINES = 1_000;
 
 /** Wakes the polling loops, so that a change made in the dashboard shows immediately. */
 const changes = new EventTarget();
@@ -28,7 +28,7 @@ export function refresh(): void {
   changes.dispatchEvent(new Event('wake'));
 }
 
-export function watchCluster(tell: (overview: Overview) => void, signal: AbortSignal): void {
+export function watchCluster(onUpdate: (overview: Overview) => void, signal: AbortSignal): void {
   let now: Overview = { cluster: undefined, scaled: [], problem: '' };
   let tasks: readonly Task[] = [];
   let tasksIndex: string | null = null;
@@ -55,20 +55,20 @@ export function watchCluster(tell: (overview: Overview) => void, signal: AbortSi
       tasksIndex = null; // Another manager may report a different index.
       now = { ...now, problem: messageOf(error) };
     }
-    if (!signal.aborted) tell(now);
+    if (!signal.aborted) onUpdate(now);
   };
-  repeat(round, signal, changes);
+  poll(round, signal, changes);
 }
 
 /** Treats a 404 as no load data, because `shoal dashboard` may be connected to an older daemon. */
 function withoutLoads(error: unknown): Readonly<{ value: readonly NodeLoadJson[] }> {
-  if (error instanceof CallError && error.status === 404) return { value: [] };
+  if (error instanceof ApiError && error.status === 404) return { value: [] };
   throw error;
 }
 
 export function watchScaling(
   id: string,
-  tell: (shown: AutoscalingJson) => void,
+  onUpdate: (shown: AutoscalingJson) => void,
   signal: AbortSignal,
 ): void {
   const round = async () => {
@@ -76,9 +76,9 @@ export function watchScaling(
     const answer = await get<AutoscalingJson>(`services/${id}/autoscale`, signal).catch(
       () => undefined,
     );
-    if (answer !== undefined && !signal.aborted) tell(answer.value);
+    if (answer !== undefined && !signal.aborted) onUpdate(answer.value);
   };
-  repeat(round, signal, changes);
+  poll(round, signal, changes);
 }
 
 const READERS: Readonly<
@@ -105,7 +105,7 @@ const READERS: Readonly<
 
 export function watchObjects(
   page: keyof typeof READERS,
-  tell: (rows: readonly ObjectRow[] | undefined, problem: string) => void,
+  onUpdate: (rows: readonly ObjectRow[] | undefined, problem: string) => void,
   signal: AbortSignal,
 ): void {
   let rows: readonly ObjectRow[] | undefined;
@@ -116,14 +116,14 @@ export function watchObjects(
     } catch (error) {
       problem = messageOf(error);
     }
-    if (!signal.aborted) tell(rows, problem);
+    if (!signal.aborted) onUpdate(rows, problem);
   };
-  repeat(round, signal, changes);
+  poll(round, signal, changes);
 }
 
 /** Follows the cluster's events, starting with those of the last hour. `tell` receives them newest first. */
 export function watchEvents(
-  tell: (events: readonly EventRow[]) => void,
+  onUpdate: (events: readonly EventRow[]) => void,
   signal: AbortSignal,
 ): void {
   let rows: readonly EventRow[] = [];
@@ -131,8 +131,8 @@ export function watchEvents(
     const known = new Set(rows.map(({ key }) => key));
     const fresh = events.map(eventRow).filter(({ key }) => !known.has(key));
     if (fresh.length === 0) return;
-    rows = [...fresh.toReversed(), ...rows].slice(0, KEPT_EVENTS);
-    tell(rows);
+    rows = [...fresh.toReversed(), ...rows].slice(0, MAX_EVENTS);
+    onUpdate(rows);
   };
   const read = async (ended: AbortSignal) => {
     const since = Math.floor((rows[0]?.atMs ?? Date.now() - PAST_EVENTS_S * 1000) / 1000);
@@ -155,7 +155,7 @@ export type ShownLine = LogLine & Readonly<{ key: number }>;
 /** Follows the logs of a service, task or container, starting with the most recent lines. */
 export function watchLogs(
   path: string,
-  tell: (lines: readonly ShownLine[], problem: string) => void,
+  onUpdate: (lines: readonly ShownLine[], problem: string) => void,
   signal: AbortSignal,
 ): void {
   let lines: readonly ShownLine[] = [];
@@ -167,7 +167,7 @@ export function watchLogs(
     isDue = true;
     requestAnimationFrame(() => {
       isDue = false;
-      if (!signal.aborted) tell(lines, problem);
+      if (!signal.aborted) onUpdate(lines, problem);
     });
   };
   const read = async (ended: AbortSignal) => {
@@ -178,7 +178,7 @@ export function watchLogs(
     draw();
     for await (const chunk of chunks) {
       const fresh = reader.push(chunk).map((line) => ({ ...line, key: count++ }));
-      lines = [...lines, ...fresh].slice(-KEPT_LINES);
+      lines = [...lines, ...fresh].slice(-MAX_LOG_LINES);
       draw();
     }
   };
@@ -195,7 +195,7 @@ async function follow(
   fail: (problem: string) => void = () => undefined,
 ): Promise<void> {
   while (!signal.aborted) {
-    await seen(signal);
+    await untilVisible(signal);
     const hidden = new AbortController();
     const onChange = () => document.hidden && hidden.abort();
     document.addEventListener('visibilitychange', onChange);

@@ -1,26 +1,26 @@
-import type { OtherManager } from '../rights.ts';
-import { pause } from './repeat.ts';
+import type { OtherManager } from '../permissions.ts';
+import { pause } from './poll.ts';
 
 /** Time to wait before failing over. A manager that is only restarting is back within this time. */
-const PATIENCE_MS = 8_000;
-const BETWEEN_MS = 4_000;
-const ANSWER_WITHIN_MS = 3_000;
+const FAILOVER_DELAY_MS = 8_000;
+const PROBE_INTERVAL_MS = 4_000;
+const PROBE_TIMEOUT_MS = 3_000;
 
 const none = new EventTarget();
 
 /**
- * Waits for `PATIENCE_MS`, then returns the first other manager that serves the dashboard. Returns undefined if the
+ * Waits for `FAILOVER_DELAY_MS`, then returns the first other manager that serves the dashboard. Returns undefined if the
  * signal aborts. A manager whose certificate the browser does not trust counts as unreachable, so the page also shows
  * links to the managers.
  */
-export async function findOther(
+export async function findReachableManager(
   others: readonly OtherManager[],
   signal: AbortSignal,
 ): Promise<OtherManager | undefined> {
-  await pause(PATIENCE_MS, none, signal);
+  await pause(FAILOVER_DELAY_MS, none, signal);
   while (!signal.aborted) {
     for (const other of others) {
-      const within = AbortSignal.any([signal, AbortSignal.timeout(ANSWER_WITHIN_MS)]);
+      const within = AbortSignal.any([signal, AbortSignal.timeout(PROBE_TIMEOUT_MS)]);
       const isThere = await fetch(`${other.url}/ready`, {
         mode: 'no-cors',
         cache: 'no-store',
@@ -32,7 +32,7 @@ export async function findOther(
       );
       if (isThere && !signal.aborted) return other;
     }
-    await pause(BETWEEN_MS, none, signal);
+    await pause(PROBE_INTERVAL_MS, none, signal);
   }
   return undefined;
 }

@@ -1,8 +1,8 @@
-import type { Visit } from '../rights.ts';
+import type { SessionInfo } from '../permissions.ts';
 import { getPage, postPage } from './api.ts';
 
-export function visit(signal?: AbortSignal): Promise<Visit> {
-  return getPage<Visit>('session', signal);
+export function fetchSession(signal?: AbortSignal): Promise<SessionInfo> {
+  return getPage<SessionInfo>('session', signal);
 }
 
 export function changePassword(current: string, wanted: string): Promise<void> {

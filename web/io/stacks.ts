@@ -141,10 +141,10 @@ function fileStep(
 }
 
 /** Applies the steps in order, and calls `tell` before each one. */
-export async function apply(steps: readonly Step[], tell: (step: Step) => void): Promise<void> {
+export async function apply(steps: readonly Step[], onUpdate: (step: Step) => void): Promise<void> {
   try {
     for (const step of steps) {
-      tell(step);
+      onUpdate(step);
       await applyStep(cluster, step, true);
     }
   } finally {

@@ -3,27 +3,27 @@ import { useCallback, useEffect, useMemo, useRef, useState } from 'preact/hooks'
 import type { Action } from '../actions.ts';
 import type { EventRow } from '../events.ts';
 import { type Overview as Seen, watchCluster, watchEvents } from '../io/feeds.ts';
-import { visit as askVisit } from '../io/session.ts';
-import { hashOf, type Place, placeOf } from '../place.ts';
-import { type Visit, whyNotChange } from '../rights.ts';
+import { fetchSession as loadSession } from '../io/session.ts';
+import { changeDeniedReason, type SessionInfo } from '../permissions.ts';
+import { hashOf, parseRoute, type Route } from '../route.ts';
 import { stacksOf } from '../stacks.ts';
 import { Container } from './container.ts';
 import { Confirm } from './dialog.ts';
 import { Icon } from './icons.ts';
-import { later } from './later.ts';
+import { lazy } from './lazy.ts';
 import { LostManager } from './lost-manager.ts';
 import { Navigation, TITLES } from './navigation.ts';
 import { Node } from './node.ts';
 import { Objects } from './objects.ts';
 import { Overview } from './overview.ts';
-import { ActionButton, type Shared } from './parts.ts';
+import { ActionButton, type ViewContext } from './parts.ts';
 import { Service } from './service.ts';
 import { Stack } from './stack.ts';
 import { Events, Nodes, Services, Stacks, TaskTable } from './tables.ts';
 import { TaskView } from './task.ts';
 
-const Editor = later(async () => (await import('./editor.ts')).Editor);
-const NewService = later(async () => (await import('./new-service.ts')).NewService);
+const Editor = lazy(async () => (await import('./editor.ts')).Editor);
+const NewService = lazy(async () => (await import('./new-service.ts')).NewService);
 
 export function App() {
   const [{ cluster, scaled, problem }, setSeen] = useState<Seen>({
@@ -32,10 +32,10 @@ export function App() {
     problem: '',
   });
   const [events, setEvents] = useState<readonly EventRow[]>([]);
-  const [visit, setVisit] = useState<Visit>();
+  const [session, setSession] = useState<SessionInfo>();
   const [search, setSearch] = useState('');
   const [action, setAction] = useState<Action>();
-  const [place, go] = usePlace();
+  const [route, navigate] = useRoute();
   const searchBox = useSearchKey();
   useEffect(() => {
     const stop = new AbortController();
@@ -45,30 +45,30 @@ export function App() {
   }, []);
   // Fetch the session again after an outage, because the server may have restarted.
   useEffect(() => {
-    if (problem === '') askVisit().then(setVisit, () => undefined);
+    if (problem === '') loadSession().then(setSession, () => undefined);
   }, [problem === '']);
   const scaledIds = useMemo(() => new Set(scaled.map(({ ServiceID }) => ServiceID)), [scaled]);
-  const shared: Shared | undefined = cluster &&
-    visit && {
+  const shared: ViewContext | undefined = cluster &&
+    session && {
       cluster,
-      visit,
+      session,
       scaledIds,
-      go,
-      ask: setAction,
-      word: search.trim().toLowerCase(),
+      navigate,
+      confirm: setAction,
+      query: search.trim().toLowerCase(),
     };
-  const troubled = cluster?.services.filter(({ level }) => level === 'bad').length ?? 0;
+  const failing = cluster?.services.filter(({ level }) => level === 'bad').length ?? 0;
   return h(
     'div',
     { class: problem === '' ? 'app' : 'app old' },
-    h(Navigation, { page: place.page, troubled, visit }),
+    h(Navigation, { page: route.page, failing, session }),
     h(
       'div',
       { class: 'content' },
       h(
         'header',
         { class: 'top' },
-        h('h1', null, TITLES[place.page]),
+        h('h1', null, TITLES[route.page]),
         h(
           'label',
           { class: 'search' },
@@ -77,53 +77,53 @@ export function App() {
             ref: searchBox,
             type: 'search',
             placeholder: 'Search  /',
-            'aria-label': `Search ${TITLES[place.page].toLowerCase()}`,
+            'aria-label': `Search ${TITLES[route.page].toLowerCase()}`,
             value: search,
             onInput: (event: Event) => setSearch((event.currentTarget as HTMLInputElement).value),
           }),
         ),
-        shared && h(Creators, { shared }),
+        shared && h(CreateButtons, { shared }),
       ),
-      h(LostManager, { problem, others: visit?.others ?? [], hasShown: cluster !== undefined }),
+      h(LostManager, { problem, others: session?.others ?? [], hasShown: cluster !== undefined }),
       h(
         'main',
         { 'aria-busy': shared === undefined && problem === '' },
-        shared && h(Page, { place, shared, scaled, events }),
+        shared && h(Page, { route, shared, scaled, events }),
       ),
     ),
-    shared && h(Opened, { place, shared }),
+    shared && h(OpenDialog, { route, shared }),
     action && h(Confirm, { key: action.title, action, close: () => setAction(undefined) }),
   );
 }
 
-function Creators({ shared }: Readonly<{ shared: Shared }>) {
-  const { visit, go } = shared;
+function CreateButtons({ shared }: Readonly<{ shared: ViewContext }>) {
+  const { session, navigate } = shared;
   // If the user has a scope, check the permission with a service name inside that scope.
-  const [limit] = visit.caller.scope;
+  const [limit] = session.caller.scope;
   const name = limit?.prefixes[0] ?? '';
-  const refusal = whyNotChange(visit.caller, 'service', { name });
+  const deniedReason = changeDeniedReason(session.caller, 'service', { name });
   return h(
     'div',
     { class: 'creators' },
     h(ActionButton, {
       label: 'New service',
-      refusal,
-      onClick: () => go({ kind: 'new-service', id: 'new' }),
+      deniedReason,
+      onClick: () => navigate({ kind: 'new-service', id: 'new' }),
     }),
     h(ActionButton, {
       label: 'Deploy a stack',
-      refusal,
+      deniedReason,
       isMain: true,
-      onClick: () => go({ kind: 'new-stack', id: 'new' }),
+      onClick: () => navigate({ kind: 'new-stack', id: 'new' }),
     }),
   );
 }
 
-type PageProps = Readonly<{ place: Place; shared: Shared; events: readonly EventRow[] }> &
+type PageProps = Readonly<{ route: Route; shared: ViewContext; events: readonly EventRow[] }> &
   Pick<Seen, 'scaled'>;
 
-function Page({ place, shared, scaled, events }: PageProps) {
-  const { page } = place;
+function Page({ route, shared, scaled, events }: PageProps) {
+  const { page } = route;
   switch (page) {
     case 'overview':
       return h(Overview, { shared, scaled, events });
@@ -143,11 +143,11 @@ function Page({ place, shared, scaled, events }: PageProps) {
 }
 
 /** Renders the dialog for the open object, or nothing if the object no longer exists. */
-function Opened({ place, shared }: Readonly<{ place: Place; shared: Shared }>) {
-  const { cluster, go } = shared;
-  const { kind, id, tab } = place;
-  const close = useCallback(() => go({ kind: '', id: '', tab: '' }), [go]);
-  const show = (next: string) => go({ tab: next });
+function OpenDialog({ route, shared }: Readonly<{ route: Route; shared: ViewContext }>) {
+  const { cluster, navigate } = shared;
+  const { kind, id, tab } = route;
+  const close = useCallback(() => navigate({ kind: '', id: '', tab: '' }), [navigate]);
+  const show = (next: string) => navigate({ tab: next });
   const key = `${kind}-${id}`;
   switch (kind) {
     case 'service': {
@@ -183,17 +183,17 @@ function Opened({ place, shared }: Readonly<{ place: Place; shared: Shared }>) {
   }
 }
 
-function usePlace(): [Place, (place: Partial<Place>) => void] {
-  const [place, setPlace] = useState(() => placeOf(location.hash));
+function useRoute(): [Route, (route: Partial<Route>) => void] {
+  const [route, setRoute] = useState(() => parseRoute(location.hash));
   useEffect(() => {
-    const onChange = () => setPlace(placeOf(location.hash));
+    const onChange = () => setRoute(parseRoute(location.hash));
     addEventListener('hashchange', onChange);
     return () => removeEventListener('hashchange', onChange);
   }, []);
-  const go = useCallback((next: Partial<Place>) => {
-    location.hash = hashOf({ ...placeOf(location.hash), ...next });
+  const navigate = useCallback((next: Partial<Route>) => {
+    location.hash = hashOf({ ...parseRoute(location.hash), ...next });
   }, []);
-  return [place, go];
+  return [route, navigate];
 }
 
 /** Makes the `/` key focus the search box. */

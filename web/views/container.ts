@@ -1,12 +1,12 @@
 import { h } from 'preact';
 import { Details } from './details.ts';
 import { Logs } from './logs.ts';
-import type { Shared } from './parts.ts';
+import type { ViewContext } from './parts.ts';
 import { Terminal } from './terminal.ts';
 
 type Props = Readonly<{
   id: string;
-  shared: Shared;
+  shared: ViewContext;
   tab: string;
   show: (tab: string) => void;
   close: () => void;
@@ -14,7 +14,7 @@ type Props = Readonly<{
 
 /** The detail view of a standalone container on the host that serves the page. */
 export function Container({ id, shared, tab, show, close }: Props) {
-  const { host } = shared.visit;
+  const { host } = shared.session;
   return h(Details, {
     kind: 'Container',
     name: id.slice(0, 12),

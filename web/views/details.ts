@@ -2,7 +2,7 @@ import { type ComponentChildren, h } from 'preact';
 import type { Level } from '../model.ts';
 import { Dialog } from './dialog.ts';
 import { Icon } from './icons.ts';
-import { Mark } from './parts.ts';
+import { StatusDot } from './parts.ts';
 
 type Tab = Readonly<{ name: string; label: string; draw: () => ComponentChildren }>;
 
@@ -32,7 +32,7 @@ export function Details(props: Props) {
       'header',
       null,
       h('small', null, kind),
-      h('h2', null, h(Mark, { level }), name),
+      h('h2', null, h(StatusDot, { level }), name),
       h('p', { class: 'quiet' }, facts.filter((fact) => fact !== '').join(' · ')),
       h(
         'button',

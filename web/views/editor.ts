@@ -26,7 +26,7 @@ const EXAMPLE = `services:
 `;
 
 /** Debounce delay between the last keystroke and parsing the file. */
-const PAUSE_MS = 250;
+const DEBOUNCE_MS = 250;
 
 /** A Compose file editor with a preview of the changes. Nothing is applied until the user submits the form. */
 export function Editor({ stack, service, taken, close }: Props) {
@@ -45,16 +45,16 @@ export function Editor({ stack, service, taken, close }: Props) {
       (error: unknown) => setProblem(messageOf(error)),
     );
   }, []);
-  const calm = useCalm(text);
-  const nameProblem = isNew ? whyNotName(name, taken) : '';
+  const debounced = useDebounced(text);
+  const nameProblem = isNew ? stackNameError(name, taken) : '';
   const { plan, fault } = useMemo(
-    () => judge({ stack: name || 'stack', service }, original, calm),
-    [original, calm, name],
+    () => tryPlan({ stack: name || 'stack', service }, original, debounced),
+    [original, debounced, name],
   );
   const canApply =
     nameProblem === '' &&
     fault === '' &&
-    calm === text &&
+    debounced === text &&
     plan !== undefined &&
     plan.steps.length > 0;
   const submit = async (event: Event) => {
@@ -136,16 +136,16 @@ export function Editor({ stack, service, taken, close }: Props) {
   );
 }
 
-function useCalm(text: string): string {
-  const [calm, setCalm] = useState(text);
+function useDebounced(text: string): string {
+  const [debounced, setDebounced] = useState(text);
   useEffect(() => {
-    const timer = setTimeout(() => setCalm(text), PAUSE_MS);
+    const timer = setTimeout(() => setDebounced(text), DEBOUNCE_MS);
     return () => clearTimeout(timer);
   }, [text]);
-  return calm;
+  return debounced;
 }
 
-function whyNotName(name: string, taken: ReadonlySet<string>): string {
+function stackNameError(name: string, taken: ReadonlySet<string>): string {
   if (name === '') return 'Enter a stack name.';
   if (!/^[a-zA-Z0-9][a-zA-Z0-9_-]*$/.test(name)) {
     return 'A stack name can only contain letters, digits, “-” and “_”.';
@@ -153,7 +153,7 @@ function whyNotName(name: string, taken: ReadonlySet<string>): string {
   return taken.has(name) ? `A stack named ${name} already exists. Edit that stack instead.` : '';
 }
 
-function judge(
+function tryPlan(
   subject: Readonly<{ stack: string; service: string }>,
   original: Original | undefined,
   text: string,

@@ -13,7 +13,7 @@ type ListProps<T> = Readonly<{
 }>;
 
 /** Number of extra rows rendered above and below the viewport. */
-const SPARE_ROWS = 5;
+const OVERSCAN_ROWS = 5;
 
 /**
  * A virtualized list that renders only the visible rows. The arrow keys, Page Up, Page Down, Home and End move the
@@ -32,8 +32,8 @@ export function List<T>({ label, items, rowHeight, keyOf, draw, open, empty }: L
     return () => observer.disconnect();
   }, []);
   const at = items.findIndex((item) => keyOf(item) === chosen);
-  const first = Math.max(0, Math.floor(top / rowHeight) - SPARE_ROWS);
-  const last = Math.min(items.length, Math.ceil((top + height) / rowHeight) + SPARE_ROWS);
+  const first = Math.max(0, Math.floor(top / rowHeight) - OVERSCAN_ROWS);
+  const last = Math.min(items.length, Math.ceil((top + height) / rowHeight) + OVERSCAN_ROWS);
   // After the list shrinks, the stored scroll position can be past its end.
   useEffect(() => {
     if (box.current && first >= items.length) setTop(box.current.scrollTop);

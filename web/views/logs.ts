@@ -14,7 +14,7 @@ export function Logs({
   labelOf,
 }: Readonly<{ path: string; labelOf?: (taskId: string) => string }>) {
   const [{ lines, problem }, setLog] = useState<Log>({ lines: [], problem: '' });
-  const [word, setWord] = useState('');
+  const [query, setQuery] = useState('');
   const [isFollowing, setFollowing] = useState(true);
   const box = useRef<HTMLDivElement>(null);
   useEffect(() => {
@@ -25,12 +25,12 @@ export function Logs({
   // Keep scrolling to the end, unless the user has scrolled up.
   useEffect(() => {
     if (box.current && isFollowing) box.current.scrollTop = box.current.scrollHeight;
-  }, [lines, isFollowing, word]);
+  }, [lines, isFollowing, query]);
   const onScroll = (event: Event) => {
     const { scrollHeight, scrollTop, clientHeight } = event.currentTarget as HTMLElement;
     setFollowing(scrollHeight - scrollTop - clientHeight < 30);
   };
-  const wanted = word.toLowerCase();
+  const wanted = query.toLowerCase();
   const shown =
     wanted === '' ? lines : lines.filter(({ text }) => text.toLowerCase().includes(wanted));
   return h(
@@ -43,8 +43,8 @@ export function Logs({
         type: 'search',
         placeholder: 'Filter logs…',
         'aria-label': 'Filter logs',
-        value: word,
-        onInput: (event: Event) => setWord((event.currentTarget as HTMLInputElement).value),
+        value: query,
+        onInput: (event: Event) => setQuery((event.currentTarget as HTMLInputElement).value),
       }),
       h(
         'button',
@@ -65,7 +65,7 @@ export function Logs({
       },
       shown.length === 0 &&
         problem === '' &&
-        h('p', { class: 'empty' }, word === '' ? 'No logs yet.' : 'No matching lines.'),
+        h('p', { class: 'empty' }, query === '' ? 'No logs yet.' : 'No matching lines.'),
       shown.map((line) => h(Line, { key: line.key, line, label: labelOf?.(line.taskId) })),
       problem !== '' && h('p', { class: 'problem', role: 'alert' }, problem),
     ),

@@ -1,7 +1,7 @@
 import { h } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { findOther, movedFrom, moveTo } from '../io/managers.ts';
-import type { OtherManager } from '../rights.ts';
+import { findReachableManager, movedFrom, moveTo } from '../io/managers.ts';
+import type { OtherManager } from '../permissions.ts';
 
 type Props = Readonly<{
   problem: string;
@@ -17,7 +17,7 @@ export function LostManager({ problem, others, hasShown }: Props) {
   useEffect(() => {
     if (!isLost || others.length === 0) return;
     const stop = new AbortController();
-    findOther(others, stop.signal).then(
+    findReachableManager(others, stop.signal).then(
       (other) => other && moveTo(other),
       () => undefined, // The manager is reachable again.
     );

@@ -2,8 +2,8 @@ import { h } from 'preact';
 import { useState } from 'preact/hooks';
 import { signOut } from '../io/session.ts';
 import { savedTheme, showTheme } from '../io/theme.ts';
-import { hashOf, PAGES, type PageName } from '../place.ts';
-import type { Visit } from '../rights.ts';
+import type { SessionInfo } from '../permissions.ts';
+import { hashOf, PAGES, type PageName } from '../route.ts';
 import { nextTheme } from '../theme.ts';
 import { Icon } from './icons.ts';
 import { PasswordForm } from './password.ts';
@@ -21,10 +21,10 @@ export const TITLES: Readonly<Record<PageName, string>> = {
   events: 'Events',
 };
 
-type Props = Readonly<{ page: PageName; troubled: number; visit: Visit | undefined }>;
+type Props = Readonly<{ page: PageName; failing: number; session: SessionInfo | undefined }>;
 
 /** The navigation bar. It is a sidebar, or a bottom bar on phones. */
-export function Navigation({ page, troubled, visit }: Props) {
+export function Navigation({ page, failing, session }: Props) {
   const [theme, setTheme] = useState(savedTheme);
   const [isChanging, setChanging] = useState(false);
   const changeTheme = () => {
@@ -51,25 +51,25 @@ export function Navigation({ page, troubled, visit }: Props) {
         },
         h(Icon, { name }),
         h('span', null, TITLES[name]),
-        name === 'services' && troubled > 0 && h('span', { class: 'badge' }, troubled),
+        name === 'services' && failing > 0 && h('span', { class: 'badge' }, failing),
       ),
     ),
     h(
       'div',
       { class: 'self' },
-      visit &&
+      session &&
         h(
           'p',
           null,
-          h('strong', null, visit.caller.name),
-          h('small', null, `${visit.caller.role} · host ${visit.host}`),
+          h('strong', null, session.caller.name),
+          h('small', null, `${session.caller.role} · host ${session.host}`),
         ),
       h(
         'button',
         { 'aria-label': `Theme: ${theme}`, title: `Theme: ${theme}`, onClick: changeTheme },
         h(Icon, { name: 'theme' }),
       ),
-      visit?.caller.way === 'session' &&
+      session?.caller.way === 'session' &&
         h(
           'button',
           {
@@ -79,15 +79,15 @@ export function Navigation({ page, troubled, visit }: Props) {
           },
           h(Icon, { name: 'secrets' }),
         ),
-      visit?.caller.way === 'session' &&
+      session?.caller.way === 'session' &&
         h(
           'button',
           { 'aria-label': 'Sign out', title: 'Sign out', onClick: () => void signOut() },
           h(Icon, { name: 'leave' }),
         ),
       isChanging &&
-        visit &&
-        h(PasswordForm, { name: visit.caller.name, close: () => setChanging(false) }),
+        session &&
+        h(PasswordForm, { name: session.caller.name, close: () => setChanging(false) }),
     ),
   );
 }

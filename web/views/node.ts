@@ -1,18 +1,18 @@
 import { h } from 'preact';
 import { activate, drain } from '../io/actions.ts';
-import { inOrder, type NodeRow, type Task } from '../model.ts';
-import { whyNotChange } from '../rights.ts';
+import { type NodeRow, sortedTasks, type Task } from '../model.ts';
+import { changeDeniedReason } from '../permissions.ts';
 import { Details } from './details.ts';
 import { List } from './list.ts';
-import { ActionButton, bytes, Gauge, type Shared } from './parts.ts';
+import { ActionButton, bytes, Gauge, type ViewContext } from './parts.ts';
 import { drawTask } from './rows.ts';
 
-type Props = Readonly<{ node: NodeRow; shared: Shared; close: () => void }>;
+type Props = Readonly<{ node: NodeRow; shared: ViewContext; close: () => void }>;
 
 export function Node({ node, shared, close }: Props) {
-  const { cluster, visit, ask, go } = shared;
+  const { cluster, session, confirm, navigate } = shared;
   const { id, name, address, role, state, level, reason, availability, labels, version } = node;
-  const refusal = whyNotChange(visit.caller, 'node', node);
+  const deniedReason = changeDeniedReason(session.caller, 'node', node);
   return h(Details, {
     kind: 'Node',
     name,
@@ -28,9 +28,13 @@ export function Node({ node, shared, close }: Props) {
     problem: level === 'bad' ? reason : '',
     buttons: [
       availability !== 'drain' &&
-        h(ActionButton, { label: 'Drain…', refusal, onClick: () => ask(drain(node)) }),
+        h(ActionButton, { label: 'Drain…', deniedReason, onClick: () => confirm(drain(node)) }),
       availability !== 'active' &&
-        h(ActionButton, { label: 'Activate…', refusal, onClick: () => ask(activate(node)) }),
+        h(ActionButton, {
+          label: 'Activate…',
+          deniedReason,
+          onClick: () => confirm(activate(node)),
+        }),
     ],
     tabs: [
       {
@@ -45,10 +49,10 @@ export function Node({ node, shared, close }: Props) {
           ),
           h(List<Task>, {
             label: 'tasks of the node',
-            items: inOrder(cluster.tasksOfNode.get(id) ?? [], cluster.names),
+            items: sortedTasks(cluster.tasksOfNode.get(id) ?? [], cluster.names),
             rowHeight: 38,
             keyOf: (task) => task.id,
-            open: (task) => go({ kind: 'task', id: task.id, tab: '' }),
+            open: (task) => navigate({ kind: 'task', id: task.id, tab: '' }),
             empty: 'No tasks.',
             draw: (task) => drawTask(task, cluster, true),
           }),

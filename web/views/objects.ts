@@ -3,10 +3,10 @@ import { useEffect, useState } from 'preact/hooks';
 import { removeContainer, removeObject } from '../io/actions.ts';
 import { watchObjects } from '../io/feeds.ts';
 import type { ObjectRow } from '../objects.ts';
-import { mayUseHosts, whyNotChange } from '../rights.ts';
+import { canUseHosts, changeDeniedReason } from '../permissions.ts';
 import { List } from './list.ts';
 import { matches } from './overview.ts';
-import { ActionButton, Age, Mark, Panel, type Shared } from './parts.ts';
+import { ActionButton, Age, Panel, StatusDot, type ViewContext } from './parts.ts';
 
 export type ObjectPage = 'networks' | 'volumes' | 'secrets' | 'containers';
 
@@ -28,8 +28,8 @@ export function Objects({
   shared,
   page,
   aside,
-}: Readonly<{ shared: Shared; page: ObjectPage; aside?: ComponentChildren }>) {
-  const { word, visit, go, ask } = shared;
+}: Readonly<{ shared: ViewContext; page: ObjectPage; aside?: ComponentChildren }>) {
+  const { query, session, navigate, confirm } = shared;
   const [{ rows, problem }, setFound] = useState<{
     rows: readonly ObjectRow[] | undefined;
     problem: string;
@@ -42,26 +42,26 @@ export function Objects({
   }, [page]);
   const { title, empty, isLocal } = TEXTS[page];
   const found = (rows ?? []).filter(({ name, kind, stack, details }) =>
-    matches(word, name, kind, stack, details),
+    matches(query, name, kind, stack, details),
   );
-  const refusal = (row: ObjectRow): string | undefined => {
+  const deniedReason = (row: ObjectRow): string | undefined => {
     if (page === 'containers') {
-      return mayUseHosts(visit.caller)
+      return canUseHosts(session.caller)
         ? undefined
         : 'This requires the permission to use hosts (--use-hosts)';
     }
     const kind = page === 'networks' ? 'network' : page === 'volumes' ? 'volume' : row.kind;
-    return whyNotChange(visit.caller, kind as 'network', row);
+    return changeDeniedReason(session.caller, kind as 'network', row);
   };
   const remove = (row: ObjectRow) =>
-    ask(page === 'containers' ? removeContainer(row) : removeObject(page, row));
+    confirm(page === 'containers' ? removeContainer(row) : removeObject(page, row));
   return h(
     Panel,
     {
       name: 'page',
       title,
       ...(rows && { count: found.length }),
-      aside: [isLocal && h('small', { class: 'note' }, `on host ${visit.host}`), aside],
+      aside: [isLocal && h('small', { class: 'note' }, `on host ${session.host}`), aside],
     },
     problem !== '' && h('p', { class: 'problem', role: 'alert' }, problem),
     h(List<ObjectRow>, {
@@ -70,14 +70,14 @@ export function Objects({
       rowHeight: 44,
       keyOf: ({ id }) => id,
       ...(page === 'containers' && {
-        open: ({ id }: ObjectRow) => go({ kind: 'container', id }),
+        open: ({ id }: ObjectRow) => navigate({ kind: 'container', id }),
       }),
-      empty: rows === undefined ? '' : word === '' ? empty : `Nothing matches “${word}”.`,
+      empty: rows === undefined ? '' : query === '' ? empty : `Nothing matches “${query}”.`,
       draw: (row) =>
         h(
           'div',
           { class: 'cells object' },
-          h(Mark, { level: row.level }),
+          h(StatusDot, { level: row.level }),
           h('span', { class: 'name' }, row.name, row.stack !== '' && h('small', null, row.stack)),
           h('span', { class: 'state' }, row.kind),
           h('span', { class: 'quiet details', title: row.details }, row.details),
@@ -90,7 +90,7 @@ export function Objects({
                 { class: 'act', onClick: (event: Event) => event.stopPropagation() },
                 h(ActionButton, {
                   label: 'Remove…',
-                  refusal: refusal(row),
+                  deniedReason: deniedReason(row),
                   onClick: () => remove(row),
                 }),
               ),

@@ -4,22 +4,22 @@ import type { AutoscalingJson } from '../../shared/docker/api/extensions.ts';
 import type { EventRow } from '../events.ts';
 import type { Cluster, NodeRow, ServiceRow } from '../model.ts';
 import { List } from './list.ts';
-import { bytes, Panel, type Shared } from './parts.ts';
+import { bytes, Panel, type ViewContext } from './parts.ts';
 import { drawEvent, drawNode, drawService } from './rows.ts';
 import { Scaling } from './scaling.ts';
 
 type Props = Readonly<{
-  shared: Shared;
+  shared: ViewContext;
   scaled: readonly AutoscalingJson[];
   events: readonly EventRow[];
 }>;
 
 /** The overview page, with cluster totals, services, nodes, autoscaling and events. */
 export function Overview({ shared, scaled, events }: Props) {
-  const { cluster, go, word } = shared;
-  const services = cluster.services.filter((row) => matches(word, row.name, row.image));
-  const nodes = cluster.nodes.filter((row) => matches(word, row.name, row.address));
-  const nothing = `Nothing matches “${word}”.`;
+  const { cluster, navigate, query } = shared;
+  const services = cluster.services.filter((row) => matches(query, row.name, row.image));
+  const nodes = cluster.nodes.filter((row) => matches(query, row.name, row.address));
+  const nothing = `Nothing matches “${query}”.`;
   return h(
     'div',
     { class: 'overview' },
@@ -32,8 +32,8 @@ export function Overview({ shared, scaled, events }: Props) {
         items: services,
         rowHeight: 52,
         keyOf: (row) => row.id,
-        open: (row) => go({ kind: 'service', id: row.id }),
-        empty: word === '' ? 'No services yet: deploy a stack, or create a service.' : nothing,
+        open: (row) => navigate({ kind: 'service', id: row.id }),
+        empty: query === '' ? 'No services yet: deploy a stack, or create a service.' : nothing,
         draw: drawService,
       }),
     ),
@@ -45,8 +45,8 @@ export function Overview({ shared, scaled, events }: Props) {
         items: nodes,
         rowHeight: 52,
         keyOf: (row) => row.id,
-        open: (row) => go({ kind: 'node', id: row.id }),
-        empty: word === '' ? 'No nodes.' : nothing,
+        open: (row) => navigate({ kind: 'node', id: row.id }),
+        empty: query === '' ? 'No nodes.' : nothing,
         draw: drawNode,
       }),
     ),
@@ -66,8 +66,8 @@ export function Overview({ shared, scaled, events }: Props) {
   );
 }
 
-export function matches(word: string, ...texts: readonly string[]): boolean {
-  return word === '' || texts.some((text) => text.toLowerCase().includes(word));
+export function matches(query: string, ...texts: readonly string[]): boolean {
+  return query === '' || texts.some((text) => text.toLowerCase().includes(query));
 }
 
 function Tiles({ cluster }: Readonly<{ cluster: Cluster }>) {
@@ -75,7 +75,7 @@ function Tiles({ cluster }: Readonly<{ cluster: Cluster }>) {
   const sum = (of: (row: ServiceRow) => number) => services.reduce((all, row) => all + of(row), 0);
   const running = sum((row) => row.running);
   const wanted = sum((row) => row.wanted);
-  const troubled = services.filter(({ level }) => level === 'bad').length;
+  const failing = services.filter(({ level }) => level === 'bad').length;
   const ready = nodes.filter(({ level }) => level !== 'bad').length;
   const cpus = loadOf(nodes, 'cpus', 'cpuLoad', 'cpuShare');
   const memory = loadOf(nodes, 'memoryBytes', 'memoryLoad', 'memoryShare');
@@ -98,17 +98,17 @@ function Tiles({ cluster }: Readonly<{ cluster: Cluster }>) {
     }),
     h(Tile, {
       label: 'Services with problems',
-      value: `${troubled} / ${services.length.toLocaleString('en')}`,
-      share: services.length === 0 ? 1 : 1 - troubled / services.length,
-      isBad: troubled > 0,
-      note: troubled > 0 ? 'listed first' : 'none',
+      value: `${failing} / ${services.length.toLocaleString('en')}`,
+      share: services.length === 0 ? 1 : 1 - failing / services.length,
+      isBad: failing > 0,
+      note: failing > 0 ? 'listed first' : 'none',
     }),
-    h(Tile, { label: `CPU ${cpus.word}`, ...cpus, note: `of ${Math.round(cpus.all)} cores` }),
-    h(Tile, { label: `Memory ${memory.word}`, ...memory, note: `of ${bytes(memory.all)}` }),
+    h(Tile, { label: `CPU ${cpus.basis}`, ...cpus, note: `of ${Math.round(cpus.all)} cores` }),
+    h(Tile, { label: `Memory ${memory.basis}`, ...memory, note: `of ${bytes(memory.all)}` }),
   );
 }
 
-type Total = Readonly<{ word: string; value: string; share: number; all: number; isBad: boolean }>;
+type Total = Readonly<{ basis: string; value: string; share: number; all: number; isBad: boolean }>;
 
 /** Totals the usage of a resource over the reachable nodes. Falls back to reservations if no node reports its usage. */
 function loadOf(
@@ -123,8 +123,8 @@ function loadOf(
   const all = known.reduce((sum, node) => sum + node[size], 0);
   const part = known.reduce((sum, node) => sum + node[size] * (node[of] ?? 0), 0);
   const share = all === 0 ? 0 : part / all;
-  const word = isUsed ? 'in use' : 'reserved';
-  return { word, value: `${Math.round(share * 100)} %`, share, all, isBad: isUsed && share > 0.9 };
+  const basis = isUsed ? 'in use' : 'reserved';
+  return { basis, value: `${Math.round(share * 100)} %`, share, all, isBad: isUsed && share > 0.9 };
 }
 
 function Tile({

@@ -1,24 +1,24 @@
 import { type ComponentChildren, h } from 'preact';
 import type { Action } from '../actions.ts';
 import type { Cluster, Level } from '../model.ts';
-import type { Place } from '../place.ts';
-import type { Visit } from '../rights.ts';
+import type { SessionInfo } from '../permissions.ts';
+import type { Route } from '../route.ts';
 
 /** The state and callbacks that every view receives. */
-export type Shared = Readonly<{
+export type ViewContext = Readonly<{
   cluster: Cluster;
-  visit: Visit;
+  session: SessionInfo;
   /** IDs of the autoscaled services. */
   scaledIds: ReadonlySet<string>;
   /** Navigates to another route. Omitted fields keep their current values. */
-  go: (place: Partial<Place>) => void;
+  navigate: (route: Partial<Route>) => void;
   /** Runs an action after the user confirms it. */
-  ask: (action: Action) => void;
-  word: string;
+  confirm: (action: Action) => void;
+  query: string;
 }>;
 
 /** A coloured status marker. For accessibility, always show the status as text next to it. */
-export function Mark({ level }: Readonly<{ level: Level }>) {
+export function StatusDot({ level }: Readonly<{ level: Level }>) {
   return h('span', { class: `mark ${level}`, 'aria-hidden': 'true' });
 }
 
@@ -107,13 +107,13 @@ export function bytes(count: number): string {
 /** A button that is disabled if `refusal` is set, and then shows the reason as a tooltip. */
 export function ActionButton({
   label,
-  refusal,
+  deniedReason,
   onClick,
   isMain = false,
   isDanger = false,
 }: Readonly<{
   label: string;
-  refusal?: string | undefined;
+  deniedReason?: string | undefined;
   onClick: () => void;
   isMain?: boolean;
   isDanger?: boolean;
@@ -122,8 +122,8 @@ export function ActionButton({
     'button',
     {
       class: [isMain && 'main', isDanger && 'danger'].filter(Boolean).join(' '),
-      disabled: refusal !== undefined,
-      title: refusal,
+      disabled: deniedReason !== undefined,
+      title: deniedReason,
       onClick,
     },
     label,

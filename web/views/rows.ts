@@ -2,14 +2,14 @@ import { h } from 'preact';
 import { tasksText } from '../actions.ts';
 import type { EventRow } from '../events.ts';
 import { type Cluster, type NodeRow, type ServiceRow, type Task, taskLevel } from '../model.ts';
-import { Age, Gauge, Mark, Replicas, Time } from './parts.ts';
+import { Age, Gauge, Replicas, StatusDot, Time } from './parts.ts';
 
 /** Renders a service row on two lines, so that a failure reason can use the full width. */
 export function drawService({ level, name, image, ports, running, wanted, reason }: ServiceRow) {
   return h(
     'div',
     { class: 'cells service' },
-    h(Mark, { level }),
+    h(StatusDot, { level }),
     h(
       'span',
       { class: 'two' },
@@ -29,7 +29,7 @@ export function drawNode(node: NodeRow) {
   return h(
     'div',
     { class: 'cells node' },
-    h(Mark, { level }),
+    h(StatusDot, { level }),
     h(
       'span',
       { class: 'two' },
@@ -73,7 +73,7 @@ export function drawTask(task: Task, cluster: Cluster, isOnNode = false) {
   return h(
     'div',
     { class: isOnNode ? 'cells task of-node' : 'cells task' },
-    h(Mark, { level: taskLevel(task) }),
+    h(StatusDot, { level: taskLevel(task) }),
     h('span', { class: 'name' }, taskName(task, cluster)),
     h('span', { class: 'state' }, state),
     !isOnNode && h('span', { class: 'where' }, node),

@@ -1,18 +1,18 @@
 import { h } from 'preact';
 import { useMemo } from 'preact/hooks';
 import { removeService, restart, rollBack, scale } from '../io/actions.ts';
-import { inOrder, type ServiceRow, type Task } from '../model.ts';
-import { whyNotChange } from '../rights.ts';
+import { type ServiceRow, sortedTasks, type Task } from '../model.ts';
+import { changeDeniedReason } from '../permissions.ts';
 import { Details } from './details.ts';
 import { List } from './list.ts';
 import { Logs } from './logs.ts';
-import { ActionButton, type Shared } from './parts.ts';
+import { ActionButton, type ViewContext } from './parts.ts';
 import { drawTask } from './rows.ts';
 import { Scaling } from './scaling.ts';
 
 type Props = Readonly<{
   service: ServiceRow;
-  shared: Shared;
+  shared: ViewContext;
   tab: string;
   show: (tab: string) => void;
   close: () => void;
@@ -20,7 +20,7 @@ type Props = Readonly<{
 
 /** The detail view of a service, with its actions, tasks, logs and autoscaling. */
 export function Service({ service, shared, tab, show, close }: Props) {
-  const { cluster, visit, scaledIds, ask, go } = shared;
+  const { cluster, session, scaledIds, confirm, navigate } = shared;
   const { id, name, image, kind, running, wanted, level, reason, ports } = service;
   const tasks = cluster.tasksOfService.get(id) ?? [];
   const isScaled = scaledIds.has(id);
@@ -28,9 +28,9 @@ export function Service({ service, shared, tab, show, close }: Props) {
     () => new Map(tasks.map((task) => [task.id, String(task.slot || '·')])),
     [tasks],
   );
-  const refusal = whyNotChange(visit.caller, 'service', service);
-  const button = (label: string, action: Parameters<typeof ask>[0], why = refusal) =>
-    h(ActionButton, { label, refusal: why, onClick: () => ask(action) });
+  const deniedReason = changeDeniedReason(session.caller, 'service', service);
+  const button = (label: string, action: Parameters<typeof confirm>[0], why = deniedReason) =>
+    h(ActionButton, { label, deniedReason: why, onClick: () => confirm(action) });
   return h(Details, {
     kind: 'Service',
     name,
@@ -43,13 +43,13 @@ export function Service({ service, shared, tab, show, close }: Props) {
       button(
         'Roll back…',
         rollBack(service),
-        refusal ?? (service.canRollBack ? undefined : 'The service has no previous version'),
+        deniedReason ?? (service.canRollBack ? undefined : 'The service has no previous version'),
       ),
       h(ActionButton, {
         label: 'Edit…',
-        refusal,
+        deniedReason,
         onClick: () =>
-          go(
+          navigate(
             service.stack === ''
               ? { kind: 'edit-service', id: name, tab: '' }
               : { kind: 'edit-stack', id: service.stack, tab: '' },
@@ -57,9 +57,9 @@ export function Service({ service, shared, tab, show, close }: Props) {
       }),
       h(ActionButton, {
         label: 'Remove…',
-        refusal,
+        deniedReason,
         isDanger: true,
-        onClick: () => ask(removeService(service)),
+        onClick: () => confirm(removeService(service)),
       }),
     ],
     tabs: [
@@ -69,10 +69,10 @@ export function Service({ service, shared, tab, show, close }: Props) {
         draw: () =>
           h(List<Task>, {
             label: 'tasks of the service',
-            items: inOrder(tasks, cluster.names),
+            items: sortedTasks(tasks, cluster.names),
             rowHeight: 38,
             keyOf: (task) => task.id,
-            open: (task) => go({ kind: 'task', id: task.id, tab: '' }),
+            open: (task) => navigate({ kind: 'task', id: task.id, tab: '' }),
             empty: 'No tasks.',
             draw: (task) => drawTask(task, cluster),
           }),

@@ -1,19 +1,22 @@
 import { h } from 'preact';
 import { removeStackAction } from '../io/actions.ts';
 import type { ServiceRow } from '../model.ts';
-import { whyNotChange } from '../rights.ts';
+import { changeDeniedReason } from '../permissions.ts';
 import type { StackRow } from '../stacks.ts';
 import { Details } from './details.ts';
 import { List } from './list.ts';
-import { ActionButton, type Shared } from './parts.ts';
+import { ActionButton, type ViewContext } from './parts.ts';
 import { drawService } from './rows.ts';
 
-type Props = Readonly<{ stack: StackRow; shared: Shared; close: () => void }>;
+type Props = Readonly<{ stack: StackRow; shared: ViewContext; close: () => void }>;
 
 export function Stack({ stack, shared, close }: Props) {
-  const { visit, ask, go } = shared;
+  const { session, confirm, navigate } = shared;
   const { name, services, running, wanted, level, reason } = stack;
-  const refusal = whyNotChange(visit.caller, 'service', { name: `${name}_`, stack: name });
+  const deniedReason = changeDeniedReason(session.caller, 'service', {
+    name: `${name}_`,
+    stack: name,
+  });
   return h(Details, {
     kind: 'Stack',
     name,
@@ -26,14 +29,14 @@ export function Stack({ stack, shared, close }: Props) {
     buttons: [
       h(ActionButton, {
         label: 'Edit…',
-        refusal,
-        onClick: () => go({ kind: 'edit-stack', id: name, tab: '' }),
+        deniedReason,
+        onClick: () => navigate({ kind: 'edit-stack', id: name, tab: '' }),
       }),
       h(ActionButton, {
         label: 'Remove…',
-        refusal,
+        deniedReason,
         isDanger: true,
-        onClick: () => ask(removeStackAction(stack)),
+        onClick: () => confirm(removeStackAction(stack)),
       }),
     ],
     tabs: [
@@ -46,7 +49,7 @@ export function Stack({ stack, shared, close }: Props) {
             items: services,
             rowHeight: 52,
             keyOf: ({ id }) => id,
-            open: ({ id }) => go({ kind: 'service', id, tab: '' }),
+            open: ({ id }) => navigate({ kind: 'service', id, tab: '' }),
             empty: 'No services.',
             draw: drawService,
           }),

@@ -2,20 +2,20 @@ import { type ComponentChildren, h } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
 import type { EventRow } from '../events.ts';
 import {
-  inOrder,
   type Level,
   type NodeRow,
   type ServiceRow,
+  sortedTasks,
   type Task,
   taskLevel,
 } from '../model.ts';
 import { type StackRow, stacksOf } from '../stacks.ts';
 import { List } from './list.ts';
 import { matches } from './overview.ts';
-import { Age, Mark, Panel, Replicas, type Shared } from './parts.ts';
+import { Age, Panel, Replicas, StatusDot, type ViewContext } from './parts.ts';
 import { drawEvent, drawNode, drawTask, taskName } from './rows.ts';
 
-type Props = Readonly<{ shared: Shared; aside?: ComponentChildren }>;
+type Props = Readonly<{ shared: ViewContext; aside?: ComponentChildren }>;
 
 const FILTERS = { all: 'All', bad: 'Problems', busy: 'Changing' } as const;
 type Filter = keyof typeof FILTERS;
@@ -44,12 +44,12 @@ function useFilter<T>(items: readonly T[], levelOf: (item: T) => Level) {
   return { shown, buttons };
 }
 
-const emptyText = (word: string, text: string) =>
-  word === '' ? text : `Nothing matches “${word}”.`;
+const emptyText = (query: string, text: string) =>
+  query === '' ? text : `Nothing matches “${query}”.`;
 
 export function Services({ shared, aside }: Props) {
-  const { cluster, go, word } = shared;
-  const found = cluster.services.filter(({ name, image }) => matches(word, name, image));
+  const { cluster, navigate, query } = shared;
+  const found = cluster.services.filter(({ name, image }) => matches(query, name, image));
   const { shown, buttons } = useFilter(found, ({ level }) => level);
   return h(
     Panel,
@@ -59,13 +59,13 @@ export function Services({ shared, aside }: Props) {
       items: shown,
       rowHeight: 48,
       keyOf: ({ id }) => id,
-      open: ({ id }) => go({ kind: 'service', id }),
-      empty: emptyText(word, 'No services.'),
+      open: ({ id }) => navigate({ kind: 'service', id }),
+      empty: emptyText(query, 'No services.'),
       draw: ({ level, name, kind, image, ports, running, wanted, reason, updatedAt }) =>
         h(
           'div',
           { class: 'cells wide-service' },
-          h(Mark, { level }),
+          h(StatusDot, { level }),
           h('span', { class: 'name' }, name, kind !== 'replicated' && h('small', null, kind)),
           h(Replicas, { running, wanted, level }),
           h(
@@ -81,23 +81,23 @@ export function Services({ shared, aside }: Props) {
 }
 
 export function Stacks({ shared, aside }: Props) {
-  const { cluster, go, word } = shared;
+  const { cluster, navigate, query } = shared;
   const stacks = useMemo(() => stacksOf(cluster), [cluster]);
   return h(
     Panel,
     { name: 'page', title: 'Stacks', count: stacks.length, aside },
     h(List<StackRow>, {
       label: 'stacks',
-      items: stacks.filter(({ name }) => matches(word, name)),
+      items: stacks.filter(({ name }) => matches(query, name)),
       rowHeight: 48,
       keyOf: ({ name }) => name,
-      open: ({ name }) => go({ kind: 'stack', id: name }),
-      empty: emptyText(word, 'No stacks yet. Deploy one from a Compose file.'),
+      open: ({ name }) => navigate({ kind: 'stack', id: name }),
+      empty: emptyText(query, 'No stacks yet. Deploy one from a Compose file.'),
       draw: ({ name, services, running, wanted, level, reason }) =>
         h(
           'div',
           { class: 'cells stack' },
-          h(Mark, { level }),
+          h(StatusDot, { level }),
           h('span', { class: 'name' }, name),
           h(Replicas, { running, wanted, level }),
           h(
@@ -111,13 +111,13 @@ export function Stacks({ shared, aside }: Props) {
 }
 
 export function TaskTable({ shared }: Props) {
-  const { cluster, go, word } = shared;
+  const { cluster, navigate, query } = shared;
   const found = useMemo(
     () =>
-      inOrder(cluster.tasks, cluster.names).filter((task) =>
-        matches(word, taskName(task, cluster), cluster.names.get(task.nodeId) ?? '', task.state),
+      sortedTasks(cluster.tasks, cluster.names).filter((task) =>
+        matches(query, taskName(task, cluster), cluster.names.get(task.nodeId) ?? '', task.state),
       ),
-    [cluster, word],
+    [cluster, query],
   );
   const { shown, buttons } = useFilter(found, taskLevel);
   return h(
@@ -128,17 +128,17 @@ export function TaskTable({ shared }: Props) {
       items: shown,
       rowHeight: 38,
       keyOf: ({ id }) => id,
-      open: ({ id }) => go({ kind: 'task', id }),
-      empty: emptyText(word, 'No tasks.'),
+      open: ({ id }) => navigate({ kind: 'task', id }),
+      empty: emptyText(query, 'No tasks.'),
       draw: (task) => drawTask(task, cluster),
     }),
   );
 }
 
 export function Nodes({ shared }: Props) {
-  const { cluster, go, word } = shared;
+  const { cluster, navigate, query } = shared;
   const found = cluster.nodes.filter((row) =>
-    matches(word, row.name, row.address, row.role, ...row.labels),
+    matches(query, row.name, row.address, row.role, ...row.labels),
   );
   return h(
     Panel,
@@ -148,24 +148,24 @@ export function Nodes({ shared }: Props) {
       items: found,
       rowHeight: 56,
       keyOf: ({ id }) => id,
-      open: ({ id }) => go({ kind: 'node', id }),
-      empty: emptyText(word, 'No nodes.'),
+      open: ({ id }) => navigate({ kind: 'node', id }),
+      empty: emptyText(query, 'No nodes.'),
       draw: drawNode,
     }),
   );
 }
 
 export function Events({ shared, events }: Props & Readonly<{ events: readonly EventRow[] }>) {
-  const { word } = shared;
+  const { query } = shared;
   return h(
     Panel,
     { name: 'page', title: 'Events' },
     h(List<EventRow>, {
       label: 'events',
-      items: events.filter(({ text, kind }) => matches(word, text, kind)),
+      items: events.filter(({ text, kind }) => matches(query, text, kind)),
       rowHeight: 34,
       keyOf: ({ key }) => key,
-      empty: emptyText(word, 'No events in the last hour.'),
+      empty: emptyText(query, 'No events in the last hour.'),
       draw: drawEvent,
     }),
   );

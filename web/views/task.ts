@@ -1,15 +1,15 @@
 import { h } from 'preact';
 import { type Task, taskLevel } from '../model.ts';
-import { mayUseHosts } from '../rights.ts';
+import { canUseHosts } from '../permissions.ts';
 import { Details } from './details.ts';
 import { Logs } from './logs.ts';
-import type { Shared } from './parts.ts';
+import type { ViewContext } from './parts.ts';
 import { taskName } from './rows.ts';
 import { Terminal } from './terminal.ts';
 
 type Props = Readonly<{
   task: Task;
-  shared: Shared;
+  shared: ViewContext;
   tab: string;
   show: (tab: string) => void;
   close: () => void;
@@ -17,10 +17,10 @@ type Props = Readonly<{
 
 /** The detail view of a task, with its logs and a terminal. */
 export function TaskView({ task, shared, tab, show, close }: Props) {
-  const { cluster, visit } = shared;
+  const { cluster, session } = shared;
   const { id, state, nodeId, reason, containerId } = task;
   const node = cluster.nodes.find((each) => each.id === nodeId);
-  const canType = state === 'running' && containerId !== '' && mayUseHosts(visit.caller);
+  const canType = state === 'running' && containerId !== '' && canUseHosts(session.caller);
   return h(Details, {
     kind: 'Task',
     name: taskName(task, cluster),

@@ -19,7 +19,7 @@ const PROVIDER_SECONDS = 600;
  * attach the session cookie to requests from other pages, so those must be rejected. Sign-in requests need the same
  * check, or another page could sign its visitor in as a different user.
  */
-export function isFromOwnPage({ method, host, origin, site }: BrowserOrigin): boolean {
+export function isSameOrigin({ method, host, origin, site }: BrowserOrigin): boolean {
   if (host === undefined) return false;
   if (site !== undefined && site !== 'same-origin' && site !== 'none') return false;
   if (origin !== undefined) return origin === `https://${host}`;

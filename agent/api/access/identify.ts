@@ -10,7 +10,7 @@ import { callerWithCertificate } from './certificates.ts';
  * Returns a function that authenticates a TCP request by its bearer token, or by its client certificate if it has no
  * token. Tokens are ignored while the cluster has no users.
  */
-export function identifyBy(
+export function requestAuthenticator(
   authenticator: Pick<Authenticator, 'identify'>,
   hostUsers: () => HostUsers | undefined,
   clock: Pick<Clock, 'now'>,

@@ -6,8 +6,8 @@ import { BuildError } from '../../builder/errors.ts';
 /** Type URL by which BuildKit clients recognize a source location. The `+json` suffix means that the value is JSON. */
 const SOURCE_TYPE = 'github.com/moby/buildkit/errdefs.Source+json';
 /** Number of context lines that are included before and after the failing lines. */
-const LINES_AROUND = 8;
-const MOST_SOURCE_BYTES = 16 * 1024;
+const CONTEXT_LINES = 8;
+const MAX_SOURCE_BYTES = 16 * 1024;
 const UNKNOWN = 2;
 
 /**
@@ -18,7 +18,7 @@ export function buildStatus(error: unknown): RpcStatus {
   const details = error instanceof BuildError ? sourceOf(error) : [];
   // Clients prefix the message with the name of any code except UNKNOWN. Shoal's messages need no such prefix.
   const code = isShoalError(error, 'cancelled') ? toStatus(error).code : UNKNOWN;
-  return { code, message: wordsOf(error), details };
+  return { code, message: buildkitMessage(error), details };
 }
 
 /** Encodes a status for the `grpc-status-details-bin` metadata. */
@@ -27,7 +27,7 @@ export function statusDetails(status: RpcStatus): Buffer {
 }
 
 /** Returns the error message in BuildKit's wording, which users and scripts recognize. */
-function wordsOf(error: unknown): string {
+function buildkitMessage(error: unknown): string {
   if (error instanceof BuildError && error.command !== undefined && error.exitCode !== undefined) {
     return `process "${error.command}" did not complete successfully: exit code: ${error.exitCode}`;
   }
@@ -37,14 +37,14 @@ function wordsOf(error: unknown): string {
 function sourceOf({ source }: BuildError): RpcStatus['details'] {
   const { name, content, firstLine, lastLine } = source;
   const isNear = (line: number) =>
-    line >= firstLine - LINES_AROUND && line <= lastLine + LINES_AROUND;
+    line >= firstLine - CONTEXT_LINES && line <= lastLine + CONTEXT_LINES;
   // Blank the other lines to keep the status small while preserving line numbers.
   const text = content.split('\n').map((line, i) => (isNear(i + 1) ? line : ''));
   const value = JSON.stringify({
     info: { filename: name, data: Buffer.from(text.join('\n')).toString('base64') },
     ranges: [{ start: { line: firstLine }, end: { line: lastLine } }],
   });
-  return value.length > MOST_SOURCE_BYTES
+  return value.length > MAX_SOURCE_BYTES
     ? []
     : [{ typeUrl: SOURCE_TYPE, value: Buffer.from(value) }];
 }

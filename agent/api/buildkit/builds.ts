@@ -17,18 +17,18 @@ import type { Log } from '../../../shared/log.ts';
 import type { BuildEvent, Builder, BuildRequest, Built, Origin } from '../../builder/types.ts';
 import type { DiskMonitor } from '../../containers/disk/monitor.ts';
 import { notSupported } from '../http/http.ts';
-import { Arrivals } from './arrivals.ts';
 import { buildStatus } from './build-status.ts';
 import { answerCall } from './calls.ts';
 import { type Output, parseOutputs } from './exporter-options.ts';
 import { type FrontendOptions, parseFrontendOptions } from './frontend-options.ts';
 import type { BuildHistory, FinishedBuild } from './history/build-history.ts';
 import { recordOf, secretsIn } from './history/record.ts';
-import { notedSecrets, SecretTexts } from './history/secret-texts.ts';
+import { SecretRedactor, trackSecrets } from './history/secret-redactor.ts';
 import { definitionOf, resultIdIn } from './linked-results.ts';
 import { ofPlatform, PLATFORMS_KEY, platformsValue } from './platforms.ts';
 import { ProgressLog } from './progress-log.ts';
 import type { Session, Sessions } from './sessions.ts';
+import { WaitableMap } from './waitable-map.ts';
 
 const FRONTEND = 'dockerfile.v0';
 /** buildx names this frontend when `BUILDKIT_SYNTAX` is set. The option `source` has the image. */
@@ -36,7 +36,7 @@ const GATEWAY_FRONTEND = 'gateway.v0';
 const CACHES: ReadonlySet<string> = new Set(['inline', 'registry', 'local']);
 const UNKNOWN = 2;
 /** How long a finished build stays registered, because a client can request its progress just after it ends. */
-const REMEMBERED_MS = 15_000;
+const RETENTION_MS = 15_000;
 
 /** An error that carries its final gRPC status, such as the failure that a client reported in its `Return` call. */
 export class ClientFailure extends Error {
@@ -103,7 +103,7 @@ type Build = Readonly<{
   options: FrontendOptions[];
   returned: PromiseWithResolvers<Result | undefined>;
   /** Secrets that the build received. They must be redacted from the history. */
-  secrets: SecretTexts;
+  secrets: SecretRedactor;
 }>;
 
 type Exported = Readonly<{ told: Record<string, string>; origins: readonly Origin[] }>;
@@ -120,18 +120,18 @@ const NEVER = new AbortController().signal;
  */
 export class Builds {
   readonly #deps: BuildsDeps;
-  readonly #builds: Arrivals<Build>;
+  readonly #builds: WaitableMap<Build>;
   /** Results of all builds, because one build can use the result of another. */
   readonly #results = new Map<string, Built>();
 
   constructor(deps: BuildsDeps) {
     this.#deps = deps;
-    this.#builds = new Arrivals(deps.clock, (ref) => `no such build: ${ref}`);
+    this.#builds = new WaitableMap(deps.clock, (ref) => `no such build: ${ref}`);
   }
 
   /** Runs a build to completion. Resolves with the exporter response for the client. */
   async run(request: SolveRequest, signal: AbortSignal): Promise<Record<string, string>> {
-    refuseUnsupported(request);
+    rejectUnsupported(request);
     const { exporters, exporter: type, exporterAttrs: attrs } = request;
     const build: Build = {
       request,
@@ -141,7 +141,7 @@ export class Builds {
       results: new Set(),
       options: [],
       returned: Promise.withResolvers(),
-      secrets: new SecretTexts(),
+      secrets: new SecretRedactor(),
     };
     if (this.#builds.get(request.ref) !== undefined) {
       throw new ShoalError('already-exists', `build ${request.ref} already exists`);
@@ -174,7 +174,7 @@ export class Builds {
     } finally {
       signal.removeEventListener('abort', cancel);
       build.progress.end();
-      this.#deps.clock.after(REMEMBERED_MS, () => this.#builds.remove(request.ref, build));
+      this.#deps.clock.after(RETENTION_MS, () => this.#builds.remove(request.ref, build));
       await this.#close(build);
     }
   }
@@ -247,7 +247,7 @@ export class Builds {
       build.results.add(id);
       return { id, definition: definitionOf(id, digest) };
     };
-    const client = notedSecrets(inputs.request.client, build.secrets);
+    const client = trackSecrets(inputs.request.client, build.secrets);
     const { outputs } = build;
     const isForFiles = outputs.length > 0 && outputs.every(isFileOutput);
     const rewritesTimes = outputs.some((output) => output.rewritesTimes);
@@ -400,7 +400,7 @@ function optionWarnings(options: FrontendOptions, outputs: readonly Output[]): r
   return warnings;
 }
 
-function refuseUnsupported(request: SolveRequest): void {
+function rejectUnsupported(request: SolveRequest): void {
   const { sourcePolicy, cache } = request;
   if (request.proxyNetwork) throw notSupported('a network proxy for build steps');
   if (request.enableSessionExporter) throw notSupported('session exporters');

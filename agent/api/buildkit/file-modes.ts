@@ -1,5 +1,5 @@
 /** Bits of Go's FileMode. Only its lowest 9 bits, the permissions, match a Unix mode. */
-const FOLDER = 2 ** 31;
+const DIRECTORY = 2 ** 31;
 const SYMLINK = 2 ** 27;
 const DEVICE = 2 ** 26;
 const FIFO = 2 ** 25;
@@ -18,7 +18,7 @@ const S_IFLNK = 0o120000;
 const S_IFREG = 0o100000;
 
 export function kindOf(mode: number): FileKind {
-  if (has(mode, FOLDER)) return 'folder';
+  if (has(mode, DIRECTORY)) return 'folder';
   if (has(mode, SYMLINK)) return 'symlink';
   const isSpecial = [DEVICE, FIFO, SOCKET, CHARACTER_DEVICE, IRREGULAR].some((bit) =>
     has(mode, bit),
@@ -38,7 +38,7 @@ export function permissionsOf(mode: number): number {
 /** Converts `st_mode` to a Go FileMode. Devices and pipes are all marked as irregular files. */
 export function goMode(mode: number): number {
   const kind = mode & S_IFMT;
-  const type = { [S_IFDIR]: FOLDER, [S_IFLNK]: SYMLINK, [S_IFREG]: 0 }[kind] ?? IRREGULAR;
+  const type = { [S_IFDIR]: DIRECTORY, [S_IFLNK]: SYMLINK, [S_IFREG]: 0 }[kind] ?? IRREGULAR;
   const extra =
     (mode & 0o4000 ? SETUID : 0) + (mode & 0o2000 ? SETGID : 0) + (mode & 0o1000 ? STICKY : 0);
   return type + extra + (mode & 0o777);

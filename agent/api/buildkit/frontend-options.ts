@@ -61,7 +61,7 @@ const CALLS: ReadonlyMap<string, Call> = new Map([
  * Matches the standard Dockerfile frontend, which is built in. Other frontends are external programs and are not
  * supported.
  */
-const OWN_SYNTAX = /^(docker\.io\/)?docker\/dockerfile(-upstream)?([:@]|$)/;
+const BUILTIN_SYNTAX = /^(docker\.io\/)?docker\/dockerfile(-upstream)?([:@]|$)/;
 
 const LIMITS = {
   memoryBytes: 'memory',
@@ -95,7 +95,7 @@ export function parseFrontendOptions(options: Options): FrontendOptions {
   const text = (name: string) => options[name] ?? '';
   const args = below(options, 'build-arg:');
   const syntax = text('source') || (args.BUILDKIT_SYNTAX ?? '');
-  if (syntax !== '' && !OWN_SYNTAX.test(syntax)) {
+  if (syntax !== '' && !BUILTIN_SYNTAX.test(syntax)) {
     throw notSupported(`the Dockerfile frontend ${syntax} (BUILDKIT_SYNTAX)`);
   }
   const platforms = [...new Set(list(text('platform')))];

@@ -4,7 +4,7 @@ import { type FileKind, kindOf } from './file-modes.ts';
 import { ListingCheck } from './listing.ts';
 import type { Stat } from './packets.ts';
 
-const MOST_FILES = 100_000;
+const MAX_FILES = 100_000;
 
 export type ListedFile = Readonly<{
   /** Position in the listing, by which the client identifies the file. */
@@ -23,7 +23,7 @@ export class ListedFiles {
   add(stat: Stat): void {
     this.#check.add(stat);
     const id = this.#files.size;
-    if (id >= MOST_FILES) {
+    if (id >= MAX_FILES) {
       throw new ShoalError(
         'resource-exhausted',
         `expected a single file, but the client sent a directory that contains "${stat.path}"`,

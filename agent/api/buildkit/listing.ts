@@ -13,24 +13,24 @@ const PATH_MAX_CHARACTERS = 4_000;
 export class ListingCheck {
   #last = '';
   /** Paths of the directories that enclose the last entry, outermost first. */
-  #folders: string[] = [];
+  #directories: string[] = [];
 
   /** Validates the next entry. Throws ShoalError `invalid-argument`. */
   add({ path, mode }: Stat): void {
     const names = path.split('/');
     if (path.length > PATH_MAX_CHARACTERS || !names.every(isName)) {
-      throw refused(path, 'the path is outside the build context');
+      throw invalidEntry(path, 'the path is outside the build context');
     }
     if (this.#last !== '' && comparePaths(this.#last, path) >= 0) {
-      throw refused(path, 'the path is a duplicate or out of order');
+      throw invalidEntry(path, 'the path is a duplicate or out of order');
     }
     const depth = names.length - 1;
     const parent = names.slice(0, depth).join('/');
-    if (depth > 0 && this.#folders[depth - 1] !== parent) {
-      throw refused(path, 'its parent is not a directory');
+    if (depth > 0 && this.#directories[depth - 1] !== parent) {
+      throw invalidEntry(path, 'its parent is not a directory');
     }
-    this.#folders.length = depth;
-    if (kindOf(mode) === 'folder') this.#folders.push(path);
+    this.#directories.length = depth;
+    if (kindOf(mode) === 'folder') this.#directories.push(path);
     this.#last = path;
   }
 }
@@ -58,6 +58,6 @@ function isName(name: string): boolean {
   return name.length <= NAME_MAX_BYTES / 4 || Buffer.byteLength(name) <= NAME_MAX_BYTES;
 }
 
-function refused(path: string, reason: string): ShoalError {
+function invalidEntry(path: string, reason: string): ShoalError {
   return new ShoalError('invalid-argument', `the client sent the file "${path}", but ${reason}`);
 }

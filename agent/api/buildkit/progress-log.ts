@@ -4,9 +4,9 @@ import type { StatusResponse } from '../../../shared/gen/buildkit/control.ts';
 import type { BuildEvent, Vertex } from '../../builder/types.ts';
 
 /** Maximum output that is buffered for clients. Beyond this, the oldest output is dropped. */
-const MOST_OUTPUT_BYTES = 4 * 1024 * 1024;
+const MAX_OUTPUT_BYTES = 4 * 1024 * 1024;
 /** Target size of one message. Clients reject messages that are much larger. */
-const MOST_MESSAGE_BYTES = 1024 * 1024;
+const MAX_MESSAGE_BYTES = 1024 * 1024;
 /** Estimated size of an entry, excluding its text. */
 const ENTRY_BYTES = 128;
 /** Time for which events are batched into one message. Clients do not redraw more often than this. */
@@ -39,7 +39,7 @@ export class ProgressLog {
     else {
       this.#output.push(event);
       this.#outputBytes += bytesOf(event);
-      if (this.#outputBytes > MOST_OUTPUT_BYTES) this.#dropOldest();
+      if (this.#outputBytes > MAX_OUTPUT_BYTES) this.#dropOldest();
     }
     this.#wake();
   }
@@ -61,7 +61,7 @@ export class ProgressLog {
       const missed = Math.max(0, this.#dropped - output);
       const begin = Math.max(0, output - this.#dropped);
       let end = begin;
-      for (let bytes = 0; end < this.#output.length && bytes < MOST_MESSAGE_BYTES; end++) {
+      for (let bytes = 0; end < this.#output.length && bytes < MAX_MESSAGE_BYTES; end++) {
         bytes += bytesOf(this.#output[end] as Output);
       }
       const events = [...this.#steps.slice(steps), ...this.#output.slice(begin, end)];
@@ -76,7 +76,7 @@ export class ProgressLog {
   /** Drops half of the buffer at once, so that the remainder is rarely copied. */
   #dropOldest(): void {
     let count = 0;
-    while (this.#outputBytes > MOST_OUTPUT_BYTES / 2 && count < this.#output.length - 1) {
+    while (this.#outputBytes > MAX_OUTPUT_BYTES / 2 && count < this.#output.length - 1) {
       this.#outputBytes -= bytesOf(this.#output[count++] as Output);
     }
     this.#output = this.#output.slice(count);

@@ -1,6 +1,6 @@
 import type { Clock } from '../../../shared/clock.ts';
 import { ShoalError } from '../../../shared/errors.ts';
-import { Arrivals } from './arrivals.ts';
+import { WaitableMap } from './waitable-map.ts';
 
 export type SessionCallOptions = Readonly<{
   /** Each value is sent as a separate header. */
@@ -33,10 +33,10 @@ export interface Session {
 
 /** Registry of open sessions. */
 export class Sessions {
-  readonly #open: Arrivals<Session>;
+  readonly #open: WaitableMap<Session>;
 
   constructor(clock: Clock) {
-    this.#open = new Arrivals(
+    this.#open = new WaitableMap(
       clock,
       (id) => `no active session for ${id}: the client did not open it`,
     );
@@ -60,7 +60,7 @@ export class Sessions {
 }
 
 /** Makes a unary call to the client. Throws `internal` if the client ends the call without a response. */
-export async function askClient(
+export async function callClient(
   session: Session,
   method: string,
   request: Uint8Array,

@@ -7,7 +7,7 @@ import { routeOf } from '../../../shared/dashboard/route.ts';
 import { isShoalError, ShoalError } from '../../../shared/errors.ts';
 import type { Authenticator, SignIn } from '../access/authenticator.ts';
 import {
-  isFromOwnPage,
+  isSameOrigin,
   providerCookie,
   providerStateIn,
   sessionCookie,
@@ -15,7 +15,7 @@ import {
 } from '../access/browser.ts';
 import { revalidate } from '../access/revalidate.ts';
 import { type Dispatch, engineDispatch, type RawRequest } from '../engine/dispatch.ts';
-import { type Call, errorAnswer, HttpError, json, type Reply } from '../http/http.ts';
+import { type Call, errorResponse, HttpError, json, type Reply } from '../http/http.ts';
 
 /** The dashboard URL of another manager. */
 export type OtherDashboard = Readonly<{ nodeId: string; url: string }>;
@@ -36,7 +36,7 @@ export type DashboardDeps = Readonly<{
 
 /** The sign-in page and its assets are the only files served without a session. */
 const SIGN_IN = 'sign-in.html';
-const OPEN_FILES = new Set([SIGN_IN, 'web/sign-in.js', 'web/sign-in.css', 'web/icon.svg']);
+const PUBLIC_FILES = new Set([SIGN_IN, 'web/sign-in.js', 'web/sign-in.css', 'web/icon.svg']);
 
 /** The only request headers that are passed to the Engine API. Credentials are not forwarded. */
 const PASSED_HEADERS = ['content-type', 'content-length', 'transfer-encoding'];
@@ -47,21 +47,21 @@ const PASSED_HEADERS = ['content-type', 'content-length', 'transfer-encoding'];
  */
 export function dashboardDispatch(deps: DashboardDeps): Dispatch {
   const own = engineDispatch([
-    ['POST /sign-in', (call) => slowed(signIn(deps, call))],
-    ['POST /sign-in/provider', (call) => beginAtProvider(deps, call)],
-    ['GET /sign-in/back', (call) => backFromProvider(deps, call)],
-    ['POST /password', (call) => slowed(changePassword(deps, call))],
+    ['POST /sign-in', (call) => withRateLimitStatus(signIn(deps, call))],
+    ['POST /sign-in/provider', (call) => beginProviderSignIn(deps, call)],
+    ['GET /sign-in/back', (call) => providerCallback(deps, call)],
+    ['POST /password', (call) => withRateLimitStatus(changePassword(deps, call))],
     ['POST /sign-out', (call) => signOut(deps, call)],
     ['GET /session', (call) => session(deps, call)],
   ]);
   return async (request) => {
     try {
       const { reply, error } = await answer(deps, own, request);
-      return { reply: secured(reply), error };
+      return { reply: withSecurityHeaders(reply), error };
     } catch (error) {
-      const { status, message } = errorAnswer(error);
+      const { status, message } = errorResponse(error);
       return {
-        reply: secured(json({ message }, status)),
+        reply: withSecurityHeaders(json({ message }, status)),
         error: status >= 500 ? error : undefined,
       };
     }
@@ -80,9 +80,9 @@ async function answer(
   // The dashboards of other managers probe this path to check that this one is available.
   if (path === '/ready') return { reply: READY };
   // Allow cross-site navigation to the entry pages, because users follow links. These pages contain no cluster data.
-  const isEntry = method === 'GET' && (path === '/' || path === BACK);
+  const isEntry = method === 'GET' && (path === '/' || path === REDIRECT_PATH);
   const { host, origin, 'sec-fetch-site': site } = headers;
-  if (!isEntry && !isFromOwnPage({ method, host, origin, site })) {
+  if (!isEntry && !isSameOrigin({ method, host, origin, site })) {
     throw new HttpError(403, 'cross-origin requests are not allowed');
   }
   // These routes do their own authentication.
@@ -113,11 +113,11 @@ async function answer(
 }
 
 /** The redirect URI that is registered with the identity provider. */
-const BACK = '/sign-in/back';
+const REDIRECT_PATH = '/sign-in/back';
 const OWN: ReadonlySet<string> = new Set([
   '/sign-in',
   '/sign-in/provider',
-  BACK,
+  REDIRECT_PATH,
   '/password',
   '/sign-out',
   '/session',
@@ -130,7 +130,7 @@ const READY: Reply = {
 };
 
 async function file(deps: DashboardDeps, name: string, request: RawRequest): Promise<Reply> {
-  const isOpen = OPEN_FILES.has(name) || (await isSignedIn(deps, request));
+  const isOpen = PUBLIC_FILES.has(name) || (await isSignedIn(deps, request));
   if (!isOpen && name !== 'index.html')
     throw new HttpError(401, 'authentication required: sign in first');
   const others = deps.others().map(({ url }) => url);
@@ -165,7 +165,7 @@ async function callerOf(
 }
 
 /** Maps a rate-limited password attempt to HTTP 429. */
-async function slowed(reply: Promise<Reply>): Promise<Reply> {
+async function withRateLimitStatus(reply: Promise<Reply>): Promise<Reply> {
   try {
     return await reply;
   } catch (error) {
@@ -214,8 +214,8 @@ async function changePassword(deps: DashboardDeps, call: Call): Promise<Reply> {
 
 const ownUrl = ({ headers }: Call, path: string) => `https://${headers.host ?? ''}${path}`;
 
-async function beginAtProvider({ authenticator }: DashboardDeps, call: Call): Promise<Reply> {
-  const page = await authenticator.beginProviderSignIn(ownUrl(call, BACK), call.signal);
+async function beginProviderSignIn({ authenticator }: DashboardDeps, call: Call): Promise<Reply> {
+  const page = await authenticator.beginProviderSignIn(ownUrl(call, REDIRECT_PATH), call.signal);
   if (page === undefined)
     throw new HttpError(404, 'no identity provider is configured for this cluster');
   const headers = { 'set-cookie': providerCookie(page.state) };
@@ -226,13 +226,17 @@ async function beginAtProvider({ authenticator }: DashboardDeps, call: Call): Pr
  * Completes a sign-in through the identity provider. It returns a page that refreshes instead of redirecting, because
  * browsers omit the session cookie during a cross-site navigation.
  */
-async function backFromProvider(
+async function providerCallback(
   { authenticator, clock }: DashboardDeps,
   call: Call,
 ): Promise<Reply> {
   const state = providerStateIn(call.headers.cookie);
   if (state === undefined) throw new HttpError(401, 'the sign-in attempt expired: try again');
-  const proof = { kind: 'provider', url: ownUrl(call, `${BACK}?${call.query}`), state } as const;
+  const proof = {
+    kind: 'provider',
+    url: ownUrl(call, `${REDIRECT_PATH}?${call.query}`),
+    state,
+  } as const;
   const { secret, expiresAtMs } = await authenticator.signIn(proof, call.caller.from, call.signal);
   return {
     kind: 'text',
@@ -261,7 +265,7 @@ async function session(deps: DashboardDeps, call: Call): Promise<Reply> {
   return json({ caller, host: deps.hostname, others: deps.others() });
 }
 
-function secured(reply: Reply): Reply {
+function withSecurityHeaders(reply: Reply): Reply {
   if (reply.kind === 'hijack') return reply;
   return { ...reply, headers: { ...PAGE_HEADERS, ...reply.headers } };
 }

@@ -3,7 +3,7 @@ import { networkFindings } from './network-findings.ts';
 import type { ClusterNode, Finding, HostCheck, OverlayPath, ReachedManager } from './types.ts';
 
 const GIB = 1024 ** 3;
-const OLDEST_KERNEL = [4, 18] as const;
+const MIN_KERNEL = [4, 18] as const;
 /** Thresholds for clock skew. Certificates are backdated by only a minute. */
 const CLOCK_WARNING_MS = 1_000;
 const CLOCK_PROBLEM_MS = 30_000;
@@ -17,7 +17,7 @@ export function findings(check: HostCheck): Finding[] {
     ...disk(check),
     clock(check),
     ...check.warnings.map((text) => warning('host', text, 'fix the cause of this warning')),
-    ...(check.cluster === undefined ? [] : ofCluster(check.cluster)),
+    ...(check.cluster === undefined ? [] : clusterFindings(check.cluster)),
     ...(check.network === undefined ? [] : networkFindings(check.network)),
   ];
   return found.sort((a, b) => LEVELS.indexOf(a.level) - LEVELS.indexOf(b.level));
@@ -25,8 +25,8 @@ export function findings(check: HostCheck): Finding[] {
 
 function kernel({ kernelVersion }: HostCheck): Finding {
   const text = `Linux ${kernelVersion}`;
-  return isBefore(kernelVersion, OLDEST_KERNEL)
-    ? problem('kernel', `${text} is older than ${OLDEST_KERNEL.join('.')}`, 'upgrade the kernel')
+  return isBefore(kernelVersion, MIN_KERNEL)
+    ? problem('kernel', `${text} is older than ${MIN_KERNEL.join('.')}`, 'upgrade the kernel')
     : ok('kernel', text);
 }
 
@@ -46,7 +46,7 @@ function disk({ disk: { path, freeBytes, totalBytes, freeFilesRatio } }: HostChe
 function clock({ isClockSynchronized, cluster }: HostCheck): Finding {
   const remedy = 'run chrony or systemd-timesyncd on each host';
   const apart = (cluster?.managers ?? [])
-    .map((manager) => ({ ...manager, byMs: certainlyApart(manager) }))
+    .map((manager) => ({ ...manager, byMs: minClockSkewMs(manager) }))
     .sort((a, b) => b.byMs - a.byMs)[0];
   if (apart !== undefined && apart.byMs >= CLOCK_WARNING_MS) {
     const seconds = (Math.abs(apart.clockAheadMs ?? 0) / 1000).toFixed(1);
@@ -64,11 +64,11 @@ function clock({ isClockSynchronized, cluster }: HostCheck): Finding {
 }
 
 /** Returns the minimum clock difference to a manager, after allowing for the measurement error. */
-function certainlyApart({ clockAheadMs = 0, errorMs = 0 }: ReachedManager): number {
+function minClockSkewMs({ clockAheadMs = 0, errorMs = 0 }: ReachedManager): number {
   return Math.max(0, Math.abs(clockAheadMs) - errorMs);
 }
 
-function ofCluster(cluster: NonNullable<HostCheck['cluster']>): Finding[] {
+function clusterFindings(cluster: NonNullable<HostCheck['cluster']>): Finding[] {
   if (cluster.isLocked) {
     return [problem('cluster', 'this manager is locked', 'run "docker swarm unlock"')];
   }
@@ -83,7 +83,7 @@ function ofCluster(cluster: NonNullable<HostCheck['cluster']>): Finding[] {
           ),
     ),
     ...cluster.overlay.map(overlay),
-    ...(cluster.nodes === undefined ? [] : ofNodes(cluster.nodes)),
+    ...(cluster.nodes === undefined ? [] : nodeFindings(cluster.nodes)),
   ];
 }
 
@@ -99,7 +99,7 @@ function overlay({ host, isOpen, isEncrypted }: OverlayPath): Finding {
   );
 }
 
-function ofNodes(nodes: readonly ClusterNode[]): Finding[] {
+function nodeFindings(nodes: readonly ClusterNode[]): Finding[] {
   const found: Finding[] = [];
   const managers = nodes.filter(({ isManager }) => isManager);
   const away = managers.filter(({ isReachable }) => !isReachable);
@@ -135,8 +135,13 @@ function ofNodes(nodes: readonly ClusterNode[]): Finding[] {
     );
   }
   found.push(
-    same(nodes, 'version', ({ version }) => version, 'upgrade the older nodes, one at a time'),
-    same(
+    consistencyFinding(
+      nodes,
+      'version',
+      ({ version }) => version,
+      'upgrade the older nodes, one at a time',
+    ),
+    consistencyFinding(
       nodes,
       'mtu',
       ({ overlayMtu }) => String(overlayMtu),
@@ -147,7 +152,7 @@ function ofNodes(nodes: readonly ClusterNode[]): Finding[] {
 }
 
 /** Returns a finding about a value that should be the same on all nodes. */
-function same(
+function consistencyFinding(
   nodes: readonly ClusterNode[],
   check: string,
   read: (node: ClusterNode) => string,

@@ -25,19 +25,19 @@ export function autoscaleWarnings(
   if (spec === undefined) return null;
   const labels = parseAutoscaleLabels(spec.labels);
   if (spec.autoscale === undefined) {
-    if (labels === undefined) warnings.push(...misplaced(spec));
+    if (labels === undefined) warnings.push(...containerLabelWarning(spec));
     else if (labels.ok) warnings.push(...labels.warnings);
   } else if (labels !== undefined) {
     // Warn only if this request changes the labels, because only then does the client expect them to take effect.
     const known = parseAutoscaleLabels(before?.spec?.labels ?? {});
-    if (!sameValue(known, labels)) warnings.push(overruled(spec));
+    if (!sameValue(known, labels)) warnings.push(ignoredLabelsWarning(spec));
   }
   const count = followsLoad(spec) ? countWarning(given, before, spec) : undefined;
   if (count !== undefined) warnings.push(count);
   return warnings.length === 0 ? null : warnings;
 }
 
-function overruled({ name }: ServiceSpec): string {
+function ignoredLabelsWarning({ name }: ServiceSpec): string {
   return `the ${AUTOSCALE_PREFIX}* labels are ignored, because the settings from "shoal service autoscale" (the Autoscale field) take precedence. To use the labels, run: shoal service autoscale ${name} --unset '*'`;
 }
 
@@ -45,7 +45,7 @@ function overruled({ name }: ServiceSpec): string {
  * Warns about autoscaling labels on the containers. In a Compose file, `labels:` outside `deploy:` apply to the
  * containers, where they silently have no effect on scaling.
  */
-function misplaced({ task }: ServiceSpec): string[] {
+function containerLabelWarning({ task }: ServiceSpec): string[] {
   const label = Object.keys(task?.container?.labels ?? {}).find((key) =>
     key.startsWith(AUTOSCALE_PREFIX),
   );

@@ -13,9 +13,9 @@ import type { RegistryAuth } from '../../image/types.ts';
 import type { Call } from '../http/http.ts';
 import type { EngineDeps } from './deps.ts';
 import { shownTaskSpec } from './json/service-defaults.ts';
+import { canQueryRegistries } from './permissions.ts';
 import { registryAuth } from './registry-auth.ts';
 import { comparesImages, requestedImage, withRequestedImage } from './requested-image.ts';
-import { canQueryRegistries } from './rights.ts';
 import { withDeadline } from './routes/common.ts';
 
 type Deps = Pick<EngineDeps, 'images' | 'membership' | 'clock' | 'log'>;

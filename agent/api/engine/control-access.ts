@@ -4,7 +4,7 @@ import type { Network } from '../../../shared/gen/shoal/v1/objects.ts';
 import { isId } from '../../../shared/ids.ts';
 import type { Reads } from '../http/http.ts';
 import { HttpError, rpcError } from '../http/http.ts';
-import { LOCKED, NOT_A_MANAGER } from './swarm-words.ts';
+import { LOCKED, NOT_A_MANAGER } from './swarm-messages.ts';
 import type { ControlClient, Membership, ObjectKind } from './types.ts';
 
 const WORKER =
@@ -39,21 +39,21 @@ export class ControlAccess {
    * `reads` sets the consistency of the client's reads, which are linearizable by default.
    */
   control(caller: Caller, reads?: Reads): ControlClient {
-    const { error, localState, isManager } = this.#membership.standing();
+    const { error, localState, isManager } = this.#membership.localStatus();
     if (localState === 'locked') throw new HttpError(503, LOCKED);
     if (error !== undefined) throw new HttpError(503, error);
     if (localState === 'inactive') throw new HttpError(503, NOT_A_MANAGER);
     if (!isManager) throw new HttpError(503, WORKER);
     const client = this.#connect(caller);
     if (client === undefined) throw new HttpError(503, STARTING);
-    return withRpcWords(client, reads);
+    return withRpcErrors(client, reads);
   }
 
   /** Like `control`, but returns undefined instead of throwing. Used by endpoints that can return partial results. */
   controlIfManager(caller: Caller, reads?: Reads): ControlClient | undefined {
-    const { localState, isManager } = this.#membership.standing();
+    const { localState, isManager } = this.#membership.localStatus();
     const client = localState === 'active' && isManager ? this.#connect(caller) : undefined;
-    return client && withRpcWords(client, reads);
+    return client && withRpcErrors(client, reads);
   }
 
   /**
@@ -89,7 +89,7 @@ export async function idForFilter(control: ControlClient, kind: ObjectKind, name
   return isId(name) ? name : (await control.get(kind, name)).id;
 }
 
-function withRpcWords(client: ControlClient, by: Reads | undefined): ControlClient {
+function withRpcErrors(client: ControlClient, by: Reads | undefined): ControlClient {
   return {
     get: (kind, id, signal, reads = by) =>
       client.get(kind, id, signal, reads).catch((error: unknown) => {

@@ -20,7 +20,7 @@ import type { Volumes } from '../../containers/volume/types.ts';
 import type { ImageTrust } from '../../image/trust/image-trust.ts';
 import type { Images } from '../../image/types.ts';
 import type { HostNetworks } from '../../network/bridge/types.ts';
-import type { People } from '../access/people.ts';
+import type { UserAdministration } from '../access/user-administration.ts';
 import type { SessionInputs } from '../buildkit/session-inputs.ts';
 import type { Sessions } from '../buildkit/sessions.ts';
 import type { HostCheck } from '../doctor/types.ts';
@@ -35,7 +35,7 @@ export type EngineDeps = Readonly<{
   membership: Membership;
   access: ControlAccess;
   /** Manages the cluster's users. Throws ShoalError `unavailable` if this host is not a manager. */
-  people: (caller: Caller) => People;
+  people: (caller: Caller) => UserAdministration;
   images: Images;
   /** Lists the packages installed in images. */
   packages: Pick<ImagePackages, 'document'>;

@@ -29,7 +29,7 @@ function controlCode(key: string): number {
 }
 
 /** Detects the detach sequence in a client's input, even if the sequence is split across chunks. */
-export class DetachWatch {
+export class DetachDetector {
   readonly #keys: readonly number[];
   /** Number of keys matched so far. They are withheld until the sequence either completes or stops matching. */
   #typed = 0;
@@ -71,12 +71,12 @@ export class DetachWatch {
  * Copies a client's input to a process's stdin. Returns true and stops reading `input` when it finds the detach
  * sequence. Returns false at the end of the input.
  */
-export async function typeInto(
+export async function forwardInput(
   process: Readonly<{ writeStdin(data: Uint8Array): Promise<void> }>,
   input: AsyncIterable<Uint8Array>,
   keys: readonly number[],
 ): Promise<boolean> {
-  const watch = new DetachWatch(keys);
+  const watch = new DetachDetector(keys);
   for await (const typed of input) {
     const { data, isDetached } = watch.push(typed);
     if (data.length > 0) await process.writeStdin(data);

@@ -2,10 +2,10 @@ import type { Caller } from '../../../shared/access/caller.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { parseExactJson } from '../../../shared/json-integers.ts';
 import { decodeJsonText } from '../../../shared/text.ts';
-import { type Call, errorAnswer, HttpError, isTrue, json, type Reply } from '../http/http.ts';
+import { type Call, errorResponse, HttpError, isTrue, json, type Reply } from '../http/http.ts';
 import { type Route, Router } from '../http/router.ts';
-import { MarkedReads } from './reads.ts';
-import { checkRoute } from './rights.ts';
+import { checkRoute } from './permissions.ts';
+import { ReadTracker } from './reads.ts';
 import { splitVersion } from './version.ts';
 
 /** An HTTP request as received by the server, before routing. */
@@ -41,7 +41,7 @@ export function engineDispatch(routes: readonly Route[]): Dispatch {
     try {
       return { reply: await answer(router, request) };
     } catch (error) {
-      const { status, message } = errorAnswer(error);
+      const { status, message } = errorResponse(error);
       const reply = json({ message }, status);
       return status >= 500 && status !== 501 && status !== 503 ? { reply, error } : { reply };
     }
@@ -57,7 +57,7 @@ async function answer(router: Router, request: RawRequest): Promise<Reply> {
   checkRoute(request.caller, found.pattern);
   const optionalJson = () => readJson(request);
   const query = new URLSearchParams(mark < 0 ? '' : request.target.slice(mark + 1));
-  const reads = new MarkedReads(isTrue(query.get('stale')));
+  const reads = new ReadTracker(isTrue(query.get('stale')));
   const call: Call = {
     caller: request.caller,
     method: request.method,

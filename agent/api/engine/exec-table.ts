@@ -21,7 +21,7 @@ export type Exec = {
  * Maximum size of the table. Finished execs are kept so that clients can read their exit codes, and are evicted oldest
  * first.
  */
-const KEPT_EXECS = 1024;
+const MAX_EXECS = 1024;
 
 export class ExecTable {
   readonly #random: Random;
@@ -33,7 +33,7 @@ export class ExecTable {
 
   /** Adds an exec. Throws `resource-exhausted` if the table is full of running execs. */
   add(containerId: string, config: ExecConfig, detachKeys: string): Exec {
-    if (this.#execs.size >= KEPT_EXECS) this.#makeRoom();
+    if (this.#execs.size >= MAX_EXECS) this.#evict();
     const id = newHexId(this.#random);
     const exec: Exec = {
       id,
@@ -62,7 +62,7 @@ export class ExecTable {
       .map(({ id }) => id);
   }
 
-  #makeRoom(): void {
+  #evict(): void {
     // Execs that were never started can be evicted too, because their clients are long gone.
     for (const exec of this.#execs.values()) {
       if (exec.state === 'running' || exec.state === 'starting') continue;
@@ -71,7 +71,7 @@ export class ExecTable {
     }
     throw new ShoalError(
       'resource-exhausted',
-      `too many exec processes: the limit is ${KEPT_EXECS}`,
+      `too many exec processes: the limit is ${MAX_EXECS}`,
     );
   }
 }

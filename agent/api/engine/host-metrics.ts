@@ -8,7 +8,7 @@ import {
 } from '../../../shared/labels/names.ts';
 import { counter, gauge } from '../../../shared/metrics.ts';
 import type { Container, ContainerStats } from '../../containers/runtime/types.ts';
-import type { HostFacts, NodeStanding } from './types.ts';
+import type { HostFacts, LocalNodeStatus } from './types.ts';
 
 export type MeasuredContainer = Readonly<{
   container: Container;
@@ -34,15 +34,15 @@ const NS = 1e9;
  */
 export function hostMetrics(
   host: HostFacts,
-  standing: NodeStanding,
+  localStatus: LocalNodeStatus,
   containers: readonly MeasuredContainer[],
 ): Metric[] {
-  return [...engineMetrics(host, standing, containers), ...containerMetrics(containers)];
+  return [...engineMetrics(host, localStatus, containers), ...containerMetrics(containers)];
 }
 
 function engineMetrics(
   host: HostFacts,
-  standing: NodeStanding,
+  localStatus: LocalNodeStatus,
   containers: readonly MeasuredContainer[],
 ): Metric[] {
   const info = {
@@ -57,8 +57,8 @@ function engineMetrics(
     const count = containers.filter((each) => stateOf(each) === state).length;
     return [{ state }, count] as const;
   });
-  const isInCluster = standing.localState === 'active';
-  const node = { swarm_id: standing.clusterId, node_id: standing.nodeId };
+  const isInCluster = localStatus.localState === 'active';
+  const node = { swarm_id: localStatus.clusterId, node_id: localStatus.nodeId };
   return [
     gauge(
       'engine_daemon_engine_info',
@@ -80,7 +80,7 @@ function engineMetrics(
     gauge(
       'swarm_node_manager',
       'Whether this host is a manager (1) or not (0).',
-      Number(isInCluster && standing.isManager),
+      Number(isInCluster && localStatus.isManager),
     ),
   ];
 }

@@ -2,7 +2,7 @@ import { ShoalError } from '../../../shared/errors.ts';
 import { ListChunk, type ServiceStatusCount } from '../../../shared/gen/shoal/v1/control.ts';
 
 /** A list chunk whose objects are still encoded. Most objects are already cached and never need decoding. */
-export type OpenedChunk = Readonly<{
+export type SplitChunk = Readonly<{
   /** Encoded `StoreObject`s. The buffers share memory with the chunk. */
   entries: readonly Buffer[];
   serviceStatus: readonly ServiceStatusCount[];
@@ -19,7 +19,7 @@ const VERSION = 1 << 3;
  * Splits an encoded ListChunk into its entries. Throws ShoalError `internal` if it is not encoded the way managers
  * encode it.
  */
-export function openChunk(bytes: Buffer): OpenedChunk {
+export function splitChunk(bytes: Buffer): SplitChunk {
   const entries: Buffer[] = [];
   const at = new Cursor(bytes);
   while (at.peek() === OBJECTS) {
@@ -28,7 +28,7 @@ export function openChunk(bytes: Buffer): OpenedChunk {
   }
   // Managers encode fields in order, so the remainder contains no objects.
   const { objects, serviceStatus, index } = ListChunk.decode(at.rest());
-  if (objects.length > 0) throw broken();
+  if (objects.length > 0) throw malformedChunk();
   return { entries, serviceStatus, index };
 }
 
@@ -42,7 +42,7 @@ export function headOf(entry: Buffer): Head {
   const outer = new Cursor(entry);
   outer.skip(1); // Skip the tag that identifies the object's kind.
   const object = new Cursor(outer.take(outer.number()));
-  if (object.number() !== ID) throw broken();
+  if (object.number() !== ID) throw malformedChunk();
   const id = object.take(object.number()).toString('latin1');
   if (object.peek() !== META) return { id, version: 0 };
   object.skip(1);
@@ -69,7 +69,7 @@ class Cursor {
   }
 
   take(bytes: number): Buffer {
-    if (this.#at + bytes > this.#bytes.length) throw broken();
+    if (this.#at + bytes > this.#bytes.length) throw malformedChunk();
     this.#at += bytes;
     return this.#bytes.subarray(this.#at - bytes, this.#at);
   }
@@ -83,14 +83,14 @@ class Cursor {
     let value = 0;
     for (let scale = 1; scale < 2 ** 53; scale *= 128) {
       const byte = this.#bytes[this.#at++];
-      if (byte === undefined) throw broken();
+      if (byte === undefined) throw malformedChunk();
       value += (byte & 0x7f) * scale;
       if (byte < 0x80) return value;
     }
-    throw broken();
+    throw malformedChunk();
   }
 }
 
-function broken(): ShoalError {
+function malformedChunk(): ShoalError {
   return new ShoalError('internal', 'cannot decode the list returned by the manager');
 }

@@ -5,7 +5,7 @@ import type { Reads, Reply } from '../http/http.ts';
  * replica's index at the oldest read, so a watch from that index misses no change. `Shoal-Stale` is set if the reads
  * did not consult the leader.
  */
-export class MarkedReads implements Reads {
+export class ReadTracker implements Reads {
   readonly stale: boolean;
   #index: number | undefined;
 

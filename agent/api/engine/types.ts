@@ -32,7 +32,7 @@ import type { Reads } from '../http/http.ts';
 import type { Head } from './list-chunk.ts';
 
 /** This host's cluster status, as `docker info` shows it. */
-export type NodeStanding = Readonly<{
+export type LocalNodeStatus = Readonly<{
   localState: 'inactive' | 'active' | 'locked' | 'error';
   /** Set in the `error` state. Names the damaged file and the remedy. */
   error?: string | undefined;
@@ -79,7 +79,7 @@ export type RestoreRequest = Readonly<{
 
 /** This host's membership in a cluster; implemented by the node supervisor (agent/cluster/node). */
 export interface Membership {
-  standing(): NodeStanding;
+  localStatus(): LocalNodeStatus;
   /**
    * Creates a cluster and returns the node id once the manager responds. Throws ShoalError `unavailable` with Docker's
    * message if this host already belongs to a cluster.

@@ -139,7 +139,7 @@ const CODES: Readonly<Record<ErrorCode, Readonly<{ status: number; rpc: string }
 const LOCAL_STATUS: Partial<Record<ErrorCode, number>> = { 'failed-precondition': 409 };
 
 /** Returns the HTTP status and message for a local error. */
-export function errorAnswer(error: unknown): { status: number; message: string } {
+export function errorResponse(error: unknown): { status: number; message: string } {
   if (error instanceof HttpError) return { status: error.status, message: error.message };
   if (isShoalError(error)) {
     const status = LOCAL_STATUS[error.code] ?? CODES[error.code].status;

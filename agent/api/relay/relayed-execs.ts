@@ -1,7 +1,7 @@
 import type { TaskContainer } from '../../../shared/gen/shoal/v1/control.ts';
 
 /** Maximum number of relayed execs to track. A host keeps the same number of local execs. */
-const KEPT = 1_024;
+const MAX_ENTRIES = 1_024;
 
 type Entry = { readonly place: TaskContainer; readers: number };
 
@@ -13,7 +13,7 @@ export class RelayedExecs {
   readonly #entries = new Map<string, Entry>();
 
   add(id: string, place: TaskContainer): void {
-    if (this.#entries.size >= KEPT) this.#forgetOne();
+    if (this.#entries.size >= MAX_ENTRIES) this.#evictOne();
     this.#entries.set(id, { place, readers: 0 });
   }
 
@@ -35,7 +35,7 @@ export class RelayedExecs {
    * Evicts the oldest exec that is not held. Held execs cannot grow without bound, because each needs an API connection
    * and those are limited.
    */
-  #forgetOne(): void {
+  #evictOne(): void {
     for (const [id, { readers }] of this.#entries) {
       if (readers > 0) continue;
       this.#entries.delete(id);

@@ -8,7 +8,7 @@ import type { ControlClient } from '../engine/types.ts';
 import { type Call, type Handler, json, type Reply } from '../http/http.ts';
 import type { Route } from '../http/router.ts';
 import { RelayedExecs } from './relayed-execs.ts';
-import { isOfExec, STREAM_CALLS, TASK_CALLS } from './task-calls.ts';
+import { isExecCall, STREAM_CALLS, TASK_CALLS } from './task-calls.ts';
 
 /** An Engine API call to send to another host. */
 export type RelayedCall = Readonly<{
@@ -43,7 +43,8 @@ export function relayedRoutes(routes: readonly Route[], deps: RelayDeps): Route[
   return routes.map(([pattern, handler]): Route => {
     const action = TASK_CALLS[pattern];
     if (action === undefined) return [pattern, handler];
-    if (isOfExec(pattern)) return [pattern, (call) => atExec(deps, execs, pattern, handler, call)];
+    if (isExecCall(pattern))
+      return [pattern, (call) => atExec(deps, execs, pattern, handler, call)];
     return [pattern, (call) => atContainer(deps, execs, pattern, handler, call)];
   });
 }
@@ -91,7 +92,7 @@ async function atContainer(
   const path = `/containers/${found.containerId}${call.path.replace(/^\/containers\/[^/]+/, '')}`;
   const sent = pattern.startsWith('PUT ') ? call.body : textOf(body);
   const reply = await deps.hosts.send(found, relayed(call, pattern, path, sent));
-  return action === 'exec' ? remembered(execs, found, reply) : reply;
+  return action === 'exec' ? recordExec(execs, found, reply) : reply;
 }
 
 async function localContainer(
@@ -154,7 +155,7 @@ function detailOf({ params, query }: Call, body: unknown): string {
 }
 
 /** Records the node of a new exec under the id in the reply, so that later calls can be routed to it. */
-async function remembered(execs: RelayedExecs, place: TaskContainer, reply: Reply): Promise<Reply> {
+async function recordExec(execs: RelayedExecs, place: TaskContainer, reply: Reply): Promise<Reply> {
   if (reply.kind !== 'stream' || reply.status !== 201) return reply;
   const parts: Uint8Array[] = [];
   for await (const part of reply.chunks) parts.push(Buffer.from(part));

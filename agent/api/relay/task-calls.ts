@@ -36,6 +36,6 @@ export const STREAM_CALLS: ReadonlySet<string> = new Set([
 ]);
 
 /** Reports whether a route refers to an exec instead of a container. */
-export function isOfExec(pattern: string): boolean {
+export function isExecCall(pattern: string): boolean {
   return pattern.includes(' /exec/');
 }

@@ -1,7 +1,7 @@
 import type { Runtime } from '../../containers/runtime/types.ts';
 import { type Call, HttpError } from '../http/http.ts';
 import type { Route } from '../http/router.ts';
-import { isOfExec, TASK_CALLS } from './task-calls.ts';
+import { isExecCall, TASK_CALLS } from './task-calls.ts';
 
 /**
  * Returns the routes that managers can call on this host. They are restricted to TASK_CALLS and to the containers of
@@ -10,7 +10,7 @@ import { isOfExec, TASK_CALLS } from './task-calls.ts';
 export function taskRoutes(routes: readonly Route[], runtime: Pick<Runtime, 'get'>): Route[] {
   const execJson = new Map(routes).get('GET /exec/{id}/json');
   const containerOf = async (pattern: string, call: Call): Promise<string> => {
-    if (!isOfExec(pattern)) return call.params.id ?? '';
+    if (!isExecCall(pattern)) return call.params.id ?? '';
     const reply = await execJson?.(call);
     const { ContainerID = '' } = (reply?.kind === 'json' ? reply.body : {}) as {
       ContainerID?: string;

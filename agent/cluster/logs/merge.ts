@@ -8,7 +8,7 @@ const CAPACITY = 4;
  * slow reader applies backpressure to them. The stream ends when `finish` has been called and all sources have ended.
  * Aborting the signal ends the stream and its sources immediately.
  */
-export class Merged<T> implements AsyncIterable<T> {
+export class MergedStream<T> implements AsyncIterable<T> {
   readonly #channel: Channel<T>;
   #open = 0;
   #isFinished = false;

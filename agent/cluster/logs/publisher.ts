@@ -5,8 +5,8 @@ import type { Log } from '../../../shared/log.ts';
 import { logTimeMs } from '../../containers/runtime/logs.ts';
 import type { LogQuery, Runtime } from '../../containers/runtime/types.ts';
 import type { Session } from '../session/types.ts';
-import { Merged } from './merge.ts';
-import { unseen } from './unseen.ts';
+import { linesAfter } from './lines-after.ts';
+import { MergedStream } from './merge.ts';
 
 export type LogPublisherDeps = Readonly<{
   runtime: Pick<Runtime, 'logs'>;
@@ -20,7 +20,7 @@ export type LogPublisherDeps = Readonly<{
 type Batch = readonly LogMessage[];
 type Open = {
   readonly end: AbortController;
-  readonly merged: Merged<Batch>;
+  readonly merged: MergedStream<Batch>;
   readonly tasks: Set<string>;
   /** Error messages for the tasks whose logs could not be read completely. */
   readonly failures: string[];
@@ -57,7 +57,12 @@ export class LogPublisher {
   #start({ id, resume }: LogSubscription): Open {
     const { session, log } = this.#deps;
     const end = new AbortController();
-    const open: Open = { end, merged: new Merged(end.signal), tasks: new Set(), failures: [] };
+    const open: Open = {
+      end,
+      merged: new MergedStream(end.signal),
+      tasks: new Set(),
+      failures: [],
+    };
     this.#open.set(id, open);
     session
       .publishLogs(id, readAll(open), resume !== undefined, open.end.signal)
@@ -92,7 +97,7 @@ export class LogPublisher {
     const { nodeId, runtime } = this.#deps;
     const { containerId, serviceId } = found;
     const seen = subscription.resume?.seen.find((position) => position.taskId === taskId);
-    const isUnseen = unseen(seen);
+    const isUnseen = linesAfter(seen);
     for await (const lines of runtime.logs(containerId, queryOf(subscription, seen?.at), signal)) {
       yield lines.filter(isUnseen).map((line) => ({
         nodeId,

@@ -37,7 +37,7 @@ export function resolveAdvertised(asked: string, interfaces: readonly InterfaceA
  * explicitly or if the host still has it. If neither applies, the address is resolved again in the same way as
  * originally.
  */
-export function advertisedNow(
+export function currentAdvertiseAddress(
   recorded: string,
   found: Readonly<{ asked: string; flag: string }> | undefined,
   flag: string,

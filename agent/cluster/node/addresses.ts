@@ -2,13 +2,13 @@ import { messageOf } from '../../../shared/errors.ts';
 import type { Log } from '../../../shared/log.ts';
 import { CONTROL_PORT } from '../../../shared/manager-start.ts';
 import { joinHostPort, splitHostPort } from '../../../shared/model/network/host-port.ts';
-import { advertisedNow, type InterfaceAddress, resolveAdvertised } from './address.ts';
+import { currentAdvertiseAddress, type InterfaceAddress, resolveAdvertised } from './address.ts';
 import type { NodeRecord } from './record.ts';
 
 /** This host's interfaces and the daemon's `--advertise-address` flag, which is empty if it is not set. */
 export type HostAddresses = Readonly<{ flag: string; interfaces: readonly InterfaceAddress[] }>;
 
-type Where = Pick<
+type NodeAddresses = Pick<
   NodeRecord,
   'listenAddress' | 'advertiseAddress' | 'advertise' | 'dataPathAddress'
 >;
@@ -17,10 +17,10 @@ type Where = Pick<
  * Returns the listen, advertise and data path addresses for an init or join. Throws `invalid-argument` with Docker's
  * message.
  */
-export function whereAsked(
+export function requestedAddresses(
   request: Readonly<{ listenAddress: string; advertiseAddress: string; dataPathAddress: string }>,
   { flag, interfaces }: HostAddresses,
-): Where {
+): NodeAddresses {
   const listen = splitHostPort(request.listenAddress || '0.0.0.0', CONTROL_PORT);
   const asked = splitHostPort(request.advertiseAddress, listen.port);
   const isAnywhere = listen.host === '0.0.0.0' || listen.host === '::';
@@ -39,7 +39,7 @@ export function whereAsked(
 }
 
 /** Returns the record updated with the host's current address, or the same object if the address has not changed. */
-export function whereNow(
+export function withCurrentAddress(
   record: NodeRecord,
   { flag, interfaces }: HostAddresses,
   log: Log,
@@ -47,7 +47,7 @@ export function whereNow(
   const before = splitHostPort(record.advertiseAddress, CONTROL_PORT);
   let host: string;
   try {
-    host = advertisedNow(before.host, record.advertise, flag, interfaces);
+    host = currentAdvertiseAddress(before.host, record.advertise, flag, interfaces);
   } catch (error) {
     log.warn('cannot determine the advertise address, keeping the previous one', {
       error: messageOf(error),

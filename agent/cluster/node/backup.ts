@@ -3,7 +3,7 @@ import { ShoalError } from '../../../shared/errors.ts';
 import { type BackupHeader, BackupMessage } from '../../../shared/gen/shoal/v1/control.ts';
 
 /** Size limit for a backup, which is held in memory while the manager starts. A cluster's state is tens of MiB. */
-const LARGEST_BACKUP_BYTES = 1 << 30;
+const MAX_BACKUP_BYTES = 1 << 30;
 
 export type Backup = Readonly<{ header: BackupHeader; chunks: readonly Uint8Array[] }>;
 
@@ -24,7 +24,7 @@ export async function readBackup(messages: AsyncIterable<Uint8Array>): Promise<B
     }
     if (message?.$case !== 'chunk') throw invalid('it contains an unknown message type');
     bytes += message.value.length;
-    if (bytes > LARGEST_BACKUP_BYTES) throw invalid('it is too large');
+    if (bytes > MAX_BACKUP_BYTES) throw invalid('it is too large');
     chunks.push(message.value);
   }
   if (header === undefined || chunks.length === 0) throw invalid('it is empty');

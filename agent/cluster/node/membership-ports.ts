@@ -17,7 +17,7 @@ import type { NodeRecord } from './record.ts';
  * Everything that runs on a node because it is in a cluster, which is the manager process, the session, the tasks and
  * the data plane.
  */
-export interface ClusterSide {
+export interface Member {
   /** The current record. The role and the list of managers can change at run time. */
   readonly record: NodeRecord;
   /** Certificate and key of this node. */
@@ -64,7 +64,7 @@ export interface MembershipStore {
   clear(): Promise<void>;
 }
 
-export type Founding = Readonly<{
+export type InitialIdentity = Readonly<{
   nodeId: string;
   clusterId: string;
   identity: TlsIdentity;
@@ -89,12 +89,12 @@ export type MembershipDeps = Readonly<{
   advertiseAddress: string;
   interfaces(): readonly InterfaceAddress[];
   describe(): NodeDescription;
-  found(validityMs: number): Founding;
+  found(validityMs: number): InitialIdentity;
   /** Issues a first manager's certificate from an existing cluster's root CA, for restoring a backup. */
-  refound(
+  restoreIdentity(
     root: Readonly<{ clusterId: string; certificatePem: string; keyPem: string }>,
     validityMs: number,
-  ): Founding;
+  ): InitialIdentity;
   enroll(
     remotes: readonly string[],
     token: string,
@@ -102,8 +102,8 @@ export type MembershipDeps = Readonly<{
     signal: AbortSignal,
   ): Promise<Enrolment>;
   /** Stops a manager process that a previous daemon left running, if there is one. */
-  endManager(): Promise<void>;
+  stopManager(): Promise<void>;
   /** Stops and removes the containers of a membership that is not running because it is locked or damaged. */
-  endTasks(record: NodeRecord): Promise<void>;
-  startSide(record: NodeRecord, identity: TlsIdentity, mode: ManagerMode): Promise<ClusterSide>;
+  removeTasks(record: NodeRecord): Promise<void>;
+  startMember(record: NodeRecord, identity: TlsIdentity, mode: ManagerMode): Promise<Member>;
 }>;

@@ -13,36 +13,36 @@ import { joinHostPort, splitHostPort } from '../../../shared/model/network/host-
 import type { TlsIdentity } from '../../../shared/pki/identity.ts';
 import { parseUnlockKey } from '../../../shared/pki/unlock-key.ts';
 import { within } from '../../../shared/within.ts';
-import { LOCKED, NOT_A_MANAGER } from '../../api/engine/swarm-words.ts';
+import { LOCKED, NOT_A_MANAGER } from '../../api/engine/swarm-messages.ts';
 import type {
   InitRequest,
   JoinRequest,
+  LocalNodeStatus,
   Membership,
-  NodeStanding,
   RestoreRequest,
 } from '../../api/engine/types.ts';
 import { StartLimit } from '../../host/process/start-limit.ts';
 import type { FoundImage } from '../../image/found-image.ts';
-import { type HostAddresses, whereAsked, whereNow } from './addresses.ts';
+import { type HostAddresses, requestedAddresses, withCurrentAddress } from './addresses.ts';
 import { readBackup } from './backup.ts';
-import type { ClusterSide, MembershipDeps } from './membership-ports.ts';
+import type { Member, MembershipDeps } from './membership-ports.ts';
 import { leaveRefusal } from './quorum.ts';
 import { type NodeRecord, UNKNOWN_NODE } from './record.ts';
 
-const ALREADY_PART =
+const ALREADY_IN_SWARM =
   'This node is already part of a swarm. Use "docker swarm leave" to leave this swarm and join another one.';
 const NOT_LOCKED = 'swarm is not locked';
 const INVALID_KEY = 'swarm could not be unlocked: invalid key provided';
-const UNLOCKED_WITHIN_MS = 10_000;
-const RESIGN_WITHIN_MS = 10_000;
-const DEMOTED_WITHIN_MS = 10_000;
+const UNLOCK_TIMEOUT_MS = 10_000;
+const RESIGN_TIMEOUT_MS = 10_000;
+const DEMOTE_TIMEOUT_MS = 10_000;
 
 /** Creates, joins and leaves clusters on behalf of this host. Only one such operation runs at a time. */
 export class NodeMembership implements Membership {
   readonly #deps: MembershipDeps;
-  #side: ClusterSide | undefined;
+  #member: Member | undefined;
   #locked: NodeRecord | undefined;
-  #state: NodeStanding['localState'] = 'inactive';
+  #state: LocalNodeStatus['localState'] = 'inactive';
   #damage: string | undefined;
   #busy = false;
 
@@ -50,20 +50,20 @@ export class NodeMembership implements Membership {
     this.#deps = deps;
   }
 
-  get side(): ClusterSide | undefined {
-    return this.#side;
+  get member(): Member | undefined {
+    return this.#member;
   }
 
   /** Resumes the saved membership when the daemon starts. */
   async resume(record: NodeRecord, identity: TlsIdentity): Promise<void> {
     const remotes = record.managers.map(({ address }) => address);
-    const moved = whereNow(record, this.#host(), this.#deps.log);
+    const moved = withCurrentAddress(record, this.#host(), this.#deps.log);
     if (moved !== record) {
       // A manager that outlived the daemon still advertises the old address.
-      await this.#deps.endManager();
+      await this.#deps.stopManager();
       await this.#deps.store.saveRecord(moved);
     }
-    this.#side = await this.#deps.startSide(moved, identity, { kind: 'run', remotes });
+    this.#member = await this.#deps.startMember(moved, identity, { kind: 'run', remotes });
     this.#state = 'active';
   }
 
@@ -96,8 +96,8 @@ export class NodeMembership implements Membership {
       await this.resume(record, identity);
       this.#locked = undefined;
       // The unlock has succeeded even if the node does not become ready, because other managers may still be locked.
-      await this.#side
-        ?.ready(AbortSignal.any([signal, AbortSignal.timeout(UNLOCKED_WITHIN_MS)]))
+      await this.#member
+        ?.ready(AbortSignal.any([signal, AbortSignal.timeout(UNLOCK_TIMEOUT_MS)]))
         .catch((error) => {
           this.#deps.log.warn('swarm unlocked, but the node is not ready yet', {
             error: messageOf(error),
@@ -106,8 +106,8 @@ export class NodeMembership implements Membership {
     }, true);
   }
 
-  standing(): NodeStanding {
-    const record = this.#side?.record ?? this.#locked;
+  localStatus(): LocalNodeStatus {
+    const record = this.#member?.record ?? this.#locked;
     const { describe } = this.#deps;
     return {
       localState: this.#state,
@@ -116,9 +116,9 @@ export class NodeMembership implements Membership {
       nodeAddress:
         record === undefined ? '' : splitHostPort(record.advertiseAddress, CONTROL_PORT).host,
       isManager: record?.role === 'manager',
-      remoteManagers: this.#side?.managers() ?? [],
+      remoteManagers: this.#member?.managers() ?? [],
       clusterId: record?.clusterId ?? '',
-      warnings: this.#side?.warnings() ?? [],
+      warnings: this.#member?.warnings() ?? [],
       // Compute this lazily. It lists CPUs and interfaces, and every API request reads the other fields.
       get description() {
         return describe();
@@ -131,11 +131,11 @@ export class NodeMembership implements Membership {
       return Promise.reject(new ShoalError('unavailable', LOCKED));
     }
     // As in Docker, `--force-new-cluster` is a normal init on a host that is not in a cluster.
-    if (request.forceNewCluster && this.#side !== undefined) {
+    if (request.forceNewCluster && this.#member !== undefined) {
       return this.#exclusively(() => this.#forceNewCluster(request, signal), true);
     }
     return this.#exclusively(async () => {
-      const where = whereAsked(request, this.#host());
+      const where = requestedAddresses(request, this.#host());
       // Validate everything here. On invalid input, the manager process would only exit and be restarted.
       const autolockManagers = request.spec.autolockManagers || request.autoLock;
       const spec = newClusterSpec({ ...request.spec, autolockManagers });
@@ -171,7 +171,7 @@ export class NodeMembership implements Membership {
       if (request.remoteAddresses.length === 0) {
         throw new ShoalError('invalid-argument', 'at least one RemoteAddr is required to join');
       }
-      const where = whereAsked(request, this.#host());
+      const where = requestedAddresses(request, this.#host());
       const remotes = request.remoteAddresses.map((text) => {
         const { host, port } = splitHostPort(text, CONTROL_PORT);
         return joinHostPort(host, port);
@@ -197,16 +197,16 @@ export class NodeMembership implements Membership {
         kind: 'run',
         remotes: record.managers.map(({ address }) => address),
       });
-      return this.#side?.inboundProblem();
+      return this.#member?.inboundProblem();
     });
   }
 
   restore(request: RestoreRequest, signal: AbortSignal): Promise<string> {
     return this.#exclusively(async () => {
-      const where = whereAsked(request, this.#host());
+      const where = requestedAddresses(request, this.#host());
       const { header, chunks } = await readBackup(request.messages);
       const { clusterId, rootCertificatePem, rootKeyPem, index, dataPathPort } = header;
-      const founding = this.#deps.refound(
+      const founding = this.#deps.restoreIdentity(
         { clusterId, certificatePem: rootCertificatePem, keyPem: rootKeyPem },
         certExpiryMs(DEFAULT_CLUSTER_SPEC),
       );
@@ -231,30 +231,30 @@ export class NodeMembership implements Membership {
   }
 
   async *backup(signal: AbortSignal): AsyncGenerator<Uint8Array> {
-    const messages = this.#side?.backup(signal);
+    const messages = this.#member?.backup(signal);
     if (messages === undefined) throw new ShoalError('unavailable', NOT_A_MANAGER);
     for await (const message of messages) yield BackupMessage.encode(message).finish();
   }
 
   leave(force: boolean, signal: AbortSignal): Promise<void> {
     return this.#exclusively(async () => {
-      const side = this.#side;
-      if (side === undefined && (this.#locked !== undefined || this.#damage !== undefined)) {
+      const member = this.#member;
+      if (member === undefined && (this.#locked !== undefined || this.#damage !== undefined)) {
         if (!force) throw new ShoalError('unavailable', this.#damage ?? LOCKED);
         // A manager process can outlive the daemon that started it.
-        if (this.#damage !== undefined) await this.#deps.endManager();
-        await this.#deps.endTasks(this.#locked ?? UNKNOWN_NODE);
+        if (this.#damage !== undefined) await this.#deps.stopManager();
+        await this.#deps.removeTasks(this.#locked ?? UNKNOWN_NODE);
         await this.#deps.store.clear();
         this.#locked = undefined;
         this.#damage = undefined;
         this.#state = 'inactive';
         return;
       }
-      if (side === undefined) {
+      if (member === undefined) {
         throw new ShoalError('unavailable', 'This node is not part of a swarm');
       }
-      if (side.record.role === 'manager') await this.#leaveAsManager(side, force, signal);
-      await this.#forget(side);
+      if (member.record.role === 'manager') await this.#leaveAsManager(member, force, signal);
+      await this.#clearMembership(member);
     }, true);
   }
 
@@ -262,40 +262,40 @@ export class NodeMembership implements Membership {
    * Cleans up as for a leave after the cluster has removed this node. Does nothing during another operation, because
    * the session reports the removal again on each attempt.
    */
-  async dismissed(): Promise<void> {
-    const side = this.#side;
-    if (side === undefined || this.#busy) return;
-    const { nodeId } = side.record;
+  async onRemoved(): Promise<void> {
+    const member = this.#member;
+    if (member === undefined || this.#busy) return;
+    const { nodeId } = member.record;
     this.#deps.log.warn('this node was removed from the cluster', { nodeId });
-    await this.#exclusively(() => this.#forget(side), true);
+    await this.#exclusively(() => this.#clearMembership(member), true);
   }
 
-  async #forget(side: ClusterSide): Promise<void> {
-    await side.tearDown();
+  async #clearMembership(member: Member): Promise<void> {
+    await member.tearDown();
     await this.#deps.store.clear();
-    this.#side = undefined;
+    this.#member = undefined;
     this.#state = 'inactive';
   }
 
   async clusterInfo(signal: AbortSignal): Promise<ClusterInfo | undefined> {
-    return this.#side?.clusterInfo(signal);
+    return this.#member?.clusterInfo(signal);
   }
 
   networks(): readonly Network[] {
-    return this.#side?.networks() ?? [];
+    return this.#member?.networks() ?? [];
   }
 
   async findImage(name: string, signal: AbortSignal): Promise<FoundImage | undefined> {
-    return this.standing().isManager ? this.#side?.findImage(name, signal) : undefined;
+    return this.localStatus().isManager ? this.#member?.findImage(name, signal) : undefined;
   }
 
   async close(): Promise<void> {
-    await this.#side?.close();
+    await this.#member?.close();
   }
 
-  async #leaveAsManager(side: ClusterSide, force: boolean, signal: AbortSignal): Promise<void> {
-    const counts = await side
-      .quorum(AbortSignal.any([signal, AbortSignal.timeout(RESIGN_WITHIN_MS)]))
+  async #leaveAsManager(member: Member, force: boolean, signal: AbortSignal): Promise<void> {
+    const counts = await member
+      .quorum(AbortSignal.any([signal, AbortSignal.timeout(RESIGN_TIMEOUT_MS)]))
       .catch((error) => {
         this.#deps.log.warn('failed to check the Raft quorum before leaving the cluster', {
           error: messageOf(error),
@@ -306,13 +306,13 @@ export class NodeMembership implements Membership {
       // The cluster shows a demotion as complete before the node has stopped its manager. In between, that manager is outside
       // the Raft group and may not answer at all.
       const mayBeDemoted = counts === undefined || counts.isDemoted;
-      if (mayBeDemoted && (await within(this.#deps.clock, DEMOTED_WITHIN_MS, side.demoted())))
+      if (mayBeDemoted && (await within(this.#deps.clock, DEMOTE_TIMEOUT_MS, member.demoted())))
         return;
       throw new ShoalError('unavailable', leaveRefusal(counts));
     }
     if (counts !== undefined && counts.reachable + counts.unreachable <= 1) return;
-    await side
-      .resign(AbortSignal.any([signal, AbortSignal.timeout(RESIGN_WITHIN_MS)]))
+    await member
+      .resign(AbortSignal.any([signal, AbortSignal.timeout(RESIGN_TIMEOUT_MS)]))
       .catch((error) => {
         // The leave is forced, so continue. The other managers keep a dead member, which an operator can remove.
         this.#deps.log.warn('failed to remove this manager from the Raft group, leaving anyway', {
@@ -326,10 +326,10 @@ export class NodeMembership implements Membership {
    * an ordinary manager, possibly without a quorum.
    */
   async #forceNewCluster(request: InitRequest, signal: AbortSignal): Promise<string> {
-    const { store, startSide, log } = this.#deps;
-    const before = this.#side;
+    const { store, startMember, log } = this.#deps;
+    const before = this.#member;
     if (before?.record.role !== 'manager') throw new ShoalError('unavailable', NOT_A_MANAGER);
-    const where = request.advertiseAddress === '' ? {} : whereAsked(request, this.#host());
+    const where = request.advertiseAddress === '' ? {} : requestedAddresses(request, this.#host());
     const record: NodeRecord = { ...before.record, ...where };
     const saved = await store.load();
     if (saved?.identity === undefined)
@@ -338,13 +338,13 @@ export class NodeMembership implements Membership {
     await before.close();
     await store.saveRecord(record);
     try {
-      this.#side = await startSide(record, saved.identity, { kind: 'force-new' });
+      this.#member = await startMember(record, saved.identity, { kind: 'force-new' });
     } catch (error) {
       const remotes = record.managers.map(({ address }) => address);
-      this.#side = await startSide(record, saved.identity, { kind: 'run', remotes });
+      this.#member = await startMember(record, saved.identity, { kind: 'run', remotes });
       throw error;
     }
-    await this.#ready(this.#side, signal);
+    await this.#ready(this.#member, signal);
     return record.nodeId;
   }
 
@@ -356,28 +356,28 @@ export class NodeMembership implements Membership {
     mode: ManagerMode,
   ): Promise<void> {
     const { store } = this.#deps;
-    let side: ClusterSide | undefined;
+    let member: Member | undefined;
     try {
       await store.saveIdentity(identity);
       await store.saveRecord(record);
-      side = await this.#deps.startSide(record, identity, mode);
-      await this.#ready(side, signal);
+      member = await this.#deps.startMember(record, identity, mode);
+      await this.#ready(member, signal);
     } catch (error) {
       // A manager that the others cannot connect to never becomes ready.
-      const problem = record.role === 'manager' ? await side?.inboundProblem() : undefined;
-      await side?.tearDown();
+      const problem = record.role === 'manager' ? await member?.inboundProblem() : undefined;
+      await member?.tearDown();
       await store.clear();
       if (problem === undefined) throw error;
       throw new ShoalError('unavailable', `cannot join as a manager: ${problem}`, { cause: error });
     }
-    this.#side = side;
+    this.#member = member;
     this.#state = 'active';
   }
 
-  async #ready(side: ClusterSide, signal: AbortSignal): Promise<void> {
-    const limit = new StartLimit(this.#deps.clock, () => side.demandMs());
+  async #ready(member: Member, signal: AbortSignal): Promise<void> {
+    const limit = new StartLimit(this.#deps.clock, () => member.demandMs());
     try {
-      await side.ready(AbortSignal.any([signal, limit.signal]));
+      await member.ready(AbortSignal.any([signal, limit.signal]));
     } catch (cause) {
       if (!limit.signal.aborted) throw cause;
       const why = `the cluster components on this host are ${messageOf(limit.signal.reason)}: see the shoald log for details`;
@@ -401,8 +401,8 @@ export class NodeMembership implements Membership {
     }
     if (!leaving && this.#damage !== undefined) throw new ShoalError('unavailable', this.#damage);
     // A locked node is still in its cluster, so its state must not be overwritten.
-    const isPart = this.#side !== undefined || this.#locked !== undefined;
-    if (!leaving && isPart) throw new ShoalError('unavailable', ALREADY_PART);
+    const isPart = this.#member !== undefined || this.#locked !== undefined;
+    if (!leaving && isPart) throw new ShoalError('unavailable', ALREADY_IN_SWARM);
     this.#busy = true;
     try {
       return await work();

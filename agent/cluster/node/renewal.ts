@@ -6,11 +6,11 @@ import { BACKDATE_MS } from '../../../shared/pki/certificate.ts';
 import type { IdentityHolder, TlsIdentity } from '../../../shared/pki/identity.ts';
 import type { Random } from '../../../shared/random.ts';
 
-export type CertificateLife = Readonly<{ notBeforeMs: number; notAfterMs: number }>;
+export type CertificateValidity = Readonly<{ notBeforeMs: number; notAfterMs: number }>;
 
-export type CertificateKeeperDeps = Readonly<{
+export type CertificateRenewerDeps = Readonly<{
   identity: IdentityHolder;
-  life(identity: TlsIdentity): CertificateLife;
+  life(identity: TlsIdentity): CertificateValidity;
   isIssuedBy(identity: TlsIdentity, rootPem: string): boolean;
   /** Asks a manager for a new certificate and saves it. */
   renew(signal: AbortSignal): Promise<TlsIdentity>;
@@ -25,11 +25,11 @@ export type CertificateKeeperDeps = Readonly<{
 const EARLIEST_SHARE = 0.5;
 const LATEST_SHARE = 0.8;
 const RETRY_FIRST_MS = 5_000;
-const RETRY_MOST_MS = 3_600_000;
+const MAX_RETRY_MS = 3_600_000;
 /** Maximum backoff while the managers are waiting for a renewal or are rejecting the current certificate. */
-const URGENT_RETRY_MOST_MS = 10_000;
+const MAX_URGENT_RETRY_MS = 10_000;
 /** Long sleeps are split into days, because setTimeout accepts at most 2^31 ms. */
-const SLEEP_MOST_MS = 24 * 3_600_000;
+const MAX_SLEEP_MS = 24 * 3_600_000;
 /** Tolerance for comparing lifetimes, because certificate times are in whole seconds. */
 const LIFE_TOLERANCE_MS = 60_000;
 
@@ -42,16 +42,16 @@ export function renewAt(notBeforeMs: number, notAfterMs: number, share: number):
   return notBeforeMs + (notAfterMs - notBeforeMs) * portion;
 }
 
-export type Wishes = Pick<
+export type CertificateRequirements = Pick<
   SessionUpdate,
   'rootCaPem' | 'signingRootPem' | 'certificateValidityMs' | 'renewWithinMs'
 >;
 
 /** Returns the reason why the cluster's settings require a new certificate, or undefined if they do not. */
 export function renewalReason(
-  life: CertificateLife,
+  life: CertificateValidity,
   isIssuedBy: (rootPem: string) => boolean,
-  { signingRootPem, certificateValidityMs }: Wishes,
+  { signingRootPem, certificateValidityMs }: CertificateRequirements,
 ): 'root' | 'life' | undefined {
   if (signingRootPem !== '' && !isIssuedBy(signingRootPem)) return 'root';
   // Only a lifetime that is too long needs action. A short one is extended by the next regular renewal.
@@ -65,20 +65,20 @@ export function renewalReason(
  * Keeps this node's certificate valid. It renews the certificate before it expires, when the root CA changes or the
  * lifetime is shortened, and when a manager rejects it. Root certificates from a session are trusted immediately.
  */
-export class CertificateKeeper {
-  readonly #deps: CertificateKeeperDeps;
-  #wishes: Wishes | undefined;
+export class CertificateRenewer {
+  readonly #deps: CertificateRenewerDeps;
+  #requirements: CertificateRequirements | undefined;
   #isRefused = false;
   #plan: { identity: TlsIdentity; dueMs: number } | undefined;
   #asked: { identity: TlsIdentity; dueMs: number } | undefined;
   #wake: () => void = () => undefined;
 
-  constructor(deps: CertificateKeeperDeps) {
+  constructor(deps: CertificateRenewerDeps) {
     this.#deps = deps;
   }
 
-  told(wishes: Wishes): void {
-    this.#wishes = wishes;
+  update(requirements: CertificateRequirements): void {
+    this.#requirements = requirements;
     this.#wake();
   }
 
@@ -99,7 +99,7 @@ export class CertificateKeeper {
         await this.#followRoots();
         const dueMs = Math.max(this.#dueMs(), notBeforeMs);
         if (clock.now() < dueMs) {
-          await this.#pause(Math.min(dueMs - clock.now(), SLEEP_MOST_MS), signal);
+          await this.#pause(Math.min(dueMs - clock.now(), MAX_SLEEP_MS), signal);
           continue;
         }
         const isUrgent = this.#isRefused || this.#asked !== undefined;
@@ -115,7 +115,7 @@ export class CertificateKeeper {
         }
         // Wait after a success too, to avoid a tight loop if a manager also rejects the new certificate.
         notBeforeMs = clock.now() + retryMs;
-        const mostMs = isUrgent ? URGENT_RETRY_MOST_MS : RETRY_MOST_MS;
+        const mostMs = isUrgent ? MAX_URGENT_RETRY_MS : MAX_RETRY_MS;
         retryMs = Math.min(retryMs * 2, mostMs);
       }
     } finally {
@@ -129,7 +129,7 @@ export class CertificateKeeper {
    */
   async #followRoots(): Promise<void> {
     const { identity, log } = this.#deps;
-    const rootsPem = this.#wishes?.rootCaPem ?? '';
+    const rootsPem = this.#requirements?.rootCaPem ?? '';
     if (rootsPem === '' || rootsPem === identity.current().rootsPem) return;
     try {
       identity.replace(await this.#deps.trust(rootsPem));
@@ -151,12 +151,12 @@ export class CertificateKeeper {
       const madeMs = Math.min(notBeforeMs + BACKDATE_MS, notAfterMs);
       this.#plan = { identity: current, dueMs: renewAt(madeMs, notAfterMs, random.next()) };
     }
-    const wishes = this.#wishes;
+    const requirements = this.#requirements;
     const reason =
-      wishes && renewalReason(life(current), (pem) => isIssuedBy(current, pem), wishes);
-    if (wishes === undefined || reason === undefined) this.#asked = undefined;
+      requirements && renewalReason(life(current), (pem) => isIssuedBy(current, pem), requirements);
+    if (requirements === undefined || reason === undefined) this.#asked = undefined;
     else if (this.#asked?.identity.certificatePem !== current.certificatePem) {
-      const dueMs = clock.now() + random.next() * wishes.renewWithinMs;
+      const dueMs = clock.now() + random.next() * requirements.renewWithinMs;
       this.#asked = { identity: current, dueMs };
     }
     return Math.min(this.#plan.dueMs, this.#asked?.dueMs ?? Number.POSITIVE_INFINITY);

@@ -12,7 +12,7 @@ export type UnlockKeyDeps = Readonly<{
    * Encrypts this node's TLS key with `key`, or decrypts it if `key` is undefined. Does nothing if the key is
    * unchanged.
    */
-  lockBy(key: Uint8Array | undefined): Promise<void>;
+  setUnlockKey(key: Uint8Array | undefined): Promise<void>;
   clock: Clock;
   log: Log;
 }>;
@@ -23,12 +23,12 @@ const RETRY_MS = 1_000;
  * Keeps a manager's TLS key locked with the cluster's unlock key until `signal` aborts. A worker's key is never locked.
  */
 export async function followUnlockKey(deps: UnlockKeyDeps, signal: AbortSignal): Promise<void> {
-  const { follow, lockBy, clock, log } = deps;
+  const { follow, setUnlockKey, clock, log } = deps;
   while (!signal.aborted) {
     try {
       const keys = follow(signal);
-      if (keys === undefined) await lockBy(undefined);
-      else for await (const { key } of keys) await lockBy(key.length > 0 ? key : undefined);
+      if (keys === undefined) await setUnlockKey(undefined);
+      else for await (const { key } of keys) await setUnlockKey(key.length > 0 ? key : undefined);
     } catch (error) {
       if (!signal.aborted) log.debug('failed to watch the unlock key', { error: messageOf(error) });
     }

@@ -12,7 +12,7 @@ import type { Log } from '../../../shared/log.ts';
 import { ownTime } from '../../../shared/own-time.ts';
 import { Rhythm } from '../../../shared/rhythm.ts';
 import { type RoundTrip, retransmissionMs } from '../../../shared/round-trip.ts';
-import { AssignmentJoiner } from './joiner.ts';
+import { AssignmentAssembler } from './assignment-assembler.ts';
 import type { ManagerLink, SessionStream } from './link.ts';
 import type { ManagerDirectory } from './managers.ts';
 import type { ReportQueue } from './reports.ts';
@@ -29,14 +29,14 @@ export type OpenSessionDeps = Readonly<{
   address: string;
 }>;
 
-const WELCOME_WITHIN_MS = 2_000;
+const WELCOME_TIMEOUT_MS = 2_000;
 /**
  * Number of failed rounds after which the welcome timeout grows. Without a longer timeout, overloaded managers would
  * never complete a session. The first rounds use the short timeout, so that a powered-off manager does not delay trying
  * the next one.
  */
-const IMPATIENT_ROUNDS = 3;
-const WELCOME_MOST_MS = 5_000;
+const ROUNDS_BEFORE_LONGER_TIMEOUT = 3;
+const MAX_WELCOME_MS = 5_000;
 /**
  * Number of silent heartbeat periods after which the manager is considered dead. Managers answer every heartbeat. With
  * two periods, the node can reach another manager before the third ends and it is marked as down. A manager that has
@@ -44,7 +44,7 @@ const WELCOME_MOST_MS = 5_000;
  */
 const SILENT_PERIODS = 2;
 /** Minimum silence timeout, so that a busy manager does not look dead when the heartbeat period is very short. */
-const SILENT_LEAST_MS = 1_500;
+const MIN_SILENT_MS = 1_500;
 /** On a slow link, the agent waits for this many retransmissions. After more losses, a new connection is faster. */
 const TOLERATED_LOSSES = 2;
 /**
@@ -61,7 +61,7 @@ export class OpenSession {
   readonly #reports: ReportQueue;
   readonly #progress: () => Heartbeat;
   readonly #stream: SessionStream;
-  readonly #joiner = new AssignmentJoiner();
+  readonly #assembler = new AssignmentAssembler();
   #outgoing: AgentMessage[] = [];
   #samples: TaskSamples | undefined;
   #isSampling = false;
@@ -74,7 +74,7 @@ export class OpenSession {
   readonly #rhythm = new Rhythm();
   readonly #roundTrip: RoundTrip;
   /** Time of the last message from the manager. It uses `#ownTime`, which advances only while this process runs. */
-  #heardMs: number;
+  #lastMessageMs: number;
   /** Send time of the oldest heartbeat that the manager has not answered. */
   #askedMs: number | undefined;
   /**
@@ -98,7 +98,7 @@ export class OpenSession {
     this.#reports = reports;
     this.#progress = progress;
     this.#ownTime = ownTime(deps.clock);
-    this.#heardMs = this.#ownTime.monotonicMs();
+    this.#lastMessageMs = this.#ownTime.monotonicMs();
     this.#stream = deps.link.open(target);
   }
 
@@ -107,15 +107,15 @@ export class OpenSession {
    */
   async run(description: NodeDescription, failures = 0): Promise<void> {
     this.#reports.restart();
-    this.say({ message: { $case: 'hello', value: { description, address: this.#deps.address } } });
-    const spareMs = 1_000 * Math.max(0, failures - IMPATIENT_ROUNDS);
-    const welcomeMs = Math.min(WELCOME_MOST_MS, WELCOME_WITHIN_MS + spareMs) + this.#slowLinkMs();
+    this.send({ message: { $case: 'hello', value: { description, address: this.#deps.address } } });
+    const spareMs = 1_000 * Math.max(0, failures - ROUNDS_BEFORE_LONGER_TIMEOUT);
+    const welcomeMs = Math.min(MAX_WELCOME_MS, WELCOME_TIMEOUT_MS + spareMs) + this.#slowLinkMs();
     this.#watchdog = this.#ownTime.after(welcomeMs, () =>
       this.#fail('timed out waiting for the manager to accept the session'),
     );
     try {
       for await (const { message } of this.#stream.messages) {
-        this.#heard();
+        this.#onMessage();
         if (message !== undefined) this.#take(message);
       }
       throw this.#failure ?? new ShoalError('unavailable', 'the manager closed the session');
@@ -139,7 +139,7 @@ export class OpenSession {
   wake(): void {
     if (!this.wasWelcome) return;
     const value = this.#reports.next();
-    if (value !== undefined) this.say({ message: { $case: 'report', value } });
+    if (value !== undefined) this.send({ message: { $case: 'report', value } });
   }
 
   /** Sends samples, one message at a time. A slow manager receives fewer samples rather than stale ones. */
@@ -155,7 +155,7 @@ export class OpenSession {
       while (this.#samples !== undefined) {
         const value = this.#samples;
         this.#samples = undefined;
-        await this.sayNow({ message: { $case: 'samples', value } });
+        await this.sendNow({ message: { $case: 'samples', value } });
       }
     } catch (error) {
       this.#fail(messageOf(error));
@@ -164,12 +164,12 @@ export class OpenSession {
     }
   }
 
-  say(message: AgentMessage): void {
-    this.sayNow(message).catch((error) => this.#fail(messageOf(error)));
+  send(message: AgentMessage): void {
+    this.sendNow(message).catch((error) => this.#fail(messageOf(error)));
   }
 
   /** Sends a message after all earlier ones. Resolves when the transport has accepted it. */
-  sayNow(message: AgentMessage): Promise<void> {
+  sendNow(message: AgentMessage): Promise<void> {
     this.#outgoing.push(message);
     this.#sending = this.#sending.then(async () => {
       const next = this.#outgoing.shift();
@@ -189,12 +189,12 @@ export class OpenSession {
         this.#welcome(message.value);
         return;
       case 'assignments': {
-        const whole = this.#joiner.take(message.value);
+        const whole = this.#assembler.take(message.value);
         if (whole !== undefined) handler.assignments(whole);
         return;
       }
       case 'ack':
-        this.#noteSight(message.value.leaderSilentMs ?? 0);
+        this.#onAcknowledgement(message.value.leaderSilentMs ?? 0);
         this.#reports.acknowledge(message.value.sequence);
         this.wake();
         return;
@@ -208,7 +208,7 @@ export class OpenSession {
   }
 
   /** Handles an acknowledgement, which confirms at least the oldest outstanding heartbeat. */
-  #noteSight(leaderSilentMs: number): void {
+  #onAcknowledgement(leaderSilentMs: number): void {
     if (this.#beatMs === undefined) return;
     this.#roundTrip.add(this.#deps.clock.monotonicMs() - this.#beatMs);
     this.#deps.handler.seen?.(this.#beatMs - leaderSilentMs);
@@ -223,7 +223,7 @@ export class OpenSession {
     log.info('session opened', { manager: this.target, session: welcome.sessionId });
     handler.connected(true);
     if (welcome.update !== undefined) this.#update(welcome.update);
-    this.#scheduleBeat();
+    this.#scheduleHeartbeat();
     this.#watch();
     this.wake();
   }
@@ -239,31 +239,31 @@ export class OpenSession {
     if (!this.wasWelcome || this.#isOver || this.#soonBeat !== undefined) return;
     this.#soonBeat = this.#deps.clock.after(APPLIED_SOON_MS, () => {
       this.#soonBeat = undefined;
-      this.#sayBeat();
+      this.#sendHeartbeat();
     });
   }
 
-  #scheduleBeat(): void {
+  #scheduleHeartbeat(): void {
     this.#beat = this.#deps.clock.after(this.#periodMs, () => {
-      this.#sayBeat();
-      this.#scheduleBeat();
+      this.#sendHeartbeat();
+      this.#scheduleHeartbeat();
       // Rearm the watchdog on each heartbeat, so that its timer causes no extra wake-ups while the manager responds.
       this.#watchdog?.cancel();
       this.#watch();
     });
   }
 
-  #heard(): void {
-    this.#heardMs = this.#ownTime.monotonicMs();
+  #onMessage(): void {
+    this.#lastMessageMs = this.#ownTime.monotonicMs();
     this.#askedMs = undefined;
-    this.#rhythm.heard(this.#heardMs, this.#periodMs);
+    this.#rhythm.heard(this.#lastMessageMs, this.#periodMs);
   }
 
-  #sayBeat(): void {
+  #sendHeartbeat(): void {
     this.#askedMs ??= this.#ownTime.monotonicMs();
     this.#beatMs ??= this.#deps.clock.monotonicMs();
     const roundTripMs = this.#roundTrip.slowMs;
-    this.say({
+    this.send({
       message: {
         $case: 'heartbeat',
         value: { ...this.#progress(), ...(roundTripMs && { roundTripMs }) },
@@ -273,14 +273,14 @@ export class OpenSession {
 
   #watch(): void {
     const periodMs = this.#periodMs;
-    const leastMs = Math.max(SILENT_LEAST_MS, SILENT_PERIODS * periodMs);
+    const leastMs = Math.max(MIN_SILENT_MS, SILENT_PERIODS * periodMs);
     const silentMostMs = this.#rhythm.patienceMs(leastMs, periodMs) + this.#slowLinkMs();
     const nowMs = this.#ownTime.monotonicMs();
     // If this process sent a heartbeat late, the manager still gets a full period to answer it.
     const answerByMs = (this.#askedMs ?? nowMs) + periodMs;
-    const leftMs = Math.max(this.#heardMs + silentMostMs, answerByMs) - nowMs;
+    const leftMs = Math.max(this.#lastMessageMs + silentMostMs, answerByMs) - nowMs;
     if (leftMs <= 0) {
-      this.#fail(`no message from the manager for ${Math.round(nowMs - this.#heardMs)} ms`);
+      this.#fail(`no message from the manager for ${Math.round(nowMs - this.#lastMessageMs)} ms`);
       return;
     }
     this.#watchdog = this.#ownTime.after(leftMs, () => this.#watch());

@@ -1,7 +1,7 @@
 import type { TaskStatusReport } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import type { TaskStatusChange } from '../../../shared/gen/shoal/v1/store.ts';
 
-const BATCH_MOST = 1024; // The same as Swarm's agents.
+const MAX_BATCH = 1024; // The same as Swarm's agents.
 
 /**
  * Queues task statuses for the managers and keeps only the latest one per task. One batch is in flight at a time. It is
@@ -9,7 +9,7 @@ const BATCH_MOST = 1024; // The same as Swarm's agents.
  */
 export class ReportQueue {
   readonly #waiting = new Map<string, TaskStatusChange>();
-  #underway: { sequence: number; changes: readonly TaskStatusChange[] } | undefined;
+  #inFlight: { sequence: number; changes: readonly TaskStatusChange[] } | undefined;
   #sequence = 0;
 
   put(change: TaskStatusChange): void {
@@ -18,25 +18,25 @@ export class ReportQueue {
 
   /** Returns the next batch to send, or undefined if the queue is empty or a batch is in flight. */
   next(): TaskStatusReport | undefined {
-    if (this.#underway !== undefined || this.#waiting.size === 0) return undefined;
-    const changes = [...this.#waiting.values()].slice(0, BATCH_MOST);
+    if (this.#inFlight !== undefined || this.#waiting.size === 0) return undefined;
+    const changes = [...this.#waiting.values()].slice(0, MAX_BATCH);
     for (const { taskId } of changes) this.#waiting.delete(taskId);
     this.#sequence += 1;
-    this.#underway = { sequence: this.#sequence, changes };
+    this.#inFlight = { sequence: this.#sequence, changes };
     return { sequence: this.#sequence, changes: [...changes] };
   }
 
   acknowledge(sequence: number): void {
-    if (this.#underway !== undefined && sequence >= this.#underway.sequence)
-      this.#underway = undefined;
+    if (this.#inFlight !== undefined && sequence >= this.#inFlight.sequence)
+      this.#inFlight = undefined;
   }
 
   /** Requeues the unacknowledged statuses when a session starts or ends, except those that have a newer status. */
   restart(): void {
-    for (const change of this.#underway?.changes ?? []) {
+    for (const change of this.#inFlight?.changes ?? []) {
       if (!this.#waiting.has(change.taskId)) this.#waiting.set(change.taskId, change);
     }
-    this.#underway = undefined;
+    this.#inFlight = undefined;
     this.#sequence = 0;
   }
 }

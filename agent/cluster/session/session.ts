@@ -26,12 +26,12 @@ export type SessionDeps = OpenSessionDeps &
 
 // Like Swarm's agents, back off from 100 ms to 8 s. The delay applies only after all managers have been tried.
 const BACKOFF_FIRST_MS = 100;
-const BACKOFF_MOST_MS = 8_000;
+const MAX_BACKOFF_MS = 8_000;
 /**
  * Maximum backoff on a host with its own manager. That manager is starting, and it needs no protection from a reconnect
  * storm.
  */
-const LOCAL_BACKOFF_MOST_MS = 200;
+const MAX_LOCAL_BACKOFF_MS = 200;
 /**
  * Time after startup during which an agent tries only its own manager, which starts with it. A local session survives
  * network failures, and it lets the manager see that the host is alive while the agent restarts.
@@ -41,10 +41,10 @@ const LOCAL_START_MS = 10_000;
  * Maximum backoff in heartbeat periods. A new leader marks a node as down after three periods, so agents must reconnect
  * sooner than that after a manager outage.
  */
-const BACKOFF_MOST_PERIODS = 2;
+const MAX_BACKOFF_PERIODS = 2;
 /** Maximum jitter after a lost session, so that the agents of a failed manager do not all reconnect at once. */
 const SPREAD_MS = 50;
-const GOODBYE_WITHIN_MS = 1_000;
+const GOODBYE_TIMEOUT_MS = 1_000;
 
 export class AgentSession implements Session {
   readonly #deps: SessionDeps;
@@ -77,7 +77,7 @@ export class AgentSession implements Session {
 
   describe(description: NodeDescription): void {
     this.#description = description;
-    this.#current?.say({ message: { $case: 'description', value: description } });
+    this.#current?.send({ message: { $case: 'description', value: description } });
   }
 
   applied(revision: number): void {
@@ -127,10 +127,10 @@ export class AgentSession implements Session {
     const late = new AbortController();
     await Promise.race([
       // The manager closes the stream after it has processed the goodbye.
-      current.sayNow({ message: { $case: 'goodbye', value: { reason } } }).then(() => this.#loop),
+      current.sendNow({ message: { $case: 'goodbye', value: { reason } } }).then(() => this.#loop),
       sleep(
         this.#deps.clock,
-        GOODBYE_WITHIN_MS,
+        GOODBYE_TIMEOUT_MS,
         AbortSignal.any([late.signal, this.#end.signal]),
       ).then(() => {
         throw new ShoalError(
@@ -184,7 +184,7 @@ export class AgentSession implements Session {
         } catch (error) {
           if (!this.#isOver()) {
             this.#noteLoss(session, error);
-            if (error instanceof NodeRemovedError) handler.dismissed?.();
+            if (error instanceof NodeRemovedError) handler.onRemoved?.();
             else if (isShoalError(error, 'unauthenticated')) handler.refused?.();
           }
         }
@@ -197,8 +197,8 @@ export class AgentSession implements Session {
         break;
       }
       const mostMs = managers.hasLocal
-        ? LOCAL_BACKOFF_MOST_MS
-        : Math.min(BACKOFF_MOST_MS, BACKOFF_MOST_PERIODS * periodMs);
+        ? MAX_LOCAL_BACKOFF_MS
+        : Math.min(MAX_BACKOFF_MS, MAX_BACKOFF_PERIODS * periodMs);
       failures = wasWelcome || localOnly ? 0 : failures + 1;
       backoffMs = wasWelcome ? BACKOFF_FIRST_MS : backoffMs;
       const pauseMs = wasWelcome

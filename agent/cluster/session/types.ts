@@ -26,7 +26,7 @@ export interface SessionHandler {
   /** Called with true after the manager's welcome, and with false when the stream is lost. */
   connected(isConnected: boolean): void;
   /** Called on each connection attempt for which a manager reports that this node was removed from the cluster. */
-  dismissed?(): void;
+  onRemoved?(): void;
   /** Called on each connection attempt for which a manager rejects this node's certificate. */
   refused?(): void;
 }

@@ -25,7 +25,7 @@ export type SamplerDeps = Readonly<{
 /** Samples the resource usage of the monitored tasks once per second. It is idle when there are none. */
 export class Sampler {
   readonly #deps: SamplerDeps;
-  readonly #ending = new AbortController();
+  readonly #shutdown = new AbortController();
   readonly #series = new Map<string, TaskSeries>();
   #counted: ReadonlySet<string> = new Set();
   #loop: Promise<void> | undefined;
@@ -36,7 +36,7 @@ export class Sampler {
 
   /** Starts sampling if necessary. Call it when the set of monitored tasks may have changed. */
   refresh(): void {
-    if (this.#loop !== undefined || this.#ending.signal.aborted) return;
+    if (this.#loop !== undefined || this.#shutdown.signal.aborted) return;
     if (this.#deps.measured().length === 0) return;
     this.#loop = this.#run().finally(() => {
       this.#loop = undefined;
@@ -44,13 +44,13 @@ export class Sampler {
   }
 
   async close(): Promise<void> {
-    this.#ending.abort();
+    this.#shutdown.abort();
     await this.#loop;
   }
 
   async #run(): Promise<void> {
     const { clock, log, measured } = this.#deps;
-    const { signal } = this.#ending;
+    const { signal } = this.#shutdown;
     let dueMs = clock.monotonicMs();
     for (;;) {
       const tasks = measured();

@@ -7,10 +7,10 @@ import { drainDelayMs } from '../../../shared/model/service/drain-delay.ts';
 import { within } from '../../../shared/within.ts';
 
 /** Maximum drain time. It exceeds the managers' own timeout, so it only applies if they cannot reach this agent. */
-const DRAIN_MOST_MS = 65_000;
+const MAX_DRAIN_MS = 65_000;
 /** Maximum wait for a process to read pending input. A process that takes longer is unlikely to respond at all. */
-const UNREAD_MOST_MS = 2_000;
-const LOOKS = { firstMs: 5, lastMs: 50 };
+const MAX_UNREAD_MS = 2_000;
+const POLL_INTERVALS = { firstMs: 5, lastMs: 50 };
 
 export type DrainOptions = Readonly<{
   /** Called with the hosts that are slower than usual to drain. */
@@ -19,7 +19,7 @@ export type DrainOptions = Readonly<{
    * Waits until this host stops routing new connections to the task, which the managers may not track. Returns true if
    * it had to wait.
    */
-  ownTables: () => Promise<boolean>;
+  loadBalancerSync: () => Promise<boolean>;
   /** Reports whether the process has unaccepted connections or unread requests. */
   hasUnread: () => Promise<boolean>;
 }>;
@@ -67,7 +67,7 @@ export class Drain {
    */
   async endsBy(exit: Promise<unknown>, task: Task, options: DrainOptions): Promise<boolean> {
     if (this.#waitsFor === undefined) {
-      if (await options.ownTables()) await this.#untilRead(options.hasUnread);
+      if (await options.loadBalancerSync()) await this.#untilRead(options.hasUnread);
       return false;
     }
     const drained = new Promise<'drained'>((resolve) => {
@@ -78,7 +78,7 @@ export class Drain {
       this.#changed();
     });
     const end = Promise.race([exit.then(() => 'exit' as const), drained]);
-    const isInTime = await within(this.#clock, DRAIN_MOST_MS, end);
+    const isInTime = await within(this.#clock, MAX_DRAIN_MS, end);
     this.#changed = () => undefined;
     if (!isInTime)
       this.#log.warn(
@@ -98,11 +98,11 @@ export class Drain {
    * those connections.
    */
   async #untilRead(hasUnread: () => Promise<boolean>): Promise<void> {
-    const untilMs = this.#clock.monotonicMs() + UNREAD_MOST_MS;
+    const untilMs = this.#clock.monotonicMs() + MAX_UNREAD_MS;
     const { signal } = this.#unlisted;
     for (let looks = 1; !signal.aborted && this.#clock.monotonicMs() < untilMs; looks += 1) {
       if (!(await hasUnread())) return;
-      await sleep(this.#clock, doubledMs(looks, LOOKS), signal).catch(() => undefined);
+      await sleep(this.#clock, doubledMs(looks, POLL_INTERVALS), signal).catch(() => undefined);
     }
   }
 }

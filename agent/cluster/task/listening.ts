@@ -27,7 +27,7 @@ const EXPOSED_MS = 10_000;
 const OTHER_PORT_MS = 5_000;
 /** Maximum wait if nothing indicates that the task will ever listen. */
 const UNKNOWN_MS = 3_000;
-const LOOKS = { firstMs: 10, lastMs: 250 };
+const POLL_INTERVALS = { firstMs: 10, lastMs: 250 };
 /** TCP socket states in /proc/net/tcp (see include/net/tcp_states.h). */
 const LISTEN = '0A';
 const ESTABLISHED = '01';
@@ -72,7 +72,7 @@ export function openPorts(table: string, protocol: 'tcp' | 'udp'): string[] {
 /**
  * Returns how long after its start a task with these open ports is considered ready. Zero means that it is ready now.
  */
-export function patienceMs(open: ReadonlySet<string>, expected: ExpectedPorts): number {
+export function readinessDelayMs(open: ReadonlySet<string>, expected: ExpectedPorts): number {
   const { ports, arePublished } = expected;
   if ([...ports].some((port) => open.has(port))) return 0;
   if (![...ports].some(isTcp)) return isListening(open, expected) ? 0 : UNKNOWN_MS;
@@ -127,10 +127,11 @@ export async function untilReady(
   const sinceMs = clock.monotonicMs() - ranMs;
   for (let looks = 1; ; looks += 1) {
     const open = await look();
-    const isOver = signal.aborted || clock.monotonicMs() - sinceMs >= patienceMs(open, expected);
+    const isOver =
+      signal.aborted || clock.monotonicMs() - sinceMs >= readinessDelayMs(open, expected);
     if (isOver) return isListening(open, expected) ? 'listening' : 'silent';
     if (looks === 1) notYet();
     // After an abort, check one last time.
-    await sleep(clock, doubledMs(looks, LOOKS), signal).catch(() => undefined);
+    await sleep(clock, doubledMs(looks, POLL_INTERVALS), signal).catch(() => undefined);
   }
 }

@@ -18,7 +18,7 @@ import type { MeasuredTask } from '../signals/types.ts';
 import { AssignmentSet } from './assignment-set.ts';
 import { localTask } from './container-config.ts';
 import { DriverSecrets, type FetchSecret } from './driver-secrets.ts';
-import { OwnTables } from './own-tables.ts';
+import { LoadBalancerSync } from './load-balancer-sync.ts';
 import { PartitionGuard } from './partition-guard.ts';
 import { type RunnerDeps, TaskRunner } from './runner.ts';
 import { isOnNodeLocalAlone, unwireTask, wiredTask } from './wiring.ts';
@@ -30,7 +30,7 @@ export interface AssignmentFile {
 }
 
 export type TaskManagerDeps = Readonly<
-  Omit<RunnerDeps, 'secret' | 'config' | 'network' | 'ownTables' | 'driverSecrets'> & {
+  Omit<RunnerDeps, 'secret' | 'config' | 'network' | 'loadBalancerSync' | 'driverSecrets'> & {
     /** If omitted, secrets from drivers are unavailable. */
     fetchSecret?: FetchSecret;
     /** The daemon's defaults for tasks, if any. */
@@ -56,7 +56,7 @@ export class TaskManager {
   readonly #set = new AssignmentSet();
   readonly #runners = new Map<string, TaskRunner>();
   readonly #driverSecrets: DriverSecrets;
-  readonly #ownTables: OwnTables;
+  readonly #loadBalancerSync: LoadBalancerSync;
   readonly #guard: PartitionGuard;
   /** Task containers that have not been matched to an assignment yet. */
   #orphans = new Map<string, Container>();
@@ -73,7 +73,7 @@ export class TaskManager {
   constructor(deps: TaskManagerDeps) {
     this.#deps = deps;
     this.#driverSecrets = new DriverSecrets(deps.fetchSecret ?? WITHOUT_MANAGERS);
-    this.#ownTables = new OwnTables(deps.dataPlane, deps.clock);
+    this.#loadBalancerSync = new LoadBalancerSync(deps.dataPlane, deps.clock);
     const tasks = () => [...this.#runners.values()].map(({ task }) => task);
     this.#guard = new PartitionGuard(deps.clock, tasks, (task, afterMs) => {
       const facts = { task: task.id, service: task.serviceName, afterMs };
@@ -129,7 +129,7 @@ export class TaskManager {
       this.#deps.dataPlane.setView(this.#set.view(this.#deps.host.nodeId, this.#dataPathPort));
     }
     if (message.complete) {
-      this.#ownTables.renewed(this.#set.revision);
+      this.#loadBalancerSync.renewed(this.#set.revision);
       this.#attachments = new Map();
     }
     for (const id of diff.removedTasks) this.#attachments.delete(id);
@@ -248,7 +248,7 @@ export class TaskManager {
     const runner = new TaskRunner(
       {
         ...this.#deps,
-        ownTables: this.#ownTables,
+        loadBalancerSync: this.#loadBalancerSync,
         driverSecrets: this.#driverSecrets,
         secret: (id) => this.#set.secret(id),
         config: (id) => this.#set.config(id),

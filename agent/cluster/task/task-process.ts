@@ -13,7 +13,7 @@ import type { Images } from '../../image/types.ts';
 import { containerSpec } from './container-config.ts';
 import type { Drain } from './drain.ts';
 import { expectedPorts, type HasUnread, type OpenPorts, untilReady } from './listening.ts';
-import type { OwnTables } from './own-tables.ts';
+import type { LoadBalancerSync } from './load-balancer-sync.ts';
 import { runPreStop } from './pre-stop.ts';
 import type { Progress, Result } from './state-machine.ts';
 
@@ -23,7 +23,7 @@ export type TaskProcessDeps = Readonly<{
   health: HealthStore;
   openPorts: OpenPorts;
   hasUnread: HasUnread;
-  ownTables: Pick<OwnTables, 'caughtUp'>;
+  loadBalancerSync: Pick<LoadBalancerSync, 'caughtUp'>;
   clock: Clock;
   log: Log;
 }>;
@@ -123,7 +123,7 @@ export class TaskProcess {
     const { pid, task, drain, onProgress } = this.#options;
     const hasExited = await drain.endsBy(this.#exit, task(), {
       waits: (nodes) => onProgress({ kind: 'drain-slow', nodes }),
-      ownTables: () => this.#deps.ownTables.caughtUp(),
+      loadBalancerSync: () => this.#deps.loadBalancerSync.caughtUp(),
       hasUnread: () => this.#deps.hasUnread(pid),
     });
     return hasExited ? { kind: 'exited', outcome: await this.#exit } : { kind: 'done' };

@@ -20,7 +20,7 @@ export async function preflight(flags: Readonly<{ socket: string; containerd: st
   }
   // Check this early. A second daemon would adopt the first one's manager and containerd before it found the socket in
   // use.
-  if (await answers(flags.socket)) {
+  if (await isListening(flags.socket)) {
     throw failed(`another daemon is listening on ${flags.socket}: stop it first`);
   }
 }
@@ -36,7 +36,7 @@ function isOnPath(command: string): boolean {
   });
 }
 
-function answers(socket: string): Promise<boolean> {
+function isListening(socket: string): Promise<boolean> {
   return new Promise((resolve) => {
     const probe = connect(socket);
     probe.once('connect', () => {

@@ -5,7 +5,7 @@ import { createServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
 import test, { type ExecutionContext } from 'ava';
-import { foundCluster } from '../../../agent/cluster/node/io/enroll.ts';
+import { createClusterIdentity } from '../../../agent/cluster/node/io/enroll.ts';
 import { CertificateAuthority } from '../../../manager/ca/authority.ts';
 import { CfsslSigner } from '../../../manager/ca/io/cfssl-signer.ts';
 import { localRoots } from '../../../manager/ca/io/roots.ts';
@@ -93,7 +93,7 @@ async function setUp(t: ExecutionContext) {
     identity,
     rootCertificatePem: certificatePem,
     rootKeyPem: keyPem,
-  } = foundCluster(systemRandom, Date.now(), WEEK_MS);
+  } = createClusterIdentity(systemRandom, Date.now(), WEEK_MS);
   const { faults, servers } = await serve(t, certificatePem);
   const node = nodeFixture();
   const the = await storeFixture({

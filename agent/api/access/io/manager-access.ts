@@ -21,7 +21,7 @@ import type {
   SignIn,
 } from '../authenticator.ts';
 import { callerWithCertificate } from '../certificates.ts';
-import type { People } from '../people.ts';
+import type { UserAdministration } from '../user-administration.ts';
 
 export type ManagerAccessOptions = Readonly<{
   socketPath: string;
@@ -32,7 +32,7 @@ export type ManagerAccessOptions = Readonly<{
 }>;
 
 /** The deadline is long because a call may have to hash a password and queue behind other such calls. */
-const ANSWER_WITHIN_MS = 30_000;
+const RESPONSE_TIMEOUT_MS = 30_000;
 
 /** Authenticates and administers cluster users through the local manager. Connects on first use. */
 export class ManagerAccess implements Authenticator {
@@ -87,7 +87,7 @@ export class ManagerAccess implements Authenticator {
     return page.url === '' ? undefined : page;
   }
 
-  by(caller: Caller): People {
+  by(caller: Caller): UserAdministration {
     this.#checkManager();
     const link = this.#link;
     const metadata = claimOf(caller);
@@ -124,7 +124,7 @@ export class ManagerAccess implements Authenticator {
   }
 }
 
-const read = (signal: AbortSignal | undefined) => ({ signal, deadlineMs: ANSWER_WITHIN_MS });
+const read = (signal: AbortSignal | undefined) => ({ signal, deadlineMs: RESPONSE_TIMEOUT_MS });
 const write = (signal: AbortSignal | undefined) => ({ ...read(signal), mutates: true });
 
 function proofOf(proof: SignIn): SignInRequest['proof'] {

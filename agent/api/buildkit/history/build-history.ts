@@ -17,10 +17,10 @@ import type { Origin } from '../../../builder/types.ts';
 import { statusDetails } from '../build-status.ts';
 import { timestamp } from '../progress-log.ts';
 import { msOf, parseHistoryFilters } from './filters.ts';
-import { type KeptLog, keptLog, readLog } from './kept-log.ts';
 import { errorOf } from './record.ts';
-import type { SecretTexts } from './secret-texts.ts';
-import { blobsOf, surplus } from './surplus.ts';
+import { blobsOf, expiredRecords } from './retention.ts';
+import type { SecretRedactor } from './secret-redactor.ts';
+import { readLog, type StoredLog, storedLog } from './stored-log.ts';
 import { traceOf } from './trace.ts';
 
 const LOG = 'application/vnd.buildkit.status.v0';
@@ -30,7 +30,7 @@ const STATEMENT = 'application/vnd.in-toto+json';
 const PREDICATE = 'in-toto.io/predicate-type';
 const FAILED_STEP = 'github.com/moby/buildkit/errdefs.Vertex+json';
 /** Maximum number of events that are queued for a slow client. */
-const MOST_EVENTS = 1_000;
+const MAX_EVENTS = 1_000;
 
 export type Blob = Readonly<{ descriptor: Descriptor; bytes: Uint8Array }>;
 
@@ -46,7 +46,7 @@ export interface HistoryFiles {
 
 export type FinishedBuild = Readonly<{
   record: BuildHistoryRecord;
-  secrets: SecretTexts;
+  secrets: SecretRedactor;
   /** Progress stream, which ends when the build ends. */
   progress: AsyncIterable<StatusResponse>;
   error: RpcStatus | undefined;
@@ -84,7 +84,7 @@ export class BuildHistory {
 
   begin(record: BuildHistoryRecord): void {
     this.#active.set(record.ref, record);
-    this.#tell(BuildHistoryEventType.STARTED, record);
+    this.#notify(BuildHistoryEventType.STARTED, record);
   }
 
   /** Stores a finished build in the background. A failure is logged and does not affect the build's result. */
@@ -94,12 +94,12 @@ export class BuildHistory {
     if (this.#isClosed) return;
     this.#change(async (records) => {
       try {
-        const { record, blobs } = await this.#keptOf(build, completedMs);
+        const { record, blobs } = await this.#storedLogOf(build, completedMs);
         await this.#deps.files.add(record, blobs);
         records.set(ref, record);
         this.#active.delete(ref);
-        this.#tell(BuildHistoryEventType.COMPLETE, record);
-        await this.#tidy(records);
+        this.#notify(BuildHistoryEventType.COMPLETE, record);
+        await this.#enforceRetention(records);
       } finally {
         this.#active.delete(ref);
       }
@@ -117,10 +117,10 @@ export class BuildHistory {
     const isWanted = (record: BuildHistoryRecord) =>
       (ref === '' || record.ref === ref) && matches(record);
     const records = await this.#change(async (all) => {
-      await this.#tidy(all);
+      await this.#enforceRetention(all);
       return all;
     });
-    const later = new Channel<BuildHistoryEvent>(MOST_EVENTS, signal);
+    const later = new Channel<BuildHistoryEvent>(MAX_EVENTS, signal);
     if (!earlyExit) this.#listeners.add(later);
     try {
       const active = [...this.#active.values()].filter(isWanted);
@@ -158,7 +158,7 @@ export class BuildHistory {
       const changed = { ...record, pinned, generation: record.generation + 1 };
       await this.#deps.files.replace(changed);
       records.set(ref, changed);
-      this.#tell(BuildHistoryEventType.COMPLETE, changed);
+      this.#notify(BuildHistoryEventType.COMPLETE, changed);
     });
   }
 
@@ -190,8 +190,8 @@ export class BuildHistory {
     return done;
   }
 
-  async #tidy(records: Map<string, BuildHistoryRecord>): Promise<void> {
-    for (const { ref } of surplus([...records.values()], this.#deps.clock.now())) {
+  async #enforceRetention(records: Map<string, BuildHistoryRecord>): Promise<void> {
+    for (const { ref } of expiredRecords([...records.values()], this.#deps.clock.now())) {
       await this.#remove(records, ref);
     }
   }
@@ -200,10 +200,10 @@ export class BuildHistory {
     await this.#deps.files.remove(ref);
     const record = records.get(ref);
     records.delete(ref);
-    if (record !== undefined) this.#tell(BuildHistoryEventType.DELETED, record);
+    if (record !== undefined) this.#notify(BuildHistoryEventType.DELETED, record);
   }
 
-  #tell(type: BuildHistoryEventType, record: BuildHistoryRecord): void {
+  #notify(type: BuildHistoryEventType, record: BuildHistoryRecord): void {
     for (const each of this.#listeners) {
       if (each.offer({ type, record })) continue;
       each.fail(
@@ -215,7 +215,7 @@ export class BuildHistory {
     }
   }
 
-  async #keptOf(
+  async #storedLogOf(
     { record, secrets, progress, error, response, origins }: FinishedBuild,
     completedMs: number,
   ): Promise<Readonly<{ record: BuildHistoryRecord; blobs: readonly Blob[] }>> {
@@ -226,7 +226,7 @@ export class BuildHistory {
       blobs.push({ descriptor, bytes });
       return descriptor;
     };
-    const log = keptLog(await Array.fromAsync(progress), secrets);
+    const log = storedLog(await Array.fromAsync(progress), secrets);
     const steps = [...log.steps.values()];
     const build = { name: record.ref, createdMs: msOf(record.createdAt), completedMs };
     const about = origins.map(({ platform, type, predicate }): [string, BuildResultInfo] => {
@@ -254,7 +254,7 @@ export class BuildHistory {
 }
 
 /** Returns the error with a reference to the failed step, so that clients can show that step's output. */
-function detailedError(error: RpcStatus, { steps }: KeptLog, secrets: SecretTexts): RpcStatus {
+function detailedError(error: RpcStatus, { steps }: StoredLog, secrets: SecretRedactor): RpcStatus {
   const failed = [...steps.values()].find((step) => step.error !== '');
   const step = failed && {
     typeUrl: FAILED_STEP,

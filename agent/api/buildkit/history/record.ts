@@ -3,7 +3,7 @@ import type { RpcStatus } from '../../../../shared/gen/buildkit/common.ts';
 import { BuildHistoryRecord, type SolveRequest } from '../../../../shared/gen/buildkit/control.ts';
 import { isSecretName } from '../../../builder/language/secret-name.ts';
 import { timestamp } from '../progress-log.ts';
-import type { SecretTexts } from './secret-texts.ts';
+import type { SecretRedactor } from './secret-redactor.ts';
 
 const ARGUMENT = 'build-arg:';
 const CACHES = 'cache-imports';
@@ -14,7 +14,7 @@ const CANCELLED = 1;
 /**
  * Adds the sensitive values in a build's options to `secrets`, so that they are redacted from the record and the log.
  */
-export function secretsIn({ frontendAttrs }: SolveRequest, secrets: SecretTexts): void {
+export function secretsIn({ frontendAttrs }: SolveRequest, secrets: SecretRedactor): void {
   for (const [name, value] of Object.entries(frontendAttrs)) {
     secrets.addFrom(value);
     if (name.startsWith(ARGUMENT) && isSecretName(name.slice(ARGUMENT.length))) secrets.add(value);
@@ -24,7 +24,7 @@ export function secretsIn({ frontendAttrs }: SolveRequest, secrets: SecretTexts)
 /** Returns the history record of a build that has just started. */
 export function recordOf(
   request: SolveRequest,
-  secrets: SecretTexts,
+  secrets: SecretRedactor,
   nowMs: number,
 ): BuildHistoryRecord {
   const shown = (attributes: Readonly<Record<string, string>>) =>
@@ -44,7 +44,7 @@ export function recordOf(
 }
 
 /** Returns a redacted error without its details, which are stored in a separate blob. */
-export function errorOf({ code, message }: RpcStatus, secrets: SecretTexts): RpcStatus {
+export function errorOf({ code, message }: RpcStatus, secrets: SecretRedactor): RpcStatus {
   // Clients recognize a cancelled build by this exact message.
   const text = code === CANCELLED ? 'context canceled' : secrets.hide(message);
   return { code, message: text, details: [] };

@@ -1,5 +1,5 @@
 import type { Timestamp } from '../../../../shared/gen/buildkit/common.ts';
-import type { KeptLog } from './kept-log.ts';
+import type { StoredLog } from './stored-log.ts';
 
 const TRACE_DIGITS = 32;
 const SPAN_DIGITS = 16;
@@ -9,7 +9,7 @@ const [OK, FAILED] = ['Ok', 'Error'];
 /** Encodes the steps of a build as trace spans, one JSON object per line, for `docker buildx history trace`. */
 export function traceOf(
   build: Readonly<{ name: string; createdMs: number; completedMs: number }>,
-  steps: KeptLog['steps'],
+  steps: StoredLog['steps'],
   digest: (bytes: Uint8Array) => string,
 ): Buffer {
   const idOf = (text: string, digits: number) =>

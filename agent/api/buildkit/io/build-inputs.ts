@@ -10,7 +10,7 @@ import { notSupported } from '../../http/http.ts';
 import type { InputsRequest } from '../builds.ts';
 import { internalStep, type StepContext } from '../internal-step.ts';
 import type { Session } from '../sessions.ts';
-import type { KeptFolders } from './kept-folders.ts';
+import type { ContextCache } from './context-cache.ts';
 import { SessionBlobs } from './session-blobs.ts';
 import { SessionClient } from './session-client.ts';
 import { SessionFiles } from './session-files.ts';
@@ -24,7 +24,7 @@ const IGNORE = '.dockerignore';
 
 export type BuildInputsDeps = Readonly<{
   contexts: Contexts;
-  folders: KeptFolders;
+  folders: ContextCache;
   thread: TreeThread;
   /** Directory for SSH agent sockets. */
   runDir: string;
@@ -51,14 +51,14 @@ export async function openInputs(
     return files;
   };
   const local = (name: string, exclude: readonly string[]) =>
-    opened(new ClientFolder(deps, steps, session, name, exclude));
+    opened(new ClientDirectory(deps, steps, session, name, exclude));
   const small = (name: string, names: readonly string[]) =>
     readSmallFiles({ session, name }, names, signal);
 
   try {
     const { filename, dockerfileName, contextName } = options;
     const remote = options.context === '' ? undefined : await remoteContext();
-    let dockerfile = remote?.kind === 'dockerfile' ? lone(remote.content) : undefined;
+    let dockerfile = remote?.kind === 'dockerfile' ? remoteDockerfile(remote.content) : undefined;
     let ignore: Uint8Array | undefined;
     if (dockerfile === undefined) {
       const names = [filename, `${filename}.dockerignore`];
@@ -163,7 +163,7 @@ export async function openInputs(
 }
 
 /** A context directory on the client. Each transfer of its files is displayed as a build step. */
-class ClientFolder implements ContextFiles {
+class ClientDirectory implements ContextFiles {
   readonly #files: SessionFiles;
   readonly #steps: StepContext;
   readonly #name: string;
@@ -203,7 +203,7 @@ class ClientFolder implements ContextFiles {
 }
 
 /** Wraps a Dockerfile that was fetched from a URL. The URL provides no better name than the default. */
-function lone(content: Uint8Array): Dockerfile {
+function remoteDockerfile(content: Uint8Array): Dockerfile {
   return { name: 'Dockerfile', content };
 }
 

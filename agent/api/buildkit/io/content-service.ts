@@ -5,7 +5,7 @@ import type { Blob, BuildHistory } from '../history/build-history.ts';
 import { timestamp } from '../progress-log.ts';
 import { type Route, serverStream, unary } from './grpc-service.ts';
 
-const PIECE_BYTES = 1024 * 1024;
+const CHUNK_BYTES = 1024 * 1024;
 const NOT_FOUND = 5;
 
 /**
@@ -31,8 +31,8 @@ export function contentService(history: BuildHistory): readonly Route[] {
     serverStream(ContentService.read, async function* ({ digest, offset, size }) {
       const { bytes } = await find(digest);
       const end = size > 0 ? Math.min(bytes.length, offset + size) : bytes.length;
-      for (let at = offset; at < end; at += PIECE_BYTES) {
-        const data = Buffer.from(bytes.subarray(at, Math.min(end, at + PIECE_BYTES)));
+      for (let at = offset; at < end; at += CHUNK_BYTES) {
+        const data = Buffer.from(bytes.subarray(at, Math.min(end, at + CHUNK_BYTES)));
         yield { offset: at, data };
       }
     }),

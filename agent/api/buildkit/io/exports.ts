@@ -19,7 +19,7 @@ import { sendTree } from './send-tree.ts';
 
 const FILE_SEND = '/moby.filesync.v1.FileSend/DiffCopy';
 /** Maximum size of one archive chunk in a message. */
-const PIECE_BYTES = 1024 * 1024;
+const CHUNK_BYTES = 1024 * 1024;
 
 export type ExportsDeps = Readonly<{
   images: Images;
@@ -169,8 +169,8 @@ async function sendBytes(
   onBytes: (bytes: number) => void,
 ): Promise<void> {
   for await (const chunk of source) {
-    for (let at = 0; at < chunk.length; at += PIECE_BYTES) {
-      const data = Buffer.from(chunk.subarray(at, at + PIECE_BYTES));
+    for (let at = 0; at < chunk.length; at += CHUNK_BYTES) {
+      const data = Buffer.from(chunk.subarray(at, at + CHUNK_BYTES));
       await call.send(BytesMessage.encode({ data }).finish());
     }
     onBytes(chunk.length);

@@ -18,8 +18,8 @@ import { type CallContext, type Route, unary } from './grpc-service.ts';
 
 /** Metadata key that identifies the build that a call belongs to. */
 const BUILD_ID = 'buildkit-controlapi-buildid';
-const MOST_READ_BYTES = 4 * 1024 * 1024;
-const MOST_ENTRIES = 10_000;
+const MAX_READ_BYTES = 4 * 1024 * 1024;
+const MAX_ENTRIES = 10_000;
 
 /** Returns the routes of BuildKit's gateway API, which a client calls during its build. */
 export function gatewayService(builds: Builds, worker: WorkerRecord): readonly Route[] {
@@ -62,7 +62,7 @@ export function gatewayService(builds: Builds, worker: WorkerRecord): readonly R
       builds.result(ref).withRoot(async (root) => {
         const folder = await pathIn(root, path);
         const names = (await readdir(folder)).sort();
-        if (names.length > MOST_ENTRIES) throw tooMuch(path);
+        if (names.length > MAX_ENTRIES) throw tooLargeError(path);
         return {
           entries: await Promise.all(names.map((name) => statOf(join(folder, name), name))),
         };
@@ -101,7 +101,7 @@ async function readPart(path: string, offset: number, length: number): Promise<B
     const stat = await file.stat();
     if (!stat.isFile()) throw new ShoalError('invalid-argument', 'not a regular file');
     const wanted = Math.min(length || Number.POSITIVE_INFINITY, Math.max(0, stat.size - offset));
-    if (wanted > MOST_READ_BYTES) throw tooMuch('the file');
+    if (wanted > MAX_READ_BYTES) throw tooLargeError('the file');
     const { buffer, bytesRead } = await file.read(Buffer.alloc(wanted), 0, wanted, offset);
     return buffer.subarray(0, bytesRead);
   } finally {
@@ -116,6 +116,6 @@ async function statOf(file: string, name: string): Promise<Buffer> {
   return writeStat({ path: name, mode: goMode(mode), uid, gid, size, modTimeNs, linkname });
 }
 
-function tooMuch(what: string): ShoalError {
+function tooLargeError(what: string): ShoalError {
   return new ShoalError('resource-exhausted', `${what} is too large to be read in one message`);
 }

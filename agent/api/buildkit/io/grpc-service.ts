@@ -31,15 +31,15 @@ type Serve = (stream: ServerHttp2Stream, headers: IncomingHttpHeaders) => void;
 export type Route = readonly [path: string, serve: Serve];
 
 /** Limits the error message, because headers have a size limit and percent-encoding can triple a string's length. */
-const MOST_MESSAGE_CHARACTERS = 4_000;
+const MAX_MESSAGE_CHARACTERS = 4_000;
 /** Large enough for a status that contains the message twice and a Dockerfile excerpt. */
-const MOST_STATUS_BYTES = 1024 * 1024;
-const MOST_CALLS = 100;
+const MAX_STATUS_BYTES = 1024 * 1024;
+const MAX_CALLS = 100;
 /**
  * Memory limit of an HTTP/2 session in MB. Every call can have a message in flight, which would exceed Node's default
  * of 10 and cause new calls to be rejected.
  */
-const MOST_SESSION_MEMORY = 512;
+const MAX_SESSION_MEMORY = 512;
 const UNIMPLEMENTED = 12;
 const HEADERS = { ':status': 200, 'content-type': 'application/grpc' } as const;
 const SUCCESS = { 'grpc-status': 0 } as const;
@@ -53,9 +53,9 @@ const CANCELLED = new ShoalError('cancelled', 'the client cancelled the build');
 export function serveCalls(routes: readonly Route[]): (socket: Socket) => void {
   const byPath = new Map(routes);
   const server = createServer({
-    maxSendHeaderBlockLength: MOST_STATUS_BYTES,
-    maxSessionMemory: MOST_SESSION_MEMORY,
-    settings: { maxConcurrentStreams: MOST_CALLS },
+    maxSendHeaderBlockLength: MAX_STATUS_BYTES,
+    maxSessionMemory: MAX_SESSION_MEMORY,
+    settings: { maxConcurrentStreams: MAX_CALLS },
   });
   server.on('stream', (stream: ServerHttp2Stream, headers) => {
     stream.on('error', () => undefined); // The stream also emits `close`, which ends the call.
@@ -204,7 +204,7 @@ class Answer {
 
   fail(error: unknown): void {
     const status = error instanceof ClientFailure ? error.status : buildStatus(error);
-    const message = status.message.slice(0, MOST_MESSAGE_CHARACTERS).toWellFormed();
+    const message = status.message.slice(0, MAX_MESSAGE_CHARACTERS).toWellFormed();
     const details = statusDetails({ ...status, message }).toString('base64');
     this.end({ ...statusHeaders(status.code, message), 'grpc-status-details-bin': details });
   }

@@ -22,15 +22,15 @@ import { PacketType, readPacket, type Stat } from '../packets.ts';
 import { IndexReader, IndexWriter } from './file-index.ts';
 
 /** Maximum number of outstanding file requests. The client reads several files in parallel. */
-const MOST_UNDER_WAY = 128;
+const MAX_IN_FLIGHT = 128;
 /**
  * Maximum number of pending files held in memory. Others are re-read from the index, so memory does not grow with the
  * file count.
  */
-const MOST_REMEMBERED = 4_096;
-/** Fraction of the disk that must stay free. Free space is checked after every `CHECK_ROOM_BYTES` written. */
-const LEFT_SHARE = 0.02;
-const CHECK_ROOM_BYTES = 64 * 1024 * 1024;
+const MAX_REMEMBERED = 4_096;
+/** Fraction of the disk that must stay free. Free space is checked after every `SPACE_CHECK_INTERVAL_BYTES` written. */
+const MIN_FREE_SHARE = 0.02;
+const SPACE_CHECK_INTERVAL_BYTES = 64 * 1024 * 1024;
 
 const INDEX = 'index';
 const FILES = 'files';
@@ -58,11 +58,11 @@ export class ReceivedTree {
   #count = 0;
   readonly #wanted: Wanted[] = [];
   /** Position in the index of the first pending file that did not fit in `#wanted`. */
-  #further: { position: number; id: number } | undefined;
+  #overflowStart: { position: number; id: number } | undefined;
   #rest: IndexReader | undefined;
-  readonly #underWay = new Map<number, { stat: Stat; file: number | undefined }>();
+  readonly #inFlight = new Map<number, { stat: Stat; file: number | undefined }>();
   #isListed = false;
-  #uncheckedBytes = CHECK_ROOM_BYTES;
+  #uncheckedBytes = SPACE_CHECK_INTERVAL_BYTES;
   isDone = false;
   /** Files and bytes received in this transfer. */
   files = 0;
@@ -101,13 +101,13 @@ export class ReceivedTree {
         `the client failed to send its files: ${Buffer.from(data)}`,
       );
     }
-    this.#ask();
+    this.#requestFiles();
   }
 
   /** Closes all open files, whether or not the transfer succeeded. */
   close(): void {
-    for (const { file } of this.#underWay.values()) if (file !== undefined) closeSync(file);
-    this.#underWay.clear();
+    for (const { file } of this.#inFlight.values()) if (file !== undefined) closeSync(file);
+    this.#inFlight.clear();
     this.#old?.close();
     this.#rest?.close();
     this.#new.close();
@@ -126,7 +126,7 @@ export class ReceivedTree {
       return;
     }
     if (before !== undefined && (this.#onlyAdds || isSame(before, stat))) {
-      if (kindOf(before.mode) !== kind) throw changedMeanwhile(stat.path);
+      if (kindOf(before.mode) !== kind) throw changedDuringBuildError(stat.path);
       this.#new.add(before, false);
       return;
     }
@@ -161,7 +161,7 @@ export class ReceivedTree {
   }
 
   #gone(stat: Stat): void {
-    if (this.#onlyAdds) throw changedMeanwhile(stat.path);
+    if (this.#onlyAdds) throw changedDuringBuildError(stat.path);
     this.hasChanged = true;
     this.#remove(stat);
   }
@@ -185,9 +185,9 @@ export class ReceivedTree {
   }
 
   #want(wanted: Wanted): void {
-    if (this.#further === undefined && this.#wanted.length < MOST_REMEMBERED) {
+    if (this.#overflowStart === undefined && this.#wanted.length < MAX_REMEMBERED) {
       this.#wanted.push(wanted);
-    } else this.#further ??= { position: this.#new.position, id: wanted.id };
+    } else this.#overflowStart ??= { position: this.#new.position, id: wanted.id };
   }
 
   /**
@@ -195,29 +195,29 @@ export class ReceivedTree {
    * complete.
    */
   #nextWanted(): Wanted | undefined {
-    if (this.#wanted.length > 0 || this.#further === undefined || !this.#isListed) {
+    if (this.#wanted.length > 0 || this.#overflowStart === undefined || !this.#isListed) {
       return this.#wanted.shift();
     }
-    const { position, id } = this.#further;
+    const { position, id } = this.#overflowStart;
     this.#rest ??= new IndexReader(this.#new.path, position, id);
     let entry = this.#rest.take();
     while (entry !== undefined && !entry.isWanted) entry = this.#rest.take();
     return entry;
   }
 
-  #ask(): void {
-    while (this.#underWay.size < MOST_UNDER_WAY) {
+  #requestFiles(): void {
+    while (this.#inFlight.size < MAX_IN_FLIGHT) {
       const wanted = this.#nextWanted();
       if (wanted === undefined) break;
-      this.#underWay.set(wanted.id, { stat: wanted.stat, file: undefined });
+      this.#inFlight.set(wanted.id, { stat: wanted.stat, file: undefined });
       this.#request(wanted.id);
     }
-    if (this.#isListed && this.#underWay.size === 0 && !this.isDone) this.#finish();
+    if (this.#isListed && this.#inFlight.size === 0 && !this.isDone) this.#finish();
   }
 
   /** Writes a chunk of a file. An empty chunk marks the end of the file. */
   #data(id: number, data: Uint8Array): void {
-    const receiving = this.#underWay.get(id);
+    const receiving = this.#inFlight.get(id);
     if (receiving === undefined) {
       throw new ShoalError('invalid-argument', 'the client sent a file that was not requested');
     }
@@ -236,17 +236,17 @@ export class ReceivedTree {
     const seconds = stat.modTimeNs / 1e9;
     futimesSync(file, seconds, seconds);
     closeSync(file);
-    this.#underWay.delete(id);
+    this.#inFlight.delete(id);
     this.files += 1;
   }
 
   #countBytes(length: number): void {
     this.bytes += length;
     this.#uncheckedBytes += length;
-    if (this.#uncheckedBytes < CHECK_ROOM_BYTES) return;
+    if (this.#uncheckedBytes < SPACE_CHECK_INTERVAL_BYTES) return;
     this.#uncheckedBytes = 0;
     const { blocks, bavail } = statfsSync(this.#root);
-    if (bavail >= blocks * LEFT_SHARE) return;
+    if (bavail >= blocks * MIN_FREE_SHARE) return;
     throw new ShoalError(
       'resource-exhausted',
       `not enough free space for the build context: the disk of ${this.#root} is nearly full`,
@@ -279,7 +279,7 @@ function isSame(a: Stat, b: Stat): boolean {
   );
 }
 
-function changedMeanwhile(path: string): ShoalError {
+function changedDuringBuildError(path: string): ShoalError {
   return new ShoalError(
     'failed-precondition',
     `"${path}" in the build context was changed during the build: try again`,

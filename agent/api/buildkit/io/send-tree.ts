@@ -12,7 +12,7 @@ import {
 } from '../packets.ts';
 import type { SessionCall } from '../sessions.ts';
 
-const PIECE_BYTES = 256 * 1024;
+const CHUNK_BYTES = 256 * 1024;
 const NO_DATA = new Uint8Array(0);
 
 /**
@@ -81,7 +81,7 @@ async function sendFile(
 ): Promise<void> {
   const file = await open(path, 'r');
   try {
-    const piece = Buffer.allocUnsafe(PIECE_BYTES);
+    const piece = Buffer.allocUnsafe(CHUNK_BYTES);
     for (;;) {
       const { bytesRead } = await file.read(piece, 0, piece.length);
       if (bytesRead === 0) break;

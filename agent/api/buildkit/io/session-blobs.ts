@@ -23,18 +23,18 @@ import type { Session } from '../sessions.ts';
 
 /** Metadata key that selects one of the client's content stores. */
 const STORE = 'buildkit-attachable-store-id';
-const PIECE_BYTES = 1024 * 1024;
+const CHUNK_BYTES = 1024 * 1024;
 
 /** Accesses blobs in a directory on the client, which the client serves through containerd's content API. */
 export class SessionBlobs implements ImageSource, BlobTarget {
   readonly #session: Session;
-  readonly #folder: string;
+  readonly #directory: string;
   readonly #digest: string;
 
   /** `digest` identifies the root manifest. It is needed only for reading. */
   constructor(session: Session, folder: string, digest = '') {
     this.#session = session;
-    this.#folder = folder;
+    this.#directory = folder;
     this.#digest = digest;
   }
 
@@ -88,8 +88,8 @@ export class SessionBlobs implements ImageSource, BlobTarget {
     const nothing = new Uint8Array(0);
     let { offset } = await send(WriteAction.STAT, 0, nothing);
     for await (const part of read(offset)) {
-      for (let at = 0; at < part.length; at += PIECE_BYTES) {
-        const piece = part.subarray(at, at + PIECE_BYTES);
+      for (let at = 0; at < part.length; at += CHUNK_BYTES) {
+        const piece = part.subarray(at, at + CHUNK_BYTES);
         await send(WriteAction.WRITE, offset, piece);
         offset += piece.length;
       }
@@ -119,9 +119,9 @@ export class SessionBlobs implements ImageSource, BlobTarget {
     if (!this.#session.offers(method)) {
       throw new ShoalError(
         'failed-precondition',
-        `the client does not provide access to the directory ${this.#folder}`,
+        `the client does not provide access to the directory ${this.#directory}`,
       );
     }
-    return this.#session.call(method, { metadata: [[STORE, `local:${this.#folder}`]], signal });
+    return this.#session.call(method, { metadata: [[STORE, `local:${this.#directory}`]], signal });
   }
 }

@@ -16,7 +16,7 @@ import { drained } from '../../../../shared/io/drained.ts';
 import type { Log } from '../../../../shared/log.ts';
 import type { ClientSecrets } from '../../../builder/types.ts';
 import type { RegistryAuth } from '../../../image/types.ts';
-import { askClient, type Session } from '../sessions.ts';
+import { callClient, type Session } from '../sessions.ts';
 
 const GET_SECRET = '/moby.buildkit.secrets.v1.Secrets/GetSecret';
 const CREDENTIALS = '/moby.filesync.v1.Auth/Credentials';
@@ -25,7 +25,7 @@ const CHECK_AGENT = '/moby.sshforward.v1.SSH/CheckAgent';
 const FORWARD_AGENT = '/moby.sshforward.v1.SSH/ForwardAgent';
 const DEFAULT_AGENT = 'default';
 /** Connection limit per build. ssh opens one connection for each command. */
-const MOST_AGENT_CONNECTIONS = 32;
+const MAX_AGENT_CONNECTIONS = 32;
 /** Names of Docker Hub. Clients look up its credentials under `DOCKER_HUB_HOST`. */
 const DOCKER_HUB = ['docker.io', 'index.docker.io'];
 const DOCKER_HUB_HOST = 'registry-1.docker.io';
@@ -33,7 +33,7 @@ const DOCKER_HUB_HOST = 'registry-1.docker.io';
 /** Fetches secrets and credentials from a session's client, and forwards its SSH agents. */
 export class SessionClient implements ClientSecrets {
   readonly #session: Session;
-  readonly #folder: string;
+  readonly #directory: string;
   readonly #log: Log;
   readonly #agents = new Map<string, Promise<string | undefined>>();
   readonly #closing: (() => Promise<void>)[] = [];
@@ -41,7 +41,7 @@ export class SessionClient implements ClientSecrets {
   /** Creates agent sockets in `folder`, whose path must be short enough for a Unix socket address. */
   constructor(session: Session, options: Readonly<{ folder: string; log: Log }>) {
     this.#session = session;
-    this.#folder = options.folder;
+    this.#directory = options.folder;
     this.#log = options.log;
   }
 
@@ -99,7 +99,7 @@ export class SessionClient implements ClientSecrets {
   ): Promise<Uint8Array | undefined> {
     if (!this.#session.offers(method)) return undefined;
     try {
-      return await askClient(this.#session, method, request, signal);
+      return await callClient(this.#session, method, request, signal);
     } catch (error) {
       if (isShoalError(error, 'not-found') || isShoalError(error, 'unimplemented'))
         return undefined;
@@ -115,12 +115,12 @@ export class SessionClient implements ClientSecrets {
       return undefined;
     });
     if (answer === undefined) return undefined;
-    await mkdir(this.#folder, { recursive: true, mode: 0o711 });
-    const folder = await mkdtemp(join(this.#folder, 'ssh-'));
+    await mkdir(this.#directory, { recursive: true, mode: 0o711 });
+    const folder = await mkdtemp(join(this.#directory, 'ssh-'));
     const path = join(folder, 'agent');
     // A client can half-close the connection and wait for the response.
     const server = createServer({ allowHalfOpen: true }, (socket) => this.#forward(id, socket));
-    server.maxConnections = MOST_AGENT_CONNECTIONS;
+    server.maxConnections = MAX_AGENT_CONNECTIONS;
     this.#closing.push(() => closeAgent(server, folder));
     await new Promise<void>((resolve, reject) => {
       server.once('error', reject);

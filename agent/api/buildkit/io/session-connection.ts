@@ -16,9 +16,9 @@ import type { Session, SessionCall, SessionCallOptions } from '../sessions.ts';
 /** Flow control window of one call. It fits several file chunks, so that the client does not wait after each. */
 const WINDOW_BYTES = 1024 * 1024;
 /** Latest time to start the HTTP/2 handshake. Clients disconnect after 10 s without one. */
-const GREET_WITHIN_MS = 2_000;
+const HANDSHAKE_TIMEOUT_MS = 2_000;
 /** Maximum bytes buffered before the handshake. A client sends only its HTTP/2 settings that early. */
-const MOST_EARLY_BYTES = 1024;
+const MAX_EARLY_BYTES = 1024;
 const CLOSED = new ShoalError('cancelled', 'the client closed its session');
 
 /** Header values by lowercase name. A repeated header keeps all of its values. */
@@ -36,7 +36,7 @@ export class SessionConnection implements Session {
   readonly #methods: ReadonlySet<string> | undefined;
   readonly #connection: Socket | Duplex;
   readonly #closed = new AbortController();
-  readonly #greeting = setTimeout(() => this.#connect(), GREET_WITHIN_MS);
+  readonly #greeting = setTimeout(() => this.#connect(), HANDSHAKE_TIMEOUT_MS);
   #early = Buffer.alloc(0);
   #http2: ClientHttp2Session | undefined;
 
@@ -99,7 +99,7 @@ export class SessionConnection implements Session {
 
   readonly #onEarlyData = (chunk: Buffer) => {
     this.#early = Buffer.concat([this.#early, chunk]);
-    if (this.#early.length > MOST_EARLY_BYTES) this.#connection.pause();
+    if (this.#early.length > MAX_EARLY_BYTES) this.#connection.pause();
   };
 
   readonly #onEarlyEnd = () => {

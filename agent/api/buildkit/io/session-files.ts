@@ -7,16 +7,16 @@ import { arrayOf, isString } from '../../../../shared/json-shape.ts';
 import { contextPath } from '../../../builder/context/io/context-path.ts';
 import type { FetchedContext } from '../../../builder/context/types.ts';
 import type { Session, SessionCall } from '../sessions.ts';
-import type { KeptFolders } from './kept-folders.ts';
+import type { ContextCache } from './context-cache.ts';
 import { filesIn } from './received-tree.ts';
 import type { Received, TreeThread } from './tree-thread.ts';
 
 const DIFF_COPY = '/moby.filesync.v1.FileSync/DiffCopy';
 /** Far larger than any real Dockerfile or .dockerignore file. */
-const MOST_TEXT_BYTES = 8 * 1024 * 1024;
+const MAX_TEXT_BYTES = 8 * 1024 * 1024;
 const EVERYTHING = '.';
 /** Metadata file that lists the paths that the last build requested. */
-const ASKED = 'asked.json';
+const REQUESTED_PATHS_FILE = 'asked.json';
 /** Metadata file with an id that is regenerated whenever the files change. */
 const VERSION = 'version';
 
@@ -28,7 +28,7 @@ export type SessionFilesOptions = Readonly<{
   exclude: readonly string[];
   /** Builds with the same key share cached files. Without a key, nothing is cached. */
   key: string | undefined;
-  folders: KeptFolders;
+  folders: ContextCache;
   thread: TreeThread;
   onReceived?: (received: Received) => void;
 }>;
@@ -39,11 +39,11 @@ export class SessionFiles implements FetchedContext {
   /** Paths that have been fetched, including their descendants. */
   readonly #paths = new Set<string>();
   /** Paths that this build has requested. */
-  readonly #asked = new Set<string>();
-  #folder: string | undefined;
+  readonly #requested = new Set<string>();
+  #directory: string | undefined;
   #version: string | undefined;
   #bytes = 0;
-  #isWhole = true;
+  #isComplete = true;
   /** Serializes transfers. */
   #last: Promise<unknown> = Promise.resolve();
 
@@ -68,7 +68,7 @@ export class SessionFiles implements FetchedContext {
     if (found === undefined) return undefined;
     const file = await stat(found);
     if (!file.isFile()) throw new ShoalError('invalid-argument', `${path} is not a file`);
-    if (file.size > MOST_TEXT_BYTES) {
+    if (file.size > MAX_TEXT_BYTES) {
       throw new ShoalError('invalid-argument', `${path} is too large: ${file.size} bytes`);
     }
     return readFile(found);
@@ -76,38 +76,41 @@ export class SessionFiles implements FetchedContext {
 
   async close(): Promise<void> {
     await this.#last;
-    const folder = this.#folder;
-    this.#folder = undefined;
+    const folder = this.#directory;
+    this.#directory = undefined;
     if (folder === undefined) return;
-    const isKept = this.#isWhole && this.#options.key !== undefined && this.#bytes > 0;
+    const isKept = this.#isComplete && this.#options.key !== undefined && this.#bytes > 0;
     if (isKept) {
-      const [path, asked] = [join(folder, ASKED), JSON.stringify([...this.#asked])];
+      const [path, asked] = [
+        join(folder, REQUESTED_PATHS_FILE),
+        JSON.stringify([...this.#requested]),
+      ];
       if ((await textOr(path)) !== asked) await writeFile(path, asked);
     }
-    await this.#options.folders.giveBack(folder, this.#bytes, isKept);
+    await this.#options.folders.release(folder, this.#bytes, isKept);
   }
 
   async #fetch(paths: readonly string[], signal: AbortSignal): Promise<string> {
     signal.throwIfAborted();
     const { session, folders, thread, key, onReceived } = this.#options;
-    const isFirst = this.#folder === undefined;
-    this.#folder ??= await folders.take(key ?? `once ${session.id}`);
-    for (const path of paths) this.#asked.add(relative(path));
-    const missing = [...this.#asked].filter((path) => !this.#has(path));
+    const isFirst = this.#directory === undefined;
+    this.#directory ??= await folders.take(key ?? `once ${session.id}`);
+    for (const path of paths) this.#requested.add(relative(path));
+    const missing = [...this.#requested].filter((path) => !this.#has(path));
     // A build requests paths one COPY at a time. Include the previous build's paths, so that the files that later COPY
     // steps need are not treated as deleted.
-    if (isFirst) missing.push(...(await askedBefore(this.#folder)));
-    if (missing.length === 0) return filesIn(this.#folder);
+    if (isFirst) missing.push(...(await previouslyRequested(this.#directory)));
+    if (missing.length === 0) return filesIn(this.#directory);
     for (const path of missing) this.#paths.add(path);
-    this.#isWhole = false;
+    this.#isComplete = false;
     const open = (stop: AbortSignal) => this.#call(stop);
     const options = { onlyAdds: !isFirst, signal };
-    const received = await thread.receive(open, this.#folder, options);
-    this.#isWhole = true;
+    const received = await thread.receive(open, this.#directory, options);
+    this.#isComplete = true;
     this.#bytes = received.allBytes;
-    if (key !== undefined) await this.#see(this.#folder, received);
+    if (key !== undefined) await this.#see(this.#directory, received);
     onReceived?.(received);
-    return filesIn(this.#folder);
+    return filesIn(this.#directory);
   }
 
   async #see(folder: string, { hasChanged }: Received): Promise<void> {
@@ -151,8 +154,8 @@ export function callForFiles(
   return session.call(DIFF_COPY, { metadata, signal: options.signal });
 }
 
-async function askedBefore(folder: string): Promise<readonly string[]> {
-  const asked = parseJson((await textOr(join(folder, ASKED))) ?? '[]');
+async function previouslyRequested(folder: string): Promise<readonly string[]> {
+  const asked = parseJson((await textOr(join(folder, REQUESTED_PATHS_FILE))) ?? '[]');
   return arrayOf(isString)(asked) ? (asked as string[]) : [];
 }
 

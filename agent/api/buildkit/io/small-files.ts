@@ -5,7 +5,7 @@ import type { Session } from '../sessions.ts';
 import { callForFiles } from './session-files.ts';
 
 /** Far larger than any real Dockerfile or .dockerignore file. */
-const MOST_TEXT_BYTES = 8 * 1024 * 1024;
+const MAX_TEXT_BYTES = 8 * 1024 * 1024;
 
 /**
  * Reads small client files, such as the Dockerfile and .dockerignore, into memory. They are never cached on disk,
@@ -40,22 +40,22 @@ export async function readSmallFiles(
         for (const path of names) {
           const file = await listed.find(path);
           if (file === undefined) continue;
-          if (file.kind !== 'file') throw refused(`${path} is not a file`);
-          if (file.size > MOST_TEXT_BYTES)
-            throw refused(`${path} is too large: ${file.size} bytes`);
+          if (file.kind !== 'file') throw transferError(`${path} is not a file`);
+          if (file.size > MAX_TEXT_BYTES)
+            throw transferError(`${path} is too large: ${file.size} bytes`);
           ids.set(path, file.id);
           waiting.add(file.id);
         }
         for (const wanted of waiting) await call.send(requestPacket(wanted));
         await finish();
       } else if (type === PacketType.DATA) {
-        if (!waiting.has(id)) throw refused('the client sent a file that was not requested');
+        if (!waiting.has(id)) throw transferError('the client sent a file that was not requested');
         const all = parts.get(id) ?? [];
         parts.set(id, all);
         all.push(data);
-        if (all.reduce((sum, { length }) => sum + length, 0) > MOST_TEXT_BYTES) {
-          throw refused(
-            `a file sent by the client is too large: more than ${MOST_TEXT_BYTES} bytes`,
+        if (all.reduce((sum, { length }) => sum + length, 0) > MAX_TEXT_BYTES) {
+          throw transferError(
+            `a file sent by the client is too large: more than ${MAX_TEXT_BYTES} bytes`,
           );
         }
         if (data.length > 0) continue;
@@ -79,6 +79,6 @@ export async function readSmallFiles(
   return new Map([...ids].map(([path, id]) => [path, Buffer.concat(parts.get(id) ?? [])]));
 }
 
-function refused(message: string): ShoalError {
+function transferError(message: string): ShoalError {
   return new ShoalError('invalid-argument', message);
 }

@@ -46,7 +46,7 @@ type Job = {
 /** Size of the batches in which packets are passed to the worker. */
 const BATCH_BYTES = 256 * 1024;
 /** Maximum bytes waiting to be written to disk. Beyond this, the client is slowed by backpressure. */
-const MOST_WAITING_BYTES = 4 * 1024 * 1024;
+const MAX_WAITING_BYTES = 4 * 1024 * 1024;
 /** Idle time after which the worker stops. A build syncs several directories within seconds. */
 const IDLE_MS = 20_000;
 
@@ -96,7 +96,7 @@ export class TreeThread {
       post({ kind: 'close', job });
       this.#jobs.delete(job);
       state.onTaken?.();
-      this.#endWhenIdle();
+      this.#stopWhenIdle();
     }
   }
 
@@ -129,7 +129,7 @@ export class TreeThread {
         isFlushing = true;
         setImmediate(flush);
       }
-      while (sentBytes - state.takenBytes > MOST_WAITING_BYTES && this.#jobs.has(job)) {
+      while (sentBytes - state.takenBytes > MAX_WAITING_BYTES && this.#jobs.has(job)) {
         await new Promise<void>((resolve) => {
           state.onTaken = resolve;
         });
@@ -180,7 +180,7 @@ export class TreeThread {
     else job.fail(new ShoalError(message.code, message.message));
   }
 
-  #endWhenIdle(): void {
+  #stopWhenIdle(): void {
     if (this.#jobs.size > 0) return;
     clearTimeout(this.#idle);
     this.#idle = setTimeout(() => {

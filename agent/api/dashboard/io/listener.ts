@@ -5,7 +5,7 @@ import type { TcpAddress } from '../../../settings/tcp-host.ts';
 import type { DashboardServerOptions } from './server.ts';
 
 /** Maximum number of dashboard connections. The Engine API has a separate limit. */
-const MOST_CONNECTIONS = 512;
+const MAX_CONNECTIONS = 512;
 
 /**
  * Listens on the dashboard's port. The server code is loaded on the first connection, because most managers never
@@ -35,7 +35,7 @@ export async function openDashboard(
         socket.destroy();
       });
   });
-  listener.maxConnections = MOST_CONNECTIONS;
+  listener.maxConnections = MAX_CONNECTIONS;
   await new Promise<void>((resolve, reject) => {
     listener.once('error', (cause) => {
       const message = `cannot serve the dashboard on ${address}, port ${port}: ${cause.message}`;

@@ -11,7 +11,7 @@ export type DashboardServerOptions = Omit<DashboardDeps, 'file'> &
   Readonly<{ certificate: CertificateSource; log: Log }>;
 
 /** A client that has not completed the TLS handshake within this time is disconnected. */
-const HANDSHAKE_WITHIN_MS = 10_000;
+const HANDSHAKE_TIMEOUT_MS = 10_000;
 
 /** The caller for unauthenticated requests. Its scope matches nothing. */
 const VISITOR: Caller = {
@@ -41,7 +41,11 @@ export class DashboardServer {
       clock,
     });
     this.#tls = createServer(
-      { handshakeTimeout: HANDSHAKE_WITHIN_MS, minVersion: 'TLSv1.2', ALPNProtocols: ['http/1.1'] },
+      {
+        handshakeTimeout: HANDSHAKE_TIMEOUT_MS,
+        minVersion: 'TLSv1.2',
+        ALPNProtocols: ['http/1.1'],
+      },
       (socket) => this.#http.accept(socket),
     );
     this.#tls.on('tlsClientError', (error, { remoteAddress }) =>

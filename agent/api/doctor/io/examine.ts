@@ -36,7 +36,7 @@ export type ExamineDeps = Readonly<{
   /** The setting `dns`, which replaces the host's servers for containers. */
   dnsServers: readonly string[];
   hostRoutes: () => Promise<NamedHostRoutes>;
-  membership: Readonly<{ standing: () => Standing; networks: () => readonly Network[] }>;
+  membership: Readonly<{ localStatus: () => Standing; networks: () => readonly Network[] }>;
   /** Checks whether a manager can connect to this node, and returns the problem if not. */
   inboundProblem: (signal: AbortSignal) => Promise<string | undefined> | undefined;
   networks: Readonly<{ warnings: readonly string[] }>;
@@ -54,7 +54,7 @@ export async function examineHost(deps: ExamineDeps, signal: AbortSignal): Promi
       failures.push(`${what}: ${messageOf(error)}`);
       return undefined;
     });
-  const isActive = deps.membership.standing().localState === 'active';
+  const isActive = deps.membership.localStatus().localState === 'active';
   const objects = attempt(
     'cannot list the nodes',
     isActive ? deps.objects(signal) : Promise.resolve(undefined),
@@ -68,7 +68,7 @@ export async function examineHost(deps: ExamineDeps, signal: AbortSignal): Promi
   ]);
   // The inbound problem has a finding of its own.
   const inboundProblem = await inbound;
-  const { error, warnings: ofMembership } = deps.membership.standing();
+  const { error, warnings: ofMembership } = deps.membership.localStatus();
   if (error !== undefined) failures.push(error);
   const warnings = ofMembership.filter((text) => text !== inboundProblem);
   return {
@@ -86,7 +86,7 @@ async function clusterCheck(
   objects: Promise<ClusterObjects | undefined>,
   signal: AbortSignal,
 ): Promise<HostCheck['cluster']> {
-  const { localState, remoteManagers, nodeId } = membership.standing();
+  const { localState, remoteManagers, nodeId } = membership.localStatus();
   if (localState === 'inactive' || localState === 'error') return undefined;
   const own = await identity();
   if (localState === 'locked' || own === undefined) {
@@ -109,7 +109,7 @@ async function networkCheck(
   objects: Promise<ClusterObjects | undefined>,
   inbound: Promise<string | undefined> | undefined,
 ): Promise<NetworkCheck> {
-  const { nodeId, nodeAddress, remoteManagers } = deps.membership.standing();
+  const { nodeId, nodeAddress, remoteManagers } = deps.membership.localStatus();
   const here = await deps.hostRoutes();
   const [forwarding, dnsServers, mtu, listed, inboundProblem] = await Promise.all([
     checkForwarding(deps.forwarding),

@@ -5,7 +5,7 @@ import { IdentityHolder, type TlsIdentity } from '../../../../shared/pki/identit
 import { clusterCredentials, openChannel, unary } from '../../../../shared/rpc/io/client.ts';
 import type { ReachedManager } from '../types.ts';
 
-const WITHIN_MS = 3_000;
+const TIMEOUT_MS = 3_000;
 
 /**
  * Checks that each manager is reachable and reads its clock, using the same kind of connection as this host's session.
@@ -31,7 +31,7 @@ async function reach(
       channel,
       CertificateAuthorityService.getRootCertificate,
       {},
-      { signal, deadlineMs: WITHIN_MS },
+      { signal, deadlineMs: TIMEOUT_MS },
     );
   try {
     await ask(); // The first call also connects, which would distort the timing.

@@ -1,32 +1,32 @@
-const MOST_HELD_CHARACTERS = 16 * 1024 * 1024;
+const MAX_BUFFERED_CHARACTERS = 16 * 1024 * 1024;
 
 /**
  * Buffers build output for a client that may read slowly. Command output is dropped when the buffer is full. Other
  * lines are always kept.
  */
 export class OutputLines implements AsyncIterable<string> {
-  readonly #mostHeld: number;
+  readonly #maxBuffered: number;
   #lines: string[] = [];
-  #held = 0;
+  #buffered = 0;
   #isOver = false;
   #error: unknown;
   #wake: (() => void) | undefined;
 
-  constructor(mostHeld = MOST_HELD_CHARACTERS) {
-    this.#mostHeld = mostHeld;
+  constructor(mostHeld = MAX_BUFFERED_CHARACTERS) {
+    this.#maxBuffered = mostHeld;
   }
 
   /** Appends a line regardless of the limit. The number of such lines is bounded by the number of instructions. */
   write(line: string): void {
     if (this.#isOver) return;
     this.#lines.push(line);
-    this.#held += line.length;
+    this.#buffered += line.length;
     this.#wake?.();
   }
 
   /** Appends a line of command output. Returns false if the line was dropped. */
   writeOutput(line: string): boolean {
-    if (this.#held > this.#mostHeld) return false;
+    if (this.#buffered > this.#maxBuffered) return false;
     this.write(line);
     return true;
   }
@@ -46,7 +46,7 @@ export class OutputLines implements AsyncIterable<string> {
     for (;;) {
       const lines = this.#lines;
       this.#lines = [];
-      this.#held = 0;
+      this.#buffered = 0;
       yield* lines;
       if (this.#lines.length > 0) continue;
       if (this.#isOver) break;

@@ -21,7 +21,7 @@ type Shown = {
 };
 
 /** Maximum buffered output per step. Further output is dropped. */
-const MOST_HELD_CHARACTERS = 1024 * 1024;
+const MAX_BUFFERED_CHARACTERS = 1024 * 1024;
 const CLIPPED =
   '[output clipped: the buffer limit was reached while another step was being displayed]\n';
 const RED = '\u001b[91m';
@@ -70,9 +70,9 @@ export class StepLines {
   end(imageId: string, names: readonly string[]): readonly StepLine[] {
     return [
       { line: { aux: { ID: imageId } }, isOutput: false },
-      ...this.#warnings.map((warning) => told(`[Warning] ${warning}\n`)),
-      told(`Successfully built ${shortId(imageId)}\n`),
-      ...names.map((name) => told(`Successfully tagged ${name}\n`)),
+      ...this.#warnings.map((warning) => streamLine(`[Warning] ${warning}\n`)),
+      streamLine(`Successfully built ${shortId(imageId)}\n`),
+      ...names.map((name) => streamLine(`Successfully tagged ${name}\n`)),
     ];
   }
 
@@ -120,8 +120,8 @@ export class StepLines {
     const { number, count, text } = instruction;
     const held = shown.held.splice(0);
     return [
-      told(`Step ${number}/${count} : ${text}`),
-      told('\n'),
+      streamLine(`Step ${number}/${count} : ${text}`),
+      streamLine('\n'),
       ...held.flatMap((each) => this.#print(shown, each)),
     ];
   }
@@ -136,29 +136,29 @@ export class StepLines {
       // were.
       const fromCache = name === '' ? this.#allCached : isCached === true;
       this.#allCached &&= fromCache;
-      if (fromCache) lines.push(told(' ---> Using cache\n'));
+      if (fromCache) lines.push(streamLine(' ---> Using cache\n'));
       else if (/^run\s/i.test(text)) {
         lines.push(...this.#running(shown));
-        lines.push(told(` ---> Removed intermediate container ${shortId(id)}\n`));
+        lines.push(streamLine(` ---> Removed intermediate container ${shortId(id)}\n`));
       }
     }
-    lines.push(told(` ---> ${shortId(instruction?.result ?? id)}\n`));
+    lines.push(streamLine(` ---> ${shortId(instruction?.result ?? id)}\n`));
     return lines;
   }
 
   #running(shown: Shown): readonly StepLine[] {
     if (shown.isRunTold) return [];
     shown.isRunTold = true;
-    return [told(` ---> Running in ${shortId(shown.vertex.id)}\n`)];
+    return [streamLine(` ---> Running in ${shortId(shown.vertex.id)}\n`)];
   }
 
   #print(shown: Shown, text: string): readonly StepLine[] {
     if (shown.isHeaderTold) {
       return [...this.#running(shown), { line: { stream: text }, isOutput: true }];
     }
-    if (shown.heldCharacters > MOST_HELD_CHARACTERS) return [];
+    if (shown.heldCharacters > MAX_BUFFERED_CHARACTERS) return [];
     shown.heldCharacters += text.length;
-    shown.held.push(shown.heldCharacters > MOST_HELD_CHARACTERS ? CLIPPED : text);
+    shown.held.push(shown.heldCharacters > MAX_BUFFERED_CHARACTERS ? CLIPPED : text);
     return [];
   }
 
@@ -171,7 +171,7 @@ export class StepLines {
   }
 }
 
-function told(stream: string): StepLine {
+function streamLine(stream: string): StepLine {
   return { line: { stream }, isOutput: false };
 }
 

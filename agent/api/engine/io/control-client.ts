@@ -20,7 +20,7 @@ import {
 import { LinkClient } from '../../../../shared/rpc/io/link-client.ts';
 import { linkPathOf } from '../../../../shared/rpc/io/link-socket.ts';
 import type { Reads } from '../../http/http.ts';
-import { type Head, headOf, openChunk } from '../list-chunk.ts';
+import { type Head, headOf, splitChunk } from '../list-chunk.ts';
 import type {
   ControlClient,
   ListFilters,
@@ -31,9 +31,9 @@ import type {
 } from '../types.ts';
 
 /** Timeout for a hung manager. A healthy manager responds or fails much sooner. */
-const ANSWER_WITHIN_MS = 30_000;
+const RESPONSE_TIMEOUT_MS = 30_000;
 /** Error for the short periods after a promotion or a restart, and during a demotion. */
-const NOT_UP =
+const MANAGER_UNAVAILABLE =
   'the manager on this host is starting or stopping: try again in a moment. If the error persists, see the shoald log';
 
 /** Creates clients that call this host's manager on behalf of a caller. */
@@ -44,7 +44,9 @@ export type ManagerControl = Readonly<{ by(caller: Caller): ControlClient; close
  * and long-lived streams use gRPC. Connections are opened on first use and reopened after a failure.
  */
 export function managerControl(socketPath: string): ManagerControl {
-  const link = new LinkClient(() => connect(linkPathOf(socketPath)), { notConnected: NOT_UP });
+  const link = new LinkClient(() => connect(linkPathOf(socketPath)), {
+    notConnected: MANAGER_UNAVAILABLE,
+  });
   let channel: Channel | undefined;
   const streams = () => {
     channel ??= openChannel(`unix://${socketPath}`, localCredentials());
@@ -66,7 +68,7 @@ function controlClient(
 ): ControlClient {
   const read = (signal: AbortSignal | undefined) => ({
     signal,
-    deadlineMs: ANSWER_WITHIN_MS,
+    deadlineMs: RESPONSE_TIMEOUT_MS,
     metadata,
   });
   const write = (signal: AbortSignal | undefined) => ({ ...read(signal), mutates: true });
@@ -110,7 +112,7 @@ function controlClient(
       const serviceStatus: ServiceStatusCount[] = [];
       let index = 0;
       const take = (bytes: Buffer) => {
-        const chunk = openChunk(bytes);
+        const chunk = splitChunk(bytes);
         for (const entry of chunk.entries) {
           items.push(each(headOf(entry), () => objectOf(kind, StoreObject.decode(entry))));
         }

@@ -7,8 +7,8 @@ import type { Dispatch } from '../dispatch.ts';
 // An import of node:http would cost 1 MiB. See `server.ts`.
 const { createServer } = process.getBuiltinModule('node:http');
 
-const MOST_CONNECTIONS = 64;
-const ANSWER_WITHIN_MS = 30_000;
+const MAX_CONNECTIONS = 64;
+const RESPONSE_TIMEOUT_MS = 30_000;
 
 /**
  * Serves the monitoring routes over plain HTTP. `dispatch` must contain no other routes. Resolves with a function that
@@ -19,7 +19,7 @@ export async function serveMetrics(
   { address, port }: TcpAddress,
   log: Log,
 ): Promise<() => Promise<void>> {
-  const server = createServer({ requestTimeout: ANSWER_WITHIN_MS }, (request, response) => {
+  const server = createServer({ requestTimeout: RESPONSE_TIMEOUT_MS }, (request, response) => {
     const gone = new AbortController();
     response.once('close', () => gone.abort(new Error('the client disconnected')));
     dispatch({
@@ -29,7 +29,7 @@ export async function serveMetrics(
       target: request.url ?? '/',
       headers: { accept: request.headers.accept },
       body: () => request,
-      signal: AbortSignal.any([gone.signal, AbortSignal.timeout(ANSWER_WITHIN_MS)]),
+      signal: AbortSignal.any([gone.signal, AbortSignal.timeout(RESPONSE_TIMEOUT_MS)]),
       hold: () => undefined,
     })
       .then(({ reply }) => {
@@ -44,7 +44,7 @@ export async function serveMetrics(
         response.destroy();
       });
   });
-  server.maxConnections = MOST_CONNECTIONS;
+  server.maxConnections = MAX_CONNECTIONS;
   await new Promise<void>((resolve, reject) => {
     server.once('error', (cause) => {
       const message = `cannot serve metrics on ${address}, port ${port}: ${cause.message}`;

@@ -11,13 +11,13 @@ import { systemClock } from '../../../../shared/io/system.ts';
 import type { Log } from '../../../../shared/log.ts';
 import type { TcpHost } from '../../../settings/tcp-host.ts';
 import { revalidate } from '../../access/revalidate.ts';
-import { type Duplex, errorAnswer, json, RAW_STREAM, type Reply } from '../../http/http.ts';
-import type { Http2Door } from '../../http/io/http2.ts';
+import { type Duplex, errorResponse, json, RAW_STREAM, type Reply } from '../../http/http.ts';
+import type { Http2Handler } from '../../http/io/http2.ts';
+import { BufferBudget } from '../buffer-budget.ts';
 import type { Client, Identify } from '../clients.ts';
 import type { Dispatch, RawRequest } from '../dispatch.ts';
-import { HeldMemory } from '../held-memory.ts';
-import { JSON_PACE, movingBody, STREAM_PACE } from '../moving-body.ts';
-import { usesHosts } from '../rights.ts';
+import { usesHosts } from '../permissions.ts';
+import { JSON_MIN_THROUGHPUT, STREAM_MIN_THROUGHPUT, withStallTimeout } from '../stall-timeout.ts';
 import { API_VERSION, ENGINE_VERSION } from '../version.ts';
 import { PacedConnection } from './paced-connection.ts';
 import { grantSocket } from './socket-access.ts';
@@ -31,7 +31,7 @@ const { createServer, STATUS_CODES } = process.getBuiltinModule('node:http');
 export type EngineServerOptions = Readonly<{
   /** Path of the Unix socket, which is created with mode 0660. A stale socket from a dead daemon is replaced. */
   socketPath: string;
-  /** Descriptor of a second socket that is already listening (`kept-socket.ts`). */
+  /** Descriptor of a second socket that is already listening (`persistent-socket.ts`). */
   keptSocket?: number | undefined;
   /** TCP addresses to serve in addition to the Unix socket. */
   tcpHosts?: readonly TcpHost[];
@@ -40,27 +40,27 @@ export type EngineServerOptions = Readonly<{
    */
   identify?: Identify;
   log: Log;
-  http2?: Http2Door;
+  http2?: Http2Handler;
   /** Maximum number of concurrent connections. This also limits requests, because each connection has one in flight. */
-  mostConnections?: number;
+  maxConnections?: number;
   /** Maximum memory for unread responses and incomplete request bodies. */
   mostHeldBytes?: number;
   clock?: Clock;
 }>;
 
 /** Every followed stream uses one connection, and a dashboard for a large host can use several hundred. */
-const MOST_CONNECTIONS = 1_024;
+const MAX_CONNECTIONS = 1_024;
 /**
  * Number of connections beyond the limit that receive an error response. Further connections are closed immediately.
  */
 const REFUSED_CONNECTIONS = 256;
-const MOST_HELD_BYTES = 64 * 1024 * 1024;
+const MAX_BUFFERED_BYTES = 64 * 1024 * 1024;
 
 /** An empty body in chunked transfer encoding. */
 const EMPTY_BODY = Buffer.from('0\r\n\r\n');
 
 const KEEP_ALIVE_MS = 300_000; // SDKs keep idle connections for minutes.
-const HEADERS_WITHIN_MS = 30_000;
+const HEADERS_TIMEOUT_MS = 30_000;
 /** How long a client can keep sending after its response is complete, before the connection is closed. */
 const UNREAD_BODY_MS = 10_000;
 
@@ -83,11 +83,11 @@ export class EngineServer {
   readonly #options: EngineServerOptions;
   readonly #server: Server;
   /** Like Node's HTTP server, it allows clients to half-close the connection. */
-  readonly #kept = createNetServer({ allowHalfOpen: true }, (socket) => this.accept(socket));
+  readonly #persistent = createNetServer({ allowHalfOpen: true }, (socket) => this.accept(socket));
   #tcp: Awaited<ReturnType<typeof openTcpListeners>> | undefined;
   readonly #upgraded = new Set<NodeDuplex>();
-  readonly #mostConnections: number;
-  readonly #held: HeldMemory;
+  readonly #maxConnections: number;
+  readonly #bufferBudget: BufferBudget;
   readonly #connections = new Set<PacedConnection>();
   /** Identity of each connection that presented a certificate. */
   readonly #clients = new WeakMap<PacedConnection, Client>();
@@ -97,12 +97,12 @@ export class EngineServer {
   constructor(dispatch: Dispatch, options: EngineServerOptions) {
     this.#dispatch = dispatch;
     this.#options = options;
-    this.#mostConnections = options.mostConnections ?? MOST_CONNECTIONS;
-    this.#held = new HeldMemory(options.mostHeldBytes ?? MOST_HELD_BYTES);
+    this.#maxConnections = options.maxConnections ?? MAX_CONNECTIONS;
+    this.#bufferBudget = new BufferBudget(options.mostHeldBytes ?? MAX_BUFFERED_BYTES);
     this.#server = createServer(
       {
-        requestTimeout: 0, // Loads and imports can take any time, as long as data keeps arriving (`moving-body.ts`).
-        headersTimeout: HEADERS_WITHIN_MS,
+        requestTimeout: 0, // Loads and imports can take any time, as long as data keeps arriving (`stall-timeout.ts`).
+        headersTimeout: HEADERS_TIMEOUT_MS,
         keepAliveTimeout: KEEP_ALIVE_MS,
         noDelay: true,
       },
@@ -147,14 +147,14 @@ export class EngineServer {
     const { keptSocket: fd, tcpHosts: hosts = [], log } = this.#options;
     if (fd !== undefined) {
       await new Promise<void>((resolve, reject) => {
-        this.#kept.once('error', reject);
-        this.#kept.listen({ fd }, resolve);
+        this.#persistent.once('error', reject);
+        this.#persistent.listen({ fd }, resolve);
       });
     }
     this.#tcp = await openTcpListeners({
       hosts,
       accept: (socket) => this.accept(socket),
-      mostConnections: this.#mostConnections + REFUSED_CONNECTIONS,
+      maxConnections: this.#maxConnections + REFUSED_CONNECTIONS,
       log,
     });
   }
@@ -163,7 +163,7 @@ export class EngineServer {
     const closed = new Promise<void>((resolve) => {
       this.#server.close(() => resolve());
     });
-    this.#kept.close();
+    this.#persistent.close();
     this.#server.closeAllConnections();
     for (const socket of this.#upgraded) socket.destroy();
     await Promise.all([closed, this.#tcp?.close(), this.#options.http2?.close()]);
@@ -180,7 +180,7 @@ export class EngineServer {
     const accept = server.listeners('connection');
     server.removeAllListeners('connection');
     server.on('connection', (socket: Socket) => {
-      if (this.#connections.size >= this.#mostConnections + REFUSED_CONNECTIONS) {
+      if (this.#connections.size >= this.#maxConnections + REFUSED_CONNECTIONS) {
         socket.destroy();
         return;
       }
@@ -217,7 +217,7 @@ export class EngineServer {
   }
 
   #isFull(): boolean {
-    return this.#connections.size > this.#mostConnections;
+    return this.#connections.size > this.#maxConnections;
   }
 
   /**
@@ -286,7 +286,7 @@ export class EngineServer {
     }
     const { status, body, headers } = flat(reply);
     response.writeHead(status, headers);
-    const { release } = this.#held.hold(body.length, () => connection.destroy());
+    const { release } = this.#bufferBudget.hold(body.length, () => connection.destroy());
     // If the client has disconnected, the response will not emit 'close' again.
     if (gone.signal.aborted) release();
     else response.once('close', release);
@@ -300,21 +300,22 @@ export class EngineServer {
     signal: AbortSignal,
   ): ReturnType<Dispatch> {
     if (this.#isRefused(request) && request.url?.endsWith('/_ping') !== true) {
-      const message = `too many API connections (the limit is ${this.#mostConnections}): close some, or try again later`;
+      const message = `too many API connections (the limit is ${this.#maxConnections}): close some, or try again later`;
       return { reply: json({ message }, 503) };
     }
     const connection = pacedConnection(request);
-    const holding = this.#held.hold(0, () => connection.destroy());
+    const holding = this.#bufferBudget.hold(0, () => connection.destroy());
     try {
       const caller = await this.#callerOf(connection, request.headers.authorization);
       this.#revalidate(caller, connection, request.headers.authorization, connection, signal);
       const clock = this.#options.clock ?? systemClock;
       const isJson = request.headers['content-type']?.startsWith('application/json') === true;
-      const moving = () => movingBody(body(), isJson ? JSON_PACE : STREAM_PACE, clock);
+      const moving = () =>
+        withStallTimeout(body(), isJson ? JSON_MIN_THROUGHPUT : STREAM_MIN_THROUGHPUT, clock);
       return await this.#dispatch(rawRequest(caller, request, moving, signal, holding.grow));
     } catch (error) {
       // The error comes from identifying the caller, because `dispatch` never throws.
-      const { status, message } = errorAnswer(error);
+      const { status, message } = errorResponse(error);
       return { reply: json({ message }, status) };
     } finally {
       holding.release();

@@ -15,12 +15,12 @@ export type TcpListenersOptions = Readonly<{
    * Connection limit per listener, including connections that are still in the handshake. Further ones are closed
    * immediately.
    */
-  mostConnections: number;
+  maxConnections: number;
   log: Log;
 }>;
 
 /** Timeout for the TLS handshake. */
-const HANDSHAKE_WITHIN_MS = 10_000;
+const HANDSHAKE_TIMEOUT_MS = 10_000;
 /** TCP keep-alive delay. Without it, `docker logs -f` from a peer that lost power would hold its connection forever. */
 const KEEP_ALIVE_AFTER_MS = 30_000;
 
@@ -48,7 +48,7 @@ export async function openTcpListeners(options: TcpListenersOptions): Promise<Tc
 /** Checks that the listeners can be opened, so that the daemon can fail before it starts anything. */
 export async function checkTcpHosts(hosts: readonly TcpHost[], log: Log): Promise<void> {
   const accept = (socket: Socket) => socket.destroy();
-  const listeners = await openTcpListeners({ hosts, accept, mostConnections: 1, log });
+  const listeners = await openTcpListeners({ hosts, accept, maxConnections: 1, log });
   await listeners.close();
 }
 
@@ -77,9 +77,9 @@ class TcpListeners {
   }
 
   async open(host: TcpHost): Promise<void> {
-    const { accept, mostConnections, log } = this.#options;
+    const { accept, maxConnections, log } = this.#options;
     const server = host.tls ? this.#tlsServer(host.tls) : createServer(SOCKET_OPTIONS, accept);
-    server.maxConnections = mostConnections;
+    server.maxConnections = maxConnections;
     server.on('connection', (socket) => {
       this.#sockets.add(socket);
       socket.once('close', () => this.#sockets.delete(socket));
@@ -111,7 +111,7 @@ class TcpListeners {
         ...contextOptions(files),
         requestCert: true,
         rejectUnauthorized: true,
-        handshakeTimeout: HANDSHAKE_WITHIN_MS,
+        handshakeTimeout: HANDSHAKE_TIMEOUT_MS,
       },
       accept,
     );

@@ -10,7 +10,7 @@ import { buildRoutes } from './build.ts';
 import { changeRoutes } from './changes.ts';
 import { clusterRoutes } from './cluster.ts';
 import { commitRoutes } from './commit.ts';
-import { containerLifeRoutes } from './container-life.ts';
+import { containerLifecycleRoutes } from './container-lifecycle.ts';
 import { containerRoutes } from './containers.ts';
 import { doctorRoutes } from './doctor.ts';
 import { eventRoutes } from './events.ts';
@@ -55,7 +55,7 @@ export function engineRoutes(deps: EngineDeps): Route[] {
     ...networkMemberRoutes(deps),
     ...logRoutes(deps),
     ...containerRoutes(deps, execs),
-    ...containerLifeRoutes(deps),
+    ...containerLifecycleRoutes(deps),
     ...archiveRoutes(deps),
     ...changeRoutes(deps),
     ...exportRoutes(deps),

@@ -16,7 +16,7 @@ type FileDeps = Pick<EngineDeps, 'runtime' | 'files' | 'events'>;
  */
 export function archiveRoutes(deps: FileDeps): Route[] {
   return [
-    ['HEAD /containers/{id}/archive', (call) => look(deps, call)],
+    ['HEAD /containers/{id}/archive', (call) => statPath(deps, call)],
     ['GET /containers/{id}/archive', (call) => read(deps, call)],
     ['PUT /containers/{id}/archive', (call) => write(deps, call)],
   ];
@@ -43,7 +43,7 @@ function statHeader(path: string, stat: PathStat): Readonly<Record<string, strin
   return { 'X-Docker-Container-Path-Stat': Buffer.from(json).toString('base64') };
 }
 
-function look(deps: FileDeps, call: Call): Promise<Reply> {
+function statPath(deps: FileDeps, call: Call): Promise<Reply> {
   return at(deps, call, async ({ config }, path) => {
     const stat = await deps.files.stat(config.id, path, call.signal);
     return { kind: 'empty', status: 200, headers: statHeader(path, stat) };

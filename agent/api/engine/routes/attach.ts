@@ -18,7 +18,7 @@ import {
 } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
 import type { EngineDeps } from '../deps.ts';
-import { detachKeys, typeInto } from '../detach-keys.ts';
+import { detachKeys, forwardInput } from '../detach-keys.ts';
 import { terminalSize } from './common.ts';
 import { findContainer } from './find-container.ts';
 import { containerChunks } from './logs.ts';
@@ -74,11 +74,11 @@ async function attach(deps: Deps, call: Call, mayFrame: boolean): Promise<Reply>
   return {
     kind: 'hijack',
     contentType: isFramed && call.api >= 42 ? MULTIPLEXED_STREAM : RAW_STREAM,
-    run: (duplex) => converse(deps, session, duplex, signal),
+    run: (duplex) => relayStreams(deps, session, duplex, signal),
   };
 }
 
-async function converse(
+async function relayStreams(
   deps: Deps,
   session: Session,
   duplex: Duplex,
@@ -89,7 +89,7 @@ async function converse(
     if (logs) await printLog(deps, session, duplex, signal);
     if (streams === undefined) return;
     if (choice.stdin) {
-      type(deps, session, streams, duplex).catch((error: unknown) =>
+      forwardStdin(deps, session, streams, duplex).catch((error: unknown) =>
         deps.log.debug('container stdin stream failed', { id: config.id, error: messageOf(error) }),
       );
     }
@@ -121,13 +121,13 @@ async function printLog(
  * Forwards the client's input until it ends or the client detaches. With StdinOnce, the end of the input closes the
  * process's stdin. Otherwise it only ends this client's session.
  */
-async function type(
+async function forwardStdin(
   deps: Deps,
   { config, choice, keys, leaving }: Session,
   streams: AttachedStreams,
   duplex: Duplex,
 ): Promise<void> {
-  const isDetached = await typeInto(streams, duplex.input(), keys);
+  const isDetached = await forwardInput(streams, duplex.input(), keys);
   if (isDetached) deps.events.publish(containerEvent(config, 'detach'));
   if (!isDetached && choice.stdinOnce === true) await streams.closeStdin();
   else leaving.abort();

@@ -61,13 +61,13 @@ async function build(
     if (running.get(query.buildId) === stop) running.delete(query.buildId);
   };
   const job = { builder, query, call, signal: AbortSignal.any([call.signal, stop.signal]) };
-  const lines = query.version === 2 ? traced(deps, job, forget) : told(deps, job, forget);
+  const lines = query.version === 2 ? traced(deps, job, forget) : classicOutput(deps, job, forget);
   // Wait for the first line, so that an earlier failure is returned with an HTTP error status.
   return progress(await primed(lines), deps.disk);
 }
 
 /** Runs a build with classic text output, from which clients parse the image id. */
-function told(deps: BuildDeps, job: Job, onEnd: () => void): AsyncIterable<string> {
+function classicOutput(deps: BuildDeps, job: Job, onEnd: () => void): AsyncIterable<string> {
   const { names, isQuiet } = job.query;
   const lines = new OutputLines();
   const steps = new StepLines();
@@ -81,7 +81,7 @@ function told(deps: BuildDeps, job: Job, onEnd: () => void): AsyncIterable<strin
   };
   const work = async () => {
     try {
-      const imageId = await make(deps, job, (event) => tell(steps.on(event)));
+      const imageId = await buildAndTag(deps, job, (event) => tell(steps.on(event)));
       tell(steps.end(imageId, names));
       if (isQuiet) lines.write(line({ stream: `${imageId}\n` }));
       lines.end();
@@ -101,7 +101,7 @@ function told(deps: BuildDeps, job: Job, onEnd: () => void): AsyncIterable<strin
 /** Runs a build with BuildKit's progress stream, for clients that render the steps themselves. */
 async function* traced(deps: BuildDeps, job: Job, onEnd: () => void): AsyncGenerator<string> {
   const log = new ProgressLog(deps.clock);
-  const work = make(deps, job, (event) => log.add(event)).finally(() => {
+  const work = buildAndTag(deps, job, (event) => log.add(event)).finally(() => {
     log.end();
     onEnd();
   });
@@ -114,7 +114,7 @@ async function* traced(deps: BuildDeps, job: Job, onEnd: () => void): AsyncGener
 }
 
 /** Builds and tags the image. Returns its id. */
-async function make(deps: BuildDeps, job: Job, onEvent: OnEvent): Promise<string> {
+async function buildAndTag(deps: BuildDeps, job: Job, onEvent: OnEvent): Promise<string> {
   const { builder, query, signal } = job;
   const { request, close } = await inputsOf(deps, job, onEvent);
   try {

@@ -19,7 +19,7 @@ import {
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { DEFAULT_HOST_POOL } from '../../../../shared/model/cluster/host-pool.ts';
 import { publicKey } from '../../../image/trust/io/public-key.ts';
-import { type Call, empty, errorAnswer, HttpError, json, type Reply } from '../../http/http.ts';
+import { type Call, empty, errorResponse, HttpError, json, type Reply } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
 import type { EngineDeps } from '../deps.ts';
 import { hostPoolJson, hostPoolSpec } from '../json/host-pool.ts';
@@ -189,6 +189,6 @@ async function stored(deps: Deps, call: Call): Promise<Cluster> {
 }
 
 function asCluster(error: unknown): never {
-  const { status, message } = errorAnswer(error);
+  const { status, message } = errorResponse(error);
   throw new HttpError(status === 409 ? 503 : status, message, { cause: error });
 }

@@ -7,7 +7,7 @@ import { withDeadline } from './common.ts';
 
 type Deps = Pick<EngineDeps, 'clock' | 'disk' | 'examine'>;
 
-const WITHIN_MS = 20_000;
+const TIMEOUT_MS = 20_000;
 
 /** Route for `shoal doctor`. Docker has no equivalent. */
 export function doctorRoutes({ clock, examine, disk }: Deps): Route[] {
@@ -15,7 +15,7 @@ export function doctorRoutes({ clock, examine, disk }: Deps): Route[] {
     [
       'GET /doctor',
       async ({ signal }) => {
-        const check = await withDeadline(clock, WITHIN_MS, signal, examine);
+        const check = await withDeadline(clock, TIMEOUT_MS, signal, examine);
         return json({
           Findings: [...diskPressureFindings(disk.check()), ...findings(check)].map(
             ({ check, level, text, remedy }) => ({

@@ -9,7 +9,7 @@ import { type Call, HttpError, type Reply } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
 import type { EngineDeps } from '../deps.ts';
 import { anyOf, type Filters, labelsMatch, parseFilters, valuesIn } from '../filters.ts';
-import { usesHosts } from '../rights.ts';
+import { usesHosts } from '../permissions.ts';
 import { isInRange, type TimeRange, timeRange } from '../times.ts';
 import type { WatchedKind, WatchStart } from '../types.ts';
 
@@ -41,7 +41,7 @@ const EVENT_WORDS = {
 };
 /** Maximum number of queued events. A reader that falls further behind is disconnected, and can resume with `since`. */
 const QUEUED_EVENTS = 1024;
-const LONGEST_TIMER_MS = 2 ** 31 - 1;
+const MAX_TIMER_MS = 2 ** 31 - 1;
 /** Delay between attempts to watch the cluster while the manager is unavailable. */
 const RETRY_MS = 1000;
 /** How long to wait for past cluster events from this host's manager. */
@@ -154,7 +154,7 @@ function listen(
 /** Sleeps in steps, because timers support only 31-bit delays. */
 async function sleepUntil(clock: Clock, atMs: number, signal: AbortSignal): Promise<void> {
   while (clock.now() < atMs) {
-    await sleep(clock, Math.min(atMs - clock.now(), LONGEST_TIMER_MS), signal);
+    await sleep(clock, Math.min(atMs - clock.now(), MAX_TIMER_MS), signal);
   }
 }
 
@@ -176,11 +176,11 @@ async function watch(
 ): Promise<void> {
   let lastNs = 0n;
   let start: WatchStart = sinceMs > 0 ? { kind: 'since', ms: sinceMs } : 'now';
-  let { clusterId } = membership.standing();
+  let { clusterId } = membership.localStatus();
   let kinds: readonly WatchedKind[] = EVENT_KINDS;
   while (!signal.aborted) {
     const before = clusterId;
-    clusterId = membership.standing().clusterId;
+    clusterId = membership.localStatus().clusterId;
     if (clusterId !== before) start = 'now'; // A different cluster has unrelated indexes.
     const past: EngineEvent[] = [];
     let isPast = sinceMs > 0 && start !== 'now' && start.kind === 'since';

@@ -31,7 +31,7 @@ import {
 } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
 import type { EngineDeps } from '../deps.ts';
-import { detachKeys as detachKeysOf, typeInto } from '../detach-keys.ts';
+import { detachKeys as detachKeysOf, forwardInput } from '../detach-keys.ts';
 import type { Exec, ExecTable } from '../exec-table.ts';
 import { terminalSize } from './common.ts';
 import { findContainer } from './find-container.ts';
@@ -98,7 +98,7 @@ async function create(deps: Deps, execs: ExecTable, call: Call): Promise<Reply> 
   const { detachKeys, size, ...config } = execCreate.decode(await call.json(), '');
   if (config.cmd.length === 0) throw new HttpError(400, 'No exec command specified');
   const container = await findContainer(deps.runtime, call.params.id ?? '');
-  refuseUnlessRunning(container);
+  requireRunning(container);
   await checkExecUser(deps.runtime, container.config, config.user);
   detachKeysOf(detachKeys, config.tty);
   const exec = execs.add(container.config.id, config, detachKeys);
@@ -114,7 +114,7 @@ function commandLine({ cmd: [program, ...args] }: ExecConfig): string {
   return `${program} ${args.join(' ')}`;
 }
 
-function refuseUnlessRunning({ config, state }: Awaited<ReturnType<typeof findContainer>>): void {
+function requireRunning({ config, state }: Awaited<ReturnType<typeof findContainer>>): void {
   if (state.status === 'paused') {
     throw new HttpError(
       409,
@@ -150,7 +150,7 @@ async function start(
 ): Promise<Reply> {
   const exec = execs.get(call.params.id ?? '');
   const container = await findContainer(deps.runtime, exec.containerId);
-  refuseUnlessRunning(container);
+  requireRunning(container);
   // The start's Tty decides, even if the process has a terminal. dockerd does the same, and docker-py relies on it.
   const isFramed = !options.tty;
   const contentType = isFramed && call.api >= 42 ? MULTIPLEXED_STREAM : RAW_STREAM;
@@ -191,7 +191,7 @@ async function start(
     contentType,
     run: (duplex) => {
       const gone = options.hangsUp && exec.config.tty ? call.signal : undefined;
-      return converse(deps, exec, duplex, { isFramed, gone }, ended);
+      return relayStreams(deps, exec, duplex, { isFramed, gone }, ended);
     },
   };
 }
@@ -238,7 +238,7 @@ async function finish(exec: Exec, process: ExecProcess): Promise<void> {
  * Copies data in both directions until the process exits or the client detaches. The exit code is recorded before the
  * connection closes. If `gone` is set, it aborts when the client disconnects, and the process is then hung up.
  */
-async function converse(
+async function relayStreams(
   deps: Deps,
   exec: Exec,
   duplex: Duplex,
@@ -263,7 +263,7 @@ async function converse(
   }
   let isDetached = false;
   const detached = Promise.withResolvers<void>();
-  const input = attachStdin ? feed(exec, process, duplex) : Promise.resolve(false);
+  const input = attachStdin ? forwardStdin(exec, process, duplex) : Promise.resolve(false);
   const told = input.then(
     (byKeys) => {
       isDetached = byKeys;
@@ -302,9 +302,9 @@ async function converse(
 }
 
 /** Forwards the client's input to the process. Returns true if the client detached with the key sequence. */
-async function feed(exec: Exec, process: ExecProcess, duplex: Duplex): Promise<boolean> {
+async function forwardStdin(exec: Exec, process: ExecProcess, duplex: Duplex): Promise<boolean> {
   const keys = detachKeysOf(exec.detachKeys, exec.config.tty);
-  if (await typeInto(process, duplex.input(), keys)) return true;
+  if (await forwardInput(process, duplex.input(), keys)) return true;
   // Closing the input of a terminal would close the terminal itself.
   if (!exec.config.tty) await process.closeStdin();
   return false;

@@ -3,7 +3,7 @@ import { ambiguousError, findNetwork as findAmong } from '../../../network/bridg
 import type { HostNetwork } from '../../../network/bridge/types.ts';
 import { type Call, HttpError } from '../../http/http.ts';
 import type { EngineDeps } from '../deps.ts';
-import { usesHosts } from '../rights.ts';
+import { usesHosts } from '../permissions.ts';
 import type { ControlClient } from '../types.ts';
 
 type Deps = Pick<EngineDeps, 'access' | 'membership' | 'networks'>;

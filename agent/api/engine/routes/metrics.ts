@@ -14,8 +14,8 @@ type Deps = Pick<
 >;
 
 /** Must be shorter than Prometheus's default scrape timeout of 10 s. */
-const MANAGER_WITHIN_MS = 5_000;
-const READY_WITHIN_MS = 3_000;
+const MANAGER_TIMEOUT_MS = 5_000;
+const READY_TIMEOUT_MS = 3_000;
 
 /** Monitoring routes. They are also served at `metrics-addr`. */
 export function metricsRoutes(deps: Deps): Route[] {
@@ -39,7 +39,7 @@ async function metrics(deps: Deps, call: Call): Promise<Reply> {
   );
   const { contentType, body } = metricsText(
     [
-      ...hostMetrics(deps.host, deps.membership.standing(), measured),
+      ...hostMetrics(deps.host, deps.membership.localStatus(), measured),
       ...diskMetrics(deps.disk.check()),
       ...deps.ownMetrics(),
       ...ofManager,
@@ -57,7 +57,7 @@ async function managerMetrics(deps: Deps, call: Call): Promise<readonly Metric[]
   const control = deps.access.controlIfManager(call.caller);
   if (control === undefined) return [];
   try {
-    return await withDeadline(deps.clock, MANAGER_WITHIN_MS, call.signal, (within) =>
+    return await withDeadline(deps.clock, MANAGER_TIMEOUT_MS, call.signal, (within) =>
       control.metrics(within),
     );
   } catch (error) {
@@ -68,12 +68,12 @@ async function managerMetrics(deps: Deps, call: Call): Promise<readonly Metric[]
 
 /** Readiness check for load balancers and for scripts that wait for this host. */
 async function ready(deps: Deps, call: Call): Promise<Reply> {
-  const { localState } = deps.membership.standing();
+  const { localState } = deps.membership.localStatus();
   if (localState === 'locked') return text(503, 'locked: unlock it with docker swarm unlock');
   const [pressure] = deps.disk.warnings();
   if (pressure !== undefined) return text(503, `not ready: ${pressure}`);
   try {
-    await withDeadline(deps.clock, READY_WITHIN_MS, call.signal, async (within) => {
+    await withDeadline(deps.clock, READY_TIMEOUT_MS, call.signal, async (within) => {
       await deps.images.list();
       await deps.access.controlIfManager(call.caller)?.getCluster(within);
     });

@@ -121,7 +121,7 @@ async function joinable(deps: Deps, call: Call): Promise<Joinable> {
   const wanted = call.params.id ?? '';
   const found = await findNetwork(deps, wanted, '', call).catch((error: unknown) => {
     // A worker cannot list the cluster's networks, so the managers resolve the name when the container is attached.
-    const { localState, isManager } = deps.membership.standing();
+    const { localState, isManager } = deps.membership.localStatus();
     const isTheirs = error instanceof HttpError && error.status === 404;
     if (isTheirs && localState === 'active' && !isManager) return undefined;
     throw error;

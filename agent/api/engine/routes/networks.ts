@@ -24,7 +24,7 @@ import {
 } from '../json/network.ts';
 import { type NetworkUsers, networkServicesJson } from '../json/network-services.ts';
 import { filterByName } from '../name-filter.ts';
-import { checkHostUse, usesHosts } from '../rights.ts';
+import { checkHostUse, usesHosts } from '../permissions.ts';
 import type { ControlClient } from '../types.ts';
 import { checkVersionGates } from '../version-gates.ts';
 import { clusterNetworks, findNetwork } from './find-network.ts';

@@ -8,10 +8,10 @@ type Deps = Pick<EngineDeps, 'linkToPort' | 'runtime'>;
 
 /** Route that connects to a port in a container, whether or not it is published. Docker has no equivalent. */
 export function portRoutes(deps: Deps): Route[] {
-  return [['GET /containers/{id}/ports/{port}', (call) => link(deps, call)]];
+  return [['GET /containers/{id}/ports/{port}', (call) => connectToPort(deps, call)]];
 }
 
-async function link(deps: Deps, { params, signal }: Call): Promise<Reply> {
+async function connectToPort(deps: Deps, { params, signal }: Call): Promise<Reply> {
   const port = Number(params.port);
   if (!Number.isInteger(port) || port < 1 || port > 65_535) {
     throw new HttpError(400, `invalid port "${params.port}": use a number from 1 to 65535`);

@@ -40,7 +40,7 @@ export function pruneRoutes(deps: Deps): Route[] {
 }
 
 type Labels = Readonly<Record<string, string>>;
-type Wanted = (labels: Labels, createdAtMs: number) => boolean;
+type PrunePredicate = (labels: Labels, createdAtMs: number) => boolean;
 
 const COMMON_FILTERS = ['label', 'label!', 'until'];
 
@@ -48,7 +48,7 @@ const COMMON_FILTERS = ['label', 'label!', 'until'];
  * Returns the prune predicate. `until` selects objects created before a time, and `label!` excludes objects with any of
  * the labels.
  */
-function wantedBy(filters: Filters, nowMs: number): Wanted {
+function prunePredicate(filters: Filters, nowMs: number): PrunePredicate {
   const untils = valuesIn(filters, 'until');
   if (untils.length > 1) throw new HttpError(400, 'more than one until filter specified');
   const untilMs = parseTime('until', untils[0] ?? null, nowMs) ?? Number.POSITIVE_INFINITY;
@@ -62,7 +62,7 @@ function wantedBy(filters: Filters, nowMs: number): Wanted {
 /** Removes stopped containers. A task's container in the `created` state is kept, because it is about to start. */
 async function pruneContainers(deps: Deps, call: Call): Promise<Reply> {
   const { runtime, clock } = deps;
-  const isWanted = wantedBy(parseFilters(call.query, COMMON_FILTERS), clock.now());
+  const isWanted = prunePredicate(parseFilters(call.query, COMMON_FILTERS), clock.now());
   const removed: string[] = [];
   let reclaimedBytes = 0;
   for (const { config, state } of await runtime.list()) {
@@ -84,7 +84,7 @@ async function pruneContainers(deps: Deps, call: Call): Promise<Reply> {
 async function pruneImages(deps: Deps, call: Call): Promise<Reply> {
   const { images, clock } = deps;
   const filters = parseFilters(call.query, [...COMMON_FILTERS, 'dangling']);
-  const isWanted = wantedBy(filters, clock.now());
+  const isWanted = prunePredicate(filters, clock.now());
   const onlyDangling = booleanIn(filters, 'dangling') ?? true;
   const before = await images.list();
   const removed: Removed[number][] = [];
@@ -110,7 +110,7 @@ async function pruneImages(deps: Deps, call: Call): Promise<Reply> {
 async function pruneVolumes(deps: Deps, call: Call): Promise<Reply> {
   const { runtime, volumes, clock } = deps;
   const filters = parseFilters(call.query, ['label', 'label!', 'all']);
-  const isWanted = wantedBy(filters, clock.now());
+  const isWanted = prunePredicate(filters, clock.now());
   const all = call.api < 42 || booleanIn(filters, 'all') === true;
   const removed: string[] = [];
   let reclaimedBytes = 0;
@@ -139,7 +139,7 @@ async function pruneVolumes(deps: Deps, call: Call): Promise<Reply> {
  * the former.
  */
 async function pruneNetworks(deps: Deps, call: Call): Promise<Reply> {
-  const isWanted = wantedBy(parseFilters(call.query, COMMON_FILTERS), deps.clock.now());
+  const isWanted = prunePredicate(parseFilters(call.query, COMMON_FILTERS), deps.clock.now());
   const control = deps.access.controlIfManager(call.caller);
   const networks = (await control?.list('network', {}, call.signal))?.objects ?? [];
   const removed: string[] = [];

@@ -35,7 +35,7 @@ import { autoscaleStatusJson } from '../json/autoscaling.ts';
 import { explanationJson, planJson } from '../json/placement.ts';
 import { serviceJson, serviceSpec } from '../json/service.ts';
 import { withStoredParts } from '../json/service-defaults.ts';
-import { Rendered } from '../rendered.ts';
+import { JsonCache } from '../json-cache.ts';
 import { asRequested, comparesImages } from '../requested-image.ts';
 import { checkVersionGates } from '../version-gates.ts';
 import { versionOf, withDeadline } from './common.ts';
@@ -43,11 +43,11 @@ import { versionOf, withDeadline } from './common.ts';
 type Deps = Pick<EngineDeps, 'access' | 'clock' | 'images' | 'log' | 'membership'>;
 
 /** Short timeout for the autoscaling status, which is an optional part of the response. */
-const STATUS_WITHIN_MS = 1_000;
+const STATUS_TIMEOUT_MS = 1_000;
 const SERVICE_FILTERS = ['id', 'name', 'label', 'mode', 'runtime'];
 
 export function serviceRoutes(deps: Deps): Route[] {
-  const rendered = new Rendered((service: Service) => serviceJson(service));
+  const rendered = new JsonCache((service: Service) => serviceJson(service));
   return [
     ['GET /services', (call) => list(deps, rendered, call)],
     ['POST /services/create', (call) => create(deps, call)],
@@ -64,7 +64,7 @@ export function serviceRoutes(deps: Deps): Route[] {
   ];
 }
 
-async function list(deps: Deps, rendered: Rendered<Service>, call: Call): Promise<Reply> {
+async function list(deps: Deps, rendered: JsonCache<Service>, call: Call): Promise<Reply> {
   const filters = parseFilters(call.query, SERVICE_FILTERS);
   const withStatus = isTrue(call.query.get('status'));
   const control = deps.access.control(call.caller, call.reads);
@@ -111,7 +111,7 @@ export function serviceListRequest(filters: Filters): Partial<ListRequest> {
   };
 }
 
-async function inspect(deps: Deps, rendered: Rendered<Service>, call: Call): Promise<Reply> {
+async function inspect(deps: Deps, rendered: JsonCache<Service>, call: Call): Promise<Reply> {
   const control = deps.access.control(call.caller, call.reads);
   const service = await control.get('service', call.params.id ?? '', call.signal);
   const status = await autoscaleStatus(deps, service, call);
@@ -146,7 +146,7 @@ async function autoscaleStatus(deps: Deps, { id, spec }: Service, call: Call) {
   if (spec === undefined || effectiveAutoscale(spec) === undefined) return undefined;
   const request = { services: [id], records: true, replay: false };
   try {
-    const { services } = await withDeadline(deps.clock, STATUS_WITHIN_MS, call.signal, (limited) =>
+    const { services } = await withDeadline(deps.clock, STATUS_TIMEOUT_MS, call.signal, (limited) =>
       deps.access.control(call.caller).autoscaling(request, limited),
     );
     const [only] = services;
@@ -226,7 +226,7 @@ async function updateBy(deps: Deps, call: Call) {
     object: { kind: { $case: 'service', value: Service.fromPartial({ id, spec }) } },
     rollback: rollback === 'previous',
     registryAuthFrom: call.query.get('registryAuthFrom') ?? '',
-    removeAutoscale: saysNull(body, 'autoscale'),
+    removeAutoscale: isExplicitNull(body, 'autoscale'),
   };
   return { given, before, request, warnings };
 }
@@ -308,7 +308,7 @@ async function remove(deps: Deps, call: Call): Promise<Reply> {
 }
 
 /** Reports whether the body sets a field to an explicit null. Clients that do not support a field omit it instead. */
-function saysNull(body: unknown, field: string): boolean {
+function isExplicitNull(body: unknown, field: string): boolean {
   return (
     isObject(body) &&
     Object.entries(body).some(([name, value]) => name.toLowerCase() === field && value === null)

@@ -5,7 +5,7 @@ import { asciiText } from '../../../../shared/text.ts';
 import {
   type Call,
   empty,
-  errorAnswer,
+  errorResponse,
   HttpError,
   isTrue,
   json,
@@ -136,7 +136,7 @@ async function unlockKey(deps: Deps, call: Call): Promise<Reply> {
 
 async function unlock(deps: Deps, call: Call): Promise<Reply> {
   const { key } = unlockRequest.decode(await call.json(), '');
-  const { localState } = deps.membership.standing();
+  const { localState } = deps.membership.localStatus();
   if (localState === 'inactive') throw new HttpError(503, 'This node is not part of a swarm');
   if (localState !== 'locked') throw new HttpError(409, 'swarm is not locked');
   // Continue even if the client disconnects, so that the node is not left partially unlocked.
@@ -152,7 +152,7 @@ async function asSwarm<T>(work: () => Promise<T>): Promise<T> {
   try {
     return await work();
   } catch (error) {
-    const { status, message } = errorAnswer(error);
+    const { status, message } = errorResponse(error);
     throw new HttpError(status === 409 ? 503 : status, message, { cause: error });
   }
 }

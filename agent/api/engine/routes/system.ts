@@ -18,7 +18,7 @@ import { containerSummaryJson } from '../json/container.ts';
 import { imageSummaryJson } from '../json/image.ts';
 import { genericResource } from '../json/task-spec.ts';
 import { volumeJson } from '../json/volume.ts';
-import type { HostFacts, NodeStanding } from '../types.ts';
+import type { HostFacts, LocalNodeStatus } from '../types.ts';
 import { API_VERSION, ENGINE_VERSION, MIN_API_VERSION, removedIn } from '../version.ts';
 import { authenticate } from './auth.ts';
 import { withDeadline } from './common.ts';
@@ -44,8 +44,8 @@ const CLUSTER_INFO_MS = 3000;
 
 export function systemRoutes(deps: Deps): Route[] {
   return [
-    ['GET /_ping', () => ping(deps.membership.standing(), 'OK')],
-    ['HEAD /_ping', () => ping(deps.membership.standing(), '')],
+    ['GET /_ping', () => ping(deps.membership.localStatus(), 'OK')],
+    ['HEAD /_ping', () => ping(deps.membership.localStatus(), '')],
     ['GET /version', () => json(versionJson(deps))],
     ['GET /info', async (call) => json(await infoJson(deps, call))],
     ['GET /system/df', async (call) => json(await diskUsageJson(deps, call))],
@@ -54,12 +54,12 @@ export function systemRoutes(deps: Deps): Route[] {
 }
 
 /** The `Swarm` header of a ping. */
-export function swarmHeader(standing: NodeStanding): string {
-  if (standing.localState !== 'active') return standing.localState;
-  return standing.isManager ? 'active/manager' : 'active/worker';
+export function swarmHeader(localStatus: LocalNodeStatus): string {
+  if (localStatus.localState !== 'active') return localStatus.localState;
+  return localStatus.isManager ? 'active/manager' : 'active/worker';
 }
 
-function ping(standing: NodeStanding, body: string): Reply {
+function ping(localStatus: LocalNodeStatus, body: string): Reply {
   return {
     kind: 'text',
     status: 200,
@@ -68,7 +68,7 @@ function ping(standing: NodeStanding, body: string): Reply {
     headers: {
       // Docker CLIs up to version 22 use this header to select BuildKit.
       'Builder-Version': '2',
-      Swarm: swarmHeader(standing),
+      Swarm: swarmHeader(localStatus),
       'Cache-Control': 'no-cache, no-store, must-revalidate',
       Pragma: 'no-cache',
     },
@@ -116,10 +116,10 @@ async function infoJson(deps: Deps, call: Call) {
     warnings.push(`WARNING: ${messageOf(error)}`);
     return [];
   };
-  const standing = membership.standing();
+  const localStatus = membership.localStatus();
   const found = [
     ...host.warnings,
-    ...standing.warnings,
+    ...localStatus.warnings,
     ...networks.warnings,
     ...deps.disk.warnings(),
   ];
@@ -127,7 +127,7 @@ async function infoJson(deps: Deps, call: Call) {
   const [containers, allImages, swarm] = await Promise.all([
     runtime.list().catch(tolerate),
     images.list().catch(tolerate),
-    swarmInfoJson(deps, standing, call.signal),
+    swarmInfoJson(deps, localStatus, call.signal),
   ]);
   const count = (status: Container['state']['status']) =>
     containers.filter(({ state }) => state.status === status).length;
@@ -233,10 +233,10 @@ function registryConfigJson({ insecure, mirrors }: HostFacts['registries'], call
   };
 }
 
-async function swarmInfoJson(deps: Deps, standing: NodeStanding, signal: AbortSignal) {
+async function swarmInfoJson(deps: Deps, localStatus: LocalNodeStatus, signal: AbortSignal) {
   let error = '';
   let info: ClusterInfo | undefined;
-  if (standing.localState === 'active' && standing.isManager) {
+  if (localStatus.localState === 'active' && localStatus.isManager) {
     try {
       info = await withDeadline(deps.clock, CLUSTER_INFO_MS, signal, (limited) =>
         deps.membership.clusterInfo(limited),
@@ -247,15 +247,18 @@ async function swarmInfoJson(deps: Deps, standing: NodeStanding, signal: AbortSi
   }
   const cluster = info?.cluster;
   return {
-    NodeID: standing.nodeId,
-    NodeAddr: standing.nodeAddress,
-    LocalNodeState: standing.localState,
-    ControlAvailable: standing.localState === 'active' && standing.isManager,
-    Error: standing.error ?? error,
+    NodeID: localStatus.nodeId,
+    NodeAddr: localStatus.nodeAddress,
+    LocalNodeState: localStatus.localState,
+    ControlAvailable: localStatus.localState === 'active' && localStatus.isManager,
+    Error: localStatus.error ?? error,
     RemoteManagers:
-      standing.remoteManagers.length === 0
+      localStatus.remoteManagers.length === 0
         ? null
-        : standing.remoteManagers.map(({ nodeId, address }) => ({ NodeID: nodeId, Addr: address })),
+        : localStatus.remoteManagers.map(({ nodeId, address }) => ({
+            NodeID: nodeId,
+            Addr: address,
+          })),
     ...(info && { Nodes: info.nodes, Managers: info.managers }),
     ...(cluster && {
       Cluster: clusterJson(cluster),

@@ -33,24 +33,24 @@ export function userRoutes(deps: Deps): Route[] {
   ];
 }
 
-type Rights = { role: string; prefixes: string[]; labels: string[] };
-const RIGHTS = {
+type Permissions = { role: string; prefixes: string[]; labels: string[] };
+const PERMISSIONS = {
   role: ['Role', text],
   prefixes: ['Prefixes', texts],
   labels: ['Labels', texts],
 } as const;
 
-const userRequest = exact<Rights & { name: string; mayUseHosts: boolean; password: string }>({
+const userRequest = exact<Permissions & { name: string; mayUseHosts: boolean; password: string }>({
   name: ['Name', text],
-  ...RIGHTS,
+  ...PERMISSIONS,
   mayUseHosts: ['Hosts', flag],
   password: ['Password', text],
 });
 
-const tokenRequest = exact<Rights & { user: string; name: string; lifeMs: number }>({
+const tokenRequest = exact<Permissions & { user: string; name: string; lifeMs: number }>({
   user: ['User', text],
   name: ['Name', text],
-  ...RIGHTS,
+  ...PERMISSIONS,
   lifeMs: ['LifeMs', uint64],
 });
 
@@ -102,10 +102,16 @@ async function remove(deps: Deps, call: Call): Promise<Reply> {
 
 async function link(deps: Deps, call: Call): Promise<Reply> {
   const user = call.params.name ?? '';
-  return await newCredential(deps, call, { ...NO_RIGHTS, kind: 'link', user, name: '', lifeMs: 0 });
+  return await newCredential(deps, call, {
+    ...NO_PERMISSIONS,
+    kind: 'link',
+    user,
+    name: '',
+    lifeMs: 0,
+  });
 }
 
-const NO_RIGHTS = { role: '', limit: undefined };
+const NO_PERMISSIONS = { role: '', limit: undefined };
 
 async function listTokens(deps: Deps, call: Call): Promise<Reply> {
   const { users, tokens } = await deps.people(call.caller).list(call.signal);
@@ -154,7 +160,7 @@ function specOf({
   prefixes,
   labels,
   mayUseHosts,
-}: Rights & { name: string; mayUseHosts: boolean }) {
+}: Permissions & { name: string; mayUseHosts: boolean }) {
   return UserSpec.fromPartial({ name, role, mayUseHosts, limit: { prefixes, labels } });
 }
 

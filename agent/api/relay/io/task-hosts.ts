@@ -15,7 +15,7 @@ import { TASKS_PROTOCOL } from '../protocol.ts';
 import type { RelayedCall, TaskHosts } from '../relayed-routes.ts';
 
 /** The timeout is short because latency within a cluster is low. */
-const CONNECT_WITHIN_MS = 10_000;
+const CONNECT_TIMEOUT_MS = 10_000;
 /** TCP keepalive detects a host that lost power without closing its connections. */
 const KEEP_ALIVE_AFTER_MS = 15_000;
 const PASSED_HEADERS = ['x-docker-container-path-stat'];
@@ -69,8 +69,8 @@ export class RemoteTaskHosts implements TaskHosts {
       },
     });
     const late = setTimeout(
-      () => socket.destroy(new Error(`no response within ${CONNECT_WITHIN_MS / 1_000} seconds`)),
-      CONNECT_WITHIN_MS,
+      () => socket.destroy(new Error(`no response within ${CONNECT_TIMEOUT_MS / 1_000} seconds`)),
+      CONNECT_TIMEOUT_MS,
     );
     try {
       await connected(socket, signal);

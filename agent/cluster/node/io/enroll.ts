@@ -16,25 +16,29 @@ import {
 import { parseJoinToken } from '../../../../shared/pki/join-token.ts';
 import type { Random } from '../../../../shared/random.ts';
 import { clusterRootCredentials, openChannel, unary } from '../../../../shared/rpc/io/client.ts';
-import type { Founding } from '../membership-ports.ts';
+import type { InitialIdentity } from '../membership-ports.ts';
 import { fetchRootCertificate } from './fetch-root.ts';
 
 const DEADLINE_MS = 20_000; // Docker's timeout for a join.
 
 /** Creates a new cluster's root CA and the certificate of its first manager. */
-export function foundCluster(random: Random, nowMs: number, validityMs: number): Founding {
+export function createClusterIdentity(
+  random: Random,
+  nowMs: number,
+  validityMs: number,
+): InitialIdentity {
   const { certificatePem, keyPem } = createRootCa('swarm-ca', nowMs);
   const root = { clusterId: newId(random), certificatePem, keyPem };
-  return refoundCluster(root, random, nowMs, validityMs);
+  return restoreClusterIdentity(root, random, nowMs, validityMs);
 }
 
 /** Issues the certificate of a new first manager from an existing cluster's root CA. */
-export function refoundCluster(
+export function restoreClusterIdentity(
   root: Readonly<{ clusterId: string; certificatePem: string; keyPem: string }>,
   random: Random,
   nowMs: number,
   validityMs: number,
-): Founding {
+): InitialIdentity {
   checkRoot(root.certificatePem, root.keyPem, 0); // A user may have supplied the key. Any expiry date is accepted.
   const nodeId = newId(random);
   const { clusterId } = root;

@@ -4,19 +4,22 @@ import { ShoalError } from '../../../../shared/errors.ts';
 import { joinHostPort } from '../../../../shared/model/network/host-port.ts';
 
 /** A manager that has just been stopped may hold its ports briefly. */
-const RELEASED_WITHIN_MS = 3_000;
+const RELEASE_TIMEOUT_MS = 3_000;
 const RETRY_MS = 100;
 
-export type Listening = Readonly<{ host: string; port: number }>;
+export type ListenAddress = Readonly<{ host: string; port: number }>;
 
 /**
  * Checks that a new cluster's first manager can listen on its ports. A failure in the manager process would appear only
  * in the log. Throws `failed-precondition` with the port number.
  */
-export async function needFreePorts(wanted: readonly Listening[], clock: Clock): Promise<void> {
-  const end = clock.monotonicMs() + RELEASED_WITHIN_MS;
+export async function requireFreePorts(
+  wanted: readonly ListenAddress[],
+  clock: Clock,
+): Promise<void> {
+  const end = clock.monotonicMs() + RELEASE_TIMEOUT_MS;
   for (const address of wanted) {
-    while (await isTaken(address)) {
+    while (await isInUse(address)) {
       if (clock.monotonicMs() > end) {
         const { host, port } = address;
         throw new ShoalError(
@@ -30,7 +33,7 @@ export async function needFreePorts(wanted: readonly Listening[], clock: Clock):
 }
 
 /** Reports whether a port is in use. Other errors are left to the manager, which reports them in more detail. */
-function isTaken({ host, port }: Listening): Promise<boolean> {
+function isInUse({ host, port }: ListenAddress): Promise<boolean> {
   return new Promise((resolve) => {
     const server = createServer();
     server.once('error', (error) => resolve('code' in error && error.code === 'EADDRINUSE'));

@@ -28,10 +28,10 @@ import type { ManagerDirectory } from '../../session/managers.ts';
 /**
  * Timeout for asking a manager where an image is. It is short so that a slow manager does not delay the task's start.
  */
-const LOCATED_WITHIN_MS = 3_000;
-const ANSWERED_WITHIN_MS = 2_000;
+const LOCATE_TIMEOUT_MS = 3_000;
+const RESPONSE_TIMEOUT_MS = 2_000;
 /** Timeout for a search, for which the manager queries all nodes. */
-const SEARCHED_WITHIN_MS = 10_000;
+const SEARCH_TIMEOUT_MS = 10_000;
 
 export type ImageSharingDeps = Readonly<{
   nodeId: string;
@@ -65,11 +65,23 @@ export class ImageSharing {
     this.#finder = new ImageFinder({
       nodes: (signal) => this.#nodes(signal),
       has: (address, digest, signal) =>
-        this.#soon(signal, (limited) => this.#client.has(address, digest, limited), false),
+        this.#queryWithTimeout(
+          signal,
+          (limited) => this.#client.has(address, digest, limited),
+          false,
+        ),
       named: (address, name, signal) =>
-        this.#soon(signal, (limited) => this.#client.named(address, name, limited), undefined),
+        this.#queryWithTimeout(
+          signal,
+          (limited) => this.#client.named(address, name, limited),
+          undefined,
+        ),
       signatures: (address, digest, signal) =>
-        this.#soon(signal, (limited) => this.#client.signatures(address, digest, '', limited), []),
+        this.#queryWithTimeout(
+          signal,
+          (limited) => this.#client.signatures(address, digest, '', limited),
+          [],
+        ),
       clock,
     });
     const finder = () => this.#ownFinder();
@@ -136,11 +148,11 @@ export class ImageSharing {
     const located = await this.#locate(taskId, signal);
     if (located === undefined) return [];
     for (const manager of located.managers) {
-      const found = await this.#soon(
+      const found = await this.#queryWithTimeout(
         signal,
         (limited) => this.#client.signatures(manager, digest, located.ticket, limited),
         [],
-        SEARCHED_WITHIN_MS,
+        SEARCH_TIMEOUT_MS,
       );
       if (found.length > 0) return found;
     }
@@ -159,7 +171,7 @@ export class ImageSharing {
         : clusterCredentials(identity);
       const channel = openChannel(target, credentials, { 'grpc.use_local_subchannel_pool': 1 });
       try {
-        const options = { signal, deadlineMs: LOCATED_WITHIN_MS };
+        const options = { signal, deadlineMs: LOCATE_TIMEOUT_MS };
         const found = await unary(channel, DispatcherService.locateImage, { taskId }, options);
         if (found.ticket === undefined) return undefined;
         const ticket = Buffer.from(ImageTicket.encode(found.ticket).finish()).toString('base64');
@@ -194,11 +206,11 @@ export class ImageSharing {
   }
 
   /** Queries a node with a timeout. Returns `nothing` if the node is unreachable or slow. */
-  async #soon<T>(
+  async #queryWithTimeout<T>(
     signal: AbortSignal,
     ask: (signal: AbortSignal) => Promise<T>,
     nothing: T,
-    withinMs = ANSWERED_WITHIN_MS,
+    withinMs = RESPONSE_TIMEOUT_MS,
   ): Promise<T> {
     try {
       return await ask(AbortSignal.any([signal, AbortSignal.timeout(withinMs)]));

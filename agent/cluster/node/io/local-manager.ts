@@ -16,10 +16,10 @@ import {
 } from '../../../../shared/rpc/io/client.ts';
 import { cpuDemandMs } from '../../../host/process/io/cpu-demand.ts';
 import { Supervisor } from '../../../host/process/io/supervisor.ts';
-import type { LocalManager } from '../member-side.ts';
+import type { LocalManager } from '../cluster-member.ts';
 
 const STOP_GRACE_MS = 5_000;
-const CALL_WITHIN_MS = 5_000;
+const CALL_TIMEOUT_MS = 5_000;
 const RETRY_MS = 500;
 
 /** Returns this host's supervised manager process. It first starts in `mode`, and it restarts as an existing member. */
@@ -72,10 +72,10 @@ export function localManager(options: {
     followUnlockKey: (signal) =>
       serverStream(channel, ControlService.followUnlockKey, {}, { signal }),
     clusterInfo: (signal) =>
-      unary(channel, ControlService.getCluster, {}, { signal, deadlineMs: CALL_WITHIN_MS }),
+      unary(channel, ControlService.getCluster, {}, { signal, deadlineMs: CALL_TIMEOUT_MS }),
     async quorum(signal) {
       const request = ListRequest.fromPartial({ kind: 'node', roles: [NodeRole.MANAGER] });
-      const options = { signal, deadlineMs: CALL_WITHIN_MS };
+      const options = { signal, deadlineMs: CALL_TIMEOUT_MS };
       let [reachable, unreachable, isDemoted] = [0, 0, true];
       for await (const { objects } of serverStream(
         channel,
@@ -104,7 +104,7 @@ export function localManager(options: {
           const other =
             target === '' ? undefined : openChannel(target, clusterCredentials(identity));
           try {
-            const limits = { signal, deadlineMs: CALL_WITHIN_MS };
+            const limits = { signal, deadlineMs: CALL_TIMEOUT_MS };
             await unary(other ?? channel, PeerService.leaveRaft, request, limits);
             return;
           } catch (error) {

@@ -134,8 +134,8 @@ export class NodeStore {
   }
 
   /** Encrypts the TLS key with `key`, or stores it unencrypted if `key` is undefined. */
-  async lockBy(key: Uint8Array | undefined): Promise<void> {
-    await this.#alone(async () => {
+  async setUnlockKey(key: Uint8Array | undefined): Promise<void> {
+    await this.#serialized(async () => {
       if (sameKey(key, this.#unlockKey)) return;
       const identity = await readIdentity(this.certificateDir, this.#unlockKey);
       await this.#writeIdentity(identity, key);
@@ -144,7 +144,7 @@ export class NodeStore {
   }
 
   async saveIdentity(identity: TlsIdentity): Promise<void> {
-    await this.#alone(async () => {
+    await this.#serialized(async () => {
       await createDirectory(this.certificateDir, 0o700);
       // Write the roots first, so that a reader of the new certificate finds the root that issued it.
       await replaceFile(join(this.certificateDir, ROOTS_FILE), identity.rootsPem);
@@ -189,7 +189,7 @@ export class NodeStore {
    * Serializes writes to the identity file, so that a certificate renewal and an unlock key change cannot overwrite
    * each other.
    */
-  #alone(work: () => Promise<void>): Promise<void> {
+  #serialized(work: () => Promise<void>): Promise<void> {
     const done = this.#writing.then(work);
     this.#writing = done.catch(() => undefined);
     return done;

@@ -15,7 +15,7 @@ import {
   unary,
 } from '../../../../shared/rpc/io/client.ts';
 
-const RENEW_WITHIN_MS = 10_000;
+const RENEW_TIMEOUT_MS = 10_000;
 
 /**
  * Requests a new certificate from each manager in turn. If the current certificate is rejected, the node authenticates
@@ -38,7 +38,7 @@ export async function renewCertificate(
       { 'grpc.use_local_subchannel_pool': 1 },
     );
     try {
-      const answer = await askFor(channel, identity, csrPem, signal);
+      const answer = await requestCertificate(channel, identity, csrPem, signal);
       const rootsPem = answer.rootCaPem || identity.rootsPem;
       return createIdentity(answer.certificatePem, keyPem, rootsPem);
     } catch (error) {
@@ -50,14 +50,14 @@ export async function renewCertificate(
   throw last;
 }
 
-async function askFor(
+async function requestCertificate(
   channel: Channel,
   identity: TlsIdentity,
   csrPem: string,
   signal: AbortSignal,
 ): Promise<NodeCertificate> {
   const { renewNodeCertificate, recoverNodeCertificate } = CertificateAuthorityService;
-  const options = { signal, deadlineMs: RENEW_WITHIN_MS };
+  const options = { signal, deadlineMs: RENEW_TIMEOUT_MS };
   try {
     return await unary(channel, renewNodeCertificate, { csrPem }, options);
   } catch (error) {

@@ -1,7 +1,7 @@
 import test from 'ava';
 import {
   bearerIn,
-  isFromOwnPage,
+  isSameOrigin,
   sessionCookie,
   sessionIn,
 } from '../../../../agent/api/access/browser.ts';
@@ -30,13 +30,13 @@ const REQUESTS: readonly [string, string | undefined, string | undefined, boolea
 
 for (const [method, origin, site, allowed] of REQUESTS) {
   const from = `Origin ${origin}, Sec-Fetch-Site ${site}`;
-  test(`isFromOwnPage() ${allowed ? 'lets in' : 'refuses'} ${method} with ${from}`, (t) => {
-    t.is(isFromOwnPage({ method, host: HOST, origin, site }), allowed);
+  test(`isSameOrigin() ${allowed ? 'lets in' : 'refuses'} ${method} with ${from}`, (t) => {
+    t.is(isSameOrigin({ method, host: HOST, origin, site }), allowed);
   });
 }
 
-test('isFromOwnPage() refuses a request that does not say which host it is for', (t) => {
-  t.false(isFromOwnPage({ method: 'GET', host: undefined, origin: undefined, site: undefined }));
+test('isSameOrigin() refuses a request that does not say which host it is for', (t) => {
+  t.false(isSameOrigin({ method: 'GET', host: undefined, origin: undefined, site: undefined }));
 });
 
 test('sessionIn() finds what sessionCookie() has set, and nothing once it is removed', (t) => {

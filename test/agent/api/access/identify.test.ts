@@ -1,6 +1,6 @@
 import test from 'ava';
 import type { Credential } from '../../../../agent/api/access/authenticator.ts';
-import { identifyBy } from '../../../../agent/api/access/identify.ts';
+import { requestAuthenticator } from '../../../../agent/api/access/identify.ts';
 import { type Caller, SOCKET_CALLER } from '../../../../shared/access/caller.ts';
 import { isShoalError } from '../../../../shared/errors.ts';
 import type { HostUsers } from '../../../../shared/gen/shoal/v1/dispatcher.ts';
@@ -18,7 +18,10 @@ function callerOf(users: HostUsers | undefined, certificateName: string, authori
     return byToken;
   };
   const client = { certificateName, address: '10.0.0.7' };
-  const caller = identifyBy({ identify }, () => users, { now: () => 0 })(client, authorization);
+  const caller = requestAuthenticator({ identify }, () => users, { now: () => 0 })(
+    client,
+    authorization,
+  );
   return { caller, asked };
 }
 
@@ -53,7 +56,10 @@ test('a token counts before the certificate', async (t) => {
 test('a certificate that expires during a connection is rejected', (t) => {
   const client = { certificateName: 'ann', address: '10.0.0.7', expiresAtMs: 1_000 };
   const at = (nowMs: number) =>
-    identifyBy({ identify: async () => byToken }, () => USERS, { now: () => nowMs })(client, '');
+    requestAuthenticator({ identify: async () => byToken }, () => USERS, { now: () => nowMs })(
+      client,
+      '',
+    );
   t.like(at(1_000), { name: 'ann' });
   t.throws(() => at(1_001), { code: 'unauthenticated' });
 });

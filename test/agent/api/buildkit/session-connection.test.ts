@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { duplexPair } from 'node:stream';
 import test from 'ava';
 import { SessionConnection } from '../../../../agent/api/buildkit/io/session-connection.ts';
-import { askClient, Sessions } from '../../../../agent/api/buildkit/sessions.ts';
+import { callClient, Sessions } from '../../../../agent/api/buildkit/sessions.ts';
 import { EngineServer } from '../../../../agent/api/engine/io/server.ts';
 import { aborted } from '../../../../shared/abort.ts';
 import { systemClock } from '../../../../shared/io/system.ts';
@@ -88,8 +88,8 @@ test('calls go to the client on the connection that it opened', async (t) => {
   t.false(session.offers('/test.Echo/Other'));
 
   const large = Buffer.alloc(300_000, 'x');
-  t.deepEqual(Buffer.from(await askClient(session, '/test.Echo/Echo', large, never)), large);
-  await t.throwsAsync(askClient(session, '/test.Echo/Refuse', large, never), {
+  t.deepEqual(Buffer.from(await callClient(session, '/test.Echo/Echo', large, never)), large);
+  await t.throwsAsync(callClient(session, '/test.Echo/Refuse', large, never), {
     code: 'not-found',
     message: 'no secret "käse"',
   });
@@ -108,10 +108,10 @@ test('calls go to the client on the connection that it opened', async (t) => {
   t.deepEqual(answers, ['["a, b, c"]']);
 
   const cancel = new AbortController();
-  const cancelled = askClient(session, '/test.Echo/Echo', large, cancel.signal);
+  const cancelled = callClient(session, '/test.Echo/Echo', large, cancel.signal);
   cancel.abort(new Error('enough'));
   await t.throwsAsync(cancelled, { message: 'enough' });
 
   client.close();
-  await t.throwsAsync(askClient(session, '/test.Echo/Echo', large, never));
+  await t.throwsAsync(callClient(session, '/test.Echo/Echo', large, never));
 });

@@ -2,7 +2,7 @@ import { mkdir, mkdtemp, readdir, readFile, rm, symlink, writeFile } from 'node:
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { KeptFolders } from '../../../../agent/api/buildkit/io/kept-folders.ts';
+import { ContextCache } from '../../../../agent/api/buildkit/io/context-cache.ts';
 import { SessionConnection } from '../../../../agent/api/buildkit/io/session-connection.ts';
 import { SessionFiles } from '../../../../agent/api/buildkit/io/session-files.ts';
 import { readSmallFiles } from '../../../../agent/api/buildkit/io/small-files.ts';
@@ -48,7 +48,7 @@ async function setUp(t: ExecutionContext) {
     kept,
     sender,
     session: await sessions.wait('s', never),
-    folders: new KeptFolders(kept, systemClock),
+    folders: new ContextCache(kept, systemClock),
     thread: new TreeThread(),
   };
 }
@@ -74,7 +74,7 @@ test('a second build fetches only what has changed, also after a restart', async
   t.is((await folders.usage())[0]?.sizeBytes, 100_012);
 
   await writeFile(join(client, 'b'), 'bb');
-  const later = new SessionFiles({ ...options, folders: new KeptFolders(kept, systemClock) });
+  const later = new SessionFiles({ ...options, folders: new ContextCache(kept, systemClock) });
   t.is(await readFile(join(await later.folder(['.'], never), 'b'), 'utf8'), 'bb');
   t.is(sender.transfers[1]?.bytes, 2);
   await later.close();

@@ -394,7 +394,7 @@ test('a host outside of a swarm, a worker and a locked one refuse cluster calls 
     );
     return JSON.parse(answers[0].body).message as string;
   };
-  host.standing = { ...host.standing, isManager: false };
+  host.localStatus = { ...host.localStatus, isManager: false };
   t.true((await say()).startsWith("This node is not a swarm manager. Worker nodes can't be used"));
   const spec = { name: 'shared', driver: 'overlay', attachable: true };
   host.joinedNetworks = [Network.fromPartial({ id: 'n'.repeat(25), spec })];
@@ -412,9 +412,9 @@ test('a host outside of a swarm, a worker and a locked one refuse cluster calls 
   t.regex(removal.body, /Worker nodes can't be used/);
   const info = (await httpJson(host.socketPath, 'GET', '/info')).json as { Swarm: object };
   t.like(info.Swarm, { LocalNodeState: 'active', ControlAvailable: false });
-  host.standing = { ...host.standing, localState: 'inactive' };
+  host.localStatus = { ...host.localStatus, localState: 'inactive' };
   t.true((await say()).startsWith('This node is not a swarm manager. Use "docker swarm init"'));
-  host.standing = { ...host.standing, localState: 'locked', isManager: true };
+  host.localStatus = { ...host.localStatus, localState: 'locked', isManager: true };
   t.true((await say()).startsWith('Swarm is encrypted'));
   t.is((await http(host.socketPath, 'GET', '/_ping')).headers.swarm, 'locked');
 });
@@ -427,15 +427,15 @@ test('info warns of what the administrator of the host has to see to', async (t)
     return (json as { Warnings: readonly string[] | null }).Warnings;
   };
   t.is(await warnings(), null);
-  host.standing = { ...host.standing, warnings: ['a filter drops it'] };
+  host.localStatus = { ...host.localStatus, warnings: ['a filter drops it'] };
   t.deepEqual(await warnings(), ['WARNING: a filter drops it']);
 });
 
 test('init and join pass on what the client said', async (t) => {
   const host = await EngineHost.start();
   t.teardown(() => host.close());
-  const outside = { ...host.standing, localState: 'inactive', isManager: false } as const;
-  host.standing = outside;
+  const outside = { ...host.localStatus, localState: 'inactive', isManager: false } as const;
+  host.localStatus = outside;
   const init = await httpJson(host.socketPath, 'POST', '/swarm/init', {
     ListenAddr: '10.0.0.1:2377',
     DefaultAddrPool: ['10.1.0.0/16'],
@@ -445,7 +445,7 @@ test('init and join pass on what the client said', async (t) => {
   });
   t.is(init.status, 200, init.body);
   t.is(init.json, host.self.id);
-  host.standing = outside;
+  host.localStatus = outside;
   const join = await httpJson(host.socketPath, 'POST', '/swarm/join', {
     RemoteAddrs: ['10.0.0.2:2377'],
     JoinToken: 'SWMTKN-1-abc-def',
@@ -653,7 +653,7 @@ test("the cluster's past is told in order with the host's, and on a worker not a
       .map(({ ID, Attributes }) => Attributes.name ?? ID);
   };
   t.deepEqual(await told(), ['first', 'second', 'third']);
-  host.standing = { ...host.standing, isManager: false };
+  host.localStatus = { ...host.localStatus, isManager: false };
   t.deepEqual(await told(), ['second']);
 });
 

@@ -1,5 +1,9 @@
 import test from 'ava';
-import { DetachWatch, detachKeys, typeInto } from '../../../../agent/api/engine/detach-keys.ts';
+import {
+  DetachDetector,
+  detachKeys,
+  forwardInput,
+} from '../../../../agent/api/engine/detach-keys.ts';
 
 test('keys are control characters and plain ones; a terminal has ctrl-p ctrl-q unless others are asked for', (t) => {
   t.deepEqual(detachKeys('', true), [16, 17]);
@@ -11,7 +15,7 @@ test('keys are control characters and plain ones; a terminal has ctrl-p ctrl-q u
 
 /** Feeds the pieces to a DetachWatch. Returns the input that was passed through and whether the client detached. */
 function typed(keys: string, ...pieces: string[]): [string, boolean] {
-  const watch = new DetachWatch([...Buffer.from(keys)]);
+  const watch = new DetachDetector([...Buffer.from(keys)]);
   let passed = '';
   for (const piece of pieces) {
     const { data, isDetached } = watch.push(Buffer.from(piece));
@@ -39,8 +43,8 @@ test('a process gets what is typed until the keys come', async (t) => {
   async function* input(...pieces: string[]) {
     for (const piece of pieces) yield Buffer.from(piece);
   }
-  t.true(await typeInto(process, input('ls\n', 'pq', 'rm\n'), [112, 113]));
+  t.true(await forwardInput(process, input('ls\n', 'pq', 'rm\n'), [112, 113]));
   t.is(written, 'ls\n');
-  t.false(await typeInto(process, input('ls', 'p'), [112, 113]));
+  t.false(await forwardInput(process, input('ls', 'p'), [112, 113]));
   t.is(written, 'ls\nlsp');
 });

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { headOf, openChunk } from '../../../../agent/api/engine/list-chunk.ts';
+import { headOf, splitChunk } from '../../../../agent/api/engine/list-chunk.ts';
 import { isShoalError } from '../../../../shared/errors.ts';
 import { ListChunk } from '../../../../shared/gen/shoal/v1/control.ts';
 import { StoreObject } from '../../../../shared/gen/shoal/v1/objects.ts';
@@ -29,7 +29,7 @@ test('a chunk opens to its objects with their ids and versions, and to what stan
         completedTasks: 0,
       }));
       const bytes = Buffer.from(ListChunk.encode({ objects, serviceStatus, index }).finish());
-      const chunk = openChunk(bytes);
+      const chunk = splitChunk(bytes);
       t.deepEqual(
         chunk.entries.map((entry) => StoreObject.decode(entry)),
         objects.map((one) => StoreObject.decode(StoreObject.encode(one).finish())),
@@ -55,7 +55,7 @@ test('an object that has no meta yet has version 0', (t) => {
 
 test('bytes that are no list are refused', (t) => {
   const refused = (fn: () => unknown) => t.true(isShoalError(t.throws(fn), 'internal'));
-  refused(() => openChunk(Buffer.from([0x0a, 0x05, 1])));
+  refused(() => splitChunk(Buffer.from([0x0a, 0x05, 1])));
   refused(() => headOf(Buffer.from([0x1a, 0x02, 0x10, 0x01])));
   refused(() => headOf(Buffer.from([0x1a, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff])));
   refused(() => headOf(Buffer.from([])));

@@ -1,14 +1,20 @@
 import test from 'ava';
 import { ExecTable } from '../../../../agent/api/engine/exec-table.ts';
 import { labelsMatch, parseFilters, valuesIn } from '../../../../agent/api/engine/filters.ts';
+import { JsonCache } from '../../../../agent/api/engine/json-cache.ts';
 import { primed } from '../../../../agent/api/engine/primed.ts';
 import { registryAuth } from '../../../../agent/api/engine/registry-auth.ts';
-import { Rendered } from '../../../../agent/api/engine/rendered.ts';
 import { matches } from '../../../../agent/api/engine/routes/events.ts';
 import { messageDetails } from '../../../../agent/api/engine/routes/logs.ts';
 import { parseTime } from '../../../../agent/api/engine/times.ts';
 import { splitVersion } from '../../../../agent/api/engine/version.ts';
-import { errorAnswer, HttpError, isTrue, json, rpcError } from '../../../../agent/api/http/http.ts';
+import {
+  errorResponse,
+  HttpError,
+  isTrue,
+  json,
+  rpcError,
+} from '../../../../agent/api/http/http.ts';
 import { Router } from '../../../../agent/api/http/router.ts';
 import { eventLine, LocalEventBus, stamp } from '../../../../agent/containers/events/events.ts';
 import { parseDuration } from '../../../../shared/docker/duration.ts';
@@ -128,24 +134,24 @@ const STATUS: [code: ErrorCode, status: number, rpc: string][] = [
 ];
 for (const [code, status, rpc] of STATUS) {
   test(`the cluster's "${code}" is ${status} with gRPC's word for it`, (t) => {
-    const answer = errorAnswer(rpcError(new ShoalError(code, 'why')));
+    const answer = errorResponse(rpcError(new ShoalError(code, 'why')));
     t.deepEqual(answer, { status, message: `rpc error: code = ${rpc} desc = why` });
   });
 }
 
 test('a version conflict has the words that clients retry on', (t) => {
-  t.deepEqual(errorAnswer(rpcError(new ShoalError('out-of-sequence', 'version 5 is not 6'))), {
+  t.deepEqual(errorResponse(rpcError(new ShoalError('out-of-sequence', 'version 5 is not 6'))), {
     status: 500,
     message: 'rpc error: code = Unknown desc = update out of sequence',
   });
 });
 
 test('what the state of this host forbids is a conflict, in plain words', (t) => {
-  t.deepEqual(errorAnswer(new ShoalError('failed-precondition', 'in use')), {
+  t.deepEqual(errorResponse(new ShoalError('failed-precondition', 'in use')), {
     status: 409,
     message: 'in use',
   });
-  t.deepEqual(errorAnswer(new TypeError('boom')), { status: 500, message: 'boom' });
+  t.deepEqual(errorResponse(new TypeError('boom')), { status: 500, message: 'boom' });
 });
 
 // ---- streams --------------------------------------------------------------------------------------
@@ -324,7 +330,7 @@ test('ExecTable forgets ended ones first, and refuses more when all run', (t) =>
 
 test('Rendered renders each version once, and forgets the oldest beyond its room', (t) => {
   let renderings = 0;
-  const rendered = new Rendered<ReturnType<typeof serviceFixture>>(({ id, allocationError }) => {
+  const rendered = new JsonCache<ReturnType<typeof serviceFixture>>(({ id, allocationError }) => {
     renderings += 1;
     return { id, allocationError };
   });

@@ -92,7 +92,7 @@ test('what is not read from the cluster has no index, and what changes it is nev
   const removed = await http(host.socketPath, 'DELETE', `/secrets/${ID}?stale=1`);
   t.is(removed.status, 204);
   t.true(consensus.barriers > barriers);
-  host.standing = { ...host.standing, isManager: false };
+  host.localStatus = { ...host.localStatus, isManager: false };
   const local = await http(host.socketPath, 'GET', '/networks');
   t.deepEqual([local.status, local.headers['shoal-index']], [200, undefined]);
 });

@@ -13,7 +13,7 @@ test.afterEach.always((t) => t.context.host.close());
 
 test('a locked node does nothing but wait for its key', async (t) => {
   const { host } = t.context;
-  host.standing = { ...host.standing, localState: 'locked' };
+  host.localStatus = { ...host.localStatus, localState: 'locked' };
   host.unlockedBy = 'SWMKEY-1-right';
   const nodes = await httpJson(host.socketPath, 'GET', '/nodes');
   t.is(nodes.status, 503);

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { Merged } from '../../../../agent/cluster/logs/merge.ts';
+import { MergedStream } from '../../../../agent/cluster/logs/merge.ts';
 
 async function* counted(count: number, taken: number[] = []): AsyncGenerator<number> {
   for (let i = 0; i < count; i++) {
@@ -12,7 +12,7 @@ const never = (error: unknown) => {
 };
 
 test('a merged stream has every item of every source, and then ends', async (t) => {
-  const merged = new Merged<number>();
+  const merged = new MergedStream<number>();
   merged.add(counted(1_000), never);
   merged.add(counted(500), never);
   merged.finish();
@@ -22,7 +22,7 @@ test('a merged stream has every item of every source, and then ends', async (t) 
 });
 
 test('a slow reader holds the sources back', async (t) => {
-  const merged = new Merged<number>();
+  const merged = new MergedStream<number>();
   const taken: number[] = [];
   merged.add(counted(100_000, taken), never);
   merged.finish();
@@ -34,7 +34,7 @@ test('a slow reader holds the sources back', async (t) => {
 });
 
 test('a source that breaks is reported, the others go on', async (t) => {
-  const merged = new Merged<number>();
+  const merged = new MergedStream<number>();
   const errors: unknown[] = [];
   merged.add(
     (async function* () {
@@ -50,7 +50,7 @@ test('a source that breaks is reported, the others go on', async (t) => {
 });
 
 test('a source may be added while the stream is read', async (t) => {
-  const merged = new Merged<number>();
+  const merged = new MergedStream<number>();
   merged.add(counted(2), never);
   const items: number[] = [];
   for await (const item of merged) {

@@ -1,5 +1,8 @@
 import test from 'ava';
-import { advertisedNow, resolveAdvertised } from '../../../../agent/cluster/node/address.ts';
+import {
+  currentAdvertiseAddress,
+  resolveAdvertised,
+} from '../../../../agent/cluster/node/address.ts';
 import { splitHostPort } from '../../../../shared/model/network/host-port.ts';
 
 const SPLIT: readonly [string, string, number][] = [
@@ -70,14 +73,14 @@ const MOVES: readonly [
   ['nothing written down', '10.0.0.1', undefined, '10.0.0.7', '10.0.0.1'],
 ];
 for (const [title, recorded, found, flag, now] of MOVES) {
-  test(`advertisedNow(): ${title}`, (t) => {
-    t.is(advertisedNow(recorded, found, flag, HOST), now);
+  test(`currentAdvertiseAddress(): ${title}`, (t) => {
+    t.is(currentAdvertiseAddress(recorded, found, flag, HOST), now);
   });
 }
 
-test('advertisedNow() does not guess among several addresses', (t) => {
+test('currentAdvertiseAddress() does not guess among several addresses', (t) => {
   const two = [...HOST, { name: 'eth1', address: '10.1.0.9', internal: false }];
-  t.throws(() => advertisedNow('10.0.0.1', { asked: '', flag: '' }, '', two), {
+  t.throws(() => currentAdvertiseAddress('10.0.0.1', { asked: '', flag: '' }, '', two), {
     message: /--advertise-addr/,
   });
 });

@@ -1,9 +1,6 @@
 import test from 'ava';
 import { NodeMembership } from '../../../../agent/cluster/node/membership.ts';
-import type {
-  ClusterSide,
-  MembershipDeps,
-} from '../../../../agent/cluster/node/membership-ports.ts';
+import type { Member, MembershipDeps } from '../../../../agent/cluster/node/membership-ports.ts';
 import type { NodeRecord } from '../../../../agent/cluster/node/record.ts';
 import { isShoalError } from '../../../../shared/errors.ts';
 import { silentLog } from '../../../../shared/log.ts';
@@ -29,7 +26,7 @@ function lockedNode() {
 }
 
 /** Creates a node that is not in a cluster. It starts `side` when it joins one. */
-function newNode(side: Partial<ClusterSide> = {}) {
+function newNode(member: Partial<Member> = {}) {
   const clock = new ManualClock();
   const done: string[] = [];
   const does =
@@ -56,17 +53,17 @@ function newNode(side: Partial<ClusterSide> = {}) {
       done.push('found');
       throw new Error('founds a cluster');
     },
-    refound: () => {
+    restoreIdentity: () => {
       throw new Error('founds a cluster');
     },
     enroll: does('enroll', { managers: [] }),
-    endManager: does('end manager'),
-    endTasks: does('end tasks'),
-    startSide: does('start', {
+    stopManager: does('end manager'),
+    removeTasks: does('end tasks'),
+    startMember: does('start', {
       demandMs: () => 0,
       inboundProblem: async () => undefined,
       tearDown: does('tear down'),
-      ...side,
+      ...member,
     }),
   } as unknown as MembershipDeps;
   return { node: new NodeMembership(deps), done, clock };
@@ -106,7 +103,7 @@ test('nothing founds or joins another cluster over a membership that is locked',
     t.regex(error?.message ?? '', words);
   }
   t.deepEqual(done, []);
-  t.is(node.standing().localState, 'locked');
+  t.is(node.localStatus().localState, 'locked');
 });
 
 for (const [message, fields] of [
@@ -127,7 +124,7 @@ test('a locked node that is made to leave ends its containers, then forgets the 
   const { node, done } = lockedNode();
   await node.leave(true, signal);
   t.deepEqual(done, ['end tasks', 'clear']);
-  t.is(node.standing().localState, 'inactive');
+  t.is(node.localStatus().localState, 'inactive');
 });
 
 test('a cluster that does not come up on this host in time says where to look, and is undone', async (t) => {
@@ -149,20 +146,20 @@ for (const [when, quorum] of [
 ] as const) {
   test(`a demoted node that still runs its manager can leave when the cluster ${when}`, async (t) => {
     const demoted = Promise.withResolvers<void>();
-    const side = {
+    const member = {
       record: RECORD,
       ready: async () => undefined,
       quorum,
       demoted: () => demoted.promise,
     };
-    const { node, done, clock } = newNode(side);
+    const { node, done, clock } = newNode(member);
     await node.join(JOIN, signal);
     const leave = node.leave(false, signal);
     await clock.advance(2_000);
     t.false(done.includes('tear down'));
     demoted.resolve();
     await leave;
-    t.is(node.standing().localState, 'inactive');
+    t.is(node.localStatus().localState, 'inactive');
   });
 }
 

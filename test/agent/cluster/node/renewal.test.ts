@@ -1,9 +1,9 @@
 import test, { type ExecutionContext } from 'ava';
 import {
-  CertificateKeeper,
+  CertificateRenewer,
+  type CertificateRequirements,
   renewAt,
   renewalReason,
-  type Wishes,
 } from '../../../../agent/cluster/node/renewal.ts';
 import { silentLog } from '../../../../shared/log.ts';
 import { IdentityHolder, type TlsIdentity } from '../../../../shared/pki/identity.ts';
@@ -18,7 +18,7 @@ test('renewAt() lies between half and four fifths of the life', (t) => {
   t.is(renewAt(1_000, 2_000, 0.5), 1_650);
 });
 
-const wishes = (some: Partial<Wishes>): Wishes => ({
+const requirements = (some: Partial<CertificateRequirements>): CertificateRequirements => ({
   rootCaPem: '',
   signingRootPem: '',
   certificateValidityMs: 0,
@@ -37,7 +37,7 @@ for (const [what, wish, expected] of [
   test(`a certificate of 90 days by the old root, where ${what}: ${expected ?? 'stays'}`, (t) => {
     const life = { notBeforeMs: -HOUR, notAfterMs: 90 * DAY };
     t.is(
-      renewalReason(life, (root) => root === 'old', wishes(wish)),
+      renewalReason(life, (root) => root === 'old', requirements(wish)),
       expected,
     );
   });
@@ -55,7 +55,7 @@ function setUp(t: ExecutionContext, renewals: (() => string)[]) {
   };
   const identity = new IdentityHolder(make('old-1', 'old'));
   const asked: number[] = [];
-  const keeper = new CertificateKeeper({
+  const keeper = new CertificateRenewer({
     identity,
     life: ({ certificatePem }) => {
       const atMs = made.get(certificatePem) ?? 0;
@@ -103,14 +103,14 @@ test('a certificate is renewed in time, failures are tried again, and the new on
 test('a root that rotates is trusted at once, its certificate asked for within the spread, the old root dropped last', async (t) => {
   const { clock, identity, keeper, asked } = setUp(t, [() => 'new-1']);
   await settle();
-  keeper.told(wishes({ rootCaPem: 'old+new', signingRootPem: 'new' }));
+  keeper.update(requirements({ rootCaPem: 'old+new', signingRootPem: 'new' }));
   await settle();
   t.is(identity.current().rootsPem, 'old+new');
   t.deepEqual(asked, []);
   await clock.advance(5_000);
   t.deepEqual(asked, [5]);
   t.is(identity.current().certificatePem, 'new-1');
-  keeper.told(wishes({ rootCaPem: 'new', signingRootPem: 'new' }));
+  keeper.update(requirements({ rootCaPem: 'new', signingRootPem: 'new' }));
   await settle();
   t.is(identity.current().rootsPem, 'new');
   await clock.advance(DAY);
@@ -120,7 +120,7 @@ test('a root that rotates is trusted at once, its certificate asked for within t
 test('a node that missed the rotation keeps its root until it has a certificate of the next one', async (t) => {
   const { clock, identity, keeper } = setUp(t, [() => 'new-1']);
   await settle();
-  keeper.told(wishes({ rootCaPem: 'new', signingRootPem: 'new' }));
+  keeper.update(requirements({ rootCaPem: 'new', signingRootPem: 'new' }));
   await settle();
   t.is(identity.current().rootsPem, 'old');
   await clock.advance(5_000);

@@ -5,7 +5,7 @@ import { hasUnread, openPortsOf } from '../../../../agent/cluster/task/io/listen
 import {
   expectedPorts,
   openPorts,
-  patienceMs,
+  readinessDelayMs,
   untilReady,
 } from '../../../../agent/cluster/task/listening.ts';
 import { ManualClock, settle } from '../../../support/manual-clock.ts';
@@ -90,7 +90,7 @@ for (const [published, exposed, open, seconds] of WAITS) {
   const named = `published "${published}", exposed "${exposed}", open "${open}"`;
   test(`a task is waited for ${seconds} s: ${named}`, (t) => {
     const expected = { ports: set(published || exposed), arePublished: published !== '' };
-    t.is(patienceMs(set(open), expected), seconds * 1_000);
+    t.is(readinessDelayMs(set(open), expected), seconds * 1_000);
   });
 }
 

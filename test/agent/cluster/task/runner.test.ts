@@ -58,7 +58,7 @@ function setUp() {
     health,
     hasUnread: async () => false,
     driverSecrets: { get: () => Promise.reject(new Error('no secret here has a driver')) },
-    ownTables: { caughtUp: async () => false },
+    loadBalancerSync: { caughtUp: async () => false },
     openPorts: async (pid) => new Set(pid === 42 ? listening : []),
     clock,
     log: silentLog,

@@ -11,9 +11,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { BuildHistory } from '../../../../../agent/api/buildkit/history/build-history.ts';
-import { HistoryFolder } from '../../../../../agent/api/buildkit/history/io/history-folder.ts';
+import { HistoryDirectory } from '../../../../../agent/api/buildkit/history/io/history-directory.ts';
 import { recordOf, secretsIn } from '../../../../../agent/api/buildkit/history/record.ts';
-import { SecretTexts } from '../../../../../agent/api/buildkit/history/secret-texts.ts';
+import { SecretRedactor } from '../../../../../agent/api/buildkit/history/secret-redactor.ts';
 import { sha256 } from '../../../../../agent/image/io/digest.ts';
 import {
   type BuildHistoryEvent,
@@ -42,14 +42,14 @@ class Parts {
 
   /** Reopens the history, as after a restart. */
   open(): BuildHistory {
-    const files = new HistoryFolder(join(this.folder, 'history'));
+    const files = new HistoryDirectory(join(this.folder, 'history'));
     this.history = new BuildHistory({ files, digest: sha256, clock: this.clock, log: silentLog });
     return this.history;
   }
 
   build(
     ref: string,
-    { attrs = {}, said = '', secrets = new SecretTexts(), error = '' } = {},
+    { attrs = {}, said = '', secrets = new SecretRedactor(), error = '' } = {},
   ): void {
     const request = SolveRequest.fromPartial({ ref, frontendAttrs: attrs });
     secretsIn(request, secrets);
@@ -140,7 +140,7 @@ test('a folder among the records does not stop builds', async (t) => {
 
 test('secrets of a build are not kept', async (t) => {
   const parts = new Parts(t);
-  const secrets = new SecretTexts();
+  const secrets = new SecretRedactor();
   secrets.add(Buffer.from('first-line-é\nsecond-line\n'));
   const attrs = {
     'build-arg:API_TOKEN': 'argument',

@@ -113,7 +113,7 @@ test('past the bound of connections a request is refused, but not the question w
       if (target !== '/hang') return 'fine';
       return new Promise((resolve) => signal.addEventListener('abort', () => resolve('')));
     },
-    { mostConnections: 2 },
+    { maxConnections: 2 },
   );
   const sockets = [await connected(socketPath), await connected(socketPath)];
   for (const socket of sockets) socket.write(head('GET', '/hang'));

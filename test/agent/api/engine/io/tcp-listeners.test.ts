@@ -164,7 +164,7 @@ test('new connections get a certificate that was renewed, half of a pair is left
 });
 
 test('connections by TCP count towards the same bound', async (t) => {
-  const { port } = await serve(t, { mostConnections: 1 });
+  const { port } = await serve(t, { maxConnections: 1 });
   const socket = await secured(port);
   socket.write('POST /echo HTTP/1.1\r\nHost: d\r\nConnection: Upgrade\r\nUpgrade: tcp\r\n\r\n');
   await new Promise((resolve) => socket.once('data', resolve));
@@ -177,7 +177,7 @@ test('connections by TCP count towards the same bound', async (t) => {
 });
 
 test('clients that are gone take no place', async (t) => {
-  const { port } = await serve(t, { mostConnections: 1 });
+  const { port } = await serve(t, { maxConnections: 1 });
   const { ca, servername } = client(ours);
   for (let i = 0; i < 300; i++) {
     if (i % 3 === 0) await get(port, client(ours));

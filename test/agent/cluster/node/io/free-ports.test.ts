@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import test from 'ava';
-import { needFreePorts } from '../../../../../agent/cluster/node/io/free-ports.ts';
+import { requireFreePorts } from '../../../../../agent/cluster/node/io/free-ports.ts';
 import { systemClock } from '../../../../../shared/io/system.ts';
 
 test('a port that something else holds is named, one that is let go of is waited for', async (t) => {
@@ -9,11 +9,11 @@ test('a port that something else holds is named, one that is let go of is waited
   await once(server, 'listening');
   const { port } = server.address() as AddressInfo;
   const wanted = [{ host: '127.0.0.1', port }];
-  await t.throwsAsync(needFreePorts(wanted, systemClock), {
+  await t.throwsAsync(requireFreePorts(wanted, systemClock), {
     code: 'failed-precondition',
     message: new RegExp(`^port ${port} is already in use on this host`),
   });
-  const waiting = needFreePorts(wanted, systemClock);
+  const waiting = requireFreePorts(wanted, systemClock);
   server.close();
   await t.notThrowsAsync(waiting);
 });

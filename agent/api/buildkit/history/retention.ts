@@ -1,0 +1,34 @@
+import type { BuildHistoryRecord, Descriptor } from '../../../../shared/gen/buildkit/control.ts';
+import { msOf } from './filters.ts';
+
+const MAX_BUILDS = 100;
+const MAX_AGE_MS = 30 * 24 * 3_600_000;
+const MAX_BYTES = 128 * 1024 * 1024;
+
+/**
+ * Returns the records that exceed the retention limits. The oldest records are evicted first. Pinned records never
+ * expire by age and are evicted last.
+ */
+export function expiredRecords(
+  records: readonly BuildHistoryRecord[],
+  nowMs: number,
+): readonly BuildHistoryRecord[] {
+  const ordered = records.toSorted(
+    (a, b) => Number(b.pinned) - Number(a.pinned) || msOf(b.completedAt) - msOf(a.completedAt),
+  );
+  let bytes = 0;
+  return ordered.filter((record, i) => {
+    bytes += blobsOf(record).reduce((sum, { size }) => sum + size, 0);
+    const isOld = !record.pinned && nowMs - msOf(record.completedAt) > MAX_AGE_MS;
+    return isOld || i >= MAX_BUILDS || bytes > MAX_BYTES;
+  });
+}
+
+/** Returns the descriptors of the blobs that are stored with a record. */
+export function blobsOf(record: BuildHistoryRecord): readonly Descriptor[] {
+  const results = [record.result, ...Object.values(record.results)];
+  const attestations = results.flatMap((result) => result?.attestations ?? []);
+  return [record.logs, record.trace, record.externalError, ...attestations].filter(
+    (blob) => blob !== undefined,
+  );
+}

@@ -1,0 +1,162 @@
+import { createHash } from 'node:crypto';
+import { existsSync } from 'node:fs';
+import { mkdir, readdir, rename, rm, stat, statfs, utimes, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { Clock } from '../../../../shared/clock.ts';
+import type { CacheRecord } from '../../../builder/types.ts';
+import { hasIndex } from './received-tree.ts';
+
+/** Maximum fraction of the disk that idle contexts can use. */
+const MAX_DISK_SHARE = 0.1;
+const MAX_DIRECTORIES = 32;
+
+type CacheEntry = Readonly<{
+  /** Directory name, in the format `KEY.BYTES.NUMBER`. */
+  name: string;
+  key: string;
+  bytes: number;
+  lastUsedMs: number;
+}>;
+
+/**
+ * Caches the contexts of earlier builds, so that the next build of the same directory fetches only what changed. One
+ * build at a time owns a cached directory. The cache survives a restart, because its metadata is in the directory names
+ * and a directory that a crash left incomplete has no index.
+ */
+export class ContextCache {
+  readonly #root: string;
+  readonly #clock: Clock;
+  readonly #bootMarker: string | undefined;
+  #idle: Promise<Map<string, CacheEntry>> | undefined;
+  #number = 0;
+
+  /**
+   * `root` must contain nothing else. `bootMarker` is a path on a tmpfs. Contexts are not synced, so after a power loss
+   * their files can be empty although the index lists them. If the marker is missing, the host has rebooted, and all
+   * contexts are discarded.
+   */
+  constructor(root: string, clock: Clock, bootMarker?: string) {
+    this.#bootMarker = bootMarker;
+    this.#root = root;
+    this.#clock = clock;
+  }
+
+  /** Removes the contexts of builds that a crash interrupted. */
+  async sweep(): Promise<void> {
+    await this.#open();
+  }
+
+  /** Takes ownership of the cached directory for this key, or creates an empty one. Returns its path. */
+  async take(key: string): Promise<string> {
+    const idle = await this.#open();
+    const hash = createHash('sha256').update(key).digest('hex').slice(0, 32);
+    const path = join(this.#root, this.#name(hash, 0));
+    const kept = [...idle.values()].find((each) => each.key === hash);
+    if (kept === undefined) await mkdir(path, { mode: 0o700 });
+    else {
+      idle.delete(kept.name);
+      // Rename it to a size of 0, so that it does not look complete if the daemon crashes during the build.
+      await rename(join(this.#root, kept.name), path);
+    }
+    return path;
+  }
+
+  /** Returns a directory to the cache, or removes it if it is incomplete. `bytes` is the total size of its files. */
+  async release(path: string, bytes: number, isComplete: boolean): Promise<void> {
+    const idle = await this.#open();
+    const [hash = ''] = (path.split('/').at(-1) ?? '').split('.');
+    if (!isComplete) {
+      await removeTree(path);
+      return;
+    }
+    const kept = { name: this.#name(hash, bytes), key: hash, bytes, lastUsedMs: this.#clock.now() };
+    await rename(path, join(this.#root, kept.name));
+    await utimes(join(this.#root, kept.name), new Date(kept.lastUsedMs), new Date(kept.lastUsedMs));
+    idle.set(kept.name, kept);
+    const older = [...idle.values()].filter((each) => each.key === hash && each !== kept);
+    for (const each of older) await this.#remove(each);
+    await this.#trim();
+  }
+
+  async usage(): Promise<readonly CacheRecord[]> {
+    return [...(await this.#open()).values()].map(recordOf);
+  }
+
+  async remove(ids: readonly string[]): Promise<void> {
+    const idle = await this.#open();
+    for (const kept of [...idle.values()]) {
+      if (ids.includes(recordOf(kept).id)) await this.#remove(kept);
+    }
+  }
+
+  async diskFreeBytes(): Promise<number> {
+    await this.#open();
+    const { bavail, bsize } = await statfs(this.#root);
+    return bavail * bsize;
+  }
+
+  async #remove(kept: CacheEntry): Promise<void> {
+    (await this.#open()).delete(kept.name);
+    await removeTree(join(this.#root, kept.name));
+  }
+
+  async #trim(): Promise<void> {
+    const idle = await this.#open();
+    const { blocks, bsize } = await statfs(this.#root);
+    const all = [...idle.values()].sort((a, b) => b.lastUsedMs - a.lastUsedMs);
+    let left = blocks * bsize * MAX_DISK_SHARE;
+    for (const [i, kept] of all.entries()) {
+      left -= kept.bytes;
+      if (left < 0 || i >= MAX_DIRECTORIES) await this.#remove(kept);
+    }
+  }
+
+  #name(key: string, bytes: number): string {
+    this.#number += 1;
+    return `${key}.${bytes}.${this.#clock.now()}-${this.#number}`;
+  }
+
+  #open(): Promise<Map<string, CacheEntry>> {
+    this.#idle ??= this.#read().catch((error: unknown) => {
+      this.#idle = undefined;
+      throw error;
+    });
+    return this.#idle;
+  }
+
+  async #read(): Promise<Map<string, CacheEntry>> {
+    await mkdir(this.#root, { recursive: true, mode: 0o700 });
+    const found = new Map<string, CacheEntry>();
+    const hasRebooted = this.#bootMarker !== undefined && !existsSync(this.#bootMarker);
+    for (const name of await readdir(this.#root)) {
+      const path = join(this.#root, name);
+      const [key = '', bytes = ''] = name.split('.');
+      const { mtimeMs } = await stat(path);
+      // A size of 0 in the name means that a build was using the directory when the daemon stopped.
+      if (!hasRebooted && Number(bytes) > 0 && hasIndex(path)) {
+        found.set(name, { name, key, bytes: Number(bytes), lastUsedMs: mtimeMs });
+      } else await removeTree(path);
+    }
+    if (this.#bootMarker !== undefined) await writeFile(this.#bootMarker, '');
+    return found;
+  }
+}
+
+function recordOf({ name, bytes, lastUsedMs }: CacheEntry): CacheRecord {
+  return {
+    id: name.replaceAll(/[^0-9a-z]/g, ''),
+    parents: [],
+    kind: 'source.local',
+    description: 'cached build context',
+    isInUse: false,
+    isShared: false,
+    sizeBytes: bytes,
+    createdMs: lastUsedMs,
+    lastUsedMs,
+    useCount: 1,
+  };
+}
+
+async function removeTree(path: string): Promise<void> {
+  await rm(path, { recursive: true, force: true, maxRetries: 3 });
+}

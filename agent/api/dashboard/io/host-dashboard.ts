@@ -1,0 +1,50 @@
+import type { Clock } from '../../../../shared/clock.ts';
+import type { Log } from '../../../../shared/log.ts';
+import type { DashboardAddress } from '../../../settings/flags.ts';
+import type { Authenticator } from '../../access/authenticator.ts';
+import type { Dispatch } from '../../engine/dispatch.ts';
+import type { ControlClient, Membership } from '../../engine/types.ts';
+import { otherDashboards } from '../other-dashboards.ts';
+import { certificateOfCluster, certificateOfFiles } from './certificate.ts';
+import { openDashboard } from './listener.ts';
+
+export type HostDashboardDeps = Readonly<{
+  /** The Engine API of this host. */
+  api: Dispatch;
+  authenticator: Authenticator;
+  membership: Pick<Membership, 'localStatus'>;
+  /** Returns a client for the local manager. */
+  control: () => Pick<ControlClient, 'issueServerCertificate'>;
+  hostname: string;
+  clock: Clock;
+  log: Log;
+}>;
+
+const LOOPBACK = ['localhost', '127.0.0.1', '::1'];
+
+/**
+ * Serves the dashboard while this host is a manager. Throws the errors of `openDashboard`, and also if the certificate
+ * files are invalid.
+ */
+export async function openHostDashboard(at: DashboardAddress, deps: HostDashboardDeps) {
+  const { membership, control, hostname, clock } = deps;
+  const log = deps.log.with({ part: 'dashboard' });
+  const ofFiles = at.files && certificateOfFiles(at.files);
+  await ofFiles?.(); // Report invalid files at startup.
+  const names = () => {
+    const { nodeAddress } = membership.localStatus();
+    return [...new Set([hostname, nodeAddress, at.address, ...LOOPBACK])].filter(
+      (name) => !['', '0.0.0.0', '::'].includes(name),
+    );
+  };
+  const certificate =
+    ofFiles ??
+    certificateOfCluster(
+      (csr, wanted) => control().issueServerCertificate(csr, wanted),
+      names,
+      clock,
+    );
+  const isLocal = LOOPBACK.includes(at.address);
+  const others = () => (isLocal ? [] : otherDashboards(membership.localStatus(), at.port));
+  return openDashboard(at, () => ({ ...deps, certificate, others, log }), log);
+}

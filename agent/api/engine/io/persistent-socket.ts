@@ -1,0 +1,105 @@
+import { spawn } from 'node:child_process';
+import { existsSync, readFileSync } from 'node:fs';
+import { rename, writeFile } from 'node:fs/promises';
+import { createServer, type Server } from 'node:net';
+import { join } from 'node:path';
+import { LIB_FOLDER } from '../../../../shared/io/lib-folder.ts';
+import { grantSocket } from './socket-access.ts';
+
+// A container that bind-mounts the engine's socket is tied to that socket's inode, so a socket that shoald recreated on
+// restart would be unreachable from it. A keeper process of a few hundred KiB therefore holds the listening socket
+// open, and each new shoald takes it over. Connections that arrive in between wait in the backlog.
+
+/** The keeper's script. It exits within a minute after the socket file at $0 is removed. */
+const KEEPER = 'while [ -S "$0" ]; do sleep 60; done';
+/** The socket's file descriptor in the keeper. */
+const KEPT_FD = 3;
+
+export type KeeperOptions = Readonly<{
+  /** Wraps the keeper's command so that a restart of the daemon does not kill it. */
+  place: (argv: readonly [string, ...string[]]) => readonly [string, ...string[]];
+}>;
+
+/**
+ * Returns the descriptor of the listening socket at `path`, taking over the kept socket or creating one. Returns
+ * undefined if the addon that takes over descriptors is unavailable.
+ */
+export async function openPersistentSocket(
+  path: string,
+  options: KeeperOptions,
+): Promise<number | undefined> {
+  const take = loadTakeDescriptor();
+  if (take === undefined) return undefined;
+  const known = keeperOf(path);
+  const kept = known === undefined ? -1 : take(known, KEPT_FD);
+  if (kept >= 0) {
+    await grantSocket(path);
+    return kept;
+  }
+  const server = createServer();
+  const made = `${path}.new`;
+  await new Promise<void>((resolve, reject) => {
+    server.once('error', reject);
+    server.listen(made, resolve);
+  });
+  try {
+    await grantSocket(made);
+    const [program, ...args] = options.place(['sh', '-c', KEEPER, path]);
+    // Rename before starting the keeper, which exits if the file is missing. Closing the server then unlinks only the
+    // old name.
+    await rename(made, path);
+    const keeper = spawn(program, args, {
+      detached: true,
+      cwd: '/',
+      stdio: ['ignore', 'ignore', 'ignore', descriptorOf(server)],
+    });
+    await new Promise((resolve, reject) => {
+      keeper.once('spawn', resolve);
+      keeper.once('error', reject);
+    });
+    keeper.unref();
+    const pid = keeper.pid ?? 0;
+    await writeFile(pidFile(path), `${pid}\n`, { mode: 0o600 });
+    const fd = take(pid, KEPT_FD);
+    return fd < 0 ? undefined : fd;
+  } finally {
+    server.close();
+  }
+}
+
+/** Returns a server's file descriptor, for which Node has no public API. */
+function descriptorOf(server: Server): number {
+  const { _handle: handle } = server as Server & { _handle?: { fd?: number } };
+  if (handle?.fd === undefined) throw new TypeError('the server has no file descriptor');
+  return handle.fd;
+}
+
+const pidFile = (path: string) => `${path}.pid`;
+
+/** Returns the keeper's pid, or undefined if it has exited or another process has reused the pid. */
+function keeperOf(path: string): number | undefined {
+  if (!existsSync(path)) return undefined;
+  try {
+    const pid = Number(readFileSync(pidFile(path), 'utf8'));
+    const args = readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0');
+    return args.includes(KEEPER) && args.includes(path) ? pid : undefined;
+  } catch {
+    return undefined; // The pid file or the process does not exist.
+  }
+}
+
+/**
+ * Loads a function that duplicates another process's file descriptor into this process. It returns a negative number on
+ * failure.
+ */
+function loadTakeDescriptor(): ((pid: number, fd: number) => number) | undefined {
+  const addon: { exports: { takeDescriptor?: (pid: number, fd: number) => number } } = {
+    exports: {},
+  };
+  try {
+    process.dlopen(addon, join(LIB_FOLDER, 'malloc-trim.node'));
+  } catch {
+    return undefined;
+  }
+  return addon.exports.takeDescriptor;
+}

@@ -1,0 +1,103 @@
+import type { Caller } from '../../../shared/access/caller.ts';
+import { type AccessObject, can, missingRight } from '../../../shared/access/can.ts';
+import { hasRole } from '../../../shared/access/roles.ts';
+import { ShoalError } from '../../../shared/errors.ts';
+
+const HOST: AccessObject = { kind: 'host', name: '', labels: {} };
+
+/**
+ * Routes that need no access to this host, because they are harmless or are cluster calls that the managers authorize.
+ * Every other route requires permission to use hosts, so a new route is restricted by default.
+ */
+export const UNRESTRICTED_ROUTES: ReadonlySet<string> = new Set([
+  'GET /_ping',
+  'HEAD /_ping',
+  'GET /version',
+  'GET /info',
+  'GET /healthz',
+  'GET /readyz',
+  'GET /events',
+  'GET /swarm',
+  'GET /swarm/unlockkey',
+  'POST /swarm/update',
+  'GET /cluster/load',
+  'GET /cluster/image-policy',
+  'POST /cluster/image-policy',
+  'GET /cluster/hosts',
+  'POST /cluster/hosts',
+  'GET /users',
+  'POST /users/create',
+  'POST /users/{name}/update',
+  'DELETE /users/{name}',
+  'POST /users/{name}/link',
+  'POST /users/{name}/unbind',
+  'GET /tokens',
+  'POST /tokens/create',
+  'DELETE /tokens/{id}',
+  'GET /audit',
+  'GET /nodes',
+  'GET /nodes/{id}',
+  'POST /nodes/{id}/update',
+  'DELETE /nodes/{id}',
+  'GET /services',
+  'POST /services/create',
+  'GET /services/{id}',
+  'POST /services/{id}/update',
+  'POST /services/{id}/rollout',
+  'POST /services/{id}/rebalance',
+  'GET /services/{id}/explain',
+  'POST /services/plan',
+  'POST /services/{id}/plan',
+  'DELETE /services/{id}',
+  'GET /services/{id}/logs',
+  'GET /services/{id}/autoscale',
+  'POST /services/{id}/autoscale',
+  'GET /autoscale',
+  'GET /tasks',
+  'GET /tasks/{id}',
+  'GET /tasks/{id}/logs',
+  ...['secrets', 'configs'].flatMap((files) => [
+    `GET /${files}`,
+    `POST /${files}/create`,
+    `GET /${files}/{id}`,
+    `POST /${files}/{id}/update`,
+    `DELETE /${files}/{id}`,
+  ]),
+  // These routes are open for cluster networks only. The handlers check `usesHosts` for host-local networks.
+  'GET /networks',
+  'POST /networks/create',
+  'GET /networks/{id}',
+  'DELETE /networks/{id}',
+  // `docker inspect` also queries these routes when it searches for an object.
+  'GET /plugins',
+  'GET /plugins/{name*}/json',
+]);
+
+/** Routes that make this host query a registry. Operators need them to deploy a service. */
+const REGISTRY_ROUTES: ReadonlySet<string> = new Set([
+  'GET /distribution/{name*}/json',
+  'POST /auth',
+]);
+
+/** Authorizes a route. Throws ShoalError `permission-denied`, which names the missing permission. */
+export function checkRoute(caller: Caller, route: string): void {
+  if (UNRESTRICTED_ROUTES.has(route)) return;
+  if (REGISTRY_ROUTES.has(route) && hasRole(caller.role, 'operator')) return;
+  checkHostUse(caller);
+}
+
+/** Reports whether the caller is allowed to make this host contact a registry. */
+export function canQueryRegistries(caller: Caller): boolean {
+  return hasRole(caller.role, 'operator') || usesHosts(caller);
+}
+
+/** Throws ShoalError `permission-denied` unless the caller is allowed to use hosts. */
+export function checkHostUse(caller: Caller): void {
+  const missing = missingRight(caller, 'use', HOST);
+  if (missing !== undefined) throw new ShoalError('permission-denied', missing);
+}
+
+/** Reports whether the caller is allowed to view and change this host's containers and networks. */
+export function usesHosts(caller: Caller): boolean {
+  return can(caller, 'use', HOST);
+}

@@ -1,0 +1,129 @@
+import { SIGKILL, signalNumber } from '../../../../shared/model/container/signal.ts';
+import { rejectIfTask } from '../../../containers/standalone/containers.ts';
+import { type Call, empty, HttpError, isTrue, json, type Reply } from '../../http/http.ts';
+import type { Route } from '../../http/router.ts';
+import type { EngineDeps } from '../deps.ts';
+import { orNull } from '../json/meta.ts';
+import { findContainer } from './find-container.ts';
+
+type Deps = Pick<EngineDeps, 'lifecycle' | 'runtime' | 'standalone'>;
+
+/** Routes that change local containers. A task's container can also be stopped, and its service then reacts to that. */
+export function containerLifecycleRoutes(deps: Deps): Route[] {
+  const find = (call: Call) => findContainer(deps.runtime, call.params.id ?? '');
+  return [
+    ['POST /containers/create', (call) => create(deps, call)],
+    [
+      'POST /containers/{id}/start',
+      async (call) => {
+        const { config, state } = await find(call);
+        rejectIfTask(config, 'start');
+        if (state.status === 'running') return empty(304);
+        await deps.lifecycle.start(config.id);
+        return empty(204);
+      },
+    ],
+    [
+      'POST /containers/{id}/stop',
+      async (call) => {
+        const { config } = await find(call);
+        return empty((await deps.lifecycle.stop(config.id, stopOptions(call))) ? 204 : 304);
+      },
+    ],
+    [
+      'POST /containers/{id}/restart',
+      async (call) => {
+        const { config } = await find(call);
+        rejectIfTask(config, 'restart');
+        await deps.lifecycle.restart(config.id, stopOptions(call));
+        return empty(204);
+      },
+    ],
+    ['POST /containers/{id}/kill', (call) => kill(deps, call)],
+    [
+      'POST /containers/{id}/pause',
+      async (call) => {
+        await deps.lifecycle.pause((await find(call)).config.id);
+        return empty(204);
+      },
+    ],
+    [
+      'POST /containers/{id}/unpause',
+      async (call) => {
+        await deps.lifecycle.unpause((await find(call)).config.id);
+        return empty(204);
+      },
+    ],
+    [
+      'POST /containers/{id}/rename',
+      async (call) => {
+        const { config } = await find(call);
+        await deps.standalone.rename(config.id, call.query.get('name') ?? '');
+        return empty(204);
+      },
+    ],
+    [
+      'POST /containers/{id}/update',
+      async (call) => {
+        const { config } = await find(call);
+        const warnings = await deps.standalone.update(config.id, await call.json());
+        return json({ Warnings: orNull(warnings) });
+      },
+    ],
+    [
+      'DELETE /containers/{id}/{alias}',
+      async ({ params: { id = '', alias = '' }, query }) => {
+        const link = `${id}/${alias}`;
+        if (!isTrue(query.get('link'))) throw new HttpError(404, `No such container: ${link}`);
+        await deps.standalone.unlink(link);
+        return empty(204);
+      },
+    ],
+    [
+      'DELETE /containers/{id}',
+      async (call) => {
+        if (isTrue(call.query.get('link'))) {
+          await deps.standalone.unlink(call.params.id ?? '');
+          return empty(204);
+        }
+        const { config } = await find(call);
+        const force = isTrue(call.query.get('force'));
+        const volumes = isTrue(call.query.get('v'));
+        await deps.standalone.remove(config.id, { force, volumes });
+        return empty(204);
+      },
+    ],
+  ];
+}
+
+async function create(deps: Deps, call: Call): Promise<Reply> {
+  const [name, platform] = ['name', 'platform'].map((each) => call.query.get(each) ?? '');
+  const made = await deps.standalone.create(name ?? '', await call.json(), platform);
+  return json({ Id: made.id, Warnings: made.warnings }, 201);
+}
+
+async function kill(deps: Deps, call: Call): Promise<Reply> {
+  const signal = requestedSignal(call, `cannot kill container: ${call.params.id}: `) ?? SIGKILL;
+  const { config } = await findContainer(deps.runtime, call.params.id ?? '');
+  if (await deps.lifecycle.kill(config.id, signal)) return empty(204);
+  throw new HttpError(
+    409,
+    `cannot kill container: ${call.params.id}: container ${config.id} is not running`,
+  );
+}
+
+function stopOptions(call: Call) {
+  const signal = requestedSignal(call);
+  const asked = call.query.get('t') ?? '';
+  const graceMs = asked === '' ? undefined : Number(asked) * 1_000;
+  if (Number.isNaN(graceMs)) throw new HttpError(400, `invalid value for "t": "${asked}"`);
+  return { signal, ...(graceMs !== undefined && { graceMs }) };
+}
+
+function requestedSignal(call: Call, errorPrefix = ''): number | undefined {
+  const word = call.query.get('signal') ?? '';
+  const signal = word === '' ? undefined : signalNumber(word);
+  if (word !== '' && signal === undefined)
+    throw new HttpError(400, `${errorPrefix}invalid signal: ${word}`);
+  return signal;
+}

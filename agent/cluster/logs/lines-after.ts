@@ -1,0 +1,22 @@
+import type { LogPosition } from '../../../shared/gen/shoal/v1/logs.ts';
+
+/**
+ * Returns a filter that accepts the lines after the position `seen`. Call it with one task's lines in order. Once it
+ * accepts a line, it accepts all later ones.
+ */
+export function linesAfter(
+  seen: LogPosition | undefined,
+): (line: { readonly at: string }) => boolean {
+  if (seen === undefined) return () => true;
+  let isBehind = false;
+  let sameTime = seen.messages;
+  return ({ at }) => {
+    if (isBehind || at < seen.at) return isBehind;
+    if (at === seen.at && sameTime > 0) {
+      sameTime -= 1;
+      return false;
+    }
+    isBehind = true;
+    return true;
+  };
+}

@@ -1,0 +1,347 @@
+import { type Clock, sleep } from '../../../shared/clock.ts';
+import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
+import type {
+  BackupMessage,
+  ClusterInfo,
+  UnlockKey,
+} from '../../../shared/gen/shoal/v1/control.ts';
+import type {
+  LogSubscriptionChange,
+  SessionUpdate,
+} from '../../../shared/gen/shoal/v1/dispatcher.ts';
+import type { Network } from '../../../shared/gen/shoal/v1/objects.ts';
+import type { Log } from '../../../shared/log.ts';
+import type { IdentityHolder, IdentitySource, TlsIdentity } from '../../../shared/pki/identity.ts';
+import type { ClusterLinks } from '../../network/guests/cluster-links.ts';
+import type { DataPlane } from '../../network/model/types.ts';
+import type { ManagerDirectory } from '../session/managers.ts';
+import type { Session, SessionHandler } from '../session/types.ts';
+import type { TaskManager } from '../task/manager.ts';
+import type { InboundMonitor } from './inbound.ts';
+import type { Member } from './membership-ports.ts';
+import type { QuorumView } from './quorum.ts';
+import type { NodeRecord } from './record.ts';
+import type { CertificateRenewer } from './renewal.ts';
+import { RoleReconciler } from './role-reconciler.ts';
+import { followUnlockKey } from './unlock-key.ts';
+
+/** The manager process on a manager node. */
+export interface LocalManager {
+  start(): void;
+  /** Sends SIGTERM and waits for the exit. The manager's data stays on disk. */
+  stop(): Promise<void>;
+  /** Returns the last exit status if the process has exited since `start`. It is restarted automatically. */
+  ended(): string | undefined;
+  /** Returns the CPU time that the process has used or waited for. */
+  demandMs(): number;
+  /** Stops supervising the process and leaves it running. */
+  release(): Promise<void>;
+  clusterInfo(signal: AbortSignal): Promise<ClusterInfo>;
+  /** Yields the cluster's current unlock key and every later one. An empty key means that autolock is off. */
+  followUnlockKey(signal: AbortSignal): AsyncIterable<UnlockKey>;
+  quorum(signal: AbortSignal): Promise<QuorumView>;
+  backup(signal: AbortSignal): AsyncIterable<BackupMessage>;
+  /** Removes this node from the Raft group. */
+  resign(signal: AbortSignal): Promise<void>;
+}
+
+export type ClusterMemberDeps = Readonly<{
+  record: NodeRecord;
+  /** Creates a manager for this host from the current record, without starting it. */
+  createManager(): LocalManager;
+  /** Deletes the manager's data on disk. */
+  clearManager(): Promise<void>;
+  /** The session target of the manager that `createManager` creates. */
+  localTarget: string;
+  identity: IdentityHolder;
+  session: Session & { start(): void };
+  managers: ManagerDirectory;
+  tasks: TaskManager;
+  dataPlane: DataPlane;
+  /** Attachments of standalone containers to cluster networks. */
+  guests: Pick<ClusterLinks, 'setAttachments' | 'leave'>;
+  images: Readonly<{ findByName: Member['findImage']; close(): Promise<void> }>;
+  publishLogs(change: LogSubscriptionChange): void;
+  /** Reports changes of this host's volume drivers, routes, disk pressure and listening ports to the managers, until the signal aborts. */
+  followHost(signal: AbortSignal): Promise<void>;
+  inbound: Pick<InboundMonitor, 'problem' | 'checked' | 'check' | 'run'>;
+  /** Samples the load of tasks and reports held connections to services without tasks. */
+  signals: { refresh(): void; close(): Promise<void> };
+  certificates: Pick<CertificateRenewer, 'update' | 'refused' | 'run'>;
+  /** Encrypts the TLS key on disk with `key`, or decrypts it if `key` is undefined. */
+  setUnlockKey(key: Uint8Array | undefined): Promise<void>;
+  /** Asks a manager for a new certificate and saves it. */
+  renew(signal: AbortSignal): Promise<TlsIdentity>;
+  /** Called when the cluster has removed this node. */
+  onRemoved(): void;
+  /** Saves the record for the next start. */
+  remember(record: NodeRecord): Promise<void>;
+  clock: Clock;
+  log: Log;
+}>;
+
+const POLL_MS = 20;
+
+/** Runs the components that this host needs because it is in a cluster. */
+export class ClusterMember implements Member {
+  readonly #deps: ClusterMemberDeps;
+  readonly #shutdown = new AbortController();
+  readonly #roles: RoleReconciler;
+  #record: NodeRecord;
+  #manager: LocalManager | undefined;
+  #saving: Promise<void> = Promise.resolve();
+  #connected = Promise.withResolvers<void>();
+  #demoted = Promise.withResolvers<void>();
+  #background: Promise<unknown> | undefined;
+
+  constructor(deps: ClusterMemberDeps) {
+    this.#deps = deps;
+    this.#record = deps.record;
+    const { identity, renew, clock, log } = deps;
+    const isRunning = () => this.#manager !== undefined;
+    this.#roles = new RoleReconciler({
+      nodeId: deps.record.nodeId,
+      identity,
+      renew,
+      manager: {
+        get isRunning() {
+          return isRunning();
+        },
+        start: () => this.#startManager(),
+        retire: () => this.#retireManager(),
+      },
+      clock,
+      log,
+    });
+  }
+
+  /** Returns the session handler, which dispatches messages from the managers to the components. */
+  static handler(member: () => ClusterMember): SessionHandler {
+    return {
+      assignments: (change) => {
+        const { tasks, guests } = member().#deps;
+        tasks.assignments(change);
+        guests.setAttachments(tasks.attachments.byId, tasks.attachments.revision);
+        member().#deps.signals.refresh();
+      },
+      update: (update) => member().#update(update),
+      seen: (atMs) => member().#deps.tasks.seen(atMs),
+      logs: (change) => member().#deps.publishLogs(change),
+      connected: (isConnected) => {
+        if (isConnected) member().#connected.resolve();
+      },
+      onRemoved: () => member().#deps.onRemoved(),
+      refused: () => member().#deps.certificates.refused(),
+    };
+  }
+
+  get record(): NodeRecord {
+    return this.#record;
+  }
+
+  get identity(): IdentitySource {
+    return this.#deps.identity;
+  }
+
+  /** Adopts the running tasks and then opens the session. */
+  async start(): Promise<void> {
+    const { session, tasks, dataPlane, certificates, signals, identity, log } = this.#deps;
+    if (this.#record.role === 'manager') {
+      // A worker certificate means that the leader has removed this node from the Raft group, and that shoald exited
+      // before it stopped the manager. If restarted, that manager could never rejoin, and the session would wait for
+      // it.
+      if (identity.current().holder.role === 'manager') this.#runManager();
+      else await this.#retireManager();
+    }
+    await tasks.adopt();
+    dataPlane.onApplied((revision) => {
+      session.applied(revision);
+      signals.refresh();
+    });
+    dataPlane.onFault((reason) => session.networkFault(reason));
+    session.start();
+    const { signal } = this.#shutdown;
+    this.#background = Promise.all(
+      [
+        certificates.run(signal),
+        this.#roles.run(signal),
+        this.#followUnlockKey(signal),
+        this.#deps.followHost(signal),
+        this.#deps.inbound.run(signal),
+      ].map((loop) =>
+        loop.catch((error: unknown) => {
+          if (!signal.aborted)
+            log.error('cluster background loop failed', { error: messageOf(error) });
+        }),
+      ),
+    );
+  }
+
+  async ready(signal: AbortSignal): Promise<void> {
+    const { clock } = this.#deps;
+    while (this.#manager !== undefined) {
+      try {
+        await this.#manager.clusterInfo(signal);
+        break;
+      } catch (error) {
+        if (!isShoalError(error)) throw error;
+        if (signal.aborted) throw error;
+        const end = this.#manager.ended();
+        if (end !== undefined) {
+          const why = `the manager process exited during startup (${end}): see the shoald log for details`;
+          throw new ShoalError('unavailable', why, { cause: error });
+        }
+      }
+      await sleep(clock, POLL_MS, signal);
+    }
+    await Promise.race([
+      this.#connected.promise,
+      new Promise<never>((_, reject) => {
+        signal.addEventListener('abort', () => reject(signal.reason), { once: true });
+      }),
+    ]);
+  }
+
+  demandMs(): number {
+    return this.#manager?.demandMs() ?? 0;
+  }
+
+  async clusterInfo(signal: AbortSignal): Promise<ClusterInfo | undefined> {
+    return this.#manager?.clusterInfo(signal);
+  }
+
+  async quorum(signal: AbortSignal): Promise<QuorumView | undefined> {
+    return this.#manager?.quorum(signal);
+  }
+
+  demoted(): Promise<void> {
+    return this.#record.role === 'worker' ? Promise.resolve() : this.#demoted.promise;
+  }
+
+  backup(signal: AbortSignal): AsyncIterable<BackupMessage> | undefined {
+    return this.#manager?.backup(signal);
+  }
+
+  warnings(): readonly string[] {
+    const { dataPlane, inbound } = this.#deps;
+    return [...dataPlane.warnings, ...(inbound.problem === undefined ? [] : [inbound.problem])];
+  }
+
+  async inboundProblem(recheck?: AbortSignal): Promise<string | undefined> {
+    const { inbound } = this.#deps;
+    await (recheck === undefined ? inbound.checked : inbound.check(recheck));
+    return inbound.problem;
+  }
+
+  taskImages(): readonly string[] {
+    return this.#deps.tasks.images();
+  }
+
+  networks(): readonly Network[] {
+    return this.#deps.tasks.networks();
+  }
+
+  findImage(name: string, signal: AbortSignal) {
+    return this.#deps.images.findByName(name, signal);
+  }
+
+  managers() {
+    return this.#deps.managers.all();
+  }
+
+  async resign(signal: AbortSignal): Promise<void> {
+    if (this.#manager === undefined) return;
+    // Say goodbye first, while the session's manager is still a member. The node is then marked as down immediately
+    // instead of after a timeout.
+    await this.#deps.session.goodbye('leaving the cluster');
+    await this.#manager.resign(signal);
+  }
+
+  async tearDown(): Promise<void> {
+    const { session, tasks, dataPlane, signals } = this.#deps;
+    await session.goodbye('leaving the cluster');
+    this.#shutdown.abort();
+    await this.#background; // Let a role change in progress finish first.
+    await signals.close();
+    await this.#deps.images.close();
+    await session.close();
+    await tasks.removeAll();
+    this.#deps.guests.leave(true);
+    await dataPlane.removeAll();
+    await dataPlane.close();
+    await this.#manager?.stop();
+    await this.#saving;
+  }
+
+  async close(): Promise<void> {
+    const { session, dataPlane, signals } = this.#deps;
+    this.#shutdown.abort();
+    await this.#background;
+    await signals.close();
+    await this.#deps.images.close();
+    await session.close();
+    this.#deps.guests.leave(false);
+    await dataPlane.close();
+    await this.#manager?.stop();
+    await this.#saving;
+  }
+
+  #followUnlockKey(signal: AbortSignal): Promise<void> {
+    const { setUnlockKey, clock, log } = this.#deps;
+    const follow = (until: AbortSignal) => this.#manager?.followUnlockKey(until);
+    return followUnlockKey({ follow, setUnlockKey, clock, log }, signal);
+  }
+
+  #runManager(): void {
+    const { createManager, managers, localTarget } = this.#deps;
+    this.#manager = createManager();
+    this.#manager.start();
+    managers.setLocal(localTarget);
+  }
+
+  /** Starts the manager after a promotion. The role is saved first, so that the manager also starts after a crash. */
+  async #startManager(): Promise<void> {
+    await this.#deps.clearManager(); // Data from an earlier membership must never be reused.
+    await this.#remember({ role: 'manager' });
+    this.#runManager();
+  }
+
+  /** Stops the manager after a demotion. The role is saved last, so that the steps are repeated after a crash. */
+  async #retireManager(): Promise<void> {
+    this.#deps.managers.setLocal(undefined);
+    // Even if this process started no manager, a previous one may have left one running.
+    await (this.#manager ?? this.#deps.createManager()).stop();
+    await this.#deps.clearManager();
+    await this.#remember({ role: 'worker' });
+    this.#manager = undefined;
+    this.#demoted.resolve();
+    this.#demoted = Promise.withResolvers<void>();
+  }
+
+  #update(update: SessionUpdate): void {
+    const { tasks, certificates, log } = this.#deps;
+    this.#roles.update(update);
+    certificates.update(update);
+    tasks.setDataPathPort(update.dataPathPort);
+    const { imagePolicy, hostUsers } = update;
+    const managers = update.managers.map(({ nodeId, address }) => ({ nodeId, address }));
+    this.#remember({
+      ...(managers.length > 0 && { managers }),
+      ...(imagePolicy && { imagePolicy }),
+      ...(hostUsers && { hostUsers }),
+      dataPathPort: update.dataPathPort || this.#record.dataPathPort,
+    }).catch((error) =>
+      log.warn('failed to save the cluster settings received from the managers', {
+        error: messageOf(error),
+      }),
+    );
+  }
+
+  /** Updates and saves the record. Writes are serialized, and each stores the whole record as it is at that time. */
+  #remember(change: Partial<NodeRecord>): Promise<void> {
+    this.#record = { ...this.#record, ...change };
+    const saved = this.#saving.then(() => this.#deps.remember(this.#record));
+    this.#saving = saved.catch(() => undefined);
+    return saved;
+  }
+}

@@ -1,0 +1,290 @@
+import { aborted } from '../../../../shared/abort.ts';
+import { sleep } from '../../../../shared/clock.ts';
+import { messageOf } from '../../../../shared/errors.ts';
+import { NodeDescription } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { listeningPorts } from '../../../../shared/io/listening-ports.ts';
+import { systemClock, systemRandom } from '../../../../shared/io/system.ts';
+import { CONTROL_PORT, type ManagerMode } from '../../../../shared/manager-start.ts';
+import { sameValue } from '../../../../shared/model/equal.ts';
+import { joinHostPort, splitHostPort } from '../../../../shared/model/network/host-port.ts';
+import { IdentityHolder, type TlsIdentity } from '../../../../shared/pki/identity.ts';
+import { tlsFacts } from '../../../../shared/pki/io/trust.ts';
+import { createIdentity, isIssuedByAny, parseCertificate } from '../../../../shared/pki/io/x509.ts';
+import { reportListeners } from '../../../api/access/listener-report.ts';
+import { cgroupMounts } from '../../../containers/runtime/io/cgroup-files.ts';
+import type { PeerSignature } from '../../../image/peers/types.ts';
+import { hostRoutes } from '../../../network/host-routes/io/host-routes.ts';
+import { LogPublisher } from '../../logs/publisher.ts';
+import { managerLink } from '../../session/io/manager-link.ts';
+import { ManagerDirectory } from '../../session/managers.ts';
+import { AgentSession } from '../../session/session.ts';
+import { ContainerReader } from '../../signals/io/container-reader.ts';
+import { Signals } from '../../signals/signals.ts';
+import { ClusterMember } from '../cluster-member.ts';
+import { InboundMonitor } from '../inbound.ts';
+import type { NodeRecord } from '../record.ts';
+import { CertificateRenewer } from '../renewal.ts';
+import { checkInbound } from './check-inbound.ts';
+import { secretFetcher } from './fetch-secret.ts';
+import { requireFreePorts } from './free-ports.ts';
+import { hostLoad } from './host-load.ts';
+import { ImageSharing, type ImageSharingDeps } from './image-sharing.ts';
+import { localManager } from './local-manager.ts';
+import type { NodeStore } from './node-store.ts';
+import { renewCertificate } from './renew.ts';
+import { createTaskRuntime, describeNode, type HostParts } from './task-runtime.ts';
+
+/** Interval at which volume plugins and routes are checked for changes. */
+const DRIVERS_MS = 10_000;
+
+type MemberParts = HostParts &
+  Readonly<{
+    store: NodeStore;
+    /** Path of the manager's main file. */
+    managerProgram: string;
+    managerSocket: string;
+    managerPidFile: string;
+    /** Returns the signatures that this host stores for an image. */
+    signatures: (digest: string) => Promise<readonly PeerSignature[]>;
+    /** Handles connections from managers to this host's tasks. */
+    managerConnections: ImageSharingDeps['managerConnections'];
+    /** Ends the membership after the cluster has removed this node. */
+    onRemoved: () => Promise<void>;
+  }>;
+
+/** Creates and starts all components that this host needs because it is in a cluster. */
+export async function startMember(
+  parts: MemberParts,
+  record: NodeRecord,
+  tls: TlsIdentity,
+  mode: ManagerMode,
+): Promise<ClusterMember> {
+  const { flags, store, managerSocket: socketPath } = parts;
+  const log = parts.log.with({ node: record.nodeId });
+  const identity = new IdentityHolder(tls);
+  const directory = new ManagerDirectory(record.nodeId, record.managers, systemRandom);
+  const clock = systemClock;
+
+  const advertised = splitHostPort(record.advertiseAddress, CONTROL_PORT);
+  const listening = splitHostPort(record.listenAddress, CONTROL_PORT);
+  if (mode.kind === 'bootstrap' || mode.kind === 'restore') {
+    await requireFreePorts([listening, { ...listening, port: flags.raftPort }], clock);
+  }
+  const remotes = () =>
+    directory
+      .all()
+      .filter(({ nodeId }) => nodeId !== record.nodeId)
+      .map(({ address }) => address);
+  let firstMode: ManagerMode | undefined = mode;
+  const createManager = () => {
+    // The requested mode applies only to the first manager. After a later promotion, the manager joins the current
+    // ones.
+    const begin = firstMode ?? { kind: 'run', remotes: remotes() };
+    firstMode = undefined;
+    return localManager({
+      argv: [process.execPath, ...process.execArgv, parts.managerProgram],
+      pidFile: parts.managerPidFile,
+      start: {
+        nodeId: record.nodeId,
+        clusterId: record.clusterId,
+        stateDir: store.managerDir,
+        certificateDir: store.certificateDir,
+        socketPath,
+        listenAddress: record.listenAddress,
+        advertiseAddress: record.advertiseAddress,
+        raftListenAddress: joinHostPort(listening.host, flags.raftPort),
+        raftAdvertiseAddress: joinHostPort(advertised.host, flags.raftPort),
+        ...(flags.hostProgram !== '' && { hostProgram: flags.hostProgram }),
+      },
+      mode: begin,
+      identity,
+      unlockKey: () => store.unlockKey,
+      remotes,
+      clock,
+      log,
+    });
+  };
+
+  const sharing = new ImageSharing({
+    nodeId: record.nodeId,
+    identity,
+    managers: directory,
+    managerSocket: socketPath,
+    images: parts.images.shared,
+    signatures: parts.signatures,
+    managerConnections: parts.managerConnections,
+    log: log.with({ part: 'image sharing' }),
+  });
+  await sharing.listen(listening.host, flags.imagePort);
+  const host = describeNode(flags, record.dataPathAddress);
+  let plugins = host.plugins;
+  let listeners: string[] = [];
+  let routes = await hostRoutes();
+  const inbound = new InboundMonitor({
+    own: sharing.port === undefined ? undefined : { address: advertised.host, port: sharing.port },
+    ask: (own, signal) => checkInbound(remotes(), identity, own, signal),
+    onChange: () => session.describe(description()),
+    clock,
+    log,
+  });
+  const description = () =>
+    NodeDescription.fromPartial({
+      ...host,
+      ...routes,
+      plugins,
+      listeningPorts: listeners,
+      inboundProblem: inbound.problem,
+      tls: tlsFacts(identity.current()),
+      imagePort: sharing.port,
+      diskPressure: parts.disk.pressure,
+      ...(host.networkFeatures.includes('encrypted') && {
+        wireguardKey: dataPlane.encryption.announced,
+      }),
+    });
+  const followDrivers = async (signal: AbortSignal) => {
+    while (!signal.aborted) {
+      const drivers = (await parts.volumes.drivers()).map((name) => `Volume/${name}`);
+      const now = [...new Set([...host.plugins, ...drivers])];
+      const routesNow = await hostRoutes();
+      if (!sameValue(now, plugins) || !sameValue(routesNow, routes)) {
+        plugins = now;
+        routes = routesNow;
+        session.describe(description());
+      }
+      await sleep(clock, DRIVERS_MS, signal).catch(() => undefined); // The loop condition handles the abort.
+    }
+  };
+  const followDisk = async (signal: AbortSignal) => {
+    const describe = () => session.describe(description());
+    const unsubscribe = parts.disk.onChange(describe);
+    describe(); // The pressure may have changed since the session was created.
+    await aborted(signal);
+    unsubscribe();
+  };
+  const followListeners = (signal: AbortSignal) =>
+    reportListeners(
+      {
+        hasUsers: () => (store.hostUsers?.users.length ?? 0) > 0,
+        onUsersChange: (listener) => store.onChange(listener),
+        read: listeningPorts,
+        taskPorts: () => tasks.hostPorts(),
+        report(ports) {
+          listeners = ports;
+          session.describe(description());
+        },
+        clock,
+        log,
+      },
+      signal,
+    );
+  const saved = async (fresh: TlsIdentity) => {
+    await store.saveIdentity(fresh);
+    return fresh;
+  };
+  const renew = async (signal: AbortSignal) =>
+    saved(await renewCertificate(identity.current(), directory.targets(), signal));
+  let member: ClusterMember;
+  const { tasks, dataPlane } = createTaskRuntime(
+    parts,
+    record,
+    host,
+    log,
+    (taskId, status) => session.report({ taskId, status }),
+    {
+      neighboursOf: (taskId) => sharing.neighboursOf(taskId),
+      fetchSecret: secretFetcher(identity, () => directory.targets()),
+    },
+  );
+  const session = new AgentSession({
+    link: managerLink(identity),
+    managers: directory,
+    handler: ClusterMember.handler(() => member),
+    clock,
+    random: systemRandom,
+    log: log.with({ part: 'session' }),
+    description: description(),
+    address: advertised.host,
+    load: hostLoad(clock),
+  });
+  identity.onChange(() => session.describe(description()));
+  dataPlane.encryption.onKey(() => session.describe(description()));
+  parts.guests.join({
+    attachNetwork: (request) => session.attachNetwork(request),
+    detachNetwork: (request) => session.detachNetwork(request),
+    dataPlane,
+    lookup: (endpointId, question) => dataPlane.lookup(endpointId, question),
+  });
+  const signals = new Signals({
+    measured: () => tasks.measured(),
+    reader: new ContainerReader(cgroupMounts(), (id) => parts.runtime.cgroupOf(id)),
+    pidOf: async (id) => (await parts.runtime.get(id))?.state.pid || undefined,
+    meter: dataPlane,
+    send: (samples) => session.sample(samples),
+    clock,
+    log: log.with({ part: 'signals' }),
+  });
+  const publisher = new LogPublisher({
+    runtime: parts.runtime,
+    session,
+    nodeId: record.nodeId,
+    find: (taskId) => {
+      const containerId = tasks.containerOf(taskId);
+      const serviceId = tasks.task(taskId)?.serviceId;
+      return containerId === undefined || serviceId === undefined
+        ? undefined
+        : { containerId, serviceId };
+    },
+    log,
+  });
+  member = new ClusterMember({
+    record,
+    createManager,
+    clearManager: () => store.clearManager(),
+    setUnlockKey: (key) => store.setUnlockKey(key),
+    localTarget: `unix://${socketPath}`,
+    identity,
+    session,
+    managers: directory,
+    tasks,
+    dataPlane,
+    guests: parts.guests,
+    images: sharing,
+    followHost: async (signal) => {
+      await Promise.all([followDrivers(signal), followDisk(signal), followListeners(signal)]);
+    },
+    inbound,
+    publishLogs: (change) => publisher.handle(change),
+    signals,
+    renew,
+    onRemoved: () => {
+      parts.onRemoved().catch((error) =>
+        log.error('failed to leave the cluster after this node was removed', {
+          error: messageOf(error),
+        }),
+      );
+    },
+    certificates: new CertificateRenewer({
+      identity,
+      life: ({ certificatePem }) => parseCertificate(certificatePem),
+      isIssuedBy: ({ certificatePem }, rootPem) => isIssuedByAny(certificatePem, rootPem),
+      renew,
+      trust: async (rootsPem) => {
+        const { certificatePem, keyPem } = identity.current();
+        return saved(createIdentity(certificatePem, keyPem, rootsPem));
+      },
+      clock,
+      random: systemRandom,
+      log,
+    }),
+    remember: (changed) => store.saveRecord(changed),
+    clock,
+    log,
+  });
+  try {
+    await member.start();
+  } catch (error) {
+    await sharing.close(); // Release the port, or a later membership in this process could not listen on it.
+    throw error;
+  }
+  return member;
+}

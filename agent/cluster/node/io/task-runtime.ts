@@ -1,0 +1,136 @@
+import { join } from 'node:path';
+import type { NodeDescription, TaskStatus } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { newHexId } from '../../../../shared/ids.ts';
+import { systemClock, systemRandom } from '../../../../shared/io/system.ts';
+import type { Log } from '../../../../shared/log.ts';
+import { registryAuth } from '../../../api/engine/registry-auth.ts';
+import type { HealthStore } from '../../../containers/common/health-store.ts';
+import { hostNameFiles } from '../../../containers/common/io/name-files.ts';
+import type { VolumeClaims } from '../../../containers/common/volume-claims.ts';
+import type { DiskMonitor } from '../../../containers/disk/monitor.ts';
+import { eventedRuntime } from '../../../containers/events/evented-runtime.ts';
+import type { EventBus } from '../../../containers/events/events.ts';
+import type { ContainerdRuntime } from '../../../containers/runtime/runtime.ts';
+import type { LocalVolumes } from '../../../containers/volume/io/local-volumes.ts';
+import type { ContainerdImages } from '../../../image/images.ts';
+import type { ImagePeers } from '../../../image/peers/types.ts';
+import type { ImageGate } from '../../../image/trust/types.ts';
+import type { ContainerNames } from '../../../network/bridge/container-names.ts';
+import type { HostNetworks } from '../../../network/bridge/types.ts';
+import type { ClusterLinks } from '../../../network/guests/cluster-links.ts';
+import { HostForwarding } from '../../../network/kernel/io/forwarding.ts';
+import type { SocketPortReserver } from '../../../network/kernel/io/host-ports.ts';
+import type { RuleChanges } from '../../../network/kernel/rule-changes.ts';
+import { taskNamespace } from '../../../network/model/names.ts';
+import { LinuxDataPlane } from '../../../network/overlay/io/linux-data-plane.ts';
+import type { AgentFlags } from '../../../settings/flags.ts';
+import type { FetchSecret } from '../../task/driver-secrets.ts';
+import { assignmentFile } from '../../task/io/assignment-file.ts';
+import { hasUnread, openPortsOf } from '../../task/io/listening.ts';
+import { TaskManager } from '../../task/manager.ts';
+import type { NodeRecord } from '../record.ts';
+import { describeHost } from './description.ts';
+
+/** The components that a host has whether or not it is in a cluster. */
+export type HostParts = Readonly<{
+  flags: AgentFlags;
+  runtime: ContainerdRuntime;
+  images: ContainerdImages;
+  gate: ImageGate;
+  volumes: LocalVolumes;
+  volumeClaims: VolumeClaims;
+  events: EventBus;
+  disk: DiskMonitor;
+  health: HealthStore;
+  /** Attachments of standalone containers to cluster networks. */
+  guests: ClusterLinks;
+  networks: HostNetworks;
+  containerNames: ContainerNames;
+  /** Port reservations, shared by everything that publishes ports on this host. */
+  ports: SocketPortReserver;
+  /** Notifications of firewall changes by other programs. */
+  rules: RuleChanges;
+  log: Log;
+}>;
+
+/** Creates the task manager and the data plane, which run tasks independently of where the assignments come from. */
+export function createTaskRuntime(
+  parts: HostParts,
+  record: NodeRecord,
+  host: NodeDescription,
+  log: Log,
+  report: (taskId: string, status: TaskStatus) => void,
+  managers?: Readonly<{
+    neighboursOf: (taskId: string) => ImagePeers;
+    fetchSecret: FetchSecret;
+  }>,
+) {
+  const { flags } = parts;
+  const dataPlane = new LinuxDataPlane({
+    nodeId: record.nodeId,
+    hostAddress: record.dataPathAddress,
+    clock: systemClock,
+    random: systemRandom,
+    forwarding: new HostForwarding(flags.forwarding, flags.runDir),
+    ports: parts.ports,
+    rules: parts.rules,
+    localNames: (taskId, question) =>
+      parts.containerNames.lookupShared(taskNamespace(taskId), question),
+    log: log.with({ part: 'network' }),
+  });
+  const tasks = new TaskManager({
+    runtime: eventedRuntime(parts.runtime, parts.events),
+    images: parts.images,
+    gate: parts.gate,
+    dataPlane,
+    hostNetworks: parts.networks,
+    volumes: parts.volumes,
+    volumeClaims: parts.volumeClaims,
+    health: parts.health,
+    openPorts: openPortsOf,
+    hasUnread,
+    host: {
+      nodeId: record.nodeId,
+      hostname: flags.hostname,
+      architecture: host.platform?.architecture ?? '',
+      os: host.platform?.os ?? '',
+      address: flags.hostGateway || record.dataPathAddress,
+    },
+    hostNames: hostNameFiles,
+    defaults: flags.taskDefaults,
+    file: assignmentFile(join(flags.stateDir, 'tasks', 'assignments.bin')),
+    newContainerId: () => newHexId(systemRandom),
+    registryAuth,
+    ...managers,
+    report: (taskId, status) => report(taskId, { ...status, err: parts.disk.explain(status.err) }),
+    clock: systemClock,
+    log: log.with({ part: 'tasks' }),
+  });
+  return { tasks, dataPlane };
+}
+
+/**
+ * Removes the tasks and networks of a membership that cannot be resumed, for example because its unlock key is lost.
+ */
+export async function removeTasks(parts: HostParts, record: NodeRecord): Promise<void> {
+  const log = parts.log.with({ node: record.nodeId });
+  const host = describeNode(parts.flags, record.dataPathAddress);
+  const { tasks, dataPlane } = createTaskRuntime(parts, record, host, log, () => undefined);
+  try {
+    await tasks.adopt();
+    await tasks.removeAll();
+    await dataPlane.removeAll();
+  } finally {
+    await dataPlane.close();
+  }
+}
+
+/** Returns this host's description, with the hostname, labels and resources from the daemon's flags. */
+export function describeNode(flags: AgentFlags, dataPathAddress: string): NodeDescription {
+  return describeHost({
+    hostname: flags.hostname,
+    labels: flags.labels,
+    genericResources: flags.genericResources,
+    dataPathAddress,
+  });
+}

@@ -1,0 +1,119 @@
+import { type Clock, sleep } from '../../../shared/clock.ts';
+import { messageOf } from '../../../shared/errors.ts';
+import type { SessionUpdate } from '../../../shared/gen/shoal/v1/dispatcher.ts';
+import { NodeRole } from '../../../shared/gen/shoal/v1/objects.ts';
+import type { Log } from '../../../shared/log.ts';
+import type { IdentityHolder, TlsIdentity } from '../../../shared/pki/identity.ts';
+import { unreachable } from '../../../shared/unreachable.ts';
+import { nextRoleStep, type RoleView } from './role.ts';
+
+/** Starts and stops the manager process when the role changes. Both operations are idempotent. */
+export interface ManagerSlot {
+  readonly isRunning: boolean;
+  start(): Promise<void>;
+  /** Stops the manager and deletes its Raft log, so that state from the old membership can never be reused. */
+  retire(): Promise<void>;
+}
+
+export type RoleReconcilerDeps = Readonly<{
+  nodeId: string;
+  identity: IdentityHolder;
+  /** Asks a manager for a new certificate and saves it. */
+  renew(signal: AbortSignal): Promise<TlsIdentity>;
+  manager: ManagerSlot;
+  clock: Clock;
+  log: Log;
+}>;
+
+// Retry delays like those of Swarm's agents for a requested renewal, but with a shorter first delay.
+const RETRY_FIRST_MS = 500;
+const MAX_RETRY_MS = 10_000;
+
+/** Applies the role changes that sessions report for this node. Tasks keep running during a change. */
+export class RoleReconciler {
+  readonly #deps: RoleReconcilerDeps;
+  #pendingUpdate: Pick<RoleView, 'wanted' | 'isMember'> | undefined;
+  #wake: (() => void) | undefined;
+
+  constructor(deps: RoleReconcilerDeps) {
+    this.#deps = deps;
+  }
+
+  update({ node, managers }: SessionUpdate): void {
+    const role = node?.spec?.role;
+    if (role === undefined) return;
+    this.#pendingUpdate = {
+      wanted: role === NodeRole.MANAGER ? 'manager' : 'worker',
+      isMember: managers.some(({ nodeId }) => nodeId === this.#deps.nodeId),
+    };
+    this.#wake?.();
+  }
+
+  /** Runs until `signal` aborts. */
+  async run(signal: AbortSignal): Promise<void> {
+    const { clock, log } = this.#deps;
+    let retryMs = RETRY_FIRST_MS;
+    while (!signal.aborted) {
+      const news = this.#pendingUpdate;
+      this.#pendingUpdate = undefined;
+      try {
+        if (news === undefined) await this.#nextUpdate(signal);
+        else await this.#follow(news, signal);
+        retryMs = RETRY_FIRST_MS;
+      } catch (error) {
+        if (signal.aborted) return;
+        log.warn('cannot change the node role yet', {
+          error: messageOf(error),
+          againInMs: retryMs,
+        });
+        this.#pendingUpdate ??= news;
+        await sleep(clock, retryMs, signal).catch(() => undefined);
+        retryMs = Math.min(retryMs * 2, MAX_RETRY_MS);
+      }
+    }
+  }
+
+  async #follow(news: Pick<RoleView, 'wanted' | 'isMember'>, signal: AbortSignal): Promise<void> {
+    const { identity, manager, renew, log } = this.#deps;
+    for (;;) {
+      const certificate = identity.current().holder.role;
+      const step = nextRoleStep({ ...news, certificate, runsManager: manager.isRunning });
+      switch (step) {
+        case 'none':
+        case 'await-removal': // A later session update reports the removal.
+          return;
+        case 'renew': {
+          const fresh = await renew(signal);
+          identity.replace(fresh);
+          if (fresh.holder.role === certificate) return; // The leader overrules the manager that reported the change.
+          log.info('node role changed', { role: fresh.holder.role });
+          break;
+        }
+        case 'start-manager':
+          await manager.start();
+          return;
+        case 'stop-manager':
+          await manager.retire();
+          return;
+        default:
+          unreachable(step);
+      }
+    }
+  }
+
+  #nextUpdate(signal: AbortSignal): Promise<void> {
+    return new Promise((resolve) => {
+      const done = () => {
+        signal.removeEventListener('abort', done);
+        this.#wake = undefined;
+        resolve();
+      };
+      if (this.#pendingUpdate !== undefined || signal.aborted) {
+        done();
+        return;
+      }
+      this.#wake = done;
+      signal.addEventListener('abort', done, { once: true });
+    });
+  }
+}

@@ -1,0 +1,28 @@
+import { ShoalError } from '../../../shared/errors.ts';
+import type { Assignments } from '../../../shared/gen/shoal/v1/dispatcher.ts';
+
+/**
+ * Reassembles the assignment messages of one session. It joins the chunks of a complete set, and it treats a gap in the
+ * sequence numbers as an error because a message was lost.
+ */
+export class AssignmentAssembler {
+  #sequence = 0;
+  #chunks: Assignments[] = [];
+
+  /** Returns the message to apply, or undefined while more chunks are expected. Throws `internal` on a gap. */
+  take(message: Assignments): Assignments | undefined {
+    if (message.appliesTo !== this.#sequence) {
+      throw new ShoalError(
+        'internal',
+        `assignment update is out of sequence: it applies to ${message.appliesTo}, but this node is at ${this.#sequence}`,
+      );
+    }
+    this.#sequence = message.resultsIn;
+    if (!message.complete) return message;
+    this.#chunks.push(message);
+    if (message.more) return undefined;
+    const changes = this.#chunks.flatMap((chunk) => chunk.changes);
+    this.#chunks = [];
+    return { ...message, changes };
+  }
+}

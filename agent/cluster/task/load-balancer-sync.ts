@@ -1,0 +1,47 @@
+import type { Clock } from '../../../shared/clock.ts';
+import { within } from '../../../shared/within.ts';
+import type { DataPlane } from '../../network/model/types.ts';
+
+/**
+ * Maximum wait for the data plane, so that a broken one cannot block stops forever. An update takes 0.1 s, or a few
+ * seconds on a busy host.
+ */
+const SYNC_TIMEOUT_MS = 10_000;
+
+/**
+ * Tracks whether this host's load balancing tables are up to date. Before a task stops, the managers wait for all hosts
+ * to remove it from their tables (`drain.ts`), but they do not wait for a host that is down. When such a host
+ * reconnects, its first assignments can stop tasks that its own tables still route to.
+ */
+export class LoadBalancerSync {
+  readonly #dataPlane: Pick<DataPlane, 'appliedRevision' | 'onApplied'>;
+  readonly #clock: Clock;
+  #renewal: Promise<void> | undefined;
+
+  constructor(dataPlane: Pick<DataPlane, 'appliedRevision' | 'onApplied'>, clock: Clock) {
+    this.#dataPlane = dataPlane;
+    this.#clock = clock;
+  }
+
+  /** Records that a complete assignment set arrived with this revision. The tables may be stale until it is applied. */
+  renewed(revision: number): void {
+    const shown = Promise.withResolvers<void>();
+    const look = (applied: number) => {
+      if (applied >= revision) shown.resolve();
+    };
+    const unsubscribe = this.#dataPlane.onApplied(look);
+    look(this.#dataPlane.appliedRevision);
+    const renewal = within(this.#clock, SYNC_TIMEOUT_MS, shown.promise).then(() => {
+      unsubscribe();
+      if (this.#renewal === renewal) this.#renewal = undefined;
+    });
+    this.#renewal = renewal;
+  }
+
+  /** Waits until the tables reflect the last complete set. Returns false if they already did. */
+  async caughtUp(): Promise<boolean> {
+    const renewal = this.#renewal;
+    await renewal;
+    return renewal !== undefined;
+  }
+}

@@ -1,0 +1,103 @@
+import test from 'ava';
+import type { EngineDeps } from '../../../../agent/api/engine/deps.ts';
+import { engineDispatch, type RawRequest } from '../../../../agent/api/engine/dispatch.ts';
+import { checkRoute, UNRESTRICTED_ROUTES } from '../../../../agent/api/engine/permissions.ts';
+import { engineRoutes } from '../../../../agent/api/engine/routes/all.ts';
+import { empty } from '../../../../agent/api/http/http.ts';
+import { type Caller, SOCKET_CALLER } from '../../../../shared/access/caller.ts';
+import { isShoalError } from '../../../../shared/errors.ts';
+
+const ROUTES = engineRoutes({} as EngineDeps).map(([pattern]) => pattern);
+const caller = (rest: Partial<Caller>): Caller => ({
+  ...SOCKET_CALLER,
+  name: 'ann',
+  way: 'certificate',
+  mayUseHosts: false,
+  ...rest,
+});
+
+function isOpen(by: Caller, route: string): boolean {
+  try {
+    checkRoute(by, route);
+    return true;
+  } catch (error) {
+    if (isShoalError(error, 'permission-denied')) return false;
+    throw error;
+  }
+}
+
+test('checkRoute() opens no route that there is not, which would be a slip of the pen', (t) => {
+  t.deepEqual(
+    [...UNRESTRICTED_ROUTES].filter((route) => !ROUTES.includes(route)),
+    [],
+  );
+});
+
+test('checkRoute() keeps all that reaches the host from callers without the right to use hosts', (t) => {
+  const reachesHost =
+    /^\w+ \/(containers|exec|images|build|commit|volumes|system|session|grpc|doctor|metrics|cluster\/(backup|restore)|swarm\/(init|join|leave|unlock$)|networks\/(prune|\{id\}\/))/;
+  for (const role of ['viewer', 'operator'] as const) {
+    const open = ROUTES.filter((route) => isOpen(caller({ role }), route));
+    t.true(open.length > 40);
+    t.deepEqual(
+      open.filter((route) => reachesHost.test(route)),
+      [],
+    );
+  }
+});
+
+test('checkRoute() opens all routes to administrators, and to those who may use hosts', (t) => {
+  for (const by of [
+    SOCKET_CALLER,
+    caller({ role: 'admin' }),
+    caller({ role: 'viewer', mayUseHosts: true }),
+  ]) {
+    t.deepEqual(
+      ROUTES.filter((route) => !isOpen(by, route)),
+      [],
+    );
+  }
+});
+
+test('checkRoute() lets operators ask registries, and no viewer', (t) => {
+  const routes = ['GET /distribution/{name*}/json', 'POST /auth'];
+  t.deepEqual(
+    routes.map((route) => isOpen(caller({ role: 'operator' }), route)),
+    [true, true],
+  );
+  t.deepEqual(
+    routes.map((route) => isOpen(caller({ role: 'viewer' }), route)),
+    [false, false],
+  );
+});
+
+test('a refused request is answered with 403 and the missing right, and its route never runs', async (t) => {
+  let runs = 0;
+  const dispatch = engineDispatch([
+    [
+      'POST /containers/create',
+      () => {
+        runs += 1;
+        return empty();
+      },
+    ],
+  ]);
+  const request: RawRequest = {
+    caller: caller({ role: 'operator' }),
+    method: 'POST',
+    target: '/v1.47/containers/create',
+    headers: {},
+    body: async function* () {
+      t.fail('the body is read');
+      yield* [];
+    },
+    signal: new AbortController().signal,
+    hold: () => undefined,
+  };
+  const { reply } = await dispatch(request);
+  t.like(reply, { kind: 'json', status: 403 });
+  t.regex(JSON.stringify(reply), /operator .*ann.* is not allowed to access the hosts/);
+  t.is(runs, 0);
+  await dispatch({ ...request, caller: SOCKET_CALLER });
+  t.is(runs, 1);
+});

@@ -1,0 +1,30 @@
+import test from 'ava';
+import { linesAfter } from '../../../../agent/cluster/logs/lines-after.ts';
+import { Positions } from '../../../../manager/logs/positions.ts';
+import { LogMessage } from '../../../../shared/gen/shoal/v1/logs.ts';
+import fc from '../../../support/properties.ts';
+
+test('linesAfter() shows all without a position, and after a step back of the clock all behind the first', (t) => {
+  t.true(linesAfter(undefined)({ at: '1' }));
+  const isUnseen = linesAfter({ taskId: 't', at: '3', messages: 1 });
+  t.deepEqual(
+    ['1', '3', '3', '2', '4'].map((at) => isUnseen({ at })),
+    [false, false, true, true, true],
+  );
+});
+
+test('wherever a stream breaks off, the lines before and after it are all of them, once', (t) => {
+  fc.assert(
+    fc.property(fc.array(fc.nat(3), { maxLength: 30 }), fc.nat(30), (steps, cut) => {
+      let time = 0;
+      const lines = steps.map((step, n) => {
+        time += step;
+        return { ...LogMessage.fromPartial({ taskId: 't' }), at: String(time).padStart(3, '0'), n };
+      });
+      const positions = new Positions();
+      positions.note(lines.slice(0, cut));
+      const [seen] = positions.all();
+      t.deepEqual(lines.filter(linesAfter(seen)), lines.slice(cut));
+    }),
+  );
+});

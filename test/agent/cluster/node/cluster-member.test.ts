@@ -1,0 +1,95 @@
+import test from 'ava';
+import {
+  ClusterMember,
+  type ClusterMemberDeps,
+  type LocalManager,
+} from '../../../../agent/cluster/node/cluster-member.ts';
+import { ManagerDirectory } from '../../../../agent/cluster/session/managers.ts';
+import { ShoalError } from '../../../../shared/errors.ts';
+import { systemClock, systemRandom } from '../../../../shared/io/system.ts';
+import { silentLog } from '../../../../shared/log.ts';
+import { IdentityHolder } from '../../../../shared/pki/identity.ts';
+
+const LOCAL = 'unix:///run/shoal/manager.sock';
+type Role = 'manager' | 'worker';
+
+/**
+ * Creates the cluster side of a host whose stored record and certificate have these roles. `done` lists its actions in
+ * order.
+ */
+function sideOf(written: Role, certificate: Role) {
+  const done: string[] = [];
+  const note = (what: string) => async () => {
+    done.push(what);
+  };
+  const manager = {
+    end: undefined as string | undefined,
+    ended: () => manager.end,
+    clusterInfo: () => Promise.reject(new ShoalError('unavailable', 'nothing listens there')),
+    start: () => done.push('start manager'),
+    stop: note('stop manager'),
+    followUnlockKey: () =>
+      (async function* (): AsyncGenerator<never> {
+        yield* [];
+      })(),
+  };
+  const managers = new ManagerDirectory('n1', [{ nodeId: 'n2', address: 'n2:1' }], systemRandom);
+  const parts = {
+    record: { role: written, nodeId: 'n1', clusterId: 'c1', managers: [] },
+    createManager: () => manager as unknown as LocalManager,
+    clearManager: note('clear manager'),
+    localTarget: LOCAL,
+    identity: new IdentityHolder({
+      certificatePem: '',
+      keyPem: '',
+      rootsPem: '',
+      holder: { nodeId: 'n1', role: certificate, clusterId: 'c1' },
+    }),
+    session: {
+      start: () => done.push(`session by ${managers.targets()[0]}`),
+      close: async () => 0,
+    },
+    managers,
+    tasks: { adopt: async () => 0 },
+    images: { findByName: async () => undefined, close: async () => undefined },
+    dataPlane: {
+      onApplied: () => () => undefined,
+      onFault: () => () => undefined,
+      close: async () => 0,
+    },
+    followHost: async () => 0,
+    inbound: { run: async () => 0 },
+    guests: { setAttachments: () => undefined, leave: () => undefined },
+    signals: { refresh: () => undefined, close: async () => 0 },
+    certificates: { run: async () => 0 },
+    remember: async ({ role }: { role: Role }) => {
+      done.push(`remember ${role}`);
+    },
+    clock: systemClock,
+    log: silentLog,
+  };
+  return { member: new ClusterMember(parts as unknown as ClusterMemberDeps), done, manager };
+}
+
+test('a manager goes on as one, by its own manager', async (t) => {
+  const { member, done } = sideOf('manager', 'manager');
+  await member.start();
+  t.deepEqual(done, ['start manager', `session by ${LOCAL}`]);
+  await member.close();
+});
+
+test('a demotion that a crash cut short is carried out before the session opens', async (t) => {
+  const { member, done } = sideOf('manager', 'worker');
+  await member.start();
+  t.deepEqual(done, ['stop manager', 'clear manager', 'remember worker', 'session by n2:1']);
+  await member.close();
+});
+
+test('a manager that ends while it starts is reported at once', async (t) => {
+  const { member, manager } = sideOf('manager', 'manager');
+  await member.start();
+  manager.end = 'code=1 signal=';
+  const message = /exited during startup \(code=1 signal=\): see the shoald log/;
+  await t.throwsAsync(member.ready(new AbortController().signal), { message });
+  await member.close();
+});

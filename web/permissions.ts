@@ -1,0 +1,37 @@
+import type { Caller } from '../shared/access/caller.ts';
+import { can, missingRight } from '../shared/access/can.ts';
+import { STACK_LABEL } from '../shared/labels/names.ts';
+
+export type OtherManager = Readonly<{ nodeId: string; url: string }>;
+
+/** The current user and the managers that serve the dashboard. */
+export type SessionInfo = Readonly<{
+  caller: Caller;
+  /** The dashboard URLs of the other managers. */
+  others: readonly OtherManager[];
+  /** The name of the host that serves this page. */
+  host: string;
+}>;
+
+type Owned = Readonly<{ name: string; stack?: string }>;
+
+const labelsOf = ({ stack }: Owned) => (stack ? { [STACK_LABEL]: stack } : {});
+
+/**
+ * Returns the reason why the user is not allowed to change an object, or undefined if the change is allowed. This only
+ * disables buttons. The managers authorize every request themselves.
+ */
+export function changeDeniedReason(
+  caller: Caller,
+  kind: 'service' | 'network' | 'volume' | 'secret' | 'config' | 'node',
+  object: Owned,
+): string | undefined {
+  return missingRight(caller, 'change', { kind, name: object.name, labels: labelsOf(object) });
+}
+
+/**
+ * Reports whether the user can use `exec` and standalone containers, which is equivalent to root access on the hosts.
+ */
+export function canUseHosts(caller: Caller): boolean {
+  return can(caller, 'change', { kind: 'host', name: '', labels: {} });
+}
