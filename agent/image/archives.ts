@@ -1,4 +1,4 @@
-import { familiarName, normalisedName, parseReference } from '../../shared/docker/reference.ts';
+import { familiarName, normalizedName, parseReference } from '../../shared/docker/reference.ts';
 import { ShoalError } from '../../shared/errors.ts';
 import { danglingName, noSuchImage, savedNames } from './catalog.ts';
 import type { ImageNames } from './image-names.ts';
@@ -56,7 +56,7 @@ export class ImageArchives {
       const loadedNames: string[] = [];
       for (const { target, names, id } of named) {
         for (const reference of names) {
-          await this.#names.set(normalisedName(reference), target, {}, lease);
+          await this.#names.set(normalizedName(reference), target, {}, lease);
           loadedNames.push(familiarName(reference));
         }
         if (names.length > 0) continue;

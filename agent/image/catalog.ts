@@ -1,6 +1,6 @@
 import {
-  familiarFull,
   familiarName,
+  familiarReference,
   familiarRepository,
   parseReference,
   type Reference,
@@ -93,7 +93,7 @@ export function noSuchImage(nameOrId: string, cause?: unknown): ShoalError {
 function displayName(nameOrId: string): string {
   if (nameOrId.startsWith('sha256:') || /^[0-9a-f]{64}$/.test(nameOrId)) return nameOrId;
   try {
-    return familiarFull(parseReference(nameOrId));
+    return familiarReference(parseReference(nameOrId));
   } catch {
     return nameOrId;
   }

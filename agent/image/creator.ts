@@ -1,5 +1,5 @@
 import type { Clock } from '../../shared/clock.ts';
-import { normalisedName, parseReference } from '../../shared/docker/reference.ts';
+import { normalizedName, parseReference } from '../../shared/docker/reference.ts';
 import type { ContainerdClient } from '../host/containerd/io/containerd.ts';
 import { danglingName, findImage, noSuchImage } from './catalog.ts';
 import type { ImageNames } from './image-names.ts';
@@ -42,7 +42,7 @@ export class ImageCreator {
     options: Parameters<Images['import']>[1],
   ): Promise<Image> {
     const { reference } = options;
-    const wanted = reference === undefined ? undefined : normalisedName(parseReference(reference));
+    const wanted = reference === undefined ? undefined : normalizedName(parseReference(reference));
     const platform = parsePlatform(options.platform, this.#platform);
     const target = await this.#store.content.withLease('import', async (lease) => {
       const nowMs = this.#clock.now();
@@ -55,7 +55,7 @@ export class ImageCreator {
 
   async commit(options: CommitOptions): Promise<Image> {
     const { reference, imageId } = options;
-    const wanted = reference === undefined ? undefined : normalisedName(parseReference(reference));
+    const wanted = reference === undefined ? undefined : normalizedName(parseReference(reference));
     const { named, contents } = await this.#names.read();
     const found = findImage(imageId, named);
     const parent = found && contents.get(found.targetDigest);
@@ -83,7 +83,7 @@ export class ImageCreator {
     references: readonly string[],
     write: (store: ImageStore, lease: string) => Promise<Descriptor>,
   ): Promise<Image> {
-    const wanted = references.map((reference) => normalisedName(parseReference(reference)));
+    const wanted = references.map((reference) => normalizedName(parseReference(reference)));
     const target = await this.#store.content.withLease('build', async (lease) => {
       const created = await write(this.#store, lease);
       for (const name of wanted) await this.#names.set(name, created, {}, lease);

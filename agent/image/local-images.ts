@@ -1,5 +1,5 @@
 import type { Clock } from '../../shared/clock.ts';
-import { digestOfName, normalisedName, parseReference } from '../../shared/docker/reference.ts';
+import { digestOfName, normalizedName, parseReference } from '../../shared/docker/reference.ts';
 import { findImage, isLocallyCreated, type NamedImage, namesOf, noSuchImage } from './catalog.ts';
 import type { FoundImage } from './found-image.ts';
 import type { Catalog, ImageNames } from './image-names.ts';
@@ -65,7 +65,7 @@ export class LocalImages {
 
   async named(name: string): Promise<FoundImage | undefined> {
     const { named, contents } = await this.#names.read();
-    const wanted = /^sha256:/.test(name) ? undefined : normalisedName(parseReference(name));
+    const wanted = /^sha256:/.test(name) ? undefined : normalizedName(parseReference(name));
     const found =
       named.find((each) => each.name === wanted) ??
       named.find(({ targetDigest }) => targetDigest === (digestOfName(name) ?? name));
@@ -141,7 +141,7 @@ export class LocalImages {
   /** Returns the image with this id if all of the references already point to it. */
   async findTagged(references: readonly string[], imageId: string): Promise<Image | undefined> {
     const catalog = await this.#names.read();
-    const wanted = references.map((reference) => normalisedName(parseReference(reference)));
+    const wanted = references.map((reference) => normalizedName(parseReference(reference)));
     const own = catalog.named.filter((each) => each.imageId === imageId);
     const [first] = own;
     if (first === undefined || !wanted.every((name) => own.some((each) => each.name === name))) {

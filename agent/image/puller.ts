@@ -1,8 +1,8 @@
 import type { Clock } from '../../shared/clock.ts';
 import {
   digestOfName,
-  familiarFull,
-  normalisedName,
+  familiarReference,
+  normalizedName,
   parseReference,
   type Reference,
 } from '../../shared/docker/reference.ts';
@@ -84,7 +84,7 @@ export class ImagePuller {
       return existing;
     }
     if (isId(reference)) throw noSuchImage(reference);
-    const name = normalisedName(parseReference(reference));
+    const name = normalizedName(parseReference(reference));
     try {
       return await this.#pulls.run(
         name,
@@ -119,7 +119,7 @@ export class ImagePuller {
     }>,
   ): Promise<Image> {
     const reference = parseReference(raw);
-    const name = normalisedName(reference);
+    const name = normalizedName(reference);
     const { onProgress, signal, auth, neighbours } = options;
     const { digest } = reference;
     const platform = parsePlatform(options.platform, this.#platform);
@@ -171,7 +171,7 @@ export class ImagePuller {
     const same = before?.targetDigest === target.digest;
     onProgress({ status: `Digest: ${target.digest}` });
     onProgress({
-      status: `Status: ${same ? 'Image is up to date' : 'Downloaded newer image'} for ${familiarFull(reference)}`,
+      status: `Status: ${same ? 'Image is up to date' : 'Downloaded newer image'} for ${familiarReference(reference)}`,
     });
     return image;
   }
@@ -186,7 +186,7 @@ export class ImagePuller {
     target: Descriptor,
     signal: AbortSignal,
   ): Promise<void> {
-    const name = normalisedName({ ...reference, digest: undefined });
+    const name = normalizedName({ ...reference, digest: undefined });
     const limited = AbortSignal.any([signal, AbortSignal.timeout(CONFIRM_TAG_MS)]);
     const isCurrent = await registry.confirmsTag(limited).catch((error: unknown) => {
       this.#log.debug('cannot verify the image tag with the registry', {

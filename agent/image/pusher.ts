@@ -1,4 +1,4 @@
-import { familiarName, normalisedName, parseReference } from '../../shared/docker/reference.ts';
+import { familiarName, normalizedName, parseReference } from '../../shared/docker/reference.ts';
 import { ShoalError } from '../../shared/errors.ts';
 import { PULLED_LABEL } from '../../shared/labels/names.ts';
 import type { Limiter } from '../../shared/limiter.ts';
@@ -51,7 +51,7 @@ export class ImagePusher {
       throw new ShoalError('invalid-argument', 'cannot push a digest reference');
     }
     const platform = options.platform && parsePlatform(options.platform, this.#platform);
-    const name = normalisedName(wanted);
+    const name = normalizedName(wanted);
     const catalog = await this.#names.read();
     const found = catalog.named.find((each) => each.name === name);
     const image = found && catalog.contents.get(found.targetDigest);

@@ -1,4 +1,4 @@
-import { normalisedName, parseReference } from '../../shared/docker/reference.ts';
+import { normalizedName, parseReference } from '../../shared/docker/reference.ts';
 import { ShoalError } from '../../shared/errors.ts';
 import { danglingName, findImage, noSuchImage, planRemoval } from './catalog.ts';
 import type { ImageNames } from './image-names.ts';
@@ -33,7 +33,7 @@ export class ImageTagger {
     const found = findImage(source, named);
     const content = found && contents.get(found.targetDigest);
     if (content === undefined) throw noSuchImage(source);
-    await this.#names.set(normalisedName(parsed), content.target, {});
+    await this.#names.set(normalizedName(parsed), content.target, {});
     await this.#names.dropDangling(content.target.digest);
   }
 

@@ -3,9 +3,9 @@ import type { DriverSecret, DriverSecretRequest } from '../../shared/gen/shoal/v
 import type { SecretSpec, Task } from '../../shared/gen/shoal/v1/objects.ts';
 import { type JsonFields, textOf } from '../../shared/json-fields.ts';
 import { VERSION_OF_LABEL } from '../../shared/labels/names.ts';
-import { MAX_DATA_BYTES } from '../../shared/model/container/named-files.ts';
 import { taskName } from '../../shared/model/service/task-name.ts';
 import { isWanted } from '../../shared/model/service/task-state.ts';
+import { MAX_DATA_BYTES } from '../model/file-size-limits.ts';
 import { isHeld } from '../model/items.ts';
 import type { ReadView } from '../store/types.ts';
 

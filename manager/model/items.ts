@@ -16,9 +16,9 @@ import {
 import { sameValue } from '../../shared/model/equal.ts';
 import { isAttachment } from '../../shared/model/network/attachment.ts';
 import { withoutPrefix } from '../../shared/model/network/cidr.ts';
-import { allowedServices } from '../../shared/model/service/allow-from.ts';
 import { taskName } from '../../shared/model/service/task-name.ts';
 import { isTerminal, isWanted } from '../../shared/model/service/task-state.ts';
+import { allowedServices } from './allow-from.ts';
 import { holdsConnections } from './scaling.ts';
 
 /** Length of a short container ID. */

@@ -2,9 +2,9 @@ import type { TaskSpec } from '../../shared/gen/shoal/v1/objects.ts';
 import { isBridgedToo } from '../../shared/model/network/bridged.ts';
 import { isEncrypted } from '../../shared/model/network/network-options.ts';
 import { isNodeLocal } from '../../shared/model/network/node-local.ts';
-import { allowedServices } from '../../shared/model/service/allow-from.ts';
 import type { NetworkCapability } from '../../shared/version-gates/table.ts';
 import type { ReadView } from '../store/types.ts';
+import { allowedServices } from './allow-from.ts';
 
 type AttachedTask = Readonly<{
   spec?: Pick<TaskSpec, 'networks'> | undefined;

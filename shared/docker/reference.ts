@@ -82,7 +82,7 @@ export function qualifyReference(text: string): Reference {
 }
 
 /** Returns the name under which containerd stores an image. If the reference has a digest, its tag is dropped. */
-export function normalisedName(reference: Reference): string {
+export function normalizedName(reference: Reference): string {
   return `${reference.domain}/${reference.path}${versionSuffix(reference)}`;
 }
 
@@ -98,7 +98,7 @@ export function familiarName(reference: Reference): string {
 }
 
 /** Returns the short name with both tag and digest, for use in messages. */
-export function familiarFull(reference: Reference): string {
+export function familiarReference(reference: Reference): string {
   const { tag, digest } = reference;
   const extraTag = tag !== undefined && digest !== undefined ? `:${tag}` : '';
   return familiarRepository(reference) + extraTag + versionSuffix(reference);
@@ -124,7 +124,7 @@ export function withoutDigest(text: string): string {
  * the short form regardless of what a file contains.
  */
 export function isSameImageName(a: string, b: string): boolean {
-  return familiarFull(qualifyReference(a)) === familiarFull(qualifyReference(b));
+  return familiarReference(qualifyReference(a)) === familiarReference(qualifyReference(b));
 }
 
 /** Returns the fully qualified repository of a reference, for example `docker.io/library/web` for `web:1`. */

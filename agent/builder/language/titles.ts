@@ -1,4 +1,4 @@
-import { normalisedName, parseReference } from '../../../shared/docker/reference.ts';
+import { normalizedName, parseReference } from '../../../shared/docker/reference.ts';
 import { expand, type Lookup } from './expand.ts';
 import { heredocWord, textOf } from './heredocs.ts';
 import type { Instruction } from './instructions.ts';
@@ -55,7 +55,7 @@ export class Titles {
 }
 
 export const imageTitle = (reference: string) =>
-  `FROM ${normalisedName(parseReference(reference))}`;
+  `FROM ${normalizedName(parseReference(reference))}`;
 
 /** Returns a summary such as ` (make all...)` for a heredoc script, or '' for any other instruction. */
 function summary(instruction: Instruction): string {

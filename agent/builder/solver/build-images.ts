@@ -1,5 +1,5 @@
 import type { Clock } from '../../../shared/clock.ts';
-import { normalisedName, parseReference } from '../../../shared/docker/reference.ts';
+import { normalizedName, parseReference } from '../../../shared/docker/reference.ts';
 import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
 import type { ContainerdImages } from '../../image/images.ts';
 import type { ContentStore } from '../../image/io/content.ts';
@@ -208,7 +208,7 @@ export class BuildImages {
   async #pull({ reference, platform }: ImageName, signal: AbortSignal): Promise<Image> {
     const { images, clock } = this.#deps;
     const parsed = parseReference(reference);
-    const title = `[internal] load metadata for ${normalisedName(parsed)}`;
+    const title = `[internal] load metadata for ${normalizedName(parsed)}`;
     const vertex = { id: sha256(`pull ${platform} ${reference}`), inputs: [], name: title };
     const startedMs = clock.now();
     this.#onEvent({ kind: 'vertex', vertex: { ...vertex, startedMs } });

@@ -1,5 +1,5 @@
 import {
-  familiarFull,
+  familiarReference,
   familiarRepository,
   type Reference,
 } from '../../../shared/docker/reference.ts';
@@ -286,7 +286,7 @@ export class Repository implements ImageSource {
       case 404:
         return new ShoalError(
           'not-found',
-          `manifest for ${familiarFull(this.#reference)} not found: ${detail ?? 'manifest unknown: manifest unknown'}`,
+          `manifest for ${familiarReference(this.#reference)} not found: ${detail ?? 'manifest unknown: manifest unknown'}`,
         );
       default:
         return statusError(response, detail);

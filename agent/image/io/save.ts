@@ -1,7 +1,7 @@
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { type Pack, pack } from 'tar-stream';
-import { normalisedName, parseReference } from '../../../shared/docker/reference.ts';
+import { normalizedName, parseReference } from '../../../shared/docker/reference.ts';
 import { OCI_INDEX, OCI_MANIFEST } from '../manifest.ts';
 import { sha256 } from './digest.ts';
 import type { ImageContent, ImageStore } from './image-store.ts';
@@ -74,7 +74,7 @@ async function fill(
     if (names.length === 0) manifests.push(descriptor);
     for (const name of names) {
       const annotations = {
-        'io.containerd.image.name': normalisedName(parseReference(name)),
+        'io.containerd.image.name': normalizedName(parseReference(name)),
         'org.opencontainers.image.ref.name': name.slice(name.lastIndexOf(':') + 1),
       };
       manifests.push({ ...descriptor, annotations });

@@ -18,7 +18,7 @@ import {
   VXLAN_OPTION,
 } from '../../../shared/model/network/network-options.ts';
 import { isNodeLocal } from '../../../shared/model/network/node-local.ts';
-import { checkAllowFrom } from '../../../shared/model/service/allow-from.ts';
+import { checkAllowFrom } from '../../model/allow-from.ts';
 import { invalid, unimplemented } from '../../model/refuse.ts';
 import { checkNetworkName } from './names.ts';
 

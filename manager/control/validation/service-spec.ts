@@ -20,12 +20,12 @@ import {
   INTERFACE_OPTION,
   interfaceNameProblem,
 } from '../../../shared/model/network/endpoint-options.ts';
-import { checkAllowFrom } from '../../../shared/model/service/allow-from.ts';
 import { MAX_SPREAD_LEVELS, parseConstraints } from '../../../shared/model/service/constraint.ts';
 import { drainDelayMs } from '../../../shared/model/service/drain-delay.ts';
 import { partitionError, partitionPolicyOf } from '../../../shared/model/service/partition.ts';
 import { rolloutErrors } from '../../../shared/model/service/rollout-labels.ts';
 import { unreachable } from '../../../shared/unreachable.ts';
+import { checkAllowFrom } from '../../model/allow-from.ts';
 import { placementErrors } from '../../model/placement-labels.ts';
 import { rebalanceErrors } from '../../model/rebalance-labels.ts';
 import { invalid, unimplemented } from '../../model/refuse.ts';

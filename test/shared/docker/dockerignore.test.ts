@@ -32,12 +32,12 @@ for (const [rules, ignored, kept] of TABLE) {
   });
 }
 
-test('ignorePatterns() gives what other programs are told', (t) => {
+test('ignorePatterns() returns normalized patterns', (t) => {
   const text = '\uFEFF# a comment\r\n/a/./b/\r\n! x/../c \n.\n\n../d\n';
   t.deepEqual(ignorePatterns(text), ['a/b', '!c']);
 });
 
-test('canSkip() says when nothing below a folder is wanted', (t) => {
+test('canSkip() reports whether all contents of a directory are ignored', (t) => {
   const rules = parseIgnore('node_modules\nlogs\n!logs/keep/*.txt\ndata\n!**/*.md\ncache\n');
   t.false(rules.canSkip('src'));
   t.false(rules.canSkip('logs'));
@@ -47,13 +47,13 @@ test('canSkip() says when nothing below a folder is wanted', (t) => {
 });
 
 for (const bad of ['!', '[', 'a[]b', '[b-]', 'x\\']) {
-  test(`parseIgnore() refuses ${bad}`, (t) => {
+  test(`parseIgnore() rejects ${bad}`, (t) => {
     t.throws(() => parseIgnore(`a\n${bad}`), { message: /^\.dockerignore line 2: / });
   });
 }
 
 for (let seed = 1; seed <= 20; seed++) {
-  test(`what canSkip() leaves out is ignored, seed ${seed}`, (t) => {
+  test(`every path under a skipped directory is ignored, seed ${seed}`, (t) => {
     const random = new SeededRandom(seed);
     const one = (words: readonly string[]) => words[Math.floor(random.next() * words.length)] ?? '';
     const pattern = () =>

@@ -1,12 +1,12 @@
 import test from 'ava';
 import {
   digestOfName,
-  familiarFull,
   familiarName,
+  familiarReference,
   familiarRepository,
   isSameImageName,
   isServiceImage,
-  normalisedName,
+  normalizedName,
   parseReference,
   type Reference,
   repositoryOf,
@@ -38,7 +38,7 @@ const cases: [string, string, string][] = [
 for (const [given, stored, shown] of cases) {
   test(`"${given}" is stored as "${stored}"`, (t) => {
     const reference = parseReference(given);
-    t.is(normalisedName(reference), stored);
+    t.is(normalizedName(reference), stored);
     t.is(familiarName(reference), shown);
   });
 }
@@ -60,7 +60,7 @@ for (const bad of [
   'x'.repeat(300),
   'f'.repeat(64),
 ]) {
-  test(`"${bad.slice(0, 20)}" is refused`, (t) => {
+  test(`"${bad.slice(0, 20)}" is rejected`, (t) => {
     t.true(
       isShoalError(
         t.throws(() => parseReference(bad)),
@@ -70,26 +70,26 @@ for (const bad of [
   });
 }
 
-test('an upper-case name is told what is wrong with it', (t) => {
+test('an uppercase name has its own error message', (t) => {
   t.throws(() => parseReference('library/Web'), { message: /must be lowercase/ });
 });
 
-test('a message shows tag and digest as given', (t) => {
-  t.is(familiarFull(parseReference(`web:1@${D}`)), `web:1@${D}`);
-  t.is(familiarFull(parseReference(`web@${D}`)), `web@${D}`);
+test('familiarReference() keeps both the tag and the digest', (t) => {
+  t.is(familiarReference(parseReference(`web:1@${D}`)), `web:1@${D}`);
+  t.is(familiarReference(parseReference(`web@${D}`)), `web@${D}`);
   t.is(familiarRepository(parseReference('docker.io/library/a/b')), 'library/a/b');
 });
 
-test('what is stored and what is shown both lead back to the same image', (t) => {
+test('the normalized name and the familiar name parse to the same image', (t) => {
   const part = fc.stringMatching(/^[a-z0-9]{1,8}$/);
   const host = fc.constantFrom('', 'docker.io/', 'localhost/', 'reg.example:5000/');
   const tag = fc.constantFrom('', ':1', ':v1.0-x');
   fc.assert(
     fc.property(host, fc.array(part, { minLength: 1, maxLength: 3 }), tag, (h, parts, end) => {
       const reference = parseReference(`${h}${parts.join('/')}${end}`);
-      const stored = normalisedName(reference);
-      t.is(normalisedName(parseReference(stored)), stored);
-      t.is(normalisedName(parseReference(familiarName(reference))), stored);
+      const stored = normalizedName(reference);
+      t.is(normalizedName(parseReference(stored)), stored);
+      t.is(normalizedName(parseReference(familiarName(reference))), stored);
     }),
   );
 });
@@ -102,7 +102,8 @@ for (const [a, b, isSame] of [
   ['registry.example/library/web:1', 'web:1', false],
   ['web:1', 'web:2', false],
 ] as const) {
-  test(`${a} is ${isSame ? '' : 'not '}the image ${b}`, (t) => t.is(isSameImageName(a, b), isSame));
+  test(`${a} is ${isSame ? '' : 'not '}the same image as ${b}`, (t) =>
+    t.is(isSameImageName(a, b), isSame));
 }
 
 const ACCEPTANCE: readonly [about: string, text: string, parses: boolean, suitsService: boolean][] =
@@ -147,8 +148,8 @@ test('a service can name every image that a node can parse', (t) => {
       const reference = tryParse(text);
       if (reference === undefined) return;
       t.true(isServiceImage(text), text);
-      const stored = normalisedName(reference);
-      t.is(normalisedName(parseReference(stored)), stored, text);
+      const stored = normalizedName(reference);
+      t.is(normalizedName(parseReference(stored)), stored, text);
     }),
     { numRuns: 2000 },
   );

@@ -31,6 +31,7 @@ const VALID: readonly [text: string, bytes: number, isValidInLabels: boolean][] 
   ['32', 32, false],
   ['32.9', 32, false],
   ['1p', 2 ** 50, false],
+  // Docker rejects this form, but existing Dockerfiles can have it in `RUN --mount`.
   ['512Mi', 512 * MIB, false],
   ['.5k', 512, false],
   ['5.k', 5120, false],

@@ -1,8 +1,8 @@
 import { lstatSync, readdirSync, readFileSync, realpathSync, type Stats } from 'node:fs';
 import { join } from 'node:path';
 import { messageOf } from '../../../../shared/errors.ts';
-import { parseYamlDocument } from '../../../../shared/io/yaml-document.ts';
 import type { Log } from '../../../../shared/log.ts';
+import { parseYamlDocument } from '../../../host/yaml/io/yaml-document.ts';
 import { CDI_DIRS, type CdiSpec } from '../cdi.ts';
 import type { HostDevices } from '../devices.ts';
 import type { OciDevice } from '../oci.ts';

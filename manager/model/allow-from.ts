@@ -1,5 +1,5 @@
-import { ShoalError } from '../../errors.ts';
-import { ALLOW_FROM_LABEL, STACK_LABEL } from '../../labels/names.ts';
+import { ShoalError } from '../../shared/errors.ts';
+import { ALLOW_FROM_LABEL, STACK_LABEL } from '../../shared/labels/names.ts';
 
 type Labels = Readonly<Record<string, string>>;
 

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { parseYamlDocument } from '../../../shared/io/yaml-document.ts';
+import { parseYamlDocument } from '../../../../agent/host/yaml/io/yaml-document.ts';
 
 for (const [text, value] of [
   ['', null],

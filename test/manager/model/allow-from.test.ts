@@ -1,5 +1,5 @@
 import test from 'ava';
-import { allowedServices, checkAllowFrom } from '../../../../shared/model/service/allow-from.ts';
+import { allowedServices, checkAllowFrom } from '../../../manager/model/allow-from.ts';
 
 const LABEL = 'shoal.allow-from';
 const STACK = { 'com.docker.stack.namespace': 'shop' };

@@ -1,7 +1,7 @@
 import { createRequire } from 'node:module';
 import type * as JsYaml from 'js-yaml';
-import { ShoalError } from '../errors.ts';
-import { type YamlEvents, yamlEvents } from './yaml-events.ts';
+import { ShoalError } from '../../../../shared/errors.ts';
+import { type YamlEvents, yamlEvents } from '../../../../shared/io/yaml-events.ts';
 
 const require = createRequire(import.meta.url);
 

@@ -1,8 +1,0 @@
-// Constants for secrets and configs.
-import { KIB } from '../../docker/units.ts';
-
-/**
- * Swarm's size limits, which are exclusive. A config of this size still fits into one Raft entry and one snapshot
- * chunk.
- */
-export const MAX_DATA_BYTES = { secret: 500 * KIB, config: 1000 * KIB } as const;
