@@ -478,7 +478,7 @@ function attachError(network: string, error: unknown): unknown {
     code === 'permission-denied'
       ? `rpc error: code = PermissionDenied desc = ${message}`
       : code === 'unimplemented'
-        ? 'the leader runs an older version of Shoal: upgrade all managers'
+        ? 'the leader runs Shoal 0.1.0, and this feature requires 0.2.0: upgrade all managers'
         : message;
   const text = `Could not attach to network ${network}: ${words}`;
   return new ShoalError(code, text, { cause: error });

@@ -119,7 +119,8 @@ async function ask(engine: Engine, volume: string, node: NodeJson): Promise<Aske
   } catch (error) {
     // A current node does not return 404 for a missing volume, so 404 means that it lacks this endpoint.
     const isOld = error instanceof EngineError && error.status === NOT_FOUND;
-    if (isOld) return { node, error: 'the node runs an older version of Shoal' };
+    if (isOld)
+      return { node, error: 'the node runs Shoal 0.1.0, and moving volumes requires 0.2.0' };
     return { node, error: error instanceof Error ? error.message : String(error) };
   }
 }

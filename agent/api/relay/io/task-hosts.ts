@@ -54,7 +54,7 @@ export class RemoteTaskHosts implements TaskHosts {
     if (identity === undefined) throw unreachable(place, 'this host is not part of a cluster');
     if (place.address === '') {
       const why =
-        'the node is down, or runs an older version of Shoal that does not accept requests from other nodes';
+        'the node is down, or runs Shoal 0.1.0, which might not accept requests from other nodes';
       throw unreachable(place, why);
     }
     const socket = connect({
@@ -83,7 +83,7 @@ export class RemoteTaskHosts implements TaskHosts {
     }
     if (socket.alpnProtocol !== TASKS_PROTOCOL) {
       socket.destroy();
-      const why = `node ${place.nodeName} runs an older version of Shoal that does not support access to its containers from other nodes: upgrade it, or connect to its daemon directly`;
+      const why = `node ${place.nodeName} runs Shoal 0.1.0, and access to its containers from other nodes requires 0.2.0: upgrade it, or connect to its daemon directly`;
       throw new ShoalError('unimplemented', why);
     }
     socket.setNoDelay(true);

@@ -148,7 +148,7 @@ test('hosts that cannot be reached are named, with the reason', async (t) => {
   const old = await start(t, true);
   const error = await t.throwsAsync(() => by(manager).send(old.place, call({})));
   t.true(isShoalError(error, 'unimplemented'));
-  t.regex(error.message, /^node h2 runs an older version of Shoal/);
+  t.regex(error.message, /^node h2 runs Shoal 0\.1\.0/);
 });
 
 test('files are sent as they come', async (t) => {
