@@ -194,7 +194,7 @@ export interface Built {
   /** Returns the provenance for each platform. */
   origins(signal: AbortSignal): Promise<readonly Origin[]>;
   /** Mounts the root file system read-only while `use` runs. */
-  withRoot<T>(use: (folder: string) => Promise<T>): Promise<T>;
+  withRoot<T>(use: (directory: string) => Promise<T>): Promise<T>;
   close(): Promise<void>;
 }
 

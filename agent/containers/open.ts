@@ -227,7 +227,7 @@ function registerRuntime({ flags, paths, log }: Context): void {
       ...(flags.containerd === '' ? { containerdState: paths.containerdRun } : {}),
       loggerPath: paths.logger,
       fileToolPath: paths.fileTool,
-      sharedFolders: [paths.volumes],
+      sharedDirectories: [paths.volumes],
       volumes: resolve(MOUNTED_VOLUMES),
       defaults: flags.taskDefaults,
       logFollower: resolve(LOG_FORWARDERS),
@@ -325,7 +325,7 @@ function registerStandalone({ flags, paths, log }: Context): void {
       runtime,
       events,
       volumes: resolve(VOLUMES),
-      halfDone: resolve(PENDING_OPERATIONS),
+      pendingOperations: resolve(PENDING_OPERATIONS),
     };
     return new Lifecycle({
       runtime: eventedRuntime(runtime, events),
@@ -349,7 +349,7 @@ function registerStandalone({ flags, paths, log }: Context): void {
       volumes: resolve(VOLUMES),
       volumeClaims: resolve(VOLUME_CLAIMS),
       networks: resolve(HOST_NETWORKS),
-      halfDone: resolve(PENDING_OPERATIONS),
+      pendingOperations: resolve(PENDING_OPERATIONS),
       events: resolve(EVENTS),
       host: async () => ({
         hostname: flags.hostname,

@@ -39,7 +39,7 @@ export function garbage(
 ): readonly Image[] {
   const usedAtMs = ({ id }: Image) => lastUses.get(id) ?? nowMs;
   const candidates = images
-    .filter((image) => !image.isMadeHere && nowMs - usedAtMs(image) >= unusedForMs)
+    .filter((image) => !image.isLocallyCreated && nowMs - usedAtMs(image) >= unusedForMs)
     .sort((a, b) => usedAtMs(a) - usedAtMs(b) || (a.id < b.id ? -1 : 1));
   const removed = new Set<Image>();
   for (const image of candidates) {

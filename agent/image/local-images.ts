@@ -172,7 +172,7 @@ function imageOf(content: ImageContent, named: readonly NamedImage[]): Image {
     // The parent may have been removed, or may only exist on another host.
     ...(named.some(({ imageId }) => imageId === parent) && { parent }),
     ...namesOf(content.id, named),
-    isMadeHere: isLocallyCreated(content.id, named),
+    isLocallyCreated: isLocallyCreated(content.id, named),
     ...content.document.image,
     sizeBytes: content.layerBytes.reduce((sum, bytes) => sum + bytes, 0),
     layerBytes: content.layerBytes,

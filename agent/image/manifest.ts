@@ -45,13 +45,13 @@ export function parseManifest(bytes: Uint8Array): Manifest | Index {
 
 /**
  * Returns the media type of a manifest or index. The document's own field takes precedence over the Content-Type header
- * `said`, which some registries get wrong. Throws if the document is invalid.
+ * `output`, which some registries get wrong. Throws if the document is invalid.
  */
-export function mediaTypeOf(bytes: Uint8Array, said = ''): string {
+export function mediaTypeOf(bytes: Uint8Array, output = ''): string {
   const fallback = isIndexDocument(parseManifest(bytes)) ? OCI_INDEX : OCI_MANIFEST;
   const { mediaType } = record(parseJson(bytes, 'manifest'));
   if (typeof mediaType === 'string') return mediaType;
-  const [type = ''] = said.split(';');
+  const [type = ''] = output.split(';');
   return type.startsWith('application/vnd.') ? type.trim() : fallback;
 }
 

@@ -73,7 +73,7 @@ export class ImagePuller {
     reference: string,
     auth: RegistryAuth | undefined,
     signal: AbortSignal,
-    neighbours?: ImagePeers,
+    peers?: ImagePeers,
   ): Promise<Image> {
     const existing = await this.#local.get(reference).catch((error) => {
       if (isShoalError(error, 'not-found')) return undefined;
@@ -93,7 +93,7 @@ export class ImagePuller {
             auth,
             onProgress: () => undefined,
             signal: shared,
-            neighbours,
+            neighbours: peers,
           }),
         signal,
       );
@@ -102,7 +102,7 @@ export class ImagePuller {
       this.#log.warn('failed to pull image', { image: reference, error: error.message });
       const missing = noSuchImage(reference, error);
       // If other nodes were queried, keep the detailed message, which includes the result of that search.
-      const wasShared = neighbours !== undefined && digestOfName(reference) !== undefined;
+      const wasShared = peers !== undefined && digestOfName(reference) !== undefined;
       if (error.code === 'not-found' && !wasShared) throw missing;
       throw new ShoalError(error.code, `${missing.message} (${error.message})`, { cause: error });
     }

@@ -35,7 +35,7 @@ export type Image = Readonly<{
    * Whether the image is untagged or has a name that was built, loaded, imported or committed locally. Such an image
    * may not exist in any registry.
    */
-  isMadeHere: boolean;
+  isLocallyCreated: boolean;
   architecture: string;
   /** The architecture variant, such as `v7`. */
   variant?: string;
@@ -136,13 +136,13 @@ export interface Images {
   get(nameOrId: string): Promise<Image>;
   /**
    * Returns the local image, pulling it if necessary. If the reference has a digest, only that digest matches, and
-   * `neighbours` are tried before the registry.
+   * `peers` are tried before the registry.
    */
   ensure(
     reference: string,
     auth: RegistryAuth | undefined,
     signal: AbortSignal,
-    neighbours?: ImagePeers,
+    peers?: ImagePeers,
   ): Promise<Image>;
   /** Returns the index behind a name or id, or undefined if the image has a single manifest. */
   index(nameOrId: string): Promise<ImageIndex | undefined>;

@@ -260,7 +260,7 @@ export class EngineHost {
       volumes,
       volumeClaims: this.volumeClaims,
       networks: this.networks,
-      halfDone: new PendingOperationFiles(join(folder, 'half-done')),
+      pendingOperations: new PendingOperationFiles(join(folder, 'half-done')),
       events: this.events,
       host: async () => OPTIONS_HOST,
       clock: systemClock,

@@ -300,7 +300,7 @@ export function imageFixture(fields: Partial<Image> = {}): Image {
     id: `sha256:${'ab'.repeat(32)}`,
     tags: ['web:1'],
     repoDigests: [],
-    isMadeHere: true,
+    isLocallyCreated: true,
     architecture: 'amd64',
     os: 'linux',
     createdAt: '2024-05-01T10:00:00Z',

@@ -27,12 +27,12 @@ export function parseGitUrl(text: string): GitSource | undefined {
   const fragment = mark < 0 ? '' : text.slice(mark + 1);
   const colon = fragment.indexOf(':');
   const ref = colon < 0 ? fragment : fragment.slice(0, colon);
-  const folder = (colon < 0 ? '' : fragment.slice(colon + 1)).replace(/^\/+|(?<!\/)\/+$/g, '');
+  const directory = (colon < 0 ? '' : fragment.slice(colon + 1)).replace(/^\/+|(?<!\/)\/+$/g, '');
   // Reject refs that Git would interpret as an option or as multiple refs.
   if (/^-|[\s:~^?*[\\]|\.\.|\p{Cc}/u.test(ref)) {
     throw new ShoalError('invalid-argument', `"${ref}" is not a valid git reference`);
   }
-  return { url, ref, folder };
+  return { url, ref, folder: directory };
 }
 
 function isRepository(address: string, url: string): boolean {

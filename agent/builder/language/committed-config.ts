@@ -28,18 +28,21 @@ export function committedConfig(
 ): RawImageConfig {
   const own = imagePart(container);
   if (given === undefined) return applyChanges(changes, own);
-  const asked = applyChanges(changes, imagePart(given));
-  const names = new Set(asked.Env?.map(nameOf));
-  const isOtherProgram = (asked.Entrypoint ?? []).length > 0;
-  const env = [...(asked.Env ?? []), ...(own.Env ?? []).filter((each) => !names.has(nameOf(each)))];
+  const requested = applyChanges(changes, imagePart(given));
+  const names = new Set(requested.Env?.map(nameOf));
+  const isOtherProgram = (requested.Entrypoint ?? []).length > 0;
+  const env = [
+    ...(requested.Env ?? []),
+    ...(own.Env ?? []).filter((each) => !names.has(nameOf(each))),
+  ];
   return {
     ...own,
     ...(isOtherProgram && { Cmd: [] }),
-    ...asked,
+    ...requested,
     Env: env,
-    ExposedPorts: { ...own.ExposedPorts, ...asked.ExposedPorts },
-    Volumes: { ...own.Volumes, ...asked.Volumes },
-    Labels: { ...own.Labels, ...asked.Labels },
+    ExposedPorts: { ...own.ExposedPorts, ...requested.ExposedPorts },
+    Volumes: { ...own.Volumes, ...requested.Volumes },
+    Labels: { ...own.Labels, ...requested.Labels },
   };
 }
 

@@ -181,12 +181,12 @@ class Expander {
   }
 
   #trimmed(value: string, sign: '#' | '%'): string {
-    const takesMost = this.#text.charAt(this.#at) === sign;
-    if (takesMost) this.#at++;
+    const isGreedy = this.#text.charAt(this.#at) === sign;
+    if (isGreedy) this.#at++;
     const pattern = this.#pattern('}', value);
     return sign === '#'
-      ? withoutStart(value, pattern, takesMost)
-      : withoutEnd(value, pattern, takesMost);
+      ? withoutStart(value, pattern, isGreedy)
+      : withoutEnd(value, pattern, isGreedy);
   }
 
   #replacement(value: string): string {

@@ -1,11 +1,11 @@
-/** Resolves `path` against `folder` and returns a normalized absolute path. */
-export function inDirectory(folder: string, path: string): string {
-  return `/${partsOf(path.startsWith('/') ? path : `${folder}/${path}`).join('/')}`;
+/** Resolves `path` against `directory` and returns a normalized absolute path. */
+export function inDirectory(directory: string, path: string): string {
+  return `/${partsOf(path.startsWith('/') ? path : `${directory}/${path}`).join('/')}`;
 }
 
 /** Like inDirectory(), but for a COPY destination. Keeps a trailing slash, which marks a directory. */
-export function copyTarget(folder: string, path: string): string {
-  const whole = inDirectory(folder, path);
+export function copyTarget(directory: string, path: string): string {
+  const whole = inDirectory(directory, path);
   return /(^|\/)\.{0,2}$/.test(path) && whole !== '/' ? `${whole}/` : whole;
 }
 

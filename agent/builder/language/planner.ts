@@ -82,10 +82,10 @@ export class Planner {
   #stage(stage: Stage): StageState {
     const { from } = stage.text;
     const state = this.#begin(stage);
-    const folder = this.#baseContextOf(stage);
+    const directory = this.#baseContextOf(stage);
     const { stages, escapeChar } = this.#file;
-    const titles = new Titles(stage, stages.length === 1, folder !== undefined, escapeChar);
-    const step = folder && this.#copyContext(state, stage, folder, titles);
+    const titles = new Titles(stage, stages.length === 1, directory !== undefined, escapeChar);
+    const step = directory && this.#copyContext(state, stage, directory, titles);
     this.#instructions.push({ text: from.text, step });
     if (stage.start.kind === 'image') {
       this.#useImage(stage.start, titles.image(stage.start.reference), from);

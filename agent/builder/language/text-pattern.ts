@@ -30,16 +30,16 @@ export function parseTextPattern(raw: string, escapeChar: string): TextPattern {
 }
 
 /** Returns `text` without the prefix that matches the pattern. */
-export function withoutStart(text: string, pattern: TextPattern, takesMost: boolean): string {
+export function withoutStart(text: string, pattern: TextPattern, isGreedy: boolean): string {
   const characters = [...text];
-  const end = matchEnd(characters, 0, pattern, takesMost);
+  const end = matchEnd(characters, 0, pattern, isGreedy);
   return end === undefined || end === 'never' ? text : characters.slice(end).join('');
 }
 
-export function withoutEnd(text: string, pattern: TextPattern, takesMost: boolean): string {
+export function withoutEnd(text: string, pattern: TextPattern, isGreedy: boolean): string {
   const characters = [...text].reverse();
   const mirrored = pattern.map((piece) => piece.toReversed()).reverse();
-  const end = matchEnd(characters, 0, mirrored, takesMost);
+  const end = matchEnd(characters, 0, mirrored, isGreedy);
   if (end === undefined || end === 'never') return text;
   return characters.slice(end).reverse().join('');
 }
@@ -72,21 +72,21 @@ export function replaced(
 
 /**
  * Returns the end of the match that starts at `from`, undefined if there is none, or `never` if no later position can
- * match either. Each piece is matched at its earliest position, except that `takesMost` matches the last piece at its
+ * match either. Each piece is matched at its earliest position, except that `isGreedy` matches the last piece at its
  * latest. This bounds the work by the text length times the pattern length.
  */
 function matchEnd(
   text: readonly string[],
   from: number,
   [first = [], ...others]: TextPattern,
-  takesMost: boolean,
+  isGreedy: boolean,
 ): number | 'never' | undefined {
   if (!fits(text, from, first)) return undefined;
   let at = from + first.length;
   for (const [index, piece] of others.entries()) {
     const isLast = index === others.length - 1;
     const found =
-      isLast && takesMost ? lastMatchIndex(text, at, piece) : firstMatchIndex(text, at, piece);
+      isLast && isGreedy ? lastMatchIndex(text, at, piece) : firstMatchIndex(text, at, piece);
     if (found === undefined) return 'never';
     at = found + piece.length;
   }

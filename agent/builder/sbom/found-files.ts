@@ -2,11 +2,11 @@ import type { FoundFile } from './types.ts';
 
 /**
  * Parses the output of the file tool's `find` command. Each record has a kind byte, the path, a NUL, the size, a NUL
- * and the content. The content is omitted if it is larger than `mostBytes`.
+ * and the content. The content is omitted if it is larger than `maxBytes`.
  */
 export async function* foundFiles(
   output: AsyncIterable<Uint8Array>,
-  mostBytes: number,
+  maxBytes: number,
 ): AsyncGenerator<FoundFile, void, void> {
   let parts: Uint8Array[] = [];
   let heldBytes = 0;
@@ -15,7 +15,7 @@ export async function* foundFiles(
     parts.push(chunk);
     heldBytes += chunk.length;
     for (;;) {
-      const wanted = head === undefined ? 0 : contentBytes(head, mostBytes);
+      const wanted = head === undefined ? 0 : contentBytes(head, maxBytes);
       if (head !== undefined && heldBytes < wanted) break;
       const held = joined(parts);
       if (head === undefined) {
@@ -32,7 +32,7 @@ export async function* foundFiles(
         heldBytes -= sizeEnd + 1;
         continue;
       }
-      const isWhole = head.sizeBytes <= mostBytes;
+      const isWhole = head.sizeBytes <= maxBytes;
       yield { ...head, content: isWhole ? held.subarray(0, wanted) : undefined };
       parts = [held.subarray(wanted)];
       heldBytes -= wanted;
@@ -43,8 +43,8 @@ export async function* foundFiles(
 
 const GO_NOTE = 'g'.charCodeAt(0);
 
-function contentBytes({ sizeBytes }: { sizeBytes: number }, mostBytes: number): number {
-  return sizeBytes <= mostBytes ? sizeBytes : 0;
+function contentBytes({ sizeBytes }: { sizeBytes: number }, maxBytes: number): number {
+  return sizeBytes <= maxBytes ? sizeBytes : 0;
 }
 
 /**

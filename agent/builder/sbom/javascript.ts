@@ -47,12 +47,12 @@ function npmPackage(name: string | undefined, entry: Readonly<Record<string, unk
 /** Parses `yarn.lock` in the v1 format or the later YAML format. */
 export function yarnLock(text: string): Package[] {
   return text.split(/\n(?=\S)/).flatMap((entry) => {
-    const [, asked] = /^"?((?:@[^@/\s]+\/)?[^@\s"]+@[^\n]*):\s*(?:\n|$)/.exec(entry) ?? [];
+    const [, requested] = /^"?((?:@[^@/\s]+\/)?[^@\s"]+@[^\n]*):\s*(?:\n|$)/.exec(entry) ?? [];
     const version = /^ {2}version:? "?([^"\s]+)"?\s*$/m.exec(entry)?.[1];
-    if (asked === undefined || version === undefined) return [];
-    if (/@(workspace|file|link|portal):/.test(asked)) return [];
-    const [, name] = /^((?:@[^@/]+\/)?[^@]+)@/.exec(asked) ?? [];
-    const [, alias] = /^(?:@[^@/]+\/)?[^@]+@npm:((?:@[^@/]+\/)?[^@/,"\s]+)@/.exec(asked) ?? [];
+    if (requested === undefined || version === undefined) return [];
+    if (/@(workspace|file|link|portal):/.test(requested)) return [];
+    const [, name] = /^((?:@[^@/]+\/)?[^@]+)@/.exec(requested) ?? [];
+    const [, alias] = /^(?:@[^@/]+\/)?[^@]+@npm:((?:@[^@/]+\/)?[^@/,"\s]+)@/.exec(requested) ?? [];
     const real = alias ?? name;
     return real === undefined ? [] : [{ type: 'npm', name: real, version }];
   });

@@ -71,6 +71,8 @@ export function readerOf(path: string): Reader | undefined {
 function expressionOf(pattern: string): RegExp {
   const source = pattern
     .replaceAll('.', '\\.')
-    .replaceAll(/(\*\*\/)|\*/g, (_, folders) => (folders === undefined ? '[^/]*' : '(?:.*/)?'));
+    .replaceAll(/(\*\*\/)|\*/g, (_, directories) =>
+      directories === undefined ? '[^/]*' : '(?:.*/)?',
+    );
   return new RegExp(`^${source}$`, 's');
 }

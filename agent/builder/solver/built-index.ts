@@ -65,12 +65,12 @@ export class BuiltIndex implements Built {
       const image = await images.add(names, async (store, lease) => {
         const [manifests, documents]: [Descriptor[], Descriptor[]] = [[], []];
         for (const part of this.#parts) {
-          const made = await part.writeImage(store, lease, show, annotations, signal);
+          const created = await part.writeImage(store, lease, show, annotations, signal);
           const { variant, ...platform } = parsePlatform(part.platform, part.platform);
           const isAttested = part.request.attest !== undefined;
           // Attestations reference the manifest by digest. Compress the layers now so that a push does not change that
           // digest.
-          const sent = isAttested ? await images.compressed(made, lease, signal) : made;
+          const sent = isAttested ? await images.compressed(created, lease, signal) : created;
           manifests.push({
             ...sent,
             platform: { ...platform, ...(variant && { variant }) },
@@ -132,7 +132,7 @@ export class BuiltIndex implements Built {
   }
 
   /** For a multi-platform build, the root contains one directory per platform, such as `linux_arm64`. */
-  withRoot<T>(use: (folder: string) => Promise<T>): Promise<T> {
+  withRoot<T>(use: (directory: string) => Promise<T>): Promise<T> {
     const [first, ...others] = this.#parts;
     if (others.length === 0) return first.withRoot(use);
     const { roots, clock } = this.#deps;

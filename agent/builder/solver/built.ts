@@ -172,7 +172,7 @@ export class BuiltImage implements Built {
     return base?.kind === 'image' ? (await this.#images.get(base, signal)).chainId : undefined;
   }
 
-  async withRoot<T>(use: (folder: string) => Promise<T>): Promise<T> {
+  async withRoot<T>(use: (directory: string) => Promise<T>): Promise<T> {
     const { roots, snapshots, cache } = this.#deps;
     const snapshot = cache.byId(this.files.id)?.snapshot ?? this.files.snapshot;
     const view = viewOf(await snapshots.directories(snapshot));
@@ -282,17 +282,17 @@ export class BuiltImage implements Built {
   ): Promise<{ layers: readonly ImageLayer[]; chainId: string }> {
     const { layers } = this.#deps;
     const limiter = new Limiter(PARALLEL);
-    const made = await Promise.all(
+    const created = await Promise.all(
       this.#results().map(({ step, result }) =>
         limiter.run(async () => ({ step, result: await layers.blobOf(result, signal) }), signal),
       ),
     );
     let below = base;
-    for (const { result } of made) below = await layers.chain(result, below, signal);
+    for (const { result } of created) below = await layers.chain(result, below, signal);
     const latestMs = this.#latestMs;
     if (latestMs !== undefined)
       return { layers: await this.#clampedLayers(latestMs, signal), chainId: below };
-    const own = made.map(({ step, result: { createdMs, inputs, layer } }) => {
+    const own = created.map(({ step, result: { createdMs, inputs, layer } }) => {
       return { step, createdMs, inputs, ...layerOf(layer) };
     });
     return { layers: own, chainId: below };

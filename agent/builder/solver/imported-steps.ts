@@ -34,7 +34,7 @@ export function importedSteps({
   const { history, ...fields } = record(document);
   const { from, inputs } = record(fields[FIELD]);
   if (typeof from !== 'number' || !Array.isArray(inputs)) return [];
-  const made = (Array.isArray(history) ? history : [])
+  const created = (Array.isArray(history) ? history : [])
     .map(record)
     .filter((step) => step.empty_layer !== true);
   return inputs.flatMap((each, index): [string, ImportedStep][] => {
@@ -43,7 +43,7 @@ export function importedSteps({
     if (chainId === undefined || diffId === undefined || layer === undefined) return [];
     const { digest, size: sizeBytes, mediaType } = layer;
     const below = at === 0 ? 'scratch' : (chainIds[at - 1] ?? '');
-    const createdMs = Date.parse(text(made[at]?.created)) || 0;
+    const createdMs = Date.parse(text(created[at]?.created)) || 0;
     const step = { chainId, createdMs, layer: { diffId, digest, sizeBytes, mediaType } };
     return [[importKey(below, text(each)), step]];
   });

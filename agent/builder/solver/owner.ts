@@ -6,7 +6,7 @@ import { resolveUser, type UserFiles } from '../../containers/runtime/user.ts';
  */
 export function ownerIds(owner: string, files: UserFiles): string {
   if (owner === '') return '';
-  const asked = /^\d+$/.test(owner) ? `${owner}:${owner}` : owner;
-  const { uid, gid } = resolveUser(asked, [], files);
+  const requested = /^\d+$/.test(owner) ? `${owner}:${owner}` : owner;
+  const { uid, gid } = resolveUser(requested, [], files);
   return `${uid}:${gid}`;
 }

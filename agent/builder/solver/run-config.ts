@@ -10,8 +10,8 @@ export function networkOf(
   step: Pick<RunStep, 'network'>,
   request: Pick<BuildRequest, 'network'>,
 ): string {
-  const asked = step.network || request.network || DEFAULT;
-  return asked === DEFAULT ? 'bridge' : asked;
+  const requested = step.network || request.network || DEFAULT;
+  return requested === DEFAULT ? 'bridge' : requested;
 }
 
 export function hostnameOf({ hostname }: Pick<BuildRequest, 'hostname'>): string {

@@ -85,8 +85,8 @@ export class ContainerFiles {
 
   /** Returns the container's changes relative to its image, with parents before their children. */
   async changes(id: string, signal: AbortSignal): Promise<Change[]> {
-    const folders = await this.#layers.directories(id);
-    return parseChanges((await this.#tool.read(['changes', ...folders], signal)).toString());
+    const directories = await this.#layers.directories(id);
+    return parseChanges((await this.#tool.read(['changes', ...directories], signal)).toString());
   }
 
   /**

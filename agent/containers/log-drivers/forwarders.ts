@@ -40,15 +40,15 @@ export class LogForwarders {
   }
 
   /**
-   * Starts forwarding a container's log. `folder` is the container's directory, which contains `logs`. Does nothing if
+   * Starts forwarding a container's log. `directory` is the container's directory, which contains `logs`. Does nothing if
    * the log driver is local or the log is already being forwarded.
    */
-  follow(config: ContainerConfig, folder: string): void {
+  follow(config: ContainerConfig, directory: string): void {
     if (!isForwarding(config.logDriver ?? '') || this.#all.has(config.id)) return;
     const { log } = this.#options;
     const about = { container: config.id, driver: config.logDriver };
     try {
-      const forwarder = new Forwarder(config, folder, this.#options);
+      const forwarder = new Forwarder(config, directory, this.#options);
       this.#all.set(config.id, forwarder);
       const work = forwarder.run().catch((error: unknown) => {
         log.error('log forwarding stopped unexpectedly', { ...about, error: messageOf(error) });
@@ -97,14 +97,14 @@ class Forwarder {
   #isFinished = false;
   #wake = new AbortController();
 
-  constructor(config: ContainerConfig, folder: string, options: ForwarderOptions) {
+  constructor(config: ContainerConfig, directory: string, options: ForwarderOptions) {
     this.#config = config;
-    this.#directory = folder;
+    this.#directory = directory;
     this.#options = options;
-    this.#position = readPosition(folder);
+    this.#position = readPosition(directory);
     this.#readTo = this.#position;
     this.#parts = new LineParts(options.random);
-    this.#tail = new LogTail(`${folder}/logs`, this.#position);
+    this.#tail = new LogTail(`${directory}/logs`, this.#position);
     const { logOptions = {} } = config;
     this.#bufferBytes = logOptions.mode === 'non-blocking' ? logBufferBytes(logOptions) : undefined;
   }

@@ -47,14 +47,14 @@ export function apparmorProfile(
 }
 
 /**
- * Returns patterns that match every path under `folder` that does not start with `prefix`. There is one pattern for
+ * Returns patterns that match every path under `directory` that does not start with `prefix`. There is one pattern for
  * each position at which a path can differ from the prefix.
  */
-function allBut(folder: string, prefix: string): string[] {
+function allBut(directory: string, prefix: string): string[] {
   return [...prefix].map((letter, index) =>
     index === 0
-      ? `${folder}/[^${letter}]**`
-      : `${folder}/${prefix.slice(0, index)}{,[^${letter}]**}`,
+      ? `${directory}/[^${letter}]**`
+      : `${directory}/${prefix.slice(0, index)}{,[^${letter}]**}`,
   );
 }
 

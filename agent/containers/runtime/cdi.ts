@@ -41,11 +41,11 @@ const NO_GPU =
  */
 export function withCdiDevices(
   spec: OciSpec,
-  asked: ContainerDevices | undefined,
+  requested: ContainerDevices | undefined,
   specs: () => readonly CdiSpec[],
   host: HostDevices,
 ): OciSpec {
-  const { cdi = [], gpus = [], reserved = [] } = asked ?? {};
+  const { cdi = [], gpus = [], reserved = [] } = requested ?? {};
   if (cdi.length + gpus.length + reserved.length === 0) return spec;
   const files = specs();
   const names = [
@@ -118,8 +118,8 @@ function gpuNames({ count, ids, capabilities }: GpuRequest, files: readonly CdiS
 
 function applied(spec: OciSpec, edits: CdiEdits, host: HostDevices): OciSpec {
   const { process, linux } = spec;
-  const nodes = (edits.deviceNodes ?? []).map((asked) => {
-    const { path, hostPath = path, permissions = 'rwm', ...own } = asked;
+  const nodes = (edits.deviceNodes ?? []).map((requested) => {
+    const { path, hostPath = path, permissions = 'rwm', ...own } = requested;
     const [found] = host.at(hostPath) ?? [];
     if (found === undefined) {
       throw new ShoalError(

@@ -25,11 +25,11 @@ export type DeviceAccess = Readonly<{
  * a malformed rule.
  */
 export function deviceAccess(
-  asked: ContainerDevices | undefined,
+  requested: ContainerDevices | undefined,
   host: HostDevices,
   privileged: boolean,
 ): DeviceAccess {
-  const mapped = (asked?.mappings ?? []).flatMap(({ source, target, access }) => {
+  const mapped = (requested?.mappings ?? []).flatMap(({ source, target, access }) => {
     const found = host.at(source);
     if (found === undefined || found.length === 0) {
       const why = found === undefined ? 'no such file or directory' : 'not a device node';
@@ -56,7 +56,7 @@ export function deviceAccess(
         minor,
         access,
       })),
-      ...(asked?.rules ?? []).map(parseDeviceRule),
+      ...(requested?.rules ?? []).map(parseDeviceRule),
     ],
   };
 }

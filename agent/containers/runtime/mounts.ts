@@ -58,9 +58,9 @@ export function submountsOf(
  * Returns the rootfs propagation that the container's mounts require, or undefined to use the OCI runtime's default.
  */
 export function rootPropagation(mounts: readonly OciMount[]): string | undefined {
-  const asked = new Set(mounts.flatMap(({ options }) => options));
-  if (asked.has('shared') || asked.has('rshared')) return 'shared';
-  return asked.has('slave') || asked.has('rslave') ? 'rslave' : undefined;
+  const requested = new Set(mounts.flatMap(({ options }) => options));
+  if (requested.has('shared') || requested.has('rshared')) return 'shared';
+  return requested.has('slave') || requested.has('rslave') ? 'rslave' : undefined;
 }
 
 function defaultMounts(config: ContainerConfig, sharedMemory: string | undefined): OciMount[] {

@@ -4,7 +4,7 @@ import { Limiter } from '../../../shared/limiter.ts';
 import type { Log } from '../../../shared/log.ts';
 import { SIGKILL, SIGTERM, signalNumber } from '../../../shared/model/container/signal.ts';
 import type { ContainerdClient } from '../../host/containerd/io/containerd.ts';
-import { layerFolders, syncLayer } from '../../host/containerd/io/snapshot-files.ts';
+import { layerDirectories, syncLayer } from '../../host/containerd/io/snapshot-files.ts';
 import { FileTool } from '../../host/file-tool/io/file-tool.ts';
 import { signalMember } from '../../host/process/io/processes.ts';
 import type { Image } from '../../image/types.ts';
@@ -95,7 +95,7 @@ export type RuntimeOptions = Readonly<{
    * Additional host directories, such as the volume root, whose contents containers mount. They get the shared SELinux
    * label.
    */
-  sharedFolders?: readonly string[];
+  sharedDirectories?: readonly string[];
   /** The `DockerRootDir` that the API reports. Monitoring tools look for container records there. */
   dockerRoot?: string;
   /** Returns the host path to mount for a bind mount. Defaults to the mount's source. */
@@ -156,7 +156,7 @@ export class ContainerdRuntime implements Runtime {
     if (selinux !== undefined)
       labelForContainers(
         selinux,
-        [...this.#directories.roots, ...(options.sharedFolders ?? [])],
+        [...this.#directories.roots, ...(options.sharedDirectories ?? [])],
         options.log,
       );
     const fifos = new Fifos(`${runDir}/fifos`);
@@ -303,7 +303,7 @@ export class ContainerdRuntime implements Runtime {
         if (survivesReboot(config)) {
           await Promise.all([
             this.#directories.sync(config),
-            syncLayer(layerFolders(entry.mounts)[0]),
+            syncLayer(layerDirectories(entry.mounts)[0]),
           ]);
         }
         entry.isSpecified = !isSpecifiedAtStart(config);

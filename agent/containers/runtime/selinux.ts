@@ -36,8 +36,8 @@ export function containerContexts(
   const isOfHost = privileged || namespaces?.pid === 'host' || namespaces?.ipc === 'host';
   if (ofHost === undefined || labels.includes('disable')) return undefined;
   if (labels.length === 0 && isOfHost) return undefined;
-  const asked = Object.fromEntries(labels.map((label) => splitOnce(label, ':')));
-  const { user, role, type, level, filetype } = asked;
+  const requested = Object.fromEntries(labels.map((label) => splitOnce(label, ':')));
+  const { user, role, type, level, filetype } = requested;
   const own = withMcsCategories(ofHost, id);
   return {
     process: changed(own.process, { user, role, type, level }),

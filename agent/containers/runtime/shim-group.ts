@@ -19,18 +19,18 @@ export function shimGroups(
   ownerOf: (config: ContainerConfig) => string | undefined,
   nonce: string,
 ): (config: ContainerConfig) => string | undefined {
-  const made = new Map<string, number>();
+  const created = new Map<string, number>();
   let forgotten = 0;
   return (config) => {
     const owner = ownerOf(config);
     if (owner === undefined) return undefined;
     // An evicted owner that returns starts above all of its earlier groups, so that no group is filled twice.
-    const number = made.get(owner) ?? forgotten;
-    made.delete(owner);
-    made.set(owner, number + 1);
-    const [oldest] = made;
-    if (made.size > MAX_OWNERS && oldest !== undefined) {
-      made.delete(oldest[0]);
+    const number = created.get(owner) ?? forgotten;
+    created.delete(owner);
+    created.set(owner, number + 1);
+    const [oldest] = created;
+    if (created.size > MAX_OWNERS && oldest !== undefined) {
+      created.delete(oldest[0]);
       forgotten = Math.max(forgotten, roundUpToBlock(oldest[1]));
     }
     const block = Math.floor(number / BLOCK);

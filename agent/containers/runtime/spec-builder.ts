@@ -1,5 +1,5 @@
 import type { Mount } from '../../../shared/gen/containerd/types.ts';
-import { layerFolders } from '../../host/containerd/io/snapshot-files.ts';
+import { layerDirectories } from '../../host/containerd/io/snapshot-files.ts';
 import { CompiledFilters } from './compiled-filters.ts';
 import { prepareBinds } from './io/binds.ts';
 import type { ApparmorHost } from './io/confinement.ts';
@@ -65,7 +65,7 @@ export class SpecBuilder {
     const userFiles =
       container.mounts === undefined
         ? await users.get(config.chainId)
-        : readUserFiles(layerFolders(container.mounts));
+        : readUserFiles(layerDirectories(container.mounts));
     const spec = buildSpec(
       {
         ...(shmBytes === undefined ? {} : { shmBytes }),

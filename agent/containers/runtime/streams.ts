@@ -51,7 +51,7 @@ export class ContainerStreams {
   ): Promise<number> {
     const { folders, fifos, logHelper, ociRuntime } = this.#deps;
     const { id, tty, openStdin } = config;
-    const folder = folders.directory(id);
+    const directory = folders.directory(id);
     const output = logHelper.uri(folders.logs(id), {
       maxBytes: config.logMaxBytes,
       maxFiles: config.logDriver === 'none' ? 0 : Math.max(1, config.logMaxFiles),
@@ -61,10 +61,10 @@ export class ContainerStreams {
     if (!openStdin || !logHelper.servesClients) return create({ output, tty, stdin: '' });
     const pipe = await fifos.acquire();
     try {
-      logHelper.linkStdin(folder, pipe, ociRuntime, tty);
+      logHelper.linkStdin(directory, pipe, ociRuntime, tty);
       return await create({ output, tty, stdin: tty ? pipe : '' });
     } finally {
-      logHelper.unlinkStdin(folder);
+      logHelper.unlinkStdin(directory);
       await fifos.release(pipe, false);
     }
   }
@@ -116,13 +116,13 @@ export class ContainerStreams {
     if (entry.config.logDriver === 'none') {
       throw new ShoalError('unimplemented', LOGS_UNREADABLE);
     }
-    const folder = this.#deps.folders.logs(id);
+    const directory = this.#deps.folders.logs(id);
     // After `docker wait` returns, the log helper may still be writing the last lines, so wait for them.
     const isWhole = () => entry.alive || entry.logsDone;
     if (!query.follow && !isWhole()) {
-      return readLogFiles(folder, { ...query, follow: true }, isWhole, signal);
+      return readLogFiles(directory, { ...query, follow: true }, isWhole, signal);
     }
-    return readLogFiles(folder, query, () => this.#logsOver(entry), signal);
+    return readLogFiles(directory, query, () => this.#logsOver(entry), signal);
   }
 
   #connect(id: string, client: Attachment, waitedFor: boolean): Promise<void> {

@@ -390,13 +390,13 @@ export class ContainerTable {
     if (error !== '') this.#options.log.warn(error, { id, exitCode });
     const oomKilled = entry.oomSeen || this.#options.cgroups.oomKills(entry.cgroup) > 0;
     const startedAtMs = entry.life.startedAtMs || atMs;
-    const life = { startedAtMs, finishedAtMs: atMs, exitCode, oomKilled, error };
+    const status = { startedAtMs, finishedAtMs: atMs, exitCode, oomKilled, error };
     this.#options.cgroups.forget(entry.cgroup);
     this.#options.log.debug('container exited', { id, exitCode, oomKilled });
     let stored = true;
     if (!entry.removing) {
       try {
-        await this.#options.folders.storeStatus(entry.config, life);
+        await this.#options.folders.storeStatus(entry.config, status);
       } catch (error) {
         stored = false;
         this.#options.log.error(
@@ -408,7 +408,7 @@ export class ContainerTable {
         );
       }
     }
-    entry.markExited(life);
+    entry.markExited(status);
     const { config } = entry;
     this.#events.emit({ kind: 'exit', id, exitCode, oomKilled, startedAtMs, atMs, config });
     if (stored) await this.dropTask(entry);

@@ -240,10 +240,10 @@ export interface VolumeMounter {
 /** Follows container logs to forward them to a log driver. */
 export interface LogFollower {
   /**
-   * Starts following a log. `folder` is the container's directory, which contains `logs`. This is also called for
+   * Starts following a log. `directory` is the container's directory, which contains `logs`. This is also called for
    * containers that existed before the daemon started.
    */
-  follow(config: ContainerConfig, folder: string): void;
+  follow(config: ContainerConfig, directory: string): void;
   /** Stops following a log. Resolves when the container's directory can be deleted. */
   release(id: string): Promise<void>;
 }

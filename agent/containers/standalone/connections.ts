@@ -68,9 +68,9 @@ export class HostConnections {
     }
     const attachment = attachmentFor(config);
     if (attachment === undefined) return undefined;
-    const wiring = await networks.attach(attachment, new AbortController().signal);
-    this.#emit('connect', config, wiring);
-    const change = attachmentChange(request, config, wiring, await this.#deps.host());
+    const networking = await networks.attach(attachment, new AbortController().signal);
+    this.#emit('connect', config, networking);
+    const change = attachmentChange(request, config, networking, await this.#deps.host());
     const linked = linkEnv(config.name, await this.#linked(request, config.name));
     return changeIfDifferent(config, linked.length === 0 ? change : { ...change, linkEnv: linked });
   }
@@ -96,10 +96,10 @@ export class HostConnections {
   /** Detaches a container's networks after it has exited. Does nothing if it has none. */
   async disconnect(config: ContainerConfig): Promise<void> {
     const { networks } = this.#deps;
-    const wiring = networks.statusOf(config.id);
-    if (wiring === undefined) return;
+    const networking = networks.statusOf(config.id);
+    if (networking === undefined) return;
     await networks.detach(config.id);
-    this.#emit('disconnect', config, wiring);
+    this.#emit('disconnect', config, networking);
   }
 
   #emit(action: string, config: ContainerConfig, { endpoints }: HostNetworkStatus): void {
@@ -140,14 +140,14 @@ function attachmentFor(config: ContainerConfig): HostAttachment | undefined {
 function attachmentChange(
   request: CreateRequest,
   { hostname }: ContainerConfig,
-  wiring: HostNetworkStatus,
+  networking: HostNetworkStatus,
   host: HostNameFiles & Readonly<{ gateway: string }>,
 ): ContainerChange {
   return {
-    network: { mode: 'netns', path: wiring.netnsPath, endpoints: wiring.endpoints },
-    ports: wiring.ports,
-    sysctls: { ...wiring.sysctls, ...request.hostConfig.sysctls },
-    ...nameFilesOf(request, hostname, wiring, host),
+    network: { mode: 'netns', path: networking.netnsPath, endpoints: networking.endpoints },
+    ports: networking.ports,
+    sysctls: { ...networking.sysctls, ...request.hostConfig.sysctls },
+    ...nameFilesOf(request, hostname, networking, host),
   };
 }
 

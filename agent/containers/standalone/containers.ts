@@ -41,7 +41,7 @@ export type StandaloneDeps = Readonly<{
   volumes: Volumes;
   volumeClaims: VolumeClaims;
   networks: Pick<HostNetworks, 'rename' | 'unlink'>;
-  halfDone: PendingOperations;
+  pendingOperations: PendingOperations;
   events: EventBus;
   host: () => Promise<OptionsHost>;
   clock: Clock;
@@ -66,7 +66,7 @@ export class StandaloneContainers {
 
   /** Removes containers that an earlier process left partially created or removed. Call it first at startup. */
   async open(): Promise<void> {
-    for (const left of this.#deps.halfDone.leftovers()) {
+    for (const left of this.#deps.pendingOperations.leftovers()) {
       await this.#removeIncomplete(left).catch((error: unknown) => {
         if (!isDiskFault(error)) throw error;
         const fields = { id: left.id, error: messageOf(error) };
@@ -77,10 +77,10 @@ export class StandaloneContainers {
 
   /** Removes partially created containers whenever containerd becomes available again. Runs until the signal aborts. */
   async follow(signal: AbortSignal): Promise<void> {
-    const { runtime, halfDone, log } = this.#deps;
+    const { runtime, pendingOperations, log } = this.#deps;
     for await (const event of runtime.events(signal)) {
       if (event.kind !== 'resync') continue;
-      for (const left of halfDone.leftovers()) {
+      for (const left of pendingOperations.leftovers()) {
         if (this.#incomplete.get(left.id) !== 'left') continue;
         await this.#removeIncomplete(left).catch((error: unknown) =>
           log.warn('failed to remove a partially created container', {
@@ -104,14 +104,14 @@ export class StandaloneContainers {
     volumes: own,
     sinceMs,
   }: ReturnType<PendingOperations['leftovers']>[number]) {
-    const { runtime, volumes, volumeClaims, halfDone } = this.#deps;
+    const { runtime, volumes, volumeClaims, pendingOperations } = this.#deps;
     const startedAtMs = (await runtime.get(id))?.state.startedAtMs ?? 0;
     // Keep a container that was started after the marker was written. Its removal failed, and the user got that error.
     if (startedAtMs <= sinceMs) {
       await runtime.remove(id, { force: true });
       await volumes.removeAnonymous(own);
     }
-    halfDone.end(id);
+    pendingOperations.end(id);
     this.#incomplete.delete(id);
     volumeClaims.release(id);
   }
@@ -121,18 +121,19 @@ export class StandaloneContainers {
    * image. The operation continues if the client disconnects, so it leaves no partial container.
    */
   async create(
-    asked: string,
+    requested: string,
     body: unknown,
     platform = '',
   ): Promise<{ id: string; warnings: string[] }> {
-    const { runtime, images, volumes, volumeClaims, halfDone, events, clock, random } = this.#deps;
+    const { runtime, images, volumes, volumeClaims, pendingOperations, events, clock, random } =
+      this.#deps;
     const request = checkRequest(body);
     const image = await images.get(request.config.image);
     checkPlatform(image, request.config.image, platform);
     const candidate = { image, name: request.config.image };
     await this.#deps.gate.admit(candidate, new AbortController().signal);
     const containerId = newHexId(random);
-    return this.#withName(asked, containerId, async (name) => {
+    return this.#withName(requested, containerId, async (name) => {
       const find = finder(await runtime.list());
       const host = await this.#deps.host();
       const mountedImages = await this.#imagesOf(request);
@@ -143,17 +144,17 @@ export class StandaloneContainers {
         each.name === '' ? { ...each, name: newHexId(random), anonymous: true } : each,
       );
       const own = wanted.flatMap((each) => ('anonymous' in each ? [each.name] : []));
-      halfDone.begin({ id: containerId, volumes: own });
+      pendingOperations.begin({ id: containerId, volumes: own });
       this.#incomplete.set(containerId, 'making');
       volumeClaims.add(
         containerId,
         wanted.map((each) => each.name),
       );
       try {
-        const made = await Promise.all(
+        const created = await Promise.all(
           wanted.map(({ name: volume, ...options }) => volumes.ensure(volume, options)),
         );
-        const config = planned.configWith(made);
+        const config = planned.configWith(created);
         checkLogTag(config, host.hostname);
         await runtime.create(config, image, [], new AbortController().signal);
         events.publish(containerEvent(config, 'create'));
@@ -168,14 +169,14 @@ export class StandaloneContainers {
         throw error;
       }
       this.#finishCreate(containerId);
-      if (!request.hostConfig.autoRemove) await halfDone.sync();
+      if (!request.hostConfig.autoRemove) await pendingOperations.sync();
       return { id: containerId, warnings: [...planned.warnings] };
     });
   }
 
   /** Clears the creation marker, after success or failure. */
   #finishCreate(id: string): void {
-    this.#deps.halfDone.end(id);
+    this.#deps.pendingOperations.end(id);
     this.#incomplete.delete(id);
     this.#deps.volumeClaims.release(id);
   }
@@ -203,20 +204,20 @@ export class StandaloneContainers {
     return new Map(await Promise.all(names.map(get)));
   }
 
-  async rename(id: string, asked: string): Promise<void> {
+  async rename(id: string, requested: string): Promise<void> {
     const { runtime, events } = this.#deps;
     const { config } = await this.#need(id);
     rejectIfTask(config, 'rename');
-    if (asked === '' || asked === '/') {
+    if (requested === '' || requested === '/') {
       throw new ShoalError('invalid-argument', 'Neither old nor new names may be empty');
     }
-    if (checkName(asked) === config.name) {
+    if (checkName(requested) === config.name) {
       throw new ShoalError(
         'invalid-argument',
         'Renaming a container with the same name as its current name',
       );
     }
-    await this.#withName(asked, id, async (name) => {
+    await this.#withName(requested, id, async (name) => {
       await runtime.configure(id, { name });
       await this.#deps.networks.rename(id, name);
       const extra = { oldName: `/${config.name}` };
@@ -268,11 +269,11 @@ export class StandaloneContainers {
 
   /** Reserves a name for a container while `use` runs. */
   async #withName<T>(
-    asked: string,
+    requested: string,
     containerId: string,
     use: (name: string) => Promise<T>,
   ): Promise<T> {
-    const wanted = asked === '' ? '' : checkName(asked);
+    const wanted = requested === '' ? '' : checkName(requested);
     const all = await this.#deps.runtime.list();
     // There must be no await between here and the reservation.
     const holders = new Map([...all.map(({ config }) => [config.name, config.id] as const)]);

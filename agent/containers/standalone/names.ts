@@ -24,12 +24,12 @@ export function randomName(random: Random, isTaken: (name: string) => boolean): 
  * Validates a container name and returns it without the leading slash. Throws ShoalError `invalid-argument` with
  * Docker's message.
  */
-export function checkName(asked: string): string {
-  const name = asked.replace(/^\//, '');
+export function checkName(requested: string): string {
+  const name = requested.replace(/^\//, '');
   if (/^[a-zA-Z0-9][a-zA-Z0-9_.-]+$/.test(name)) return name;
   throw new ShoalError(
     'invalid-argument',
-    `Invalid container name (${asked}), only [a-zA-Z0-9][a-zA-Z0-9_.-] are allowed`,
+    `Invalid container name (${requested}), only [a-zA-Z0-9][a-zA-Z0-9_.-] are allowed`,
   );
 }
 

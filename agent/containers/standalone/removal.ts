@@ -11,7 +11,7 @@ type RemovalDeps = Readonly<{
   runtime: Runtime;
   volumes: Pick<Volumes, 'removeAnonymous'>;
   /** Records the removal while it is in progress, so that the daemon can finish it after a crash. */
-  halfDone: Readonly<{
+  pendingOperations: Readonly<{
     begin(work: Readonly<{ id: string; volumes: readonly string[] }>): void;
     end(id: string): void;
   }>;
@@ -33,7 +33,7 @@ export async function removeStandalone(
   id: string,
   options: RemoveOptions,
 ): Promise<void> {
-  const { runtime, volumes, halfDone, events } = deps;
+  const { runtime, volumes, pendingOperations, events } = deps;
   const container = await requireContainer(runtime, id);
   if (!options.force) rejectIfRunning(lifecycle, container);
   await lifecycle.endFor(id, options.force, async () => {
@@ -41,14 +41,14 @@ export async function removeStandalone(
     if (!options.force) rejectIfRunning(lifecycle, await requireContainer(runtime, id));
     const own = options.volumes ? exclusiveVolumes(await runtime.list(), id) : [];
     try {
-      halfDone.begin({ id, volumes: own });
+      pendingOperations.begin({ id, volumes: own });
     } catch (error) {
       // The marker only matters after a crash, and this removal may be the way to free space.
       if (!isOutOfSpace(error)) throw error;
     }
     await runtime.remove(id, { force: options.force });
     await volumes.removeAnonymous(own);
-    halfDone.end(id);
+    pendingOperations.end(id);
     events.publish(containerEvent(container.config, 'destroy'));
   });
 }

@@ -1,8 +1,8 @@
 import type { Clock, Timer } from '../../../shared/clock.ts';
 
-const LOOK_EVERY_MS = 1_000;
+const POLL_MS = 1_000;
 const QUIET_MS = 30_000;
-const MOST_MS = 600_000;
+const MAX_WAIT_MS = 600_000;
 /** Fraction of one CPU above which a process counts as working. A process that is only waiting uses about 1%. */
 const WORKING_SHARE = 0.2;
 
@@ -21,7 +21,7 @@ export class StartLimit {
   constructor(clock: Clock, demandMs: () => number) {
     this.#clock = clock;
     this.#demandMs = demandMs;
-    this.#timer = this.#look(clock.monotonicMs(), clock.monotonicMs(), demandMs());
+    this.#timer = this.#poll(clock.monotonicMs(), clock.monotonicMs(), demandMs());
   }
 
   /** Aborts when the timeout expires. */
@@ -33,16 +33,16 @@ export class StartLimit {
     this.#timer.cancel();
   }
 
-  #look(startMs: number, lastMs: number, lastDemandMs: number): Timer {
-    return this.#clock.after(LOOK_EVERY_MS, () => {
+  #poll(startMs: number, lastMs: number, lastDemandMs: number): Timer {
+    return this.#clock.after(POLL_MS, () => {
       const nowMs = this.#clock.monotonicMs();
       const demandMs = this.#demandMs();
       const isWorking = demandMs - lastDemandMs >= (nowMs - lastMs) * WORKING_SHARE;
       this.#quietMs = isWorking ? 0 : this.#quietMs + nowMs - lastMs;
       const waitedMs = nowMs - startMs;
-      if (this.#quietMs >= QUIET_MS || waitedMs >= MOST_MS) {
+      if (this.#quietMs >= QUIET_MS || waitedMs >= MAX_WAIT_MS) {
         this.#late.abort(new Error(`not ready after ${Math.round(waitedMs / 1_000)} s`));
-      } else this.#timer = this.#look(startMs, nowMs, demandMs);
+      } else this.#timer = this.#poll(startMs, nowMs, demandMs);
     });
   }
 }

@@ -287,13 +287,13 @@ function openStream(client: ContainerdClient, lease: string) {
 }
 
 /**
- * Coalesces a stream into chunks of at least `leastBytes`, except for the last. The network delivers a few KiB at a
+ * Coalesces a stream into chunks of at least `minBytes`, except for the last. The network delivers a few KiB at a
  * time, and each chunk costs a round trip to containerd. Data received before an error is yielded before the error is
  * thrown.
  */
 export async function* gathered(
   data: AsyncIterable<Uint8Array>,
-  leastBytes: number,
+  minBytes: number,
 ): AsyncGenerator<Uint8Array, void, void> {
   let parts: Uint8Array[] = [];
   let length = 0;
@@ -302,7 +302,7 @@ export async function* gathered(
     for await (const part of data) {
       parts.push(part);
       length += part.length;
-      if (length < leastBytes) continue;
+      if (length < minBytes) continue;
       yield joined(parts);
       parts = [];
       length = 0;

@@ -49,15 +49,15 @@ export async function* decompressed(
 }
 
 /**
- * Peeks at a stream. `head` has at least `leastBytes` unless the stream is shorter, and `rest` is the complete stream.
+ * Peeks at a stream. `head` has at least `minBytes` unless the stream is shorter, and `rest` is the complete stream.
  */
 export async function peek(
   source: AsyncIterable<Uint8Array>,
-  leastBytes = LONGEST_MAGIC,
+  minBytes = LONGEST_MAGIC,
 ): Promise<{ head: Uint8Array; rest: AsyncGenerator<Uint8Array, void, void> }> {
   const iterator = source[Symbol.asyncIterator]();
   let head = new Uint8Array();
-  for (let done = false; head.length < leastBytes && !done; ) {
+  for (let done = false; head.length < minBytes && !done; ) {
     const next = await iterator.next();
     done = next.done === true;
     if (!next.done) head = Buffer.concat([head, next.value]);
@@ -102,9 +102,9 @@ async function* decompressWithTool(
   source: AsyncIterable<Uint8Array>,
 ): AsyncGenerator<Uint8Array, void, void> {
   const child = spawn(tool, ['-d', '-c'], { env: { PATH: process.env.PATH, LC_ALL: 'C' } });
-  let complaint = '';
+  let stderr = '';
   child.stderr.on('data', (chunk) => {
-    if (complaint.length < 1_000) complaint += chunk;
+    if (stderr.length < 1_000) stderr += chunk;
   });
   const ended = new Promise<number | null>((resolve, reject) => {
     child.on('error', reject).on('close', resolve);
@@ -116,7 +116,7 @@ async function* decompressWithTool(
     for await (const chunk of child.stdout as AsyncIterable<Buffer>) yield chunk;
     const code = await ended;
     await feeding;
-    if (code !== 0) throw new Error(firstLine(complaint) || `${tool} exited with code ${code}`);
+    if (code !== 0) throw new Error(firstLine(stderr) || `${tool} exited with code ${code}`);
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
     const debian = tool === 'xz' ? 'xz-utils' : tool;
@@ -129,6 +129,6 @@ async function* decompressWithTool(
 /**
  * Returns the first line of an error such as `xz: (stdin): Unexpected end of input`, without the meaningless file name.
  */
-function firstLine(complaint: string): string {
-  return (complaint.trim().split('\n')[0] ?? '').replace('(stdin): ', '').replace(/;$/, '');
+function firstLine(stderr: string): string {
+  return (stderr.trim().split('\n')[0] ?? '').replace('(stdin): ', '').replace(/;$/, '');
 }

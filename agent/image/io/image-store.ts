@@ -6,7 +6,7 @@ import { type ImageRecord, ImagesService } from '../../../shared/gen/containerd/
 import { SnapshotsService } from '../../../shared/gen/containerd/snapshots.ts';
 import { Limiter } from '../../../shared/limiter.ts';
 import type { ContainerdClient } from '../../host/containerd/io/containerd.ts';
-import { layerFolders, syncLayer } from '../../host/containerd/io/snapshot-files.ts';
+import { layerDirectories, syncLayer } from '../../host/containerd/io/snapshot-files.ts';
 import {
   type ConfigDocument,
   choosePlatform,
@@ -208,10 +208,10 @@ export class ImageStore {
   ): Promise<void> {
     const chain = chainIds(diffIds);
     const depth = await this.unpackedDepth(chain);
-    const folders = await this.#directoriesOf(chain[depth - 1], lease);
+    const directories = await this.#directoriesOf(chain[depth - 1], lease);
     // Only the overlay snapshotter keeps each layer in a directory of its own.
-    if (folders.length !== depth) return;
-    for (const [index, folder] of folders.toReversed().entries()) {
+    if (directories.length !== depth) return;
+    for (const [index, folder] of directories.toReversed().entries()) {
       const [name, layer, diffId] = [chain[index], layers[index], diffIds[index]];
       if (name === undefined || layer === undefined || diffId === undefined) return;
       await this.serialize(name, signal, async () => {
@@ -254,7 +254,7 @@ export class ImageStore {
       return view();
     });
     if (mounts.length > 0) await this.#client.call(SnapshotsService.remove, request);
-    return layerFolders(mounts);
+    return layerDirectories(mounts);
   }
 
   /** Unpacks one layer on top of its parent, unless its snapshot already exists. */
@@ -268,8 +268,8 @@ export class ImageStore {
       await this.content.hold(lease, `snapshots/${this.snapshotter}`, name);
       if (await this.hasSnapshot(name)) return;
       onBegin();
-      await this.#extract(work, async (key, folder) => {
-        await syncLayer(folder);
+      await this.#extract(work, async (key, directory) => {
+        await syncLayer(directory);
         const request = { snapshotter: this.snapshotter, name, key, labels: {} };
         await this.#client.call(SnapshotsService.commit, request, { lease });
       });
@@ -290,7 +290,7 @@ export class ImageStore {
   /** Extracts a layer into a new snapshot. `finish` must commit or remove that snapshot. */
   async #extract(
     work: LayerWork,
-    finish: (key: string, folder: string) => Promise<void>,
+    finish: (key: string, directory: string) => Promise<void>,
   ): Promise<void> {
     const { name, parent, layer, diffId, lease } = work;
     const { snapshotter } = this;
@@ -313,10 +313,10 @@ export class ImageStore {
           `layer ${digest} unpacks to ${applied?.digest ?? 'nothing'}, but the image's configuration expects ${diffId}`,
         );
       }
-      const [folder] = layerFolders(mounts);
-      if (folder === undefined)
+      const [directory] = layerDirectories(mounts);
+      if (directory === undefined)
         throw new ShoalError('unimplemented', `snapshotter ${snapshotter} is not supported`);
-      await finish(key, folder);
+      await finish(key, directory);
     } catch (error) {
       await this.#client.call(SnapshotsService.remove, { snapshotter, key }).catch(() => undefined);
       // Another daemon in the same containerd namespace committed the snapshot first.

@@ -11,9 +11,11 @@ const SLASH = Buffer.from('/');
  * Reports whether a layer's directory occupies less disk space than containerd measured when the layer was committed. A layer
  * never changes, so it has then lost files or their content. A missing directory is created again.
  */
-export async function hasShrunk(folder: string, committedBytes: number): Promise<boolean> {
-  if ((await mkdir(folder, { recursive: true, mode: 0o755 })) !== undefined) return true;
-  const { stdout } = await promisify(execFile)('du', ['-sk', folder], { timeout: DU_TIMEOUT_MS });
+export async function hasShrunk(directory: string, committedBytes: number): Promise<boolean> {
+  if ((await mkdir(directory, { recursive: true, mode: 0o755 })) !== undefined) return true;
+  const { stdout } = await promisify(execFile)('du', ['-sk', directory], {
+    timeout: DU_TIMEOUT_MS,
+  });
   return Number.parseInt(stdout, 10) * 1024 < committedBytes;
 }
 

@@ -168,8 +168,8 @@ async function readableManifest(
   const layers: Descriptor[] = [];
   for (const layer of manifest.layers) {
     const file = need(layer);
-    const [said = 'none'] = /gzip$|zstd$/.exec(layer.mediaType) ?? [];
-    layers.push(said === file.compression ? layer : await layerOf(file, content, options));
+    const [output = 'none'] = /gzip$|zstd$/.exec(layer.mediaType) ?? [];
+    layers.push(output === file.compression ? layer : await layerOf(file, content, options));
   }
   const isSame = layers.every((layer, at) => layer === manifest.layers[at]);
   return isSame ? manifest : { config: manifest.config, layers };

@@ -9,11 +9,11 @@ export function blobProgress(
   status: 'Downloading' | 'Pushing' | 'Compressing',
   onProgress: (line: ImageProgress) => void,
 ): (bytes: number) => void {
-  let toldAtMs = 0;
+  let reportedAtMs = 0;
   return (current) => {
     const now = performance.now();
-    if (now - toldAtMs < PROGRESS_MS && current < blob.size) return;
-    toldAtMs = now;
+    if (now - reportedAtMs < PROGRESS_MS && current < blob.size) return;
+    reportedAtMs = now;
     onProgress({ id: shortId(blob.digest), status, current, total: blob.size });
   };
 }

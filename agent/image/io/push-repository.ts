@@ -208,10 +208,10 @@ async function pushError(response: HttpResponse): Promise<ShoalError> {
   const detail = registryMessage(text.toString());
   const { status, headers, url } = response;
   if (status === 401 || status === 403) {
-    const lacksRights =
+    const isPermissionError =
       status === 403 || /insufficient_scope/.test(headers['www-authenticate'] ?? '');
     const denied = 'denied: requested access to the resource is denied';
-    if (lacksRights) {
+    if (isPermissionError) {
       return new ShoalError('permission-denied', detail?.startsWith('denied') ? detail : denied);
     }
     return new ShoalError('unauthenticated', detail ?? 'unauthorized: authentication required');

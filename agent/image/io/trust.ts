@@ -38,31 +38,31 @@ function hasHashedRoots(): boolean {
 }
 
 /**
- * Loads the certificates for a registry from the first of `folders` that has a subdirectory named `host` (including the
+ * Loads the certificates for a registry from the first of `directories` that has a subdirectory named `host` (including the
  * port). As in Docker, `*.crt` files are additional CA certificates, and `NAME.cert` with `NAME.key` is a client
  * certificate.
  */
 export async function certificatesFor(
   host: string,
-  folders: readonly string[],
+  directories: readonly string[],
 ): Promise<ConnectionOptions> {
-  for (const parent of folders) {
-    const folder = join(parent, host);
-    const names = await readdir(folder).catch((error: NodeJS.ErrnoException) => {
+  for (const parent of directories) {
+    const directory = join(parent, host);
+    const names = await readdir(directory).catch((error: NodeJS.ErrnoException) => {
       if (error.code === 'ENOENT' || error.code === 'ENOTDIR') return undefined;
-      throw unreadable(folder, error);
+      throw unreadable(directory, error);
     });
-    if (names !== undefined) return readCertificates(folder, names.sort());
+    if (names !== undefined) return readCertificates(directory, names.sort());
   }
   return {};
 }
 
 async function readCertificates(
-  folder: string,
+  directory: string,
   names: readonly string[],
 ): Promise<ConnectionOptions> {
   const read = async (name: string) => {
-    const path = join(folder, name);
+    const path = join(directory, name);
     const { text } = await readTextFile(path);
     if (text.includes('-----BEGIN ')) return text;
     throw unreadable(path, new Error('no PEM certificate or key found'));
@@ -72,7 +72,7 @@ async function readCertificates(
     const other = name.slice(0, -from.length) + to;
     if (!names.includes(other))
       throw unreadable(
-        join(folder, other),
+        join(directory, other),
         new Error(`the file is missing, but ${name} requires it`),
       );
     return other;

@@ -139,15 +139,15 @@ export class ClusterSource implements ImageSource {
   ): Promise<PeerResponse> {
     const { clock, transfer } = this.#deps;
     let reachedBytes = -1;
-    let newsMs = clock.monotonicMs();
+    let progressAtMs = clock.monotonicMs();
     for (;;) {
       const answer = await this.#request(address, { ...what, waits: reachedBytes >= 0 }, signal);
       if (answer.kind !== 'wait') return answer;
       transfer.othersReached(answer.reachedBytes);
       if (answer.reachedBytes > reachedBytes) {
         reachedBytes = answer.reachedBytes;
-        newsMs = clock.monotonicMs();
-      } else if (clock.monotonicMs() - newsMs > STALLED_MS) return { kind: 'none' };
+        progressAtMs = clock.monotonicMs();
+      } else if (clock.monotonicMs() - progressAtMs > STALLED_MS) return { kind: 'none' };
     }
   }
 

@@ -308,17 +308,18 @@ function checkRequest(network: HostNetwork, request: EndpointRequest): void {
   if (wrong !== undefined) throw refuse(`invalid link-local IP address: ${wrong}`);
   const problem = request.interfaceName && interfaceNameProblem(request.interfaceName);
   if (problem) throw refuse(problem);
-  for (const [family, asked] of [
+  for (const [family, requested] of [
     [4, address],
     [6, address6],
   ] as const) {
-    if (asked === '') continue;
-    const ip = parseIp(asked);
+    if (requested === '') continue;
+    const ip = parseIp(requested);
     const subnet = parseCidr(poolOf(network, family)?.subnet ?? '');
     const problems = `invalid config for network ${network.name}: invalid endpoint settings:\n`;
-    if (ip?.family !== family) throw refuse(`${problems}invalid IPv${family} address: ${asked}`);
+    if (ip?.family !== family)
+      throw refuse(`${problems}invalid IPv${family} address: ${requested}`);
     if (subnet === undefined || !cidrContains(subnet, ip)) {
-      throw refuse(`${problems}no configured subnet contains IP address ${asked}`);
+      throw refuse(`${problems}no configured subnet contains IP address ${requested}`);
     }
   }
 }
@@ -326,16 +327,17 @@ function checkRequest(network: HostNetwork, request: EndpointRequest): void {
 function addressIn(
   network: HostNetwork,
   family: 4 | 6,
-  asked: string | undefined,
+  requested: string | undefined,
   taken: ReadonlySet<string>,
 ): string {
   const pool = poolOf(network, family);
   const subnet = parseCidr(pool?.subnet ?? '');
   if (pool === undefined || subnet === undefined) return '';
-  if (asked) {
-    const ip = parseIp(asked);
+  if (requested) {
+    const ip = parseIp(requested);
     const kept = [pool.gateway, ...Object.values(pool.auxAddresses), ...taken];
-    if (ip !== undefined && isHostAddress(subnet, ip) && !kept.includes(asked)) return asked;
+    if (ip !== undefined && isHostAddress(subnet, ip) && !kept.includes(requested))
+      return requested;
     throw new ShoalError('permission-denied', 'Address already in use');
   }
   const address = freeAddress(pool, taken);

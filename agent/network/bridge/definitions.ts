@@ -246,8 +246,8 @@ function choosePools(spec: HostNetworkSpec, context: DefinitionContext): Address
   const own = context.networks.flatMap(subnetsOf);
   const inUse = context.networks.filter(({ configOnly }) => !configOnly).flatMap(subnetsOf);
   const chosen: AddressPool[] = [];
-  const asked = spec.pools.filter(({ subnet }) => subnet !== '');
-  for (const pool of asked) {
+  const requested = spec.pools.filter(({ subnet }) => subnet !== '');
+  for (const pool of requested) {
     const cidr = parseCidr(pool.subnet);
     if (cidr === undefined || (cidr.family === 6 && !spec.ipv6)) continue;
     const taken = [...inUse, ...context.reserved, ...chosen.map(({ subnet }) => subnet)];

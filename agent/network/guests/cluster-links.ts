@@ -274,8 +274,8 @@ export class ClusterLinks {
   }
 
   /** Resolves a `--link` alias to the name of the local container that it refers to on the same network. */
-  #linked({ request, endpoint }: ClusterLink, asked: string): string | undefined {
-    const wanted = asked.toLowerCase().replace(/\.$/, '');
+  #linked({ request, endpoint }: ClusterLink, requested: string): string | undefined {
+    const wanted = requested.toLowerCase().replace(/\.$/, '');
     const links = Object.entries(request.links ?? {});
     const target = links.find(([alias]) => alias.toLowerCase() === wanted)?.[1];
     if (target === undefined) return undefined;

@@ -64,16 +64,16 @@ export class ContainerNetworks implements HostNetworks {
 
   async attach(attachment: HostAttachment, signal: AbortSignal): Promise<HostNetworkStatus> {
     const { containerId, endpoints } = attachment;
-    const asked = endpoints.filter(
+    const requested = endpoints.filter(
       ({ network, definition }) => !definition && this.#isClusterNetwork(network),
     );
-    if (asked.length === 0) return this.#local.attach(attachment, signal);
+    if (requested.length === 0) return this.#local.attach(attachment, signal);
     const known = this.statusOf(containerId);
     if (known !== undefined) return known;
     try {
       const links: ClusterLink[] = [];
-      for (const request of asked) links.push(await this.#links.request(attachment, request));
-      const own = endpoints.filter((request) => !asked.includes(request));
+      for (const request of requested) links.push(await this.#links.request(attachment, request));
+      const own = endpoints.filter((request) => !requested.includes(request));
       const cluster = this.#reachOf(containerId);
       await this.#local.attach({ ...attachment, endpoints: own, cluster }, signal);
       for (const link of links) {

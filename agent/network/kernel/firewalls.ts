@@ -139,7 +139,7 @@ export function allowCommands(
       {
         generalJump: USER_JUMP,
         userChain: userFamilies.includes(filter.family),
-        isInTheWay: blocksTraffic(filter),
+        blocksTraffic: blocksTraffic(filter),
       },
     );
     const handle = plan.after === undefined ? undefined : rules[plan.after]?.handle;
@@ -156,13 +156,13 @@ export function allowCommands(
   });
   // iptables creates its built-in chains lazily, so FORWARD may not exist yet.
   const unmade = userFamilies.filter((family) => !forward.some((each) => each.family === family));
-  const made = unmade.flatMap((family) => [
+  const created = unmade.flatMap((family) => [
     `add chain ${family} filter FORWARD { type filter hook forward priority 0; policy accept; }`,
     ...matchesOf(own, { family, hook: 'forward' }).map(
       ({ nft }) => `add rule ${family} filter FORWARD ${nft} counter ${USER_JUMP}`,
     ),
   ]);
-  return [...commands, ...made];
+  return [...commands, ...created];
 }
 
 /** Returns the `nft` commands that remove the rules added by `allowCommands`. */
@@ -200,7 +200,7 @@ export function legacyAllowCommands(
     {
       generalJump: `-j ${DOCKER_USER}`,
       userChain: lines.includes(`-N ${DOCKER_USER}`),
-      isInTheWay: drops || lines.includes('-P FORWARD DROP'),
+      blocksTraffic: drops || lines.includes('-P FORWARD DROP'),
     },
   );
   const place = plan.after === undefined ? 1 : plan.after + 2;
@@ -246,7 +246,7 @@ type AllowPlan = Readonly<{
 function allowPlan(
   rules: readonly string[],
   own: readonly Readonly<{ accept: string; jump: string }>[],
-  known: Readonly<{ generalJump: string; userChain: boolean; isInTheWay: boolean }>,
+  known: Readonly<{ generalJump: string; userChain: boolean; blocksTraffic: boolean }>,
 ): AllowPlan {
   const accepts = new Set(own.map(({ accept }) => accept));
   const jumps = new Set(own.map(({ jump }) => jump));
@@ -257,7 +257,7 @@ function allowPlan(
   const after = lastJump >= 0 ? lastJump : isGeneral ? general : undefined;
   const missing = (rule: string) => (rules.includes(rule) ? [] : [rule]);
   return {
-    accepts: known.isInTheWay ? own.flatMap(({ accept }) => missing(accept)) : [],
+    accepts: known.blocksTraffic ? own.flatMap(({ accept }) => missing(accept)) : [],
     after,
     jumps: known.userChain && !isGeneral ? own.flatMap(({ jump }) => missing(jump)) : [],
   };

@@ -75,8 +75,8 @@ export function networkMtu(network: Network, clusterMtu: number): number {
   const carried = isEncryptedNetwork(network) ? clusterMtu - WIREGUARD_OVERHEAD_BYTES : clusterMtu;
   // The kernel disables IPv6 on a link with a smaller MTU. The hosts fragment the VXLAN packets instead.
   const most = hasIpv6(network) ? Math.max(carried, MIN_IPV6_MTU) : carried;
-  const asked = Number(network.spec?.driverOptions[MTU_OPTION] ?? Number.NaN);
-  return Number.isInteger(asked) && asked >= MIN_MTU ? Math.min(asked, most) : most;
+  const requested = Number(network.spec?.driverOptions[MTU_OPTION] ?? Number.NaN);
+  return Number.isInteger(requested) && requested >= MIN_MTU ? Math.min(requested, most) : most;
 }
 
 export function isEncryptedNetwork({ spec }: Network): boolean {

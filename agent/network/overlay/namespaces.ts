@@ -483,11 +483,11 @@ function networkShapes(slice: NetworkSlice): Shapes {
 /** Returns the state after links were created or recreated. They are down and have no addresses or routes. */
 function withNewLinks(
   state: NamespaceState,
-  made: readonly (readonly [string, LinkState])[],
+  created: readonly (readonly [string, LinkState])[],
 ): NamespaceState {
-  const cleared = withoutLinks(state, new Set(made.map(([name]) => name)), VXLAN_LINK);
+  const cleared = withoutLinks(state, new Set(created.map(([name]) => name)), VXLAN_LINK);
   const links = new Map(cleared.links);
-  for (const [name, link] of made) links.set(name, { ...link, up: false });
+  for (const [name, link] of created) links.set(name, { ...link, up: false });
   return { ...cleared, links };
 }
 

@@ -14,7 +14,7 @@ function pulled(id: string, bytes: number, fields: Partial<Image> = {}): Image {
   return imageFixture({
     id: `sha256:${id}`,
     tags: [`${id}:1`],
-    isMadeHere: false,
+    isLocallyCreated: false,
     diffIds: [`sha256:layer-${id}`],
     layerBytes: [bytes],
     sizeBytes: bytes,
@@ -64,7 +64,7 @@ test('images go when they take too much and were not used for long, the oldest u
 });
 
 test('what a container, a task or nobody else has stays, however large', async (t) => {
-  const own = pulled('own', 50, { isMadeHere: true });
+  const own = pulled('own', 50, { isLocallyCreated: true });
   const { after, users, wanted } = start(0, pulled('a', 10), pulled('b', 10), own, pulled('c', 10));
   users.set('sha256:a', { id: 'box', isRunning: false });
   wanted.push('b:1', 'gone:1');

@@ -100,29 +100,29 @@ export class FetchedContexts implements Contexts {
    */
   async #fill(
     signal: AbortSignal,
-    fill: (folder: string, signal: AbortSignal) => Promise<FetchedContext>,
+    fill: (directory: string, signal: AbortSignal) => Promise<FetchedContext>,
   ): Promise<FetchedContext> {
     await this.open();
     signal.throwIfAborted();
-    const folder = await mkdtemp(join(this.#options.folder, 'context-'));
+    const directory = await mkdtemp(join(this.#options.folder, 'context-'));
     const full = new AbortController();
-    const watch = this.#watchFreeSpace(folder, full);
+    const watch = this.#watchFreeSpace(directory, full);
     try {
-      return await fill(folder, AbortSignal.any([signal, full.signal]));
+      return await fill(directory, AbortSignal.any([signal, full.signal]));
     } catch (error) {
-      await removeTree(folder);
+      await removeTree(directory);
       throw full.signal.aborted ? full.signal.reason : error;
     } finally {
       watch.stop();
     }
   }
 
-  #watchFreeSpace(folder: string, full: AbortController): { stop: () => void } {
+  #watchFreeSpace(directory: string, full: AbortController): { stop: () => void } {
     const { clock } = this.#options;
     let timer: Timer | undefined;
     let isOver = false;
     const check = async () => {
-      const { blocks, bavail, files, ffree } = await statfs(folder);
+      const { blocks, bavail, files, ffree } = await statfs(directory);
       const isFull =
         bavail < blocks * MIN_FREE_RATIO || (files > 0 && ffree < files * MIN_FREE_RATIO);
       if (isFull) {
@@ -148,21 +148,21 @@ export class FetchedContexts implements Contexts {
 class DirectoryContext implements FetchedContext {
   readonly identity?: string;
   readonly #whole: string;
-  readonly #folder: string;
+  readonly #createDirectory: string;
 
   /** `folder` is the root of the context inside `whole`. close() removes `whole`. */
-  constructor(whole: string, folder: string, identity?: string) {
+  constructor(whole: string, directory: string, identity?: string) {
     this.#whole = whole;
-    this.#folder = folder;
+    this.#createDirectory = directory;
     if (identity !== undefined) this.identity = identity;
   }
 
   async folder(): Promise<string> {
-    return this.#folder;
+    return this.#createDirectory;
   }
 
   async read(path: string): Promise<Uint8Array | undefined> {
-    const found = await contextPath(this.#folder, path);
+    const found = await contextPath(this.#createDirectory, path);
     if (found === undefined) return undefined;
     const file = await stat(found);
     if (!file.isFile()) throw new ShoalError('invalid-argument', `${path} is not a file`);
@@ -175,8 +175,8 @@ class DirectoryContext implements FetchedContext {
   }
 }
 
-async function removeTree(folder: string): Promise<void> {
-  await rm(folder, { recursive: true, force: true, maxRetries: 3 });
+async function removeTree(directory: string): Promise<void> {
+  await rm(directory, { recursive: true, force: true, maxRetries: 3 });
 }
 
 /**

@@ -28,18 +28,18 @@ export type GitOptions = Readonly<{
 /** Checks out one revision of a repository and its submodules into an empty directory. Returns the commit hash. */
 export async function fetchRepository(
   { url, ref }: GitSource,
-  folder: string,
+  directory: string,
   options: GitOptions,
 ): Promise<string> {
   const access = options.client ? await gitAccess(url, options.client, options.signal) : {};
-  const git = (...args: string[]) => run(args, { url, folder, ...access }, options);
+  const git = (...args: string[]) => run(args, { url, folder: directory, ...access }, options);
   await git('init', '--quiet', '--template=');
   const wanted = ref === '' ? 'HEAD' : ref;
   await git('checkout', '--quiet', await fetchCommit(git, wanted));
   await git('submodule', '--quiet', 'update', '--init', '--recursive', '--depth=1');
   const commit = (await git('rev-parse', 'HEAD')).trim();
   if (options.keepGitDir !== true) {
-    await rm(join(folder, '.git'), { recursive: true, force: true });
+    await rm(join(directory, '.git'), { recursive: true, force: true });
   }
   return commit;
 }
@@ -114,12 +114,12 @@ function run(
     };
     signal.addEventListener('abort', stop, { once: true });
     let output = '';
-    let complaint = '';
+    let stderr = '';
     child.stdout.on('data', (chunk) => {
       if (output.length < MAX_TEXT_CHARS) output += chunk;
     });
     child.stderr.on('data', (chunk) => {
-      if (complaint.length < MAX_TEXT_CHARS) complaint += chunk;
+      if (stderr.length < MAX_TEXT_CHARS) stderr += chunk;
     });
     child.once('error', (error: NodeJS.ErrnoException) => {
       signal.removeEventListener('abort', stop);
@@ -129,13 +129,13 @@ function run(
       signal.removeEventListener('abort', stop);
       if (signal.aborted) reject(signal.reason);
       else if (code === 0) resolve(output);
-      else reject(failure(args[0] ?? '', complaint, code));
+      else reject(failure(args[0] ?? '', stderr, code));
     });
   });
 }
 
-function failure(verb: string, complaint: string, code: number | null): ShoalError {
-  const said = complaint.trim().replace(/:\/\/[^/@\s]*@/g, '://') || `git exited with code ${code}`;
+function failure(verb: string, stderr: string, code: number | null): ShoalError {
+  const said = stderr.trim().replace(/:\/\/[^/@\s]*@/g, '://') || `git exited with code ${code}`;
   const hint = said.includes('Host key verification failed')
     ? " Add the server's key to /etc/ssh/ssh_known_hosts on the build host."
     : '';

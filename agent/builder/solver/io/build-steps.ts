@@ -292,15 +292,21 @@ export class BuildSteps implements Steps {
   ): Promise<void> {
     const { files, folder } = this.#deps;
     const isOfContext = source.kind !== 'files' || source.from.kind === 'context';
-    const asked = ownerIds(step.owner, readUserFiles(draft.folders));
-    const owner = asked || (isOfContext ? ROOT_OWNER : '');
+    const requested = ownerIds(step.owner, readUserFiles(draft.folders));
+    const owner = requested || (isOfContext ? ROOT_OWNER : '');
     const options = { target: step.target, owner, mode: step.mode };
     const plain = { keepParents: false, ignore: [], exclude: [] };
     if (source.kind === 'files') {
       const root = await this.#rootOf(source.from, [source.pattern], work);
       const choice = choiceOf(step, source, work.request);
       if (source.unpack && 'folder' in root) {
-        await this.#unpack(root.folder, choice, draft, { ...options, owner: asked }, work.signal);
+        await this.#unpack(
+          root.folder,
+          choice,
+          draft,
+          { ...options, owner: requested },
+          work.signal,
+        );
       } else await files.copy(root, choice, draft, options, work.signal, seal);
       return;
     }
@@ -308,7 +314,13 @@ export class BuildSteps implements Steps {
       const remote = await this.#deps.remote.get(source, work.request, work.signal);
       const choice = { ...plain, patterns: [literal(remote.pattern)] };
       if (source.kind === 'url' && source.unpack) {
-        await this.#unpack(remote.folder, choice, draft, { ...options, owner: asked }, work.signal);
+        await this.#unpack(
+          remote.folder,
+          choice,
+          draft,
+          { ...options, owner: requested },
+          work.signal,
+        );
       } else await files.copy(remote, choice, draft, options, work.signal);
       return;
     }
@@ -327,7 +339,7 @@ export class BuildSteps implements Steps {
    * owners.
    */
   async #unpack(
-    folder: string,
+    directory: string,
     choice: FileSelection,
     draft: Draft,
     { target, owner, mode }: CopyOptions,
@@ -337,21 +349,27 @@ export class BuildSteps implements Steps {
     const options = { target, mode, owner: owner || ROOT_OWNER };
     const [ignored, excluded] = [new IgnoreRules(choice.ignore), new IgnoreRules(choice.exclude)];
     const [pattern = ''] = choice.patterns;
-    const matches = hasWildcards(pattern) ? namesBy(folder, pattern) : [pattern];
+    const matches = hasWildcards(pattern) ? namesBy(directory, pattern) : [pattern];
     const archives: string[] = [];
     for (const match of matches) {
       const isWanted = !ignored.isIgnored(match) && !excluded.isIgnored(basename(match));
-      if (isWanted && (await isArchive(folder, match))) archives.push(match);
+      if (isWanted && (await isArchive(directory, match))) archives.push(match);
     }
     if (archives.length === 0) {
-      await files.copy({ folder }, choice, draft, options, signal);
+      await files.copy({ folder: directory }, choice, draft, options, signal);
       return;
     }
     for (const match of matches) {
-      const place = resolvePathIn([folder], match);
+      const place = resolvePathIn([directory], match);
       if (place === undefined || !archives.includes(match)) {
         await files
-          .copy({ folder }, { ...choice, patterns: [literal(match)] }, draft, options, signal)
+          .copy(
+            { folder: directory },
+            { ...choice, patterns: [literal(match)] },
+            draft,
+            options,
+            signal,
+          )
           .catch((error: unknown) => {
             // The wildcard matched a file that .dockerignore excludes.
             if (!isShoalError(error, 'not-found') || !ignored.isIgnored(match)) throw error;
@@ -359,7 +377,7 @@ export class BuildSteps implements Steps {
         continue;
       }
       await files.makeDirectory(draft, target, options.owner, signal);
-      const tar = decompressed(createReadStream(join(folder, place)));
+      const tar = decompressed(createReadStream(join(directory, place)));
       await files.unpack(tar, draft, { target, owner }, signal);
     }
   }
@@ -373,25 +391,25 @@ function isIndependentOfBase({ isLinked, owner, mode }: CopyStep): boolean {
   return isLinked && mode === '' && /^[\d:]*$/.test(owner);
 }
 
-async function isArchive(folder: string, path: string): Promise<boolean> {
-  const place = resolvePathIn([folder], path);
-  if (place === undefined || !statSync(join(folder, place)).isFile()) return false;
-  return isTarFile(join(folder, place));
+async function isArchive(directory: string, path: string): Promise<boolean> {
+  const place = resolvePathIn([directory], path);
+  if (place === undefined || !statSync(join(directory, place)).isFile()) return false;
+  return isTarFile(join(directory, place));
 }
 
 /** Returns the paths in `folder` that match a wildcard pattern. Symlinks are resolved inside the context. */
-function namesBy(folder: string, pattern: string): readonly string[] {
+function namesBy(directory: string, pattern: string): readonly string[] {
   let found = [''];
   for (const part of pattern.split('/')) {
     found = found.flatMap((above) => {
       if (!hasWildcards(part)) return [join(above, part)];
-      const place = above === '' ? '' : resolvePathIn([folder], above);
-      if (place === undefined || !statSync(join(folder, place)).isDirectory()) return [];
-      const names = readdirSync(join(folder, place)).filter((name) => matchesName(name, part));
+      const place = above === '' ? '' : resolvePathIn([directory], above);
+      if (place === undefined || !statSync(join(directory, place)).isDirectory()) return [];
+      const names = readdirSync(join(directory, place)).filter((name) => matchesName(name, part));
       return names.sort().map((name) => join(above, name));
     });
   }
-  return found.filter((path) => resolvePathIn([folder], path) !== undefined);
+  return found.filter((path) => resolvePathIn([directory], path) !== undefined);
 }
 
 /** Escapes wildcard characters such as `*` in a path. */

@@ -32,10 +32,10 @@ export class CacheFiles {
   /** The latest unwritten change for each key. Undefined means a removal. */
   readonly #pending = new Map<string, CacheEntry | undefined>();
 
-  constructor(folder: string, log: Log) {
-    this.#directory = folder;
+  constructor(directory: string, log: Log) {
+    this.#directory = directory;
     this.#log = log;
-    mkdirSync(folder, { recursive: true, mode: 0o700 });
+    mkdirSync(directory, { recursive: true, mode: 0o700 });
   }
 
   /** Returns all records. Corrupt records are deleted, so their steps run again. */

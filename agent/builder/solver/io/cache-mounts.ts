@@ -18,16 +18,16 @@ export class CacheMounts {
   readonly #users = new Map<string, number>();
   readonly #locks = new Map<string, Limiter>();
 
-  constructor(folder: string, cache: StepCache) {
-    this.#directory = folder;
+  constructor(directory: string, cache: StepCache) {
+    this.#directory = directory;
     this.#cache = cache;
-    mkdirSync(folder, { recursive: true, mode: 0o711 });
+    mkdirSync(directory, { recursive: true, mode: 0o711 });
   }
 
   /** Acquires a cache directory according to the mount's sharing mode. Calls `fill` to initialize a new directory. */
   async acquire(
     mount: CacheMount,
-    fill: (folder: string) => Promise<void>,
+    fill: (directory: string) => Promise<void>,
     signal: AbortSignal,
   ): Promise<AcquiredMount> {
     const name = nameOf(mount);
@@ -72,9 +72,9 @@ export class CacheMounts {
   async #use(
     name: string,
     mount: CacheMount,
-    fill: (folder: string) => Promise<void>,
+    fill: (directory: string) => Promise<void>,
   ): Promise<AcquiredMount> {
-    const folder = join(this.#directory, name);
+    const directory = join(this.#directory, name);
     this.#users.set(name, (this.#users.get(name) ?? 0) + 1);
     const release = async () => {
       const left = (this.#users.get(name) ?? 1) - 1;
@@ -83,15 +83,15 @@ export class CacheMounts {
       this.#cache.touchCacheMount(name, mount.target);
     };
     try {
-      if (!existsSync(folder)) {
-        mkdirSync(folder, { mode: 0o700 });
-        await fill(folder);
-        chownSync(folder, mount.uid, mount.gid);
-        chmodSync(folder, mount.mode);
+      if (!existsSync(directory)) {
+        mkdirSync(directory, { mode: 0o700 });
+        await fill(directory);
+        chownSync(directory, mount.uid, mount.gid);
+        chmodSync(directory, mount.mode);
       }
-      return { folder, release };
+      return { folder: directory, release };
     } catch (error) {
-      rmSync(folder, { recursive: true, force: true });
+      rmSync(directory, { recursive: true, force: true });
       await release();
       throw error;
     }

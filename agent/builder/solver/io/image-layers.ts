@@ -67,15 +67,15 @@ export class ImageLayers {
     return { layer, name };
   }
 
-  async #layerOf(folder: string, signal: AbortSignal): Promise<Layer> {
-    if (!(await this.#files.deletes(folder, signal))) {
+  async #layerOf(directory: string, signal: AbortSignal): Promise<Layer> {
+    if (!(await this.#files.deletes(directory, signal))) {
       // Letting containerd create the layer takes half the CPU time of uploading it. This method cannot represent
       // deletions.
-      const all = { type: 'bind', source: folder, target: '', options: ['ro', 'rbind'] };
+      const all = { type: 'bind', source: directory, target: '', options: ['ro', 'rbind'] };
       const { digest, size } = await this.#diff([], [all], signal);
       return plainLayer(digest, size);
     }
-    return this.#packed(folder, signal);
+    return this.#packed(directory, signal);
   }
 
   /**
@@ -93,11 +93,11 @@ export class ImageLayers {
     return layer;
   }
 
-  async #packed(folder: string, signal: AbortSignal, latestMs?: number): Promise<Layer> {
+  async #packed(directory: string, signal: AbortSignal, latestMs?: number): Promise<Layer> {
     const upload = { ref: `build-layer-${randomUUID()}`, lease: this.#snapshots.lease };
     const writing = this.#content.write(upload, async () => ({
       from: 0,
-      data: this.#files.layer(folder, signal, latestMs),
+      data: this.#files.layer(directory, signal, latestMs),
     }));
     const { digest, sizeBytes } = await this.#discardOnFailure(upload.ref, writing);
     return plainLayer(digest, sizeBytes);

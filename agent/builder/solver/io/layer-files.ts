@@ -34,10 +34,10 @@ export class LayerFiles {
   readonly #target: string;
 
   /** Mount points are created under `folder`. */
-  constructor(tool: FileTool, folder: string) {
+  constructor(tool: FileTool, directory: string) {
     this.#tool = tool;
-    this.#source = join(folder, 'source');
-    this.#target = join(folder, 'target');
+    this.#source = join(directory, 'source');
+    this.#target = join(directory, 'target');
     for (const path of [this.#source, this.#target]) mkdirSync(path, { recursive: true });
   }
 
@@ -104,18 +104,18 @@ export class LayerFiles {
   }
 
   /** Reports whether an overlay layer directory contains whiteouts, which delete files of lower layers. */
-  async deletes(folder: string, signal: AbortSignal): Promise<boolean> {
-    return (await this.#tool.read(['whiteouts', folder], signal)).length > 0;
+  async deletes(directory: string, signal: AbortSignal): Promise<boolean> {
+    return (await this.#tool.read(['whiteouts', directory], signal)).length > 0;
   }
 
   /** Streams an overlay layer directory as an image layer. Timestamps later than `latestMs` are clamped to it. */
   layer(
-    folder: string,
+    directory: string,
     signal: AbortSignal,
     latestMs?: number,
   ): AsyncGenerator<Uint8Array, void, void> {
     const latest = latestMs === undefined ? [] : [`${Math.floor(latestMs / 1000)}`];
-    return coalesceChunks(this.#tool.start(['layer', folder, ...latest], signal).output);
+    return coalesceChunks(this.#tool.start(['layer', directory, ...latest], signal).output);
   }
 
   /** Copies a layer directory into an empty one. */

@@ -49,7 +49,7 @@ export type BuilderOptions = Readonly<{
   /** Must match the snapshotter of the image store. Defaults to `overlayfs`. */
   snapshotter?: string;
   /** Maximum size of the cache. Defaults to a tenth of the disk. */
-  mostCacheBytes?: number;
+  maxCacheBytes?: number;
   clock: Clock;
   random: Random;
   log: Log;
@@ -62,7 +62,8 @@ const CACHE_DISK_RATIO = 0.1;
 /** Assembles a builder. The builder does no work until it is first used. */
 export function openBuilder(options: BuilderOptions): EngineBuilder {
   const { client, stateDir, runDir, snapshotter = 'overlayfs', clock, random } = options;
-  for (const folder of [stateDir, runDir]) mkdirSync(folder, { recursive: true, mode: 0o711 });
+  for (const directory of [stateDir, runDir])
+    mkdirSync(directory, { recursive: true, mode: 0o711 });
   const content = new ContentStore(client);
   const snapshots = new BuildSnapshots(client, snapshotter);
   const cache = new StepCache(
@@ -73,9 +74,9 @@ export function openBuilder(options: BuilderOptions): EngineBuilder {
   const tool = new FileTool(options.toolPath);
   const files = new LayerFiles(tool, join(runDir, 'mounts'));
   const layers = new ImageLayers({ client, content, snapshots, files, cache });
-  const folders = new CacheMounts(join(stateDir, 'folders'), cache);
+  const directories = new CacheMounts(join(stateDir, 'folders'), cache);
   const runtime = new StepRuntime({ ...options, runDir, stateDir });
-  const mounts = new StepMounter(folders, files, join(stateDir, 'written'));
+  const mounts = new StepMounter(directories, files, join(stateDir, 'written'));
   const remote = new RemoteSources(join(stateDir, 'remote'), options.images, options.proxies);
   const diskBytes = () => {
     const { blocks, bsize } = statfsSync(stateDir);
@@ -101,7 +102,7 @@ export function openBuilder(options: BuilderOptions): EngineBuilder {
     mark: new BuildMarker(join(stateDir, 'building')),
     snapshots,
     cache,
-    folders,
+    folders: directories,
     content,
     configs: new RecentCache(MAX_CONFIGS),
     platform: { os: 'linux', architecture: toOci(hostArchitecture()) },
@@ -110,6 +111,6 @@ export function openBuilder(options: BuilderOptions): EngineBuilder {
       const { bavail, bsize } = statfsSync(stateDir);
       return bavail * bsize;
     },
-    mostBytes: () => options.mostCacheBytes ?? diskBytes() * CACHE_DISK_RATIO,
+    mostBytes: () => options.maxCacheBytes ?? diskBytes() * CACHE_DISK_RATIO,
   });
 }

@@ -46,11 +46,11 @@ export class RemoteSources {
   readonly #versions = new Map<string, Readonly<{ version: UrlVersion; digest: string }>>();
 
   /** `folder` is an on-disk directory for the exclusive use of this object. */
-  constructor(folder: string, downloads: Downloads, proxies: ProxySettings) {
-    this.#directory = folder;
+  constructor(directory: string, downloads: Downloads, proxies: ProxySettings) {
+    this.#directory = directory;
     this.#downloads = downloads;
     this.#proxies = proxies;
-    emptyDirectory(folder);
+    emptyDirectory(directory);
   }
 
   /**
@@ -66,8 +66,8 @@ export class RemoteSources {
     if (files !== undefined) return files;
     if (source.kind === 'git')
       throw new ShoalError('internal', `the checkout of ${source.url} is missing`);
-    const now = await this.#once(build, `files ${JSON.stringify(source)}`, (folder) =>
-      this.#file(source, {}, folder, signal),
+    const now = await this.#once(build, `files ${JSON.stringify(source)}`, (directory) =>
+      this.#file(source, {}, directory, signal),
     );
     if (now.digest === digest && now.files !== undefined) return now.files;
     throw new ShoalError('unavailable', `${source.url} changed during the build: retry the build`);
@@ -82,13 +82,13 @@ export class RemoteSources {
   }
 
   #resolve(source: RemoteSource, build: Build, signal: AbortSignal): Promise<Found> {
-    return this.#once(build, JSON.stringify(source), (folder) => {
-      if (source.kind === 'git') return this.#repository(source, build, folder, signal);
-      return this.#file(source, this.#versions.get(source.url)?.version ?? {}, folder, signal);
+    return this.#once(build, JSON.stringify(source), (directory) => {
+      if (source.kind === 'git') return this.#repository(source, build, directory, signal);
+      return this.#file(source, this.#versions.get(source.url)?.version ?? {}, directory, signal);
     });
   }
 
-  #once(build: object, key: string, fetch: (folder: string) => Promise<Found>): Promise<Found> {
+  #once(build: object, key: string, fetch: (directory: string) => Promise<Found>): Promise<Found> {
     const ofBuild = this.#found.get(build) ?? new Map<string, Promise<Found>>();
     this.#found.set(build, ofBuild);
     const known = ofBuild.get(key) ?? this.#fetch(fetch);
@@ -96,45 +96,45 @@ export class RemoteSources {
     return known;
   }
 
-  async #fetch(fetch: (folder: string) => Promise<Found>): Promise<Found> {
-    const folder = mkdtempSync(join(this.#directory, 'remote-'));
+  async #fetch(fetch: (directory: string) => Promise<Found>): Promise<Found> {
+    const directory = mkdtempSync(join(this.#directory, 'remote-'));
     let found: Found | undefined;
     try {
-      found = await fetch(folder);
+      found = await fetch(directory);
       return found;
     } finally {
-      if (found?.files === undefined) rmSync(folder, { recursive: true, force: true });
+      if (found?.files === undefined) rmSync(directory, { recursive: true, force: true });
     }
   }
 
   async #repository(
     { url, keepGitDir, checksum }: Extract<RemoteSource, { kind: 'git' }>,
     { client }: Build,
-    folder: string,
+    directory: string,
     signal: AbortSignal,
   ): Promise<Found> {
     const source = parseGitUrl(url);
     if (source === undefined)
       throw new ShoalError('invalid-argument', `"${url}" is not a git repository`);
-    const commit = await fetchRepository(source, folder, {
+    const commit = await fetchRepository(source, directory, {
       proxies: this.#proxies,
       keepGitDir,
       client,
       signal,
     });
     if (checksum !== '' && !commit.startsWith(checksum)) throw mismatch(url, checksum, commit);
-    if ((await contextPath(folder, source.folder)) === undefined) {
+    if ((await contextPath(directory, source.folder)) === undefined) {
       throw new ShoalError('not-found', `${url} has no directory "${source.folder}"`);
     }
     const digest = `git ${commit} ${source.folder} ${keepGitDir}`;
-    return { digest, files: { folder, pattern: source.folder || '.' } };
+    return { digest, files: { folder: directory, pattern: source.folder || '.' } };
   }
 
   /** Downloads a URL. If the server's copy still matches the known `version`, returns only the digest. */
   async #file(
     { url, checksum }: Url,
     version: UrlVersion,
-    folder: string,
+    directory: string,
     signal: AbortSignal,
   ): Promise<Found> {
     if (checksum !== '' && !SHA256.test(checksum)) {
@@ -148,11 +148,13 @@ export class RemoteSources {
     const digest =
       found === undefined
         ? (this.#versions.get(url)?.digest ?? '')
-        : await store(found, join(folder, pattern), signal);
+        : await store(found, join(directory, pattern), signal);
     if (checksum !== '' && checksum !== digest) throw mismatch(url, checksum, digest);
     this.#remember(url, found?.version ?? version, digest);
     const named = `${pattern} ${digest}`;
-    return found === undefined ? { digest: named } : { digest: named, files: { folder, pattern } };
+    return found === undefined
+      ? { digest: named }
+      : { digest: named, files: { folder: directory, pattern } };
   }
 
   #remember(url: string, version: UrlVersion, digest: string): void {

@@ -5,7 +5,7 @@ import { LeasesService } from '../../../../shared/gen/containerd/leases.ts';
 import { SnapshotsService } from '../../../../shared/gen/containerd/snapshots.ts';
 import type { Mount } from '../../../../shared/gen/containerd/types.ts';
 import type { ContainerdClient } from '../../../host/containerd/io/containerd.ts';
-import { layerFolders, syncLayer } from '../../../host/containerd/io/snapshot-files.ts';
+import { layerDirectories, syncLayer } from '../../../host/containerd/io/snapshot-files.ts';
 
 /** The lease that protects all of the builder's resources from containerd's garbage collector. It never expires. */
 const LEASE = 'shoal-build-cache';
@@ -65,7 +65,7 @@ export class BuildSnapshots {
       { snapshotter, key, parent, labels: {} },
       { lease: LEASE },
     );
-    return { key, mounts, folders: layerFolders(mounts) };
+    return { key, mounts, folders: layerDirectories(mounts) };
   }
 
   /**
@@ -160,7 +160,7 @@ export class BuildSnapshots {
     const view = { snapshotter: this.snapshotter, key, parent: name, labels: {} };
     const { mounts } = await this.#client.call(SnapshotsService.view, view, { lease: LEASE });
     await this.#discard(key);
-    const folders = layerFolders(mounts);
+    const folders = layerDirectories(mounts);
     // Do not cache an image's snapshot, because it can be removed and recreated in different directories.
     if (!isChain(name)) this.#cacheDirectories(name, folders);
     return folders;

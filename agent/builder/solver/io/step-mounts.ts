@@ -26,32 +26,37 @@ export class StepMounter {
   readonly #directory: string;
 
   /** `folder` is an on-disk directory for writes to bind mounts, which are discarded after the command. */
-  constructor(caches: CacheMounts, files: LayerFiles, folder: string) {
+  constructor(caches: CacheMounts, files: LayerFiles, directory: string) {
     this.#caches = caches;
     this.#files = files;
-    this.#directory = folder;
-    emptyDirectory(folder);
+    this.#directory = directory;
+    emptyDirectory(directory);
   }
 
   async use<T>(
     step: RunStep,
     work: StepWork,
     rootOf: RootOf,
-    run: (make: (folder: string) => Promise<StepMounts>) => Promise<T>,
+    run: (make: (directory: string) => Promise<StepMounts>) => Promise<T>,
   ): Promise<T> {
     await using cleanup = new AsyncDisposableStack();
-    return await run(async (folder) => {
-      const made: CollectedMounts = { outside: [], inside: [], env: [] };
+    return await run(async (directory) => {
+      const created: CollectedMounts = { outside: [], inside: [], env: [] };
       for (const [index, mount] of step.mounts.entries()) {
-        await this.#prepare(mount, join(folder, `mount-${index}`), { made, work, rootOf, cleanup });
+        await this.#prepare(mount, join(directory, `mount-${index}`), {
+          made: created,
+          work,
+          rootOf,
+          cleanup,
+        });
       }
       for (const [index, { path, content }] of step.scripts.entries()) {
-        const file = join(folder, `script-${index}`);
+        const file = join(directory, `script-${index}`);
         writeFileSync(file, content, { mode: 0o755 });
-        made.inside.push(bind(file, path, true));
+        created.inside.push(bind(file, path, true));
       }
-      made.inside.sort((a, b) => depth(a.destination) - depth(b.destination));
-      return made;
+      created.inside.sort((a, b) => depth(a.destination) - depth(b.destination));
+      return created;
     });
   }
 
@@ -70,9 +75,9 @@ export class StepMounter {
       case 'bind':
         return this.#bind(mount, place, await rootOf(mount.from, mount.source), made, cleanup);
       case 'cache': {
-        const fill = async (folder: string) => {
+        const fill = async (directory: string) => {
           if (mount.from === undefined) return;
-          const draft = { key: '', folders: [folder], mounts: [writable(folder)] };
+          const draft = { key: '', folders: [directory], mounts: [writable(directory)] };
           const choice = { patterns: [mount.source], keepParents: false, ignore: [], exclude: [] };
           const options = { target: '/', owner: '', mode: '' };
           const root = await rootOf(mount.from, mount.source);
@@ -102,7 +107,7 @@ export class StepMounter {
     { source, target, isWritable }: OfKind<'bind'>,
     place: string,
     root: Root,
-    made: CollectedMounts,
+    created: CollectedMounts,
     cleanup: AsyncDisposableStack,
   ): Promise<void> {
     const layers = 'folder' in root ? [root.folder] : root.layers;
@@ -110,7 +115,7 @@ export class StepMounter {
     const inside = isWhole ? '' : resolvePathIn(layers, source);
     if (inside === undefined) throw new ShoalError('invalid-argument', `"${source}": not found`);
     mkdirSync(place);
-    if (!isWritable) made.outside.push(...toolMount(viewOf(layers), place));
+    if (!isWritable) created.outside.push(...toolMount(viewOf(layers), place));
     else {
       const own = mkdtempSync(join(this.#directory, 'written-'));
       cleanup.defer(async () => rmSync(own, { recursive: true, force: true }));
@@ -121,9 +126,9 @@ export class StepMounter {
         `upperdir=${join(own, 'upper')}`,
         `workdir=${join(own, 'work')}`,
       ];
-      made.outside.push('/', 'overlay', 'overlay', options.join(','), place);
+      created.outside.push('/', 'overlay', 'overlay', options.join(','), place);
     }
-    made.inside.push(bind(join(place, inside), target, !isWritable));
+    created.inside.push(bind(join(place, inside), target, !isWritable));
   }
 }
 
@@ -131,7 +136,7 @@ async function secret(
   { id, target, env, isRequired, mode, uid, gid }: OfKind<'secret'>,
   place: string,
   { request, signal }: StepWork,
-  made: CollectedMounts,
+  created: CollectedMounts,
 ): Promise<void> {
   const value = await orMissing(request.client.secret(id, signal));
   if (value === undefined) {
@@ -142,18 +147,18 @@ async function secret(
       );
     return;
   }
-  if (env !== undefined) made.env.push(`${env}=${Buffer.from(value)}`);
+  if (env !== undefined) created.env.push(`${env}=${Buffer.from(value)}`);
   if (target === undefined) return;
   writeFileSync(place, value, { mode: 0o600 });
   chownSync(place, uid, gid);
   chmodSync(place, mode);
-  made.inside.push(bind(place, target, true));
+  created.inside.push(bind(place, target, true));
 }
 
 async function ssh(
   { id, target, isRequired, mode, uid, gid }: OfKind<'ssh'>,
   { request, signal }: StepWork,
-  made: CollectedMounts,
+  created: CollectedMounts,
 ): Promise<void> {
   const path = await orMissing(request.client.sshSocket(id, signal));
   if (path === undefined) {
@@ -166,8 +171,8 @@ async function ssh(
   }
   chownSync(path, uid, gid);
   chmodSync(path, mode);
-  made.inside.push(bind(path, target, false));
-  made.env.push(`SSH_AUTH_SOCK=${target}`);
+  created.inside.push(bind(path, target, false));
+  created.env.push(`SSH_AUTH_SOCK=${target}`);
 }
 
 function bind(source: string, destination: string, isReadOnly: boolean): OciMount {

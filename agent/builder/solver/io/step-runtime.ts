@@ -96,8 +96,8 @@ export class StepRuntime {
     this.#options = options;
     this.#bundles = join(options.runDir, 'steps');
     this.#roots = join(options.runDir, 'runtime');
-    for (const folder of [this.#bundles, this.#roots])
-      mkdirSync(folder, { recursive: true, mode: 0o700 });
+    for (const directory of [this.#bundles, this.#roots])
+      mkdirSync(directory, { recursive: true, mode: 0o700 });
   }
 
   get hasLeftovers(): boolean {
@@ -124,7 +124,7 @@ export class StepRuntime {
     step: RunStep,
     request: BuildRequest,
     draft: Draft,
-    mounts: (folder: string) => Promise<StepMounts>,
+    mounts: (directory: string) => Promise<StepMounts>,
     onOutput: (output: StepOutput) => void,
     signal: AbortSignal,
   ): Promise<number> {
@@ -132,11 +132,11 @@ export class StepRuntime {
     const bundle = join(this.#bundles, id);
     mkdirSync(join(bundle, 'rootfs'), { recursive: true, mode: 0o700 });
     try {
-      const wiring = await this.#attachNetwork(id, step, request, signal);
+      const networking = await this.#attachNetwork(id, step, request, signal);
       const { outside, inside, env } = await mounts(bundle);
       const host = this.#readHost();
       const { spec, config } = await this.#writeSpec(id, step, request, draft, {
-        wiring,
+        wiring: networking,
         env,
         host,
         bundle,

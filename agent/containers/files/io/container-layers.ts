@@ -2,7 +2,7 @@ import { ShoalError } from '../../../../shared/errors.ts';
 import { ContainersService } from '../../../../shared/gen/containerd/containers.ts';
 import { SnapshotsService } from '../../../../shared/gen/containerd/snapshots.ts';
 import type { ContainerdClient } from '../../../host/containerd/io/containerd.ts';
-import { layerFolders } from '../../../host/containerd/io/snapshot-files.ts';
+import { layerDirectories } from '../../../host/containerd/io/snapshot-files.ts';
 import type { OciSpec } from '../../runtime/oci.ts';
 
 /** Looks up a container's layers and user in containerd. */
@@ -18,7 +18,7 @@ export class ContainerLayers {
   /** Returns the container's layer directories, topmost first, starting with its writable layer. */
   async directories(id: string): Promise<readonly string[]> {
     const request = { snapshotter: this.#snapshotter, key: id };
-    return layerFolders((await this.#client.call(SnapshotsService.mounts, request)).mounts);
+    return layerDirectories((await this.#client.call(SnapshotsService.mounts, request)).mounts);
   }
 
   /** Returns the user and group of the container's main process. */

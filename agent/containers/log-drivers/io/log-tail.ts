@@ -27,8 +27,8 @@ export class LogTail {
   /** Lines before this time are skipped, because they were already read from a file that no longer exists. */
   #seenUntil = '';
 
-  constructor(folder: string, place: LogPosition = BEGINNING) {
-    this.#directory = folder;
+  constructor(directory: string, place: LogPosition = BEGINNING) {
+    this.#directory = directory;
     this.#position = place;
   }
 
@@ -54,12 +54,12 @@ export class LogTail {
     });
   }
 
-  /** Skips the oldest lines until at most `mostBytes` remain unread. Returns the number of bytes skipped. */
-  async skipTo(mostBytes: number): Promise<number> {
+  /** Skips the oldest lines until at most `maxBytes` remain unread. Returns the number of bytes skipped. */
+  async skipTo(maxBytes: number): Promise<number> {
     let skipped = 0;
     for (;;) {
       const behind = await this.#queue.run(() => this.#unreadBytes());
-      if (behind <= mostBytes) return skipped;
+      if (behind <= maxBytes) return skipped;
       const before = this.#position;
       if ((await this.next()) === undefined) return skipped;
       const isSame = this.#position.inode === before.inode;

@@ -10,9 +10,9 @@ const NAME = 'log-sent.json';
 const POSITION = objectWith({ inode: isNumber, offset: isNumber, at: isString });
 
 /** Returns undefined if nothing was sent yet or the file is damaged. The log is then sent from its beginning. */
-export function readPosition(folder: string): LogPosition | undefined {
+export function readPosition(directory: string): LogPosition | undefined {
   try {
-    const place: unknown = JSON.parse(readFileSync(join(folder, NAME), 'utf8'));
+    const place: unknown = JSON.parse(readFileSync(join(directory, NAME), 'utf8'));
     return POSITION(place) ? (place as LogPosition) : undefined;
   } catch {
     return undefined;
@@ -20,9 +20,9 @@ export function readPosition(folder: string): LogPosition | undefined {
 }
 
 /** Saves the forwarding position. Does nothing if the container has been removed. */
-export function writePosition(folder: string, place: LogPosition): void {
+export function writePosition(directory: string, place: LogPosition): void {
   try {
-    replaceFileSync(join(folder, NAME), JSON.stringify(place));
+    replaceFileSync(join(directory, NAME), JSON.stringify(place));
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
   }

@@ -19,10 +19,10 @@ const SEND_TIMEOUT_MS = 30_000;
 
 export function udpTransport(host: string, port: number): Transport {
   const open = () => {
-    const made = createSocket(isIP(host) === 6 ? 'udp6' : 'udp4');
-    made.unref();
-    made.on('error', () => undefined); // Each send reports its own error.
-    return made;
+    const created = createSocket(isIP(host) === 6 ? 'udp6' : 'udp4');
+    created.unref();
+    created.on('error', () => undefined); // Each send reports its own error.
+    return created;
   };
   let socket: ReturnType<typeof open> | undefined;
   return {
@@ -173,11 +173,11 @@ export function datagramTransport(program: string, path: string): Transport {
 
 function startSender(program: string, path: string) {
   const child = spawn(program, [path], { stdio: ['pipe', 'pipe', 'pipe'], env: {} });
-  let complaint = '';
+  let stderr = '';
   let waiting = 0;
   let finish = Promise.withResolvers<void>();
   child.stderr.on('data', (chunk) => {
-    complaint += chunk;
+    stderr += chunk;
   });
   child.stdin.on('error', () => undefined); // The `close` handler reports the cause.
   child.stdout.on('data', (answers: Buffer) => {
@@ -186,13 +186,13 @@ function startSender(program: string, path: string) {
   });
   const fail = (why: string) => finish.reject(new ShoalError('unavailable', why));
   child.once('error', () => fail(`${program} is missing: install gcc, then run "shoal setup"`));
-  child.once('close', () => fail(complaint || `cannot connect to ${path}`));
+  child.once('close', () => fail(stderr || `cannot connect to ${path}`));
   finish.promise.catch(() => undefined);
   return {
     async send(packets: readonly Uint8Array[]): Promise<void> {
       if (packets.length === 0) return;
       const isOver = child.exitCode !== null || child.signalCode !== null;
-      if (isOver) throw new ShoalError('unavailable', complaint || `cannot connect to ${path}`);
+      if (isOver) throw new ShoalError('unavailable', stderr || `cannot connect to ${path}`);
       finish = Promise.withResolvers();
       waiting = packets.length;
       const framed = packets.flatMap((packet) => {

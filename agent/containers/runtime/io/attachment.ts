@@ -48,9 +48,9 @@ export class Attachment implements AttachedStreams {
    * container blocks while this client is not reading. Otherwise, the client is disconnected when it falls behind.
    * Throws `failed-precondition` if the helper has no socket.
    */
-  async connect(folder: string, waitedFor: boolean): Promise<void> {
+  async connect(directory: string, waitedFor: boolean): Promise<void> {
     if (this.#finished) return;
-    const socket = connectToLogHelper(folder);
+    const socket = connectToLogHelper(directory);
     this.#socket = socket;
     let failure: unknown;
     socket.on('error', (error: NodeJS.ErrnoException) => {

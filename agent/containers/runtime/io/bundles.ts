@@ -11,13 +11,13 @@ export type Bundle = Readonly<{ id: string; path: string; shim: ShimEndpoint }>;
 export const TASKS = 'io.containerd.runtime.v2.task';
 
 /** Lists the bundles of one namespace. Throws if the directory is unreadable, rather than assuming that it is empty. */
-export function bundlesIn(folder: string): Bundle[] {
-  return directoriesIn(folder).map((id) => bundleIn(folder, id));
+export function bundlesIn(directory: string): Bundle[] {
+  return directoriesIn(directory).map((id) => bundleIn(directory, id));
 }
 
 /** Reads one bundle. If the task does not exist, the result has no shim. */
-function bundleIn(folder: string, id: string): Bundle {
-  const path = join(folder, id);
+function bundleIn(directory: string, id: string): Bundle {
+  const path = join(directory, id);
   const file = (name: string) => fileText(join(path, name));
   return { id, path, shim: shimEndpoint(file('bootstrap.json'), file('address')) };
 }
@@ -50,10 +50,10 @@ export function allBundles(state: string): Bundle[] {
   return directoriesIn(tasks).flatMap((namespace) => bundlesIn(join(tasks, namespace)));
 }
 
-function directoriesIn(folder: string): string[] {
+function directoriesIn(directory: string): string[] {
   try {
     // containerd prefixes a bundle's name with a dot while it removes the bundle.
-    return readdirSync(folder).filter((name) => !name.startsWith('.'));
+    return readdirSync(directory).filter((name) => !name.startsWith('.'));
   } catch (error) {
     if (isMissing(error)) return [];
     throw new ShoalError('internal', `cannot list containerd tasks: ${messageOf(error)}`);

@@ -139,14 +139,14 @@ export class CgroupFiles {
 }
 
 /** Returns true if the cgroup is removed. Otherwise, kills its processes so that a later attempt can remove it. */
-function removeOrKill(folder: string): boolean {
+function removeOrKill(directory: string): boolean {
   try {
-    rmdirSync(folder);
+    rmdirSync(directory);
     return true;
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'EBUSY') return true;
   }
-  for (const line of textOf(join(folder, 'cgroup.procs')).split('\n')) {
+  for (const line of textOf(join(directory, 'cgroup.procs')).split('\n')) {
     // PID 0 represents a process outside this PID namespace. Passing it to kill would signal shoald's own process
     // group.
     const pid = Number(line);

@@ -98,12 +98,12 @@ export function selinuxHost(log: Log): SelinuxContexts | undefined {
 /** Labels directories so that containers can access files that are later created in them, which inherit the label. */
 export function labelForContainers(
   { files }: SelinuxContexts,
-  folders: readonly string[],
+  directories: readonly string[],
   log: Log,
 ): void {
   try {
-    for (const folder of folders) mkdirSync(folder, { recursive: true });
-    execFileSync('chcon', [files, ...folders], {
+    for (const directory of directories) mkdirSync(directory, { recursive: true });
+    execFileSync('chcon', [files, ...directories], {
       timeout: TIMEOUT_MS,
       stdio: ['ignore', 'ignore', 'pipe'],
     });

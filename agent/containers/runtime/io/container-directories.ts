@@ -163,11 +163,11 @@ export class ContainerDirectories {
   }
 
   /** Saves the record, durably unless the container is removed after a power loss anyway. */
-  async storeStatus(config: ContainerConfig, life: StatusRecord): Promise<void> {
+  async storeStatus(config: ContainerConfig, status: StatusRecord): Promise<void> {
     const path = join(this.directory(config.id), 'life.json');
-    if (survivesReboot(config)) await replaceFile(path, JSON.stringify(life));
+    if (survivesReboot(config)) await replaceFile(path, JSON.stringify(status));
     // In place, because ext4 starts writing a file to the disk when it is renamed over another.
-    else writeFileSync(path, JSON.stringify(life), { mode: 0o600 });
+    else writeFileSync(path, JSON.stringify(status), { mode: 0o600 });
   }
 
   #createSecretDirectory(id: string): void {

@@ -16,12 +16,12 @@ export async function withRunningRoot<T>(
   pid: number,
   use: (root: string) => Promise<T>,
 ): Promise<T> {
-  const folder = openSync(`/proc/${pid}/root`, 'r');
+  const directory = openSync(`/proc/${pid}/root`, 'r');
   try {
     // Use the PID rather than /proc/self, so that child processes can use the path too.
-    return await use(`/proc/${process.pid}/fd/${folder}`);
+    return await use(`/proc/${process.pid}/fd/${directory}`);
   } finally {
-    closeSync(folder);
+    closeSync(directory);
   }
 }
 
@@ -30,13 +30,13 @@ export class StoppedRoots {
   readonly #directory: string;
   readonly #tool: FileTool;
 
-  /** Takes exclusive ownership of `folder` and unmounts anything that a crash left in it. */
-  constructor(folder: string, tool: FileTool) {
-    this.#directory = folder;
+  /** Takes exclusive ownership of `directory` and unmounts anything that a crash left in it. */
+  constructor(directory: string, tool: FileTool) {
+    this.#directory = directory;
     this.#tool = tool;
-    mkdirSync(folder, { recursive: true, mode: 0o700 });
-    for (const name of readdirSync(folder)) {
-      const left = join(folder, name);
+    mkdirSync(directory, { recursive: true, mode: 0o700 });
+    for (const name of readdirSync(directory)) {
+      const left = join(directory, name);
       if (isMounted(left)) execFileSync('umount', ['--lazy', left]);
       rmdirSync(left);
     }
@@ -49,34 +49,37 @@ export class StoppedRoots {
     options: Readonly<{ id: string; readOnly: boolean }>,
     use: (root: string) => Promise<T>,
   ): Promise<T> {
-    const folder = join(this.#directory, options.id);
-    mkdirSync(folder, { recursive: true });
+    const directory = join(this.#directory, options.id);
+    mkdirSync(directory, { recursive: true });
     try {
-      for (const mount of root) await mountLayers(mount, folder);
+      for (const mount of root) await mountLayers(mount, directory);
       for (const { source, destination, options } of binds) {
         // Use the file tool, because running containers that share a volume with this one can insert symlinks into the
         // path.
         const mode = options.includes('ro') ? 'ro' : 'rw';
         await this.#tool.read(
-          ['mount', folder, source, destination, mode],
+          ['mount', directory, source, destination, mode],
           AbortSignal.timeout(MOUNT_MS),
         );
       }
-      if (options.readOnly) await run('mount', ['-o', 'remount,bind,ro', folder]);
-      return await use(folder);
+      if (options.readOnly) await run('mount', ['-o', 'remount,bind,ro', directory]);
+      return await use(directory);
     } finally {
       // A lazy unmount also detaches all submounts. `--recursive` would resolve each by its path, which may now contain
       // a symlink.
-      if (isMounted(folder)) await run('umount', ['--lazy', folder]);
-      rmdirSync(folder);
+      if (isMounted(directory)) await run('umount', ['--lazy', directory]);
+      rmdirSync(directory);
     }
   }
 }
 
-/** Mounts a snapshot at `folder`. Layer paths are made relative because the kernel limits mount options to 4 KiB. */
-export async function mountLayers({ type, source, options }: Mount, folder: string): Promise<void> {
+/** Mounts a snapshot at `directory`. Layer paths are made relative because the kernel limits mount options to 4 KiB. */
+export async function mountLayers(
+  { type, source, options }: Mount,
+  directory: string,
+): Promise<void> {
   if (type === 'bind') {
-    await run('mount', ['--bind', source, folder]);
+    await run('mount', ['--bind', source, directory]);
     return;
   }
   const upper = options.find((option) => option.startsWith('upperdir='))?.slice('upperdir='.length);
@@ -89,9 +92,9 @@ export async function mountLayers({ type, source, options }: Mount, folder: stri
       .map((path) => relative(base, path))
       .join(':')}`;
   });
-  await run('mount', ['-t', type, source, '-o', short.join(','), folder], { cwd: base });
+  await run('mount', ['-t', type, source, '-o', short.join(','), directory], { cwd: base });
 }
 
-export function isMounted(folder: string): boolean {
-  return hasMountAt(readFileSync('/proc/self/mountinfo', 'utf8'), folder);
+export function isMounted(directory: string): boolean {
+  return hasMountAt(readFileSync('/proc/self/mountinfo', 'utf8'), directory);
 }

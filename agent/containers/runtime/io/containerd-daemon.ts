@@ -50,8 +50,8 @@ export function containerdCommand(
   argv: [string, ...string[]];
   env: Record<string, string> & { PATH: string };
 } {
-  for (const folder of [paths.root, paths.state, dirname(paths.address)]) {
-    mkdirSync(folder, { recursive: true, mode: 0o711 });
+  for (const directory of [paths.root, paths.state, dirname(paths.address)]) {
+    mkdirSync(directory, { recursive: true, mode: 0o711 });
   }
   const programs = join(paths.root, 'bin');
   mkdirSync(programs, { recursive: true, mode: 0o711 });

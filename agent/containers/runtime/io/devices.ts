@@ -31,13 +31,13 @@ export const hostDevices: HostDevices = {
 };
 
 /** Reads the host's CDI specification files. Unreadable files are logged and skipped. */
-export function readCdiSpecs(log: Log, folders: readonly string[] = CDI_DIRS): CdiSpec[] {
-  return folders.flatMap((folder) =>
-    namesIn(folder)
+export function readCdiSpecs(log: Log, directories: readonly string[] = CDI_DIRS): CdiSpec[] {
+  return directories.flatMap((directory) =>
+    namesIn(directory)
       .filter((name) => /\.(json|ya?ml)$/.test(name))
       .sort()
       .flatMap((name) => {
-        const path = join(folder, name);
+        const path = join(directory, name);
         try {
           const spec = parseYamlDocument(readFileSync(path, 'utf8'), path).value as CdiSpec | null;
           if (typeof spec?.kind === 'string') return [spec];
@@ -80,9 +80,9 @@ function device(stat: Stats, path: string): OciDevice {
   };
 }
 
-function namesIn(folder: string): string[] {
+function namesIn(directory: string): string[] {
   try {
-    return readdirSync(folder);
+    return readdirSync(directory);
   } catch {
     return []; // The directory does not exist.
   }

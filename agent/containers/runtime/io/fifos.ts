@@ -20,12 +20,12 @@ export class Fifos {
   #creating: Promise<void> | undefined;
 
   /**
-   * Empties `folder`, because FIFOs from a previous shoald process are no longer connected to anything on this side.
+   * Empties `directory`, because FIFOs from a previous shoald process are no longer connected to anything on this side.
    */
-  constructor(folder: string) {
-    this.#directory = folder;
-    rmSync(folder, { recursive: true, force: true });
-    mkdirSync(folder, { recursive: true, mode: 0o700 });
+  constructor(directory: string) {
+    this.#directory = directory;
+    rmSync(directory, { recursive: true, force: true });
+    mkdirSync(directory, { recursive: true, mode: 0o700 });
   }
 
   async acquire(): Promise<string> {

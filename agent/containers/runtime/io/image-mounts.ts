@@ -19,11 +19,11 @@ export class ImageMounts {
   readonly #snapshotter: string;
   readonly #directory: string;
 
-  /** Takes exclusive ownership of `folder`. */
-  constructor(client: ContainerdClient, snapshotter: string, folder: string) {
+  /** Takes exclusive ownership of `directory`. */
+  constructor(client: ContainerdClient, snapshotter: string, directory: string) {
     this.#client = client;
     this.#snapshotter = snapshotter;
-    this.#directory = folder;
+    this.#directory = directory;
   }
 
   /**
@@ -47,10 +47,10 @@ export class ImageMounts {
   }
 
   async remove(id: string): Promise<void> {
-    const folder = join(this.#directory, id);
-    if (!existsSync(folder)) return;
-    for (const index of readdirSync(folder)) {
-      const place = join(folder, index);
+    const directory = join(this.#directory, id);
+    if (!existsSync(directory)) return;
+    for (const index of readdirSync(directory)) {
+      const place = join(directory, index);
       if (isMounted(place)) await run('umount', ['--lazy', place]);
       rmdirSync(place);
       const view = { snapshotter: this.#snapshotter, key: keyOf(id, Number(index)) };
@@ -58,7 +58,7 @@ export class ImageMounts {
         if (!isShoalError(error, 'not-found')) throw error;
       });
     }
-    rmdirSync(folder);
+    rmdirSync(directory);
   }
 
   async #view(key: string, parent: string) {

@@ -16,13 +16,16 @@ export async function limitLayer(
   mounts: readonly Mount[],
   bytes: number,
 ): Promise<void> {
-  const folders = writableDirectories(mounts);
+  const directories = writableDirectories(mounts);
   // containerd never reuses snapshot numbers, so they make unique project IDs.
-  const [, number] = /\/snapshots\/(\d+)(?:\/|$)/.exec(folders[0] ?? '') ?? [];
+  const [, number] = /\/snapshots\/(\d+)(?:\/|$)/.exec(directories[0] ?? '') ?? [];
   if (number === undefined) throw new ShoalError('invalid-argument', UNSUPPORTED);
   const project = String(FIRST_PROJECT + Number(number));
   try {
-    await tool.read(['limit', String(bytes), project, ...folders], new AbortController().signal);
+    await tool.read(
+      ['limit', String(bytes), project, ...directories],
+      new AbortController().signal,
+    );
   } catch (error) {
     if (!isShoalError(error, 'invalid-argument')) throw error;
     throw new ShoalError('invalid-argument', UNSUPPORTED, { cause: error });

@@ -19,8 +19,8 @@ export class LogFile {
   readonly #firstAt: string | undefined;
   #text: Promise<FileHandle> | undefined;
 
-  private constructor(folder: string, opened: FileHandle, inode: number, firstAt?: string) {
-    this.#directory = folder;
+  private constructor(directory: string, opened: FileHandle, inode: number, firstAt?: string) {
+    this.#directory = directory;
     this.#opened = opened;
     this.inode = inode;
     this.#firstAt = firstAt;
@@ -28,9 +28,9 @@ export class LogFile {
 
   /** Opens `path`, or `path.gz` if that does not exist. Returns undefined if neither exists. */
   static async open(path: string): Promise<LogFile | undefined> {
-    const folder = dirname(path);
+    const directory = dirname(path);
     const plain = await open(path, 'r').catch(() => undefined);
-    if (plain !== undefined) return new LogFile(folder, plain, (await plain.stat()).ino);
+    if (plain !== undefined) return new LogFile(directory, plain, (await plain.stat()).ino);
     const packed = await open(`${path}.gz`, 'r').catch(() => undefined);
     if (packed === undefined) return undefined;
     // `logger/files.c` stores the inode and the first timestamp in the gzip name field.
@@ -38,7 +38,7 @@ export class LogFile {
     await packed.read(head, 0, head.length, 0);
     const name = head.toString('latin1', GZIP_HEAD, head.indexOf(0, GZIP_HEAD));
     const [inode = '', firstAt = ''] = name.split(' ');
-    return new LogFile(folder, packed, Number(inode), firstAt);
+    return new LogFile(directory, packed, Number(inode), firstAt);
   }
 
   /**
@@ -86,8 +86,8 @@ async function firstTime(file: FileHandle): Promise<string> {
   return buffer.toString('latin1', 0, bytesRead);
 }
 
-async function unpacked(packed: FileHandle, folder: string): Promise<FileHandle> {
-  const path = join(folder, `.unpacked-${randomUUID()}`);
+async function unpacked(packed: FileHandle, directory: string): Promise<FileHandle> {
+  const path = join(directory, `.unpacked-${randomUUID()}`);
   const text = await open(path, 'wx+', 0o600);
   try {
     await rm(path, { force: true }); // The container's directory may be removed concurrently.

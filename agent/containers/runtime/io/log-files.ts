@@ -14,12 +14,12 @@ const POLL_MAX_MS = 200;
  * Docker, `tail` is applied before the stream and time filters.
  */
 export async function* readLogFiles(
-  folder: string,
+  directory: string,
   query: LogQuery,
   ended: () => boolean,
   signal: AbortSignal,
 ): AsyncGenerator<readonly LogLine[], void, void> {
-  let files = await openFiles(folder, undefined);
+  let files = await openFiles(directory, undefined);
   try {
     const from = query.tail >= 0 ? await tailStart(files, query.tail) : { file: 0, position: 0 };
     await closeAll(files.splice(0, from.file));
@@ -47,7 +47,7 @@ export async function* readLogFiles(
         continue;
       }
       if (!query.follow) return;
-      const newer = await openFiles(folder, file);
+      const newer = await openFiles(directory, file);
       if (newer.length > 0) {
         // Read the current file once more, because lines may have been appended between the last read and the rotation.
         files = [...files, ...newer];
@@ -82,13 +82,13 @@ function wantedLines(
  * Opens the log files and returns them oldest first. With `after`, returns only newer files. Files are opened from
  * newest to oldest, so a concurrent rotation moves them to names that are still to be opened and none is missed.
  */
-export async function openFiles(folder: string, after: LogFile | undefined): Promise<LogFile[]> {
+export async function openFiles(directory: string, after: LogFile | undefined): Promise<LogFile[]> {
   // Fast path for a follower when the log has not rotated.
-  if (await after?.isAt(join(folder, 'log'))) return [];
-  const oldest = oldestLogFile(await readdir(folder).catch(() => []));
+  if (await after?.isAt(join(directory, 'log'))) return [];
+  const oldest = oldestLogFile(await readdir(directory).catch(() => []));
   const files: LogFile[] = [];
   for (let number = 0; number <= oldest + 1; number += 1) {
-    const file = await LogFile.open(join(folder, number === 0 ? 'log' : `log.${number}`));
+    const file = await LogFile.open(join(directory, number === 0 ? 'log' : `log.${number}`));
     if (file === undefined) continue;
     if (await after?.isSameAs(file)) {
       await file.close();

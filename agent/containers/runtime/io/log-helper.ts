@@ -52,27 +52,27 @@ export class LogHelper {
    * Returns the helper's `binary://` URI. All options share one query parameter, because containerd passes parameters
    * in random order.
    */
-  uri(folder: string, { maxBytes, maxFiles, compress, bufferBytes }: LogRotation): string {
+  uri(directory: string, { maxBytes, maxFiles, compress, bufferBytes }: LogRotation): string {
     const path = this.path.split('/').map(encodeURIComponent).join('/');
     const more = this.#keepsFiles ? [compress ? 1 : 0, bufferBytes] : [];
-    const to = [maxBytes, maxFiles, ...more, folder].join(',');
+    const to = [maxBytes, maxFiles, ...more, directory].join(',');
     return `binary://${path}?to=${encodeURIComponent(to)}`;
   }
 
   /** Returns the OCI runtime path for a container that has stdin but no terminal. `linkStdin` creates this path. */
-  runtimeWithStdin(folder: string): string {
-    return join(folder, WITH_STDIN);
+  runtimeWithStdin(directory: string): string {
+    return join(directory, WITH_STDIN);
   }
 
   /** Sets the stdin of the next start. A terminal reads the named pipe `pipe`. Otherwise the helper creates an anonymous pipe, if it can. */
-  linkStdin(folder: string, pipe: string, ociRuntime: string, tty: boolean): void {
-    link(this.path, join(folder, WITH_STDIN));
-    link(ociRuntime, join(folder, OCI_RUNTIME));
-    link(tty || !this.#createsPipes ? pipe : ANONYMOUS, join(folder, STDIN));
+  linkStdin(directory: string, pipe: string, ociRuntime: string, tty: boolean): void {
+    link(this.path, join(directory, WITH_STDIN));
+    link(ociRuntime, join(directory, OCI_RUNTIME));
+    link(tty || !this.#createsPipes ? pipe : ANONYMOUS, join(directory, STDIN));
   }
 
-  unlinkStdin(folder: string): void {
-    rmSync(join(folder, STDIN), { force: true });
+  unlinkStdin(directory: string): void {
+    rmSync(join(directory, STDIN), { force: true });
   }
 }
 

@@ -10,19 +10,19 @@ const PATH = `${process.env.PATH ?? '/usr/bin:/bin'}:/usr/local/sbin:/usr/sbin:/
 
 /**
  * Returns the OCI runtime for new containers. crun is preferred because it needs half the CPU time of runc, and it is called through
- * the wrapper `logger/with-crun.c`. `folder` must be on disk, because container records keep the path of the wrapper.
+ * the wrapper `logger/with-crun.c`. `directory` must be on disk, because container records keep the path of the wrapper.
  */
 export function chooseOciRuntime(
   mounts: CgroupMounts,
-  folder: string,
+  directory: string,
   helper: Pick<LogHelper, 'path' | 'servesClients' | 'wrapsCrun'>,
 ): string {
   const [major = 0, minor = 0] = crunVersion();
   if (major < OLDEST[0] || (major === OLDEST[0] && minor < OLDEST[1])) return 'runc';
   if (!helper.wrapsCrun && (mounts.version === 2 || !isMixed())) return 'crun';
   if (!helper.servesClients) return 'runc';
-  mkdirSync(folder, { recursive: true, mode: 0o711 });
-  const path = join(folder, 'crun');
+  mkdirSync(directory, { recursive: true, mode: 0o711 });
+  const path = join(directory, 'crun');
   link(helper.path, path);
   return path;
 }

@@ -9,7 +9,7 @@ import {
   commandLine,
   descendants,
   isAlive,
-  isNeighbour,
+  isInOwnPidNamespace,
   killProcess,
   linkOf,
   processIds,
@@ -43,15 +43,15 @@ const SHIM_TIMEOUT_MS = 5_000;
  * directory is unreadable, because an incomplete list would cause the shims of the missing tasks to be killed.
  */
 export function listBundles(owner: TaskOwner): Bundle[] {
-  const folders = new Set(
+  const directories = new Set(
     owner.state === undefined
       ? // A shim's working directory is the bundle of its first task.
         shimProcesses(owner).map(({ pid }) => dirname(workingDirectory(pid)))
       : [join(owner.state, TASKS, owner.namespace)],
   );
-  return [...folders]
-    .filter((folder) => basename(dirname(folder)) === TASKS)
-    .flatMap((folder) => bundlesIn(folder));
+  return [...directories]
+    .filter((directory) => basename(dirname(directory)) === TASKS)
+    .flatMap((directory) => bundlesIn(directory));
 }
 
 export function listShims(owner: TaskOwner): Shim[] {
@@ -125,7 +125,9 @@ export async function stopShim(
   }
   for (let turn = 0; turn < 50 && isAlive(pid); turn += 1) await delay(20);
   if (!isAlive(pid) || !stillIdle()) return;
-  const running = descendants([pid]).find((each) => !isNeighbour(each) && isStarted(each, owner));
+  const running = descendants([pid]).find(
+    (each) => !isInOwnPidNamespace(each) && isStarted(each, owner),
+  );
   if (running !== undefined) {
     throw new ShoalError(
       'failed-precondition',
@@ -183,7 +185,8 @@ function shimProcesses(owner: TaskOwner): { pid: number; id: string }[] {
     const ours = option('-namespace') === owner.namespace && option('-address') === owner.address;
     const id = option('-id');
     // Skip the short-lived `delete` invocations that containerd runs for cleanup.
-    if (!ours || id === undefined || args.includes('delete') || !isNeighbour(pid)) return [];
+    if (!ours || id === undefined || args.includes('delete') || !isInOwnPidNamespace(pid))
+      return [];
     return [{ pid, id }];
   });
 }

@@ -11,7 +11,7 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import type { Mount } from '../../../../shared/gen/containerd/types.ts';
-import { layerFolders } from '../../../host/containerd/io/snapshot-files.ts';
+import { layerDirectories } from '../../../host/containerd/io/snapshot-files.ts';
 import { containerContexts, type SelinuxContexts } from '../selinux.ts';
 import type { ContainerConfig } from '../types.ts';
 
@@ -20,7 +20,7 @@ const MARK = '.dockerenv';
 
 /** Adds /etc/mtab and then the marker file to a new container's layer. */
 export function markRoot(mounts: readonly Mount[]): void {
-  const [own, ...lower] = layerFolders(mounts);
+  const [own, ...lower] = layerDirectories(mounts);
   if (own === undefined) return;
   linkMountTable(own, lower);
   try {
@@ -53,7 +53,7 @@ function linkMountTable(own: string, lower: readonly string[]): void {
  * there is no layer.
  */
 export function isMarked(mounts: readonly Mount[]): boolean {
-  const [own] = layerFolders(mounts);
+  const [own] = layerDirectories(mounts);
   return own === undefined || existsSync(join(own, MARK));
 }
 

@@ -13,9 +13,9 @@ const DEFAULT_BYTES = 64 * 1024 * 1024;
 export class SharedMemory {
   readonly #directory: string;
 
-  /** Takes exclusive ownership of `folder`. */
-  constructor(folder: string) {
-    this.#directory = folder;
+  /** Takes exclusive ownership of `directory`. */
+  constructor(directory: string) {
+    this.#directory = directory;
   }
 
   /** Returns the host directory to mount as /dev/shm, or undefined if the container has a private one. */
@@ -31,12 +31,12 @@ export class SharedMemory {
   /** Mounts a new tmpfs and discards the contents of the previous run. Call this before each start. */
   async mount(
     { id, shmBytes }: Pick<ContainerConfig, 'id' | 'shmBytes'>,
-    usualBytes = DEFAULT_BYTES,
+    defaultBytes = DEFAULT_BYTES,
   ): Promise<void> {
     await this.remove(id);
     const place = join(this.#directory, id);
     mkdirSync(place, { recursive: true, mode: 0o700 });
-    const options = `noexec,nosuid,nodev,mode=1777,size=${shmBytes ?? usualBytes}`;
+    const options = `noexec,nosuid,nodev,mode=1777,size=${shmBytes ?? defaultBytes}`;
     await run('mount', ['-t', 'tmpfs', 'shm', place, '-o', options]);
   }
 

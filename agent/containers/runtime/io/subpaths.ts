@@ -27,11 +27,11 @@ const run = promisify(execFile);
 export class Subpaths {
   readonly #directory: string;
 
-  /** Takes exclusive ownership of `folder` and unmounts anything that a crash left in it. */
-  constructor(folder: string) {
-    this.#directory = folder;
-    mkdirSync(folder, { recursive: true, mode: 0o700 });
-    for (const name of readdirSync(folder)) unmount(join(folder, name));
+  /** Takes exclusive ownership of `directory` and unmounts anything that a crash left in it. */
+  constructor(directory: string) {
+    this.#directory = directory;
+    mkdirSync(directory, { recursive: true, mode: 0o700 });
+    for (const name of readdirSync(directory)) unmount(join(directory, name));
   }
 
   /**

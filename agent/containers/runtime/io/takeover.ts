@@ -24,7 +24,7 @@ export async function checkTakeover(state: string, path: string): Promise<void> 
   const { stdout } = await promisify(execFile)('containerd', ['--version'], options);
   const refusal = shimIncompatibility(stdout, alive);
   if (refusal !== undefined) throw new ShoalError('failed-precondition', refusal);
-  if (path.split(':').some((folder) => existsSync(join(folder, SHIM)))) return;
+  if (path.split(':').some((directory) => existsSync(join(directory, SHIM)))) return;
   throw new ShoalError(
     'failed-precondition',
     `${SHIM} is not installed: starting containerd would lose track of the ${alive.length} containers running on this host`,

@@ -3,7 +3,7 @@ import { join, resolve } from 'node:path';
 import { isShoalError } from '../../../../shared/errors.ts';
 import { SnapshotsService } from '../../../../shared/gen/containerd/snapshots.ts';
 import type { ContainerdClient } from '../../../host/containerd/io/containerd.ts';
-import { layerFolders } from '../../../host/containerd/io/snapshot-files.ts';
+import { layerDirectories } from '../../../host/containerd/io/snapshot-files.ts';
 import type { ContainerConfig } from '../types.ts';
 import type { UserFiles } from '../user.ts';
 import { readBeneath } from './open-beneath.ts';
@@ -51,7 +51,7 @@ export class ImageUserFiles {
       return this.#client.call(SnapshotsService.mounts, { snapshotter, key });
     });
     try {
-      return readUserFiles(layerFolders(mounts));
+      return readUserFiles(layerDirectories(mounts));
     } finally {
       await this.#client.call(SnapshotsService.remove, { snapshotter, key });
     }

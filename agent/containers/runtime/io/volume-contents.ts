@@ -6,7 +6,7 @@ import { messageOf, ShoalError } from '../../../../shared/errors.ts';
 import type { Mount } from '../../../../shared/gen/containerd/types.ts';
 import { syncDirectory } from '../../../../shared/io/disk-sync.ts';
 import { Limiter } from '../../../../shared/limiter.ts';
-import { layerFolders } from '../../../host/containerd/io/snapshot-files.ts';
+import { layerDirectories } from '../../../host/containerd/io/snapshot-files.ts';
 import type { ContainerMount } from '../types.ts';
 import { resolveDirectoryIn } from './user-files.ts';
 
@@ -56,12 +56,12 @@ export class VolumeContents {
   readonly #locks = new Limiter(1);
 
   /**
-   * Takes exclusive ownership of `folder`, which is only used as a mount point. `tool` is the path of the file tool.
+   * Takes exclusive ownership of `directory`, which is only used as a mount point. `tool` is the path of the file tool.
    */
-  constructor(folder: string, tool: string) {
-    this.#view = folder;
+  constructor(directory: string, tool: string) {
+    this.#view = directory;
     this.#tool = tool;
-    mkdirSync(folder, { recursive: true, mode: 0o700 });
+    mkdirSync(directory, { recursive: true, mode: 0o700 });
   }
 
   /**
@@ -70,21 +70,22 @@ export class VolumeContents {
   async populate(root: readonly Mount[], mounts: readonly ContainerMount[]): Promise<void> {
     const fresh = mounts.filter((mount) => mount.type === 'volume').filter(canPopulate);
     if (fresh.length === 0) return;
-    const layers = layerFolders(root);
+    const layers = layerDirectories(root);
     await this.#locks.run(async () => {
       for (const mount of fresh) {
-        const folder = resolveDirectoryIn(layers, mount.target);
-        if (folder !== undefined && canPopulate(mount)) await this.#copy(layers, folder, mount);
+        const directory = resolveDirectoryIn(layers, mount.target);
+        if (directory !== undefined && canPopulate(mount))
+          await this.#copy(layers, directory, mount);
       }
     });
   }
 
-  async #copy(layers: readonly string[], folder: string, mount: VolumeMount): Promise<void> {
+  async #copy(layers: readonly string[], directory: string, mount: VolumeMount): Promise<void> {
     const { source, name } = mount;
     const base = dirname(dirname(layers[0] ?? ''));
     const below = layers.map((layer) => relative(base, layer)).join(':');
     const copying = join(dirname(source), COPYING);
-    const places = [base, below, this.#view, folder, source, copying, this.#tool];
+    const places = [base, below, this.#view, directory, source, copying, this.#tool];
     try {
       await run('unshare', ['--mount', 'sh', '-c', COPY, 'sh', ...places]);
       await Promise.all([source, dirname(source)].map(syncDirectory));

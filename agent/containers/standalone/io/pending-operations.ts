@@ -14,9 +14,9 @@ export type PendingOperation = Readonly<{ id: string; volumes: readonly string[]
 export class PendingOperationFiles {
   readonly #directory: string;
 
-  constructor(folder: string) {
-    this.#directory = folder;
-    mkdirSync(folder, { recursive: true, mode: 0o700 });
+  constructor(directory: string) {
+    this.#directory = directory;
+    mkdirSync(directory, { recursive: true, mode: 0o700 });
   }
 
   begin({ id, volumes }: PendingOperation): void {

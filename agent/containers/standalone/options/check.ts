@@ -51,15 +51,15 @@ const MODES = {
 };
 
 /** Validates the `HostConfig` part of a request, and rejects options that Linux or Shoal does not support. */
-export function checkHostConfig(config: ConfigRequest, asked: HostConfigRequest): void {
-  checkRestartPolicy(asked.restartPolicy);
+export function checkHostConfig(config: ConfigRequest, requested: HostConfigRequest): void {
+  checkRestartPolicy(requested.restartPolicy);
   rejectIf(
-    asked.autoRemove && asked.restartPolicy.name !== 'no',
+    requested.autoRemove && requested.restartPolicy.name !== 'no',
     "can't create 'AutoRemove' container with restart policy",
   );
   for (const [field, names] of [
-    ['CapAdd', asked.capAdd],
-    ['CapDrop', asked.capDrop],
+    ['CapAdd', requested.capAdd],
+    ['CapDrop', requested.capDrop],
   ] as const) {
     try {
       capabilities(names, []);
@@ -67,40 +67,40 @@ export function checkHostConfig(config: ConfigRequest, asked: HostConfigRequest)
       throw invalidArgument(`invalid ${field}: ${(error as Error).message}`);
     }
   }
-  for (const limit of asked.ulimits) {
+  for (const limit of requested.ulimits) {
     const problem = ulimitProblem(limit);
     if (problem !== undefined) throw invalidArgument(problem);
   }
-  for (const name of Object.keys(asked.sysctls)) {
+  for (const name of Object.keys(requested.sysctls)) {
     rejectIf(!isSysctlName(name), `${JSON.stringify(name)} is not a valid sysctl name`);
   }
-  rejectIf('' in asked.annotations, EMPTY_ANNOTATION);
-  for (const host of asked.extraHosts) checkExtraHost(host);
-  for (const server of asked.dns) {
+  rejectIf('' in requested.annotations, EMPTY_ANNOTATION);
+  for (const host of requested.extraHosts) checkExtraHost(host);
+  for (const server of requested.dns) {
     rejectIf(parseIp(server) === undefined, `bad nameserver address: ${server}`);
   }
-  checkPorts(asked);
-  checkNamespaces(config, asked);
-  for (const { cgroupPermissions } of asked.devices) {
+  checkPorts(requested);
+  checkNamespaces(config, requested);
+  for (const { cgroupPermissions } of requested.devices) {
     rejectIf(!/^[rwm]*$/.test(cgroupPermissions), `invalid device mode: ${cgroupPermissions}`);
   }
-  asked.deviceCgroupRules.forEach(parseDeviceRule);
-  checkDeviceRequests(asked);
-  rejectIf(asked.shmSize < 0, 'SHM size can not be less than 0');
+  requested.deviceCgroupRules.forEach(parseDeviceRule);
+  checkDeviceRequests(requested);
+  rejectIf(requested.shmSize < 0, 'SHM size can not be less than 0');
   rejectIf(
-    Math.abs(asked.oomScoreAdj) > 1000,
-    `Invalid value ${asked.oomScoreAdj}, range for oom score adj is [-1000, 1000]`,
+    Math.abs(requested.oomScoreAdj) > 1000,
+    `Invalid value ${requested.oomScoreAdj}, range for oom score adj is [-1000, 1000]`,
   );
   rejectIf(
-    !['', 'default'].includes(asked.isolation),
-    `invalid isolation '${asked.isolation}' on linux`,
+    !['', 'default'].includes(requested.isolation),
+    `invalid isolation '${requested.isolation}' on linux`,
   );
   rejectIf(
-    !['', ...OCI_RUNTIMES, 'io.containerd.runc.v2'].includes(asked.runtime),
-    `unknown or invalid runtime name: ${asked.runtime}`,
+    !['', ...OCI_RUNTIMES, 'io.containerd.runc.v2'].includes(requested.runtime),
+    `unknown or invalid runtime name: ${requested.runtime}`,
   );
-  checkStorage(asked.storageOpt);
-  const { type: name, config: options } = asked.logConfig;
+  checkStorage(requested.storageOpt);
+  const { type: name, config: options } = requested.logConfig;
   rejectIf(
     name !== '' && !isLogDriver(name) && !MISSING_LOG_DRIVERS.includes(name),
     `logger: no log driver named '${name}' is registered`,
@@ -177,45 +177,45 @@ function checkPorts({ portBindings }: HostConfigRequest): void {
   }
 }
 
-function checkNamespaces(config: ConfigRequest, asked: HostConfigRequest): void {
+function checkNamespaces(config: ConfigRequest, requested: HostConfigRequest): void {
   const modes = [
-    ['IPC', asked.ipcMode],
-    ['PID', asked.pidMode],
-    ['UTS', asked.utsMode],
-    ['cgroup namespace', asked.cgroupnsMode],
+    ['IPC', requested.ipcMode],
+    ['PID', requested.pidMode],
+    ['UTS', requested.utsMode],
+    ['cgroup namespace', requested.cgroupnsMode],
   ] as const;
   for (const [kind, mode] of modes) {
     const isOther = (kind === 'IPC' || kind === 'PID') && /^container:./.test(mode);
     rejectIf(!isOther && !MODES[kind].includes(mode), `invalid ${kind} mode: ${mode}`);
   }
   rejectIf(
-    !['', 'host'].includes(asked.usernsMode),
-    `invalid USER mode: ${asked.usernsMode}: user namespace remapping is not enabled on this host; use --user`,
+    !['', 'host'].includes(requested.usernsMode),
+    `invalid USER mode: ${requested.usernsMode}: user namespace remapping is not enabled on this host; use --user`,
   );
   rejectIf(
-    asked.utsMode === 'host' && config.hostname !== '',
+    requested.utsMode === 'host' && config.hostname !== '',
     'conflicting options: hostname and the UTS mode',
   );
   rejectIf(
-    asked.utsMode === 'host' && config.domainname !== '',
+    requested.utsMode === 'host' && config.domainname !== '',
     'conflicting options: domainname and the UTS mode',
   );
   rejectIf(
-    asked.networkMode === 'host' && asked.links.length > 0,
+    requested.networkMode === 'host' && requested.links.length > 0,
     "conflicting options: host type networking can't be used with links. This would result in undefined behavior",
   );
-  if (!/^container(:|$)/.test(asked.networkMode)) return;
+  if (!/^container(:|$)/.test(requested.networkMode)) return;
   const conflicts = [
-    [!/^container:./.test(asked.networkMode), NO_SUCH_FORM],
+    [!/^container:./.test(requested.networkMode), NO_SUCH_FORM],
     [config.hostname !== '', 'hostname and the network mode'],
     [
-      asked.links.length > 0,
+      requested.links.length > 0,
       "container type network can't be used with links. This would result in undefined behavior",
     ],
-    [asked.dns.length > 0, 'dns and the network mode'],
-    [asked.extraHosts.length > 0, 'custom host-to-IP mapping and the network mode'],
+    [requested.dns.length > 0, 'dns and the network mode'],
+    [requested.extraHosts.length > 0, 'custom host-to-IP mapping and the network mode'],
     [
-      Object.keys(asked.portBindings).length > 0 || asked.publishAllPorts,
+      Object.keys(requested.portBindings).length > 0 || requested.publishAllPorts,
       'port publishing and the container type network mode',
     ],
     [config.exposedPorts.length > 0, 'port exposing and the container type network mode'],

@@ -180,11 +180,11 @@ function inspectEnv(own: readonly string[], ofImage: readonly string[]): string[
 }
 
 /** Applies the daemon's defaults. Ulimits and log options are merged by name. */
-function withHostDefaults(asked: HostConfigRequest, defaults: TaskDefaults): HostConfigRequest {
+function withHostDefaults(requested: HostConfigRequest, defaults: TaskDefaults): HostConfigRequest {
   const own = (given: string[], fallback: readonly string[]) =>
     given.length > 0 ? given : [...fallback];
-  const limited = new Set(asked.ulimits.map(({ name }) => name));
-  const { type, config } = asked.logConfig;
+  const limited = new Set(requested.ulimits.map(({ name }) => name));
+  const { type, config } = requested.logConfig;
   const foreign = Object.keys(config).find(
     (name) => !isLogOption(name) && !hasLogOption(defaults.logDriver, name),
   );
@@ -195,17 +195,17 @@ function withHostDefaults(asked: HostConfigRequest, defaults: TaskDefaults): Hos
     );
   }
   const isDefault = type === '' || type === defaults.logDriver;
-  const joins = asked.networkMode.startsWith('container:');
+  const joins = requested.networkMode.startsWith('container:');
   return {
-    ...asked,
+    ...requested,
     ...(joins
       ? {}
       : {
-          dns: own(asked.dns, defaults.nameservers),
-          dnsSearch: own(asked.dnsSearch, defaults.dnsSearch),
-          dnsOptions: own(asked.dnsOptions, defaults.dnsOptions),
+          dns: own(requested.dns, defaults.nameservers),
+          dnsSearch: own(requested.dnsSearch, defaults.dnsSearch),
+          dnsOptions: own(requested.dnsOptions, defaults.dnsOptions),
         }),
-    ulimits: [...asked.ulimits, ...defaults.ulimits.filter(({ name }) => !limited.has(name))],
+    ulimits: [...requested.ulimits, ...defaults.ulimits.filter(({ name }) => !limited.has(name))],
     logConfig: {
       type: type || defaults.logDriver,
       config: { ...(isDefault && defaults.logOptions), ...config },
@@ -238,7 +238,7 @@ function storageOf({ storageOpt }: HostConfigRequest): Pick<ContainerConfig, 'st
 
 /** Fills in the defaults that Docker sets and that inspect shows. */
 function withDefaults(
-  asked: HostConfigRequest,
+  requested: HostConfigRequest,
   host: OptionsHost,
   find: FindContainer,
 ): HostConfigRequest {
@@ -251,18 +251,18 @@ function withDefaults(
     }
     return `container:${other.id}`;
   };
-  const usualNetwork = ['', 'default'].includes(asked.networkMode);
+  const defaultNetwork = ['', 'default'].includes(requested.networkMode);
   return {
-    ...asked,
-    networkMode: usualNetwork ? DEFAULT_NETWORK : byId(asked.networkMode),
-    pidMode: byId(asked.pidMode),
-    ipcMode: shareable(byId(asked.ipcMode), find) || 'private',
-    cgroupnsMode: asked.cgroupnsMode || (host.limits.cgroupVersion === 2 ? 'private' : 'host'),
-    shmSize: asked.shmSize || (host.defaults.shmBytes ?? SHM_BYTES),
-    runtime: asked.runtime || host.ociRuntime,
-    memorySwap: asked.memorySwap || defaultSwapBytes(asked.memory),
-    memorySwappiness: asked.memorySwappiness === -1 ? undefined : asked.memorySwappiness,
-    pidsLimit: (asked.pidsLimit ?? 0) > 0 ? asked.pidsLimit : undefined,
+    ...requested,
+    networkMode: defaultNetwork ? DEFAULT_NETWORK : byId(requested.networkMode),
+    pidMode: byId(requested.pidMode),
+    ipcMode: shareable(byId(requested.ipcMode), find) || 'private',
+    cgroupnsMode: requested.cgroupnsMode || (host.limits.cgroupVersion === 2 ? 'private' : 'host'),
+    shmSize: requested.shmSize || (host.defaults.shmBytes ?? SHM_BYTES),
+    runtime: requested.runtime || host.ociRuntime,
+    memorySwap: requested.memorySwap || defaultSwapBytes(requested.memory),
+    memorySwappiness: requested.memorySwappiness === -1 ? undefined : requested.memorySwappiness,
+    pidsLimit: (requested.pidsLimit ?? 0) > 0 ? requested.pidsLimit : undefined,
   };
 }
 
@@ -278,8 +278,8 @@ function shareable(mode: string, find: FindContainer): string {
   );
 }
 
-function namespacesOf(asked: HostConfigRequest): ContainerNamespaces {
-  const { pidMode, ipcMode, utsMode, cgroupnsMode } = asked;
+function namespacesOf(requested: HostConfigRequest): ContainerNamespaces {
+  const { pidMode, ipcMode, utsMode, cgroupnsMode } = requested;
   return {
     ...(pidMode === '' ? {} : { pid: pidMode as NonNullable<ContainerNamespaces['pid']> }),
     ...(ipcMode === 'private' ? {} : { ipc: ipcMode as NonNullable<ContainerNamespaces['ipc']> }),
@@ -288,8 +288,8 @@ function namespacesOf(asked: HostConfigRequest): ContainerNamespaces {
   };
 }
 
-function devicesOf(asked: HostConfigRequest): ContainerDevices | undefined {
-  const { devices, deviceCgroupRules, deviceRequests } = asked;
+function devicesOf(requested: HostConfigRequest): ContainerDevices | undefined {
+  const { devices, deviceCgroupRules, deviceRequests } = requested;
   if (devices.length + deviceCgroupRules.length + deviceRequests.length === 0) return undefined;
   return {
     mappings: devices.map(({ pathOnHost, pathInContainer, cgroupPermissions }) => ({

@@ -13,7 +13,7 @@ const MIN_MEMORY = 6 * 1024 * 1024;
  * existing container.
  */
 export function limitsOf(
-  asked: LimitsRequest,
+  requested: LimitsRequest,
   host: LimitFacts,
   isUpdate = false,
 ): { resources: ContainerResources; warnings: string[] } {
@@ -23,15 +23,15 @@ export function limitsOf(
     warnings.push(warning);
     return false;
   };
-  const memory = memoryOf(asked, isUpdate, able);
-  const cpu = cpuOf(asked, host, able);
-  const block = blockOf(asked, able);
-  if (asked.oomKillDisable && memory.oomKillDisable && asked.memory === 0) {
+  const memory = memoryOf(requested, isUpdate, able);
+  const cpu = cpuOf(requested, host, able);
+  const block = blockOf(requested, able);
+  if (requested.oomKillDisable && memory.oomKillDisable && requested.memory === 0) {
     warnings.push(
       'OOM killer is disabled for the container, but no memory limit is set, this can result in the system running out of resources.',
     );
   }
-  const pids = asked.pidsLimit ?? 0;
+  const pids = requested.pidsLimit ?? 0;
   const hasPids = able(
     'PidsLimit',
     pids > 0,
@@ -50,11 +50,11 @@ export function limitsOf(
 
 type Supported = (ability: keyof CgroupSupport, isAsked: boolean, warning: string) => boolean;
 
-function memoryOf(asked: LimitsRequest, isUpdate: boolean, able: Supported) {
-  const { memory, memoryReservation, memorySwap, memorySwappiness = -1 } = asked;
+function memoryOf(requested: LimitsRequest, isUpdate: boolean, able: Supported) {
+  const { memory, memoryReservation, memorySwap, memorySwappiness = -1 } = requested;
   rejectIf(memory !== 0 && memory < MIN_MEMORY, 'Minimum memory limit allowed is 6MB');
   rejectIf(
-    asked.kernelMemory !== 0 || asked.kernelMemoryTcp !== 0,
+    requested.kernelMemory !== 0 || requested.kernelMemoryTcp !== 0,
     'kernel memory limits are not supported (deprecated since Linux 5.4): use --memory, which includes kernel memory',
   );
   const hasMemory = able(
@@ -99,7 +99,7 @@ function memoryOf(asked: LimitsRequest, isUpdate: boolean, able: Supported) {
   );
   const waits = able(
     'OomKillDisable',
-    asked.oomKillDisable ?? false,
+    requested.oomKillDisable ?? false,
     'Your kernel does not support OomKillDisable. OomKillDisable discarded.',
   );
   return {
@@ -113,9 +113,9 @@ function memoryOf(asked: LimitsRequest, isUpdate: boolean, able: Supported) {
   };
 }
 
-function cpuOf(asked: LimitsRequest, host: LimitFacts, able: Supported) {
-  const { nanoCpus, cpuPeriod, cpuQuota, cpuShares } = asked;
-  const { cpuRealtimePeriod, cpuRealtimeRuntime, cpusetCpus, cpusetMems } = asked;
+function cpuOf(requested: LimitsRequest, host: LimitFacts, able: Supported) {
+  const { nanoCpus, cpuPeriod, cpuQuota, cpuShares } = requested;
+  const { cpuRealtimePeriod, cpuRealtimeRuntime, cpusetCpus, cpusetMems } = requested;
   const conflict = (name: string) =>
     `Conflicting options: Nano CPUs and CPU ${name} cannot both be set`;
   rejectIf(nanoCpus > 0 && cpuPeriod > 0, conflict('Period'));
@@ -142,7 +142,10 @@ function cpuOf(asked: LimitsRequest, host: LimitFacts, able: Supported) {
     cpuRealtimePeriod !== 0 && cpuRealtimeRuntime > cpuRealtimePeriod,
     'cpu real-time runtime cannot be higher than cpu real-time period',
   );
-  rejectIf(asked.cpuCount !== 0 || asked.cpuPercent !== 0, onWindows('CpuCount and CpuPercent'));
+  rejectIf(
+    requested.cpuCount !== 0 || requested.cpuPercent !== 0,
+    onWindows('CpuCount and CpuPercent'),
+  );
   const hasCfs = able(
     'CpuCfsQuota',
     cpuPeriod !== 0 || cpuQuota !== 0,
@@ -172,14 +175,14 @@ function cpuOf(asked: LimitsRequest, host: LimitFacts, able: Supported) {
   };
 }
 
-function blockOf(asked: LimitsRequest, able: Supported): BlockLimits {
-  const { blkioWeight } = asked;
+function blockOf(requested: LimitsRequest, able: Supported): BlockLimits {
+  const { blkioWeight } = requested;
   rejectIf(
     blkioWeight !== 0 && (blkioWeight < 10 || blkioWeight > 1000),
     'Range of blkio weight is from 10 to 1000',
   );
   rejectIf(
-    asked.ioMaximumBandwidth !== 0 || asked.ioMaximumIOps !== 0,
+    requested.ioMaximumBandwidth !== 0 || requested.ioMaximumIOps !== 0,
     'Invalid QoS settings: linux does not support Maximum IO Bandwidth or Maximum IO IOps',
   );
   const hasWeight = able(
@@ -189,7 +192,7 @@ function blockOf(asked: LimitsRequest, able: Supported): BlockLimits {
   );
   const hasWeights = able(
     'BlkioWeightDevice',
-    asked.blkioWeightDevice.length > 0,
+    requested.blkioWeightDevice.length > 0,
     'Your kernel does not support Block I/O weight_device or the cgroup is not mounted. Weight-device discarded.',
   );
   const throttle = (
@@ -209,25 +212,25 @@ function blockOf(asked: LimitsRequest, able: Supported): BlockLimits {
     ...(hasWeights
       ? {
           weights: Object.fromEntries(
-            asked.blkioWeightDevice.map(({ path, weight }) => [path, weight]),
+            requested.blkioWeightDevice.map(({ path, weight }) => [path, weight]),
           ),
         }
       : {}),
-    ...throttle('readBytes', asked.blkioDeviceReadBps, 'BPS read'),
-    ...throttle('writeBytes', asked.blkioDeviceWriteBps, 'BPS write'),
-    ...throttle('readOperations', asked.blkioDeviceReadIOps, 'IOPS read'),
-    ...throttle('writeOperations', asked.blkioDeviceWriteIOps, 'IOPS write'),
+    ...throttle('readBytes', requested.blkioDeviceReadBps, 'BPS read'),
+    ...throttle('writeBytes', requested.blkioDeviceWriteBps, 'BPS write'),
+    ...throttle('readOperations', requested.blkioDeviceReadIOps, 'IOPS read'),
+    ...throttle('writeOperations', requested.blkioDeviceWriteIOps, 'IOPS write'),
   };
 }
 
-function checkSet(field: string, what: string, asked: string, available: string): void {
-  if (asked === '') return;
-  const wanted = numbersIn(asked);
-  rejectIf(wanted === undefined, `Invalid value ${asked} for cpuset ${field}`);
+function checkSet(field: string, what: string, requested: string, available: string): void {
+  if (requested === '') return;
+  const wanted = numbersIn(requested);
+  rejectIf(wanted === undefined, `Invalid value ${requested} for cpuset ${field}`);
   const there = new Set(numbersIn(available));
   rejectIf(
     (wanted ?? []).some((number) => !there.has(number)),
-    `Requested ${what} are not available - requested ${asked}, available: ${available}`,
+    `Requested ${what} are not available - requested ${requested}, available: ${available}`,
   );
 }
 

@@ -35,19 +35,19 @@ type MountOptions = Pick<
  * request. Throws `invalid-argument` with Docker's messages.
  */
 export function plannedMounts(
-  asked: MountOptions,
+  requested: MountOptions,
   declared: readonly string[],
   find: (container: string) => ContainerConfig | undefined,
   images: ReadonlyMap<string, Image>,
 ): PlannedMount[] {
   const byTarget = new Map<string, PlannedMount>();
-  for (const mount of asked.volumesFrom.flatMap((from) => mountsFrom(from, find))) {
+  for (const mount of requested.volumesFrom.flatMap((from) => mountsFrom(from, find))) {
     byTarget.set(clean(mount.target), { mount });
   }
   const own = [
-    ...asked.binds.map((bind) => plannedBind(bind, asked.volumeDriver)),
-    ...asked.mounts.map((mount) => plannedMount(mount, images)),
-    ...Object.entries(asked.tmpfs).map(([target, options]) => plannedTmpfs(target, options)),
+    ...requested.binds.map((bind) => plannedBind(bind, requested.volumeDriver)),
+    ...requested.mounts.map((mount) => plannedMount(mount, images)),
+    ...Object.entries(requested.tmpfs).map(([target, options]) => plannedTmpfs(target, options)),
   ];
   const seen = new Set<string>();
   for (const planned of own) {
@@ -59,7 +59,7 @@ export function plannedMounts(
   for (const path of declared) {
     const target = clean(path);
     if (byTarget.has(target)) continue;
-    const driver = asked.volumeDriver === '' ? {} : { driver: asked.volumeDriver };
+    const driver = requested.volumeDriver === '' ? {} : { driver: requested.volumeDriver };
     const volume = { name: '', target, ...driver };
     byTarget.set(target, { volume, readOnly: false, noCopy: false, subpath: '' });
   }
@@ -75,14 +75,14 @@ export function mountsOf(
   return planned.map((one): ContainerMount => {
     if (one.volume === undefined) return one.mount;
     const { readOnly, noCopy, subpath, volume } = one;
-    const made = volumes[next++];
-    if (made === undefined) {
+    const created = volumes[next++];
+    if (created === undefined) {
       throw new ShoalError('internal', `no volume was created for ${volume.target}`);
     }
     return {
       type: 'volume',
-      name: made.name,
-      source: subpath === '' ? made.mountpoint : `${made.mountpoint}/${subpath}`,
+      name: created.name,
+      source: subpath === '' ? created.mountpoint : `${created.mountpoint}/${subpath}`,
       target: volume.target,
       readOnly,
       driver: volume.driver || 'local',
@@ -181,8 +181,8 @@ function parseMode(mode: string) {
 }
 
 /** Converts a `--mount` option. */
-function plannedMount(asked: MountRequest, images: ReadonlyMap<string, Image>): PlannedMount {
-  const { type, source, target, readOnly, bind, volume, tmpfs, image } = asked;
+function plannedMount(requested: MountRequest, images: ReadonlyMap<string, Image>): PlannedMount {
+  const { type, source, target, readOnly, bind, volume, tmpfs, image } = requested;
   const invalid = (why: string) => invalidArgument(mountProblem(type, why));
   const others = { bind, volume, tmpfs, image };
   for (const [name, options] of Object.entries(others)) {

@@ -115,17 +115,17 @@ export function ignoredDriverOptions({ endpoints }: NetworkingRequest): string[]
 
 /** Returns the container's network attachment, or undefined for the `host`, `none` and `container:` modes. */
 export function attachmentOf(
-  asked: NetworkOptions,
+  requested: NetworkOptions,
   container: Readonly<{ id: string; name: string; hostname: string }>,
 ): HostAttachment | undefined {
-  const { config, hostConfig } = asked;
+  const { config, hostConfig } = requested;
   const mode = hostConfig.networkMode;
   if (mode === 'host' || mode === 'none' || mode.startsWith('container:')) return undefined;
   return {
     containerId: container.id,
     name: container.name,
     hostname: container.hostname,
-    endpoints: config.networkDisabled ? [] : endpointsOf(asked),
+    endpoints: config.networkDisabled ? [] : endpointsOf(requested),
     ports: publishRequests(config, hostConfig),
     nameservers: hostConfig.dns.length > 0 ? hostConfig.dns : undefined,
   };
@@ -182,16 +182,16 @@ export function endpointRequest(network: string, endpoint: EndpointConfig): Endp
 
 /** Returns the request with a network added, or removed if `endpoint` is undefined. */
 export function withEndpoint<T extends NetworkOptions>(
-  asked: T,
+  requested: T,
   network: Readonly<{ id: string; name: string }>,
   endpoint: EndpointConfig | undefined,
 ): T {
-  const others = [...namedEndpoints(asked.hostConfig, asked.networking)].filter(
+  const others = [...namedEndpoints(requested.hostConfig, requested.networking)].filter(
     ([name]) => name !== network.name && name !== network.id,
   );
   const endpoints = endpoint === undefined ? others : [...others, [network.name, endpoint]];
   const isOff = endpoints.length === 0;
-  return { ...asked, networking: { endpoints: Object.fromEntries(endpoints), isOff } };
+  return { ...requested, networking: { endpoints: Object.fromEntries(endpoints), isOff } };
 }
 
 /** Parses a link of the form `CONTAINER[:NAME]`, where NAME is the alias. */
@@ -243,7 +243,7 @@ export function nameFilesOf(
   const { dns, dnsSearch, dnsOptions, extraHosts, networkMode } = hostConfig;
   const endpoints = Object.values(networking.endpoints);
   const hasLinks = [hostConfig, ...endpoints].some(({ links }) => links.length > 0);
-  const asked = { nameservers: dns, search: dnsSearch, options: dnsOptions, hasLinks };
+  const requested = { nameservers: dns, search: dnsSearch, options: dnsOptions, hasLinks };
   const [short = '', ...domain] = hostname.split('.');
   const full = config.domainname === '' ? hostname : `${hostname}.${config.domainname}`;
   const names = domain.length > 0 || full !== hostname ? `${full} ${short}` : hostname;
@@ -252,7 +252,7 @@ export function nameFilesOf(
     return `${address} ${name}`;
   });
   return {
-    resolvConf: resolvConf(asked, wiring, host),
+    resolvConf: resolvConf(requested, wiring, host),
     hosts: hostsFile(
       extra,
       names,

@@ -8,8 +8,8 @@ type SecurityOptions = Pick<
 >;
 
 /** Converts the security options. Throws `invalid-argument` with Docker's message for an invalid option. */
-export function securityOf(asked: SecurityOptions): ContainerSecurity {
-  const { securityOpt, privileged, maskedPaths, readonlyPaths } = asked;
+export function securityOf(requested: SecurityOptions): ContainerSecurity {
+  const { securityOpt, privileged, maskedPaths, readonlyPaths } = requested;
   const options = securityOpt.map(parseOption);
   const last = (name: string) => options.findLast((option) => option.name === name)?.value;
   const labels = options.flatMap(({ name, value }) => (name === 'label' ? [value] : []));

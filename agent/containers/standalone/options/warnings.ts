@@ -11,9 +11,9 @@ const IGNORED_VOLUME_DRIVER =
 const CONSISTENCIES = ['cached', 'delegated', 'consistent'];
 
 /** Returns a warning for each option that has no effect on this host. As in Docker, the container is still created. */
-export function ignoredOptionWarnings(asked: HostConfigRequest, host: Confinement): string[] {
-  const { mounts, binds, logConfig } = asked;
-  const { apparmor = 'unconfined', labels = [] } = securityOf(asked);
+export function ignoredOptionWarnings(requested: HostConfigRequest, host: Confinement): string[] {
+  const { mounts, binds, logConfig } = requested;
+  const { apparmor = 'unconfined', labels = [] } = securityOf(requested);
   const consistency = [
     ...mounts.map((mount) => mount.consistency),
     ...binds.flatMap((bind) => (bind.split(':')[2] ?? '').split(',')),
@@ -23,7 +23,7 @@ export function ignoredOptionWarnings(asked: HostConfigRequest, host: Confinemen
   const label = host.selinux ? undefined : labels.find((each) => each !== 'disable');
   const hasVolumeMount = mounts.some(({ type }) => type === 'volume');
   return [
-    ...(asked.volumeDriver !== '' && hasVolumeMount ? [IGNORED_VOLUME_DRIVER] : []),
+    ...(requested.volumeDriver !== '' && hasVolumeMount ? [IGNORED_VOLUME_DRIVER] : []),
     ...(consistency === undefined
       ? []
       : [

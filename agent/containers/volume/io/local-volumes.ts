@@ -117,10 +117,10 @@ export class LocalVolumes implements Volumes, VolumeMounts {
     return volume;
   }
 
-  async ensure(asked: string, wanted: Parameters<Volumes['ensure']>[1] = {}): Promise<Volume> {
+  async ensure(requested: string, wanted: Parameters<Volumes['ensure']>[1] = {}): Promise<Volume> {
     const { driver = '', labels = {}, options = {} } = wanted;
-    const anonymous = wanted.anonymous ?? asked === '';
-    const name = asked === '' ? newHexId(this.#random) : asked;
+    const anonymous = wanted.anonymous ?? requested === '';
+    const name = requested === '' ? newHexId(this.#random) : requested;
     checkVolumeName(name);
     if (driver === '' || driver === LOCAL_DRIVER) checkVolumeOptions(options, `create ${name}: `);
     let making = this.#creating.get(name);
@@ -264,13 +264,14 @@ export class LocalVolumes implements Volumes, VolumeMounts {
     return this.#mounted;
   }
 
-  async #create(asked: Stored): Promise<Volume> {
-    const { name, options = {} } = asked;
+  async #create(requested: Stored): Promise<Volume> {
+    const { name, options = {} } = requested;
     const existing = await this.#read(name);
     if (existing !== undefined) return existing;
-    const theirs = asked.anonymous ? undefined : await this.#plugins?.find(name);
-    const driver = theirs?.driver ?? (asked.driver || LOCAL_DRIVER);
-    const stored = theirs === undefined ? { ...asked, driver } : { ...asked, driver, options: {} };
+    const theirs = requested.anonymous ? undefined : await this.#plugins?.find(name);
+    const driver = theirs?.driver ?? (requested.driver || LOCAL_DRIVER);
+    const stored =
+      theirs === undefined ? { ...requested, driver } : { ...requested, driver, options: {} };
     if (theirs === undefined && driver !== LOCAL_DRIVER) {
       if (this.#plugins === undefined)
         throw new ShoalError('not-found', `plugin "${driver}" not found`);

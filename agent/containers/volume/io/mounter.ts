@@ -30,10 +30,10 @@ type Run = (
 ) => Promise<{ status: number; printed: string }>;
 
 /**
- * Returns a mounter that uses no mount helpers, like Docker. The options are passed in a file in `folder`, which must
+ * Returns a mounter that uses no mount helpers, like Docker. The options are passed in a file in `directory`, which must
  * be on a tmpfs, so that passwords never appear on a command line.
  */
-export function kernelMounter(folder: string, run: Run = runCommand): Mounter {
+export function kernelMounter(directory: string, run: Run = runCommand): Mounter {
   const isMounted = async (target: string) =>
     hasMountAt(await readFile('/proc/self/mountinfo', 'utf8'), target);
   return {
@@ -50,8 +50,8 @@ export function kernelMounter(folder: string, run: Run = runCommand): Mounter {
               throw refuse(reason, error);
             });
       const resolved = address ? withServerAddress(request, address.address) : request;
-      await mkdir(folder, { recursive: true, mode: 0o700 });
-      const path = join(folder, `mount-${process.hrtime.bigint()}`);
+      await mkdir(directory, { recursive: true, mode: 0o700 });
+      const path = join(directory, `mount-${process.hrtime.bigint()}`);
       const table = await open(path, 'wx+', 0o600);
       try {
         await rm(path);

@@ -23,7 +23,7 @@ export type PluginVolumeList = Readonly<{
 
 /**
  * Manages volumes through Docker's volume plugin protocol. Each volume is mounted once and shared by all containers on
- * this host. `folder` is on a tmpfs and contains a marker file for each volume that a plugin has mounted for this host.
+ * this host. `directory` is on a tmpfs and contains a marker file for each volume that a plugin has mounted for this host.
  */
 export class VolumePlugins {
   readonly #client: Pick<PluginClient, 'names' | 'call'>;
@@ -31,9 +31,9 @@ export class VolumePlugins {
   /** Caches whether each plugin is a volume driver. A plugin that did not respond is queried again. */
   readonly #kinds = new Map<string, boolean>();
 
-  constructor(client: Pick<PluginClient, 'names' | 'call'>, folder: string) {
+  constructor(client: Pick<PluginClient, 'names' | 'call'>, directory: string) {
     this.#client = client;
-    this.#directory = folder;
+    this.#directory = directory;
   }
 
   /** Returns the names of the plugins that implement the volume driver API. */

@@ -4,7 +4,7 @@ import { syncDirectory } from '../../../../shared/io/disk-sync.ts';
 import { syncTree } from '../../disk/io/tree-sync.ts';
 
 /** Returns the overlay directories of a snapshot, topmost first. */
-export function layerFolders(mounts: readonly Mount[]): string[] {
+export function layerDirectories(mounts: readonly Mount[]): string[] {
   return mounts.flatMap((mount) => {
     if (mount.type === 'bind') return [mount.source];
     const option = (name: string) =>
@@ -18,8 +18,12 @@ export function layerFolders(mounts: readonly Mount[]): string[] {
  * Makes the files of a layer survive a power loss. containerd syncs its record of a snapshot but neither the snapshot's directory
  * nor its files, so call this before the snapshot is committed.
  */
-export async function syncLayer(folder: string | undefined): Promise<void> {
-  if (folder === undefined) return;
-  const snapshot = dirname(folder);
-  await Promise.all([syncTree(folder), syncDirectory(snapshot), syncDirectory(dirname(snapshot))]);
+export async function syncLayer(directory: string | undefined): Promise<void> {
+  if (directory === undefined) return;
+  const snapshot = dirname(directory);
+  await Promise.all([
+    syncTree(directory),
+    syncDirectory(snapshot),
+    syncDirectory(dirname(snapshot)),
+  ]);
 }

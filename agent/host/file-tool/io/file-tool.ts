@@ -92,14 +92,14 @@ async function* outputOf(
 }
 
 function waitForExit(child: ChildProcess, signal: AbortSignal): Promise<void> {
-  let complaint = '';
+  let stderr = '';
   child.stderr?.on('data', (chunk) => {
-    if (complaint.length < MAX_STDERR_CHARS) complaint += chunk;
+    if (stderr.length < MAX_STDERR_CHARS) stderr += chunk;
   });
   const stop = () => child.kill('SIGKILL');
   signal.addEventListener('abort', stop, { once: true });
   // The error message can arrive after the exit event.
-  const told = new Promise<void>((resolve) => child.stderr?.once('close', () => resolve()));
+  const stderrRead = new Promise<void>((resolve) => child.stderr?.once('close', () => resolve()));
   const code = new Promise<number | null>((resolve, reject) => {
     child.once('error', (error: NodeJS.ErrnoException) => {
       reject(error.code === 'ENOENT' ? toolMissingError() : error);
@@ -112,8 +112,8 @@ function waitForExit(child: ChildProcess, signal: AbortSignal): Promise<void> {
       const result = await code;
       if (result === 0) return;
       if (signal.aborted) throw signal.reason;
-      await told;
-      throw failure(result, complaint);
+      await stderrRead;
+      throw failure(result, stderr);
     } finally {
       signal.removeEventListener('abort', stop);
     }
@@ -122,9 +122,9 @@ function waitForExit(child: ChildProcess, signal: AbortSignal): Promise<void> {
   return ended;
 }
 
-function failure(code: number | null, complaint: string): ShoalError {
+function failure(code: number | null, stderr: string): ShoalError {
   const known = code === null ? undefined : CODES[code];
-  return new ShoalError(known ?? 'internal', complaint || `the file tool exited with code ${code}`);
+  return new ShoalError(known ?? 'internal', stderr || `the file tool exited with code ${code}`);
 }
 
 function toolMissingError(): ShoalError {

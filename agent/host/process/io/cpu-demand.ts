@@ -5,9 +5,12 @@ import { readdirSync, readFileSync } from 'node:fs';
  * does not exist or the kernel has no scheduler statistics.
  */
 export function cpuDemandMs(pid: number): number {
-  const folder = `/proc/${pid}/task`;
+  const directory = `/proc/${pid}/task`;
   try {
-    return readdirSync(folder).reduce((sum, thread) => sum + threadMs(`${folder}/${thread}`), 0);
+    return readdirSync(directory).reduce(
+      (sum, thread) => sum + threadMs(`${directory}/${thread}`),
+      0,
+    );
   } catch {
     return 0;
   }
@@ -16,9 +19,9 @@ export function cpuDemandMs(pid: number): number {
 /**
  * Reads schedstat, whose fields are nanoseconds running, nanoseconds in the run queue, and the number of time slices.
  */
-function threadMs(folder: string): number {
+function threadMs(directory: string): number {
   try {
-    const [ranNs = '0', queuedNs = '0'] = readFileSync(`${folder}/schedstat`, 'utf8').split(' ');
+    const [ranNs = '0', queuedNs = '0'] = readFileSync(`${directory}/schedstat`, 'utf8').split(' ');
     return (Number(ranNs) + Number(queuedNs)) / 1e6;
   } catch {
     return 0; // The thread has exited.

@@ -19,7 +19,7 @@ export function workingDirectory(pid: number): string {
  * Reports whether a process is in shoald's PID namespace. Other nodes on the same machine use the same paths but other
  * namespaces.
  */
-export function isNeighbour(pid: number): boolean {
+export function isInOwnPidNamespace(pid: number): boolean {
   return linkOf(`/proc/${pid}/ns/pid`) === linkOf('/proc/self/ns/pid');
 }
 
@@ -85,9 +85,9 @@ export function socketPaths(pid: number): string[] {
   });
 }
 
-export function namesIn(folder: string): string[] {
+export function namesIn(directory: string): string[] {
   try {
-    return readdirSync(folder);
+    return readdirSync(directory);
   } catch {
     return [];
   }

@@ -17,8 +17,8 @@ const REMEDY = 'delete the file, and sign the image again unless its registry ha
 export class SignatureFiles implements LocalSignatures {
   readonly #directory: string;
 
-  constructor(folder: string) {
-    this.#directory = folder;
+  constructor(directory: string) {
+    this.#directory = directory;
   }
 
   async load(digest: string): Promise<readonly Signature[]> {

@@ -24,10 +24,10 @@ let kernelHasWireguard: boolean | undefined;
 
 function probesModule(): boolean {
   if (existsSync('/sys/module/wireguard')) return true;
-  const folder = `/lib/modules/${release()}`;
+  const directory = `/lib/modules/${release()}`;
   return ['modules.dep', 'modules.builtin'].some((name) => {
     try {
-      return /\/wireguard\.ko/.test(readFileSync(`${folder}/${name}`, 'utf8'));
+      return /\/wireguard\.ko/.test(readFileSync(`${directory}/${name}`, 'utf8'));
     } catch {
       return false; // A host that shares another machine's kernel has no modules directory.
     }
@@ -35,7 +35,7 @@ function probesModule(): boolean {
 }
 
 function hasTool(name: string): boolean {
-  return TOOL_ENV.PATH.split(':').some((folder) => existsSync(`${folder}/${name}`));
+  return TOOL_ENV.PATH.split(':').some((directory) => existsSync(`${directory}/${name}`));
 }
 
 /** Reports whether the kernel has IPv6 and it is not disabled. */

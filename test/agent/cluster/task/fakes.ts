@@ -16,7 +16,7 @@ export const IMAGE: Image = {
   id: 'sha256:1111',
   tags: ['web:1'],
   repoDigests: [],
-  isMadeHere: true,
+  isLocallyCreated: true,
   architecture: 'amd64',
   os: 'linux',
   createdAt: '',

@@ -67,7 +67,7 @@ function host(t: { teardown(fn: () => void): void }) {
     random: systemRandom,
   });
   const notes = join(folder, 'half-done');
-  const halfDone = new PendingOperationFiles(notes);
+  const pendingOperations = new PendingOperationFiles(notes);
   const volumeClaims = new VolumeClaims();
   const unlinked: string[] = [];
   const image = imageFixture();
@@ -90,7 +90,7 @@ function host(t: { teardown(fn: () => void): void }) {
       rename: async () => undefined,
       unlink: async (id, alias) => void unlinked.push(`${id} ${alias}`),
     },
-    halfDone,
+    pendingOperations,
     host: async () => OPTIONS_HOST,
     random: systemRandom,
     log: silentLog,
@@ -103,7 +103,7 @@ function host(t: { teardown(fn: () => void): void }) {
     volumes,
     volumeClaims,
     unlinked,
-    halfDone,
+    pendingOperations,
     notes,
     containers,
     events,
@@ -143,7 +143,7 @@ test('of two that ask for one name at a time, one gets it', async (t) => {
 });
 
 test('volumes that nobody named go with their container when asked, or when it cannot be made', async (t) => {
-  const { standalone, runtime, volumeCount, halfDone } = host(t);
+  const { standalone, runtime, volumeCount, pendingOperations } = host(t);
   const { id } = await standalone.create('web', WEB);
   t.is(await volumeCount(), 1);
   await standalone.remove(id, { force: false, volumes: true });
@@ -151,35 +151,42 @@ test('volumes that nobody named go with their container when asked, or when it c
   runtime.create = () => Promise.reject(new Error('no space left'));
   await t.throwsAsync(standalone.create('web', WEB), { message: 'no space left' });
   t.is(await volumeCount(), 0);
-  t.deepEqual(halfDone.leftovers(), []);
+  t.deepEqual(pendingOperations.leftovers(), []);
 });
 
 test('what a crash left half made or half removed is gone after the next start', async (t) => {
-  const { standalone, volumes, halfDone, containers, volumeCount } = host(t);
+  const { standalone, volumes, pendingOperations, containers, volumeCount } = host(t);
   const { id } = await standalone.create('web', WEB);
   const own = await volumes.list();
-  halfDone.begin({ id, volumes: own.map(({ name }) => name) });
+  pendingOperations.begin({ id, volumes: own.map(({ name }) => name) });
   await standalone.open();
-  t.deepEqual([containers.size, await volumeCount(), halfDone.leftovers().length], [0, 0, 0]);
+  t.deepEqual(
+    [containers.size, await volumeCount(), pendingOperations.leftovers().length],
+    [0, 0, 0],
+  );
 });
 
 test('one that was started after its removal had failed is in use, and stays', async (t) => {
-  const { standalone, lifecycle, runtime, halfDone, notes, containers, volumeCount } = host(t);
+  const { standalone, lifecycle, runtime, pendingOperations, notes, containers, volumeCount } =
+    host(t);
   const { id } = await standalone.create('web', WEB);
   const { remove } = runtime;
   runtime.remove = () => Promise.reject(new Error('containerd is away'));
   await t.throwsAsync(standalone.remove(id, { force: false, volumes: true }));
   runtime.remove = remove;
-  t.is(halfDone.leftovers().length, 1);
+  t.is(pendingOperations.leftovers().length, 1);
   // Backdate the marker, as if the removal had failed long ago.
   utimesSync(join(notes, id), 1, 1);
   await lifecycle.start(id);
   await standalone.open();
-  t.deepEqual([containers.size, await volumeCount(), halfDone.leftovers().length], [1, 1, 0]);
+  t.deepEqual(
+    [containers.size, await volumeCount(), pendingOperations.leftovers().length],
+    [1, 1, 0],
+  );
 });
 
 test('a container that is starting is not removed without force', async (t) => {
-  const { standalone, lifecycle, containers, halfDone } = host(t);
+  const { standalone, lifecycle, containers, pendingOperations } = host(t);
   const { id } = await standalone.create('web', WEB);
   const started = lifecycle.start(id);
   await t.throwsAsync(standalone.remove(id, { force: false, volumes: true }), {
@@ -187,11 +194,12 @@ test('a container that is starting is not removed without force', async (t) => {
   });
   await started;
   t.is(containers.get(id)?.state.status, 'running');
-  t.deepEqual(halfDone.leftovers(), []);
+  t.deepEqual(pendingOperations.leftovers(), []);
 });
 
 test('what could not be made as containerd went away is hidden, and taken away when it is back', async (t) => {
-  const { standalone, runtime, volumes, volumeClaims, halfDone, containers, volumeCount } = host(t);
+  const { standalone, runtime, volumes, volumeClaims, pendingOperations, containers, volumeCount } =
+    host(t);
   const { create } = runtime;
   let seen: unknown[] = [];
   runtime.create = async (config, ...rest) => {
@@ -209,7 +217,10 @@ test('what could not be made as containerd went away is hidden, and taken away w
   while (standalone.isIncomplete(id)) await new Promise(setImmediate);
   stop.abort();
   await following;
-  t.deepEqual([containers.size, await volumeCount(), halfDone.leftovers().length], [0, 0, 0]);
+  t.deepEqual(
+    [containers.size, await volumeCount(), pendingOperations.leftovers().length],
+    [0, 0, 0],
+  );
   runtime.create = create;
   const other = await standalone.create('web', WEB);
   t.false(standalone.isIncomplete(other.id));
