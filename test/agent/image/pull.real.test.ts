@@ -180,7 +180,7 @@ test.serial('a layer that unpacks to something else is refused', async (t) => {
   registry.image('1', [{ tar: other.tar, gzip: one.gzip }]);
   t.regex(
     await refused(images.pull(`${registry.host}/diff:1`, quiet())),
-    /^invalid-argument: layer sha256:\w+ unpacks to sha256:\w+, but .* promises sha256:/,
+    /^invalid-argument: layer sha256:\w+ unpacks to sha256:\w+, but .* expects sha256:/,
   );
 });
 
