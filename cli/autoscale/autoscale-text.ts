@@ -85,7 +85,7 @@ export function topText(states: readonly AutoscalingJson[]): string {
     .sort((a, b) => a.ServiceName.localeCompare(b.ServiceName))
     .map((state) => {
       const effective = state.Effective ?? {};
-      const reading = hottest(state.Last?.Metrics ?? []);
+      const reading = highestReading(state.Last?.Metrics ?? []);
       return [
         state.ServiceName,
         `${state.ReadyTasks}/${state.Replicas}`,
@@ -94,14 +94,14 @@ export function topText(states: readonly AutoscalingJson[]): string {
         reading?.Value === undefined
           ? ''
           : bar(reading.Value / (reading.Target * sharedBy(reading, state))),
-        `${state.Last?.Reason ?? 'no decision yet'}${remark(state)}`,
+        `${state.Last?.Reason ?? 'no decision yet'}${notAppliedNote(state)}`,
       ];
     });
   return table(['SERVICE', 'READY', 'RANGE', 'LOAD', 'OF TARGET', 'REASON'], rows);
 }
 
 /** Returns a note if the decision was not applied, because the count was set manually or the mode is `recommend`. */
-function remark({
+function notAppliedNote({
   SetByHand: isByHand,
   Effective: effective,
   Last: last,
@@ -174,7 +174,7 @@ function rulesText(effective: Effective, way: 'up' | 'down'): string {
 }
 
 /** Returns the reading with the highest ratio of load to target, which determines the replica count. */
-function hottest(readings: readonly ReadingJson[]): ReadingJson | undefined {
+function highestReading(readings: readonly ReadingJson[]): ReadingJson | undefined {
   return [...readings].sort((a, b) => (b.Ratio ?? -1) - (a.Ratio ?? -1))[0];
 }
 

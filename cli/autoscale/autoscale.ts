@@ -26,7 +26,7 @@ export async function serviceAutoscale(
       '--file replaces all settings and cannot be combined with other settings flags',
     );
   }
-  const change = file === undefined ? byFlags : { Set: await treeIn(file), Unset: ['*'] };
+  const change = file === undefined ? byFlags : { Set: await readSettingsFile(file), Unset: ['*'] };
   if (change !== undefined) {
     const { Warnings } = await engine.post<{ Warnings: string[] | null }>(pathOf(name), change);
     for (const warning of Warnings ?? []) warn(warning);
@@ -35,7 +35,7 @@ export async function serviceAutoscale(
   return { json: state, text: replay ? replayText(state) : autoscaleText(state) };
 }
 
-async function treeIn(file: string): Promise<Record<string, string>> {
+async function readSettingsFile(file: string): Promise<Record<string, string>> {
   const tree = await yamlFile(file);
   const isWrapped = typeof tree === 'object' && tree !== null && 'x-autoscale' in tree;
   return settingsOfTree(isWrapped ? tree['x-autoscale'] : tree);

@@ -2,7 +2,7 @@ import { BACKUP_CONTENT_TYPE, backupFrame, backupFrames } from '../../shared/bac
 import { BackupMessage } from '../../shared/gen/shoal/v1/control.ts';
 import type { Engine } from '../engine/io/engine.ts';
 import { openBackup, type Progress, writeBackup } from './io/backup-file.ts';
-import type { Passphrase } from './passphrase-readings.ts';
+import type { Passphrase } from './passphrase-variants.ts';
 
 /** Writes the cluster state to a file that is encrypted with the passphrase. */
 export async function clusterBackup(
@@ -35,8 +35,8 @@ export async function clusterRestore(
   const backup = await openBackup(file);
   try {
     const { clusterId, createdAt, objects } = backup.header;
-    const { words, earlier } = await passphrase();
-    const messages = backup.messages([words, ...earlier], progress);
+    const { value, legacyVariants } = await passphrase();
+    const messages = backup.messages([value, ...legacyVariants], progress);
     // Read the first message before sending anything, so that a wrong passphrase fails early.
     const first = await messages.next();
     async function* body(): AsyncGenerator<Uint8Array> {

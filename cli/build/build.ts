@@ -17,7 +17,7 @@ export const BUILD_FLAGS = {
 
 export type BuildOptions = Readonly<{
   /** The build context: a directory, or the URL of a repository, an archive or a Dockerfile. */
-  folder: string;
+  directory: string;
   dockerfile: string;
   tags: readonly string[];
   args: Readonly<Record<string, string | null>>;
@@ -28,12 +28,12 @@ export type BuildOptions = Readonly<{
 }>;
 
 export function buildOptions(
-  folder: string,
+  directory: string,
   flags: Values<typeof BUILD_FLAGS>,
   tags: readonly string[] = [],
 ): BuildOptions {
   return {
-    folder,
+    directory,
     dockerfile: flags.file ?? 'Dockerfile',
     tags,
     args: Object.fromEntries((flags['build-arg'] ?? []).map(argument)),
@@ -65,9 +65,9 @@ export async function buildImage(engine: Engine, options: BuildOptions): Promise
     ...(options.pull && { pull: '1' }),
   });
   for (const tag of options.tags) query.append('t', tag);
-  const isRemote = /^[\w+]+:\/\/|^git@|^github\.com\//.test(options.folder);
-  if (isRemote) query.set('remote', options.folder);
-  const tar = isRemote ? noFiles() : await contextTar(options.folder, options.dockerfile);
+  const isRemote = /^[\w+]+:\/\/|^git@|^github\.com\//.test(options.directory);
+  if (isRemote) query.set('remote', options.directory);
+  const tar = isRemote ? noFiles() : await contextTar(options.directory, options.dockerfile);
   let id: string | undefined;
   for await (const text of engine.uploadLines(`/build?${query}`, tar)) {
     const { stream, aux, error } = JSON.parse(text) as Line;
@@ -84,7 +84,7 @@ export async function buildImage(engine: Engine, options: BuildOptions): Promise
  * Builds an image and tags it with a prefix of its ID, so that services restart only if the image changed. The returned
  * reference includes the digest, which lets other nodes pull the image from this host.
  */
-export async function buildFor(
+export async function buildAndPin(
   engine: Engine,
   repository: string,
   options: BuildOptions,

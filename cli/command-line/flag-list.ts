@@ -1,7 +1,7 @@
 /**
  * Keys of a metric source. Queries can contain commas, so a comma ends a value only if one of these keys follows it.
  */
-const LEAVES = [
+const SOURCE_KEYS = [
   'name',
   'address',
   'key',
@@ -20,16 +20,16 @@ const LEAVES = [
   'token-secret',
   'ca-secret',
 ];
-const BETWEEN = new RegExp(`,(?=(?:${LEAVES.join('|')})=)`);
+const SEPARATOR = new RegExp(`,(?=(?:${SOURCE_KEYS.join('|')})=)`);
 
 /** Parses a list such as `address=redis:6379,key=jobs`. Throws an Error that names the flag. */
 export function readFlagList(flag: string, text: string): Record<string, string> {
   const entries: Record<string, string> = {};
-  for (const part of text.split(BETWEEN)) {
+  for (const part of text.split(SEPARATOR)) {
     const [, key, value] = /^([a-z-]+)=(.*)$/s.exec(part) ?? [];
     if (key === undefined || value === undefined) {
       throw new Error(
-        `invalid --${flag} "${text}": expected KEY=VALUE,KEY=VALUE... with the keys ${LEAVES.join(', ')}`,
+        `invalid --${flag} "${text}": expected KEY=VALUE,KEY=VALUE... with the keys ${SOURCE_KEYS.join(', ')}`,
       );
     }
     if (Object.hasOwn(entries, key)) throw new Error(`--${flag}: duplicate key "${key}"`);

@@ -1,8 +1,8 @@
-import { one } from '../command-line/arguments.ts';
+import { oneArgument } from '../command-line/arguments.ts';
 import { command } from '../command-line/command.ts';
 import { exitWith } from '../output/io/output.ts';
 import { findTarget } from '../task/io/find-target.ts';
-import { converse } from '../terminal/io/terminal.ts';
+import { attachStreams } from '../terminal/io/terminal.ts';
 
 type Container = Readonly<{
   Config: Readonly<{ Tty: boolean; OpenStdin: boolean }>;
@@ -22,7 +22,7 @@ export const attach = command({
   },
   examples: ['shoal attach web.2', 'shoal attach --no-stdin web'],
   async run({ engine, flags, rest }) {
-    const { id } = await findTarget(engine, one(rest, 'a task'));
+    const { id } = await findTarget(engine, oneArgument(rest, 'a task'));
     const path = `/containers/${id}`;
     const { Config } = await engine.get<Container>(`${path}/json`);
     const input = Config.OpenStdin && !flags['no-stdin'];
@@ -35,7 +35,7 @@ export const attach = command({
     });
     const joined = await engine.join('POST', `${path}/attach?${query}`);
     let isLeaving = false;
-    await converse(joined, {
+    await attachStreams(joined, {
       input,
       tty: Config.Tty,
       resize: ({ rows, columns }) => engine.post(`${path}/resize?h=${rows}&w=${columns}`),

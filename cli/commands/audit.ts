@@ -1,6 +1,6 @@
 import { command } from '../command-line/command.ts';
-import { timeText } from '../command-line/rights.ts';
-import { show, warn } from '../output/io/output.ts';
+import { timeText } from '../command-line/scope.ts';
+import { printList, warn } from '../output/io/output.ts';
 
 type Change = Readonly<{
   At: string;
@@ -41,7 +41,7 @@ export const audit = command({
       Changes: readonly Change[];
       Missing: readonly string[];
     }>(`/audit?${query}`);
-    show(flags, Changes, {
+    printList(flags, Changes, {
       headings: ['TIME', 'WHO', 'FROM', 'CHANGE', 'OBJECT', 'RESULT'],
       rows: Changes.map((change) => [
         timeText(change.At),

@@ -1,8 +1,8 @@
 import { type BackupJson, backupText } from '../backup/backup.ts';
-import { backupMade } from '../backup/io/backup-made.ts';
-import { one, UsageError, wholeNumber } from '../command-line/arguments.ts';
+import { runBackup } from '../backup/io/run-backup.ts';
+import { oneArgument, positiveInteger, UsageError } from '../command-line/arguments.ts';
 import { command, type Group } from '../command-line/command.ts';
-import { printLine, put } from '../output/io/output.ts';
+import { printLine, printOutput } from '../output/io/output.ts';
 
 const PATH = '/cluster/backup-schedule';
 const DAY_MS = 24 * 3600_000;
@@ -48,7 +48,7 @@ const schedule = command({
     if (flags.to === undefined)
       throw new UsageError('--to is required: specify a directory or s3://BUCKET/PREFIX');
     await engine.post(PATH, {
-      Schedule: one(rest, 'a cron schedule, for example "0 3 * * *"'),
+      Schedule: oneArgument(rest, 'a cron schedule, for example "0 3 * * *"'),
       Target: flags.to,
       PassphraseSecret: flags['passphrase-secret'] ?? '',
       Endpoint: flags.endpoint ?? '',
@@ -58,8 +58,8 @@ const schedule = command({
       VirtualHosted: flags['virtual-hosted'] ?? false,
       CASecret: flags['ca-secret'] ?? '',
       TimeZone: flags['time-zone'] ?? '',
-      KeepCount: wholeNumber('--keep', flags.keep),
-      KeepForMs: wholeNumber('--keep-days', flags['keep-days']) * DAY_MS,
+      KeepCount: positiveInteger('--keep', flags.keep),
+      KeepForMs: positiveInteger('--keep-days', flags['keep-days']) * DAY_MS,
     });
     printLine('backups are scheduled: to test the settings, run "shoal backup now"');
   },
@@ -70,7 +70,7 @@ const now = command({
   about: 'Write a backup to the scheduled destination now, and wait for it to finish',
   examples: ['shoal backup now'],
   async run({ engine }) {
-    const { Target, Status } = await backupMade(engine, PATH);
+    const { Target, Status } = await runBackup(engine, PATH);
     printLine(`wrote backup ${Status.Name} (${Status.Bytes} bytes) to ${Target}`);
   },
 });
@@ -81,7 +81,7 @@ const status = command({
   examples: ['shoal backup status'],
   async run({ engine, flags }) {
     const found = await engine.get<BackupJson>(PATH);
-    put(flags, { json: found, text: backupText(found, Date.now()) });
+    printOutput(flags, { json: found, text: backupText(found, Date.now()) });
   },
 });
 

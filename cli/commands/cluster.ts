@@ -1,9 +1,9 @@
 import { type HostPoolJson, hostPoolText, hostSettings } from '../autoscale/host-pool.ts';
 import { passphrase } from '../backup/io/passphrase.ts';
-import { one, UsageError } from '../command-line/arguments.ts';
+import { oneArgument, UsageError } from '../command-line/arguments.ts';
 import { command, type Flags, type Group } from '../command-line/command.ts';
 import { inputFile } from '../files/io/input-file.ts';
-import { printLine, put, showProgress } from '../output/io/output.ts';
+import { printLine, printOutput, showProgress } from '../output/io/output.ts';
 
 // Imported lazily, because loading the backup format would account for a third of the startup time of `shoal --help`.
 const backups = () => import('../backup/cluster.ts');
@@ -23,10 +23,10 @@ const backup = command({
   flags: PASSPHRASE,
   examples: ['shoal cluster backup monday.backup --passphrase-file secret.txt'],
   async run({ engine, flags, rest }) {
-    const file = one(rest, 'a file');
-    const { words } = await passphrase(flags['passphrase-file'], true);
+    const file = oneArgument(rest, 'a file');
+    const { value } = await passphrase(flags['passphrase-file'], true);
     const { clusterBackup } = await backups();
-    printLine(await clusterBackup(engine, file, words, showProgress('written')));
+    printLine(await clusterBackup(engine, file, value, showProgress('written')));
   },
 });
 
@@ -51,7 +51,7 @@ const restore = command({
     printLine(
       await clusterRestore(
         engine,
-        one(rest, 'a file'),
+        oneArgument(rest, 'a file'),
         () => passphrase(flags['passphrase-file'], false),
         {
           advertiseAddress: flags['advertise-addr'] ?? '',
@@ -125,7 +125,7 @@ const policy = command({
       });
     }
     const now = await engine.get<Policy>(path);
-    put(flags, { json: now, text: policyText(now) });
+    printOutput(flags, { json: now, text: policyText(now) });
   },
 });
 
@@ -177,7 +177,7 @@ const hosts = command({
     const settings = hostSettings(flags);
     if (Object.keys(settings).length > 0) await engine.post('/cluster/hosts', settings);
     const pool = await engine.get<HostPoolJson>('/cluster/hosts');
-    put(flags, { json: pool, text: hostPoolText(pool, Date.now()) });
+    printOutput(flags, { json: pool, text: hostPoolText(pool, Date.now()) });
   },
 });
 

@@ -1,7 +1,7 @@
 import { composeAutoscale } from '../autoscale/autoscale.ts';
-import { one } from '../command-line/arguments.ts';
+import { oneArgument } from '../command-line/arguments.ts';
 import { command, type Group } from '../command-line/command.ts';
-import { put } from '../output/io/output.ts';
+import { printOutput } from '../output/io/output.ts';
 import { composeBuild } from '../stack/compose-build.ts';
 
 const autoscale = command({
@@ -13,7 +13,7 @@ const autoscale = command({
     'docker stack deploy -c compose.yaml -c labels.yaml shop',
   ],
   async run({ flags, rest }) {
-    put(flags, await composeAutoscale(one(rest, 'a file')));
+    printOutput(flags, await composeAutoscale(oneArgument(rest, 'a file')));
   },
 });
 
@@ -32,7 +32,10 @@ const build = command({
     'docker stack deploy -c compose.yaml -c images.yaml shop',
   ],
   async run({ engine, flags, rest }) {
-    put(flags, await composeBuild(engine, one(rest, 'a file'), flags['project-name']));
+    printOutput(
+      flags,
+      await composeBuild(engine, oneArgument(rest, 'a file'), flags['project-name']),
+    );
   },
 });
 

@@ -1,6 +1,6 @@
 import { UsageError } from '../command-line/arguments.ts';
 import { command } from '../command-line/command.ts';
-import { put } from '../output/io/output.ts';
+import { printOutput } from '../output/io/output.ts';
 
 export const dashboard = command({
   name: 'dashboard',
@@ -22,7 +22,7 @@ export const dashboard = command({
       process.once('SIGTERM', resolve);
     });
     const text = `Open ${server.url}\nAnyone with this URL can manage the cluster. Press Ctrl-C to stop the dashboard.\n`;
-    put(flags, { json: { URL: server.url }, text });
+    printOutput(flags, { json: { URL: server.url }, text });
     await ended;
     await server.close();
   },

@@ -1,6 +1,6 @@
 import type { FindingJson } from '../../shared/docker/api/extensions.ts';
 import { command } from '../command-line/command.ts';
-import { printLine, put } from '../output/io/output.ts';
+import { printLine, printOutput } from '../output/io/output.ts';
 
 const MARKS: Readonly<Record<string, string>> = {
   problem: 'PROBLEM',
@@ -16,7 +16,7 @@ export const doctor = command({
     const { Findings: found } = await engine.get<{ Findings: readonly FindingJson[] }>('/doctor');
     if (found.some(({ Level }) => Level === 'problem')) process.exitCode = 1;
     if (flags.format === 'json') {
-      put(flags, { json: found, text: '' });
+      printOutput(flags, { json: found, text: '' });
       return;
     }
     for (const { Check, Level, Text, Remedy } of found) {

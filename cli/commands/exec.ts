@@ -2,7 +2,7 @@ import { UsageError } from '../command-line/arguments.ts';
 import { command } from '../command-line/command.ts';
 import { exitWith, warn } from '../output/io/output.ts';
 import { findTarget } from '../task/io/find-target.ts';
-import { converse, needTerminal, terminalSize } from '../terminal/io/terminal.ts';
+import { attachStreams, requireTerminal, terminalSize } from '../terminal/io/terminal.ts';
 
 type ExecJson = Readonly<{ Running: boolean; ExitCode: number | null }>;
 
@@ -37,7 +37,7 @@ export const exec = command({
       throw new UsageError('this command requires at least two arguments: a task and a command');
     }
     const { interactive: input = false, tty = false, detach = false } = flags;
-    if (tty && input && !detach) needTerminal();
+    if (tty && input && !detach) requireTerminal();
     const { id } = await findTarget(engine, name);
     const size = terminalSize();
     const ConsoleSize = tty && size !== undefined ? [size.rows, size.columns] : undefined;
@@ -58,7 +58,7 @@ export const exec = command({
       return;
     }
     const start = { Detach: false, Tty: tty, ConsoleSize, HangUp: true };
-    await converse(await engine.join('POST', `/exec/${Id}/start`, start), {
+    await attachStreams(await engine.join('POST', `/exec/${Id}/start`, start), {
       input,
       tty,
       resize: ({ rows, columns }) => engine.post(`/exec/${Id}/resize?h=${rows}&w=${columns}`),

@@ -7,7 +7,7 @@ export const setup = command({
   name: 'setup',
   about: 'Install the dependencies and the shoald service on this host',
   examples: ['sudo shoal setup'],
-  run: () => startedElsewhere('setup'),
+  run: () => rejectMisplacedCommand('setup'),
 });
 
 export const local = command({
@@ -15,9 +15,9 @@ export const local = command({
   about: 'Run a test cluster with several hosts on this machine',
   takes: 'up|down|status|help ...',
   examples: ['sudo shoal local up --hosts 3', 'sudo shoal local status', 'sudo shoal local down'],
-  run: () => startedElsewhere('local'),
+  run: () => rejectMisplacedCommand('local'),
 });
 
-async function startedElsewhere(name: string): Promise<void> {
+async function rejectMisplacedCommand(name: string): Promise<void> {
   throw new Error(`"${name}" must be the first argument: run "shoal ${name}"`);
 }

@@ -2,11 +2,11 @@ import type { ImageJson } from '../../shared/docker/api/engine.ts';
 import type { SbomJson } from '../../shared/scan/scan.ts';
 import { keyPassphrase } from '../backup/io/passphrase.ts';
 import { BUILD_FLAGS, buildImage, buildOptions } from '../build/build.ts';
-import { one, UsageError } from '../command-line/arguments.ts';
+import { oneArgument, UsageError } from '../command-line/arguments.ts';
 import { command, type Flags, type Group } from '../command-line/command.ts';
+import { createFile } from '../files/io/create-file.ts';
 import { inputFile, inputStream } from '../files/io/input-file.ts';
-import { newFile } from '../files/io/new-file.ts';
-import { printLine, printText, show, warn } from '../output/io/output.ts';
+import { printLine, printList, printText, warn } from '../output/io/output.ts';
 import { imageRows } from '../output/rows.ts';
 
 const ls = command({
@@ -15,7 +15,7 @@ const ls = command({
   examples: ['shoal image ls'],
   async run({ engine, flags }) {
     const images = await engine.get<ImageJson[]>('/images/json');
-    show(flags, images, imageRows(images));
+    printList(flags, images, imageRows(images));
   },
 });
 
@@ -25,7 +25,7 @@ const load = command({
   takes: 'FILE',
   examples: ['shoal image load web.tar'],
   async run({ engine, rest }) {
-    const file = one(rest, 'a file');
+    const file = oneArgument(rest, 'a file');
     const answer = await engine.upload('/images/load?quiet=1', await inputStream(file));
     for (const line of answer.split('\n').filter(Boolean)) {
       const { stream, error } = JSON.parse(line) as { stream?: string; error?: string };
@@ -50,7 +50,7 @@ const build = command({
   },
   examples: ['shoal image build --tag web:2 .', 'shoal image build -t web --target prod ./web'],
   async run({ engine, flags, rest }) {
-    const options = buildOptions(one(rest, 'a build context'), flags, flags.tag);
+    const options = buildOptions(oneArgument(rest, 'a build context'), flags, flags.tag);
     printLine(await buildImage(engine, options));
   },
 });
@@ -61,7 +61,9 @@ const sbom = command({
   takes: 'IMAGE',
   examples: ['shoal image sbom web:2 > web.spdx.json'],
   async run({ engine, rest }) {
-    printLine(JSON.stringify(await engine.get(sbomPath(one(rest, 'an image'))), undefined, 2));
+    printLine(
+      JSON.stringify(await engine.get(sbomPath(oneArgument(rest, 'an image'))), undefined, 2),
+    );
   },
 });
 
@@ -88,7 +90,7 @@ const scan = command({
     'shoal image scan --db all.zip --severity high web:2',
   ],
   async run({ engine, flags, rest }) {
-    const name = one(rest, 'an image');
+    const name = oneArgument(rest, 'an image');
     const { findingRows, scanned, severityNamed } = await import('../../shared/scan/scan.ts');
     const { osvRecords } = await import('../../shared/scan/io/osv-file.ts');
     const least = severityNamed(flags.severity ?? 'unknown');
@@ -104,7 +106,7 @@ const scan = command({
     const { findings, notes } = await scanned(sbom, osvRecords(flags.db), least);
     for (const note of notes) warn(note);
     if (findings.length > 0) process.exitCode = 1;
-    show(flags, findings, findingRows(findings));
+    printList(flags, findings, findingRows(findings));
   },
 });
 
@@ -136,8 +138,8 @@ const generateKey = command({
     const { newSigningKey } = await keys();
     const words = await keyPassphrase(flags['passphrase-file'], true);
     const { privatePem, publicPem } = newSigningKey(words);
-    await newFile(`${prefix}.key`, privatePem, 0o600);
-    await newFile(`${prefix}.pub`, publicPem, 0o644);
+    await createFile(`${prefix}.key`, privatePem, 0o600);
+    await createFile(`${prefix}.pub`, publicPem, 0o644);
     printLine(
       `wrote the private key to ${prefix}.key (keep it secret) and the public key to ${prefix}.pub`,
     );
@@ -154,7 +156,7 @@ const sign = command({
   },
   examples: ['shoal image sign --key cosign.key registry.example/web:1'],
   async run({ engine, flags, rest }) {
-    const name = one(rest, 'an image');
+    const name = oneArgument(rest, 'an image');
     if (flags.key === undefined)
       throw new UsageError('--key is required: specify the private key, for example cosign.key');
     const { text } = await inputFile(flags.key);
@@ -170,7 +172,7 @@ const verify = command({
   flags: { key: { value: 'FILE', about: 'Public key file (required)' } },
   examples: ['shoal image verify --key cosign.pub registry.example/web:1'],
   async run({ engine, flags, rest }) {
-    const name = one(rest, 'an image');
+    const name = oneArgument(rest, 'an image');
     if (flags.key === undefined)
       throw new UsageError('--key is required: specify the public key, for example cosign.pub');
     const { text } = await inputFile(flags.key);

@@ -1,6 +1,6 @@
 import type { InfoJson } from '../../shared/docker/api/engine.ts';
 import { command } from '../command-line/command.ts';
-import { printLine, put } from '../output/io/output.ts';
+import { printLine, printOutput } from '../output/io/output.ts';
 
 export const info = command({
   name: 'info',
@@ -9,7 +9,7 @@ export const info = command({
   async run({ engine, flags }) {
     const found = await engine.get<InfoJson>('/info');
     if (flags.format === 'json') {
-      put(flags, { json: found, text: '' });
+      printOutput(flags, { json: found, text: '' });
       return;
     }
     const { Swarm: swarm } = found;

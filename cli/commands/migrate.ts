@@ -2,7 +2,7 @@ import { UsageError } from '../command-line/arguments.ts';
 import { command } from '../command-line/command.ts';
 import { planText, rollbackText } from '../migrate/plan-text.ts';
 import { itemsOf } from '../migrate/plan-types.ts';
-import { put } from '../output/io/output.ts';
+import { printOutput } from '../output/io/output.ts';
 import { confirm } from '../terminal/io/confirm.ts';
 
 export const migrate = command({
@@ -51,7 +51,7 @@ export const migrate = command({
 
     if (flags.rollback === true) {
       const returns = migration.rollback(only);
-      put(flags, { json: returns, text: rollbackText(returns) });
+      printOutput(flags, { json: returns, text: rollbackText(returns) });
       if (returns.length > 0 && (await agreed('Roll back the migration?')))
         await migration.runRollback(returns);
       return;
@@ -62,7 +62,7 @@ export const migrate = command({
       live: flags.live === true,
       volumesCopied: flags['volumes-copied'] === true,
     });
-    put(flags, { json: plan, text: planText(plan) });
+    printOutput(flags, { json: plan, text: planText(plan) });
     const isAnything = itemsOf(plan).some(({ job }) => job !== undefined);
     if (isAnything && (await agreed('Start the migration?'))) await migration.run(plan);
   },

@@ -1,7 +1,7 @@
 import type { NetworkJson } from '../../shared/docker/api/engine.ts';
-import { one, some } from '../command-line/arguments.ts';
+import { oneArgument, requireArguments } from '../command-line/arguments.ts';
 import { command, type Group, STALE } from '../command-line/command.ts';
-import { printLine, show } from '../output/io/output.ts';
+import { printLine, printList } from '../output/io/output.ts';
 import { networkRows } from '../output/rows.ts';
 
 const ls = command({
@@ -11,7 +11,7 @@ const ls = command({
   examples: ['shoal network ls'],
   async run({ engine, flags }) {
     const networks = await engine.get<NetworkJson[]>('/networks');
-    show(flags, networks, networkRows(networks));
+    printList(flags, networks, networkRows(networks));
   },
 });
 
@@ -22,7 +22,7 @@ const create = command({
   examples: ['shoal network create backend'],
   async run({ engine, rest }) {
     const { Id } = await engine.post<{ Id: string }>('/networks/create', {
-      Name: one(rest, 'a name'),
+      Name: oneArgument(rest, 'a name'),
       Driver: 'overlay',
       CheckDuplicate: true,
       Attachable: true,
@@ -37,7 +37,7 @@ const rm = command({
   takes: 'NAME...',
   examples: ['shoal network rm backend'],
   async run({ engine, rest }) {
-    for (const name of some(rest, 'a network')) {
+    for (const name of requireArguments(rest, 'a network')) {
       await engine.remove(`/networks/${encodeURIComponent(name)}`);
       printLine(name);
     }

@@ -1,11 +1,11 @@
 import type { InfoJson } from '../../shared/docker/api/engine.ts';
 import type { NodeJson } from '../../shared/docker/api/swarm.ts';
 import { parseDuration } from '../../shared/docker/duration.ts';
-import { one, UsageError } from '../command-line/arguments.ts';
+import { oneArgument, UsageError } from '../command-line/arguments.ts';
 import { command, type Group, STALE } from '../command-line/command.ts';
-import { printLine, show } from '../output/io/output.ts';
+import { printLine, printList } from '../output/io/output.ts';
 import { nodeRows } from '../output/rows.ts';
-import { drained } from '../service/io/drained.ts';
+import { waitForDrain } from '../service/io/wait-for-tasks.ts';
 
 const ls = command({
   name: 'ls',
@@ -17,7 +17,7 @@ const ls = command({
       engine.get<NodeJson[]>('/nodes'),
       engine.get<InfoJson>('/info'),
     ]);
-    show(flags, nodes, nodeRows(nodes, Swarm.NodeID));
+    printList(flags, nodes, nodeRows(nodes, Swarm.NodeID));
   },
 });
 
@@ -36,7 +36,7 @@ const drain = command({
   },
   examples: ['shoal node drain h2 --wait --deadline 5m'],
   async run({ engine, flags, rest }) {
-    const name = one(rest, 'a node');
+    const name = oneArgument(rest, 'a node');
     const withinMs = parseDuration(flags.deadline ?? '10m');
     if (withinMs === undefined) {
       throw new UsageError(
@@ -47,7 +47,7 @@ const drain = command({
     const DrainUntil = Math.round(Date.now() + withinMs);
     const spec = { ...Spec, Availability: 'drain', DrainUntil };
     await engine.post(`/nodes/${ID}/update?version=${Version.Index}`, spec);
-    if (flags.wait) await drained(engine, ID, withinMs);
+    if (flags.wait) await waitForDrain(engine, ID, withinMs);
     printLine(flags.wait ? `${name} is drained` : `${name} is being drained`);
   },
 });

@@ -1,6 +1,6 @@
 import type { ContainerJson } from '../../shared/docker/api/container.ts';
 import { command } from '../command-line/command.ts';
-import { show } from '../output/io/output.ts';
+import { printList } from '../output/io/output.ts';
 import { containerRows } from '../output/rows.ts';
 
 export const ps = command({
@@ -12,6 +12,6 @@ export const ps = command({
     const containers = await engine.get<ContainerJson[]>(
       `/containers/json${flags.all ? '?all=1' : ''}`,
     );
-    show(flags, containers, containerRows(containers));
+    printList(flags, containers, containerRows(containers));
   },
 });

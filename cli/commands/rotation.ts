@@ -1,7 +1,7 @@
 import { UsageError } from '../command-line/arguments.ts';
 import { command, type Group } from '../command-line/command.ts';
-import { WAITING, withinMs } from '../command-line/waiting.ts';
-import { payloadIn } from '../files/io/input-file.ts';
+import { parseTimeoutMs, TIMEOUT_FLAG } from '../command-line/timeout-flag.ts';
+import { readPayload } from '../files/io/input-file.ts';
 import { interruptible } from '../service/io/service-watch.ts';
 import type { FileKind } from '../stack/file-versions.ts';
 import { rotate } from '../stack/rotate.ts';
@@ -15,7 +15,7 @@ function rotation(kind: FileKind, example: string): Group {
         name: 'rotate',
         about: `Replace the content of a ${kind} with a file, and update the services that use it`,
         takes: 'NAME FILE',
-        flags: WAITING,
+        flags: TIMEOUT_FLAG,
         examples: [example],
         async run({ engine, flags, rest }) {
           const [name, file, ...more] = rest;
@@ -24,8 +24,8 @@ function rotation(kind: FileKind, example: string): Group {
               'this command requires exactly two arguments: a name and a file ("-" for standard input)',
             );
           }
-          const data = await payloadIn(file);
-          const options = { withinMs: withinMs(flags.timeout) };
+          const data = await readPayload(file);
+          const options = { withinMs: parseTimeoutMs(flags.timeout) };
           await interruptible((signal) => rotate(engine, kind, name, data, { ...options, signal }));
         },
       }),

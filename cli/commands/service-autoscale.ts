@@ -1,7 +1,7 @@
 import { serviceAutoscale } from '../autoscale/autoscale.ts';
-import { one } from '../command-line/arguments.ts';
+import { oneArgument } from '../command-line/arguments.ts';
 import { command } from '../command-line/command.ts';
-import { put, warn } from '../output/io/output.ts';
+import { printOutput, warn } from '../output/io/output.ts';
 
 export const autoscale = command({
   name: 'autoscale',
@@ -137,7 +137,7 @@ export const autoscale = command({
     "shoal service autoscale web --unset '*'",
   ],
   async run({ engine, flags, rest }) {
-    const name = one(rest, 'a service');
-    put(flags, await serviceAutoscale(engine, name, flags, warn));
+    const name = oneArgument(rest, 'a service');
+    printOutput(flags, await serviceAutoscale(engine, name, flags, warn));
   },
 });

@@ -1,19 +1,19 @@
 import type { NodeJson, ServiceJson, TaskJson } from '../../shared/docker/api/swarm.ts';
 import { CRON_SCHEDULE_LABEL } from '../../shared/labels/names.ts';
 import { serviceExplain } from '../autoscale/autoscale.ts';
-import { BUILD_FLAGS, buildFor, buildOptions } from '../build/build.ts';
-import { one, some, UsageError } from '../command-line/arguments.ts';
+import { BUILD_FLAGS, buildAndPin, buildOptions } from '../build/build.ts';
+import { oneArgument, requireArguments, UsageError } from '../command-line/arguments.ts';
 import { command, type Flags, type Group, STALE } from '../command-line/command.ts';
 import type { Engine } from '../engine/io/engine.ts';
 import { envFile } from '../files/io/input-file.ts';
 import { yamlFile } from '../files/io/yaml-file.ts';
-import { cronText, forced, hasSchedule } from '../jobs/cron.ts';
-import { printLine, put, show, warn } from '../output/io/output.ts';
+import { cronText, hasSchedule, withForceUpdate } from '../jobs/cron.ts';
+import { printLine, printList, printOutput, warn } from '../output/io/output.ts';
 import { serviceRows, taskRows } from '../output/rows.ts';
 import { converge } from '../service/io/converge.ts';
 import { plansOfDocker } from '../service/io/docker-plan.ts';
-import { moved } from '../service/io/drained.ts';
 import { serviceLogs } from '../service/io/service-logs.ts';
+import { waitForMove } from '../service/io/wait-for-tasks.ts';
 import { explainPlacement, placementText, plansOutput } from '../service/placement.ts';
 import { dockerArguments, planOfSpec } from '../service/plan.ts';
 import {
@@ -112,7 +112,7 @@ const ls = command({
   examples: ['shoal service ls', 'shoal service ls --format json'],
   async run({ engine, flags }) {
     const services = await engine.get<ServiceJson[]>('/services?status=true');
-    show(
+    printList(
       flags,
       flags.format === 'json'
         ? services.map((service) => ({ ...service, Name: service.Spec.Name }))
@@ -129,13 +129,13 @@ const ps = command({
   flags: STALE,
   examples: ['shoal service ps web'],
   async run({ engine, flags, rest }) {
-    const name = one(rest, 'a service');
+    const name = oneArgument(rest, 'a service');
     const service = await engine.get<ServiceJson>(`/services/${encodeURIComponent(name)}`);
     const [tasks, nodes] = await Promise.all([
       engine.get<TaskJson[]>('/tasks', { service: [service.ID] }),
       engine.get<NodeJson[]>('/nodes'),
     ]);
-    show(flags, tasks, taskRows(tasks, nodes, [service], Date.now()));
+    printList(flags, tasks, taskRows(tasks, nodes, [service], Date.now()));
   },
 });
 
@@ -146,7 +146,9 @@ const scale = command({
   flags: DETACH,
   examples: ['shoal service scale web=5', 'shoal service scale web=5 worker=20'],
   async run({ engine, flags, rest }) {
-    for (const { service: name, replicas } of some(rest, 'SERVICE=REPLICAS').map(scalePair)) {
+    for (const { service: name, replicas } of requireArguments(rest, 'SERVICE=REPLICAS').map(
+      scalePair,
+    )) {
       const service = await engine.getForUpdate<ServiceJson>(
         `/services/${encodeURIComponent(name)}`,
       );
@@ -172,7 +174,7 @@ const update = command({
   },
   examples: ['shoal service update web --build .', 'shoal service update web --image web:2'],
   async run({ engine, flags, rest }) {
-    const name = one(rest, 'a service');
+    const name = oneArgument(rest, 'a service');
     if ((flags.image === undefined) === (flags.build === undefined)) {
       throw new UsageError('"service update" requires exactly one of --image and --build');
     }
@@ -180,7 +182,7 @@ const update = command({
     const { ID, Spec } = await engine.get<ServiceJson>(path);
     const image =
       flags.image ??
-      (await buildFor(engine, imageRepository(Spec), buildOptions(flags.build ?? '', flags)));
+      (await buildAndPin(engine, imageRepository(Spec), buildOptions(flags.build ?? '', flags)));
     // Fetch the service again, because it may have changed during the build.
     const { Spec: current, Version } = await engine.getForUpdate<ServiceJson>(`/services/${ID}`);
     const { Warnings } = await engine.post<{ Warnings: string[] | null }>(
@@ -200,14 +202,14 @@ const runNow = command({
   flags: DETACH,
   examples: ['shoal service run-now backup'],
   async run({ engine, flags, rest }) {
-    const name = one(rest, 'a job');
+    const name = oneArgument(rest, 'a job');
     const { ID, Spec, Version } = await engine.getForUpdate<ServiceJson>(
       `/services/${encodeURIComponent(name)}`,
     );
     if ((Spec.Mode.ReplicatedJob ?? Spec.Mode.GlobalJob) === undefined) {
       throw new UsageError(`cannot run service ${name} now: it is not a job`);
     }
-    await engine.post(`/services/${ID}/update?version=${Version.Index}`, forced(Spec));
+    await engine.post(`/services/${ID}/update?version=${Version.Index}`, withForceUpdate(Spec));
     printLine(`job ${name} started`);
     if (!flags.detach) await converge(engine, ID);
   },
@@ -215,7 +217,7 @@ const runNow = command({
 
 /** Sends a rollout action, such as `pause`, for the service named in `rest`. Returns the service name. */
 async function rollout(engine: Engine, rest: readonly string[], query: string): Promise<string> {
-  const name = one(rest, 'a service');
+  const name = oneArgument(rest, 'a service');
   const { ID, Version } = await engine.get<ServiceJson>(`/services/${encodeURIComponent(name)}`);
   await engine.post(`/services/${ID}/rollout?version=${Version.Index}&action=${query}`, {});
   return name;
@@ -258,7 +260,7 @@ const abort = command({
   flags: DETACH,
   examples: ['shoal service abort web'],
   async run({ engine, flags, rest }) {
-    const name = one(rest, 'a service');
+    const name = oneArgument(rest, 'a service');
     const { ID, Spec, Version, UpdateStatus } = await engine.get<ServiceJson>(
       `/services/${encodeURIComponent(name)}`,
     );
@@ -285,7 +287,7 @@ const rebalance = command({
   },
   examples: ['shoal service rebalance web', 'shoal service rebalance --budget 3 web'],
   async run({ engine, flags, rest }) {
-    const name = one(rest, 'a service');
+    const name = oneArgument(rest, 'a service');
     const { budget = String(DEFAULT_BUDGET) } = flags;
     if (!/^[1-9]\d{0,3}$/.test(budget)) {
       throw new UsageError(
@@ -302,7 +304,7 @@ const rebalance = command({
     printLine(
       Tasks.length === 1 ? `moving 1 task of ${name}` : `moving ${Tasks.length} tasks of ${name}`,
     );
-    if (!flags.detach) await moved(engine, ID, Tasks);
+    if (!flags.detach) await waitForMove(engine, ID, Tasks);
   },
 });
 
@@ -312,7 +314,7 @@ const rm = command({
   takes: 'SERVICE...',
   examples: ['shoal service rm web'],
   async run({ engine, rest }) {
-    for (const name of some(rest, 'a service')) {
+    for (const name of requireArguments(rest, 'a service')) {
       await engine.remove(`/services/${encodeURIComponent(name)}`);
       printLine(name);
     }
@@ -332,7 +334,7 @@ const logs = command({
   },
   examples: ['shoal service logs --follow --tail 20 web'],
   async run({ engine, flags, rest }) {
-    await serviceLogs(engine, flags, one(rest, 'a service'));
+    await serviceLogs(engine, flags, oneArgument(rest, 'a service'));
   },
 });
 
@@ -342,7 +344,7 @@ const explain = command({
   takes: 'SERVICE',
   examples: ['shoal service explain web'],
   async run({ engine, flags, rest }) {
-    const name = one(rest, 'a service');
+    const name = oneArgument(rest, 'a service');
     const filters = encodeURIComponent(JSON.stringify({ name: [name] }));
     const found = await engine.get<ServiceJson[]>(`/services?status=true&filters=${filters}`);
     const service = found.find(({ Spec }) => Spec.Name === name);
@@ -352,7 +354,7 @@ const explain = command({
         ? { json: service, text: cronText(service, Date.now()) }
         : await serviceExplain(engine, name);
     const parts = [count.text, placementText(Placement)].filter((text) => text !== '');
-    put(flags, { json: { ...count.json, Placement }, text: parts.join('\n') });
+    printOutput(flags, { json: { ...count.json, Placement }, text: parts.join('\n') });
   },
 });
 
@@ -380,7 +382,7 @@ const plan = command({
       flags.file === undefined
         ? await plansOfDocker(engine, dockerArguments(rest))
         : [await planOfSpec(engine, flags.file, await yamlFile(flags.file))];
-    put(flags, plansOutput(plans));
+    printOutput(flags, plansOutput(plans));
   },
 });
 

@@ -1,13 +1,13 @@
 import { removeStack } from '../../shared/compose/apply.ts';
 import type { NodeJson, ServiceJson, TaskJson } from '../../shared/docker/api/swarm.ts';
 import { STACK_LABEL } from '../../shared/labels/names.ts';
-import { one, some, UsageError } from '../command-line/arguments.ts';
+import { oneArgument, requireArguments, UsageError } from '../command-line/arguments.ts';
 import { command, type Flags, type Group, type Values } from '../command-line/command.ts';
-import { WAITING, withinMs } from '../command-line/waiting.ts';
+import { parseTimeoutMs, TIMEOUT_FLAG } from '../command-line/timeout-flag.ts';
 import type { Engine } from '../engine/io/engine.ts';
 import { registryLogins } from '../image/io/registry-logins.ts';
 import { completions } from '../jobs/job-progress.ts';
-import { printLine, put, show, warn } from '../output/io/output.ts';
+import { printLine, printList, printOutput, warn } from '../output/io/output.ts';
 import { serviceRows, taskRows } from '../output/rows.ts';
 import { interruptible } from '../service/io/service-watch.ts';
 import { builtImages } from '../stack/compose-build.ts';
@@ -42,7 +42,7 @@ async function changeOf(
 ): Promise<StackChange> {
   if (flags['with-registry-auth']) engine.useLogins(await registryLogins());
   const project = await readProject(flags['compose-file'] ?? [], flags.profile ?? []);
-  const stack = rest.length === 0 ? project.name : one(rest, 'a stack name');
+  const stack = rest.length === 0 ? project.name : oneArgument(rest, 'a stack name');
   if (!/^[a-zA-Z0-9][a-zA-Z0-9_-]*$/.test(stack)) {
     throw new UsageError(`invalid stack name "${stack}": use only letters, digits, "-" and "_"`);
   }
@@ -67,7 +67,7 @@ const deploy = command({
   takes: '[STACK]',
   flags: {
     ...FILES,
-    ...WAITING,
+    ...TIMEOUT_FLAG,
     ...DETACH,
   },
   examples: [
@@ -81,7 +81,7 @@ const deploy = command({
       await deployChange(engine, change, {
         signal,
         detach: flags.detach ?? false,
-        withinMs: withinMs(flags.timeout),
+        withinMs: parseTimeoutMs(flags.timeout),
       });
     });
   },
@@ -103,7 +103,7 @@ const diff = command({
       notes: change.notes,
       others: change.others,
     };
-    put(flags, { json, text: changeText(change) });
+    printOutput(flags, { json, text: changeText(change) });
   },
 });
 
@@ -129,7 +129,7 @@ const ls = command({
       all
         .filter((service) => completions(service) === undefined)
         .reduce((total, { ServiceStatus }) => total + (ServiceStatus?.[key] ?? 0), 0);
-    show(
+    printList(
       flags,
       rows.map(([Name, all]) => ({ Name, Services: all.length })),
       {
@@ -150,8 +150,8 @@ const services = command({
   takes: 'STACK',
   examples: ['shoal stack services shop'],
   async run({ engine, flags, rest }) {
-    const found = await servicesOf(engine, one(rest, 'a stack name'));
-    show(flags, found, serviceRows(found));
+    const found = await servicesOf(engine, oneArgument(rest, 'a stack name'));
+    printList(flags, found, serviceRows(found));
   },
 });
 
@@ -161,12 +161,12 @@ const ps = command({
   takes: 'STACK',
   examples: ['shoal stack ps shop'],
   async run({ engine, flags, rest }) {
-    const found = await servicesOf(engine, one(rest, 'a stack name'));
+    const found = await servicesOf(engine, oneArgument(rest, 'a stack name'));
     const [tasks, nodes] = await Promise.all([
       engine.get<TaskJson[]>('/tasks', { service: found.map(({ ID }) => ID) }),
       engine.get<NodeJson[]>('/nodes'),
     ]);
-    show(flags, tasks, taskRows(tasks, nodes, found, Date.now()));
+    printList(flags, tasks, taskRows(tasks, nodes, found, Date.now()));
   },
 });
 
@@ -177,7 +177,7 @@ const rm = command({
   takes: 'STACK...',
   examples: ['shoal stack rm shop'],
   async run({ engine, rest }) {
-    for (const stack of some(rest, 'a stack name')) {
+    for (const stack of requireArguments(rest, 'a stack name')) {
       const found = await removeStack(engine, stack, (what) => printLine(`Removing ${what}`));
       if (!found) throw new Error(`stack "${stack}" not found: see "shoal stack ls"`);
     }

@@ -1,9 +1,9 @@
 import type { SwarmJson } from '../../shared/docker/api/swarm.ts';
 import { labelledToken } from '../../shared/pki/io/labelled-token.ts';
 import { formatJoinToken, parseJoinToken } from '../../shared/pki/join-token.ts';
-import { one, UsageError, wholeNumber } from '../command-line/arguments.ts';
+import { oneArgument, positiveInteger, UsageError } from '../command-line/arguments.ts';
 import { command, type Flags, type Group } from '../command-line/command.ts';
-import { wordIn } from '../files/io/input-file.ts';
+import { readToken } from '../files/io/input-file.ts';
 import { printLine, warn } from '../output/io/output.ts';
 
 const ADVERTISE = {
@@ -41,7 +41,7 @@ const init = command({
     const id = await engine.post<string>('/swarm/init', {
       ListenAddr: flags['listen-addr'] ?? LISTEN_ADDRESS,
       AdvertiseAddr: flags['advertise-addr'] ?? '',
-      DataPathPort: wholeNumber('--data-path-port', flags['data-path-port']),
+      DataPathPort: positiveInteger('--data-path-port', flags['data-path-port']),
     });
     printLine(
       `This node (${id}) is the first manager of a new cluster. To add nodes, run "shoal swarm join-token worker|manager".`,
@@ -68,9 +68,9 @@ const join = command({
   },
   examples: ['shoal swarm join --token-file token.txt 10.0.0.1:2377'],
   async run({ engine, flags, rest }) {
-    const remote = one(rest, 'HOST:PORT');
+    const remote = oneArgument(rest, 'HOST:PORT');
     const file = flags['token-file'];
-    const token = file === undefined ? flags.token : await wordIn(file);
+    const token = file === undefined ? flags.token : await readToken(file);
     if (token === undefined) throw new UsageError('"swarm join" requires --token or --token-file');
     const joined = await engine.post<{ Warnings?: string[] } | undefined>('/swarm/join', {
       ListenAddr: flags['listen-addr'] ?? LISTEN_ADDRESS,
@@ -96,7 +96,7 @@ const joinToken = command({
   },
   examples: ['shoal swarm join-token worker', 'shoal swarm join-token worker --label zone=b'],
   async run({ engine, flags, rest }) {
-    const role = one(rest, 'worker or manager');
+    const role = oneArgument(rest, 'worker or manager');
     const { JoinTokens } = await engine.get<SwarmJson>('/swarm');
     if (role !== 'worker' && role !== 'manager')
       throw new UsageError(`unknown role "${role}": use worker or manager`);
@@ -146,7 +146,7 @@ const unlock = command({
   examples: ['shoal swarm unlock --key-file key.txt'],
   async run({ engine, flags }) {
     if (flags['key-file'] === undefined) throw new UsageError('"swarm unlock" requires --key-file');
-    await engine.post('/swarm/unlock', { UnlockKey: await wordIn(flags['key-file']) });
+    await engine.post('/swarm/unlock', { UnlockKey: await readToken(flags['key-file']) });
   },
 });
 

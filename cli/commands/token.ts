@@ -1,8 +1,8 @@
 import { parseDuration } from '../../shared/docker/duration.ts';
-import { one, some, UsageError } from '../command-line/arguments.ts';
+import { oneArgument, requireArguments, UsageError } from '../command-line/arguments.ts';
 import { command, type Group } from '../command-line/command.ts';
-import { SCOPE_FLAGS, scopeBody, scopeText, timeText } from '../command-line/rights.ts';
-import { printLine, show } from '../output/io/output.ts';
+import { SCOPE_FLAGS, scopeBody, scopeText, timeText } from '../command-line/scope.ts';
+import { printLine, printList } from '../output/io/output.ts';
 
 type Token = Readonly<{
   ID: string;
@@ -32,7 +32,7 @@ const create = command({
   },
   examples: ['shoal token create deploy --user ci --prefix shop_ --expires 720h'],
   async run({ engine, flags, rest }) {
-    const name = one(rest, 'a name');
+    const name = oneArgument(rest, 'a name');
     if (flags.user === undefined)
       throw new UsageError('--user is required: specify the user who owns the token');
     const lifeMs = flags.expires === undefined ? 0 : parseDuration(flags.expires);
@@ -58,7 +58,7 @@ const ls = command({
   examples: ['shoal token ls'],
   async run({ engine, flags }) {
     const tokens = await engine.get<readonly Token[]>('/tokens');
-    show(flags, tokens, {
+    printList(flags, tokens, {
       headings: ['ID', 'NAME', 'USER', 'ROLE', 'SCOPE', 'EXPIRES'],
       rows: tokens.map((token) => [
         token.ID,
@@ -78,7 +78,7 @@ const rm = command({
   takes: 'TOKEN...',
   examples: ['shoal token rm deploy'],
   async run({ engine, rest }) {
-    for (const token of some(rest, 'a token name or ID')) {
+    for (const token of requireArguments(rest, 'a token name or ID')) {
       await engine.remove(`/tokens/${encodeURIComponent(token)}`);
       printLine(token);
     }

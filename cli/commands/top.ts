@@ -1,6 +1,6 @@
 import { top as loads } from '../autoscale/autoscale.ts';
 import { command } from '../command-line/command.ts';
-import { isTerminal, put } from '../output/io/output.ts';
+import { isTerminal, printOutput } from '../output/io/output.ts';
 
 export const top = command({
   name: 'top',
@@ -10,6 +10,6 @@ export const top = command({
   async run({ engine, flags }) {
     const isLive = isTerminal() && flags.format !== 'json' && !flags['no-stream'];
     const shown = await loads(engine, isLive);
-    if (shown !== undefined) put(flags, shown);
+    if (shown !== undefined) printOutput(flags, shown);
   },
 });

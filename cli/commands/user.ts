@@ -1,8 +1,8 @@
-import { one, some, UsageError } from '../command-line/arguments.ts';
+import { oneArgument, requireArguments, UsageError } from '../command-line/arguments.ts';
 import { command, type Flags, type Group } from '../command-line/command.ts';
-import { SCOPE_FLAGS, scopeBody, scopeText, timeText } from '../command-line/rights.ts';
-import { wordIn } from '../files/io/input-file.ts';
-import { printLine, show, warn } from '../output/io/output.ts';
+import { SCOPE_FLAGS, scopeBody, scopeText, timeText } from '../command-line/scope.ts';
+import { readToken } from '../files/io/input-file.ts';
+import { printLine, printList, warn } from '../output/io/output.ts';
 
 type User = Readonly<{
   Name: string;
@@ -14,7 +14,7 @@ type User = Readonly<{
   IsFirst?: boolean;
 }>;
 
-const RIGHTS = {
+const PERMISSION_FLAGS = {
   ...SCOPE_FLAGS,
   'use-hosts': {
     about:
@@ -36,7 +36,7 @@ const add = command({
   takes: 'NAME',
   flags: {
     role: { value: 'ROLE', about: 'Role of the user: viewer (default), operator or admin' },
-    ...RIGHTS,
+    ...PERMISSION_FLAGS,
     ...PASSWORD,
   },
   examples: [
@@ -44,14 +44,14 @@ const add = command({
     'shoal user add ci --role operator --label team=shop',
   ],
   async run({ engine, flags, rest }) {
-    const name = one(rest, 'a name');
+    const name = oneArgument(rest, 'a name');
     const file = flags['password-file'];
     const made = await engine.post<User>('/users/create', {
       Name: name,
       Role: flags.role ?? 'viewer',
       ...scopeBody(flags),
       Hosts: flags['use-hosts'] ?? false,
-      ...(file !== undefined && { Password: await wordIn(file) }),
+      ...(file !== undefined && { Password: await readToken(file) }),
     });
     printLine(made.Name);
     if (made.IsFirst === true) {
@@ -66,7 +66,7 @@ const ls = command({
   examples: ['shoal user ls'],
   async run({ engine, flags }) {
     const users = await engine.get<readonly User[]>('/users');
-    show(flags, users, {
+    printList(flags, users, {
       headings: ['NAME', 'ROLE', 'SCOPE', 'HOSTS', 'TOKENS'],
       rows: users.map((user) => [
         user.Name,
@@ -85,7 +85,7 @@ const rm = command({
   takes: 'NAME...',
   examples: ['shoal user rm ann'],
   async run({ engine, rest }) {
-    for (const name of some(rest, 'a user name')) {
+    for (const name of requireArguments(rest, 'a user name')) {
       await engine.remove(path(name));
       printLine(name);
     }
@@ -96,7 +96,7 @@ const role = command({
   name: 'role',
   about: 'Replace the role and scope of a user',
   takes: 'NAME ROLE',
-  flags: RIGHTS,
+  flags: PERMISSION_FLAGS,
   examples: ['shoal user role ann operator --prefix shop_', 'shoal user role ann admin'],
   async run({ engine, flags, rest }) {
     const [name, wanted, ...more] = rest;
@@ -119,13 +119,13 @@ const password = command({
   flags: PASSWORD,
   examples: ['shoal user password ann --password-file password.txt'],
   async run({ engine, flags, rest }) {
-    const name = one(rest, 'a name');
+    const name = oneArgument(rest, 'a name');
     const file = flags['password-file'];
     if (file === undefined)
       throw new UsageError(
         '--password-file is required: specify a file, or "-" for standard input',
       );
-    await engine.post(`${path(name)}/update`, { Password: await wordIn(file) });
+    await engine.post(`${path(name)}/update`, { Password: await readToken(file) });
     printLine(name);
   },
 });
@@ -137,7 +137,7 @@ const link = command({
   examples: ['shoal user link ann'],
   async run({ engine, rest }) {
     const made = await engine.post<{ Secret: string; ExpiresAt: string }>(
-      `${path(one(rest, 'a name'))}/link`,
+      `${path(oneArgument(rest, 'a name'))}/link`,
     );
     printLine(made.Secret);
     warn(`this secret can be used once, until ${timeText(made.ExpiresAt)}`);
@@ -150,7 +150,7 @@ const unbind = command({
   takes: 'NAME...',
   examples: ['shoal user unbind ann@example.org'],
   async run({ engine, rest }) {
-    for (const name of some(rest, 'a user name')) {
+    for (const name of requireArguments(rest, 'a user name')) {
       await engine.post(`${path(name)}/unbind`);
       printLine(name);
     }

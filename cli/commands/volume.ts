@@ -1,4 +1,4 @@
-import { one, UsageError } from '../command-line/arguments.ts';
+import { oneArgument, UsageError } from '../command-line/arguments.ts';
 import { command, type Group } from '../command-line/command.ts';
 import { clearProgress, printLine, showBytes } from '../output/io/output.ts';
 import { untilStopped } from '../output/io/until-stopped.ts';
@@ -12,7 +12,7 @@ const backup = command({
   flags: { pause: { about: 'Pause the containers that use the volume during the backup' } },
   examples: ['shoal volume backup data data.tar.gz --pause'],
   async run({ engine, flags, rest }) {
-    const [name, file] = two(rest);
+    const [name, file] = volumeAndFile(rest);
     const bytes = await backupVolume(engine, name, file, flags.pause === true, showBytes('read'));
     clearProgress();
     printLine(`backed up volume ${name} (${bytes} bytes) to ${file}`);
@@ -25,7 +25,7 @@ const restore = command({
   takes: 'VOLUME FILE',
   examples: ['shoal volume restore data data.tar.gz'],
   async run({ engine, rest }) {
-    const [name, file] = two(rest);
+    const [name, file] = volumeAndFile(rest);
     await restoreVolume(engine, name, file, showBytes('sent'));
     clearProgress();
     printLine(`restored volume ${name} from ${file}`);
@@ -43,7 +43,7 @@ const move = command({
   },
   examples: ['shoal volume move data --to h2', 'shoal volume move data --from h1 --to h2'],
   async run({ engine, flags, rest }) {
-    const name = one(rest, 'a volume');
+    const name = oneArgument(rest, 'a volume');
     if (flags.to === undefined)
       throw new UsageError('--to is required: specify the destination node');
     const { to, from } = flags;
@@ -65,7 +65,7 @@ const move = command({
   },
 });
 
-function two([name, file, ...more]: readonly string[]): readonly [string, string] {
+function volumeAndFile([name, file, ...more]: readonly string[]): readonly [string, string] {
   if (name === undefined || file === undefined || more.length > 0) {
     throw new UsageError('this command requires exactly two arguments: a volume and a file');
   }

@@ -12,10 +12,10 @@ export type BrowserRequest = Readonly<{
   cookie: string | undefined;
 }>;
 
-/** The port and secrets of one `shoal dashboard` process. The page is served under the random path `/<room>/`. */
-export type Door = Readonly<{ port: number; token: string; room: string }>;
+/** The port and secrets of one `shoal dashboard` process. The page is served under the random path `/<pathPrefix>/`. */
+export type DashboardAccess = Readonly<{ port: number; token: string; pathPrefix: string }>;
 
-export type Verdict =
+export type Decision =
   | Readonly<{ kind: 'enter' }>
   /** A request for the identity of the current user. */
   | Readonly<{ kind: 'session' }>
@@ -25,22 +25,23 @@ export type Verdict =
  * Authorizes and routes a request. The Host check blocks DNS rebinding, the Origin check blocks other pages in the same
  * browser, and the cookie check blocks other users of this machine.
  */
-export function judge(request: BrowserRequest, door: Door): Verdict {
+export function authorizeRequest(request: BrowserRequest, access: DashboardAccess): Decision {
   const { method, url, host, origin, site } = request;
-  if (host !== `127.0.0.1:${door.port}` && host !== `localhost:${door.port}`) {
+  if (host !== `127.0.0.1:${access.port}` && host !== `localhost:${access.port}`) {
     return refuse(421, 'unknown host: use the address that "shoal dashboard" printed');
   }
   const [path = '', query = ''] = splitOnce(url, '?');
   const token = path === '/' ? new URLSearchParams(query).get('token') : null;
   if (token !== null && method === 'GET') {
-    return isSame(token, door.token) ? { kind: 'enter' } : notAllowed();
+    return constantTimeEqual(token, access.token) ? { kind: 'enter' } : notAllowed();
   }
   const isOwnOrigin = origin === undefined ? method === 'GET' : origin === `http://${host}`;
   if (!isOwnOrigin || (site !== undefined && site !== 'same-origin' && site !== 'none')) {
     return refuse(403, 'cross-origin requests are not allowed');
   }
-  if (!isSame(cookieIn(request.cookie ?? '', cookieName(door)), door.token)) return notAllowed();
-  const start = `/${door.room}/`;
+  if (!constantTimeEqual(cookieIn(request.cookie ?? '', cookieName(access)), access.token))
+    return notAllowed();
+  const start = `/${access.pathPrefix}/`;
   if (!path.startsWith(start)) return refuse(404, 'page not found');
   const name = path.slice(start.length);
   return name === 'session' ? { kind: 'session' } : routeOf(method, name, query);
@@ -50,15 +51,15 @@ export function judge(request: BrowserRequest, door: Door): Verdict {
  * Returns a cookie name that includes the port. Browsers share cookies across all ports of a host, so two dashboards
  * need different names.
  */
-export function cookieName({ port }: Door): string {
+export function cookieName({ port }: DashboardAccess): string {
   return `shoal-${port}`;
 }
 
-function notAllowed(): Verdict {
+function notAllowed(): Decision {
   return refuse(403, 'not signed in: open the address that "shoal dashboard" printed');
 }
 
-function refuse(status: number, message: string): Verdict {
+function refuse(status: number, message: string): Decision {
   return { kind: 'refuse', status, message };
 }
 
@@ -73,7 +74,7 @@ function cookieIn(header: string, name: string): string {
 }
 
 /** Compares two strings in constant time. */
-function isSame(given: string, wanted: string): boolean {
+function constantTimeEqual(given: string, wanted: string): boolean {
   let differs = given.length ^ wanted.length;
   for (let at = 0; at < wanted.length; at++)
     differs |= given.charCodeAt(at) ^ wanted.charCodeAt(at);

@@ -1,6 +1,6 @@
 import { signingPayload } from '../../shared/model/image/simple-signing.ts';
 import type { Engine } from '../engine/io/engine.ts';
-import { isSealed, signatureOf, signingKey } from './io/signing-key.ts';
+import { isEncrypted, signatureOf, signingKey } from './io/signing-key.ts';
 
 type Signed = Readonly<{ Digest: string; StoredAs: string }>;
 
@@ -13,7 +13,7 @@ export async function signImage(
 ): Promise<string> {
   const path = `/images/${encodeURI(name)}/signatures`;
   const { Repository, Digest } = await engine.get<{ Repository: string; Digest: string }>(path);
-  const key = signingKey(pem, isSealed(pem) ? await passphrase() : '');
+  const key = signingKey(pem, isEncrypted(pem) ? await passphrase() : '');
   const payload = signingPayload(Repository, Digest);
   const { StoredAs } = await engine.post<Signed>(path, {
     Payload: Buffer.from(payload).toString('base64'),

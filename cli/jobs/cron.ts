@@ -31,7 +31,7 @@ export function cronText(service: ServiceJson, nowMs: number): string {
 }
 
 /** Returns a spec that makes a job run again, like `docker service update --force`. */
-export function forced(spec: ServiceSpecJson): ServiceSpecJson {
+export function withForceUpdate(spec: ServiceSpecJson): ServiceSpecJson {
   const { TaskTemplate } = spec;
   const ForceUpdate = nextForceUpdate(TaskTemplate.ForceUpdate);
   return { ...spec, TaskTemplate: { ...TaskTemplate, ForceUpdate } };

@@ -22,7 +22,7 @@ export const nameOf = ({ Name }: Pick<ContainerInspectJson, 'Name'>): string =>
  * Returns the names or IDs of the containers that this container depends on through shared namespaces, links or
  * volumes. They must be created first.
  */
-export function neededBy({ HostConfig }: ContainerInspectJson): string[] {
+export function dependenciesOf({ HostConfig }: ContainerInspectJson): string[] {
   const { NetworkMode = '', PidMode = '', IpcMode = '', Links, VolumesFrom } = HostConfig;
   return [
     ...[NetworkMode, PidMode, IpcMode].flatMap((mode) =>

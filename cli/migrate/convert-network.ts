@@ -22,12 +22,12 @@ export function isBuiltIn({ Name, Ingress }: NetworkJson): boolean {
 /**
  * Converts a Docker network to the body of `POST /networks/create`. Docker's API does not distinguish a requested
  * subnet from an allocated one, so a subnet from the cluster's address pools counts as allocated and is allocated
- * again. `besideOld` means that Docker runs on the same host, where its bridges already use their subnets and names.
+ * again. `sharesHost` means that Docker runs on the same host, where its bridges already use their subnets and names.
  */
 export function convertNetwork(
   network: NetworkJson,
   pools: AddressPools,
-  besideOld: boolean,
+  sharesHost: boolean,
 ): ConvertedNetwork {
   const { Name, Driver, Internal, Attachable, EnableIPv6, IPAM, Labels, ConfigOnly, ConfigFrom } =
     network;
@@ -49,7 +49,7 @@ export function convertNetwork(
     ...(ConfigOnly && { ConfigOnly }),
   };
   if (ConfigFrom?.Network) {
-    if (Driver === 'bridge' && besideOld) {
+    if (Driver === 'bridge' && sharesHost) {
       problems.push(
         `a Docker bridge on this host already uses the subnet of ${ConfigFrom.Network}: create this network manually with a different subnet`,
       );
@@ -62,9 +62,9 @@ export function convertNetwork(
     return { body: { ...common, ConfigFrom }, problems, notes };
   }
   const isBridge = Driver === 'bridge';
-  const asked = (IPAM?.Config ?? []).filter(({ Subnet = '' }) => !isChosen(Subnet, pools));
-  const Config = isBridge && besideOld ? [] : Driver === 'overlay' ? asked : (IPAM?.Config ?? []);
-  const left = isBridge && besideOld ? [ALLOCATED, BRIDGE_NAME] : [ALLOCATED];
+  const asked = (IPAM?.Config ?? []).filter(({ Subnet = '' }) => !isAllocatedSubnet(Subnet, pools));
+  const Config = isBridge && sharesHost ? [] : Driver === 'overlay' ? asked : (IPAM?.Config ?? []);
+  const left = isBridge && sharesHost ? [ALLOCATED, BRIDGE_NAME] : [ALLOCATED];
   const options = Object.entries(network.Options ?? {}).filter(([key]) => !left.includes(key));
   for (const [option, value] of options) {
     if (Driver === 'overlay' && optionEffect(option, value) === 'missing') {
@@ -80,13 +80,13 @@ export function convertNetwork(
     },
     problems,
     notes:
-      isBridge && besideOld
+      isBridge && sharesHost
         ? ['gets a different subnet, because a Docker bridge on this host uses the original subnet']
         : [],
   };
 }
 
-function isChosen(subnet: string, { pools, subnetSize }: AddressPools): boolean {
+function isAllocatedSubnet(subnet: string, { pools, subnetSize }: AddressPools): boolean {
   const cidr = parseCidr(subnet);
   if (cidr?.prefix !== subnetSize) return false;
   const ranges = pools.map(parseCidr).filter((pool): pool is Cidr => pool !== undefined);

@@ -1,7 +1,7 @@
 import type { MountJson, ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
 import { linearRegExp, quoteRegExp } from '../../shared/io/linear-regexp.ts';
 import { MIGRATE_SOURCE_LABEL } from '../../shared/labels/names.ts';
-import { restarted } from './marks.ts';
+import { restarted } from './labels.ts';
 
 /** Lookup tables for resolving the references in a service spec. */
 export type ServiceNames = Readonly<{

@@ -11,6 +11,6 @@ export function isLocal({ RepoDigests }: ImageJson): boolean {
 }
 
 /** Reports whether `reference` refers to the image. The reference is an image ID, or a name with an optional tag. */
-export function isCalled(image: ImageJson, reference: string): boolean {
+export function matchesReference(image: ImageJson, reference: string): boolean {
   return image.Id === reference || namesOf(image).includes(withTag(reference));
 }

@@ -10,18 +10,18 @@ import { canonical } from './canonical.ts';
 import {
   type ConvertedContainer,
   convertContainer,
+  dependenciesOf,
   isTask,
   nameOf,
-  neededBy,
   volumesOf,
 } from './convert-container.ts';
 import { convertNetwork } from './convert-network.ts';
 import { type ConvertedService, convertService, localVolumes } from './convert-service.ts';
 import type { Sharing } from './groups.ts';
-import { isCalled } from './image-names.ts';
-import { beforeOf, isMeantToRun, restarted } from './marks.ts';
+import { matchesReference } from './image-names.ts';
+import { isMeantToRun, previousStateOf, restarted } from './labels.ts';
 import type { Options } from './plan-types.ts';
-import type { NewWorld, OldWorld } from './worlds.ts';
+import type { DockerSnapshot, ShoalSnapshot } from './snapshots.ts';
 
 type Common = Sharing &
   Readonly<{
@@ -68,13 +68,13 @@ const ALL_PORTS = 'all ports of its host';
 
 export function serviceMember(
   old: ServiceJson,
-  world: OldWorld,
-  now: NewWorld,
+  world: DockerSnapshot,
+  now: ShoalSnapshot,
   options: Options,
 ): ServiceMember {
   const { Spec } = old;
   const spec = restarted(Spec);
-  const hosts = beforeOf(Spec)?.hosts ?? world.hostsOf.get(old.ID) ?? [];
+  const hosts = previousStateOf(Spec)?.hosts ?? world.hostsOf.get(old.ID) ?? [];
   const volumes = localVolumes(
     spec,
     world.volumes.map(({ Name }) => Name),
@@ -119,14 +119,14 @@ export function serviceMember(
 
 export function containerMember(
   old: ContainerInspectJson,
-  { containers, images, hostname, networks, pools, securityOptions = [] }: OldWorld,
-  { volumes: here, containers: successors }: NewWorld,
-  besideOld: boolean,
+  { containers, images, hostname, networks, pools, securityOptions = [] }: DockerSnapshot,
+  { volumes: here, containers: successors }: ShoalSnapshot,
+  sharesHost: boolean,
 ): ContainerMember {
   const names = new Map(containers.map((one) => [one.Id, nameOf(one)]));
   const image = images.find(({ Id }) => Id === old.Image);
   // The image name may have been moved to another image since the container was created.
-  const isNamed = image !== undefined && isCalled(image, old.Config.Image);
+  const isNamed = image !== undefined && matchesReference(image, old.Config.Image);
   const reference = isNamed ? old.Config.Image : old.Image;
   const converted = convertContainer(old, reference, {
     hostname,
@@ -138,7 +138,7 @@ export function containerMember(
       driver: network.Driver,
       keepsSubnet:
         Boolean(network.ConfigFrom?.Network) ||
-        'IPAM' in convertNetwork(network, pools, besideOld).body,
+        'IPAM' in convertNetwork(network, pools, sharesHost).body,
     })),
   });
   const volumes = volumesOf(old);
@@ -162,7 +162,7 @@ export function containerMember(
     title: converted.name,
     shares: [
       ...volumes.map(volumeKey),
-      ...neededBy(old).map((each) => containerKey(names.get(each) ?? each)),
+      ...dependenciesOf(old).map((each) => containerKey(names.get(each) ?? each)),
     ],
     runs: old.State.Running,
     volumes,
@@ -181,7 +181,10 @@ export function containerMember(
 }
 
 /** Whether a run of this command stopped the container to copy its volumes. */
-export function wasStoppedForCopy(old: ContainerInspectJson, here: NewWorld['volumes']): boolean {
+export function wasStoppedForCopy(
+  old: ContainerInspectJson,
+  here: ShoalSnapshot['volumes'],
+): boolean {
   return volumesOf(old).some((name) =>
     here.get(name)?.labels[MIGRATE_STOPPED_LABEL]?.split(',').includes(nameOf(old)),
   );
@@ -201,7 +204,10 @@ export function usersOf(volume: string, containers: readonly ContainerInspectJso
  * Classifies the Shoal object that has the member's name. It is `same` if it was migrated from the current original,
  * `changed` if from a different one, and `foreign` if the migration did not create it.
  */
-export function standing(member: Member, now: NewWorld): 'none' | 'same' | 'changed' | 'foreign' {
+export function targetState(
+  member: Member,
+  now: ShoalSnapshot,
+): 'none' | 'same' | 'changed' | 'foreign' {
   const labels =
     member.kind === 'service'
       ? now.services.find(({ Spec }) => Spec.Name === member.title)?.Spec.Labels

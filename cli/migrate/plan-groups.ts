@@ -1,15 +1,15 @@
 import { ANONYMOUS_VOLUME_LABEL, MIGRATE_STARTS_LABEL } from '../../shared/labels/names.ts';
 import { groupsOf } from './groups.ts';
-import { type ContainerMember, type Member, type ServiceMember, standing } from './members.ts';
+import { type ContainerMember, type Member, type ServiceMember, targetState } from './members.ts';
 import type { ContainerJob, Group, Item, ServiceJob } from './plan-types.ts';
 import { type Block, blockedVolumes, type Context, planVolume } from './plan-volumes.ts';
 
 export type MemberContext = Context &
   Readonly<{
     /** Whether this host runs both Docker and Shoal. */
-    besideOld: boolean;
+    sharesHost: boolean;
     /** Whether at least one host runs both Docker and Shoal. */
-    clusterBeside: boolean;
+    sharesAnyHost: boolean;
   }>;
 
 /**
@@ -24,7 +24,7 @@ export function planGroups(
   let stopping: ReadonlySet<string> = new Set(
     members
       .filter((one) => options.stopOld && one.runs && one.problems.length === 0)
-      .filter((one) => standing(one, now) !== 'foreign')
+      .filter((one) => targetState(one, now) !== 'foreign')
       .map(({ name }) => name),
   );
   // A member that keeps running holds its volumes, which can block other members. Iterate until the set is stable.
@@ -66,7 +66,7 @@ export function planGroups(
 }
 
 /** Returns the reasons why an otherwise migratable member must wait. */
-function waits(
+function deferralReasons(
   member: Member,
   waiting: ReadonlySet<string>,
   beside: boolean,
@@ -89,9 +89,9 @@ function planService(
   waiting: ReadonlySet<string>,
   context: MemberContext,
 ): Item<ServiceJob> {
-  const { old, now, options, clusterBeside, stopping } = context;
+  const { old, now, options, sharesAnyHost, stopping } = context;
   const item = { kind: 'service', name: member.title } as const;
-  const here = standing(member, now);
+  const here = targetState(member, now);
   if (here === 'foreign') {
     return {
       ...item,
@@ -112,7 +112,7 @@ function planService(
       job,
     };
   }
-  const reasons = waits(member, waiting, clusterBeside, context);
+  const reasons = deferralReasons(member, waiting, sharesAnyHost, context);
   if (reasons.length > 0) return { ...item, verdict: 'wait', notes: reasons };
   const elsewhere = member.volumes.length > 0 ? hosts.filter((one) => one !== old.hostname) : [];
   if (elsewhere.length > 0 && !options.volumesCopied) {
@@ -138,9 +138,9 @@ function planContainer(
   waiting: ReadonlySet<string>,
   context: MemberContext,
 ): Item<ContainerJob> {
-  const { now, besideOld, stopping } = context;
+  const { now, sharesHost, stopping } = context;
   const item = { kind: 'container', name: member.title } as const;
-  const here = standing(member, now);
+  const here = targetState(member, now);
   if (here === 'foreign' || here === 'changed') {
     return {
       ...item,
@@ -152,7 +152,7 @@ function planContainer(
   const stops = stopping.has(member.name) ? member.old.Id : undefined;
   const isDone = here === 'same' && stops === undefined && !member.wasStopped;
   if (isDone) return { ...item, verdict: 'there', notes: [] };
-  const reasons = waits(member, waiting, besideOld, context);
+  const reasons = deferralReasons(member, waiting, sharesHost, context);
   if (reasons.length > 0) return { ...item, verdict: 'wait', notes: reasons };
   const starts = member.runs || member.wasStopped;
   const notes = [

@@ -3,13 +3,13 @@ import type { FileJson, NodeJson } from '../../shared/docker/api/swarm.ts';
 import { convertNetwork } from './convert-network.ts';
 import { namesOf } from './image-names.ts';
 import type { FileJob, ImageJob, Item, NetworkJob, NodeJob } from './plan-types.ts';
-import type { NewWorld, OldWorld } from './worlds.ts';
+import type { DockerSnapshot, ShoalSnapshot } from './snapshots.ts';
 
 /**
  * Plans copying a node's labels and availability to the Shoal node with the same hostname. Returns undefined if there
  * is nothing to copy.
  */
-export function planNode(node: NodeJson, { nodes }: NewWorld): Item<NodeJob> | undefined {
+export function planNode(node: NodeJson, { nodes }: ShoalSnapshot): Item<NodeJob> | undefined {
   const { Labels, Availability } = node.Spec;
   const labels = Object.entries(Labels ?? {});
   if (labels.length === 0 && Availability === 'active') return undefined;
@@ -36,7 +36,7 @@ export function planNode(node: NodeJson, { nodes }: NewWorld): Item<NodeJob> | u
   return { ...item, verdict: 'make', notes: [words.join(', ')], job };
 }
 
-export function planImage(image: ImageJson, { images }: NewWorld): Item<ImageJob> {
+export function planImage(image: ImageJson, { images }: ShoalSnapshot): Item<ImageJob> {
   const names = namesOf(image);
   const name = names[0] ?? image.Id;
   const item = { kind: 'image', name } as const;
@@ -55,9 +55,9 @@ export function planImage(image: ImageJson, { images }: NewWorld): Item<ImageJob
 
 export function planNetwork(
   network: NetworkJson,
-  old: OldWorld,
-  now: NewWorld,
-  besideOld: boolean,
+  old: DockerSnapshot,
+  now: ShoalSnapshot,
+  sharesHost: boolean,
 ): Item<NetworkJob> {
   const item = { kind: 'network', name: network.Name } as const;
   const here = now.networks.find(({ Name }) => Name === network.Name);
@@ -66,7 +66,7 @@ export function planNetwork(
     return { ...item, verdict: 'no', notes };
   }
   if (here !== undefined) return { ...item, verdict: 'there', notes: [] };
-  const { body, problems, notes } = convertNetwork(network, old.pools, besideOld);
+  const { body, problems, notes } = convertNetwork(network, old.pools, sharesHost);
   return problems.length > 0
     ? { ...item, verdict: 'no', notes: problems }
     : { ...item, verdict: 'make', notes, job: { body } };

@@ -1,8 +1,8 @@
 import { table } from '../terminal/table.ts';
 import { type Item, itemsOf, type Plan, type Verdict } from './plan-types.ts';
-import type { Return } from './rollback.ts';
+import type { RollbackItem } from './rollback.ts';
 
-const WORDS: Readonly<Record<Verdict, string>> = {
+const VERDICT_LABELS: Readonly<Record<Verdict, string>> = {
   make: 'migrate',
   stop: 'stop in Docker',
   there: 'exists',
@@ -14,7 +14,7 @@ export function planText(plan: Plan): string {
   const rows = itemsOf(plan).map((item) => [
     item.kind,
     item.name,
-    WORDS[item.verdict],
+    VERDICT_LABELS[item.verdict],
     [...sizeOf(item), ...item.notes].join('; '),
   ]);
   const notes = plan.notes.map((note) => `${note}\n`).join('');
@@ -28,7 +28,7 @@ function sizeOf({ kind, job }: Item): string[] {
   return [`${Math.ceil(bytes / 2 ** 20)} MiB`];
 }
 
-export function rollbackText(returns: readonly Return[]): string {
+export function rollbackText(returns: readonly RollbackItem[]): string {
   if (returns.length === 0)
     return 'There is nothing to roll back: no migration has stopped anything in Docker.\n';
   const rows = returns.map(({ kind, name, here }) => [

@@ -4,11 +4,11 @@ import { MIGRATE_COPY_LABEL, MIGRATE_STOPPED_LABEL } from '../../shared/labels/n
 import { volumesOf } from './convert-container.ts';
 import { type Member, usersOf } from './members.ts';
 import type { Item, Options, VolumeJob } from './plan-types.ts';
-import type { NewVolume, NewWorld, OldWorld } from './worlds.ts';
+import type { DockerSnapshot, ShoalSnapshot, ShoalVolume } from './snapshots.ts';
 
 export type Context = Readonly<{
-  old: OldWorld;
-  now: NewWorld;
+  old: DockerSnapshot;
+  now: ShoalSnapshot;
   options: Options;
   /** Keys of the members that are stopped before their volumes are copied. */
   stopping: ReadonlySet<string>;
@@ -39,7 +39,7 @@ export function planVolume(
   const { Name, Driver, Labels, Options: driverOptions } = volume;
   const { old, now, stopping } = context;
   const item = { kind: 'volume', name: Name } as const;
-  const copies = isFolder(volume);
+  const copies = isPlainDirectory(volume);
   const busy = busyUsers(volume, context).join(', ');
   switch (block ?? stateOf(volume, context)) {
     case 'there':
@@ -96,7 +96,7 @@ export function planVolume(
 function stateOf(volume: VolumeJson, context: Context): Block | 'make' | 'there' {
   const { old, now, options } = context;
   const here = now.volumes.get(volume.Name);
-  if (!isFolder(volume)) return here === undefined ? 'make' : 'there';
+  if (!isPlainDirectory(volume)) return here === undefined ? 'make' : 'there';
   const isBusy = busyUsers(volume, context).length > 0;
   if (here !== undefined && !here.isEmpty) {
     const copy = here.labels[MIGRATE_COPY_LABEL];
@@ -111,7 +111,7 @@ function stateOf(volume: VolumeJson, context: Context): Block | 'make' | 'there'
 }
 
 /** Reports whether a volume is a plain directory on the host, and not backed by a device or plugin. */
-function isFolder({ Driver, Options: options }: VolumeJson): boolean {
+function isPlainDirectory({ Driver, Options: options }: VolumeJson): boolean {
   return Driver === 'local' && Object.keys(options ?? {}).length === 0;
 }
 
@@ -121,7 +121,7 @@ function isFolder({ Driver, Options: options }: VolumeJson): boolean {
  */
 function wasUsedSince(
   { Name }: VolumeJson,
-  { createdAt = '' }: NewVolume,
+  { createdAt = '' }: ShoalVolume,
   containers: readonly ContainerInspectJson[],
 ): boolean {
   return containers.some(

@@ -1,29 +1,29 @@
 import type { ImageJson, NetworkJson } from '../../shared/docker/api/engine.ts';
 import { isTask } from './convert-container.ts';
 import { isBuiltIn } from './convert-network.ts';
-import { isCalled, isLocal, namesOf } from './image-names.ts';
+import { isLocal, matchesReference, namesOf } from './image-names.ts';
 import { containerMember, type Member, serviceMember } from './members.ts';
 import { planGroups } from './plan-groups.ts';
 import { planFile, planImage, planNetwork, planNode } from './plan-objects.ts';
 import type { Item, Options, Plan } from './plan-types.ts';
-import type { NewWorld, OldWorld } from './worlds.ts';
+import type { DockerSnapshot, ShoalSnapshot } from './snapshots.ts';
 
 /**
  * Decides which objects to migrate now, which must wait, and which cannot be migrated. Throws if `only` names a service
  * or container that Docker does not have.
  */
-export function plan(old: OldWorld, now: NewWorld, options: Options): Plan {
-  const besideOld = old.hostname === now.hostname;
-  const clusterBeside = besideOld || sharesNodes(old, now);
+export function plan(old: DockerSnapshot, now: ShoalSnapshot, options: Options): Plan {
+  const sharesHost = old.hostname === now.hostname;
+  const sharesAnyHost = sharesHost || sharesNodes(old, now);
   const isAll = options.only.length === 0;
-  const members = chosenMembers(old, now, options, besideOld);
+  const members = chosenMembers(old, now, options, sharesHost);
   const networks = chosenNetworks(old, now, members, isAll).map((one) =>
-    planNetwork(one, old, now, besideOld),
+    planNetwork(one, old, now, sharesHost),
   );
   const files = (
     kind: 'config' | 'secret',
-    theirs: OldWorld['configs'],
-    ours: OldWorld['configs'],
+    theirs: DockerSnapshot['configs'],
+    ours: DockerSnapshot['configs'],
   ) =>
     theirs
       .filter(({ Spec }) => isAll || members.some((one) => filesOf(one, kind).includes(Spec.Name)))
@@ -33,7 +33,7 @@ export function plan(old: OldWorld, now: NewWorld, options: Options): Plan {
   const refused = [...networks, ...configs, ...secrets].filter(({ verdict }) => verdict === 'no');
   const needsNodes = now.isManager && (isAll || members.some(isPlacedByLabel));
   return {
-    notes: notesOf(old, now, clusterBeside),
+    notes: notesOf(old, now, sharesAnyHost),
     nodes: needsNodes ? old.nodes.flatMap((one) => planNode(one, now) ?? []) : [],
     images: chosenImages(old, members, isAll).map((image) => planImage(image, now)),
     networks,
@@ -42,22 +42,22 @@ export function plan(old: OldWorld, now: NewWorld, options: Options): Plan {
     groups: planGroups(
       members.map((one) => withCauses(one, refused)),
       isAll,
-      { old, now, options, besideOld, clusterBeside },
+      { old, now, options, sharesHost, sharesAnyHost },
     ),
   };
 }
 
 function chosenMembers(
-  old: OldWorld,
-  now: NewWorld,
+  old: DockerSnapshot,
+  now: ShoalSnapshot,
   options: Options,
-  besideOld: boolean,
+  sharesHost: boolean,
 ): readonly Member[] {
   const services = now.isManager ? old.services : [];
   const containers = old.containers.filter((one) => !isTask(one));
   const all: Member[] = [
     ...services.map((one) => serviceMember(one, old, now, options)),
-    ...containers.map((one) => containerMember(one, old, now, besideOld)),
+    ...containers.map((one) => containerMember(one, old, now, sharesHost)),
   ].map((one) => withLans(one, old));
   const { only } = options;
   const missing = only.filter((name) => !all.some(({ title }) => title === name));
@@ -71,7 +71,7 @@ function chosenMembers(
  * Puts all members of a macvlan or ipvlan network into one group. If both engines used the network, they would assign
  * the same addresses on one LAN.
  */
-function withLans(member: Member, { networks }: OldWorld): Member {
+function withLans(member: Member, { networks }: DockerSnapshot): Member {
   const lans = networks
     .filter(
       ({ Name, Driver }) =>
@@ -90,8 +90,8 @@ function withLans(member: Member, { networks }: OldWorld): Member {
 }
 
 function chosenNetworks(
-  old: OldWorld,
-  now: NewWorld,
+  old: DockerSnapshot,
+  now: ShoalSnapshot,
   members: readonly Member[],
   isAll: boolean,
 ): readonly NetworkJson[] {
@@ -115,12 +115,12 @@ function chosenNetworks(
  * pulled on demand.
  */
 function chosenImages(
-  { images }: OldWorld,
+  { images }: DockerSnapshot,
   members: readonly Member[],
   isAll: boolean,
 ): readonly ImageJson[] {
   return images.filter((image) => {
-    const users = members.filter((one) => one.images.some((name) => isCalled(image, name)));
+    const users = members.filter((one) => one.images.some((name) => matchesReference(image, name)));
     if (users.some(({ kind }) => kind === 'container')) return true;
     return isLocal(image) && (users.length > 0 || (isAll && namesOf(image).length > 0));
   });
@@ -154,8 +154,8 @@ function filesOf(member: Member, kind: 'config' | 'secret'): string[] {
     : (Configs ?? []).map(({ ConfigName = '' }) => ConfigName);
 }
 
-function sharesNodes(old: OldWorld, now: NewWorld): boolean {
-  const places = (world: Pick<OldWorld, 'nodes'>) =>
+function sharesNodes(old: DockerSnapshot, now: ShoalSnapshot): boolean {
+  const places = (world: Pick<DockerSnapshot, 'nodes'>) =>
     world.nodes.flatMap(({ Description, Status, ManagerStatus }) => [
       Description.Hostname,
       Status.Addr ?? '',
@@ -165,7 +165,11 @@ function sharesNodes(old: OldWorld, now: NewWorld): boolean {
   return places(old).some((place) => !['', '0.0.0.0'].includes(place) && ours.has(place));
 }
 
-function notesOf({ role }: OldWorld, { isManager }: NewWorld, clusterBeside: boolean): string[] {
+function notesOf(
+  { role }: DockerSnapshot,
+  { isManager }: ShoalSnapshot,
+  sharesAnyHost: boolean,
+): string[] {
   return [
     ...(role === 'worker'
       ? [
@@ -177,7 +181,7 @@ function notesOf({ role }: OldWorld, { isManager }: NewWorld, clusterBeside: boo
           'This host is not a Shoal manager, so services, networks, configs, secrets and node labels are not migrated yet.',
         ]
       : []),
-    ...(role === 'manager' && isManager && clusterBeside
+    ...(role === 'manager' && isManager && sharesAnyHost
       ? [
           'Docker Swarm and Shoal share hosts. Only one of them can serve a published port at a time.',
         ]

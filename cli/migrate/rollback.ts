@@ -1,11 +1,11 @@
 import { MIGRATE_SOURCE_LABEL, MIGRATE_STARTS_LABEL } from '../../shared/labels/names.ts';
 import { nameOf } from './convert-container.ts';
-import { beforeOf } from './marks.ts';
+import { previousStateOf } from './labels.ts';
 import { wasStoppedForCopy } from './members.ts';
-import type { NewWorld, OldWorld } from './worlds.ts';
+import type { DockerSnapshot, ShoalSnapshot } from './snapshots.ts';
 
 /** A Docker service or container to restart in a rollback. Its Shoal replacement is stopped first. */
-export type Return = Readonly<{
+export type RollbackItem = Readonly<{
   kind: 'service' | 'container';
   name: string;
   old: string;
@@ -16,15 +16,19 @@ export type Return = Readonly<{
 }>;
 
 /** Plans a rollback of everything that the migration stopped in Docker. A non-empty `only` limits it to those names. */
-export function rollback(old: OldWorld, now: NewWorld, only: readonly string[]): Return[] {
+export function rollback(
+  old: DockerSnapshot,
+  now: ShoalSnapshot,
+  only: readonly string[],
+): RollbackItem[] {
   const services = old.services
-    .filter(({ Spec }) => beforeOf(Spec) !== undefined)
-    .map(({ ID, Spec }): Return => {
+    .filter(({ Spec }) => previousStateOf(Spec) !== undefined)
+    .map(({ ID, Spec }): RollbackItem => {
       const here = now.services.find((one) => one.Spec.Name === Spec.Name);
       const isOurs = here?.Spec.Labels?.[MIGRATE_SOURCE_LABEL] !== undefined;
       return { kind: 'service', name: Spec.Name, old: ID, here: isOurs ? here.ID : undefined };
     });
-  const containers = old.containers.flatMap((source): Return[] => {
+  const containers = old.containers.flatMap((source): RollbackItem[] => {
     if (source.State.Running) return [];
     const item = { kind: 'container', name: nameOf(source), old: source.Id } as const;
     const here = now.containers.find(

@@ -5,7 +5,7 @@ import { type Engine, EngineError } from '../engine/io/engine.ts';
 import type { PlanJson } from './placement.ts';
 
 const FORMS = '"docker service" with create, update, scale or rollback, or "docker stack deploy"';
-const WORDS = ['create', 'update', 'scale', 'rollback'];
+const SUBCOMMANDS = ['create', 'update', 'scale', 'rollback'];
 
 /**
  * Converts the arguments of `service plan` to a docker command line. The `docker service` prefix is optional, as in
@@ -15,7 +15,7 @@ export function dockerArguments(words: readonly string[]): string[] {
   const given = words[0] === 'docker' ? words.slice(1) : [...words];
   if (given[0] === 'stack' && given[1] === 'deploy') return given;
   const [verb = '', ...rest] = given[0] === 'service' ? given.slice(1) : given;
-  if (!WORDS.includes(verb)) {
+  if (!SUBCOMMANDS.includes(verb)) {
     throw new UsageError(`cannot plan "${words.slice(0, 3).join(' ')}": use ${FORMS}`);
   }
   // Nothing is really deployed, so docker must not wait for the service to converge.
@@ -35,13 +35,13 @@ export async function planOfSpec(engine: Engine, file: string, tree: unknown): P
     );
   }
   const name = typeof spec.Name === 'string' ? spec.Name : '';
-  const known = name === '' ? undefined : await found(engine, name);
+  const known = name === '' ? undefined : await findService(engine, name);
   if (known === undefined) return engine.post<PlanJson>('/services/plan', spec);
   const path = `/services/${known.ID}/plan?version=${known.Version.Index}`;
   return engine.post<PlanJson>(path, spec);
 }
 
-async function found(engine: Engine, name: string): Promise<ServiceJson | undefined> {
+async function findService(engine: Engine, name: string): Promise<ServiceJson | undefined> {
   try {
     return await engine.get<ServiceJson>(`/services/${encodeURIComponent(name)}`);
   } catch (error) {

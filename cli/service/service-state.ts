@@ -14,7 +14,7 @@ export type ServiceState = Readonly<{
   /** Whether the last update was rolled back. */
   isRolledBack: boolean;
   /** The error of the most recent failed task. */
-  trouble: string | undefined;
+  lastError: string | undefined;
 }>;
 
 const STOPPED = ['paused', 'rollback_paused'];
@@ -29,7 +29,7 @@ export function serviceState(service: ServiceJson, tasks: readonly TaskJson[]): 
   const running = own.filter(
     ({ Status, DesiredState }) => Status.State === 'running' && DesiredState === 'running',
   ).length;
-  const trouble = own
+  const lastError = own
     .filter(({ Status }) => Status.Err)
     .sort((a, b) => (a.Status.Timestamp < b.Status.Timestamp ? 1 : -1))[0]?.Status.Err;
   const job = completions(service);
@@ -56,10 +56,10 @@ export function serviceState(service: ServiceJson, tasks: readonly TaskJson[]): 
     failure: isStopped
       ? `the update is paused: ${UpdateStatus?.Message}`
       : job && !isDone && hasEnded && desired === 0
-        ? `the job's tasks failed and will not be retried: ${trouble ?? 'see "service ps"'}`
+        ? `the job's tasks failed and will not be retried: ${lastError ?? 'see "service ps"'}`
         : undefined,
     isRolledBack: UpdateStatus?.State === 'rollback_completed',
-    trouble,
+    lastError,
   };
 }
 

@@ -1,5 +1,5 @@
 import type { Output } from '../autoscale/autoscale.ts';
-import { buildFor } from '../build/build.ts';
+import { buildAndPin } from '../build/build.ts';
 import type { Engine } from '../engine/io/engine.ts';
 import { yamlText } from '../files/io/yaml-file.ts';
 import { buildsOfCompose } from './compose-file.ts';
@@ -27,7 +27,7 @@ export async function builtImages(
   const prefix = name.toLowerCase().replace(/[^a-z0-9_-]/g, '');
   const images = new Map<string, string>();
   for (const each of reading(() => buildsOfCompose(tree, prefix, variables))) {
-    images.set(each.service, await buildFor(engine, each.repository, each.options));
+    images.set(each.service, await buildAndPin(engine, each.repository, each.options));
   }
   return images;
 }

@@ -35,7 +35,7 @@ export function buildsOfCompose(
       const flag = (key: string) => build.at(key).isGiven && build.at(key).flag;
       const pairs = (key: string) => (build.at(key).isGiven ? build.at(key).pairs : []);
       const options = {
-        folder: text('context', '.'),
+        directory: text('context', '.'),
         dockerfile: text('dockerfile', 'Dockerfile'),
         tags: [],
         args: Object.fromEntries(

@@ -7,7 +7,7 @@ import { contentVersion } from './io/content-version.ts';
 
 export type FileKind = 'secret' | 'config';
 
-export const firstName = ({ Spec }: FileJson) => Spec.Labels?.[VERSION_OF_LABEL] ?? Spec.Name;
+export const originalName = ({ Spec }: FileJson) => Spec.Labels?.[VERSION_OF_LABEL] ?? Spec.Name;
 
 /** Returns the user-defined labels of an object, without the versioning labels. */
 export function ownLabels({ Spec }: Pick<FileJson, 'Spec'>): Readonly<Record<string, string>> {
@@ -16,7 +16,7 @@ export function ownLabels({ Spec }: Pick<FileJson, 'Spec'>): Readonly<Record<str
 }
 
 /** The desired content and settings of a secret or config. */
-export type WantedFile = Readonly<{
+export type DesiredFile = Readonly<{
   kind: FileKind;
   name: string;
   labels: Readonly<Record<string, string>>;
@@ -39,7 +39,7 @@ export type FileVersion = Readonly<{
 
 /** Compares the existing versions of a secret or config with the desired content. */
 export async function fileVersion(
-  { kind, name, labels, template, data, driver }: WantedFile,
+  { kind, name, labels, template, data, driver }: DesiredFile,
   objects: readonly FileJson[],
 ): Promise<FileVersion> {
   // A secret driver looks up the value by the labels, so the labels count as the content.
@@ -48,7 +48,7 @@ export async function fileVersion(
     : data;
   const version = await contentVersion(name, template, content);
   const Data = Buffer.from(data).toString('base64');
-  const family = objects.filter((each) => firstName(each) === name || each.Spec.Name === name);
+  const family = objects.filter((each) => originalName(each) === name || each.Spec.Name === name);
   const has = ({ Spec }: FileJson) => {
     const known = Spec.Labels?.[VERSION_LABEL];
     if (known !== undefined) return known === version;
@@ -78,7 +78,7 @@ export async function fileVersion(
  * Returns an existing object with the desired content, preferring one that is in use. Returns undefined if a new object
  * must be created.
  */
-export async function presentVersion(
+export async function matchingVersion(
   engine: Engine,
   kind: FileKind,
   { found, others, isUnknown, body }: FileVersion,
@@ -95,7 +95,7 @@ export async function presentVersion(
  * Returns the obsolete versions. These are all objects except `present` and except an object that has both the original
  * name and the desired content.
  */
-export function earlierVersions(
+export function obsoleteVersions(
   { found, others }: FileVersion,
   name: string,
   present: string | undefined,

@@ -5,17 +5,17 @@ import type { Engine } from '../engine/io/engine.ts';
 import { printLine, warn } from '../output/io/output.ts';
 import { type WatchOptions, watchServices } from '../service/io/service-watch.ts';
 import {
-  earlierVersions,
   type FileKind,
   fileVersion,
-  firstName,
+  matchingVersion,
+  obsoleteVersions,
+  originalName,
   ownLabels,
-  presentVersion,
   removeUnused,
 } from './file-versions.ts';
 
 /** Maximum length of a secret or config name. A version suffix adds a dot and ten digits. */
-const LONGEST_NAME = 64;
+const MAX_NAME_LENGTH = 64;
 
 /**
  * Rotates a secret or config. Creates a new version, updates the services to it one at a time, and removes the unused
@@ -32,7 +32,7 @@ export async function rotate(
   const objects = await engine.get<FileJson[]>(`/${kind}s`);
   const known =
     objects.find(({ Spec }) => Spec.Name === given) ??
-    objects.find((each) => firstName(each) === given);
+    objects.find((each) => originalName(each) === given);
   if (known === undefined) {
     throw new Error(`${kind} "${given}" not found: create it with "docker ${kind} create"`);
   }
@@ -41,17 +41,17 @@ export async function rotate(
       `cannot rotate secret ${given}, because its value comes from the driver ${known.Spec.Driver.Name}: change the value in the driver's store, then run "docker service update --force"`,
     );
   }
-  const name = firstName(known);
+  const name = originalName(known);
   const template = known.Spec.Templating?.Name ?? '';
   const wanted = { kind, name, labels: ownLabels(known), template, data };
   const version = await fileVersion(wanted, objects);
   const services = await engine.get<ServiceJson[]>('/services');
   const isUsed = ({ ID }: FileJson) => services.some(({ Spec }) => idsIn(Spec, kind).includes(ID));
-  const found = await presentVersion(engine, kind, version, name, isUsed);
+  const found = await matchingVersion(engine, kind, version, name, isUsed);
   const own = found?.Spec.Name ?? `${name}.${version.version}`;
-  if (own.length > LONGEST_NAME) {
+  if (own.length > MAX_NAME_LENGTH) {
     throw new Error(
-      `cannot rotate ${kind} ${name}: the name with a version suffix would exceed ${LONGEST_NAME} characters`,
+      `cannot rotate ${kind} ${name}: the name with a version suffix would exceed ${MAX_NAME_LENGTH} characters`,
     );
   }
   let id = found?.ID;
@@ -59,7 +59,7 @@ export async function rotate(
     printLine(`Creating ${kind} ${own}`);
     id = (await engine.post<{ ID: string }>(`/${kind}s/create`, version.body(own))).ID;
   }
-  const earlier = earlierVersions(version, name, id);
+  const earlier = obsoleteVersions(version, name, id);
   const replaced = new Set(earlier.map(({ ID }) => ID));
   const users = services.filter(({ Spec }) => idsIn(Spec, kind).some((each) => replaced.has(each)));
   for (const { ID, Spec } of users) {

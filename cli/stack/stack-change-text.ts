@@ -1,6 +1,6 @@
 import type { DifferenceLine } from '../../shared/compose/io/difference.ts';
 import type { StackChange } from './stack-change.ts';
-import { WORDS } from './stack-deploy.ts';
+import { STEP_LABELS } from './stack-deploy.ts';
 
 const SIGNS: Readonly<Record<DifferenceLine['kind'], string>> = {
   added: '+ ',
@@ -17,7 +17,7 @@ export function changeText({ steps, difference, others }: StackChange): string {
       step.kind === 'update'
         ? `: its tasks ${step.replaces ? 'are replaced' : 'keep running'}`
         : '';
-    return `${WORDS[step.kind][0]} ${step.name}${tasks}`;
+    return `${STEP_LABELS[step.kind][0]} ${step.name}${tasks}`;
   });
   const kept = others
     .filter((name) => !removed.has(name))

@@ -18,7 +18,12 @@ import { parseCronLabels } from '../../shared/model/jobs/cron-labels.ts';
 import { labelWarnings } from '../../shared/model/service/service-labels.ts';
 import type { Engine } from '../engine/io/engine.ts';
 import { buildsOfCompose } from './compose-file.ts';
-import { earlierVersions, fileVersion, presentVersion, type WantedFile } from './file-versions.ts';
+import {
+  type DesiredFile,
+  fileVersion,
+  matchingVersion,
+  obsoleteVersions,
+} from './file-versions.ts';
 import { bytesIn, type Project } from './io/compose-files.ts';
 
 export type StackChange = Readonly<{
@@ -56,14 +61,14 @@ export async function stackChange(
   const stackWith = (images: ReadonlyMap<string, string>) =>
     reading(() => withCheckedLabels(readStack(withImages(tree, images), stack), stack));
   // Builds are slow, so validate the file first.
-  if (build) stackWith(presentImages(project, stack, []));
+  if (build) stackWith(currentImages(project, stack, []));
   const images = await build?.();
   const [live, networks] = await Promise.all([
     engine.get<ServiceJson[]>('/services', { label: [`${STACK_LABEL}=${stack}`] }),
     engine.get<NetworkJson[]>('/networks'),
   ]);
   const specs = live.map(({ Spec }) => Spec);
-  const built = images ?? presentImages(project, stack, specs);
+  const built = images ?? currentImages(project, stack, specs);
   const wanted = stackWith(built);
   const networkNames = new Map(networks.map(({ Id, Name }) => [Id, Name]));
   const before = withLiveImages(stackOf(specs, stack, networkNames), specs);
@@ -89,7 +94,7 @@ export async function stackChange(
       : { ...before, services: before.services.filter(({ Name }) => inFile.has(Name)) };
   const steps = planOf(kept, after, new Set(networkNames.values()));
   return {
-    steps: [...files.steps, ...steps, ...runsAgain(after, steps, specs)],
+    steps: [...files.steps, ...steps, ...jobRerunSteps(after, steps, specs)],
     needs: after.needs,
     difference: differenceOf(kept, after, stack),
     notes: [
@@ -130,7 +135,7 @@ function withCheckedLabels(read: Stack, stack: string): Stack {
 }
 
 /** Returns the current image of each service with `build:`, or its repository name if it is not deployed yet. */
-function presentImages(
+function currentImages(
   { tree, reading, variables }: Project,
   stack: string,
   specs: readonly ServiceSpecJson[],
@@ -258,7 +263,7 @@ async function withWantedImages(
 /**
  * Returns steps that rerun unchanged jobs, as Docker does on every deployment. Scheduled jobs wait for their schedule.
  */
-function runsAgain(
+function jobRerunSteps(
   after: Stack,
   steps: readonly Step[],
   live: readonly ServiceSpecJson[],
@@ -301,12 +306,12 @@ async function fileChange(
     if (own.length === 0) continue;
     const objects = await engine.get<FileJson[]>(`/${kind}s`);
     for (const file of own) {
-      const wanted: WantedFile = { ...file, data: reading(() => contentOf(file, variables)) };
+      const wanted: DesiredFile = { ...file, data: reading(() => contentOf(file, variables)) };
       const version = await fileVersion(wanted, objects);
       const first = objects.find(({ Spec }) => Spec.Name === file.name);
       const isUsed = ({ Spec }: FileJson) => used.has(`${kind} ${Spec.Name}`);
       const isOpen = !mayWrite && version.found.length === 0 && version.isUnknown;
-      const kept = isOpen ? first : await presentVersion(engine, kind, version, file.name, isUsed);
+      const kept = isOpen ? first : await matchingVersion(engine, kind, version, file.name, isUsed);
       if (isOpen) {
         notes.push(
           `${kind} ${file.name}: cannot determine before deployment whether its content changes`,
@@ -318,7 +323,7 @@ async function fileChange(
         steps.push({ kind: `create-${kind}`, name, file: version.body(name) });
       // Remove only versions that the stack created. A manually created object could be the user's only copy of the
       // data.
-      const earlier = earlierVersions(version, file.name, kept?.ID).filter(
+      const earlier = obsoleteVersions(version, file.name, kept?.ID).filter(
         ({ Spec }) => Spec.Labels?.[STACK_LABEL] === file.labels[STACK_LABEL],
       );
       outdated.push({ kind, objects: earlier });

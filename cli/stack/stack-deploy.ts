@@ -10,7 +10,7 @@ import type { StackChange } from './stack-change.ts';
 
 export type DeployOptions = Omit<WatchOptions, 'updated'> & Readonly<{ detach: boolean }>;
 
-export const WORDS: Readonly<Record<Step['kind'], readonly [will: string, doing: string]>> = {
+export const STEP_LABELS: Readonly<Record<Step['kind'], readonly [will: string, doing: string]>> = {
   'create-network': ['create network', 'Creating network'],
   'create-secret': ['create secret', 'Creating secret'],
   'create-config': ['create config', 'Creating config'],
@@ -33,14 +33,14 @@ export async function deploy(
   const watch = { ...options, updated };
   const run = async (step: Step) => {
     watch.signal.throwIfAborted();
-    printLine(`${WORDS[step.kind][1]} ${step.name}`);
+    printLine(`${STEP_LABELS[step.kind][1]} ${step.name}`);
     try {
       const response = await applyStep(engine, step, false);
       // Warnings about the compose file were printed before the deployment.
       for (const warning of response?.Warnings ?? [])
         if (warning.startsWith('image ')) warn(warning);
     } catch (error) {
-      throw new Error(`cannot ${WORDS[step.kind][0]} ${step.name}: ${messageOf(error)}`, {
+      throw new Error(`cannot ${STEP_LABELS[step.kind][0]} ${step.name}: ${messageOf(error)}`, {
         cause: error,
       });
     }

@@ -13,7 +13,11 @@ export type VolumeStateJson = Readonly<{
 }>;
 
 /** The result of querying a node about a volume. `state` is absent if the node did not respond. */
-export type Asked = Readonly<{ node: NodeJson; state?: VolumeStateJson; error?: string }>;
+export type VolumeQueryResult = Readonly<{
+  node: NodeJson;
+  state?: VolumeStateJson;
+  error?: string;
+}>;
 
 export const hostnameOf = ({ Description, ID }: NodeJson) => Description.Hostname || ID;
 
@@ -30,7 +34,10 @@ export function findNode(nodes: readonly NodeJson[], reference: string): NodeJso
 }
 
 /** Returns the node that has the volume. Throws unless exactly one node has it. */
-export function chooseSource(volume: string, asked: readonly Asked[]): Asked {
+export function chooseSource(
+  volume: string,
+  asked: readonly VolumeQueryResult[],
+): VolumeQueryResult {
   const having = asked.filter(({ state }) => state?.Present);
   const [first] = having;
   const silent = asked.flatMap(({ node, error }) =>
@@ -46,7 +53,7 @@ export function chooseSource(volume: string, asked: readonly Asked[]): Asked {
 }
 
 /** Throws an Error with the reason if the volume cannot be moved between the two nodes. */
-export function checkMove(volume: string, from: Asked, to: Asked): void {
+export function checkMove(volume: string, from: VolumeQueryResult, to: VolumeQueryResult): void {
   const [source, target] = [from, to].map(({ node }) => hostnameOf(node));
   for (const { node, error } of [from, to]) {
     if (error !== undefined) throw new Error(`cannot query node ${hostnameOf(node)}: ${error}`);
@@ -114,7 +121,7 @@ export function idleServices(volume: string, services: readonly ServiceJson[]): 
  * Returns the running containers that use the volume and are not tasks, so that no service would restart them
  * elsewhere.
  */
-export function strangers({ Users }: VolumeStateJson, tasks: readonly TaskJson[]): string[] {
+export function standaloneUsers({ Users }: VolumeStateJson, tasks: readonly TaskJson[]): string[] {
   const ofTasks = new Set(tasks.map(({ Status }) => Status.ContainerStatus?.ContainerID));
   return Users.filter(({ ID, Running }) => Running && !ofTasks.has(ID)).map(({ Name }) => Name);
 }

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { cronText, forced } from '../../cli/jobs/cron.ts';
+import { cronText, withForceUpdate } from '../../cli/jobs/cron.ts';
 import { nodeRows, serviceRows, taskRows } from '../../cli/output/rows.ts';
 import {
   type ServiceFlags,
@@ -126,7 +126,7 @@ Next run: 2026-01-02T00:00:00Z, in 22 hours
   );
   const { headings, rows } = serviceRows([job]);
   t.deepEqual([headings[6], rows[0]?.[6]], ['NEXT RUN', '2026-01-02T00:00:00Z']);
-  t.is(forced(forced(job.Spec)).TaskTemplate.ForceUpdate, 2);
+  t.is(withForceUpdate(withForceUpdate(job.Spec)).TaskTemplate.ForceUpdate, 2);
 });
 
 test('scalePair() reads SERVICE=N and refuses the rest', (t) => {

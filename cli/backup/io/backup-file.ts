@@ -14,7 +14,7 @@ import {
   TAG_BYTES,
 } from '../../../shared/backup-format.ts';
 import { BACKUP_CIPHER, keyOf, sealBackup } from '../../../shared/io/sealed-backup.ts';
-import { writeWhole } from '../../files/io/whole-file.ts';
+import { createFileAtomically } from '../../files/io/atomic-file.ts';
 
 const READ_BYTES = 1 << 20;
 
@@ -30,7 +30,7 @@ export async function writeBackup(
   messages: AsyncIterable<Uint8Array>,
   progress: Progress,
 ): Promise<FileHeader> {
-  return await writeWhole(path, async (file) => {
+  return await createFileAtomically(path, async (file) => {
     let written = 0;
     const sealed = sealBackup(passphrase, messages);
     let part = await sealed.next();

@@ -1,7 +1,7 @@
 import { createInterface } from 'node:readline';
 import { Writable } from 'node:stream';
 import { inputFile } from '../../files/io/input-file.ts';
-import { type Passphrase, passphraseOf, passphraseOfFile } from '../passphrase-readings.ts';
+import { type Passphrase, passphraseOf, passphraseOfFile } from '../passphrase-variants.ts';
 
 const VARIABLE = 'SHOAL_PASSPHRASE';
 
@@ -17,18 +17,18 @@ export async function passphrase(
   if (file !== undefined) {
     const { text, bytes } = await inputFile(file);
     const read = passphraseOfFile(text, bytes);
-    if (read.words === '')
+    if (read.value === '')
       throw new Error(`the first line of ${file} is empty: expected a passphrase`);
     return read;
   }
   const given = passphraseOf(process.env[VARIABLE] ?? '');
-  if (given.words !== '') return given;
+  if (given.value !== '') return given;
   if (!process.stdin.isTTY) {
     throw new Error(`a passphrase is required: use --passphrase-file FILE or set ${VARIABLE}`);
   }
-  const typed = await ask(`Passphrase for ${of}: `);
+  const typed = await promptHidden(`Passphrase for ${of}: `);
   if (typed === '') throw new Error('the passphrase must not be empty');
-  if (twice && (await ask('Repeat the passphrase: ')) !== typed)
+  if (twice && (await promptHidden('Repeat the passphrase: ')) !== typed)
     throw new Error('the passphrases do not match');
   return passphraseOf(typed);
 }
@@ -37,11 +37,11 @@ export async function passphrase(
 export async function keyPassphrase(file: string | undefined, twice: boolean): Promise<string> {
   const given = process.env.COSIGN_PASSWORD;
   if (file === undefined && given !== undefined) return given;
-  return (await passphrase(file, twice, 'the key')).words;
+  return (await passphrase(file, twice, 'the key')).value;
 }
 
 /** Prompts on the terminal without echoing the input. */
-async function ask(question: string): Promise<string> {
+async function promptHidden(question: string): Promise<string> {
   process.stderr.write(question);
   const silent = new Writable({ write: (_chunk, _encoding, done) => done() });
   const lines = createInterface({ input: process.stdin, output: silent, terminal: true });

@@ -12,12 +12,12 @@ type ContextFilter = Readonly<{
 }>;
 
 /** Packs a build context as `docker build` does, omitting the paths that `.dockerignore` excludes. */
-export async function contextTar(folder: string, dockerfile: string): Promise<Readable> {
-  if (!(await stat(folder)).isDirectory())
-    throw new Error(`build context ${folder} is not a directory`);
+export async function contextTar(directory: string, dockerfile: string): Promise<Readable> {
+  if (!(await stat(directory)).isDirectory())
+    throw new Error(`build context ${directory} is not a directory`);
   const ignore = await firstText([
-    join(folder, `${dockerfile}.dockerignore`),
-    join(folder, '.dockerignore'),
+    join(directory, `${dockerfile}.dockerignore`),
+    join(directory, '.dockerignore'),
   ]);
   const rules = parseIgnore(ignore, 'cli');
   // The daemon needs these files even if they are ignored. It keeps ignored ones out of the image.
@@ -27,7 +27,7 @@ export async function contextTar(folder: string, dockerfile: string): Promise<Re
     looksInto: (path) =>
       !rules.canSkip(path) || [...always].some((each) => each.startsWith(`${path}/`)),
   };
-  return tarOf((tar) => addFolder(tar, folder, '', chosen));
+  return tarOf((tar) => addDirectory(tar, directory, '', chosen));
 }
 
 export function noFiles(): Readable {
@@ -45,7 +45,7 @@ async function firstText(paths: readonly string[]): Promise<string> {
   return '';
 }
 
-async function addFolder(
+async function addDirectory(
   tar: Pack,
   root: string,
   path: string,
@@ -57,6 +57,6 @@ async function addFolder(
     if (isIgnored && !rules.looksInto(here)) continue;
     const file = await lstat(join(root, here));
     if (!isIgnored) await addEntry(tar, here, join(root, here), file);
-    if (file.isDirectory()) await addFolder(tar, root, here, rules);
+    if (file.isDirectory()) await addDirectory(tar, root, here, rules);
   }
 }

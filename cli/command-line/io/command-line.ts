@@ -10,9 +10,9 @@ import {
   GLOBAL_FLAGS,
   type Values,
 } from '../command.ts';
-import { flagRefusal, unknownCommand } from '../refusals.ts';
+import { flagError, unknownCommand } from '../usage-errors.ts';
 
-const ABOUT = 'Run containers on a cluster of hosts';
+const DESCRIPTION = 'Run containers on a cluster of hosts';
 
 /** A parsed command line: either a command to run, or the help or version text to print. */
 export type Request =
@@ -35,12 +35,12 @@ export function readCommandLine(args: readonly string[], entries: readonly Entry
   const [word] = tokensOf(args, all).filter((token) => token.kind === 'positional');
   const named = entries.find(({ name }) => name === word?.value);
   if (named === undefined || !('run' in named) || named.passesAfter === undefined) {
-    return readOwnWords(args, entries, all);
+    return parseOwnArguments(args, entries, all);
   }
   const flags = { ...named.flags, ...GLOBAL_FLAGS };
   const words = tokensOf(args, flags).filter(({ kind }) => kind === 'positional');
   const end = words[1 + named.passesAfter]?.index ?? args.length;
-  const request = readOwnWords(args.slice(0, end), entries, flags);
+  const request = parseOwnArguments(args.slice(0, end), entries, flags);
   if (request.kind === 'print') return request;
   return { ...request, rest: [...request.rest, ...args.slice(end)] };
 }
@@ -49,7 +49,11 @@ export function readCommandLine(args: readonly string[], entries: readonly Entry
  * Parses the arguments that are not passed through to another program. `known` lists the flags that are used to
  * distinguish command names from flag values.
  */
-function readOwnWords(args: readonly string[], entries: readonly Entry[], known: Flags): Request {
+function parseOwnArguments(
+  args: readonly string[],
+  entries: readonly Entry[],
+  known: Flags,
+): Request {
   const tokens = tokensOf(args, known);
   const given = tokens.filter((token) => token.kind === 'option');
   const words = tokens.filter((token) => token.kind === 'positional');
@@ -63,20 +67,20 @@ function readOwnWords(args: readonly string[], entries: readonly Entry[], known:
       : entry.commands.find(({ name }) => name === second?.value);
   if (command === undefined && (group === undefined ? first : second) !== undefined) {
     throw (
-      flagRefusal(given, 'shoal', flagsOf(entries), entries) ??
+      flagError(given, 'shoal', flagsOf(entries), entries) ??
       unknownCommand(entries, first?.value ?? '', second?.value)
     );
   }
 
   const path = ['shoal', entry?.name, group && command?.name].filter(Boolean).join(' ');
   const flags = { ...command?.flags, ...GLOBAL_FLAGS };
-  const refusal = flagRefusal(given, path, flags, entries);
+  const refusal = flagError(given, path, flags, entries);
   if (refusal !== undefined) throw refusal;
   const taken = [help, first, group && second].map((word) => word?.index);
   const others = args.filter((_, index) => !taken.includes(index));
   if (help !== undefined || first === undefined) others.unshift('--help');
 
-  const parser = parserOf(path, command ?? group ?? { about: ABOUT, commands: entries });
+  const parser = parserOf(path, command ?? group ?? { about: DESCRIPTION, commands: entries });
   const printed = parse(parser, others);
   if (printed !== undefined) return { kind: 'print', text: printed };
   if (command !== undefined) {
@@ -112,9 +116,9 @@ function flagsOf(entries: readonly Entry[]): Flags {
   return Object.assign({}, ...commands.map(({ flags }) => flags), GLOBAL_FLAGS);
 }
 
-type Shown = Readonly<{ about: string; commands: readonly Entry[] }> | Command;
+type HelpSubject = Readonly<{ about: string; commands: readonly Entry[] }> | Command;
 
-function parserOf(path: string, shown: Shown): Parser {
+function parserOf(path: string, shown: HelpSubject): Parser {
   const parser = new Parser(path)
     .description(shown.about)
     .exitOverride()

@@ -6,35 +6,40 @@ import { SOCKET_CALLER } from '../../../shared/access/caller.ts';
 import { PAGE_HEADERS } from '../../../shared/dashboard/headers.ts';
 import { pageFile } from '../../../shared/dashboard/io/page-files.ts';
 import type { Engine } from '../../engine/io/engine.ts';
-import { cookieName, type Door, judge, type Verdict } from '../dashboard-guard.ts';
+import {
+  authorizeRequest,
+  cookieName,
+  type DashboardAccess,
+  type Decision,
+} from '../dashboard-guard.ts';
 
 /** The response headers that are forwarded from the daemon to the page. */
-const PASSED_HEADERS = ['content-type', 'shoal-index'];
+const FORWARDED_HEADERS = ['content-type', 'shoal-index'];
 
 /** Serves the dashboard on 127.0.0.1 only, and proxies its API requests to the daemon. */
 export class DashboardServer {
   readonly #engine: Engine;
   readonly #server: Server;
-  #door: Door;
+  #access: DashboardAccess;
 
   private constructor(engine: Engine) {
     this.#engine = engine;
-    this.#door = {
+    this.#access = {
       port: 0,
       token: randomBytes(32).toString('base64url'),
       // The cookie is scoped to this random path. Browsers send cookies to all ports of a host, and other users may own
       // some of those ports.
-      room: randomBytes(8).toString('hex'),
+      pathPrefix: randomBytes(8).toString('hex'),
     };
     this.#server = createServer((request, response) => {
-      this.#answer(request, response).catch((error: unknown) => {
+      this.#handle(request, response).catch((error: unknown) => {
         if (response.headersSent) response.destroy();
         else refuse(response, 502, error instanceof Error ? error.message : String(error));
       });
     });
     this.#server.on('upgrade', (request, socket, head) => {
       socket.on('error', () => undefined); // The browser can disconnect at any time.
-      this.#join(request, socket, head).catch(() => socket.destroy());
+      this.#proxyWebSocket(request, socket, head).catch(() => socket.destroy());
     });
   }
 
@@ -48,12 +53,12 @@ export class DashboardServer {
     });
     const address = server.address();
     const taken = typeof address === 'object' && address !== null ? address.port : port;
-    dashboard.#door = { ...dashboard.#door, port: taken };
+    dashboard.#access = { ...dashboard.#access, port: taken };
     return dashboard;
   }
 
   get url(): string {
-    return `http://127.0.0.1:${this.#door.port}/?token=${this.#door.token}`;
+    return `http://127.0.0.1:${this.#access.port}/?token=${this.#access.token}`;
   }
 
   async close(): Promise<void> {
@@ -62,39 +67,39 @@ export class DashboardServer {
     await closed;
   }
 
-  async #answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
-    const verdict = this.#judge(request);
+  async #handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
+    const verdict = this.#authorize(request);
     for (const [name, value] of Object.entries(PAGE_HEADERS)) response.setHeader(name, value);
     switch (verdict.kind) {
       case 'refuse':
         return refuse(response, verdict.status, verdict.message);
       case 'enter':
-        return this.#enter(response);
+        return this.#signIn(response);
       case 'file':
         return sendFile(response, verdict.name);
       case 'session':
-        return this.#tellVisit(response);
+        return this.#sendSession(response);
       case 'api':
-        return this.#pass(request, response, verdict.target);
+        return this.#proxy(request, response, verdict.target);
     }
   }
 
-  #judge({ method = '', url = '', headers }: IncomingMessage): Verdict {
+  #authorize({ method = '', url = '', headers }: IncomingMessage): Decision {
     const site = headers['sec-fetch-site'] as string | undefined;
     const { host, origin, cookie } = headers;
-    return judge({ method, url, host, origin, site, cookie }, this.#door);
+    return authorizeRequest({ method, url, host, origin, site, cookie }, this.#access);
   }
 
   /** Responds with the session's identity. The user has access to the daemon's socket, and so has all permissions. */
-  async #tellVisit(response: ServerResponse): Promise<void> {
+  async #sendSession(response: ServerResponse): Promise<void> {
     const { Name: host } = await this.#engine.get<{ Name: string }>('/info');
     response.setHeader('content-type', 'application/json');
     response.end(JSON.stringify({ caller: SOCKET_CALLER, host, others: [] }));
   }
 
   /** Proxies a WebSocket connection. The daemon completes the handshake, and the bytes are piped in both directions. */
-  async #join(request: IncomingMessage, socket: Duplex, head: Buffer): Promise<void> {
-    const verdict = this.#judge(request);
+  async #proxyWebSocket(request: IncomingMessage, socket: Duplex, head: Buffer): Promise<void> {
+    const verdict = this.#authorize(request);
     if (verdict.kind !== 'api') {
       socket.end('HTTP/1.1 403 Forbidden\r\nConnection: close\r\n\r\n');
       return;
@@ -113,23 +118,23 @@ export class DashboardServer {
    * browser history. An HTTP 3xx redirect would count as coming from the site that had the link, so the browser would
    * not send the SameSite=Strict cookie.
    */
-  #enter(response: ServerResponse): void {
-    const { room, token } = this.#door;
+  #signIn(response: ServerResponse): void {
+    const { pathPrefix, token } = this.#access;
     response.setHeader(
       'set-cookie',
-      `${cookieName(this.#door)}=${token}; Path=/${room}/; HttpOnly; SameSite=Strict`,
+      `${cookieName(this.#access)}=${token}; Path=/${pathPrefix}/; HttpOnly; SameSite=Strict`,
     );
-    response.setHeader('refresh', `0; url=/${room}/`);
+    response.setHeader('refresh', `0; url=/${pathPrefix}/`);
     response.setHeader('content-type', 'text/html; charset=utf-8');
     response.end('<!doctype html><title>Shoal</title>');
   }
 
-  async #pass(request: IncomingMessage, response: ServerResponse, path: string): Promise<void> {
+  async #proxy(request: IncomingMessage, response: ServerResponse, path: string): Promise<void> {
     const gone = new AbortController();
     response.once('close', () => gone.abort());
     const body = request.method === 'POST' ? request : undefined;
     const answer = await this.#engine.forward(request.method ?? 'GET', path, body, gone.signal);
-    for (const name of PASSED_HEADERS) {
+    for (const name of FORWARDED_HEADERS) {
       const value = answer.headers[name];
       if (value !== undefined) response.setHeader(name, value);
     }

@@ -17,7 +17,7 @@ const API = '/v1.44';
 const MULTIPLEXED_STREAM = 'application/vnd.docker.multiplexed-stream';
 
 /** A hijacked HTTP connection that carries the streams of a process. */
-export type Joined = Readonly<{
+export type HijackedConnection = Readonly<{
   socket: Socket;
   /** Whether the output uses Docker's multiplexed stream format, which separates stdout from stderr. */
   isFramed: boolean;
@@ -142,7 +142,7 @@ export class Engine {
    * Sends a request and upgrades its connection to a bidirectional byte stream. Throws an EngineError if the daemon
    * rejects the request.
    */
-  async join(method: 'GET' | 'POST', path: string, body?: unknown): Promise<Joined> {
+  async join(method: 'GET' | 'POST', path: string, body?: unknown): Promise<HijackedConnection> {
     const text = body === undefined ? '' : JSON.stringify(body);
     const headers = {
       connection: 'Upgrade',

@@ -14,7 +14,7 @@ export async function inputFile(path: string): Promise<{ text: string; bytes: Ui
 }
 
 /** Reads a token or key from a file. As a command-line argument, it would be visible to every user of the host. */
-export async function wordIn(file: string): Promise<string> {
+export async function readToken(file: string): Promise<string> {
   return (await inputFile(file)).text.trim();
 }
 
@@ -42,7 +42,7 @@ export async function inputStream(path: string): Promise<Readable> {
 }
 
 /** Reads the data of a secret or config byte for byte, without decoding it. `-` means standard input. */
-export async function payloadIn(path: string): Promise<Uint8Array> {
+export async function readPayload(path: string): Promise<Uint8Array> {
   const parts: Uint8Array[] = [];
   for await (const part of path === '-' ? process.stdin : await inputStream(path)) parts.push(part);
   return Buffer.concat(parts);

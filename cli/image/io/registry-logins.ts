@@ -23,7 +23,8 @@ export async function registryLogins(): Promise<(image: string) => Promise<strin
   return async (image) => {
     const registry = registryOf(image);
     const helper = credHelpers[registry] ?? credsStore;
-    const login = helper === undefined ? auths[registry] : await askHelper(helper, registry);
+    const login =
+      helper === undefined ? auths[registry] : await runCredentialHelper(helper, registry);
     const addressed = login && { ...login, serveraddress: registry };
     return addressed && Buffer.from(JSON.stringify(addressed)).toString('base64url');
   };
@@ -42,18 +43,18 @@ function objectIn(text: string, complaint: string): Tree {
   return isTree(parsed) ? parsed : {};
 }
 
-const HELPER_WITHIN_MS = 30_000;
+const HELPER_TIMEOUT_MS = 30_000;
 
 /**
  * Runs `docker-credential-NAME get`, which reads a registry name from stdin and prints JSON. The helper fails if it has
  * no credentials, and the result is then undefined.
  */
-function askHelper(
+function runCredentialHelper(
   name: string,
   registry: string,
 ): Promise<Readonly<Record<string, string>> | undefined> {
   return new Promise((resolve, reject) => {
-    const options = { timeout: HELPER_WITHIN_MS };
+    const options = { timeout: HELPER_TIMEOUT_MS };
     const child = execFile(`docker-credential-${name}`, ['get'], options, (error, stdout) => {
       if (error) {
         resolve(undefined);

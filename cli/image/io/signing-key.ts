@@ -10,7 +10,7 @@ import { secretbox } from '@noble/ciphers/salsa.js';
 import { isObject } from '../../../shared/codec.ts';
 
 /** Matches an encrypted private key in cosign's format. Older cosign versions wrote COSIGN instead of SIGSTORE. */
-const SEALED =
+const ENCRYPTED_KEY =
   /^-----BEGIN ENCRYPTED (SIGSTORE|COSIGN) PRIVATE KEY-----\s([\sA-Za-z0-9+/=]+)-----END /;
 const SCRYPT = { N: 65_536, r: 8, p: 1 };
 /** Memory limit for the scrypt parameters of a key file. scrypt needs slightly more than N * r * 128 bytes. */
@@ -18,7 +18,7 @@ const MAX_SCRYPT_BYTES = 256 << 20;
 const KEY_BYTES = 32;
 const NONCE_BYTES = 24;
 
-type Sealed = Readonly<{
+type EncryptedKey = Readonly<{
   N: number;
   r: number;
   p: number;
@@ -47,21 +47,23 @@ export function newSigningKey(passphrase: string): { privatePem: string; publicP
 }
 
 /** Reports whether the key is encrypted with a passphrase. */
-export function isSealed(pem: string): boolean {
-  return SEALED.test(pem) || /BEGIN ENCRYPTED PRIVATE KEY|Proc-Type: 4,ENCRYPTED/.test(pem);
+export function isEncrypted(pem: string): boolean {
+  return ENCRYPTED_KEY.test(pem) || /BEGIN ENCRYPTED PRIVATE KEY|Proc-Type: 4,ENCRYPTED/.test(pem);
 }
 
 /** Parses a PEM private key in cosign, PKCS#8 or SEC 1 format. Throws an error with a user-facing message. */
 export function signingKey(pem: string, passphrase: string): KeyObject {
-  const body = SEALED.exec(pem)?.[2];
+  const body = ENCRYPTED_KEY.exec(pem)?.[2];
   let key: KeyObject;
   try {
     key =
       body === undefined
         ? createPrivateKey({ key: pem, passphrase })
-        : createPrivateKey({ key: opened(body, passphrase), format: 'der', type: 'pkcs8' });
+        : createPrivateKey({ key: decrypt(body, passphrase), format: 'der', type: 'pkcs8' });
   } catch (cause) {
-    const why = isSealed(pem) ? 'wrong passphrase or corrupt file' : 'expected a key in PEM format';
+    const why = isEncrypted(pem)
+      ? 'wrong passphrase or corrupt file'
+      : 'expected a key in PEM format';
     throw new Error(`cannot read the private key: ${why}`, { cause });
   }
   if (key.asymmetricKeyDetails?.namedCurve !== 'prime256v1') {
@@ -75,13 +77,13 @@ export function signatureOf(payload: string, key: KeyObject): string {
   return sign('sha256', Buffer.from(payload), key).toString('base64');
 }
 
-function opened(body: string, passphrase: string): Buffer {
-  const { N, r, p, salt, nonce, ciphertext } = sealedIn(body);
+function decrypt(body: string, passphrase: string): Buffer {
+  const { N, r, p, salt, nonce, ciphertext } = parseEncryptedKey(body);
   const key = scryptSync(passphrase, salt, KEY_BYTES, { N, r, p, maxmem: MAX_SCRYPT_BYTES });
   return Buffer.from(secretbox(key, nonce).open(ciphertext));
 }
 
-function sealedIn(body: string): Sealed {
+function parseEncryptedKey(body: string): EncryptedKey {
   const { kdf, cipher, ciphertext } = fields(JSON.parse(Buffer.from(body, 'base64').toString()));
   const { name, params, salt } = fields(kdf);
   const { name: cipherName, nonce } = fields(cipher);

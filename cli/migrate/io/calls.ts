@@ -1,7 +1,7 @@
 import type { ServiceJson } from '../../../shared/docker/api/swarm.ts';
 import type { Engine } from '../../engine/io/engine.ts';
-import { emptied } from '../../service/io/drained.ts';
-import { parked, restarted, stopped } from '../marks.ts';
+import { waitForNoTasks } from '../../service/io/wait-for-tasks.ts';
+import { parked, restarted, stopped } from '../labels.ts';
 
 /** Fetches the current spec of a service and updates the service with the result of `change`. */
 export async function changeService(
@@ -22,7 +22,12 @@ export async function stopService(
 ): Promise<void> {
   await changeService(from, id, (spec) => stopped(spec, hosts));
   const { Spec } = await from.get<ServiceJson>(`/services/${id}`);
-  await emptied(from, id, signal, (Spec.TaskTemplate.ContainerSpec?.StopGracePeriod ?? 0) / 1e6);
+  await waitForNoTasks(
+    from,
+    id,
+    signal,
+    (Spec.TaskTemplate.ContainerSpec?.StopGracePeriod ?? 0) / 1e6,
+  );
 }
 
 /**
@@ -31,7 +36,7 @@ export async function stopService(
  */
 export async function parkService(engine: Engine, id: string): Promise<void> {
   await changeService(engine, id, parked);
-  await emptied(engine, id);
+  await waitForNoTasks(engine, id);
 }
 
 export async function restartService(from: Engine, id: string): Promise<void> {

@@ -16,7 +16,7 @@ export const IMAGE_NAME = 'shoal-migrate';
  * Imports a minimal helper image into Docker, built from two binaries of this host and their libraries. This avoids any
  * need for a registry or for an existing image with a shell.
  */
-export async function makeHelperImage(from: Engine): Promise<string> {
+export async function importHelperImage(from: Engine): Promise<string> {
   const tar = pack();
   for (const path of await withLibraries([CAT, SLEEP])) {
     tar.entry({ name: path.slice(1), mode: 0o755 }, await readFile(path));

@@ -3,11 +3,11 @@ import { Engine, NoDaemonError } from '../../engine/io/engine.ts';
 import { untilStopped } from '../../output/io/until-stopped.ts';
 import { plan } from '../plan.ts';
 import type { Options, Plan } from '../plan-types.ts';
-import { type Return, rollback } from '../rollback.ts';
+import { type RollbackItem, rollback } from '../rollback.ts';
 import { Migration } from './run.ts';
 import { runRollback } from './run-rollback.ts';
-import { readOld } from './source.ts';
-import { readNew } from './target.ts';
+import { readDockerSnapshot } from './source.ts';
+import { readShoalSnapshot } from './target.ts';
 
 type Version = Readonly<{ Platform?: Readonly<{ Name?: string }> }>;
 
@@ -30,8 +30,8 @@ export async function openMigration(engine: Engine, address: string) {
   if (Platform?.Name?.startsWith('Shoal')) {
     throw new Error(`${address} is a Shoal daemon: --from must be the address of a Docker daemon`);
   }
-  const old = await readOld(from);
-  const now = await readNew(engine, new Set(old.volumes.map(({ Name }) => Name)));
+  const old = await readDockerSnapshot(from);
+  const now = await readShoalSnapshot(engine, new Set(old.volumes.map(({ Name }) => Name)));
   const sides = { from, engine };
   return {
     plan: (options: Omit<Options, 'digest'>): Plan => plan(old, now, { ...options, digest }),
@@ -44,8 +44,8 @@ export async function openMigration(engine: Engine, address: string) {
           );
         }
       }),
-    rollback: (only: readonly string[]): Return[] => rollback(old, now, only),
-    runRollback: (returns: readonly Return[]) =>
+    rollback: (only: readonly string[]): RollbackItem[] => rollback(old, now, only),
+    runRollback: (returns: readonly RollbackItem[]) =>
       untilStopped(STOPPING, (signal) => runRollback(sides, returns, signal)),
   };
 }

@@ -1,5 +1,5 @@
 import { printLine } from '../../output/io/output.ts';
-import type { Return } from '../rollback.ts';
+import type { RollbackItem } from '../rollback.ts';
 import {
   parkService,
   removeContainer,
@@ -8,15 +8,15 @@ import {
   startContainer,
   stopContainer,
 } from './calls.ts';
-import type { Sides } from './run.ts';
+import type { Engines } from './run.ts';
 
 /**
  * Performs a rollback. Each Shoal object is stopped before its Docker original starts, because they may use the same
  * ports.
  */
 export async function runRollback(
-  { from, engine }: Sides,
-  returns: readonly Return[],
+  { from, engine }: Engines,
+  returns: readonly RollbackItem[],
   signal: AbortSignal,
 ): Promise<void> {
   for (const { kind, name, old, here, restartPolicy } of returns) {

@@ -4,7 +4,7 @@ import type { Engine } from '../../engine/io/engine.ts';
 import { clearProgress, printLine, showBytes, warn } from '../../output/io/output.ts';
 import { converge } from '../../service/io/converge.ts';
 import type { ContainerBody } from '../differences.ts';
-import { parked } from '../marks.ts';
+import { parked } from '../labels.ts';
 import type {
   FileJob,
   Group,
@@ -15,7 +15,7 @@ import type {
   ServiceJob,
   VolumeJob,
 } from '../plan-types.ts';
-import type { OldWorld } from '../worlds.ts';
+import type { DockerSnapshot } from '../snapshots.ts';
 import {
   changeService,
   parkService,
@@ -26,16 +26,16 @@ import {
   stopContainer,
   stopService,
 } from './calls.ts';
-import { makeHelperImage } from './helper-image.ts';
+import { importHelperImage } from './helper-image.ts';
 import { removeHelpers } from './helpers.ts';
 import { readSecrets } from './secrets.ts';
 import { verifyContainer, verifyService, verifyStarted } from './verify.ts';
 import { copyVolume } from './volumes.ts';
 
 /** The clients for Docker (`from`) and Shoal (`engine`). */
-export type Sides = Readonly<{ from: Engine; engine: Engine }>;
+export type Engines = Readonly<{ from: Engine; engine: Engine }>;
 
-type OldSide = Pick<OldWorld, 'nodeId' | 'role'>;
+type SourceNode = Pick<DockerSnapshot, 'nodeId' | 'role'>;
 type Todo<Job> = Item<Job> & Readonly<{ job: Job }>;
 const todo = <Job>(items: readonly Item<Job>[]) =>
   items.filter((item): item is Todo<Job> => item.job !== undefined);
@@ -44,12 +44,12 @@ const todo = <Job>(items: readonly Item<Job>[]) =>
 export class Migration {
   readonly #from: Engine;
   readonly #engine: Engine;
-  readonly #old: OldSide;
+  readonly #old: SourceNode;
   readonly #signal: AbortSignal;
   #image: Promise<string> | undefined;
   #failures = 0;
 
-  constructor({ from, engine }: Sides, old: OldSide, signal: AbortSignal) {
+  constructor({ from, engine }: Engines, old: SourceNode, signal: AbortSignal) {
     this.#from = from;
     this.#engine = engine;
     this.#old = old;
@@ -72,7 +72,7 @@ export class Migration {
         await this.#try(item, () => this.#engine.post('/configs/create', item.job.spec));
       }
       await this.#copySecrets(todo(plan.secrets));
-      for (const group of plan.groups) await this.#takeOver(group);
+      for (const group of plan.groups) await this.#migrateGroup(group);
     } finally {
       await removeHelpers(this.#from, isManager).catch((error: Error) => {
         warn(`failed to remove the temporary shoal-migrate objects from Docker: ${error.message}`);
@@ -99,7 +99,7 @@ export class Migration {
   }
 
   #helper(): Promise<string> {
-    this.#image ??= makeHelperImage(this.#from);
+    this.#image ??= importHelperImage(this.#from);
     return this.#image;
   }
 
@@ -150,7 +150,7 @@ export class Migration {
    * anything in Docker is stopped. If a later step fails, all originals of the group are restarted. If the group were
    * split between the two engines, the two copies of a shared volume would diverge.
    */
-  async #takeOver(group: Group): Promise<void> {
+  async #migrateGroup(group: Group): Promise<void> {
     const services = todo(group.services);
     const containers = todo(group.containers);
     const volumes = todo(group.volumes);
@@ -176,7 +176,7 @@ export class Migration {
         made.set(item, id);
         if (make.update === undefined) await verifyService(this.#engine, id, parked(make.body));
       });
-      await each(volumes, (item) => this.#makeVolume(item.job));
+      await each(volumes, (item) => this.#createVolume(item.job));
       // A container holds its volumes from the moment it is created, and a volume in use cannot be filled. If there are
       // volumes to copy, the containers are therefore created later.
       if (volumes.length === 0) await createContainers();
@@ -252,7 +252,7 @@ export class Migration {
    * Creates the volume with its labels before anything is stopped. A later run reads from the labels which containers
    * were running.
    */
-  async #makeVolume({ spec, replaces }: VolumeJob): Promise<void> {
+  async #createVolume({ spec, replaces }: VolumeJob): Promise<void> {
     if (replaces) await this.#engine.remove(`/volumes/${encodeURIComponent(spec.Name)}`);
     await this.#engine.post('/volumes/create', spec);
   }

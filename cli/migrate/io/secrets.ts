@@ -8,10 +8,10 @@ import { CAT, SLEEP } from './helper-image.ts';
 export type Secret = Readonly<{ id: string; name: string }>;
 
 const POLL_MS = 200;
-const STARTED_WITHIN_MS = 60_000;
-const GONE_WITHIN_MS = 20_000;
+const START_TIMEOUT_MS = 60_000;
+const REMOVAL_TIMEOUT_MS = 20_000;
 /** Lifetime of the helper task, so that it exits even if the CLI is killed before removing it. */
-const LIFE_S = 600;
+const LIFETIME_S = 600;
 
 /**
  * Reads secrets from the Docker swarm and returns their contents by ID. Only tasks can read secrets, so a helper task
@@ -32,7 +32,7 @@ export async function readSecrets(
     TaskTemplate: {
       ContainerSpec: {
         Image: image,
-        Command: [SLEEP, String(LIFE_S)],
+        Command: [SLEEP, String(LIFETIME_S)],
         Labels: { [MIGRATE_HELPER_LABEL]: 'secrets' },
         StopSignal: 'SIGKILL',
         Secrets: secrets.map(({ id, name }, index) => ({
@@ -48,22 +48,22 @@ export async function readSecrets(
   });
   let container = '';
   try {
-    container = await started(from, ID, signal);
+    container = await waitUntilStarted(from, ID, signal);
     const contents = new Map<string, Buffer>();
     for (const [index, { id, name }] of secrets.entries()) {
       signal.throwIfAborted();
-      contents.set(id, await printed(from, container, `/run/secrets/${index}`, name));
+      contents.set(id, await readSecretFile(from, container, `/run/secrets/${index}`, name));
     }
     return contents;
   } finally {
     await from.remove(`/services/${ID}`);
-    if (container !== '') await gone(from, container);
+    if (container !== '') await waitUntilRemoved(from, container);
   }
 }
 
 /** Waits until the helper container is removed, because its image cannot be removed before that. */
-async function gone(from: Engine, container: string): Promise<void> {
-  const end = Date.now() + GONE_WITHIN_MS;
+async function waitUntilRemoved(from: Engine, container: string): Promise<void> {
+  const end = Date.now() + REMOVAL_TIMEOUT_MS;
   const filters = { id: [container] };
   while ((await from.get<object[]>('/containers/json?all=1', filters)).length > 0) {
     if (Date.now() > end) return;
@@ -71,8 +71,12 @@ async function gone(from: Engine, container: string): Promise<void> {
   }
 }
 
-async function started(from: Engine, serviceId: string, signal: AbortSignal): Promise<string> {
-  const end = Date.now() + STARTED_WITHIN_MS;
+async function waitUntilStarted(
+  from: Engine,
+  serviceId: string,
+  signal: AbortSignal,
+): Promise<string> {
+  const end = Date.now() + START_TIMEOUT_MS;
   for (;;) {
     const [task] = await from.get<TaskJson[]>('/tasks', { service: [serviceId] });
     const { State = 'new', Err = '', ContainerStatus } = task?.Status ?? {};
@@ -88,7 +92,7 @@ async function started(from: Engine, serviceId: string, signal: AbortSignal): Pr
   }
 }
 
-async function printed(from: Engine, container: string, path: string, name: string) {
+async function readSecretFile(from: Engine, container: string, path: string, name: string) {
   const { Id } = await from.post<{ Id: string }>(`/containers/${container}/exec`, {
     Cmd: [CAT, path],
     AttachStdout: true,

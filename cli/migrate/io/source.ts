@@ -14,15 +14,15 @@ import type {
 import { MIGRATE_HELPER_LABEL } from '../../../shared/labels/names.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import { EngineError } from '../../engine/io/engine.ts';
-import type { OldWorld } from '../worlds.ts';
+import type { DockerSnapshot } from '../snapshots.ts';
 
-type SwarmAnswer = Readonly<{ DefaultAddrPool?: readonly string[] | null; SubnetSize?: number }>;
+type SwarmResponse = Readonly<{ DefaultAddrPool?: readonly string[] | null; SubnetSize?: number }>;
 
 const isHelper = (labels: Readonly<Record<string, string>> | null | undefined) =>
   labels?.[MIGRATE_HELPER_LABEL] !== undefined;
 
 /** Reads everything that can be migrated from Docker, without changing anything. */
-export async function readOld(from: Engine): Promise<OldWorld> {
+export async function readDockerSnapshot(from: Engine): Promise<DockerSnapshot> {
   const info = await from.get<InfoJson>('/info');
   const { LocalNodeState: state, ControlAvailable: isManager } = info.Swarm;
   if (state !== 'active' && state !== 'inactive') {
@@ -36,7 +36,7 @@ export async function readOld(from: Engine): Promise<OldWorld> {
   const containers: ContainerInspectJson[] = [];
   for (const { Id, Labels } of listed) {
     if (isHelper(Labels)) continue;
-    const found = await unlessGone(from.get<ContainerInspectJson>(`/containers/${Id}/json`));
+    const found = await ignoreNotFound(from.get<ContainerInspectJson>(`/containers/${Id}/json`));
     if (found !== undefined) containers.push(found);
   }
   const { Volumes } = await from.get<{ Volumes: VolumeJson[] | null }>('/volumes');
@@ -68,7 +68,7 @@ async function readCluster(from: Engine) {
   const nodes = await from.get<NodeJson[]>('/nodes');
   const services = await from.get<ServiceJson[]>('/services');
   const tasks = await from.get<TaskJson[]>('/tasks', { 'desired-state': ['running'] });
-  const { DefaultAddrPool, SubnetSize } = await from.get<SwarmAnswer>('/swarm');
+  const { DefaultAddrPool, SubnetSize } = await from.get<SwarmResponse>('/swarm');
   const hostnames = new Map(nodes.map(({ ID, Description }) => [ID, Description.Hostname]));
   const hostsOf = new Map<string, string[]>();
   for (const { ServiceID = '', NodeID = '' } of tasks) {
@@ -103,14 +103,14 @@ async function networkNames(
   for (const target of new Set(targets)) {
     if (names.has(target)) continue;
     const path = `/networks/${encodeURIComponent(target)}?scope=swarm`;
-    const found = await unlessGone(from.get<NetworkJson>(path));
+    const found = await ignoreNotFound(from.get<NetworkJson>(path));
     if (found !== undefined) names.set(target, found.Name);
   }
   return names;
 }
 
 /** Returns the result of a request, or undefined if the object was removed in the meantime. */
-async function unlessGone<T>(asked: Promise<T>): Promise<T | undefined> {
+async function ignoreNotFound<T>(asked: Promise<T>): Promise<T | undefined> {
   try {
     return await asked;
   } catch (error) {

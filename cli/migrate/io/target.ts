@@ -10,10 +10,13 @@ import type { FileJson, NodeJson, ServiceJson } from '../../../shared/docker/api
 import type { Engine } from '../../engine/io/engine.ts';
 import { volumePath } from '../../volume/io/volume-file.ts';
 import { namesOf } from '../image-names.ts';
-import type { NewVolume, NewWorld } from '../worlds.ts';
+import type { ShoalSnapshot, ShoalVolume } from '../snapshots.ts';
 
 /** Reads the objects that already exist in Shoal. Only the volumes named in `volumes` are inspected. */
-export async function readNew(engine: Engine, volumes: ReadonlySet<string>): Promise<NewWorld> {
+export async function readShoalSnapshot(
+  engine: Engine,
+  volumes: ReadonlySet<string>,
+): Promise<ShoalSnapshot> {
   const info = await engine.get<InfoJson>('/info');
   const isManager = info.Swarm.LocalNodeState === 'active' && info.Swarm.ControlAvailable;
   const ofCluster = async <T>(path: string) => (isManager ? await engine.get<T[]>(path) : []);
@@ -36,20 +39,20 @@ export async function readNew(engine: Engine, volumes: ReadonlySet<string>): Pro
   };
 }
 
-type VolumesAnswer = Readonly<{ Volumes: readonly VolumeJson[] | null }>;
+type VolumesResponse = Readonly<{ Volumes: readonly VolumeJson[] | null }>;
 
 async function readVolumes(
   engine: Engine,
   names: ReadonlySet<string>,
-): Promise<ReadonlyMap<string, NewVolume>> {
-  const { Volumes: all } = await engine.get<VolumesAnswer>('/volumes');
-  const { Volumes: unused } = await engine.get<VolumesAnswer>('/volumes', { dangling: ['true'] });
+): Promise<ReadonlyMap<string, ShoalVolume>> {
+  const { Volumes: all } = await engine.get<VolumesResponse>('/volumes');
+  const { Volumes: unused } = await engine.get<VolumesResponse>('/volumes', { dangling: ['true'] });
   const free = new Set((unused ?? []).map(({ Name }) => Name));
-  const found = new Map<string, NewVolume>();
+  const found = new Map<string, ShoalVolume>();
   for (const { Name, Labels, Driver, Options, CreatedAt: createdAt } of all ?? []) {
     if (!names.has(Name)) continue;
-    const isFolder = Driver === 'local' && Object.keys(Options ?? {}).length === 0;
-    const isEmpty = isFolder && (await hasNoFiles(engine, Name));
+    const isDirectory = Driver === 'local' && Object.keys(Options ?? {}).length === 0;
+    const isEmpty = isDirectory && (await hasNoFiles(engine, Name));
     found.set(Name, { labels: Labels ?? {}, isEmpty, isUsed: !free.has(Name), createdAt });
   }
   return found;

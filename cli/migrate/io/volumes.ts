@@ -8,7 +8,7 @@ import { SLEEP } from './helper-image.ts';
 import { MismatchError } from './verify.ts';
 
 /** The only top-level directory in a volume's archive. */
-const FOLDER = '/data';
+const DATA_DIRECTORY = '/data';
 
 /**
  * Copies the files of a Docker volume into an empty Shoal volume. Docker has no archive API for volumes, so the volume
@@ -34,7 +34,7 @@ export async function copyVolume(
         {
           Type: 'volume',
           Source: name,
-          Target: FOLDER,
+          Target: DATA_DIRECTORY,
           ReadOnly: true,
           VolumeOptions: { NoCopy: true },
         },
@@ -42,7 +42,7 @@ export async function copyVolume(
     },
   });
   try {
-    const tar = await from.stream(`/containers/${Id}/archive?path=${FOLDER}`);
+    const tar = await from.stream(`/containers/${Id}/archive?path=${DATA_DIRECTORY}`);
     const indexed = new PassThrough();
     const counted = counting(copyingTo(indexed, addAbortSignal(signal, tar)), progress);
     const [original] = await Promise.all([

@@ -7,12 +7,12 @@ import type { Listing } from '../rows.ts';
 type Format = Readonly<{ format?: string }>;
 
 /** Prints a list as JSON or as a table, depending on `--format`. */
-export function show(flags: Format, objects: unknown, listing: Listing): void {
+export function printList(flags: Format, objects: unknown, listing: Listing): void {
   if (flags.format === 'json') print(objects);
-  else put(flags, { json: objects, text: table(listing.headings, listing.rows) });
+  else printOutput(flags, { json: objects, text: table(listing.headings, listing.rows) });
 }
 
-export function put(flags: Format, { json, text }: Output): void {
+export function printOutput(flags: Format, { json, text }: Output): void {
   if (flags.format === 'json') print(json);
   else if (flags.format === undefined || flags.format === 'table') process.stdout.write(text);
   else throw new UsageError(`invalid --format "${flags.format}": expected table or json`);

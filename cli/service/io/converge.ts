@@ -3,11 +3,11 @@ import type { Engine } from '../../engine/io/engine.ts';
 import { completions } from '../../jobs/job-progress.ts';
 
 const POLL_MS = 200;
-const CONVERGE_WITHIN_MS = 300_000;
+const CONVERGE_TIMEOUT_MS = 300_000;
 
 /** Waits until the desired number of tasks is running, or until a job completes. Shows progress on a terminal. */
 export async function converge(engine: Engine, id: string, signal?: AbortSignal): Promise<void> {
-  const end = Date.now() + CONVERGE_WITHIN_MS;
+  const end = Date.now() + CONVERGE_TIMEOUT_MS;
   let last = '';
   for (;;) {
     signal?.throwIfAborted();
@@ -34,7 +34,7 @@ export async function converge(engine: Engine, id: string, signal?: AbortSignal)
     // The timeout does not apply to jobs.
     if (job === undefined && Date.now() > end)
       throw new Error(
-        `timed out after ${CONVERGE_WITHIN_MS / 1000} s with ${text}: see "shoal service ps ${service.Spec.Name}"`,
+        `timed out after ${CONVERGE_TIMEOUT_MS / 1000} s with ${text}: see "shoal service ps ${service.Spec.Name}"`,
       );
     await new Promise((resolve) => setTimeout(resolve, POLL_MS));
   }

@@ -11,23 +11,29 @@ import type { Engine } from '../../engine/io/engine.ts';
 import type { PlanJson } from '../placement.ts';
 
 const API_VERSION = '1.44';
-const PASSED = ['content-type', 'api-version', 'ostype', 'docker-experimental', 'server'];
+const FORWARDED_HEADERS = [
+  'content-type',
+  'api-version',
+  'ostype',
+  'docker-experimental',
+  'server',
+];
 
 /**
  * Runs the docker CLI against a read-only proxy of the daemon, and returns a plan for each service that docker tries to
  * create or update. This lets `service plan` accept all of docker's flags unchanged.
  */
 export async function plansOfDocker(engine: Engine, args: readonly string[]): Promise<PlanJson[]> {
-  const folder = await mkdtemp(join(tmpdir(), 'shoal-plan-'));
+  const directory = await mkdtemp(join(tmpdir(), 'shoal-plan-'));
   const proxy = new PlanProxy(engine);
   try {
-    const socket = join(folder, 'docker.sock');
+    const socket = join(directory, 'docker.sock');
     await proxy.listen(socket);
     await runDocker(['--host', `unix://${socket}`, ...args]);
     return proxy.plans;
   } finally {
     await proxy.close();
-    await rm(folder, { recursive: true, force: true });
+    await rm(directory, { recursive: true, force: true });
   }
 }
 
@@ -63,7 +69,7 @@ class PlanProxy {
   constructor(engine: Engine) {
     this.#engine = engine;
     this.#server = createServer((request, response) => {
-      this.#answer(request, response).catch((error: unknown) => {
+      this.#handle(request, response).catch((error: unknown) => {
         if (response.headersSent) response.destroy();
         else send(response, 500, { message: messageOf(error) });
       });
@@ -83,10 +89,10 @@ class PlanProxy {
     await closed;
   }
 
-  async #answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
+  async #handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const path = (request.url ?? '').replace(/^\/v\d+\.\d+(?=\/)/, '');
     if (request.method === 'GET' || request.method === 'HEAD') {
-      return this.#pass(request, response, path);
+      return this.#proxy(request, response, path);
     }
     const create = path === '/services/create';
     if (create || /^\/services\/[^/]+\/update\?/.test(path)) {
@@ -120,7 +126,7 @@ class PlanProxy {
     return { ...spec, TaskTemplate: { ...template, Networks: known } };
   }
 
-  async #pass(request: IncomingMessage, response: ServerResponse, path: string): Promise<void> {
+  async #proxy(request: IncomingMessage, response: ServerResponse, path: string): Promise<void> {
     const gone = new AbortController();
     response.once('close', () => gone.abort());
     const answer = await this.#engine.forward(
@@ -129,7 +135,7 @@ class PlanProxy {
       undefined,
       gone.signal,
     );
-    for (const name of PASSED) {
+    for (const name of FORWARDED_HEADERS) {
       const value = answer.headers[name];
       if (value !== undefined) response.setHeader(name, value);
     }

@@ -25,32 +25,32 @@ export async function watchServices(
 ): Promise<void> {
   const end = Date.now() + withinMs;
   const isShown = process.stderr.isTTY;
-  const troubles = new Map<string, string>();
+  const lastErrors = new Map<string, string>();
   try {
     for (;;) {
       const states = await statesOf(engine, names);
       const back = [...states.values()].find((each) => each.isRolledBack && updated.has(each.name));
       if (back)
         throw new Error(
-          `${back.name}: the update was rolled back: ${back.trouble ?? 'see "service ps"'}`,
+          `${back.name}: the update was rolled back: ${back.lastError ?? 'see "service ps"'}`,
         );
       if (isOver(states)) return;
       const open = [...states.values()].filter(({ reached }) => !reached.healthy);
       const line = open.map(({ name, text }) => `${name} ${text}`).join(', ');
       if (isShown)
         process.stderr.write(`\r${line.slice(0, (process.stderr.columns ?? 80) - 1)}\x1b[K`);
-      for (const { name, trouble } of open) {
-        if (trouble === undefined || troubles.get(name) === trouble) continue;
-        troubles.set(name, trouble);
+      for (const { name, lastError } of open) {
+        if (lastError === undefined || lastErrors.get(name) === lastError) continue;
+        lastErrors.set(name, lastError);
         process.stderr.write(
-          `${isShown ? '\r\x1b[K' : ''}${name}: a task failed: ${printable(trouble)}\n`,
+          `${isShown ? '\r\x1b[K' : ''}${name}: a task failed: ${printable(lastError)}\n`,
         );
       }
       const failed = open.find(({ failure }) => failure !== undefined);
       if (failed) throw new Error(`${failed.name}: ${failed.failure}`);
       if (Date.now() > end) {
         const why = open.map(
-          ({ name, text, trouble }) => `${name}: ${text}${trouble ? `: ${trouble}` : ''}`,
+          ({ name, text, lastError }) => `${name}: ${text}${lastError ? `: ${lastError}` : ''}`,
         );
         throw new Error(`services not ready after ${withinMs / 1000} s:\n${why.join('\n')}`);
       }

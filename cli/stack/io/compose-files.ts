@@ -17,7 +17,7 @@ export type Project = Loaded &
   }>;
 
 /** The default Compose file names, each paired with the name of its override file. */
-const USUAL = ['compose', 'docker-compose'].flatMap((name) =>
+const DEFAULT_FILES = ['compose', 'docker-compose'].flatMap((name) =>
   ['yaml', 'yml'].map((ending) => [`${name}.${ending}`, `${name}.override.${ending}`] as const),
 );
 
@@ -30,17 +30,17 @@ export async function readProject(
   given: readonly string[],
   profiles: readonly string[],
 ): Promise<Project> {
-  const paths = given.length > 0 ? given : usualFiles();
+  const paths = given.length > 0 ? given : defaultFiles();
   const [first = '-'] = paths;
-  const folder = first === '-' ? process.cwd() : dirname(resolve(first));
+  const directory = first === '-' ? process.cwd() : dirname(resolve(first));
   // Imported lazily, because most commands do not read YAML.
   const { parseYaml } = await import('../../../shared/compose/io/yaml.ts');
   const roots: Node[] = [];
   for (const path of paths) {
     const { text } = await inputFile(path);
-    roots.push(parseYaml(text, path === '-' ? 'standard input' : path, folder));
+    roots.push(parseYaml(text, path === '-' ? 'standard input' : path, directory));
   }
-  const variables = { ...dotenvIn(`${folder}/.env`), ...process.env };
+  const variables = { ...dotenvIn(`${directory}/.env`), ...process.env };
   const unset = new Map<string, Note>();
   const loaded = loadCompose(roots, {
     variables,
@@ -57,23 +57,23 @@ export async function readProject(
   return {
     ...loaded,
     notes,
-    name: typeof name === 'string' ? name : projectName(folder),
+    name: typeof name === 'string' ? name : projectName(directory),
     variables,
   };
 }
 
 /** Derives a project name from a directory name, as Docker Compose does. */
-function projectName(folder: string): string {
-  return basename(folder)
+function projectName(directory: string): string {
+  return basename(directory)
     .toLowerCase()
     .replace(/[^a-z0-9_-]|^[_-]+/g, '');
 }
 
-function usualFiles(): readonly string[] {
-  const found = USUAL.find(([name]) => existsSync(name));
+function defaultFiles(): readonly string[] {
+  const found = DEFAULT_FILES.find(([name]) => existsSync(name));
   if (found === undefined) {
     throw new Error(
-      `no Compose file found in the current directory: specify one with -c, or create ${USUAL[0]?.[0]}`,
+      `no Compose file found in the current directory: specify one with -c, or create ${DEFAULT_FILES[0]?.[0]}`,
     );
   }
   return found.filter((name) => existsSync(name));
@@ -94,16 +94,16 @@ function optionalText(path: string): string | undefined {
 }
 
 function textOf(path: string): string {
-  return readBy(path, () => decodeText(readFileSync(path)).text);
+  return withPathInError(path, () => decodeText(readFileSync(path)).text);
 }
 
 /** Reads a file that a Compose file refers to. */
 export function bytesIn(path: string): Uint8Array {
-  return readBy(path, () => readFileSync(path));
+  return withPathInError(path, () => readFileSync(path));
 }
 
 /** Calls `read` and adds the path to any error, because a project can involve many files. */
-function readBy<T>(path: string, read: () => T): T {
+function withPathInError<T>(path: string, read: () => T): T {
   try {
     return read();
   } catch (error) {

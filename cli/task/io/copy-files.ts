@@ -6,7 +6,7 @@ import { pipeline } from 'node:stream/promises';
 import type { Pack } from 'tar-stream';
 import { type Engine, EngineError } from '../../engine/io/engine.ts';
 import { addEntry, tarOf } from '../../files/io/tar-entry.ts';
-import { arrival, isContent, type PathStat } from '../copy-ends.ts';
+import { isContent, type PathStat, resolveDestination } from '../copy-locations.ts';
 
 const archive = (id: string, path: string) =>
   `/containers/${id}/archive?path=${encodeURIComponent(path)}`;
@@ -15,11 +15,11 @@ const archive = (id: string, path: string) =>
 export async function copyFrom(engine: Engine, id: string, from: string, to: string) {
   const there = await kindOf(to);
   const parent = dirname(resolve(to));
-  if (there === undefined && (to.endsWith('/') || (await kindOf(parent)) !== 'folder')) {
+  if (there === undefined && (to.endsWith('/') || (await kindOf(parent)) !== 'directory')) {
     throw new Error(`cannot copy to ${to}: no such directory`);
   }
   const tar = await engine.stream(archive(id, from));
-  if (there === 'folder') return unpack(tar, to);
+  if (there === 'directory') return unpack(tar, to);
   // Extract next to the destination first, so that an existing file stays intact until the transfer is complete.
   const work = await mkdtemp(join(parent, '.shoal-cp-'));
   try {
@@ -38,18 +38,18 @@ export async function copyTo(engine: Engine, id: string, from: string, to: strin
   });
   const source = {
     name: basename(resolve(from)),
-    isFolder: file.isDirectory(),
+    isDirectory: file.isDirectory(),
     isContent: isContent(from),
   };
-  const { path, there } = await lookAt(engine, id, to);
-  const { folder, name } = arrival(path, there, source);
+  const { path, there } = await statInContainer(engine, id, to);
+  const { directory, name } = resolveDestination(path, there, source);
   const files = tarOf((tar) => addTree(tar, resolve(from), name));
-  await engine.putFiles(archive(id, folder), files);
+  await engine.putFiles(archive(id, directory), files);
 }
 
 /** Extracts a tar archive from standard input into a directory of a container. */
-export async function copyTarTo(engine: Engine, id: string, folder: string): Promise<void> {
-  await engine.putFiles(archive(id, folder), process.stdin);
+export async function copyTarTo(engine: Engine, id: string, directory: string): Promise<void> {
+  await engine.putFiles(archive(id, directory), process.stdin);
 }
 
 /** Writes a file or directory of a container to standard output as a tar archive. */
@@ -58,7 +58,7 @@ export async function copyTarFrom(engine: Engine, id: string, path: string): Pro
 }
 
 /** Stats a path in a container. Like Docker, it follows a symbolic link once. */
-async function lookAt(
+async function statInContainer(
   engine: Engine,
   id: string,
   path: string,
@@ -77,9 +77,9 @@ async function lookAt(
   return { path: there.linkTarget, there: await look(there.linkTarget) };
 }
 
-async function kindOf(path: string): Promise<'folder' | 'file' | undefined> {
+async function kindOf(path: string): Promise<'directory' | 'file' | undefined> {
   const found = await stat(path).catch(() => undefined);
-  return found && (found.isDirectory() ? 'folder' : 'file');
+  return found && (found.isDirectory() ? 'directory' : 'file');
 }
 
 /** Adds a path to the archive recursively. If `name` is empty, only the contents of the directory are added. */
@@ -93,8 +93,8 @@ async function addTree(tar: Pack, path: string, name: string): Promise<void> {
 }
 
 /** Extracts an archive with the system's `tar`, which prevents entries from escaping the directory. */
-async function unpack(tar: Readable, folder: string): Promise<void> {
-  const child = spawn('tar', ['-x', '-p', '--no-same-owner', '-f', '-', '-C', folder], {
+async function unpack(tar: Readable, directory: string): Promise<void> {
+  const child = spawn('tar', ['-x', '-p', '--no-same-owner', '-f', '-', '-C', directory], {
     stdio: ['pipe', 'ignore', 'inherit'],
   });
   const ended = new Promise<number | null>((done, failed) => {

@@ -1,24 +1,25 @@
 import { createServer, type Socket } from 'node:net';
 import { pipeline } from 'node:stream/promises';
-import { type Engine, EngineError, type Joined } from '../../engine/io/engine.ts';
+import { type Engine, EngineError, type HijackedConnection } from '../../engine/io/engine.ts';
 import { warn } from '../../output/io/output.ts';
 import type { Target } from '../task-reference.ts';
 import { findTarget } from './find-target.ts';
 
 /** HTTP status codes for a container that was removed or has stopped. */
-const IS_OVER = [404, 409];
+const CONTAINER_GONE_STATUSES = [404, 409];
 
-type Wanted = Readonly<{ address: string; local: number; name: string; remote: number }>;
+type ForwardOptions = Readonly<{ address: string; local: number; name: string; remote: number }>;
 
 /** Listens on a local port until the process exits. Forwards each connection to the task, or to its replacement. */
 export async function forwardPort(
   engine: Engine,
-  { address, local, name, remote }: Wanted,
+  { address, local, name, remote }: ForwardOptions,
 ): Promise<{ at: string; to: string }> {
   let target = await findTarget(engine, name);
   const link = ({ id }: Target) => engine.join('GET', `/containers/${id}/ports/${remote}`);
-  const linkAgain = async (error: unknown): Promise<Joined> => {
-    if (!(error instanceof EngineError) || !IS_OVER.includes(error.status)) throw error;
+  const linkAgain = async (error: unknown): Promise<HijackedConnection> => {
+    if (!(error instanceof EngineError) || !CONTAINER_GONE_STATUSES.includes(error.status))
+      throw error;
     const next = await findTarget(engine, name);
     if (next.id === target.id) throw error;
     target = next;

@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { screenText } from '../screen-text.ts';
 
-const EACH_MS = 1_000;
+const REFRESH_MS = 1_000;
 // Defaults for a terminal that reports no size, or a size of 0.
 const ROWS = 24;
 const COLUMNS = 80;
@@ -24,11 +24,11 @@ export async function drawLive(render: () => Promise<string>): Promise<void> {
       const text = await render().catch(
         (error: unknown) => `${error instanceof Error ? error.message : error}\n`,
       );
-      const room = (process.stdout.rows || ROWS) - 1;
-      const drawn = screenText(text, room, process.stdout.columns || COLUMNS);
+      const maxRows = (process.stdout.rows || ROWS) - 1;
+      const drawn = screenText(text, maxRows, process.stdout.columns || COLUMNS);
       const inPlace = drawn.replaceAll('\n', `${TO_LINE_END}\n`);
       process.stdout.write(`${HOME}${inPlace}${TO_LINE_END}\n${TO_SCREEN_END}`);
-      await delay(EACH_MS, undefined, { signal: stop.signal }).catch(() => undefined);
+      await delay(REFRESH_MS, undefined, { signal: stop.signal }).catch(() => undefined);
     }
   } finally {
     process.stdout.write(SHOW_CURSOR);

@@ -1,11 +1,11 @@
 import { constants } from 'node:os';
 import { pipeline } from 'node:stream/promises';
 import { FrameReader } from '../../../shared/stream-frames.ts';
-import type { Joined } from '../../engine/io/engine.ts';
+import type { HijackedConnection } from '../../engine/io/engine.ts';
 
 type Size = Readonly<{ rows: number; columns: number }>;
 
-export type Conversation = Readonly<{
+export type StreamOptions = Readonly<{
   /** Whether standard input is forwarded to the remote process. */
   input: boolean;
   /** Whether the remote process has a TTY. If so, every key is forwarded to it, including Ctrl-C. */
@@ -25,14 +25,17 @@ export function terminalSize(): Size | undefined {
 }
 
 /** Throws if standard input is not a terminal. */
-export function needTerminal(): void {
+export function requireTerminal(): void {
   if (!process.stdin.isTTY) {
     throw new Error('standard input is not a terminal: omit --tty');
   }
 }
 
 /** Connects the standard streams of the CLI to a remote process until the connection closes. */
-export async function converse({ socket, isFramed }: Joined, how: Conversation): Promise<void> {
+export async function attachStreams(
+  { socket, isFramed }: HijackedConnection,
+  how: StreamOptions,
+): Promise<void> {
   const { stdin } = process;
   const isRaw = how.input && how.tty && stdin.isTTY;
   const resized = () => {

@@ -4,20 +4,20 @@ import type { NodeJson, ServiceJson, TaskJson } from '../../../shared/docker/api
 import { type Engine, EngineError } from '../../engine/io/engine.ts';
 import { printNote } from '../../output/io/output.ts';
 import {
-  type Asked,
   checkMove,
   chooseSource,
   findNode,
   hostnameOf,
   idleServices,
   servicesUsing,
-  strangers,
+  standaloneUsers,
+  type VolumeQueryResult,
   type VolumeStateJson,
 } from '../volume-move.ts';
 import { counting, TAR } from './volume-file.ts';
 
 /** Time to wait for tasks to stop. Their stop grace period can be long. */
-const STOP_WITHIN_MS = 300_000;
+const STOP_TIMEOUT_MS = 300_000;
 const POLL_MS = 500;
 const NOT_FOUND = 404;
 /**
@@ -26,7 +26,7 @@ const NOT_FOUND = 404;
  */
 const RENEW_MS = 15_000;
 /** Number of nodes that are queried concurrently to find the volume. */
-const ASKED_AT_ONCE = 16;
+const QUERY_CONCURRENCY = 16;
 
 export type Move = Readonly<{
   volume: string;
@@ -58,9 +58,9 @@ export async function moveVolume(
   const nodes = await engine.get<NodeJson[]>('/nodes');
   const to = findNode(nodes, toName);
   const from = await sourceOf(engine, nodes, volume, to, fromName);
-  checkMove(volume, from, await ask(engine, volume, to));
+  checkMove(volume, from, await queryVolume(engine, volume, to));
   const tasks = await engine.get<TaskJson[]>('/tasks');
-  const others = from.state ? strangers(from.state, tasks) : [];
+  const others = from.state ? standaloneUsers(from.state, tasks) : [];
   if (others.length > 0) {
     throw new Error(
       `volume ${volume} is in use by standalone containers on ${hostnameOf(from.node)}: stop them first: ${others.join(', ')}`,
@@ -71,12 +71,12 @@ export async function moveVolume(
       engine.get<ServiceJson>(`/services/${id}`),
     ),
   );
-  for (const service of services) await checkPlace(engine, service, to);
+  for (const service of services) await checkPlacement(engine, service, to);
   const route = { volume, from: from.node, to };
   await whileHeld(engine, route, services, signal, async (held) => {
     await untilUnused(engine, route, held);
     await copy(engine, route, from.state?.Labels ?? {}, progress, held);
-    await checkWhole(engine, route, held);
+    await verifyConsistent(engine, route, held);
   });
   if (removeSource) await engine.remove(`${pathAt(from.node, volume)}?moved=1`);
   const all = await engine.get<ServiceJson[]>('/services');
@@ -97,22 +97,26 @@ async function sourceOf(
   volume: string,
   to: NodeJson,
   name: string | undefined,
-): Promise<Asked> {
+): Promise<VolumeQueryResult> {
   if (name !== undefined) {
     const from = findNode(nodes, name);
     if (from === to) throw new Error(`--from and --to are the same node: ${name}`);
-    return ask(engine, volume, from);
+    return queryVolume(engine, volume, from);
   }
-  const asked: Asked[] = [];
+  const asked: VolumeQueryResult[] = [];
   const others = nodes.filter((node) => node !== to);
-  for (let at = 0; at < others.length; at += ASKED_AT_ONCE) {
-    const some = others.slice(at, at + ASKED_AT_ONCE);
-    asked.push(...(await Promise.all(some.map((node) => ask(engine, volume, node)))));
+  for (let at = 0; at < others.length; at += QUERY_CONCURRENCY) {
+    const some = others.slice(at, at + QUERY_CONCURRENCY);
+    asked.push(...(await Promise.all(some.map((node) => queryVolume(engine, volume, node)))));
   }
   return chooseSource(volume, asked);
 }
 
-async function ask(engine: Engine, volume: string, node: NodeJson): Promise<Asked> {
+async function queryVolume(
+  engine: Engine,
+  volume: string,
+  node: NodeJson,
+): Promise<VolumeQueryResult> {
   if (node.Status.State !== 'ready') return { node, error: `the node is ${node.Status.State}` };
   try {
     return { node, state: await engine.get<VolumeStateJson>(`${pathAt(node, volume)}/state`) };
@@ -130,7 +134,11 @@ type Explained = Readonly<{ Nodes: readonly Readonly<{ NodeID: string; Refusal?:
 /**
  * Throws if the destination node cannot run tasks of the service. They would start on another node, without their data.
  */
-async function checkPlace(engine: Engine, { ID, Spec }: ServiceJson, to: NodeJson): Promise<void> {
+async function checkPlacement(
+  engine: Engine,
+  { ID, Spec }: ServiceJson,
+  to: NodeJson,
+): Promise<void> {
   const { Nodes } = await engine.get<Explained>(`/services/${ID}/explain`);
   const refusal = Nodes.find(({ NodeID }) => NodeID === to.ID)?.Refusal;
   if (refusal === undefined) return;
@@ -179,9 +187,9 @@ async function whileHeld(
 }
 
 async function untilUnused(engine: Engine, route: Route, signal: AbortSignal): Promise<void> {
-  const end = Date.now() + STOP_WITHIN_MS;
+  const end = Date.now() + STOP_TIMEOUT_MS;
   for (let isTold = false; ; isTold = true) {
-    const { state, error } = await ask(engine, route.volume, route.from);
+    const { state, error } = await queryVolume(engine, route.volume, route.from);
     if (error !== undefined) throw new Error(`node ${hostnameOf(route.from)}: ${error}`);
     const running = state?.Users.filter(({ Running }) => Running).map(({ Name }) => Name) ?? [];
     if (running.length === 0) return;
@@ -195,9 +203,9 @@ async function untilUnused(engine: Engine, route: Route, signal: AbortSignal): P
  * Verifies that the copy is consistent. Removes the copy and throws if a container started to use the source volume in
  * the meantime, or if the move was aborted at the last moment.
  */
-async function checkWhole(engine: Engine, route: Route, signal: AbortSignal): Promise<void> {
+async function verifyConsistent(engine: Engine, route: Route, signal: AbortSignal): Promise<void> {
   const { volume, from, to } = route;
-  const { state, error } = await ask(engine, volume, from);
+  const { state, error } = await queryVolume(engine, volume, from);
   const users = state?.Users.filter(({ Running }) => Running).map(({ Name }) => Name) ?? [];
   if (error === undefined && users.length === 0 && !signal.aborted) return;
   await engine.remove(pathAt(to, volume));

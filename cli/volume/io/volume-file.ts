@@ -1,8 +1,8 @@
 import { pipeline } from 'node:stream/promises';
 import { createGzip } from 'node:zlib';
 import type { Engine } from '../../engine/io/engine.ts';
+import { createFileAtomically } from '../../files/io/atomic-file.ts';
 import { inputStream } from '../../files/io/input-file.ts';
-import { writeWhole } from '../../files/io/whole-file.ts';
 import { warn } from '../../output/io/output.ts';
 
 type Progress = (bytes: number) => void;
@@ -24,7 +24,7 @@ export async function backupVolume(
   pause: boolean,
   progress: Progress,
 ): Promise<number> {
-  return await writeWhole(path, async (file) => {
+  return await createFileAtomically(path, async (file) => {
     const answer = await engine.stream(`${volumePath(volume)}${pause ? '?pause=1' : ''}`);
     const users = String(answer.headers['x-shoal-volume-users'] ?? '');
     if (users !== '' && !pause) {

@@ -6,7 +6,7 @@ import { readBackup } from '../../../agent/cluster/node/backup.ts';
 import { clusterRestore } from '../../../cli/backup/cluster.ts';
 import { openBackup, writeBackup } from '../../../cli/backup/io/backup-file.ts';
 import { passphrase } from '../../../cli/backup/io/passphrase.ts';
-import { passphraseOf } from '../../../cli/backup/passphrase-readings.ts';
+import { passphraseOf } from '../../../cli/backup/passphrase-variants.ts';
 import type { Engine } from '../../../cli/engine/io/engine.ts';
 import { backupFrames } from '../../../shared/backup.ts';
 import { BackupFileError, encodePreamble, MAGIC } from '../../../shared/backup-format.ts';
@@ -133,28 +133,28 @@ const SAVED: readonly (readonly [string, Uint8Array, string])[] = [
   ['a mark and no line end', Buffer.from('\uFEFFcorrect horse'), '\uFEFFcorrect horse'],
   ['UTF-16', UTF16('correct horse\r\n'), UTF16('correct horse\r').toString('utf8')],
 ];
-for (const [name, file, earlier] of SAVED) {
+for (const [name, file, legacyVariants] of SAVED) {
   test(`a passphrase file with ${name} holds its words, and opens a backup of any version`, async (t) => {
     const dir = await folder(t);
     const backup = join(dir, 'backup');
     await writeFile(join(dir, 'pass'), file);
     const fromFile = await passphrase(join(dir, 'pass'), true);
-    t.is(fromFile.words, 'correct horse');
+    t.is(fromFile.value, 'correct horse');
     // Encrypt the backup with the passphrase as earlier versions read it.
-    await writeBackup(backup, earlier, all(MESSAGES), NO_PROGRESS);
-    for (const { words, earlier } of [fromFile, passphraseOf('correct horse')]) {
-      t.is((await read(backup, words, ...earlier)).length, MESSAGES.length);
+    await writeBackup(backup, legacyVariants, all(MESSAGES), NO_PROGRESS);
+    for (const { value, legacyVariants } of [fromFile, passphraseOf('correct horse')]) {
+      t.is((await read(backup, value, ...legacyVariants)).length, MESSAGES.length);
     }
   });
 }
 
 test('a passphrase in the environment is read as its words, and other words open nothing', async (t) => {
-  t.is(passphraseOf('\uFEFFcorrect horse\r').words, 'correct horse');
+  t.is(passphraseOf('\uFEFFcorrect horse\r').value, 'correct horse');
   const path = join(await folder(t), 'backup');
   await writeBackup(path, 'correct horse', all(MESSAGES), NO_PROGRESS);
-  const { words, earlier } = passphraseOf('battery staple');
-  t.true(earlier.length < 12, 'each one costs some tenths of a second');
-  await t.throwsAsync(read(path, words, ...earlier), { message: /passphrase is wrong/ });
+  const { value, legacyVariants } = passphraseOf('battery staple');
+  t.true(legacyVariants.length < 12, 'each one costs some tenths of a second');
+  await t.throwsAsync(read(path, value, ...legacyVariants), { message: /passphrase is wrong/ });
 });
 
 test('a restore sends the key of an external CA in the header, and the state as it is', async (t) => {
@@ -173,7 +173,7 @@ test('a restore sends the key of an external CA in the header, and the state as 
     clusterRestore(
       { send } as unknown as Engine,
       path,
-      async () => ({ words: 'pass', earlier: [] }),
+      async () => ({ value: 'pass', legacyVariants: [] }),
       { advertiseAddress: '', caKeyPem },
       NO_PROGRESS,
     );

@@ -45,19 +45,20 @@ for (const [rules, ignored, kept] of IGNORED) {
 }
 
 test('a folder is sent without what it ignores, but with its Dockerfile', async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), 'shoal-cli-'));
-  t.teardown(() => rmSync(folder, { recursive: true }));
-  mkdirSync(join(folder, 'deep/er'), { recursive: true });
-  mkdirSync(join(folder, 'docker'));
-  writeFileSync(join(folder, '.dockerignore'), '*\n!deep\ndeep/no\n');
-  writeFileSync(join(folder, 'docker/prod'), 'FROM scratch\n');
-  writeFileSync(join(folder, 'secret'), 'x');
-  writeFileSync(join(folder, 'deep/no'), 'x');
-  writeFileSync(join(folder, 'deep/er/yes'), 'y'.repeat(100_000), { mode: 0o755 });
-  writeFileSync(join(folder, 'deep/empty'), '');
-  symlinkSync('er/yes', join(folder, 'deep/link'));
+  const directory = mkdtempSync(join(tmpdir(), 'shoal-cli-'));
+  t.teardown(() => rmSync(directory, { recursive: true }));
+  mkdirSync(join(directory, 'deep/er'), { recursive: true });
+  mkdirSync(join(directory, 'docker'));
+  writeFileSync(join(directory, '.dockerignore'), '*\n!deep\ndeep/no\n');
+  writeFileSync(join(directory, 'docker/prod'), 'FROM scratch\n');
+  writeFileSync(join(directory, 'secret'), 'x');
+  writeFileSync(join(directory, 'deep/no'), 'x');
+  writeFileSync(join(directory, 'deep/er/yes'), 'y'.repeat(100_000), { mode: 0o755 });
+  writeFileSync(join(directory, 'deep/empty'), '');
+  symlinkSync('er/yes', join(directory, 'deep/link'));
   const chunks: Buffer[] = [];
-  for await (const chunk of await contextTar(folder, 'docker/prod')) chunks.push(chunk as Buffer);
+  for await (const chunk of await contextTar(directory, 'docker/prod'))
+    chunks.push(chunk as Buffer);
   const list = execFileSync('tar', ['-tvf', '-'], {
     input: Buffer.concat(chunks),
     encoding: 'utf8',
@@ -116,14 +117,14 @@ test('buildsOfCompose() reads what services are built from', (t) => {
       {
         service: 'web',
         repository: 'shop-web',
-        options: { ...plain, folder: '/srv/web' },
+        options: { ...plain, directory: '/srv/web' },
       },
       {
         service: 'api',
         repository: 'reg.example:5000/api',
         options: {
           ...plain,
-          folder: '/srv/api',
+          directory: '/srv/api',
           dockerfile: 'prod.Dockerfile',
           args: { A: '$1', TAG: '7', NONE: null, B: 'set' },
           target: 'run',

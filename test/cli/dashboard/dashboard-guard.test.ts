@@ -1,7 +1,11 @@
 import test from 'ava';
-import { type BrowserRequest, type Door, judge } from '../../../cli/dashboard/dashboard-guard.ts';
+import {
+  authorizeRequest,
+  type BrowserRequest,
+  type DashboardAccess,
+} from '../../../cli/dashboard/dashboard-guard.ts';
 
-const DOOR: Door = { port: 4000, token: 't'.repeat(43), room: 'abc123' };
+const DOOR: DashboardAccess = { port: 4000, token: 't'.repeat(43), pathPrefix: 'abc123' };
 const OWN = 'http://127.0.0.1:4000';
 const PAGE: BrowserRequest = {
   method: 'GET',
@@ -14,7 +18,7 @@ const PAGE: BrowserRequest = {
 const CHANGE = { method: 'POST', url: '/abc123/api/services/web/update?version=3', origin: OWN };
 
 const verdictOf = (change: Partial<BrowserRequest>) => {
-  const verdict = judge({ ...PAGE, ...change }, DOOR);
+  const verdict = authorizeRequest({ ...PAGE, ...change }, DOOR);
   return verdict.kind === 'refuse' ? verdict.status : verdict;
 };
 
@@ -31,7 +35,7 @@ for (const [what, change, wanted] of [
   ],
   ['the name localhost', { host: 'localhost:4000' }, { kind: 'file', name: 'index.html' }],
 ] as const) {
-  test(`judge() lets ${what} pass`, (t) => t.deepEqual(verdictOf(change), wanted));
+  test(`authorizeRequest() lets ${what} pass`, (t) => t.deepEqual(verdictOf(change), wanted));
 }
 
 for (const [what, change, status] of [
@@ -62,5 +66,5 @@ for (const [what, change, status] of [
   ['a path in disguise', { url: '/abc123/%2e%2e/package.json' }, 404],
   ['a page elsewhere', { url: '/other/' }, 404],
 ] as const) {
-  test(`judge() refuses ${what}`, (t) => t.is(verdictOf(change), status));
+  test(`authorizeRequest() refuses ${what}`, (t) => t.is(verdictOf(change), status));
 }

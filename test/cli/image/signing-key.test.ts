@@ -2,7 +2,7 @@ import { createPublicKey, generateKeyPairSync } from 'node:crypto';
 import test from 'ava';
 import { isSignedBy } from '../../../agent/image/trust/io/public-key.ts';
 import {
-  isSealed,
+  isEncrypted,
   newSigningKey,
   signatureOf,
   signingKey,
@@ -12,7 +12,7 @@ import { SEALED_KEY, SEALED_KEY_PUBLIC } from '../../support/cosign-vectors.ts';
 const ec = (namedCurve: string) => generateKeyPairSync('ec', { namedCurve }).privateKey;
 
 test('a key of cosign is opened by its passphrase', (t) => {
-  t.true(isSealed(SEALED_KEY));
+  t.true(isEncrypted(SEALED_KEY));
   const key = signingKey(SEALED_KEY, 'pw');
   t.is(createPublicKey(key).export({ type: 'spki', format: 'pem' }), SEALED_KEY_PUBLIC);
   t.throws(() => signingKey(SEALED_KEY, 'other'), { message: /wrong passphrase/ });
@@ -33,7 +33,7 @@ test('keys of other programs work too, sealed or not', (t) => {
   const sealed = key
     .export({ type: 'pkcs8', format: 'pem', cipher: 'aes-256-cbc', passphrase: 'pw' })
     .toString();
-  t.deepEqual([plain, old, sealed].map(isSealed), [false, false, true]);
+  t.deepEqual([plain, old, sealed].map(isEncrypted), [false, false, true]);
   for (const pem of [plain, old, sealed]) t.true(signingKey(pem, 'pw').equals(key));
 });
 

@@ -4,9 +4,9 @@ import { convertContainer } from '../../../cli/migrate/convert-container.ts';
 import { convertNetwork } from '../../../cli/migrate/convert-network.ts';
 import { convertService, localVolumes } from '../../../cli/migrate/convert-service.ts';
 import { groupsOf } from '../../../cli/migrate/groups.ts';
-import { beforeOf, isMeantToRun, restarted, stopped } from '../../../cli/migrate/marks.ts';
+import { isMeantToRun, previousStateOf, restarted, stopped } from '../../../cli/migrate/labels.ts';
 import { MIGRATE_SOURCE_LABEL } from '../../../shared/labels/names.ts';
-import { container, network, OLD, service, volumeMount } from './worlds.ts';
+import { container, network, OLD, service, volumeMount } from './snapshots.ts';
 
 const HOST = { hostname: 'h1', containers: [], networks: [], securityOptions: [] };
 const NAMES = {
@@ -83,13 +83,13 @@ for (const [what, spec] of [
     const { Spec } = service('web', {}, spec);
     const still = stopped(Spec, ['h1']);
     t.false(isMeantToRun({ Spec: still }));
-    t.deepEqual(beforeOf(still)?.hosts, ['h1']);
+    t.deepEqual(previousStateOf(still)?.hosts, ['h1']);
     t.deepEqual(stopped(still, []), still);
     t.deepEqual(restarted(still), Spec);
   });
 }
 
-for (const [what, given, besideOld, expected] of [
+for (const [what, given, sharesHost, expected] of [
   ['a subnet of the cluster’s pools is chosen anew', {}, false, undefined],
   [
     'another one was asked for',
@@ -117,7 +117,7 @@ for (const [what, given, besideOld, expected] of [
   ],
 ] as const) {
   test(`subnets of networks: ${what}`, (t) => {
-    const { body } = convertNetwork(network('front', given), OLD.pools, besideOld);
+    const { body } = convertNetwork(network('front', given), OLD.pools, sharesHost);
     const { IPAM, Options } = body as { IPAM?: { Config: unknown }; Options: object };
     t.deepEqual(IPAM?.Config, expected);
     t.deepEqual(Options, {});

@@ -8,7 +8,7 @@ import {
   serviceDifferences,
 } from '../../../cli/migrate/differences.ts';
 import { changedPaths, indexArchive } from '../../../cli/migrate/io/archive-index.ts';
-import { container, mounted, service } from './worlds.ts';
+import { container, mounted, service } from './snapshots.ts';
 
 test('missingSettings() accepts added defaults, and reports lost or changed settings', (t) => {
   const expected = {

@@ -1,9 +1,9 @@
 import test from 'ava';
 import { canonical } from '../../../cli/migrate/canonical.ts';
-import { stopped } from '../../../cli/migrate/marks.ts';
+import { stopped } from '../../../cli/migrate/labels.ts';
 import { plan } from '../../../cli/migrate/plan.ts';
 import { itemsOf, type Options, type VolumeJob } from '../../../cli/migrate/plan-types.ts';
-import type { NewWorld, OldWorld } from '../../../cli/migrate/worlds.ts';
+import type { DockerSnapshot, ShoalSnapshot } from '../../../cli/migrate/snapshots.ts';
 import type { ServiceSpecJson } from '../../../shared/docker/api/service-spec.ts';
 import {
   MIGRATE_COPY_LABEL,
@@ -23,12 +23,12 @@ import {
   volume,
   volumeMount,
   WEB,
-} from './worlds.ts';
+} from './snapshots.ts';
 
 /** Returns `KIND NAME VERDICT` for each item of the plan, followed by its first note. */
 function planned(
-  old: Partial<OldWorld>,
-  now: Partial<NewWorld> = {},
+  old: Partial<DockerSnapshot>,
+  now: Partial<ShoalSnapshot> = {},
   options: Partial<Options> = {},
 ): string[] {
   const made = plan({ ...OLD, ...old }, { ...NEW, ...now }, { ...OPTIONS, ...options });
@@ -39,7 +39,10 @@ function planned(
 }
 
 /** Returns the service as an earlier migration would have created it in Shoal. */
-function taken(one: ReturnType<typeof service>, source?: string): NewWorld['services'][number] {
+function taken(
+  one: ReturnType<typeof service>,
+  source?: string,
+): ShoalSnapshot['services'][number] {
   const digest = source ?? OPTIONS.digest(canonical(one.Spec));
   const spec: ServiceSpecJson = { ...one.Spec, Labels: { [MIGRATE_SOURCE_LABEL]: digest } };
   return { ...one, ID: `new-${one.Spec.Name}`, Spec: spec };
@@ -388,8 +391,8 @@ for (const [title, old, now, options, expected] of [
   ],
 ] as const satisfies readonly (readonly [
   string,
-  Partial<OldWorld>,
-  Partial<NewWorld>,
+  Partial<DockerSnapshot>,
+  Partial<ShoalSnapshot>,
   Partial<Options>,
   readonly string[],
 ])[]) {

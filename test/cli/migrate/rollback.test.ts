@@ -12,7 +12,7 @@ import {
   MIGRATE_STOPPED_LABEL,
 } from '../../../shared/labels/names.ts';
 import { FakeDocker } from '../../support/fake-docker.ts';
-import { container, mounted, NEW, OLD } from './worlds.ts';
+import { container, mounted, NEW, OLD } from './snapshots.ts';
 
 const stopped = (name: string) =>
   container(name, { State: { Running: false }, ...mounted('data') });

@@ -56,7 +56,7 @@ for (const [mode, states, started, healthy, completed] of [
 
 test('a service that cannot go on by itself says why', (t) => {
   t.is(stateOf(REPLICATED, ['failed', 'starting']).failure, undefined);
-  t.is(stateOf(REPLICATED, ['failed', 'starting']).trouble, 'exit 1');
+  t.is(stateOf(REPLICATED, ['failed', 'starting']).lastError, 'exit 1');
   t.regex(stateOf(JOB, ['failed']).failure ?? '', /not be retried: exit 1/);
   const UpdateStatus = { State: 'paused', Message: 'update paused due to failure' };
   t.regex(

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { arrival, isContent, parseEnd } from '../../../cli/task/copy-ends.ts';
+import { isContent, parseLocation, resolveDestination } from '../../../cli/task/copy-locations.ts';
 import { parseForward } from '../../../cli/task/port-forward.ts';
 import { chooseTask, parseTaskReference } from '../../../cli/task/task-reference.ts';
 import type { NodeJson, TaskJson } from '../../../shared/docker/api/swarm.ts';
@@ -60,14 +60,18 @@ test('parseForward() takes pairs of ports', (t) => {
   }
 });
 
-test('parseEnd() tells paths in tasks from paths here', (t) => {
-  t.deepEqual(parseEnd('web.1:/etc/hosts'), { kind: 'task', task: 'web.1', path: '/etc/hosts' });
-  t.deepEqual(parseEnd('web:etc'), { kind: 'task', task: 'web', path: '/etc' });
-  t.deepEqual(parseEnd('-'), { kind: 'tar' });
+test('parseLocation() tells paths in tasks from paths here', (t) => {
+  t.deepEqual(parseLocation('web.1:/etc/hosts'), {
+    kind: 'task',
+    task: 'web.1',
+    path: '/etc/hosts',
+  });
+  t.deepEqual(parseLocation('web:etc'), { kind: 'task', task: 'web', path: '/etc' });
+  t.deepEqual(parseLocation('-'), { kind: 'tar' });
   for (const path of ['/a:b', './a:b', 'a/b:c', 'file', '..']) {
-    t.deepEqual(parseEnd(path), { kind: 'local', path });
+    t.deepEqual(parseLocation(path), { kind: 'local', path });
   }
-  t.throws(() => parseEnd('web:'), { message: /has no path/ });
+  t.throws(() => parseLocation('web:'), { message: /has no path/ });
 });
 
 const FOLDER = { mode: 2 ** 31 + 0o755, linkTarget: '' };
@@ -84,9 +88,9 @@ for (const [path, there, source, wanted] of [
 ] as const) {
   test(`${source} to ${path} arrives as ${wanted}`, (t) => {
     const [name = ''] = source.split('/');
-    const from = { name, isFolder: source.includes('/'), isContent: isContent(source) };
-    const arrive = () => arrival(path, there, from);
+    const from = { name, isDirectory: source.includes('/'), isContent: isContent(source) };
+    const arrive = () => resolveDestination(path, there, from);
     if (wanted instanceof RegExp) t.throws(arrive, { message: wanted });
-    else t.is(`${arrive().folder} ${arrive().name}`, wanted);
+    else t.is(`${arrive().directory} ${arrive().name}`, wanted);
   });
 }

@@ -1,7 +1,7 @@
 import { writeFile } from 'node:fs/promises';
 
 /** Creates a file. It never overwrites an existing file, which could be the only copy of a key. */
-export async function newFile(path: string, text: string, mode: number): Promise<void> {
+export async function createFile(path: string, text: string, mode: number): Promise<void> {
   try {
     await writeFile(path, text, { flag: 'wx', mode });
   } catch (error) {

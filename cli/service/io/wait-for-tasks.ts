@@ -3,24 +3,24 @@ import type { Engine } from '../../engine/io/engine.ts';
 
 const POLL_MS = 500;
 /** Extra time to wait after the drain deadline, because tasks still get their stop grace period, which can be long. */
-const STOP_WITHIN_MS = 300_000;
+const STOP_TIMEOUT_MS = 300_000;
 const ENDED = ['complete', 'shutdown', 'failed', 'rejected', 'remove', 'orphaned'];
 
 /** Waits until no task is left on a node, and shows the progress. */
-export function drained(engine: Engine, nodeId: string, withinMs: number): Promise<void> {
-  return untilNone(withinMs + STOP_WITHIN_MS, async () => {
+export function waitForDrain(engine: Engine, nodeId: string, withinMs: number): Promise<void> {
+  return untilNone(withinMs + STOP_TIMEOUT_MS, async () => {
     const tasks = await engine.get<TaskJson[]>('/tasks', { node: [nodeId] });
     return tasks.filter(({ Status }) => !ENDED.includes(Status.State)).length;
   });
 }
 
 /** Waits until the given tasks of a service have stopped. Their replacements run on other nodes. */
-export function moved(
+export function waitForMove(
   engine: Engine,
   serviceId: string,
   taskIds: readonly string[],
 ): Promise<void> {
-  return untilNone(STOP_WITHIN_MS, async () => {
+  return untilNone(STOP_TIMEOUT_MS, async () => {
     const tasks = await engine.get<TaskJson[]>('/tasks', { service: [serviceId] });
     return tasks.filter(({ ID, Status }) => taskIds.includes(ID) && !ENDED.includes(Status.State))
       .length;
@@ -28,13 +28,13 @@ export function moved(
 }
 
 /** Waits until all tasks of a service have stopped. `graceMs` is their stop grace period. */
-export function emptied(
+export function waitForNoTasks(
   engine: Engine,
   serviceId: string,
   signal?: AbortSignal,
   graceMs = 0,
 ): Promise<void> {
-  return untilNone(graceMs + STOP_WITHIN_MS, async () => {
+  return untilNone(graceMs + STOP_TIMEOUT_MS, async () => {
     signal?.throwIfAborted();
     const tasks = await engine.get<TaskJson[]>('/tasks', { service: [serviceId] });
     return tasks.filter(({ Status }) => !ENDED.includes(Status.State)).length;

@@ -1,13 +1,13 @@
 import { type FileHandle, open } from 'node:fs/promises';
 import { abandonWrites, replaceFile } from '../../../shared/io/replace-file.ts';
 
-const ENDS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
+const EXIT_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
 
 /**
  * Atomically creates a file with mode 0600. The file is renamed into place at the end, so a partial file is never
  * visible at `path`, even if the user interrupts the command. Throws if the file already exists.
  */
-export async function writeWhole<T>(
+export async function createFileAtomically<T>(
   path: string,
   write: (file: FileHandle) => Promise<T>,
 ): Promise<T> {
@@ -16,11 +16,11 @@ export async function writeWhole<T>(
     abandonWrites();
     process.exit(130);
   };
-  for (const signal of ENDS) process.once(signal, end);
+  for (const signal of EXIT_SIGNALS) process.once(signal, end);
   try {
     return await replaceFile(path, write);
   } finally {
-    for (const signal of ENDS) process.off(signal, end);
+    for (const signal of EXIT_SIGNALS) process.off(signal, end);
   }
 }
 

@@ -2,18 +2,18 @@ import { parseDuration } from '../../shared/docker/duration.ts';
 import { UsageError } from './arguments.ts';
 import type { Flags } from './command.ts';
 
-const WAIT_MS = 900_000;
+const DEFAULT_TIMEOUT_MS = 900_000;
 
 /** Flags of the commands that wait for services to converge. */
-export const WAITING = {
+export const TIMEOUT_FLAG = {
   timeout: {
     value: 'DURATION',
     about: 'Maximum time to wait for the services to converge (default: 15m)',
   },
 } as const satisfies Flags;
 
-export function withinMs(timeout: string | undefined): number {
-  const ms = timeout === undefined ? WAIT_MS : parseDuration(timeout);
+export function parseTimeoutMs(timeout: string | undefined): number {
+  const ms = timeout === undefined ? DEFAULT_TIMEOUT_MS : parseDuration(timeout);
   if (ms === undefined) {
     throw new UsageError(`invalid --timeout "${timeout}": expected a duration, for example 90s`);
   }

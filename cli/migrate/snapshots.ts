@@ -5,7 +5,7 @@ import type { FileJson, NodeJson, ServiceJson } from '../../shared/docker/api/sw
 import type { AddressPools } from './convert-network.ts';
 
 /** A snapshot of the Docker daemon: the objects on its host, and those of its swarm if it is a manager. */
-export type OldWorld = Readonly<{
+export type DockerSnapshot = Readonly<{
   hostname: string;
   /** The swarm node ID, or empty if the daemon is not in a swarm. */
   nodeId: string;
@@ -31,7 +31,7 @@ export type OldWorld = Readonly<{
 }>;
 
 /** The properties of a Shoal volume that determine whether it can receive a copy. */
-export type NewVolume = Readonly<{
+export type ShoalVolume = Readonly<{
   labels: StringMap;
   isEmpty: boolean;
   isUsed: boolean;
@@ -39,7 +39,7 @@ export type NewVolume = Readonly<{
 }>;
 
 /** A snapshot of the objects that already exist in Shoal. */
-export type NewWorld = Readonly<{
+export type ShoalSnapshot = Readonly<{
   hostname: string;
   isManager: boolean;
   /** The default log driver of this host. */
@@ -50,7 +50,7 @@ export type NewWorld = Readonly<{
   configs: readonly FileJson[];
   secrets: readonly FileJson[];
   containers: readonly ContainerInspectJson[];
-  volumes: ReadonlyMap<string, NewVolume>;
+  volumes: ReadonlyMap<string, ShoalVolume>;
   /** The IDs and names of all images. */
   images: ReadonlySet<string>;
 }>;

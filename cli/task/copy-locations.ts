@@ -1,6 +1,6 @@
 import { UsageError } from '../command-line/arguments.ts';
 
-export type End =
+export type CopyLocation =
   /** A tar archive on standard input or output. */
   | Readonly<{ kind: 'tar' }>
   | Readonly<{ kind: 'local'; path: string }>
@@ -10,7 +10,7 @@ export type End =
  * Parses a source or destination of `cp`. `web.1:/etc/hosts` is a path in a task. An argument that starts with `/` or
  * `.` is a local path, even if it contains a colon.
  */
-export function parseEnd(text: string): End {
+export function parseLocation(text: string): CopyLocation {
   if (text === '-') return { kind: 'tar' };
   const [, task, path] = /^([^/.:][^/:]*):(.*)$/s.exec(text) ?? [];
   if (task === undefined || path === undefined) return { kind: 'local', path: text };
@@ -22,8 +22,8 @@ export function parseEnd(text: string): End {
 export type PathStat = Readonly<{ mode: number; linkTarget: string }>;
 
 /** The directory bit in Go's `fs.FileMode`. */
-const FOLDER_BIT = 2 ** 31;
-export const isFolder = ({ mode }: PathStat) => Math.floor(mode / FOLDER_BIT) % 2 === 1;
+const DIRECTORY_BIT = 2 ** 31;
+export const isDirectory = ({ mode }: PathStat) => Math.floor(mode / DIRECTORY_BIT) % 2 === 1;
 
 /** Reports whether a path ends in `/.`, which selects the contents of a directory instead of the directory itself. */
 export const isContent = (path: string) => /(^|\/)\.\/?$/.test(path);
@@ -33,21 +33,21 @@ export const isContent = (path: string) => /(^|\/)\.\/?$/.test(path);
  * describes the existing destination, if any. An empty name means that only the directory's contents are copied. Throws
  * in the same cases as `docker cp`.
  */
-export function arrival(
+export function resolveDestination(
   path: string,
   there: PathStat | undefined,
-  source: Readonly<{ name: string; isFolder: boolean; isContent: boolean }>,
-): Readonly<{ folder: string; name: string }> {
-  if (there !== undefined && isFolder(there)) {
-    return { folder: path, name: source.isContent ? '' : source.name };
+  source: Readonly<{ name: string; isDirectory: boolean; isContent: boolean }>,
+): Readonly<{ directory: string; name: string }> {
+  if (there !== undefined && isDirectory(there)) {
+    return { directory: path, name: source.isContent ? '' : source.name };
   }
-  if (there !== undefined && source.isFolder) {
+  if (there !== undefined && source.isDirectory) {
     throw new Error(`cannot copy a directory to ${path}: the destination is a file`);
   }
-  if (there === undefined && !source.isFolder && path.endsWith('/')) {
+  if (there === undefined && !source.isDirectory && path.endsWith('/')) {
     throw new Error(`cannot copy to ${path}: no such directory`);
   }
   const plain = path.replace(/\/+$/, '');
   const slash = plain.lastIndexOf('/');
-  return { folder: plain.slice(0, slash) || '/', name: plain.slice(slash + 1) };
+  return { directory: plain.slice(0, slash) || '/', name: plain.slice(slash + 1) };
 }

@@ -1,5 +1,5 @@
 import type { Options } from '../../../cli/migrate/plan-types.ts';
-import type { NewWorld, OldWorld } from '../../../cli/migrate/worlds.ts';
+import type { DockerSnapshot, ShoalSnapshot } from '../../../cli/migrate/snapshots.ts';
 import type { ContainerInspectJson } from '../../../shared/docker/api/container.ts';
 import type { ImageJson, NetworkJson, VolumeJson } from '../../../shared/docker/api/engine.ts';
 import type { ServiceSpecJson } from '../../../shared/docker/api/service-spec.ts';
@@ -14,7 +14,7 @@ export const OPTIONS: Options = {
   digest: (text) => `digest-${text.length}`,
 };
 
-export const OLD: OldWorld = {
+export const OLD: DockerSnapshot = {
   hostname: 'h1',
   nodeId: 'n1',
   role: 'manager',
@@ -31,7 +31,7 @@ export const OLD: OldWorld = {
   images: [],
 };
 
-export const NEW: NewWorld = {
+export const NEW: ShoalSnapshot = {
   hostname: 'h1',
   isManager: true,
   nodes: [node('x1', 'h1')],

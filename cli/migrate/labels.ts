@@ -10,25 +10,25 @@ import { MIGRATE_BEFORE_LABEL, MIGRATE_SOURCE_LABEL } from '../../shared/labels/
 export const PARKED = 'parked';
 
 /** The state of a Swarm service before the migration stopped it. */
-export type Before = Readonly<{
+export type PreviousState = Readonly<{
   replicas?: number;
   /** Hostnames of the nodes that ran its tasks and therefore have its local volumes. */
   hosts: readonly string[];
 }>;
 
 /** A constraint that matches no node. It stops all tasks of a global service. */
-const NOWHERE = 'node.id==stopped-by-shoal-migrate';
+const NO_NODE_CONSTRAINT = 'node.id==stopped-by-shoal-migrate';
 
-export function beforeOf({ Labels }: ServiceSpecJson): Before | undefined {
+export function previousStateOf({ Labels }: ServiceSpecJson): PreviousState | undefined {
   const text = Labels?.[MIGRATE_BEFORE_LABEL];
-  return text === undefined ? undefined : (JSON.parse(text) as Before);
+  return text === undefined ? undefined : (JSON.parse(text) as PreviousState);
 }
 
 /** Returns a spec that runs no tasks, with the previous state recorded in `MIGRATE_BEFORE_LABEL`. */
 export function stopped(spec: ServiceSpecJson, hosts: readonly string[]): ServiceSpecJson {
-  if (beforeOf(spec) !== undefined) return spec;
+  if (previousStateOf(spec) !== undefined) return spec;
   const replicas = spec.Mode?.Replicated === undefined ? {} : { replicas: replicasOf(spec) };
-  const before: Before = { ...replicas, hosts };
+  const before: PreviousState = { ...replicas, hosts };
   const marked = {
     ...spec,
     Labels: { ...spec.Labels, [MIGRATE_BEFORE_LABEL]: JSON.stringify(before) },
@@ -38,10 +38,10 @@ export function stopped(spec: ServiceSpecJson, hosts: readonly string[]): Servic
 
 /** Reverses `stopped`. */
 export function restarted(spec: ServiceSpecJson): ServiceSpecJson {
-  const before = beforeOf(spec);
+  const before = previousStateOf(spec);
   if (before === undefined) return spec;
   const { Placement } = spec.TaskTemplate;
-  const constraints = (Placement?.Constraints ?? []).filter((each) => each !== NOWHERE);
+  const constraints = (Placement?.Constraints ?? []).filter((each) => each !== NO_NODE_CONSTRAINT);
   return {
     ...spec,
     Labels: without(spec.Labels, MIGRATE_BEFORE_LABEL),
@@ -68,14 +68,14 @@ export function replicasOf({ Mode }: ServiceSpecJson): number {
 
 /** Reports whether a service should have tasks, even if no node is currently available for them. */
 export function isMeantToRun({ Spec }: Pick<ServiceJson, 'Spec'>): boolean {
-  return beforeOf(Spec) === undefined && !(Spec.Mode?.Replicated && replicasOf(Spec) === 0);
+  return previousStateOf(Spec) === undefined && !(Spec.Mode?.Replicated && replicasOf(Spec) === 0);
 }
 
 function withoutTasks(spec: ServiceSpecJson): ServiceSpecJson {
   if (spec.Mode?.Replicated !== undefined)
     return { ...spec, Mode: { Replicated: { Replicas: 0 } } };
   const { Placement } = spec.TaskTemplate;
-  const Constraints = [...(Placement?.Constraints ?? []), NOWHERE];
+  const Constraints = [...(Placement?.Constraints ?? []), NO_NODE_CONSTRAINT];
   return {
     ...spec,
     TaskTemplate: { ...spec.TaskTemplate, Placement: { ...Placement, Constraints } },

@@ -2,16 +2,16 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type { Engine } from '../../engine/io/engine.ts';
 import type { BackupJson } from '../backup.ts';
 
-const LOOK_EACH_MS = 500;
-const WITHIN_MS = 3600_000;
+const POLL_MS = 500;
+const TIMEOUT_MS = 3600_000;
 
 /**
  * Requests an immediate backup to the target of the backup schedule and waits for it. Rejects with the reason if the
  * backup fails.
  */
-export async function backupMade(engine: Engine, path: string): Promise<BackupJson> {
+export async function runBackup(engine: Engine, path: string): Promise<BackupJson> {
   const { Requests } = await engine.post<{ Requests: number }>(`${path}/run`);
-  const endMs = Date.now() + WITHIN_MS;
+  const endMs = Date.now() + TIMEOUT_MS;
   for (;;) {
     const found = await engine.get<BackupJson>(path);
     if (found.Status.Requests >= Requests) {
@@ -22,6 +22,6 @@ export async function backupMade(engine: Engine, path: string): Promise<BackupJs
       throw new Error(
         'timed out waiting for the backup: check its progress with "shoal backup status"',
       );
-    await delay(LOOK_EACH_MS);
+    await delay(POLL_MS);
   }
 }

@@ -1,28 +1,31 @@
 /**
- * A passphrase as this version reads it (`words`), and the variants with which an older version may have encrypted a
- * backup (`earlier`). Older versions decoded the file as UTF-8 and split only on `\n`, so they kept carriage
+ * A passphrase as this version reads it (`value`), and the variants with which an older version may have encrypted a
+ * backup (`legacyVariants`). Older versions decoded the file as UTF-8 and split only on `\n`, so they kept carriage
  * returns and byte order marks.
  */
-export type Passphrase = Readonly<{ words: string; earlier: readonly string[] }>;
+export type Passphrase = Readonly<{ value: string; legacyVariants: readonly string[] }>;
 
 /** Returns the passphrase for a string that was typed or read from the environment. */
 export function passphraseOf(given: string): Passphrase {
-  const words = firstLine(given.replace(/^\uFEFF/, ''));
-  return { words, earlier: others(words, [given, ...savedForms(words).map(earlierReading)]) };
+  const value = firstLine(given.replace(/^\uFEFF/, ''));
+  return {
+    value,
+    legacyVariants: others(value, [given, ...encodedVariants(value).map(legacyDecoding)]),
+  };
 }
 
 /** Returns the passphrase for a file, given its decoded text and its raw bytes. */
 export function passphraseOfFile(text: string, bytes: Uint8Array): Passphrase {
-  const { words, earlier } = passphraseOf(firstLine(text));
-  return { words, earlier: others(words, [earlierReading(bytes), ...earlier]) };
+  const { value, legacyVariants } = passphraseOf(firstLine(text));
+  return { value, legacyVariants: others(value, [legacyDecoding(bytes), ...legacyVariants]) };
 }
 
 const firstLine = (text: string) => text.split(/\r?\n|\r/, 1)[0] ?? '';
 
-const others = (words: string, readings: readonly string[]) =>
-  [...new Set(readings)].filter((reading) => reading !== words && reading !== '');
+const others = (value: string, readings: readonly string[]) =>
+  [...new Set(readings)].filter((reading) => reading !== value && reading !== '');
 
-function earlierReading(bytes: Uint8Array): string {
+function legacyDecoding(bytes: Uint8Array): string {
   return new TextDecoder('utf-8', { ignoreBOM: true }).decode(bytes).split('\n', 1)[0] ?? '';
 }
 
@@ -30,9 +33,9 @@ function earlierReading(bytes: Uint8Array): string {
  * Encodes the passphrase with all common encodings and line endings. The file that was used to encrypt a backup may be
  * lost, and the user may type the passphrase instead.
  */
-function savedForms(words: string): Uint8Array[] {
+function encodedVariants(value: string): Uint8Array[] {
   return ['\r\n', '', '\n'].flatMap((end) => {
-    const line = words + end;
+    const line = value + end;
     return [
       new TextEncoder().encode(line),
       new TextEncoder().encode(`\uFEFF${line}`),

@@ -14,7 +14,7 @@ export type GivenFlag = Readonly<{
  * Returns an error for the first flag that is unknown or misused for the command at `path`, or undefined if all flags
  * are valid.
  */
-export function flagRefusal(
+export function flagError(
   given: readonly GivenFlag[],
   path: string,
   flags: Flags,
