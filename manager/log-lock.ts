@@ -72,12 +72,12 @@ export class LogLock {
     const { logOpens, setKek } = this.#ports;
     setKek(undefined);
     await this.#until(() => logOpens(undefined), signal);
-    this.#tell(undefined);
+    this.#report(undefined);
   }
 
   async #lock(key: Uint8Array, signal: AbortSignal): Promise<void> {
     const { isTlsLockedBy, logOpens, setKek } = this.#ports;
-    this.#tell(key);
+    this.#report(key);
     await this.#until(() => this.#isOver(key) || isTlsLockedBy(key), signal);
     if (this.#isOver(key)) return;
     setKek(key);
@@ -94,12 +94,12 @@ export class LogLock {
     }
     setKek(key);
     await this.#until(() => logOpens(key), signal);
-    this.#tell(key);
+    this.#report(key);
     await this.#until(() => this.#isOver(key) || isTlsLockedBy(key), signal);
     if (!this.#isOver(key)) setKek(key);
   }
 
-  #tell(key: Key): void {
+  #report(key: Key): void {
     this.#tlsKey = key;
     this.#changed.resolve();
     this.#changed = Promise.withResolvers();

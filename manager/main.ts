@@ -7,7 +7,7 @@ import { aborted } from '../shared/abort.ts';
 import { sleep } from '../shared/clock.ts';
 import { messageOf } from '../shared/errors.ts';
 import { consoleLog } from '../shared/io/console-log.ts';
-import { isLocked } from '../shared/io/folder-lock.ts';
+import { isLocked } from '../shared/io/directory-lock.ts';
 import { trimWhenIdle } from '../shared/io/idle-trim.ts';
 import { sealBackup } from '../shared/io/sealed-backup.ts';
 import { systemClock, systemRandom } from '../shared/io/system.ts';
@@ -135,7 +135,7 @@ async function main(): Promise<void> {
   await createDirectory(raftDir, 0o700);
   const startup = { store, identity, clock: systemClock, random: systemRandom, log };
   const consensus = await startWorkerConsensus({
-    folder: raftDir,
+    directory: raftDir,
     ...(kek === undefined ? {} : { kek }),
     listen: start.raftListenAddress,
     advertise: start.raftAdvertiseAddress,

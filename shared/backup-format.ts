@@ -13,7 +13,7 @@ export const SEGMENT_HEAD_BYTES = 5;
 export const TAG_BYTES = 16;
 export const CHECKSUM_BYTES = 32;
 const NONCE_BYTES = 12;
-const LARGEST_HEADER_BYTES = 64 << 10;
+const MAX_HEADER_BYTES = 64 << 10;
 
 /**
  * Parameters for deriving the key from the passphrase. Derivation takes 128 * N * r bytes and a few tenths of a second.
@@ -64,7 +64,7 @@ export function headerLength(preamble: Uint8Array): number {
     );
   }
   const length = view.getUint32(10);
-  if (length > LARGEST_HEADER_BYTES) throw damaged('its header is too long');
+  if (length > MAX_HEADER_BYTES) throw damaged('its header is too long');
   return length;
 }
 

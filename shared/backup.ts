@@ -10,7 +10,7 @@ export const BACKUP_CONTENT_TYPE = 'application/vnd.shoal.backup';
  * Maximum message size. Snapshot chunks are below 1 MiB unless they hold a single large object, so this leaves ample
  * margin.
  */
-export const LARGEST_BACKUP_MESSAGE_BYTES = 16 << 20;
+export const MAX_BACKUP_MESSAGE_BYTES = 16 << 20;
 
 const LENGTH_BYTES = 4;
 
@@ -42,7 +42,7 @@ export async function* backupFrames(chunks: AsyncIterable<Uint8Array>): AsyncGen
         if (waiting < LENGTH_BYTES) break;
         const head = take(LENGTH_BYTES);
         wanted = new DataView(head.buffer, head.byteOffset).getUint32(0);
-        if (wanted > LARGEST_BACKUP_MESSAGE_BYTES)
+        if (wanted > MAX_BACKUP_MESSAGE_BYTES)
           throw notABackup(`invalid message size of ${wanted} bytes`);
       }
       if (waiting < wanted) break;

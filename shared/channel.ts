@@ -5,7 +5,7 @@
 export class Channel<T> implements AsyncIterable<T> {
   readonly #capacity: number;
   #items: T[] = [];
-  #room: (() => void)[] = [];
+  #spaceWaiters: (() => void)[] = [];
   #wake: (() => void) | undefined;
   #isClosed = false;
   #error: unknown;
@@ -31,7 +31,7 @@ export class Channel<T> implements AsyncIterable<T> {
   /** Adds an item, waiting for capacity if necessary. Returns false and drops the item if the channel is closed. */
   async push(item: T): Promise<boolean> {
     while (this.isFull && !this.#isClosed) {
-      await new Promise<void>((resolve) => this.#room.push(resolve));
+      await new Promise<void>((resolve) => this.#spaceWaiters.push(resolve));
     }
     return this.offer(item);
   }
@@ -44,7 +44,7 @@ export class Channel<T> implements AsyncIterable<T> {
   close(): void {
     this.#isClosed = true;
     this.#wake?.();
-    for (const wake of this.#room.splice(0)) wake();
+    for (const wake of this.#spaceWaiters.splice(0)) wake();
   }
 
   /** Closes the channel. The consumer gets `error` after the last queued item. */
@@ -60,7 +60,7 @@ export class Channel<T> implements AsyncIterable<T> {
       for (;;) {
         if (this.#items.length > 0) {
           const item = this.#items.shift() as T;
-          this.#room.shift()?.();
+          this.#spaceWaiters.shift()?.();
           yield item;
         } else if (this.#isClosed) {
           if (this.#error !== undefined) throw this.#error;

@@ -1,11 +1,11 @@
 /** Maximum edit distance for a suggestion. Differences in case, dashes and underscores are not counted. */
-const MOST_SLIPS = 2;
+const MAX_EDIT_DISTANCE = 2;
 
 /** Returns the word in `known` that is closest to `given`, for "did you mean" hints, or undefined if none is close. */
 export function nearest(given: string, known: readonly string[]): string | undefined {
   const plain = bare(given);
   let best: string | undefined;
-  let fewest = Math.min(MOST_SLIPS, Math.ceil(plain.length / 3)) + 1;
+  let fewest = Math.min(MAX_EDIT_DISTANCE, Math.ceil(plain.length / 3)) + 1;
   for (const word of known) {
     const slips = distance(plain, bare(word), fewest);
     if (slips >= fewest) continue;

@@ -1,5 +1,5 @@
 const MAX_LENGTH = 300;
-const SHORTEST_SECRET = 3;
+const MIN_SECRET_LENGTH = 3;
 
 /**
  * Makes a server's error message safe to store and display. The result is one line of at most 300 characters, with
@@ -9,7 +9,7 @@ export function redact(text: string, secrets: readonly string[]): string {
   let clean = text;
   // Mask the longest secret first, because one secret can contain another.
   for (const secret of [...secrets].sort((a, b) => b.length - a.length)) {
-    if (secret.length >= SHORTEST_SECRET) clean = clean.replaceAll(secret, '***');
+    if (secret.length >= MIN_SECRET_LENGTH) clean = clean.replaceAll(secret, '***');
   }
   const line = clean.replaceAll(/[\p{Cc}\s]+/gu, ' ').trim();
   return line.length <= MAX_LENGTH ? line : `${line.slice(0, MAX_LENGTH - 1)}…`;

@@ -1,5 +1,5 @@
 import type { Caller } from '../shared/access/caller.ts';
-import { can, missingRight } from '../shared/access/can.ts';
+import { can, denialReason } from '../shared/access/can.ts';
 import { STACK_LABEL } from '../shared/labels/names.ts';
 
 export type OtherManager = Readonly<{ nodeId: string; url: string }>;
@@ -26,7 +26,7 @@ export function changeDeniedReason(
   kind: 'service' | 'network' | 'volume' | 'secret' | 'config' | 'node',
   object: Owned,
 ): string | undefined {
-  return missingRight(caller, 'change', { kind, name: object.name, labels: labelsOf(object) });
+  return denialReason(caller, 'change', { kind, name: object.name, labels: labelsOf(object) });
 }
 
 /**

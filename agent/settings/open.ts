@@ -3,7 +3,7 @@
 import { homedir, hostname } from 'node:os';
 import { join } from 'node:path';
 import { consoleLog } from '../../shared/io/console-log.ts';
-import { LIB_FOLDER } from '../../shared/io/lib-folder.ts';
+import { LIB_DIRECTORY } from '../../shared/io/lib-directory.ts';
 import type { Log } from '../../shared/log.ts';
 import { proxiesOfEnvironment } from '../host/http/proxy.ts';
 import { Lifetime } from '../host/process/lifetime.ts';
@@ -30,7 +30,7 @@ export async function openSettings(values: RawFlags): Promise<DaemonContext> {
   const { path, ...config } = await readHostConfig(typeof named === 'string' ? named : undefined);
   const defaults = {
     hostname: hostname(),
-    loggerPath: join(LIB_FOLDER, 'shoal-logger'),
+    loggerPath: join(LIB_DIRECTORY, 'shoal-logger'),
     proxies: proxiesOfEnvironment(process.env),
     certificatesDir:
       process.env.DOCKER_CERT_PATH || process.env.DOCKER_CONFIG || join(homedir(), '.docker'),
@@ -46,5 +46,5 @@ export async function openSettings(values: RawFlags): Promise<DaemonContext> {
     const keys = config.ignored.join(', ');
     log.warn('ignoring configuration keys that have no effect in Shoal', { path, keys });
   }
-  return { flags, paths: hostPaths(flags, LIB_FOLDER), lifetime, log };
+  return { flags, paths: hostPaths(flags, LIB_DIRECTORY), lifetime, log };
 }

@@ -1,4 +1,4 @@
-import { Entry, type Tree, wrong } from '../../shared/compose/reader.ts';
+import { Entry, invalidValue, type Tree } from '../../shared/compose/reader.ts';
 import { splitReference } from '../../shared/docker/reference.ts';
 import type { BuildOptions } from '../build/build.ts';
 
@@ -26,7 +26,7 @@ export function buildsOfCompose(
         typeof given.value === 'string' ? new Entry({ context: given.value }, given.path) : given;
       const unknown = build.entries.find(([key]) => !KEYS.includes(key));
       if (unknown)
-        throw wrong(
+        throw invalidValue(
           unknown[1].path,
           'unsupported build option: use "docker compose build" instead',
         );

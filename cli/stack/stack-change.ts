@@ -169,7 +169,7 @@ function stackOf(
   if (specs.length === 0) return undefined;
   const written = writeStack(specs, stack, (id) => networks.get(id) ?? id);
   const none = () => undefined;
-  const { tree, reading } = loadCompose([nodeOf(written, { file: '', line: 1, folder: '' })], {
+  const { tree, reading } = loadCompose([nodeOf(written, { file: '', line: 1, directory: '' })], {
     variables: {},
     profiles: [],
     files: {

@@ -17,23 +17,23 @@ import type { User } from '../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../shared/gen/shoal/v1/store.ts';
 import { Limiter } from '../../shared/limiter.ts';
 import { sameValue } from '../../shared/model/equal.ts';
-import { invalid } from '../model/refuse.ts';
+import { invalid } from '../model/errors.ts';
 import type { Consensus } from '../raft/client/consensus.ts';
 import { removeAction } from '../store/tables.ts';
 import { callerBy, identityOf } from './callers.ts';
 import {
-  beginSession,
   callerWithSecret,
   createCredential,
+  createSession,
   findSecret,
+  redactCredential,
   removeCredential,
-  shownCredential,
 } from './credentials.ts';
 import type { AccessDeps } from './deps.ts';
-import { Failures } from './failures.ts';
+import { SignInThrottle } from './failures.ts';
 import type { ProviderSignIn } from './provider.ts';
 import { bindActions, userOfAccount } from './provider-account.ts';
-import { createUser, findUser, removeUser, shownUser, updateUser } from './users.ts';
+import { createUser, findUser, redactUser, removeUser, updateUser } from './users.ts';
 
 export type AccessControlDeps = AccessDeps &
   Readonly<{ consensus: Pick<Consensus, 'readBarrier'>; provider: ProviderSignIn }>;
@@ -51,9 +51,9 @@ const MAX_KEY_LENGTH = 256;
  */
 export class AccessControl {
   readonly #deps: AccessControlDeps;
-  readonly #failuresOfName: Failures;
+  readonly #failuresByName: SignInThrottle;
   /** Failures by client address. The threshold is higher than for names, because many users can share one address. */
-  readonly #failuresOfAddress: Failures;
+  readonly #failuresByAddress: SignInThrottle;
   /** Serializes writes. Each write also removes expired credentials, so concurrent writes would remove them twice. */
   readonly #writes = new Limiter(1);
   /** Passwords are checked one at a time, so each attempt sees the failures of all earlier attempts. */
@@ -62,8 +62,8 @@ export class AccessControl {
 
   constructor(deps: AccessControlDeps) {
     this.#deps = deps;
-    this.#failuresOfName = new Failures(deps.clock, 5);
-    this.#failuresOfAddress = new Failures(deps.clock, 50);
+    this.#failuresByName = new SignInThrottle(deps.clock, 5);
+    this.#failuresByAddress = new SignInThrottle(deps.clock, 50);
   }
 
   async identify({ kind, secret }: IdentifyRequest, signal?: AbortSignal): Promise<Identity> {
@@ -84,11 +84,11 @@ export class AccessControl {
   async signIn({ proof, from }: SignInRequest, signal?: AbortSignal): Promise<NewCredential> {
     switch (proof?.$case) {
       case 'password':
-        return await this.#begin(await this.#userWith(proof.value, from), signal);
+        return await this.#startSession(await this.#userWithPassword(proof.value, from), signal);
       case 'link':
-        return await this.#beginByLink(proof.value, signal);
+        return await this.#startLinkSession(proof.value, signal);
       case 'provider':
-        return await this.#beginOfProvider(proof.value, signal);
+        return await this.#startProviderSession(proof.value, signal);
       default:
         throw invalid('no sign-in credentials were provided');
     }
@@ -102,10 +102,10 @@ export class AccessControl {
     { current, wanted, from }: ChangePasswordRequest,
     signal?: AbortSignal,
   ): Promise<NewCredential> {
-    const user = await this.#userWith(current ?? { name: '', password: '' }, from);
+    const user = await this.#userWithPassword(current ?? { name: '', password: '' }, from);
     if (wanted === '') throw invalid('the new password is empty');
     await this.updateUser({ user: user.id, password: wanted, unbind: false }, signal);
-    return await this.#begin(user, signal);
+    return await this.#startSession(user, signal);
   }
 
   async signOut(secret: string, signal?: AbortSignal): Promise<void> {
@@ -118,11 +118,11 @@ export class AccessControl {
   async list(signal?: AbortSignal): Promise<ListUsersResponse> {
     const { store, consensus } = this.#deps;
     await consensus.readBarrier(signal);
-    const users = [...store.all('user')].map(shownUser);
+    const users = [...store.all('user')].map(redactUser);
     users.sort((a, b) => ((a.spec?.name ?? '') < (b.spec?.name ?? '') ? -1 : 1));
     const tokens = [...store.all('credential')].filter(({ kind }) => kind === 'token');
     tokens.sort((a, b) => (a.name < b.name ? -1 : 1));
-    return { users, tokens: tokens.map(shownCredential) };
+    return { users, tokens: tokens.map(redactCredential) };
   }
 
   createUser(request: CreateUserRequest, signal?: AbortSignal): Promise<User> {
@@ -145,7 +145,7 @@ export class AccessControl {
     await this.#writes.run(() => removeCredential(this.#deps, reference, signal), signal);
   }
 
-  async #userWith({ name, password }: Password, from: string): Promise<User> {
+  async #userWithPassword({ name, password }: Password, from: string): Promise<User> {
     const { store, secrets } = this.#deps;
     const key = name.slice(0, MAX_KEY_LENGTH);
     // Checked before the queue too, so that clients that are locked out cannot fill it.
@@ -162,12 +162,12 @@ export class AccessControl {
         this.#checkLockout(key, from);
         const user = store.byName('user', name);
         if (!(await secrets.isPassword(password, user?.passwordHash)) || user === undefined) {
-          this.#failuresOfName.failed(key);
-          this.#failuresOfAddress.failed(from);
+          this.#failuresByName.failed(key);
+          this.#failuresByAddress.failed(from);
           throw unauthenticated('incorrect user name or password');
         }
         // The address keeps its count. Otherwise an attacker could reset it by signing in to an account of their own.
-        this.#failuresOfName.succeeded(key);
+        this.#failuresByName.succeeded(key);
         return user;
       });
     } finally {
@@ -178,8 +178,8 @@ export class AccessControl {
   /** Failures are counted for each name across all addresses, and for each address across all names. */
   #checkLockout(name: string, from: string): void {
     const waitMs = Math.max(
-      this.#failuresOfName.waitMs(name),
-      this.#failuresOfAddress.waitMs(from),
+      this.#failuresByName.waitMs(name),
+      this.#failuresByAddress.waitMs(from),
     );
     if (waitMs === 0) return;
     const seconds = Math.ceil(waitMs / 1_000);
@@ -189,7 +189,7 @@ export class AccessControl {
     );
   }
 
-  #begin(user: User, signal?: AbortSignal): Promise<NewCredential> {
+  #startSession(user: User, signal?: AbortSignal): Promise<NewCredential> {
     return this.#writes.run(() => this.#write(user, [], signal), signal);
   }
 
@@ -197,7 +197,10 @@ export class AccessControl {
    * Starts a session for an identity provider sign-in. If the provider's groups map to permissions, those replace the
    * user's stored permissions.
    */
-  async #beginOfProvider(answer: ProviderAnswer, signal?: AbortSignal): Promise<NewCredential> {
+  async #startProviderSession(
+    answer: ProviderAnswer,
+    signal?: AbortSignal,
+  ): Promise<NewCredential> {
     const { name: claimed, account, rights } = await this.#deps.provider.finish(answer, signal);
     return await this.#writes.run(async () => {
       const { store } = this.#deps;
@@ -216,7 +219,7 @@ export class AccessControl {
   }
 
   /** Starts a session for a sign-in link. The link is removed in the same Raft entry, so it works only once. */
-  #beginByLink(secret: string, signal?: AbortSignal): Promise<NewCredential> {
+  #startLinkSession(secret: string, signal?: AbortSignal): Promise<NewCredential> {
     return this.#writes.run(async () => {
       const link = findSecret(this.#deps, 'link', secret);
       const user = link && this.#deps.store.get('user', link.userId);
@@ -228,7 +231,7 @@ export class AccessControl {
 
   async #write(user: User, used: StoreAction[], signal?: AbortSignal): Promise<NewCredential> {
     const { store, writer, clock } = this.#deps;
-    const { credential, actions, answer } = beginSession(this.#deps, user);
+    const { credential, actions, answer } = createSession(this.#deps, user);
     await writer.write([...actions, ...used], signal);
     const stored = store.get('credential', credential.id);
     return answer(callerBy(store, stored, 'session', '', clock.now()));

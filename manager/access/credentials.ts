@@ -5,7 +5,7 @@ import { Credential, type User } from '../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../shared/gen/shoal/v1/store.ts';
 import { isId, newId } from '../../shared/ids.ts';
 import { newJoinSecret, sameSecret } from '../../shared/pki/join-token.ts';
-import { invalid, notFound, precondition } from '../model/refuse.ts';
+import { invalid, notFound, precondition } from '../model/errors.ts';
 import { createAction, removeAction, requireAction } from '../store/tables.ts';
 import type { ReadView } from '../store/types.ts';
 import { callerBy, identityOf, isExpired } from './callers.ts';
@@ -19,11 +19,11 @@ export type CredentialKind = 'token' | 'session' | 'link';
  * Maximum number of credentials per user. A new session or link evicts the oldest one. Tokens are never evicted,
  * because they may be in use.
  */
-const MOST: Readonly<Record<CredentialKind, number>> = { token: 100, session: 20, link: 5 };
+const MAX_PER_USER: Readonly<Record<CredentialKind, number>> = { token: 100, session: 20, link: 5 };
 const MINUTE_MS = 60_000;
-const LINK_LIFE_MS = 10 * MINUTE_MS;
-const LONGEST_LINK_MS = 24 * 60 * MINUTE_MS;
-export const SESSION_LIFE_MS = 12 * 60 * MINUTE_MS;
+const LINK_TTL_MS = 10 * MINUTE_MS;
+const MAX_LINK_TTL_MS = 24 * 60 * MINUTE_MS;
+export const SESSION_TTL_MS = 12 * 60 * MINUTE_MS;
 
 /** Creates a token or sign-in link. Its secret is returned only here and cannot be retrieved later. */
 export async function createCredential(
@@ -37,7 +37,7 @@ export async function createCredential(
     throw invalid('invalid credential kind: expected token or link');
   const user = findUser(store, request.user);
   if (lifeMs < 0) throw invalid('the expiry duration cannot be negative');
-  if (kind === 'link' && lifeMs > LONGEST_LINK_MS)
+  if (kind === 'link' && lifeMs > MAX_LINK_TTL_MS)
     throw invalid('a sign-in link cannot be valid for more than 24 hours');
   const isTaken = (other: Credential) => other.name === name;
   if (kind === 'token') {
@@ -50,7 +50,7 @@ export async function createCredential(
       );
     }
   }
-  const life = lifeMs || (kind === 'link' ? LINK_LIFE_MS : 0);
+  const life = lifeMs || (kind === 'link' ? LINK_TTL_MS : 0);
   const limit = checkedLimit(request.limit);
   const { credential, secret } = newCredential(deps, user, {
     kind,
@@ -59,7 +59,7 @@ export async function createCredential(
     limit,
     expiresAtMs: life === 0 ? 0 : clock.now() + life,
   });
-  const actions = [...makeRoom(deps, user, kind), createAction('credential', credential)];
+  const actions = [...evictCredentials(deps, user, kind), createAction('credential', credential)];
   await deps.writer.write([requireAction('users'), ...actions], signal);
   return { id: credential.id, secret, expiresAtMs: credential.expiresAtMs, identity: undefined };
 }
@@ -68,12 +68,12 @@ export async function createCredential(
  * Prepares a new session. The caller writes the returned actions together with any related changes, such as removing a
  * used link.
  */
-export function beginSession(deps: AccessDeps, user: User) {
-  const expiresAtMs = deps.clock.now() + SESSION_LIFE_MS;
+export function createSession(deps: AccessDeps, user: User) {
+  const expiresAtMs = deps.clock.now() + SESSION_TTL_MS;
   const { credential, secret } = newCredential(deps, user, { kind: 'session', expiresAtMs });
   const actions: StoreAction[] = [
     requireAction('users'),
-    ...makeRoom(deps, user, 'session'),
+    ...evictCredentials(deps, user, 'session'),
     createAction('credential', credential),
   ];
   const answer = (caller: Caller): NewCredential => ({
@@ -135,7 +135,7 @@ export function findToken(view: ReadView, reference: string): Credential {
 }
 
 /** Returns the credential without its digest, so that it can be sent to clients. */
-export function shownCredential(credential: Credential): Credential {
+export function redactCredential(credential: Credential): Credential {
   return { ...credential, digest: Buffer.alloc(0) };
 }
 
@@ -161,19 +161,23 @@ function idIn(kind: CredentialKind, text: string): string | undefined {
 /**
  * Returns actions that remove the user's expired credentials, and the oldest sessions or links if the limit is reached.
  */
-function makeRoom({ store, clock }: AccessDeps, user: User, kind: CredentialKind): StoreAction[] {
+function evictCredentials(
+  { store, clock }: AccessDeps,
+  user: User,
+  kind: CredentialKind,
+): StoreAction[] {
   const all = credentialsOf(store, user.id, ['token', 'session', 'link']);
   const over = all.filter((credential) => isExpired(credential, clock.now()));
   const rest = all
     .filter((credential) => credential.kind === kind && !over.includes(credential))
     .sort((a, b) => (a.meta?.version ?? 0) - (b.meta?.version ?? 0));
-  if (rest.length >= MOST[kind]) {
+  if (rest.length >= MAX_PER_USER[kind]) {
     if (kind === 'token') {
       throw precondition(
-        `user ${user.spec?.name} has reached the limit of ${MOST.token} tokens: remove unused tokens`,
+        `user ${user.spec?.name} has reached the limit of ${MAX_PER_USER.token} tokens: remove unused tokens`,
       );
     }
-    over.push(...rest.slice(0, rest.length - MOST[kind] + 1));
+    over.push(...rest.slice(0, rest.length - MAX_PER_USER[kind] + 1));
   }
   return over.map(({ id }) => removeAction('credential', id));
 }

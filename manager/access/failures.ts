@@ -1,9 +1,9 @@
 import type { Clock } from '../../shared/clock.ts';
 
-const FIRST_PAUSE_MS = 1_000;
-const LONGEST_PAUSE_MS = 60_000;
-const FORGOTTEN_AFTER_MS = 15 * 60_000;
-const MOST_KEYS = 10_000;
+const INITIAL_LOCKOUT_MS = 1_000;
+const MAX_LOCKOUT_MS = 60_000;
+const ENTRY_TTL_MS = 15 * 60_000;
+const MAX_KEYS = 10_000;
 
 type Entry = { failures: number; lastMs: number };
 
@@ -11,24 +11,24 @@ type Entry = { failures: number; lastMs: number };
  * Throttles password guessing. After `freeTries` failures, each further attempt must wait twice as long as the previous
  * one. The counters are kept only in the leader's memory, so a new leader starts from zero.
  */
-export class Failures {
+export class SignInThrottle {
   readonly #clock: Pick<Clock, 'monotonicMs'>;
   readonly #entries = new Map<string, Entry>();
 
-  readonly #freeTries: number;
+  readonly #freeAttempts: number;
 
   constructor(clock: Pick<Clock, 'monotonicMs'>, freeTries: number) {
     this.#clock = clock;
-    this.#freeTries = freeTries;
+    this.#freeAttempts = freeTries;
   }
 
   /** Returns how long the next attempt for this key must wait, or 0 if it can proceed. */
   waitMs(key: string): number {
     const entry = this.#entries.get(key);
-    if (entry === undefined || entry.failures < this.#freeTries) return 0;
+    if (entry === undefined || entry.failures < this.#freeAttempts) return 0;
     const pause = Math.min(
-      LONGEST_PAUSE_MS,
-      FIRST_PAUSE_MS * 2 ** (entry.failures - this.#freeTries),
+      MAX_LOCKOUT_MS,
+      INITIAL_LOCKOUT_MS * 2 ** (entry.failures - this.#freeAttempts),
     );
     return Math.max(0, entry.lastMs + pause - this.#clock.monotonicMs());
   }
@@ -36,11 +36,11 @@ export class Failures {
   failed(key: string): void {
     const now = this.#clock.monotonicMs();
     const before = this.#entries.get(key);
-    const isRecent = before !== undefined && now - before.lastMs < FORGOTTEN_AFTER_MS;
+    const isRecent = before !== undefined && now - before.lastMs < ENTRY_TTL_MS;
     this.#entries.delete(key); // Reinsert the key as the most recent entry.
     this.#entries.set(key, { failures: isRecent ? before.failures + 1 : 1, lastMs: now });
     for (const [oldest] of this.#entries) {
-      if (this.#entries.size <= MOST_KEYS) break;
+      if (this.#entries.size <= MAX_KEYS) break;
       this.#entries.delete(oldest);
     }
   }

@@ -4,20 +4,20 @@ import type { ProviderAnswer, ProviderRequest } from '../../shared/gen/shoal/v1/
 import type { ProviderAccount, UserSpec } from '../../shared/gen/shoal/v1/objects.ts';
 import { SIGN_IN_LABEL } from '../../shared/labels/names.ts';
 import { decodeJsonText } from '../../shared/text.ts';
-import { precondition } from '../model/refuse.ts';
+import { precondition } from '../model/errors.ts';
 import { secretData } from '../model/secret-data.ts';
 import type { ReadView } from '../store/types.ts';
 import { CLIENT_AUTH_METHODS, type ClientAuthMethod } from './client-auth.ts';
 import { userBoundTo } from './provider-account.ts';
 import { checkedSpec } from './users.ts';
 
-type GroupRights = Readonly<{ group: string; rights: UserSpec }>;
+type GroupPermissions = Readonly<{ group: string; rights: UserSpec }>;
 
 /**
  * An identity that the provider has verified. `rights` are the permissions that its groups grant, or undefined to keep
  * the user's stored permissions.
  */
-export type ProvedIdentity = Readonly<{
+export type VerifiedIdentity = Readonly<{
   name: string;
   account: ProviderAccount;
   rights: UserSpec | undefined;
@@ -38,7 +38,7 @@ export type ProviderSettings = Readonly<{
    * Maps groups to permissions. A user gets those of the first matching entry. If it is empty, users and permissions
    * are managed manually.
    */
-  groups: readonly GroupRights[];
+  groups: readonly GroupPermissions[];
 }>;
 
 /**
@@ -92,7 +92,7 @@ export class ProviderSignIn {
   }
 
   /** Finishes a sign-in and returns the verified identity. Throws ShoalError `unauthenticated`. */
-  async finish(answer: ProviderAnswer, signal?: AbortSignal): Promise<ProvedIdentity> {
+  async finish(answer: ProviderAnswer, signal?: AbortSignal): Promise<VerifiedIdentity> {
     const settings = this.#settings();
     if (settings === undefined)
       throw precondition('no identity provider is configured for this cluster');
@@ -114,7 +114,7 @@ export class ProviderSignIn {
       );
     }
     if (settings.groups.length > 0) {
-      return { name, account, rights: rightsOf(settings, claims, name) };
+      return { name, account, rights: permissionsOf(settings, claims, name) };
     }
     const user = userBoundTo(this.#view, account) ?? this.#view.byName('user', name);
     if (user !== undefined) return { name, account, rights: undefined };
@@ -145,19 +145,19 @@ export function parseProvider(data: Uint8Array): ProviderSettings {
   const values = parseObject(data);
   const unknown = Object.keys(values).find((key) => !KEYS.includes(key));
   if (unknown !== undefined)
-    throw wrong(unknown.slice(0, 100), `unknown key: expected one of ${KEYS.join(', ')}`);
+    throw invalidSetting(unknown.slice(0, 100), `unknown key: expected one of ${KEYS.join(', ')}`);
   const groups = groupList.decode(values.groups, 'groups').map(({ group, ...given }) => {
-    if (group === '') throw wrong('groups', 'each entry requires a "group" name');
-    return { group, rights: rightsGiven(group, given) };
+    if (group === '') throw invalidSetting('groups', 'each entry requires a "group" name');
+    return { group, rights: configuredPermissions(group, given) };
   });
   const word = (key: string, fallback?: string): string => {
     const value = values[key] ?? fallback;
     if (typeof value === 'string' && (value !== '' || fallback === '')) return value;
-    throw wrong(key, 'must be a non-empty string');
+    throw invalidSetting(key, 'must be a non-empty string');
   };
   const clientAuth = CLIENT_AUTH_METHODS.find((method) => method === values['client-auth']);
   if (clientAuth === undefined && values['client-auth'] !== undefined) {
-    throw wrong('client-auth', `use ${CLIENT_AUTH_METHODS.join(' or ')}`);
+    throw invalidSetting('client-auth', `use ${CLIENT_AUTH_METHODS.join(' or ')}`);
   }
   return {
     issuer: checkIssuer(word('issuer')),
@@ -170,10 +170,10 @@ export function parseProvider(data: Uint8Array): ProviderSettings {
   };
 }
 
-type GivenRights = { role: string; prefixes: string[]; labels: string[]; hosts: boolean };
+type ConfiguredPermissions = { role: string; prefixes: string[]; labels: string[]; hosts: boolean };
 
 const groupList = list(
-  exact<GivenRights & { group: string }>({
+  exact<ConfiguredPermissions & { group: string }>({
     group: ['group', text],
     role: ['role', text],
     prefixes: ['prefixes', texts],
@@ -182,15 +182,18 @@ const groupList = list(
   }),
 );
 
-function rightsGiven(group: string, { role, prefixes, labels, hosts }: GivenRights): UserSpec {
+function configuredPermissions(
+  group: string,
+  { role, prefixes, labels, hosts }: ConfiguredPermissions,
+): UserSpec {
   try {
     return checkedSpec({ name: '', role, limit: { prefixes, labels }, mayUseHosts: hosts });
   } catch (error) {
-    throw wrong(`groups: ${group}`, (error as Error).message);
+    throw invalidSetting(`groups: ${group}`, (error as Error).message);
   }
 }
 
-function rightsOf(
+function permissionsOf(
   { groups, groupsClaim }: ProviderSettings,
   claims: Readonly<Record<string, unknown>>,
   name: string,
@@ -216,9 +219,10 @@ function isTrue(claim: unknown): boolean {
 
 function checkIssuer(issuer: string): string {
   const url = URL.parse(issuer);
-  if (url === null) throw wrong('issuer', 'must be a URL, for example https://login.example');
+  if (url === null)
+    throw invalidSetting('issuer', 'must be a URL, for example https://login.example');
   if (url.protocol === 'https:' || isLoopback(url)) return issuer;
-  throw wrong('issuer', 'must use https, because http responses cannot be authenticated');
+  throw invalidSetting('issuer', 'must use https, because http responses cannot be authenticated');
 }
 
 /**
@@ -245,7 +249,7 @@ function parseObject(data: Uint8Array): Readonly<Record<string, unknown>> {
   );
 }
 
-function wrong(key: string, why: string): ShoalError {
+function invalidSetting(key: string, why: string): ShoalError {
   return new ShoalError('invalid-argument', `sign-in: ${key}: ${why}`);
 }
 

@@ -3,19 +3,19 @@ import { isShoalError, ShoalError } from '../../shared/errors.ts';
 import type { CreateUserRequest, UpdateUserRequest } from '../../shared/gen/shoal/v1/access.ts';
 import { type AccessLimit, type User, UserSpec } from '../../shared/gen/shoal/v1/objects.ts';
 import { newId } from '../../shared/ids.ts';
-import { invalid, notFound, precondition } from '../model/refuse.ts';
+import { invalid, notFound, precondition } from '../model/errors.ts';
 import { checkFeature } from '../model/version-gates.ts';
 import { createAction, removeAction, requireAction, updateAction } from '../store/tables.ts';
 import type { ReadView } from '../store/types.ts';
 import type { AccessDeps } from './deps.ts';
 
 /** Maximum number of users. The list is sent to every node, and each of their tokens is a stored object. */
-const MOST_USERS = 1_000;
-const LEAST_PASSWORD = 8;
+const MAX_USERS = 1_000;
+const MIN_PASSWORD_LENGTH = 8;
 /** Maximum password length. A longer password adds hashing cost but no useful strength. */
-const MOST_PASSWORD = 1_024;
-const MOST_TERMS = 100;
-const MOST_TERM_LENGTH = 256;
+const MAX_PASSWORD_LENGTH = 1_024;
+const MAX_TERMS = 100;
+const MAX_TERM_LENGTH = 256;
 
 export async function createUser(
   { store, writer, random, secrets }: AccessDeps,
@@ -26,9 +26,9 @@ export async function createUser(
   checkName(spec.name);
   if (password !== '') checkPassword(password);
   checkFeature(store, 'users');
-  if (store.count('user') >= MOST_USERS) {
+  if (store.count('user') >= MAX_USERS) {
     throw precondition(
-      `the cluster has reached the limit of ${MOST_USERS} users: remove unused users`,
+      `the cluster has reached the limit of ${MAX_USERS} users: remove unused users`,
     );
   }
   if (store.byName('user', spec.name) !== undefined) throw alreadyExists(spec.name);
@@ -39,7 +39,7 @@ export async function createUser(
     .catch((error: unknown) => {
       throw isShoalError(error, 'already-exists') ? alreadyExists(spec.name) : error;
     });
-  return shownUser(store.get('user', user.id) ?? user);
+  return redactUser(store.get('user', user.id) ?? user);
 }
 
 /**
@@ -74,7 +74,7 @@ export async function updateUser(
     ],
     signal,
   );
-  return shownUser(findUser(store, stored.id));
+  return redactUser(findUser(store, stored.id));
 }
 
 /** Removes a user and all of their credentials. */
@@ -109,7 +109,7 @@ export function credentialsOf(view: ReadView, userId: string, kinds: readonly st
 }
 
 /** Returns the user without the password hash, so that it can be sent to clients. */
-export function shownUser(user: User): User {
+export function redactUser(user: User): User {
   return { ...user, passwordHash: '' };
 }
 
@@ -124,9 +124,9 @@ export function checkedLimit(limit: AccessLimit | undefined): AccessLimit | unde
       'a scope cannot contain an empty prefix or label: omit the scope to grant access to the whole cluster',
     );
   }
-  if (terms.length > MOST_TERMS || terms.some((term) => term.length > MOST_TERM_LENGTH)) {
+  if (terms.length > MAX_TERMS || terms.some((term) => term.length > MAX_TERM_LENGTH)) {
     throw invalid(
-      `a scope can have at most ${MOST_TERMS} prefixes and labels, each at most ${MOST_TERM_LENGTH} characters long`,
+      `a scope can have at most ${MAX_TERMS} prefixes and labels, each at most ${MAX_TERM_LENGTH} characters long`,
     );
   }
   return { prefixes, labels };
@@ -154,8 +154,10 @@ function checkName(name: string): void {
 }
 
 function checkPassword(password: string): void {
-  if (password.length >= LEAST_PASSWORD && password.length <= MOST_PASSWORD) return;
-  throw invalid(`invalid password length: use ${LEAST_PASSWORD} to ${MOST_PASSWORD} characters`);
+  if (password.length >= MIN_PASSWORD_LENGTH && password.length <= MAX_PASSWORD_LENGTH) return;
+  throw invalid(
+    `invalid password length: use ${MIN_PASSWORD_LENGTH} to ${MAX_PASSWORD_LENGTH} characters`,
+  );
 }
 
 function alreadyExists(name: string): ShoalError {

@@ -29,7 +29,7 @@ import {
   parseCidr,
   parseIp,
 } from '../../shared/model/network/cidr.ts';
-import { askedVxlan } from '../../shared/model/network/network-options.ts';
+import { requestedVxlanId } from '../../shared/model/network/network-options.ts';
 import { isNodeLocal } from '../../shared/model/network/node-local.ts';
 import { chooseSubnet, defaultGateway } from './ipam.ts';
 import type { Ledger, NetworkPools } from './ledger.ts';
@@ -42,7 +42,7 @@ const LAST_VNI = 2 ** 24 - 1;
 const LOCAL_NETWORKS = new Set(['host', 'bridge', 'none']);
 
 /** An allocation failure. The message says what is missing and how to fix it. */
-export class Refusal {
+export class AllocationFailure {
   readonly message: string;
   /** The network on which a released address could resolve the failure. Undefined if the cause is something else. */
   readonly networkId: string | undefined;
@@ -53,7 +53,7 @@ export class Refusal {
 }
 
 /** The cluster's address pools, and the host addresses that a new subnet must not shadow. */
-export type Surroundings = Readonly<{
+export type AllocationContext = Readonly<{
   cluster: Cluster | undefined;
   hostAddresses: readonly IpAddress[];
   /** Routes and DNS servers of the nodes. They are avoided unless no other subnet is free. */
@@ -72,14 +72,15 @@ export function networkNeedsAllocation(network: Network): boolean {
 export function allocateNetwork(
   ledger: Ledger,
   network: Network,
-  surroundings: Surroundings,
-): Network | Refusal {
-  const asked = askedVxlan(network.spec?.driverOptions);
+  surroundings: AllocationContext,
+): Network | AllocationFailure {
+  const asked = requestedVxlanId(network.spec?.driverOptions);
   if (asked !== undefined && ledger.vniTaken(asked)) {
-    return new Refusal(`VXLAN ID ${asked} is in use by another network`);
+    return new AllocationFailure(`VXLAN ID ${asked} is in use by another network`);
   }
   const vni = asked ?? nextVni(ledger);
-  if (vni === undefined) return new Refusal('no VXLAN ID is available: remove an unused network');
+  if (vni === undefined)
+    return new AllocationFailure('no VXLAN ID is available: remove an unused network');
   const wanted = wantedIpam(network, vni);
   // The ingress network does not hide its subnet from containers.
   const around = network.spec?.ingress ? { ...surroundings, hostRoutes: [] } : surroundings;
@@ -89,8 +90,8 @@ export function allocateNetwork(
     const filled =
       config.subnet === ''
         ? fromDefaultPools(ledger, config, mine, around)
-        : asGiven(ledger, config, mine);
-    if (filled instanceof Refusal) return filled;
+        : fromConfiguredSubnets(ledger, config, mine);
+    if (filled instanceof AllocationFailure) return filled;
     ipam.push(filled.config);
     mine.push(filled.subnet);
   }
@@ -130,8 +131,8 @@ function fromDefaultPools(
   ledger: Ledger,
   config: IpamConfig,
   mine: readonly Cidr[],
-  { cluster, hostAddresses, hostRoutes }: Surroundings,
-): Filled | Refusal {
+  { cluster, hostAddresses, hostRoutes }: AllocationContext,
+): Filled | AllocationFailure {
   const given = cluster?.defaultAddressPools ?? [];
   const texts = given.length > 0 ? given : DEFAULT_ADDRESS_POOLS;
   const prefix = cluster?.subnetSize || DEFAULT_SUBNET_SIZE;
@@ -145,7 +146,7 @@ function fromDefaultPools(
     });
   const subnet = choose(hostRoutes) ?? choose([]);
   if (subnet === undefined) {
-    return new Refusal(
+    return new AllocationFailure(
       `no free /${prefix} subnet in ${texts.join(', ')}: remove a network or specify a subnet`,
     );
   }
@@ -153,26 +154,33 @@ function fromDefaultPools(
   return { config: { ...config, subnet: formatCidr(subnet), gateway }, subnet };
 }
 
-function asGiven(ledger: Ledger, config: IpamConfig, mine: readonly Cidr[]): Filled | Refusal {
+function fromConfiguredSubnets(
+  ledger: Ledger,
+  config: IpamConfig,
+  mine: readonly Cidr[],
+): Filled | AllocationFailure {
   const subnet = parseCidr(config.subnet);
-  if (subnet === undefined) return new Refusal(`"${config.subnet}" is not a valid subnet`);
+  if (subnet === undefined)
+    return new AllocationFailure(`"${config.subnet}" is not a valid subnet`);
   const range = config.range === '' ? undefined : parseCidr(config.range);
   if (config.range !== '' && (range === undefined || !contains(subnet, range))) {
-    return new Refusal(`range "${config.range}" is not within subnet ${config.subnet}`);
+    return new AllocationFailure(`range "${config.range}" is not within subnet ${config.subnet}`);
   }
   const gateway = config.gateway === '' ? defaultGateway(subnet) : parseIp(config.gateway);
   if (gateway === undefined || !cidrContains(subnet, gateway)) {
-    return new Refusal(`gateway "${config.gateway}" is not within subnet ${config.subnet}`);
+    return new AllocationFailure(
+      `gateway "${config.gateway}" is not within subnet ${config.subnet}`,
+    );
   }
   for (const other of mine) {
     if (cidrsOverlap(other, subnet))
-      return new Refusal(`subnet ${config.subnet} is specified more than once`);
+      return new AllocationFailure(`subnet ${config.subnet} is specified more than once`);
   }
   for (const { network, pools } of ledger.networks.values()) {
     const overlapping = pools.find((pool) => cidrsOverlap(pool.subnet, subnet));
     if (overlapping !== undefined) {
       const theirs = formatCidr(overlapping.subnet);
-      return new Refusal(
+      return new AllocationFailure(
         `subnet ${config.subnet} overlaps with ${theirs} of network ${network.spec?.name ?? ''}`,
       );
     }
@@ -201,17 +209,20 @@ function nextVni(ledger: Ledger): number | undefined {
  * Returns the service with the ports and virtual IPs that its spec requires, keeping existing allocations that are
  * still needed. Returns undefined if nothing changes.
  */
-export function allocateService(ledger: Ledger, service: Service): Service | Refusal | undefined {
+export function allocateService(
+  ledger: Ledger,
+  service: Service,
+): Service | AllocationFailure | undefined {
   const ports = allocatePorts(ledger, service);
-  if (ports instanceof Refusal) return ports;
+  if (ports instanceof AllocationFailure) return ports;
   const virtualIps = allocateVips(ledger, service, ports.some(isIngress));
-  if (virtualIps instanceof Refusal) return virtualIps;
+  if (virtualIps instanceof AllocationFailure) return virtualIps;
   const had = service.endpoint ?? { ports: [], virtualIps: [] };
   if (sameValue(had, { ports, virtualIps }) && service.allocationError === '') return undefined;
   return { ...service, endpoint: { ports, virtualIps }, allocationError: '' };
 }
 
-function allocatePorts(ledger: Ledger, service: Service): PortConfig[] | Refusal {
+function allocatePorts(ledger: Ledger, service: Service): PortConfig[] | AllocationFailure {
   const mine = [...(service.endpoint?.ports ?? [])];
   const ports: PortConfig[] = [];
   for (const wanted of service.spec?.endpoint?.ports ?? []) {
@@ -226,7 +237,7 @@ function allocatePorts(ledger: Ledger, service: Service): PortConfig[] | Refusal
     if (port.publishedPort === 0 && isIngress(port)) {
       const found = ledger.ports.dynamic(port.protocol);
       if (found === undefined) {
-        return new Refusal(
+        return new AllocationFailure(
           `no free ${port.protocol} port between ${FIRST_DYNAMIC_PORT} and ${LAST_DYNAMIC_PORT}: specify a published port`,
         );
       }
@@ -235,7 +246,7 @@ function allocatePorts(ledger: Ledger, service: Service): PortConfig[] | Refusal
     const conflict = ledger.ports.conflict(port, service.id);
     if (conflict !== undefined) {
       const how = conflict.mode === 'ingress' ? 'as an ingress port' : 'as a host-published port';
-      return new Refusal(
+      return new AllocationFailure(
         `port '${port.publishedPort}' is already in use by service ${conflict.serviceId} ${how}`,
       );
     }
@@ -256,11 +267,15 @@ function answers(held: PortConfig, wanted: PortConfig): boolean {
   return sameValue(held, { ...wanted, publishedPort: number });
 }
 
-function allocateVips(ledger: Ledger, service: Service, publishes: boolean): VirtualIp[] | Refusal {
+function allocateVips(
+  ledger: Ledger,
+  service: Service,
+  publishes: boolean,
+): VirtualIp[] | AllocationFailure {
   const targets = networkTargets(service.spec?.task?.networks ?? []);
   if (publishes) {
     if (ledger.ingressId === undefined) {
-      return new Refusal(
+      return new AllocationFailure(
         'there is no ingress network: create one (network create --ingress) or publish ports with mode=host',
       );
     }
@@ -281,7 +296,7 @@ function allocateVips(ledger: Ledger, service: Service, publishes: boolean): Vir
         (vip) => vip.networkId === networkId && parseCidr(vip.address)?.family === family,
       );
       const address = held?.address ?? takeAddress(ledger, known, family);
-      if (address instanceof Refusal) return address;
+      if (address instanceof AllocationFailure) return address;
       vips.push({ networkId, address });
     }
   }
@@ -305,7 +320,7 @@ export function allocateTask(
   task: Task,
   service: Service | undefined,
   nowMs: number,
-): Task | Refusal {
+): Task | AllocationFailure {
   const aliases = new Map<string, string[]>();
   if (task.ports.some(isIngress) && ledger.ingressId !== undefined) {
     aliases.set(ledger.ingressId, []);
@@ -326,8 +341,8 @@ export function allocateTask(
   const networks: NetworkAttachment[] = [];
   for (const [networkId, names] of aliases) {
     const addresses = takeAddresses(ledger, networkId, asked.get(networkId));
-    if (addresses instanceof Refusal) {
-      for (const attachment of networks) giveBack(ledger, attachment);
+    if (addresses instanceof AllocationFailure) {
+      for (const attachment of networks) releaseAddresses(ledger, attachment);
       return addresses;
     }
     networks.push({ networkId, addresses, aliases: names });
@@ -365,7 +380,7 @@ function takeAddresses(
   ledger: Ledger,
   networkId: string,
   asked: readonly string[] = [],
-): string[] | Refusal {
+): string[] | AllocationFailure {
   if (ledger.nodeLocal.has(networkId)) return [];
   const known = ledger.networks.get(networkId);
   if (known === undefined) return unallocated(networkId);
@@ -380,9 +395,11 @@ function takeAddresses(
   for (const family of families) {
     const own = wanted.get(family);
     const address =
-      own === undefined ? takeAddress(ledger, known, family) : takeWanted(ledger, known, own);
-    if (address instanceof Refusal) {
-      giveBack(ledger, { networkId, addresses, aliases: [] });
+      own === undefined
+        ? takeAddress(ledger, known, family)
+        : takeRequestedAddress(ledger, known, own);
+    if (address instanceof AllocationFailure) {
+      releaseAddresses(ledger, { networkId, addresses, aliases: [] });
       return address;
     }
     addresses.push(address);
@@ -391,7 +408,11 @@ function takeAddresses(
 }
 
 /** Allocates a specific address and returns it in CIDR form. Failures use Docker's messages where they exist. */
-function takeWanted(ledger: Ledger, known: NetworkPools, wanted: IpAddress): string | Refusal {
+function takeRequestedAddress(
+  ledger: Ledger,
+  known: NetworkPools,
+  wanted: IpAddress,
+): string | AllocationFailure {
   const { id } = known.network;
   const address = formatIp(wanted);
   const pool = known.pools.find(({ subnet }) => cidrContains(subnet, wanted));
@@ -400,23 +421,27 @@ function takeWanted(ledger: Ledger, known: NetworkPools, wanted: IpAddress): str
     return `${address}/${pool.subnet.prefix}`;
   }
   return pool.has(wanted.value)
-    ? new Refusal('Address already in use', id)
-    : new Refusal(
+    ? new AllocationFailure('Address already in use', id)
+    : new AllocationFailure(
         `address ${address} is outside the range that network ${known.network.spec?.name} assigns to containers`,
         id,
       );
 }
 
-function outside({ network }: NetworkPools, address: string): Refusal {
+function outside({ network }: NetworkPools, address: string): AllocationFailure {
   const name = network.spec?.name ?? network.id;
-  return new Refusal(
+  return new AllocationFailure(
     `invalid config for network ${name}: invalid endpoint settings:\nno configured subnet contains IP address ${address}`,
     network.id,
   );
 }
 
 /** Allocates an address from the first subnet of the family that is not full, and returns it in CIDR form. */
-function takeAddress(ledger: Ledger, known: NetworkPools, family: 4 | 6): string | Refusal {
+function takeAddress(
+  ledger: Ledger,
+  known: NetworkPools,
+  family: 4 | 6,
+): string | AllocationFailure {
   const networkId = known.network.id;
   const pools = known.pools.filter((pool) => pool.subnet.family === family);
   for (const pool of pools) {
@@ -427,14 +452,17 @@ function takeAddress(ledger: Ledger, known: NetworkPools, family: 4 | 6): string
   }
   const name = known.network.spec?.name ?? networkId;
   const subnets = pools.map((pool) => formatCidr(pool.subnet)).join(', ');
-  return new Refusal(`network ${name} has no free address in ${subnets}`, networkId);
+  return new AllocationFailure(`network ${name} has no free address in ${subnets}`, networkId);
 }
 
-function unallocated(networkId: string): Refusal {
-  return new Refusal(`network ${networkId} is not allocated yet or does not exist`, networkId);
+function unallocated(networkId: string): AllocationFailure {
+  return new AllocationFailure(
+    `network ${networkId} is not allocated yet or does not exist`,
+    networkId,
+  );
 }
 
-function giveBack(ledger: Ledger, { networkId, addresses }: NetworkAttachment): void {
+function releaseAddresses(ledger: Ledger, { networkId, addresses }: NetworkAttachment): void {
   for (const address of addresses) {
     const cidr = parseCidr(address);
     const pools = ledger.networks.get(networkId)?.pools;

@@ -98,7 +98,7 @@ function unusable(subnet: Cidr): bigint[] {
   return subnet.family === 4 ? [subnet.base, last] : [subnet.base];
 }
 
-export type SubnetQuestion = Readonly<{
+export type SubnetRequest = Readonly<{
   pools: readonly Cidr[];
   /** Prefix length of the subnet to allocate, for example 24. */
   prefix: number;
@@ -114,7 +114,7 @@ export type SubnetQuestion = Readonly<{
  * assigned round-robin, like addresses. Each candidate is compared with every used subnet, and an overlap skips that
  * whole subnet.
  */
-export function chooseSubnet(question: SubnetQuestion): Cidr | undefined {
+export function chooseSubnet(question: SubnetRequest): Cidr | undefined {
   const { pools, prefix, after } = question;
   const usable = pools.filter((pool) => pool.prefix <= prefix);
   const at =
@@ -138,7 +138,7 @@ export function chooseSubnet(question: SubnetQuestion): Cidr | undefined {
 }
 
 function firstFree(
-  { prefix, taken, avoid }: SubnetQuestion,
+  { prefix, taken, avoid }: SubnetRequest,
   pool: Cidr,
   from: bigint,
   until: bigint,

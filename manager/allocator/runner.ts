@@ -18,17 +18,17 @@ import {
 import { taskStatusAction, updateAction } from '../store/tables.ts';
 import type { Change, ChangeBatch } from '../store/types.ts';
 import {
+  type AllocationContext,
+  AllocationFailure,
   allocateNetwork,
   allocateService,
   allocateTask,
   networkNeedsAllocation,
-  Refusal,
-  type Surroundings,
 } from './allocate.ts';
 import { Ledger, nothingReleased, type Released } from './ledger.ts';
 
 /** Maximum number of tasks per round, so that the allocator does not block the event loop. */
-const SLICE = 2000;
+const BATCH_SIZE = 2000;
 
 /** Runs the allocator on the leader until `signal` aborts. */
 export function runAllocator(deps: LeaderDeps, signal: AbortSignal): Promise<void> {
@@ -49,7 +49,7 @@ class Allocator implements LoopBody {
   readonly #tasks = new Set<string>();
   readonly #waitingNetworks = new Set<string>();
   /** Services whose allocation failed, with the reason. */
-  readonly #waitingServices = new Map<string, Refusal>();
+  readonly #waitingServices = new Map<string, AllocationFailure>();
   readonly #waitingTasks = new Waiting();
   #round: { networks: string[]; services: string[]; tasks: string[] } = emptyRound();
 
@@ -116,7 +116,7 @@ class Allocator implements LoopBody {
         if (change.action === 'remove') return false;
         if (networkNeedsAllocation(change.object)) {
           // Writing the allocation error must not trigger another attempt.
-          if (isRefusalNote(change)) this.#waitingNetworks.add(id);
+          if (isAllocationErrorUpdate(change)) this.#waitingNetworks.add(id);
           else this.#networks.add(id);
         } else {
           this.#wakeWaitersOf(id);
@@ -128,7 +128,7 @@ class Allocator implements LoopBody {
         if (change.action === 'remove') {
           this.#services.delete(id);
           this.#waitingServices.delete(id);
-        } else if (isRefusalNote(change)) {
+        } else if (isAllocationErrorUpdate(change)) {
           return false;
         } else {
           this.#services.add(id);
@@ -188,7 +188,7 @@ class Allocator implements LoopBody {
   // ---- rounds --------------------------------------------------------------------------------
 
   #decideNetworks(units: Unit[]): void {
-    const surroundings = this.#networks.size > 0 ? this.#surroundings() : undefined;
+    const surroundings = this.#networks.size > 0 ? this.#allocationContext() : undefined;
     for (const id of this.#networks) {
       this.#networks.delete(id);
       const network = this.#deps.store.get('network', id);
@@ -198,7 +198,7 @@ class Allocator implements LoopBody {
       const result = this.#guarded('network', id, () =>
         allocateNetwork(this.#ledger, network, surroundings),
       );
-      if (result instanceof Refusal) {
+      if (result instanceof AllocationFailure) {
         this.#waitingNetworks.add(id);
         if (network.allocationError !== result.message) {
           units.push([networkUpdate({ ...network, allocationError: result.message })]);
@@ -217,7 +217,7 @@ class Allocator implements LoopBody {
       if (service === undefined) continue;
       this.#round.services.push(id);
       const result = this.#guarded('service', id, () => allocateService(this.#ledger, service));
-      if (result instanceof Refusal) {
+      if (result instanceof AllocationFailure) {
         this.#waitingServices.set(id, result);
         if (service.allocationError !== result.message) {
           units.push([updateAction('service', { ...service, allocationError: result.message })]);
@@ -234,7 +234,7 @@ class Allocator implements LoopBody {
     const nowMs = clock.now();
     let looked = 0;
     for (const id of this.#tasks) {
-      if (looked >= SLICE) break;
+      if (looked >= BATCH_SIZE) break;
       looked += 1;
       this.#tasks.delete(id);
       const task = store.get('task', id);
@@ -242,7 +242,7 @@ class Allocator implements LoopBody {
       this.#round.tasks.push(id);
       const service = allocated.get(task.serviceId) ?? store.get('service', task.serviceId);
       const result = this.#guarded('task', id, () => this.#tryTask(task, service, nowMs));
-      if (result instanceof Refusal) {
+      if (result instanceof AllocationFailure) {
         this.#waitingTasks.add(id, result.networkId);
         const status = task.status;
         if (status !== undefined && status.err !== result.message) {
@@ -255,15 +255,15 @@ class Allocator implements LoopBody {
     }
   }
 
-  #tryTask(task: Task, service: Service | undefined, nowMs: number): Task | Refusal {
+  #tryTask(task: Task, service: Service | undefined, nowMs: number): Task | AllocationFailure {
     // The task waits for its service. `#note` requeues it when the service changes.
     const refusal = this.#waitingServices.get(task.serviceId);
     if (refusal !== undefined) return refusal;
     return allocateTask(this.#ledger, task, service, nowMs);
   }
 
-  /** Converts an exception to a `Refusal`, so that one invalid object cannot block the allocation of all others. */
-  #guarded<T>(what: string, id: string, allocate: () => T): T | Refusal {
+  /** Converts an exception to a `AllocationFailure`, so that one invalid object cannot block the allocation of all others. */
+  #guarded<T>(what: string, id: string, allocate: () => T): T | AllocationFailure {
     try {
       return allocate();
     } catch (error) {
@@ -271,11 +271,11 @@ class Allocator implements LoopBody {
         id,
         error: messageOf(error),
       });
-      return new Refusal(`network allocation failed: ${messageOf(error)}`);
+      return new AllocationFailure(`network allocation failed: ${messageOf(error)}`);
     }
   }
 
-  #surroundings(): Surroundings {
+  #allocationContext(): AllocationContext {
     const hostAddresses: IpAddress[] = [];
     for (const node of this.#deps.store.all('node')) {
       for (const text of [node.status?.address, node.description?.dataPathAddress]) {
@@ -342,7 +342,7 @@ function isNew(task: Task): boolean {
 }
 
 /** Reports whether the change is the allocator's own update of `allocationError`. */
-function isRefusalNote(change: Change): boolean {
+function isAllocationErrorUpdate(change: Change): boolean {
   if (change.table !== 'service' && change.table !== 'network') return false;
   const { object, previous } = change;
   if (previous === undefined || object.allocationError === '') return false;

@@ -38,7 +38,7 @@ export interface AuditTrail {
 type StoredLine = Readonly<{ line: AuditLine; sequence: number }>;
 
 /** Maximum number of lines per category that are waiting to be written. Further lines are dropped and counted. */
-const MOST_WAITING = 10_000;
+const MAX_WAITING = 10_000;
 
 /**
  * Records the changes that this manager applied as the leader, and the actions in tasks that went through its host.
@@ -109,7 +109,7 @@ export class AuditLog {
     const category = categoryOf(line);
     const waiting = this.#waiting.get(category) ?? [];
     this.#waiting.set(category, waiting);
-    if (waiting.length >= MOST_WAITING) this.#lost += 1;
+    if (waiting.length >= MAX_WAITING) this.#lost += 1;
     else waiting.push(JSON.stringify({ ...line, sequence: ++this.#sequence }));
     this.#writing ??= this.#write();
   }

@@ -13,7 +13,7 @@ import { find } from '../model/find.ts';
 import { type LeaderDeps, runLeaderLoop } from '../model/loop.ts';
 import { AutoscaleLoop } from './loop.ts';
 import { type Replayed, replay } from './replay.ts';
-import type { OutsideReader } from './sources.ts';
+import type { ExternalReader } from './sources.ts';
 import type { Decide } from './types.ts';
 import type { WatchedService } from './watched-service.ts';
 
@@ -21,7 +21,7 @@ export type AutoscalerDeps = LeaderDeps &
   Readonly<{
     decide: Decide;
     /** Opens a reader for external metrics. It is closed when leadership ends. */
-    openOutside: () => OutsideReader;
+    openOutside: () => ExternalReader;
   }>;
 
 /** The service autoscaler, which runs on the leader. Its load samples are discarded when leadership ends. */
@@ -121,11 +121,11 @@ function history(
   { records, replay: withReplay, isOverview }: Detail,
 ): Pick<ServiceAutoscaling, 'records' | 'replayed'> {
   const kept = records ? (stored?.records ?? []) : [];
-  const told = isOverview ? kept.slice(-OVERVIEW_RECORDS).map(withoutQuestion) : kept;
+  const told = isOverview ? kept.slice(-OVERVIEW_RECORDS).map(withoutInputs) : kept;
   return { records: told, replayed: withReplay ? replay(undefined, told).map(asReplay) : [] };
 }
 
-function withoutQuestion(record: ScaleRecord): ScaleRecord {
+function withoutInputs(record: ScaleRecord): ScaleRecord {
   return { ...record, inputJson: '' };
 }
 

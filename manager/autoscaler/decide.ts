@@ -1,17 +1,17 @@
 import type { AutoscaleSpec, ScaleMemory } from '../../shared/gen/shoal/v1/autoscale.ts';
 import {
-  BY_HAND_HOLD_MS,
   type FilledAutoscaleSpec,
+  MANUAL_SCALE_HOLD_MS,
   withAutoscaleDefaults,
 } from '../../shared/model/autoscale/autoscale.ts';
-import { clock, tasks } from './figures.ts';
+import { formatTime, tasks } from './format.ts';
 import { limitsAt } from './limits.ts';
 import { EMPTY_MEMORY, recall, remember, rememberEvent } from './memory.ts';
 import { readMetrics } from './readings.ts';
 import type { ScaleReason } from './reasons.ts';
 import { plainRecord } from './records.ts';
+import { computeTarget, type ReplicaTarget } from './target.ts';
 import type { Decide, Decision, DecisionInput } from './types.ts';
-import { type Wanted, want } from './wanted.ts';
 
 /**
  * Computes a service's replica count and the reason for it. It follows Kubernetes HPA v2 above zero replicas, KEDA for
@@ -38,8 +38,8 @@ export const decide: Decide = (spec, memory, input, nowMs) => {
   }
 
   const reads = readMetrics(rules, input, nowMs);
-  const wanted = want({ rules, limits, known, reads, input, replicas, nowMs });
-  const hand = byHand(rules.mode, known, input, nowMs);
+  const wanted = computeTarget({ rules, limits, known, reads, input, replicas, nowMs });
+  const hand = manualScale(rules.mode, known, input, nowMs);
   const hold = holdOf(rules.mode, wanted, hand, input, nowMs);
   const changes = hold === undefined && wanted.to !== replicas;
   const result = changes ? wanted.to : replicas;
@@ -84,15 +84,15 @@ function rulesOf(spec: AutoscaleSpec): FilledAutoscaleSpec {
   return rules;
 }
 
-type Hand = Readonly<{ sinceMs: number; from: number }>;
+type ManualScale = Readonly<{ sinceMs: number; from: number }>;
 
 /** Returns when the count was changed manually and from what, or undefined if the autoscaler set the current count. */
-function byHand(
+function manualScale(
   mode: string,
   known: ScaleMemory,
   { replicas, setReplicas }: DecisionInput,
   nowMs: number,
-): Hand | undefined {
+): ManualScale | undefined {
   // In `recommend` mode, the autoscaler sets no count to compare with.
   if (mode !== 'active' || setReplicas === undefined || setReplicas === replicas) return undefined;
   const since = known.handSinceMs > 0 && known.handReplicas === replicas;
@@ -102,17 +102,17 @@ function byHand(
 /** Returns the reason not to apply the desired count yet, or undefined if it can be applied. */
 function holdOf(
   mode: string,
-  { to, reason, message }: Wanted,
-  hand: Hand | undefined,
+  { to, reason, message }: ReplicaTarget,
+  hand: ManualScale | undefined,
   { replicas, updating, tasks: views }: DecisionInput,
   nowMs: number,
 ): { reason: ScaleReason; message: string } | undefined {
-  if (hand !== undefined && nowMs - hand.sinceMs < BY_HAND_HOLD_MS) {
+  if (hand !== undefined && nowMs - hand.sinceMs < MANUAL_SCALE_HOLD_MS) {
     const would = to === replicas ? '' : `; otherwise ${message}`;
-    const until = clock(hand.sinceMs + BY_HAND_HOLD_MS);
+    const until = formatTime(hand.sinceMs + MANUAL_SCALE_HOLD_MS);
     return {
       reason: 'scaled-by-hand',
-      message: `manually scaled from ${hand.from} to ${replicas} at ${clock(hand.sinceMs)}, held until ${until}${would}`,
+      message: `manually scaled from ${hand.from} to ${replicas} at ${formatTime(hand.sinceMs)}, held until ${until}${would}`,
     };
   }
   if (to < replicas && updating) {

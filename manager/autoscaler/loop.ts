@@ -9,33 +9,33 @@ import type { LeaderDeps, LoopBody, Round, Unit } from '../model/loop.ts';
 import { scalingOf, scalingOfSpec } from '../model/scaling.ts';
 import { removeAction, scaleDecisionAction, updateAction } from '../store/tables.ts';
 import type { Change, ChangeBatch } from '../store/types.ts';
-import { handedOn, worthHandingOn } from './handed-on.ts';
-import { withQuestion } from './kept-question.ts';
+import { persistedMemory, shouldPersistMemory } from './persisted-memory.ts';
 import { reachOf } from './reach.ts';
-import { inShort } from './records.ts';
-import type { OutsideReader } from './sources.ts';
+import { withInputs } from './recorded-inputs.ts';
+import { truncateRecord } from './records.ts';
+import { shouldRecord } from './should-record.ts';
+import type { ExternalReader } from './sources.ts';
 import { isSwitchedOff, switchOff } from './switched-off.ts';
 import type { Decide, Decision, DecisionInput } from './types.ts';
 import { WatchedService } from './watched-service.ts';
 import type { Moment } from './watched-tasks.ts';
-import { worthRecording } from './worth-recording.ts';
 
 /**
  * Maximum number of services written and evaluated per round (about 20 ms). The rest follow immediately in the next.
  */
-const SLICE = 200;
-const MOST_LOOKS = 500;
+const BATCH_SIZE = 200;
+const MAX_EVALUATIONS = 500;
 /** Maximum number of no-change records per round. The rest are recorded a second later if they still apply. */
-const MOST_REASONS = 64;
+const MAX_REASONS = 64;
 /** A no-change reason is recorded only after lasting this long, because every new leader briefly has no samples. */
 const LASTING_MS = 3_000;
 /** Minimum interval between log messages for a service whose decision throws, which indicates a bug. */
-const COMPLAIN_MS = 60_000;
+const ERROR_LOG_INTERVAL_MS = 60_000;
 
 export type AutoscaleLoopDeps = LeaderDeps &
   Readonly<{
     decide: Decide;
-    outside: OutsideReader;
+    outside: ExternalReader;
   }>;
 
 /**
@@ -52,10 +52,10 @@ export class AutoscaleLoop implements LoopBody {
   readonly #leftOver = new Set<string>();
   /** State of the decisions being written. It takes effect only when they are committed. */
   readonly #pending = new Map<string, Readonly<{ memory: ScaleMemory; knocks: number }>>();
-  readonly #complainedAtMs = new Map<string, number>();
-  #ring: () => void = () => undefined;
+  readonly #errorLoggedAtMs = new Map<string, number>();
+  #wake: () => void = () => undefined;
   #nextRoundMs = 0;
-  #outsideChanged = true;
+  #externalSourcesChanged = true;
 
   constructor(deps: AutoscaleLoopDeps) {
     this.#deps = deps;
@@ -94,14 +94,14 @@ export class AutoscaleLoop implements LoopBody {
         isUrgent = true;
       }
     }
-    if (isUrgent) this.#ring();
+    if (isUrgent) this.#wake();
   }
 
   // ---- the loop ----
 
-  start(ring: () => void): void {
+  start(wake: () => void): void {
     const { store, clock } = this.#deps;
-    this.#ring = ring;
+    this.#wake = wake;
     this.#nextRoundMs = clock.monotonicMs();
     for (const { id } of store.all('autoscaling')) this.#checkLeftOver(id);
     for (const service of store.all('service')) this.#watch(service);
@@ -134,15 +134,15 @@ export class AutoscaleLoop implements LoopBody {
       for (const id of this.#services.keys()) this.#due.add(id);
       this.#nextRoundMs = moment.monotonicMs + DECISION_INTERVAL_MS;
     }
-    if (this.#outsideChanged) {
-      this.#outsideChanged = false;
+    if (this.#externalSourcesChanged) {
+      this.#externalSourcesChanged = false;
       outside.follow([...this.#services.values()].flatMap((service) => [...service.outside()]));
     }
     const units: Unit[] = this.#endings(moment);
-    let reasons = MOST_REASONS;
-    let looks = MOST_LOOKS;
+    let reasons = MAX_REASONS;
+    let looks = MAX_EVALUATIONS;
     for (const id of this.#due) {
-      if (units.length >= SLICE || looks === 0) return { units, wakeInMs: 0 };
+      if (units.length >= BATCH_SIZE || looks === 0) return { units, wakeInMs: 0 };
       looks -= 1;
       this.#due.delete(id);
       const service = this.#services.get(id);
@@ -182,7 +182,7 @@ export class AutoscaleLoop implements LoopBody {
     }
     const known = this.#services.get(service.id);
     if (known !== undefined) {
-      if (known.changed(service, spec)) this.#outsideChanged = true;
+      if (known.changed(service, spec)) this.#externalSourcesChanged = true;
       return;
     }
     const moment = this.#now();
@@ -192,13 +192,13 @@ export class AutoscaleLoop implements LoopBody {
     this.#services.set(service.id, watched);
     this.#leftOver.delete(service.id);
     this.#due.add(service.id);
-    this.#outsideChanged = true;
+    this.#externalSourcesChanged = true;
   }
 
   #unwatch(id: string): void {
-    if (this.#services.delete(id)) this.#outsideChanged = true;
+    if (this.#services.delete(id)) this.#externalSourcesChanged = true;
     this.#pending.delete(id);
-    this.#complainedAtMs.delete(id);
+    this.#errorLoggedAtMs.delete(id);
     this.#checkLeftOver(id);
   }
 
@@ -215,7 +215,7 @@ export class AutoscaleLoop implements LoopBody {
     const { store } = this.#deps;
     const units: Unit[] = [];
     for (const id of this.#leftOver) {
-      if (units.length >= SLICE) break;
+      if (units.length >= BATCH_SIZE) break;
       const stored = store.get('autoscaling', id);
       const service = store.get('service', id);
       if (stored === undefined) this.#leftOver.delete(id);
@@ -245,15 +245,20 @@ export class AutoscaleLoop implements LoopBody {
     const changes = service.isActive && decision.replicas !== input.replicas;
     const lasts = monotonicMs - service.reasonSinceMs >= LASTING_MS;
     const last = service.stored?.records.at(-1);
-    const tells = changes || (mayTell && lasts && worthRecording(last, record));
-    const handOn = worthHandingOn(service.handed, decision.memory, decision.replicas, moment.nowMs);
+    const tells = changes || (mayTell && lasts && shouldRecord(last, record));
+    const handOn = shouldPersistMemory(
+      service.handed,
+      decision.memory,
+      decision.replicas,
+      moment.nowMs,
+    );
     if (!tells && handOn !== 'now' && !(mayTell && handOn === 'soon')) {
       service.memory = decision.memory;
       return undefined;
     }
     this.#pending.set(service.id, { memory: decision.memory, knocks: input.knocks });
     const kept = keep(service, decision, {
-      record: tells ? withQuestion(record, asked) : undefined,
+      record: tells ? withInputs(record, asked) : undefined,
       changes,
       nowMs: moment.nowMs,
     });
@@ -268,9 +273,9 @@ export class AutoscaleLoop implements LoopBody {
     try {
       return this.#deps.decide(service.spec, service.memory, input, nowMs);
     } catch (error) {
-      const saidAtMs = this.#complainedAtMs.get(service.id) ?? Number.NEGATIVE_INFINITY;
-      if (monotonicMs - saidAtMs >= COMPLAIN_MS) {
-        this.#complainedAtMs.set(service.id, monotonicMs);
+      const saidAtMs = this.#errorLoggedAtMs.get(service.id) ?? Number.NEGATIVE_INFINITY;
+      if (monotonicMs - saidAtMs >= ERROR_LOG_INTERVAL_MS) {
+        this.#errorLoggedAtMs.set(service.id, monotonicMs);
         const stack = error instanceof Error ? error.stack : undefined;
         const fields = { service: service.id, error: messageOf(error), stack };
         this.#deps.log.error('failed to make a scaling decision for a service', fields);
@@ -307,8 +312,8 @@ function keep(
   const setReplicas = changes ? replicas : isActive ? before : undefined;
   return scaleDecisionAction({
     serviceId: id,
-    record: record && inShort(record),
-    memory: handedOn(memory, replicas, nowMs),
+    record: record && truncateRecord(record),
+    memory: persistedMemory(memory, replicas, nowMs),
     setReplicas,
     serviceName: service.spec?.name ?? '',
   });

@@ -10,7 +10,7 @@ import type { FilledAutoscaleSpec } from '../../shared/model/autoscale/autoscale
 export const GAP_MS = 5_000;
 
 /** Maximum number of recommendations or events. Beyond this, entries in the same time slot are merged. */
-const MOST_ENTRIES = 40;
+const MAX_ENTRIES = 40;
 
 export const EMPTY_MEMORY: ScaleMemory = {
   recommendations: [],
@@ -23,7 +23,7 @@ export const EMPTY_MEMORY: ScaleMemory = {
 
 /**
  * Restores the stored memory on a new leader. Recommendations since the last write are unknown, so this adds the
- * highest possible one as of now. That is the current count, or the stored ceiling if it is lower (see `handed-on.ts`).
+ * highest possible one as of now. That is the current count, or the stored ceiling if it is lower (see `persisted-memory.ts`).
  * A service with replicas counts as active now.
  */
 export function resumeMemory(
@@ -94,7 +94,7 @@ export function rememberEvent(
   rules: FilledAutoscaleSpec,
 ): ScaleEvent[] {
   const all = [...events, added];
-  if (all.length <= MOST_ENTRIES) return all;
+  if (all.length <= MAX_ENTRIES) return all;
   const slotMs = slotOf(longestPeriodMs(rules) * 2);
   const bySlot = new Map<string, ScaleEvent>();
   for (const event of all) {
@@ -121,7 +121,7 @@ function staircase(
       kept.pop();
     kept.push(entry);
   }
-  if (kept.length <= MOST_ENTRIES) return kept;
+  if (kept.length <= MAX_ENTRIES) return kept;
   const slotMs = slotOf(forMs);
   const bySlot: Recommendation[] = [];
   for (const entry of kept) {
@@ -137,7 +137,7 @@ function staircase(
 
 /** Returns the slot length. Slots are aligned to the clock, so repeated merging moves an entry by at most one slot. */
 function slotOf(forMs: number): number {
-  return Math.max(1, Math.ceil(forMs / (MOST_ENTRIES - 1)));
+  return Math.max(1, Math.ceil(forMs / (MAX_ENTRIES - 1)));
 }
 
 function windowMs(rules: FilledAutoscaleSpec): number {

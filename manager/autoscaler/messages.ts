@@ -1,4 +1,4 @@
-import { quantity, tasks } from './figures.ts';
+import { quantity, tasks } from './format.ts';
 import type { Read } from './readings.ts';
 
 /** Describes a metric's load, for example `cpu at 93 % of a target of 70 % over 3 tasks, 1 not ready`. */

@@ -4,7 +4,7 @@
  */
 
 /** Proposed counts are capped at this value. */
-const MOST_REPLICAS = 2 ** 31 - 1;
+const MAX_REPLICAS = 2 ** 31 - 1;
 
 /** Tolerance for floating-point errors, which are about 1e-15. No meaningful setting is as fine as this. */
 const ROUNDING = 1e-9;
@@ -36,7 +36,7 @@ export type TaskTargets = Readonly<{
 
 export function ceil(value: number): number {
   // Clamp to 0, because the ceiling of a small negative number is -0.
-  return Math.max(0, Math.min(Math.ceil(value - ROUNDING), MOST_REPLICAS));
+  return Math.max(0, Math.min(Math.ceil(value - ROUNDING), MAX_REPLICAS));
 }
 
 export function floor(value: number): number {

@@ -1,7 +1,7 @@
 import { nsToMs } from '../../shared/docker/units.ts';
 import type { AutoscaleMetric, MetricReading } from '../../shared/gen/shoal/v1/autoscale.ts';
 import { type FilledAutoscaleSpec, metricName } from '../../shared/model/autoscale/autoscale.ts';
-import { tasks, type Unit } from './figures.ts';
+import { tasks, type Unit } from './format.ts';
 import {
   floor,
   type Proposal,
@@ -23,7 +23,7 @@ export type Read = Readonly<{
   /** Whether there is any load, or undefined if this metric cannot determine that. */
   active: boolean | undefined;
   /** Whether this kind of metric can show that a service is idle. */
-  tellsActivity: boolean;
+  indicatesActivity: boolean;
   /** The replica count from the error policy, if it applies. */
   fallback: number | undefined;
 }>;
@@ -38,7 +38,7 @@ type Rule =
       unit: Unit;
       /** Whether samples from a task's warm-up period are ignored. */
       warmsUp: boolean;
-      tellsActivity: boolean;
+      indicatesActivity: boolean;
     }>
   | Readonly<{ kind: 'value'; target: number; activation: number }>
   | Readonly<{ kind: 'broken'; target: number; error: string }>;
@@ -88,7 +88,7 @@ function ruleOf(metric: AutoscaleMetric, { request }: DecisionInput): Rule {
     case 'memory': {
       const { utilization, average } = kind.value;
       const cpu = kind.$case === 'cpu';
-      const rule = { kind: 'tasks', warmsUp: cpu, tellsActivity: false } as const;
+      const rule = { kind: 'tasks', warmsUp: cpu, indicatesActivity: false } as const;
       if (utilization === undefined) {
         return { ...rule, target: average ?? 0, request: undefined, unit: cpu ? 'cores' : 'bytes' };
       }
@@ -115,8 +115,8 @@ function ruleOf(metric: AutoscaleMetric, { request }: DecisionInput): Rule {
   }
 }
 
-function byTask(target: number, unit: Unit, tellsActivity: boolean): Rule {
-  return { kind: 'tasks', target, request: undefined, unit, warmsUp: false, tellsActivity };
+function byTask(target: number, unit: Unit, indicatesActivity: boolean): Rule {
+  return { kind: 'tasks', target, request: undefined, unit, warmsUp: false, indicatesActivity };
 }
 
 function readValue(
@@ -150,7 +150,7 @@ function readValue(
     fast,
     // Also check the fast window, because a message that just arrived barely affects the stable mean.
     active: value.stable > rule.activation || (value.fast ?? 0) > rule.activation,
-    tellsActivity: true,
+    indicatesActivity: true,
     fallback: undefined,
   };
 }
@@ -180,7 +180,7 @@ function readTasks(
       reading: { ...emptyReading(name, rule.target), ...counts, error },
       // Without a ready task there is no traffic, and waiting clients are reported through `knocks`. Treat this as
       // idle, or a task that cannot start would be retried forever for a client that has left.
-      active: rule.tellsActivity && isNoneReady(input.tasks) ? false : undefined,
+      active: rule.indicatesActivity && isNoneReady(input.tasks) ? false : undefined,
     };
   }
   const tolerance = toleranceOf(rules);
@@ -214,10 +214,10 @@ function readTasks(
     stable,
     fast,
     // An unmeasured task may be the one with traffic, so activity is unknown in that case.
-    active: !rule.tellsActivity
+    active: !rule.indicatesActivity
       ? undefined
       : seen.mean > 0 || (quick?.mean ?? 0) > 0 || (seen.missing > 0 ? undefined : false),
-    tellsActivity: rule.tellsActivity,
+    indicatesActivity: rule.indicatesActivity,
     fallback: undefined,
   };
 }
@@ -271,7 +271,7 @@ function unmeasured(name: string, rule: Rule, error: string): Read {
     stable: undefined,
     fast: undefined,
     active: undefined,
-    tellsActivity: rule.kind === 'value' || (rule.kind === 'tasks' && rule.tellsActivity),
+    indicatesActivity: rule.kind === 'value' || (rule.kind === 'tasks' && rule.indicatesActivity),
     fallback: undefined,
   };
 }

@@ -1,7 +1,7 @@
 import type { AutoscaleSpec, ScaleRecord } from '../../shared/gen/shoal/v1/autoscale.ts';
 import { decide } from './decide.ts';
-import { decodeQuestion } from './kept-question.ts';
-import { inShort } from './records.ts';
+import { decodeInputs } from './recorded-inputs.ts';
+import { truncateRecord } from './records.ts';
 
 export type Replayed = Readonly<{
   record: ScaleRecord;
@@ -21,10 +21,10 @@ export function replay(
   records: readonly ScaleRecord[],
 ): Replayed[] {
   return records.map((record): Replayed => {
-    const question = decodeQuestion(record.inputJson);
+    const question = decodeInputs(record.inputJson);
     if (question === undefined) return { record, again: undefined, differs: ['input'] };
     const { memory, input } = question;
-    const again = inShort(decide(spec ?? question.spec, memory, input, record.atMs).record);
+    const again = truncateRecord(decide(spec ?? question.spec, memory, input, record.atMs).record);
     const differs: Replayed['differs'][number][] = [];
     if (again.to !== record.to || again.from !== record.from) differs.push('to');
     if (again.reason !== record.reason) differs.push('reason');

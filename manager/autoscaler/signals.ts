@@ -94,7 +94,7 @@ export class SampleRing {
 }
 
 /** Maximum plausible value (an exbibyte). Larger values could make sums and reported figures overflow to infinity. */
-const MOST = 2 ** 60;
+const MAX_VALUE = 2 ** 60;
 
 /** Rounds to six decimal places, because decision inputs are stored as text and further digits are noise. */
 function rounded(mean: number): number {
@@ -103,5 +103,5 @@ function rounded(mean: number): number {
 
 /** Returns NaN for a missing or implausible value. */
 function sane(value: number | undefined): number {
-  return value !== undefined && value >= 0 && value <= MOST ? value : Number.NaN;
+  return value !== undefined && value >= 0 && value <= MAX_VALUE ? value : Number.NaN;
 }

@@ -48,7 +48,7 @@ export type Decision = Readonly<{
   /** The count to set. It equals the current count if nothing changes. */
   replicas: number;
   /**
-   * Explains the decision, even if nothing changes. The caller adds `inputJson` before storing it (kept-question.ts).
+   * Explains the decision, even if nothing changes. The caller adds `inputJson` before storing it (recorded-inputs.ts).
    */
   record: ScaleRecord;
   /** The memory to pass to the next decision. */

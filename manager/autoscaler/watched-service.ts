@@ -17,17 +17,17 @@ import type { Signal } from '../model/scaling.ts';
 import { isActive, signalOf } from '../model/scaling.ts';
 import { resumeMemory } from './memory.ts';
 import type { Windows } from './signals.ts';
-import type { OutsideMetric, OutsideReader } from './sources.ts';
+import type { ExternalMetric, ExternalReader } from './sources.ts';
 import type { DecisionInput, MetricInput } from './types.ts';
 import { type Moment, WatchedTasks } from './watched-tasks.ts';
 
 /** The origin of a metric's value, which is agent samples or an external source. */
 type Origin =
   | Readonly<{ kind: 'signal'; signal: Signal }>
-  | Readonly<{ kind: 'outside'; wanted: OutsideMetric }>;
+  | Readonly<{ kind: 'outside'; wanted: ExternalMetric }>;
 
 /** Cap on the count of held connections. Only whether any are waiting affects the decision. */
-const MOST_KNOCKS = 1_000_000;
+const MAX_HELD_CONNECTIONS = 1_000_000;
 const NOT_READ: MetricInput = { kind: 'value', value: { stable: undefined, fast: undefined } };
 
 /** The leader's state for one autoscaled service. */
@@ -114,15 +114,15 @@ export class WatchedService {
     return true;
   }
 
-  *outside(): Generator<OutsideMetric> {
+  *outside(): Generator<ExternalMetric> {
     for (const origin of this.#origins) if (origin.kind === 'outside') yield origin.wanted;
   }
 
   knocked(connections: number): void {
-    this.knocks = Math.min(MOST_KNOCKS, this.knocks + connections);
+    this.knocks = Math.min(MAX_HELD_CONNECTIONS, this.knocks + connections);
   }
 
-  input(reader: Pick<OutsideReader, 'latest'>, monotonicMs: number): DecisionInput {
+  input(reader: Pick<ExternalReader, 'latest'>, monotonicMs: number): DecisionInput {
     const metrics = this.#origins.map(
       (origin): MetricInput =>
         origin.kind === 'signal'

@@ -27,10 +27,10 @@ export function nextBackup(
   const zoned = { cron, timezone: timeZone };
   const forMs = lastTime(zoned, status?.doneUntilMs ?? nowMs, nowMs);
   if (forMs === undefined) return { kind: 'wait', untilMs: nextTime(zoned, nowMs) };
-  const againAtMs = status?.error ? status.failedAtMs + RETRY_MS : 0;
+  const recheckAtMs = status?.error ? status.failedAtMs + RETRY_MS : 0;
   // Ignore a retry time too far in the future, which means that the clock was set back.
-  const isWaiting = againAtMs > nowMs && againAtMs <= nowMs + RETRY_MS;
+  const isWaiting = recheckAtMs > nowMs && recheckAtMs <= nowMs + RETRY_MS;
   return isWaiting
-    ? { kind: 'wait', untilMs: againAtMs }
+    ? { kind: 'wait', untilMs: recheckAtMs }
     : { kind: 'now', due: { forMs, requests } };
 }

@@ -1,4 +1,4 @@
-const ENDING = '.backup';
+const SUFFIX = '.backup';
 
 /** Returns the backup name for a time, to the second. A retry gets the same name and replaces the earlier file. */
 export function backupName(clusterId: string, forMs: number): string {
@@ -6,7 +6,7 @@ export function backupName(clusterId: string, forMs: number): string {
     .toISOString()
     .replace(/\.\d+Z$/, 'Z')
     .replaceAll(/[-:]/g, '');
-  return `${backupsOf(clusterId)}${time}${ENDING}`;
+  return `${backupsOf(clusterId)}${time}${SUFFIX}`;
 }
 
 /** Returns the name prefix of a cluster's backups. */
@@ -17,9 +17,9 @@ export function backupsOf(clusterId: string): string {
 /** Returns the time in a backup's name, or undefined if it is not a scheduled backup of this cluster. */
 function timeOf(name: string, clusterId: string): number | undefined {
   const start = backupsOf(clusterId);
-  if (!name.startsWith(start) || !name.endsWith(ENDING)) return undefined;
+  if (!name.startsWith(start) || !name.endsWith(SUFFIX)) return undefined;
   const [, year, month, day, hour, minute, second] =
-    /^(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z$/.exec(name.slice(start.length, -ENDING.length)) ??
+    /^(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z$/.exec(name.slice(start.length, -SUFFIX.length)) ??
     [];
   const atMs = Date.parse(`${year}-${month}-${day}T${hour}:${minute}:${second}Z`);
   // Date.parse() accepts February 30 and 24:00, which would give one time several names.

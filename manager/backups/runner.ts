@@ -8,9 +8,9 @@ import {
 } from '../../shared/gen/shoal/v1/objects.ts';
 import { type BackupDeps, backup } from '../control/backup.ts';
 import { backupPassphrase, backupTarget } from '../model/backup-target.ts';
-import { Bell } from '../model/bell.ts';
 import type { LeaderDeps } from '../model/loop.ts';
 import { secretData } from '../model/secret-data.ts';
+import { WakeSignal } from '../model/wake-signal.ts';
 import { updateAction } from '../store/tables.ts';
 import type { OpenBackupStore } from './backup-store.ts';
 import { type Due, nextBackup } from './due.ts';
@@ -29,17 +29,17 @@ export type BackupsDeps = LeaderDeps &
   }>;
 
 /** Timers do not follow wall clock changes, so this limits how long the loop can miss one. */
-const LONGEST_SLEEP_MS = 3600_000;
-const WRITES_MOST = 10;
-const WRITE_AGAIN_MS = 100;
+const MAX_SLEEP_MS = 3600_000;
+const MAX_WRITE_ATTEMPTS = 10;
+const WRITE_RETRY_MS = 100;
 const MAX_ERROR = 500;
 
 /** Runs the leader loop for scheduled backups. Each result is stored, so the next leader continues from there. */
 export async function runBackups(deps: BackupsDeps, signal: AbortSignal): Promise<void> {
   const { store, clock } = deps;
-  const bell = new Bell();
+  const wakeup = new WakeSignal();
   const unsubscribe = store.onCommit(({ changes }) => {
-    if (changes.some(({ table }) => table === 'cluster')) bell.ring();
+    if (changes.some(({ table }) => table === 'cluster')) wakeup.notify();
   });
   try {
     while (!signal.aborted) {
@@ -47,18 +47,24 @@ export async function runBackups(deps: BackupsDeps, signal: AbortSignal): Promis
       const nowMs = clock.now();
       const next = nextBackup(cluster?.spec?.backupSchedule, cluster?.backupStatus, nowMs);
       if (next.kind === 'now' && cluster?.spec?.backupSchedule !== undefined) {
-        const outcome = await make(deps, cluster, cluster.spec.backupSchedule, next.due, signal);
-        if (!signal.aborted) await note(deps, outcome, signal);
+        const outcome = await createBackup(
+          deps,
+          cluster,
+          cluster.spec.backupSchedule,
+          next.due,
+          signal,
+        );
+        if (!signal.aborted) await recordOutcome(deps, outcome, signal);
         continue;
       }
       const untilMs = next.kind === 'wait' ? next.untilMs : undefined;
       const rung = new AbortController();
       const timer = sleep(
         clock,
-        Math.min(LONGEST_SLEEP_MS, untilMs === undefined ? LONGEST_SLEEP_MS : untilMs - nowMs),
+        Math.min(MAX_SLEEP_MS, untilMs === undefined ? MAX_SLEEP_MS : untilMs - nowMs),
         AbortSignal.any([signal, rung.signal]),
       ).catch(() => undefined); // aborted by either signal, so check again
-      await Promise.race([timer, bell.heard(AbortSignal.any([signal, rung.signal]))]);
+      await Promise.race([timer, wakeup.wait(AbortSignal.any([signal, rung.signal]))]);
       rung.abort();
     }
   } finally {
@@ -69,7 +75,7 @@ export async function runBackups(deps: BackupsDeps, signal: AbortSignal): Promis
 /** Updates the backup status with a success or failure. */
 type Outcome = (before: BackupStatus) => BackupStatus;
 
-async function make(
+async function createBackup(
   deps: BackupsDeps,
   { id }: Cluster,
   schedule: BackupSchedule,
@@ -124,7 +130,7 @@ function passphraseOf({ store }: BackupsDeps, name: string): string {
 }
 
 /** Stores the outcome, and retries if the cluster object is updated concurrently. */
-async function note(
+async function recordOutcome(
   { store, writer, clock }: BackupsDeps,
   outcome: Outcome,
   signal: AbortSignal,
@@ -137,8 +143,8 @@ async function note(
       await writer.write([updateAction('cluster', { ...cluster, backupStatus })], signal);
       return;
     } catch (error) {
-      if (!isShoalError(error, 'out-of-sequence') || tries === WRITES_MOST) throw error;
-      await sleep(clock, WRITE_AGAIN_MS, signal);
+      if (!isShoalError(error, 'out-of-sequence') || tries === MAX_WRITE_ATTEMPTS) throw error;
+      await sleep(clock, WRITE_RETRY_MS, signal);
     }
   }
 }

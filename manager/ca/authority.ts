@@ -16,8 +16,8 @@ import type { ServerSignRequest, SignRequest } from '../../shared/pki/io/x509.ts
 import { type JoinToken, parseJoinToken, sameSecret } from '../../shared/pki/join-token.ts';
 import type { CertificateHolder, CertificateRole } from '../../shared/pki/roles.ts';
 import type { Random } from '../../shared/random.ts';
+import { agentClusterInfo } from '../model/agent-cluster-info.ts';
 import { type ExternalDeps, externalSigner } from '../model/external-signer.ts';
-import { factsOf } from '../model/facts.ts';
 import { admitted, poolHostOf } from '../model/host-pool.ts';
 import {
   chainPem,
@@ -59,7 +59,7 @@ export type CertificateAuthorityDeps = Readonly<{
 const SERVER_VALIDITY_MS = 90 * 24 * 3_600_000;
 
 /** Status and description updates can conflict with a renewal's write to the node object. */
-const WRITE_TRIES = 5;
+const WRITE_ATTEMPTS = 5;
 
 /**
  * The cluster's certificate authority. It admits nodes by their join token and issues their certificates. The role in a
@@ -91,7 +91,7 @@ export class CertificateAuthority {
         return await this.#issueOnce(request, signal);
       } catch (error) {
         // Retry if another pool host joined or the cluster's settings changed concurrently.
-        if (!isShoalError(error, 'out-of-sequence') || tries === WRITE_TRIES) throw error;
+        if (!isShoalError(error, 'out-of-sequence') || tries === WRITE_ATTEMPTS) throw error;
       }
     }
   }
@@ -126,7 +126,7 @@ export class CertificateAuthority {
           ];
     await this.#deps.writer.write(actions, signal);
     this.#deps.log.info('node joined the cluster', { nodeId, role: roleName(role) });
-    return this.#answer(nodeId, role, certificatePem, cluster, root);
+    return this.#response(nodeId, role, certificatePem, cluster, root);
   }
 
   /**
@@ -170,9 +170,9 @@ export class CertificateAuthority {
       const next = { ...node, certificateRole: role, certificateKeyDigest };
       try {
         await this.#deps.writer.write([updateAction('node', next)], signal);
-        return this.#answer(nodeId, role, certificatePem, cluster, root);
+        return this.#response(nodeId, role, certificatePem, cluster, root);
       } catch (error) {
-        if (!isShoalError(error, 'out-of-sequence') || tries === WRITE_TRIES) throw error;
+        if (!isShoalError(error, 'out-of-sequence') || tries === WRITE_ATTEMPTS) throw error;
       }
     }
   }
@@ -190,15 +190,16 @@ export class CertificateAuthority {
   ): Promise<NodeCertificate> {
     const { store, signer } = this.#deps;
     const { csrPem, certificatePem, signature } = request;
-    const holder = this.#formerHolder(certificatePem);
-    if (holder === undefined) throw unproven('the certificate was not issued by this cluster');
+    const holder = this.#previousHolder(certificatePem);
+    if (holder === undefined)
+      throw recoveryDenied('the certificate was not issued by this cluster');
     if (!signer.isRecoverySigned(csrPem, certificatePem, signature)) {
-      throw unproven('the request is not signed with the key of the certificate');
+      throw recoveryDenied('the request is not signed with the key of the certificate');
     }
     const node = store.get('node', holder.nodeId);
     if (node === undefined) throw new NodeRemovedError(holder.nodeId);
-    if (!this.#isLastOf(node, certificatePem)) {
-      throw unproven('the certificate is not the latest one issued to the node');
+    if (!this.#isLatestCertificate(node, certificatePem)) {
+      throw recoveryDenied('the certificate is not the latest one issued to the node');
     }
     const renewed = await this.renew(holder.nodeId, csrPem, signal);
     this.#deps.log.info('node re-authenticated with its previous certificate', {
@@ -214,14 +215,14 @@ export class CertificateAuthority {
   mayRecover(certificatePem: string): boolean {
     const { store } = this.#deps;
     if (store.cluster()?.rootCa === undefined) return false;
-    const holder = this.#formerHolder(certificatePem);
+    const holder = this.#previousHolder(certificatePem);
     if (holder === undefined) return false;
     const node = store.get('node', holder.nodeId);
-    return node === undefined || this.#isLastOf(node, certificatePem);
+    return node === undefined || this.#isLatestCertificate(node, certificatePem);
   }
 
   /** Returns the certificate's holder, or undefined if no current or former root of this cluster signed it. */
-  #formerHolder(certificatePem: string) {
+  #previousHolder(certificatePem: string) {
     const { signer, clock } = this.#deps;
     const { cluster, root } = this.#root();
     const holder = signer.holderOf(certificatePem);
@@ -235,7 +236,7 @@ export class CertificateAuthority {
    * Reports whether the certificate has the node's last issued key or last reported key. They differ if a response was
    * lost.
    */
-  #isLastOf(node: Node, certificatePem: string): boolean {
+  #isLatestCertificate(node: Node, certificatePem: string): boolean {
     const digest = this.#deps.signer.keyDigest(certificatePem);
     return digest === node.certificateKeyDigest || digest === node.description?.tls?.keyDigest;
   }
@@ -307,7 +308,7 @@ export class CertificateAuthority {
     return signed + chainPem(root, nowMs);
   }
 
-  #answer(
+  #response(
     nodeId: string,
     role: NodeRole,
     certificatePem: string,
@@ -320,7 +321,7 @@ export class CertificateAuthority {
       clusterId: cluster.id,
       certificatePem,
       rootCaPem: trustedRootsPem(root),
-      managers: [...factsOf(this.#deps.store).managers],
+      managers: [...agentClusterInfo(this.#deps.store).managers],
     };
   }
 }
@@ -332,7 +333,7 @@ function staleToken(command: string): ShoalError {
   );
 }
 
-function unproven(why: string): ShoalError {
+function recoveryDenied(why: string): ShoalError {
   return new ShoalError(
     'unauthenticated',
     `cannot re-authenticate the node with its previous certificate: ${why}; the node must rejoin the cluster`,

@@ -8,7 +8,7 @@ import { sameValue } from '../../shared/model/equal.ts';
 import { nextTime, parseCron } from '../../shared/model/jobs/cron.ts';
 import { isTimeZone } from '../../shared/model/jobs/time-zone.ts';
 import { backupPassphrase, backupTarget } from '../model/backup-target.ts';
-import { invalid, notFound } from '../model/refuse.ts';
+import { invalid, notFound } from '../model/errors.ts';
 import { checkS3Keys } from '../model/s3-keys.ts';
 import { secretData } from '../model/secret-data.ts';
 import type { ReadView } from '../store/types.ts';

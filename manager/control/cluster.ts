@@ -14,7 +14,7 @@ import {
 import { formatJoinToken, newJoinSecret } from '../../shared/pki/join-token.ts';
 import { UNLOCK_KEY_BYTES } from '../../shared/pki/unlock-key.ts';
 import type { Random } from '../../shared/random.ts';
-import { outOfSequence } from '../model/refuse.ts';
+import { outOfSequence } from '../model/errors.ts';
 import { signingRoot } from '../model/trust.ts';
 import { checkVersionGates } from '../model/version-gates.ts';
 import { updateAction } from '../store/tables.ts';

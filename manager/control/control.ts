@@ -25,8 +25,8 @@ import type {
   DetachNetworkRequest,
 } from '../../shared/gen/shoal/v1/dispatcher.ts';
 import type { Service, StoreObject } from '../../shared/gen/shoal/v1/objects.ts';
+import { invalid, unimplemented } from '../model/errors.ts';
 import { find, type Kind, parseKind, parseWatchedKind } from '../model/find.ts';
-import { invalid, unimplemented } from '../model/refuse.ts';
 import { hasNewRecord } from '../store/scale-log.ts';
 import { toStoreObject } from '../store/tables.ts';
 import type { Change, ChangeBatch } from '../store/types.ts';
@@ -42,12 +42,12 @@ import { createNetwork, removeNetwork } from './networks.ts';
 import { NodeVersions } from './node-versions.ts';
 import { removeNode, updateNode, withManagerState } from './nodes.ts';
 import { planService } from './plan-service.ts';
+import { ReadWriteLock } from './read-write-lock.ts';
 import { rebalance } from './rebalance.ts';
 import { type RecentChange, RecentChanges } from './recent.ts';
 import { redact } from './redact.ts';
 import { changeRollout } from './rollout.ts';
 import { claimsPorts, createService, removeService, updateService } from './services.ts';
-import { Turns } from './turns.ts';
 import { isVolumeStep, stepVolumeMove } from './volume-move.ts';
 
 /** Errors that depend on the cluster state, and can therefore be caused by a lagging replica. */
@@ -64,10 +64,10 @@ const UNASKED: ReadonlySet<string> = new Set(['cluster', 'sink', 'alert', 'user'
  * Number of filtered-out changes after which a watch sends an empty message with the current index. This is 1/16 of the
  * store's history, so the client always has an index from which it can resume.
  */
-const MARK_EACH_CHANGES = 256;
+const CHANGES_PER_MARK = 256;
 
 /** Reports whether the caller is allowed to read a stored object. */
-export type Sees = (object: StoreObject) => boolean;
+export type VisibilityFilter = (object: StoreObject) => boolean;
 
 /** A complete list. `serviceStatus` is either empty or has one element per object. */
 export type ListResult = Readonly<{
@@ -81,13 +81,13 @@ export type ListResult = Readonly<{
  * request allows stale data. Writes run on the leader and throw NotLeaderError on other managers. Errors are
  * ShoalErrors whose message says what to change.
  *
- * This class performs no authorization. Calls on behalf of a user go through `JudgedControl`.
+ * This class performs no authorization. Calls on behalf of a user go through `AuthorizedControl`.
  */
 export class Control {
   readonly #deps: ControlDeps;
-  readonly #turns = new Turns();
+  readonly #lock = new ReadWriteLock();
   /** Runs plans one at a time, with a short queue, because planning is slow in a large cluster. */
-  readonly #plans = new Turns(16);
+  readonly #plans = new ReadWriteLock(16);
   readonly #recent: RecentChanges;
   readonly #nodeVersions: NodeVersions;
   readonly #encoded = new EncodedObjects();
@@ -101,30 +101,30 @@ export class Control {
   async get(request: GetRequest, signal?: AbortSignal): Promise<GetResponse> {
     const kind = parseKind(request.kind);
     await this.#barrier(request.stale, signal);
-    return { object: this.#answer(kind, request.id), index: this.#deps.store.index };
+    return { object: this.#response(kind, request.id), index: this.#deps.store.index };
   }
 
   async list(request: ListRequest, signal?: AbortSignal): Promise<ListResult> {
     const { kind, found, ...rest } = await this.#find(request, signal);
-    return { objects: found.map((object) => this.#shown(toStoreObject(kind, object))), ...rest };
+    return { objects: found.map((object) => this.#redacted(toStoreObject(kind, object))), ...rest };
   }
 
   /** Like `list`, but returns the encoded messages of the response stream. */
   async listChunks(
     request: ListRequest,
     signal?: AbortSignal,
-    sees?: Sees,
+    sees?: VisibilityFilter,
   ): Promise<Iterable<Buffer>> {
     const { kind, found, ...rest } = await this.#find(request, signal, sees);
     const entries = found.map((object) => {
-      const shown = () => this.#shown(toStoreObject(kind, object));
+      const shown = () => this.#redacted(toStoreObject(kind, object));
       // Nodes are not cached, because their leader and reachability fields do not come from the store.
       return kind === 'node' ? encodeEntry(shown()) : this.#encoded.entryOf(object, shown);
     });
     return listChunks({ entries, ...rest });
   }
 
-  async #find(request: ListRequest, signal: AbortSignal | undefined, sees?: Sees) {
+  async #find(request: ListRequest, signal: AbortSignal | undefined, sees?: VisibilityFilter) {
     const kind = parseKind(request.kind);
     await this.#barrier(request.stale, signal);
     const { store } = this.#deps;
@@ -149,20 +149,23 @@ export class Control {
         const spec = required(kind.value.spec, 'service');
         const create = () => createService(this.#deps, spec, signal);
         const id = claimsPorts(spec)
-          ? await this.#turns.alone(create, signal)
-          : await this.#turns.together(create, signal);
-        return this.#answer('service', id);
+          ? await this.#lock.exclusive(create, signal)
+          : await this.#lock.shared(create, signal);
+        return this.#response('service', id);
       }
       case 'network': {
         const spec = required(kind.value.spec, 'network');
-        const id = await this.#turns.alone(() => createNetwork(this.#deps, spec, signal), signal);
-        return this.#answer('network', id);
+        const id = await this.#lock.exclusive(
+          () => createNetwork(this.#deps, spec, signal),
+          signal,
+        );
+        return this.#response('network', id);
       }
       case 'secret':
       case 'config': {
         // No lock is needed. The only check against other objects is the name, which the store repeats on apply.
         const spec = required(kind.value.spec, kind.$case);
-        return this.#answer(kind.$case, await createFile(this.#deps, kind.$case, spec, signal));
+        return this.#response(kind.$case, await createFile(this.#deps, kind.$case, spec, signal));
       }
       default:
         throw invalid(`a ${kind.$case} cannot be created by a client`);
@@ -189,27 +192,27 @@ export class Control {
     switch (kind.$case) {
       case 'service': {
         if (request.serviceAction !== undefined) {
-          return this.#answer('service', await this.#act(request, request.serviceAction, signal));
+          return this.#response('service', await this.#act(request, request.serviceAction, signal));
         }
         const options = { version, rollback, registryAuthFrom, removeAutoscale, confinesLogin };
         const update = () => updateService(this.#deps, id, kind.value.spec, options, signal);
         // A rollback locks exclusively, because its target spec and ports are known only once it holds the lock.
         const updated =
           rollback || claimsPorts(kind.value.spec)
-            ? await this.#turns.alone(update, signal)
-            : await this.#turns.together(update, signal);
-        return this.#answer('service', updated);
+            ? await this.#lock.exclusive(update, signal)
+            : await this.#lock.shared(update, signal);
+        return this.#response('service', updated);
       }
       case 'node': {
         const spec = required(kind.value.spec, 'node');
         const update = () => updateNode(this.#deps, this.#nodeVersions, id, version, spec, signal);
-        return this.#answer('node', await this.#turns.alone(update, signal));
+        return this.#response('node', await this.#lock.exclusive(update, signal));
       }
       case 'secret':
       case 'config': {
         const spec = required(kind.value.spec, kind.$case);
         const updated = await updateFile(this.#deps, kind.$case, id, version, spec, signal);
-        return this.#answer(kind.$case, updated);
+        return this.#response(kind.$case, updated);
       }
       case 'network':
         throw unimplemented('networks cannot be updated: remove the network and create it again');
@@ -241,12 +244,12 @@ export class Control {
       case 'service':
         return await removeService(this.#deps, id, signal);
       case 'network':
-        return await this.#turns.alone(() => removeNetwork(this.#deps, id, signal), signal);
+        return await this.#lock.exclusive(() => removeNetwork(this.#deps, id, signal), signal);
       case 'secret':
       case 'config':
-        return await this.#turns.alone(() => removeFile(this.#deps, kind, id, signal), signal);
+        return await this.#lock.exclusive(() => removeFile(this.#deps, kind, id, signal), signal);
       case 'node':
-        return await this.#turns.alone(() => removeNode(this.#deps, id, force, signal), signal);
+        return await this.#lock.exclusive(() => removeNode(this.#deps, id, force, signal), signal);
       case 'task':
         throw invalid('a task cannot be removed by a client: scale or update its service');
     }
@@ -265,7 +268,7 @@ export class Control {
     signal?: AbortSignal,
   ): Promise<PlanServiceResponse> {
     await this.#barrier(false, signal);
-    return await this.#plans.alone(() => planService(this.#deps, request, signal), signal);
+    return await this.#plans.exclusive(() => planService(this.#deps, request, signal), signal);
   }
 
   /** Attaches a standalone container on the given node to a cluster network. */
@@ -276,7 +279,7 @@ export class Control {
   ): Promise<AttachNetworkResponse> {
     // A shared lock is enough to exclude the concurrent removal of the network.
     const create = () => createAttachment(this.#deps, nodeId, request, signal);
-    await this.#surely(() => this.#turns.together(create, signal), signal);
+    await this.#surely(() => this.#lock.shared(create, signal), signal);
     return await attachmentReady(this.#deps, request.id, signal);
   }
 
@@ -328,7 +331,11 @@ export class Control {
    * Streams changes in order until the signal aborts. With `sinceMs`, starts with the retained changes since that time.
    * With `afterIndex`, starts with all changes after that index. The stream fails if the reader falls too far behind.
    */
-  watch(request: WatchRequest, signal: AbortSignal, sees?: Sees): AsyncIterable<WatchChunk> {
+  watch(
+    request: WatchRequest,
+    signal: AbortSignal,
+    sees?: VisibilityFilter,
+  ): AsyncIterable<WatchChunk> {
     const { sinceMs, afterIndex } = request;
     const { store } = this.#deps;
     const kinds = new Set<string>(request.kinds.map(parseWatchedKind));
@@ -379,7 +386,7 @@ export class Control {
       const events = changes.filter(wanted).map((change) => this.#event(change));
       untoldChanges = events.length > 0 ? 0 : untoldChanges + changes.length;
       if (events.length > 0) yield* watchChunks(index, events, atMs);
-      else if (untoldChanges >= MARK_EACH_CHANGES) {
+      else if (untoldChanges >= CHANGES_PER_MARK) {
         untoldChanges = 0;
         yield { index, atMs: 0, events: [] };
       }
@@ -389,17 +396,17 @@ export class Control {
   #event({ action, table, object, previous }: Change): WatchEvent {
     return {
       action,
-      object: this.#shown(toStoreObject(table, object)),
-      previous: previous && this.#shown(toStoreObject(table, previous)),
+      object: this.#redacted(toStoreObject(table, object)),
+      previous: previous && this.#redacted(toStoreObject(table, previous)),
     };
   }
 
   /** Returns the current version of an object, redacted for clients. */
-  #answer(kind: Kind, reference: string): StoreObject {
-    return this.#shown(toStoreObject(kind, find(this.#deps.store, kind, reference)));
+  #response(kind: Kind, reference: string): StoreObject {
+    return this.#redacted(toStoreObject(kind, find(this.#deps.store, kind, reference)));
   }
 
-  #shown(object: StoreObject): StoreObject {
+  #redacted(object: StoreObject): StoreObject {
     if (object.kind?.$case !== 'node') return redact(object);
     const node = withManagerState(object.kind.value, this.#deps.consensus.status());
     return { kind: { $case: 'node', value: node } };

@@ -15,12 +15,12 @@ export type ControlDeps = Readonly<{
   log: Log;
   /** Returns the digest of a PEM root certificate, as used in join tokens. See `shared/pki/io/x509.ts`. */
   rootDigest(certificatePem: string): string;
-  roots: RootMaker;
+  roots: RootFactory;
 }> &
   ExternalDeps;
 
 /** Key operations for root CA rotation. Implemented in `shared/pki/io`. */
-export interface RootMaker {
+export interface RootFactory {
   create(nowMs: number): SigningRoot;
   /** Returns a certificate for the public key of `nextPem`, signed by `root`. */
   crossSign(nextPem: string, root: SigningRoot, nowMs: number): string;

@@ -13,19 +13,19 @@ import { displayName, find } from '../model/find.ts';
 import { rebalancePolicyOf } from '../model/rebalance-labels.ts';
 import { stateOf } from '../orchestrator/draft.ts';
 import { nextTask } from '../orchestrator/next-task.ts';
-import { judge, type RebalanceView } from '../rebalancer/judge.ts';
-import { explainPlace, judgeNodes, nextNode } from '../scheduler/explain.ts';
+import { decideRebalance, type RebalanceView } from '../rebalancer/decide.ts';
+import { evaluateNodes, explainPlacement, nextNode } from '../scheduler/explain.ts';
 import { groupOf } from '../scheduler/group.ts';
 import { Mirror } from '../scheduler/mirror.ts';
 import type { ReadView } from '../store/types.ts';
 import type { ControlDeps } from './deps.ts';
 
-const MOST_TASKS = 200;
+const MAX_TASKS = 200;
 /**
  * Maximum number of node evaluations for tasks that are already placed. In a large cluster, only the first tasks get an
  * explanation.
  */
-const MOST_LOOKS = 100_000;
+const MAX_EVALUATIONS = 100_000;
 
 /** Explains, using the scheduler's rules, why each task of a service is pending or was placed on its node. */
 export function explainService(
@@ -39,7 +39,7 @@ export function explainService(
   const group = groupOf(store, cluster, [nextTask(store, service, clock.now(), makeId)]);
   const isGlobal = service.spec?.mode?.$case.startsWith('global') ?? false;
   const next = isGlobal ? undefined : nextNode(cluster, group);
-  const nodes = judgeNodes(cluster, group).map(({ node, refusal = '', ...counts }) => ({
+  const nodes = evaluateNodes(cluster, group).map(({ node, refusal = '', ...counts }) => ({
     nodeId: node.id,
     hostname: displayName('node', node),
     refusal,
@@ -53,8 +53,8 @@ export function explainService(
     serviceId: service.id,
     serviceName: service.spec?.name ?? '',
     nodes: nodes.sort((a, b) => (a.hostname < b.hostname ? -1 : 1)),
-    tasks: explainTasks(store, service, cluster, tasks.slice(0, MOST_TASKS)),
-    moreTasks: Math.max(0, tasks.length - MOST_TASKS),
+    tasks: explainTasks(store, service, cluster, tasks.slice(0, MAX_TASKS)),
+    moreTasks: Math.max(0, tasks.length - MAX_TASKS),
     rebalancing: explainRebalancing({ store, cluster, nowMs: clock.now(), newId: makeId }, service),
   };
 }
@@ -62,7 +62,7 @@ export function explainService(
 function explainRebalancing(view: RebalanceView, service: Service): string {
   const policy = rebalancePolicyOf(service.spec?.labels ?? {});
   if (policy === undefined) return '';
-  const verdict = judge(view, service, policy);
+  const verdict = decideRebalance(view, service, policy);
   if (verdict.kind === 'held') return `automatic rebalancing is on hold: ${verdict.reason}`;
   const { length } = verdict.moves;
   if (length === 0) return 'tasks are as evenly spread as node capacity allows';
@@ -76,7 +76,7 @@ function explainTasks(
   cluster: Mirror,
   tasks: readonly Task[],
 ): TaskPlacement[] {
-  let looks = MOST_LOOKS;
+  let looks = MAX_EVALUATIONS;
   const known = new Map<string, string>();
   const reasonOf = (task: Task): string => {
     const { err = '', message = '' } = task.status ?? {};
@@ -93,7 +93,7 @@ function explainTasks(
     const isGlobal = service.spec?.mode?.$case.startsWith('global') ?? false;
     const group = groupOf(store, cluster, [task]);
     const own = isGlobal ? group : { ...group, nodeId: undefined };
-    const found = explainPlace(cluster, own, task);
+    const found = explainPlacement(cluster, own, task);
     known.set(key, found);
     return found;
   };

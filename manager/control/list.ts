@@ -9,8 +9,8 @@ import { jobIterationOf, shownDesiredState } from '../../shared/model/jobs/jobs.
 import { isAttachment } from '../../shared/model/network/attachment.ts';
 import { replicasOf } from '../../shared/model/service/replicas.ts';
 import { isTerminal, isWanted } from '../../shared/model/service/task-state.ts';
+import { invalid } from '../model/errors.ts';
 import { displayName, type Kind } from '../model/find.ts';
-import { invalid } from '../model/refuse.ts';
 import { isUpToDate } from '../model/spec-change.ts';
 import type { ReadView, Tables } from '../store/types.ts';
 

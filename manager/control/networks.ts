@@ -3,9 +3,9 @@ import { type Network, type NetworkSpec, TaskState } from '../../shared/gen/shoa
 import { newId } from '../../shared/ids.ts';
 import { isAttachment } from '../../shared/model/network/attachment.ts';
 import { cidrsOverlap, formatCidr } from '../../shared/model/network/cidr.ts';
-import { askedVxlan } from '../../shared/model/network/network-options.ts';
+import { requestedVxlanId } from '../../shared/model/network/network-options.ts';
+import { precondition } from '../model/errors.ts';
 import { find } from '../model/find.ts';
-import { precondition } from '../model/refuse.ts';
 import { checkVersionGates } from '../model/version-gates.ts';
 import { createAction, removeAction } from '../store/tables.ts';
 import type { ReadView } from '../store/types.ts';
@@ -76,10 +76,10 @@ function checkOverlap(view: ReadView, spec: NetworkSpec): void {
 }
 
 function checkVxlan(view: ReadView, { driverOptions }: NetworkSpec): void {
-  const asked = askedVxlan(driverOptions);
+  const asked = requestedVxlanId(driverOptions);
   if (asked === undefined) return;
   for (const { vni, spec } of view.all('network')) {
-    if (vni !== asked && askedVxlan(spec?.driverOptions) !== asked) continue;
+    if (vni !== asked && requestedVxlanId(spec?.driverOptions) !== asked) continue;
     throw precondition(`VXLAN ID ${asked} is in use by network ${spec?.name}`);
   }
 }

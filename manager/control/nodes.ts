@@ -11,8 +11,8 @@ import {
 import type { StoreAction } from '../../shared/gen/shoal/v1/store.ts';
 import { checkLabels } from '../../shared/model/labels.ts';
 import { isTerminal } from '../../shared/model/service/task-state.ts';
+import { invalid, outOfSequence, precondition } from '../model/errors.ts';
 import { find } from '../model/find.ts';
-import { invalid, outOfSequence, precondition } from '../model/refuse.ts';
 import type { ConsensusStatus } from '../raft/client/consensus.ts';
 import { removeAction, taskStatusAction, updateAction } from '../store/tables.ts';
 import type { ReadView } from '../store/types.ts';
@@ -23,7 +23,7 @@ import type { NodeVersions } from './node-versions.ts';
 /**
  * Maximum number of attempts. An attempt can only conflict with a write to the same node that was already in flight.
  */
-const UPDATE_TRIES = 5;
+const UPDATE_ATTEMPTS = 5;
 
 /**
  * Updates the availability, labels and role of a node. The role is a desired state that the node's supervisor applies.
@@ -47,13 +47,13 @@ export async function updateNode(
       await writer.write([updateAction('node', { ...stored, spec })], signal);
       return stored.id;
     } catch (error) {
-      if (tries === UPDATE_TRIES || !isShoalError(error, 'out-of-sequence')) throw error;
+      if (tries === UPDATE_ATTEMPTS || !isShoalError(error, 'out-of-sequence')) throw error;
     }
   }
 }
 
 /** Default time for replacement tasks to become ready before the tasks of a draining node are stopped. */
-const DRAIN_WITHIN_MS = 600_000;
+const DRAIN_TIMEOUT_MS = 600_000;
 
 /**
  * Sets the drain deadline. A node that stays drained keeps its deadline, because clients that do not support the field
@@ -66,7 +66,7 @@ function withDrainEnd(
 ): NodeSpec {
   if (spec.availability !== NodeAvailability.DRAIN) return spec;
   const wasDrained = before?.availability === NodeAvailability.DRAIN;
-  const kept = wasDrained ? before.drainUntilMs : nowMs + DRAIN_WITHIN_MS;
+  const kept = wasDrained ? before.drainUntilMs : nowMs + DRAIN_TIMEOUT_MS;
   const untilMs = drainUntilMs ?? kept;
   return untilMs === undefined ? spec : { ...spec, drainUntilMs: untilMs };
 }

@@ -15,33 +15,33 @@ import { newId } from '../../shared/ids.ts';
 import { replicasOf } from '../../shared/model/service/replicas.ts';
 import { slotName } from '../../shared/model/service/task-name.ts';
 import { isTerminal, isWanted } from '../../shared/model/service/task-state.ts';
+import { invalid } from '../model/errors.ts';
 import { displayName } from '../model/find.ts';
-import { invalid } from '../model/refuse.ts';
-import type { ClusterContext, Life } from '../orchestrator/context.ts';
+import type { ClusterContext, TaskLifetime } from '../orchestrator/context.ts';
 import { isOnNode, stateOf } from '../orchestrator/draft.ts';
 import { updatePolicyOf } from '../orchestrator/policy.ts';
 import { reconcileService } from '../orchestrator/reconcile.ts';
 import { isUpdating } from '../orchestrator/update.ts';
-import { displace } from '../scheduler/displace.ts';
 import { groupOf } from '../scheduler/group.ts';
 import { Mirror } from '../scheduler/mirror.ts';
+import { StoreOccupancy } from '../scheduler/occupancy.ts';
 import { type Group, groupKey, plan } from '../scheduler/plan.ts';
-import { StoredTenants } from '../scheduler/tenants.ts';
+import { preempt } from '../scheduler/preempt.ts';
 import { taskStatusAction, updateAction } from '../store/tables.ts';
 import { evaluate, type TransactionBase } from '../store/transaction.ts';
 import type { ReadView, TableName, Tables } from '../store/types.ts';
 import type { ControlDeps } from './deps.ts';
 import { createService, updateService } from './services.ts';
 
-const MOST_TASKS = 1000;
+const MAX_TASKS = 1000;
 /**
  * Updates of more tasks than this are simulated in `LARGE_STEPS` batches. The resulting placement is nearly the same.
  */
 const EXACT_TASKS = 25;
 const LARGE_STEPS = 5;
-const MOST_ROUNDS = 1000;
+const MAX_ROUNDS = 1000;
 /** Maximum number of node evaluations when searching for tasks to preempt. */
-const MOST_LOOKS = 100_000;
+const MAX_EVALUATIONS = 100_000;
 /** Above this number of tasks, the simulation yields to the event loop between rounds. */
 const TASKS_WITHOUT_PAUSE = 1000;
 
@@ -75,19 +75,19 @@ export async function planService(
     const options = { version, rollback, registryAuthFrom, removeAutoscale };
     await updateService({ ...deps, writer }, id, spec, options, signal);
   }
-  const rehearsal = new Rehearsal(store, clock.now(), () => newId(random));
+  const rehearsal = new DryRun(store, clock.now(), () => newId(random));
   rehearsal.write(actions);
   return await rehearsal.run(() => sleep(clock, 1, signal));
 }
 
 /** A view of the current cluster in which the tasks of one service are simulated. */
-class Rehearsal implements TransactionBase {
+class DryRun implements TransactionBase {
   readonly #view: ReadView;
   readonly #mirror = new Mirror();
   readonly #newId: () => string;
-  readonly #lives = new Map<string, Life>();
-  readonly #tenants: StoredTenants;
-  readonly #displaced: PlannedTask[] = [];
+  readonly #lifetimes = new Map<string, TaskLifetime>();
+  readonly #occupancy: StoreOccupancy;
+  readonly #preempted: PlannedTask[] = [];
   #nowMs: number;
   #index: number;
   #service: Service | undefined;
@@ -99,7 +99,7 @@ class Rehearsal implements TransactionBase {
     this.#index = view.index;
     this.#newId = makeId;
     this.#mirror.load(view, nowMs);
-    this.#tenants = new StoredTenants(view, this.#mirror);
+    this.#occupancy = new StoreOccupancy(view, this.#mirror);
   }
 
   get<K extends TableName>(table: K, id: string): Tables[K] | undefined {
@@ -139,7 +139,7 @@ class Rehearsal implements TransactionBase {
     this.#tasks = new Map([...this.#view.tasksOfService(service.id)].map((one) => [one.id, one]));
     const before = this.#bySlot();
     this.#service = inLargeSteps(service);
-    for (let round = 0; round < MOST_ROUNDS; round++) {
+    for (let round = 0; round < MAX_ROUNDS; round++) {
       if (this.#tasks.size > TASKS_WITHOUT_PAUSE) await pause();
       const { units, wakeAtMs } = reconcileService(
         service.id,
@@ -147,7 +147,7 @@ class Rehearsal implements TransactionBase {
         this.#tasks.values(),
         this.#context(),
       );
-      const isChanged = [this.write(units.flat()), this.#place(), this.#carryOut()].includes(true);
+      const isChanged = [this.write(units.flat()), this.#place(), this.#apply()].includes(true);
       if (isChanged) continue;
       if (wakeAtMs === undefined || !isUpdating(this.#service)) break;
       this.#nowMs = Math.max(wakeAtMs, this.#nowMs + 1);
@@ -166,7 +166,7 @@ class Rehearsal implements TransactionBase {
       mayReplaceAtMs: () => 0,
       downSinceMs: () => undefined,
       downForMs: () => Number.POSITIVE_INFINITY,
-      life: (id) => this.#lives.get(id),
+      life: (id) => this.#lifetimes.get(id),
       newId: this.#newId,
     };
   }
@@ -184,7 +184,7 @@ class Rehearsal implements TransactionBase {
     const groups = [...waiting.values()].map((tasks) => groupOf(this.#view, this.#mirror, tasks));
     const decisions = plan(this.#mirror, groups);
     const isStuck = decisions.length > 0 && decisions.every(({ kind }) => kind === 'wait');
-    if (isStuck && this.#displace(groups)) return true;
+    if (isStuck && this.#preempt(groups)) return true;
     const actions = decisions.flatMap((decision) => {
       const { task } = decision;
       if (decision.kind === 'assign') {
@@ -199,27 +199,27 @@ class Rehearsal implements TransactionBase {
   }
 
   /** Preempts tasks to free capacity. In the simulation, preempted tasks disappear immediately. */
-  #displace(groups: readonly Group[]): boolean {
+  #preempt(groups: readonly Group[]): boolean {
     if (!this.#mirror.hasPriorities) return false;
-    const { victims } = displace(this.#mirror, this.#tenants, groups, MOST_LOOKS);
+    const { victims } = preempt(this.#mirror, this.#occupancy, groups, MAX_EVALUATIONS);
     for (const { victim, reason } of victims) {
-      this.#tenants.stopped(victim);
+      this.#occupancy.stopped(victim);
       const change = { action: 'remove', table: 'task', object: victim, previous: victim } as const;
       this.#mirror.apply(change, this.#nowMs);
-      this.#displaced.push({ name: slotName(victim), from: this.#hostOf(victim), to: '', reason });
+      this.#preempted.push({ name: slotName(victim), from: this.#hostOf(victim), to: '', reason });
     }
     return victims.length > 0;
   }
 
   /** Simulates the agents by moving every assigned task to its desired state. */
-  #carryOut(): boolean {
+  #apply(): boolean {
     const actions: StoreAction[] = [];
     for (const task of this.#tasks.values()) {
       if (!isOnNode(task)) continue;
       const state = isWanted(task.desiredState) ? task.desiredState : TaskState.SHUTDOWN;
       if (stateOf(task) >= state) continue;
       actions.push(taskStatusAction(task.id, statusOf(task, state, this.#nowMs)));
-      this.#lives.set(task.id, { runningSinceMs: this.#nowMs });
+      this.#lifetimes.set(task.id, { runningSinceMs: this.#nowMs });
     }
     return actions.length > 0 && this.write(actions);
   }
@@ -231,7 +231,7 @@ class Rehearsal implements TransactionBase {
       if (!isWanted(task.desiredState) || isTerminal(stateOf(task))) continue;
       const name = slotName(task);
       const other = found.get(name);
-      if (other === undefined || madeAtMs(other) <= madeAtMs(task)) found.set(name, task);
+      if (other === undefined || createdAtMsOf(other) <= createdAtMsOf(task)) found.set(name, task);
     }
     return found;
   }
@@ -243,7 +243,7 @@ class Rehearsal implements TransactionBase {
     const changed = names
       .filter((name) => before.get(name)?.id !== after.get(name)?.id)
       .sort((a, b) => slotOf(a) - slotOf(b) || (a < b ? -1 : 1));
-    const tasks = changed.slice(0, MOST_TASKS).map((name): PlannedTask => {
+    const tasks = changed.slice(0, MAX_TASKS).map((name): PlannedTask => {
       const next = after.get(name);
       return {
         name,
@@ -259,7 +259,7 @@ class Rehearsal implements TransactionBase {
       tasks,
       moreTasks: changed.length - tasks.length,
       kept: names.length - changed.length,
-      displaced: this.#displaced.slice(0, MOST_TASKS),
+      displaced: this.#preempted.slice(0, MAX_TASKS),
       note: state === '' || state.endsWith('completed') ? '' : message,
     };
   }
@@ -271,7 +271,7 @@ class Rehearsal implements TransactionBase {
   }
 }
 
-function madeAtMs({ meta }: Task): number {
+function createdAtMsOf({ meta }: Task): number {
   return meta?.createdAtMs ?? 0;
 }
 

@@ -1,14 +1,14 @@
 import { newId } from '../../shared/ids.ts';
+import { invalid, outOfSequence, precondition } from '../model/errors.ts';
 import { find } from '../model/find.ts';
-import { invalid, outOfSequence, precondition } from '../model/refuse.ts';
-import { fixedBecause, movesFor } from '../rebalancer/judge.ts';
-import { MOVE_WITHIN_MS } from '../rebalancer/runner.ts';
+import { immovableReason, movesFor } from '../rebalancer/decide.ts';
+import { MOVE_TIMEOUT_MS } from '../rebalancer/runner.ts';
 import { Mirror } from '../scheduler/mirror.ts';
 import { updateAction } from '../store/tables.ts';
 import type { ControlDeps } from './deps.ts';
 
 /** Maximum budget. It is limited because the list of moves is stored in the service object. */
-const MOST_MOVES = 1_000;
+const MAX_MOVES = 1_000;
 
 /** Requests that up to `budget` tasks of a service move to nodes that run fewer of its tasks. */
 export async function rebalance(
@@ -21,10 +21,10 @@ export async function rebalance(
   const service = find(store, 'service', reference);
   const name = service.spec?.name ?? '';
   if (service.meta?.version !== version) throw outOfSequence();
-  const fixed = fixedBecause(service);
+  const fixed = immovableReason(service);
   if (fixed !== undefined) throw precondition(`service ${name} cannot be rebalanced: ${fixed}`);
-  if (!Number.isInteger(budget) || budget < 1 || budget > MOST_MOVES) {
-    throw invalid(`budget ${budget} is not valid: use a number of tasks from 1 to ${MOST_MOVES}`);
+  if (!Number.isInteger(budget) || budget < 1 || budget > MAX_MOVES) {
+    throw invalid(`budget ${budget} is not valid: use a number of tasks from 1 to ${MAX_MOVES}`);
   }
   if (['updating', 'rollback_started'].includes(service.updateStatus?.state ?? '')) {
     throw precondition(
@@ -37,7 +37,7 @@ export async function rebalance(
   const chosen = movesFor({ store, cluster, nowMs, newId: () => newId(random) }, service, budget);
   const moves = {
     taskIds: chosen.map(({ task }) => task.id),
-    untilMs: nowMs + MOVE_WITHIN_MS,
+    untilMs: nowMs + MOVE_TIMEOUT_MS,
     reasons: Object.fromEntries(chosen.map(({ task, reason }) => [task.id, reason])),
   };
   const next = { ...service, moves: chosen.length === 0 ? undefined : moves };

@@ -6,10 +6,10 @@ import type { Change, WatchableStore } from '../store/types.ts';
  * The same number of events that Docker retains. They take a few MiB at most, because secret and config data is
  * dropped.
  */
-const KEPT_CHANGES = 256;
+const MAX_CHANGES = 256;
 const NO_DATA = Buffer.alloc(0);
 /** Tables whose changes do not produce Docker events. */
-const UNTOLD: ReadonlySet<string> = new Set(['task', 'sink', 'alert']);
+const TABLES_WITHOUT_EVENTS: ReadonlySet<string> = new Set(['task', 'sink', 'alert']);
 
 export type RecentChange = Readonly<{
   index: number;
@@ -23,22 +23,23 @@ export type RecentChange = Readonly<{
  * single scale-up can fill it. Changes that arrive in a snapshot have no timestamp and are omitted.
  */
 export class RecentChanges {
-  readonly #kept: RecentChange[] = [];
+  readonly #changes: RecentChange[] = [];
 
   constructor(store: Pick<WatchableStore, 'onCommit'>) {
     store.onCommit(({ index, atMs, changes }) => {
       if (atMs === undefined) return;
       for (const change of changes) {
-        if (UNTOLD.has(change.table) || isWithoutEvent(change)) continue;
-        this.#kept.push({ index, atMs, change: light(change) });
+        if (TABLES_WITHOUT_EVENTS.has(change.table) || isWithoutEvent(change)) continue;
+        this.#changes.push({ index, atMs, change: light(change) });
       }
-      if (this.#kept.length > KEPT_CHANGES) this.#kept.splice(0, this.#kept.length - KEPT_CHANGES);
+      if (this.#changes.length > MAX_CHANGES)
+        this.#changes.splice(0, this.#changes.length - MAX_CHANGES);
     });
   }
 
   /** Returns the changes at or after `sinceMs`, oldest first. */
   since(sinceMs: number): readonly RecentChange[] {
-    return this.#kept.filter(({ atMs }) => atMs >= sinceMs);
+    return this.#changes.filter(({ atMs }) => atMs >= sinceMs);
   }
 }
 

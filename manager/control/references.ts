@@ -12,7 +12,7 @@ import { metricName } from '../../shared/model/autoscale/autoscale.ts';
 import { effectiveAutoscale } from '../../shared/model/autoscale/labels.ts';
 import { isNodeLocal } from '../../shared/model/network/node-local.ts';
 import { portKey } from '../../shared/model/network/port-key.ts';
-import { invalid, precondition } from '../model/refuse.ts';
+import { invalid, precondition } from '../model/errors.ts';
 import { secretData } from '../model/secret-data.ts';
 import type { ReadView } from '../store/types.ts';
 

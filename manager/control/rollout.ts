@@ -1,6 +1,6 @@
 import type { Service, UpdateStatus } from '../../shared/gen/shoal/v1/objects.ts';
+import { invalid, outOfSequence, precondition } from '../model/errors.ts';
 import { find } from '../model/find.ts';
-import { invalid, outOfSequence, precondition } from '../model/refuse.ts';
 import { updateAction } from '../store/tables.ts';
 import type { ControlDeps } from './deps.ts';
 

@@ -7,10 +7,10 @@ import { cronOf, hasSameSchedule } from '../../shared/model/jobs/cron-labels.ts'
 import { cronProgressOf, isBlocked, withNextRun } from '../../shared/model/jobs/cron-runs.ts';
 import { isJob } from '../../shared/model/jobs/jobs.ts';
 import { checkLogPatterns } from '../../shared/model/logging/log-patterns.ts';
-import { replicasOf, saidReplicas, withReplicas } from '../../shared/model/service/replicas.ts';
+import { explicitReplicas, replicasOf, withReplicas } from '../../shared/model/service/replicas.ts';
 import { missingCapability } from '../../shared/version-gates/support.ts';
+import { invalid, notFound, outOfSequence, precondition, unimplemented } from '../model/errors.ts';
 import { find } from '../model/find.ts';
-import { invalid, notFound, outOfSequence, precondition, unimplemented } from '../model/refuse.ts';
 import { replacesTasks } from '../model/spec-change.ts';
 import { checkFeature, checkVersionGates, featuresRequiredInLog } from '../model/version-gates.ts';
 import { createAction, removeAction, updateAction } from '../store/tables.ts';
@@ -19,8 +19,8 @@ import type { ReadView } from '../store/types.ts';
 import type { ControlDeps } from './deps.ts';
 import { checkPortConflicts, resolveReferences } from './references.ts';
 import { inheritedLogin } from './registry-login.ts';
-import { checkRoomForUpdate } from './room-for-update.ts';
 import { type Counted, countedSpec } from './scaled-replicas.ts';
+import { checkUpdateCapacity } from './update-capacity.ts';
 import { checkServiceSpec, completeServiceSpec } from './validation/service-spec.ts';
 
 /** The fields of `UpdateRequest` other than the new spec. */
@@ -51,7 +51,7 @@ export async function createService(
   const id = newId(random);
   // Docker generates a random name if none is given. Shoal derives the name from the id.
   const named = given.name === '' ? { ...given, name: `service-${id.slice(-8)}` } : given;
-  const judged = judge(store, named, id);
+  const judged = validateService(store, named, id);
   const { spec, declaredReplicas } = countedSpec(judged, undefined, true);
   if (store.byName('service', spec.name) !== undefined) {
     throw new ShoalError('already-exists', nameConflict('service', spec.name));
@@ -91,15 +91,15 @@ export async function updateService(
       : invalid('the new service spec is missing');
   }
   const kept = withAutoscale(withRegistryAuth(wanted, stored, options), stored, options);
-  const judged = judge(store, kept, stored.id);
+  const judged = validateService(store, kept, stored.id);
   checkUnchangeable(stored.spec, judged);
   // Check the original spec, because completion sets a missing count to 1.
-  const saysCount = !options.rollback && saidReplicas(wanted) !== undefined;
+  const saysCount = !options.rollback && explicitReplicas(wanted) !== undefined;
   const counted = countedSpec(judged, stored, saysCount);
   const updated = updatedService(stored, counted, options.rollback, clock.now());
   // Jobs have no rolling updates.
   if (updated.specVersion !== stored.specVersion && !isJob(judged)) {
-    checkRoomForUpdate(store, stored, counted.spec, options.rollback);
+    checkUpdateCapacity(store, stored, counted.spec, options.rollback);
   }
   const required = checkFeatures(store, counted.spec, stored);
   await writer.write([...required, updateAction('service', updated)], signal);
@@ -137,7 +137,7 @@ function checkFeatures(view: ReadView, spec: ServiceSpec, stored?: Service): Sto
 }
 
 /** Returns the spec to store, after applying defaults, validating it and resolving its references. */
-function judge(view: ReadView, given: ServiceSpec, ownId: string): ServiceSpec {
+function validateService(view: ReadView, given: ServiceSpec, ownId: string): ServiceSpec {
   const spec = completeServiceSpec(given);
   checkServiceSpec(spec);
   const stored = view.get('service', ownId);

@@ -1,8 +1,8 @@
 import type { UpdateClusterRequest } from '../../shared/gen/shoal/v1/control.ts';
 import type { ClusterSpec, ExternalCa, RootCa } from '../../shared/gen/shoal/v1/objects.ts';
 import { sameValue } from '../../shared/model/equal.ts';
+import { invalid, precondition } from '../model/errors.ts';
 import { externalSigner } from '../model/external-signer.ts';
-import { invalid, precondition } from '../model/refuse.ts';
 import { beginRotation, type SigningRoot, signingRoot } from '../model/trust.ts';
 import type { ControlDeps } from './deps.ts';
 

@@ -9,7 +9,7 @@ import { displayName } from '../model/find.ts';
 import { takesTraffic } from '../model/items.ts';
 import type { Consensus } from '../raft/client/consensus.ts';
 import type { ReadView } from '../store/types.ts';
-import { checkRight, nameless } from './rights.ts';
+import { checkPermission, nameless } from './method-permissions.ts';
 
 /**
  * Matches a container id or its prefix. Docker prints 12 digits, and a shorter string could be part of an unrelated
@@ -50,7 +50,7 @@ export async function findTaskContainer(
     task = taskWithContainer(store, reference);
   }
   const find = async () => {
-    checkRight(caller, 'use', nameless('host'));
+    checkPermission(caller, 'use', nameless('host'));
     if (task !== undefined) return placeOf(store, task);
     throw new ShoalError('not-found', `no task found for container ${container}`);
   };

@@ -3,7 +3,7 @@ import type { FindVolumeHostRequest, TaskContainer } from '../../shared/gen/shoa
 import type { AuditTrail } from '../audit/audit-log.ts';
 import { find } from '../model/find.ts';
 import type { ReadView } from '../store/types.ts';
-import { checkRight, nameless } from './rights.ts';
+import { checkPermission, nameless } from './method-permissions.ts';
 import { serverOf } from './task-container.ts';
 
 /**
@@ -16,7 +16,7 @@ export async function findVolumeHost(
   { node, volume, action }: FindVolumeHostRequest,
 ): Promise<TaskContainer> {
   const place = async () => {
-    checkRight(caller, 'use', nameless('host'));
+    checkPermission(caller, 'use', nameless('host'));
     return { containerId: '', ...serverOf(find(store, 'node', node)) };
   };
   if (action === '') return place();

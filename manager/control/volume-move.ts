@@ -7,10 +7,10 @@ import {
   type VolumeMove,
 } from '../../shared/gen/shoal/v1/objects.ts';
 import { isTerminal, isWanted } from '../../shared/model/service/task-state.ts';
+import { invalid, precondition } from '../model/errors.ts';
 import { find } from '../model/find.ts';
 import { localVolumes } from '../model/local-volume.ts';
 import { placementOf } from '../model/placement-labels.ts';
-import { invalid, precondition } from '../model/refuse.ts';
 import { updateAction } from '../store/tables.ts';
 import type { ControlDeps } from './deps.ts';
 
@@ -19,8 +19,8 @@ const HOLD_MS = 60_000;
 
 type Deps = Pick<ControlDeps, 'store' | 'writer' | 'clock'>;
 
-const WRITE_TRIES = 20;
-const AGAIN_MS = 100;
+const WRITE_ATTEMPTS = 20;
+const RETRY_MS = 100;
 
 const STEPS = ['hold', 'renew', 'place', 'release'] as const;
 type Step = (typeof STEPS)[number];
@@ -48,8 +48,8 @@ export async function stepVolumeMove(
       return await tryStep(deps, reference, step, wanted, signal);
     } catch (error) {
       // The write can conflict with status reports from agents, and with the orchestrator replacing the same tasks.
-      if (!isShoalError(error, 'out-of-sequence') || tries === WRITE_TRIES) throw error;
-      await sleep(deps.clock, AGAIN_MS, signal);
+      if (!isShoalError(error, 'out-of-sequence') || tries === WRITE_ATTEMPTS) throw error;
+      await sleep(deps.clock, RETRY_MS, signal);
     }
   }
 }

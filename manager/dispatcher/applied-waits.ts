@@ -35,7 +35,7 @@ const STUCK_MS = 40_000;
 export class AppliedWaits {
   readonly #waits = new Set<Waiting>();
   /** For each lagging node, the first revision that it missed and the time at which the wait began. */
-  readonly #owing = new Map<string, Readonly<{ revision: number; sinceMs: number }>>();
+  readonly #lagging = new Map<string, Readonly<{ revision: number; sinceMs: number }>>();
 
   /** Starts a wait for the given nodes, except those that have already reported the revision. */
   open(
@@ -49,7 +49,7 @@ export class AppliedWaits {
     for (const id of nodeIds) {
       const { revision: reached, fault } = progress(id);
       if (reached >= revision) continue;
-      if (!this.#owing.has(id)) this.#owing.set(id, { revision, sinceMs: nowMs });
+      if (!this.#lagging.has(id)) this.#lagging.set(id, { revision, sinceMs: nowMs });
       wait.behind.add(id);
       if (!this.#isGivenUp(id, fault, nowMs)) wait.awaited.add(id);
     }
@@ -60,14 +60,14 @@ export class AppliedWaits {
 
   /** Records that the node has applied the revision. */
   reached(nodeId: string, revision: number): void {
-    const owed = this.#owing.get(nodeId);
-    if (owed !== undefined && owed.revision <= revision) this.#owing.delete(nodeId);
+    const owed = this.#lagging.get(nodeId);
+    if (owed !== undefined && owed.revision <= revision) this.#lagging.delete(nodeId);
     for (const wait of this.#waits) if (wait.revision <= revision) found(wait, nodeId);
   }
 
   /** Stops waiting for a node that is down or removed. */
   lost(nodeId: string): void {
-    this.#owing.delete(nodeId);
+    this.#lagging.delete(nodeId);
     for (const wait of this.#waits) found(wait, nodeId);
   }
 
@@ -89,7 +89,7 @@ export class AppliedWaits {
   }
 
   #isGivenUp(nodeId: string, fault: string, nowMs: number): boolean {
-    const sinceMs = this.#owing.get(nodeId)?.sinceMs ?? nowMs;
+    const sinceMs = this.#lagging.get(nodeId)?.sinceMs ?? nowMs;
     return nowMs - sinceMs >= (fault === '' ? STUCK_MS : FAULTY_MS);
   }
 }

@@ -21,7 +21,7 @@ import {
 import type { Change, ChangeBatch, ReadView } from '../store/types.ts';
 import { EncodedItems } from './encoded-items.ts';
 import { itemOf } from './item-of.ts';
-import { getOrMake, Needs } from './needs.ts';
+import { getOrCreate, NodeDependencies } from './node-dependencies.ts';
 import { Samplings } from './samplings.ts';
 
 /** Receives notifications that an item may have changed for a node. Called synchronously while a commit is applied. */
@@ -45,9 +45,9 @@ export class AssignmentIndex {
   readonly #view: ReadView;
   readonly #sink: TouchSink;
   readonly #drainWaitsFor: (taskId: string) => string | undefined;
-  readonly #networks = new Needs();
-  readonly #secrets = new Needs();
-  readonly #configs = new Needs();
+  readonly #networks = new NodeDependencies();
+  readonly #secrets = new NodeDependencies();
+  readonly #configs = new NodeDependencies();
   readonly #servicesOn = new Map<string, Set<string>>();
   readonly #tasksOn = new Map<string, Set<string>>();
   readonly #ingress = new Set<string>();
@@ -339,7 +339,7 @@ export class AssignmentIndex {
     this.#allTouched(keyOf.host(id));
   }
 
-  #usersTouched(needs: Needs, id: string, key: string): void {
+  #usersTouched(needs: NodeDependencies, id: string, key: string): void {
     this.#encoded.forget(key);
     for (const nodeId of needs.nodesOf(id)) this.#sink.touch(nodeId, key);
   }
@@ -368,7 +368,7 @@ function sameNeeds(before: Task | undefined, after: Task | undefined): boolean {
 }
 
 function member(sets: Map<string, Set<string>>, key: string, value: string): void {
-  getOrMake(sets, key, () => new Set<string>()).add(value);
+  getOrCreate(sets, key, () => new Set<string>()).add(value);
 }
 
 function unmember(sets: Map<string, Set<string>>, key: string, value: string): void {

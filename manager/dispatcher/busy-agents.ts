@@ -11,9 +11,9 @@ export interface Connections {
 /** Number of heartbeat periods of silence after which an agent's connection is probed. */
 const SUSPECT_PERIODS = 1.5;
 /** Time allowed for the TCP acknowledgement of a probe. Latency within a cluster is normally far lower. */
-const ACKNOWLEDGED_WITHIN_MS = 300;
+const ACK_TIMEOUT_MS = 300;
 /** An agent that is silent for longer is considered hung, because it no longer starts or stops containers. */
-export const BUSY_MOST_MS = 15_000;
+export const MAX_BUSY_MS = 15_000;
 
 type Sign = { askedAtMs: number | undefined; atMs: number | undefined };
 
@@ -46,7 +46,7 @@ export class BusyAgents {
   ): Promise<void> {
     const suspects = [...sessions].filter((session) => {
       const silence = silentMs(session);
-      return silence >= SUSPECT_PERIODS * periodMs && silence < BUSY_MOST_MS && !session.isClosed;
+      return silence >= SUSPECT_PERIODS * periodMs && silence < MAX_BUSY_MS && !session.isClosed;
     });
     if (suspects.length === 0) return;
     const acknowledged = suspects.some(({ peer }) => peer !== undefined)
@@ -57,8 +57,7 @@ export class BusyAgents {
       const sign = this.#signs.get(session) ?? { askedAtMs: undefined, atMs: undefined };
       this.#signs.set(session, sign);
       const key = session.peer === undefined ? undefined : peerKey(session.peer);
-      const hadTime =
-        sign.askedAtMs !== undefined && nowMs - sign.askedAtMs >= ACKNOWLEDGED_WITHIN_MS;
+      const hadTime = sign.askedAtMs !== undefined && nowMs - sign.askedAtMs >= ACK_TIMEOUT_MS;
       // On the local Unix socket, an open connection is enough to show that the process is alive.
       const lives = session.peer === undefined || (hadTime && acknowledged.has(key ?? ''));
       if (lives) sign.atMs = nowMs;

@@ -12,17 +12,17 @@ import type {
 import { newId } from '../../shared/ids.ts';
 import type { Log } from '../../shared/log.ts';
 import { sameValue } from '../../shared/model/equal.ts';
-import { ownTime } from '../../shared/own-time.ts';
 import type { Random } from '../../shared/random.ts';
+import { stallAwareClock } from '../../shared/stall-aware-clock.ts';
 import { unreachable } from '../../shared/unreachable.ts';
 import { within } from '../../shared/within.ts';
 import {
-  type ClusterFacts,
-  factsOf,
+  type AgentClusterInfo,
+  affectsAgentClusterInfo,
+  agentClusterInfo,
   sameForAgent,
-  touchesFacts,
   updateFor,
-} from '../model/facts.ts';
+} from '../model/agent-cluster-info.ts';
 import { MISSED_HEARTBEATS } from '../model/heartbeat.ts';
 import { keyOf } from '../model/items.ts';
 import { unknownNode } from '../model/unknown-node.ts';
@@ -65,10 +65,10 @@ export type DispatcherDeps = Readonly<{
 export const LEADER_LEASE_MS = 3_000;
 /** Minimum interval between checks of the sessions. A check runs when the leader lease could have expired. */
 const SUPERVISE_MS = 500;
-const HELLO_WITHIN_MS = 5_000;
+const HELLO_TIMEOUT_MS = 5_000;
 const BARRIER_RETRY_MS = 200;
 /** How long a new session waits for its node to be marked as up. The leader normally learns of it within 0.5 s. */
-const UP_WITHIN_MS = 3_000;
+const UP_TIMEOUT_MS = 3_000;
 /** A session is closed as abandoned after being silent for this multiple of the node-down timeout. */
 const ABANDONED_WINDOWS = 3;
 
@@ -86,13 +86,13 @@ export class Dispatcher {
   readonly #liveness: LivenessReport;
   readonly #drains: DrainRelease;
   readonly #unsubscribe: () => void;
-  #facts: ClusterFacts;
+  #facts: AgentClusterInfo;
   #leaderSeenMs: number;
 
   constructor(deps: DispatcherDeps) {
     this.#deps = deps;
     const { store, clock } = deps;
-    this.#leaderSeenMs = ownTime(clock).monotonicMs();
+    this.#leaderSeenMs = stallAwareClock(clock).monotonicMs();
     const sink = {
       touch: (nodeId: string, key: string) => this.#sessions.get(nodeId)?.touch(key),
       touchAll: (key: string) => {
@@ -115,7 +115,7 @@ export class Dispatcher {
       heartbeatPeriodMs: () => this.#facts.heartbeatPeriodMs,
       hasSession: (nodeId) => this.#sessions.has(nodeId),
     });
-    this.#facts = factsOf(store);
+    this.#facts = agentClusterInfo(store);
     this.#relay = new StatusRelay({
       view: store,
       barrier: (signal) => deps.consensus.readBarrier(signal),
@@ -144,7 +144,7 @@ export class Dispatcher {
     peer?: string,
   ): AsyncGenerator<Uint8Array> {
     if (!this.#hasLeader()) throw leaderless();
-    await this.#mustKnow(nodeId, signal);
+    await this.#requireNode(nodeId, signal);
     const session = this.#open(nodeId, peer);
     const onAbort = () => session.close();
     signal.addEventListener('abort', onAbort, { once: true });
@@ -208,7 +208,7 @@ export class Dispatcher {
   /**
    * Throws if the node is not in the cluster. Catches up first, because that error makes the node leave permanently.
    */
-  async #mustKnow(nodeId: string, signal: AbortSignal): Promise<void> {
+  async #requireNode(nodeId: string, signal: AbortSignal): Promise<void> {
     const { store, consensus } = this.#deps;
     if (store.get('node', nodeId) === undefined) await consensus.readBarrier(signal);
     if (store.get('node', nodeId) === undefined) throw unknownNode(store, nodeId);
@@ -241,12 +241,12 @@ export class Dispatcher {
     this.#sessions.delete(session.nodeId);
     this.#liveness.ended(session);
     this.#deps.log.debug('session ended', { nodeId: session.nodeId, session: session.id });
-    this.#tellSession(session.nodeId, false);
+    this.#notifySessionListeners(session.nodeId, false);
   }
 
   async #read(session: DispatcherSession, requests: AsyncIterable<AgentMessage>): Promise<void> {
-    const clock = ownTime(this.#deps.clock);
-    const late = clock.after(HELLO_WITHIN_MS, () =>
+    const clock = stallAwareClock(this.#deps.clock);
+    const late = clock.after(HELLO_TIMEOUT_MS, () =>
       session.close(
         new ShoalError('deadline-exceeded', "timed out waiting for the agent's hello message"),
       ),
@@ -278,13 +278,13 @@ export class Dispatcher {
     switch (message.$case) {
       case 'hello':
         session.greeted(message.value.address, message.value.description);
-        this.#tellSession(session.nodeId, true);
-        this.#liveness.tellSoon(session);
+        this.#notifySessionListeners(session.nodeId, true);
+        this.#liveness.reportSoon(session);
         return;
       case 'heartbeat':
         // Report progress promptly. The leader may be waiting for this node on behalf of any manager.
         if (session.beat(message.value) && this.#drains.isAnyDraining) {
-          this.#liveness.tellSoon(session);
+          this.#liveness.reportSoon(session);
         }
         this.#liveness.beat();
         return;
@@ -293,7 +293,7 @@ export class Dispatcher {
         return;
       case 'description':
         if (session.hello !== undefined) session.greeted(session.hello.address, message.value);
-        this.#liveness.tellSoon(session);
+        this.#liveness.reportSoon(session);
         return;
       case 'samples':
         this.#samples.add(session.nodeId, message.value);
@@ -329,7 +329,7 @@ export class Dispatcher {
       }
     }
     const { nodeId } = session;
-    if (isDown(store.get('node', nodeId))) await within(clock, UP_WITHIN_MS, session.up);
+    if (isDown(store.get('node', nodeId))) await within(clock, UP_TIMEOUT_MS, session.up);
     if (session.isClosed) return;
     session.feed({
       keys: () => this.#index.keysOf(nodeId),
@@ -351,8 +351,8 @@ export class Dispatcher {
       else if (session?.isDeparting && isDown(change.object)) session.close();
       else if (!sameForAgent(change.previous, change.object)) session?.owesUpdate();
     }
-    if (!touchesFacts(batch)) return;
-    const facts = factsOf(this.#deps.store);
+    if (!affectsAgentClusterInfo(batch)) return;
+    const facts = agentClusterInfo(this.#deps.store);
     if (sameValue(facts, this.#facts)) return;
     this.#facts = facts;
     for (const session of this.#sessions.values()) session.owesUpdate();
@@ -360,7 +360,7 @@ export class Dispatcher {
 
   async #superviseSessions(signal: AbortSignal): Promise<void> {
     const { log } = this.#deps;
-    const clock = ownTime(this.#deps.clock);
+    const clock = stallAwareClock(this.#deps.clock);
     while (!signal.aborted) {
       const leaseMs = this.#leaderSeenMs + LEADER_LEASE_MS - clock.monotonicMs();
       await sleep(clock, Math.max(SUPERVISE_MS, leaseMs + 1), signal).catch(() => undefined);
@@ -380,7 +380,7 @@ export class Dispatcher {
 
   #hasLeader(): boolean {
     const { clock, consensus } = this.#deps;
-    const nowMs = ownTime(clock).monotonicMs();
+    const nowMs = stallAwareClock(clock).monotonicMs();
     const status = consensus.status();
     const silentMs = status.isLeader ? 0 : clock.monotonicMs() - status.leaderHeardAtMs;
     this.#leaderSeenMs = Math.max(this.#leaderSeenMs, nowMs - silentMs);
@@ -394,7 +394,7 @@ export class Dispatcher {
     }
   }
 
-  #tellSession(nodeId: string, isOpen: boolean): void {
+  #notifySessionListeners(nodeId: string, isOpen: boolean): void {
     for (const listener of this.#sessionListeners) listener(nodeId, isOpen);
   }
 }

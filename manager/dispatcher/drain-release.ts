@@ -6,7 +6,7 @@ import type {
   LaggingNode,
 } from '../../shared/gen/shoal/v1/peer.ts';
 import type { Log } from '../../shared/log.ts';
-import { Bell } from '../model/bell.ts';
+import { WakeSignal } from '../model/wake-signal.ts';
 import type { ChangeBatch, ReadView } from '../store/types.ts';
 import { DRAIN_WAIT_MS, type DrainGroup, Drains } from './drains.ts';
 
@@ -23,7 +23,7 @@ export type DrainReleaseDeps = Readonly<{
 }>;
 
 /** Delay for batching tasks that stop at about the same time into one request. */
-const GATHER_MS = 10;
+const BATCH_DELAY_MS = 10;
 const RETRY_MS = 100;
 /**
  * Timeout of one request to the leader. The response lists the nodes that are still behind, and the request is
@@ -31,7 +31,7 @@ const RETRY_MS = 100;
  */
 const ROUND_MS = 1_800;
 /** Interval at which a manager checks whether the agent of a draining task has connected to it. */
-const LOOK_MS = 1_000;
+const POLL_MS = 1_000;
 
 /**
  * Delays stopping a backend until every node that could send it connections has removed it, or the leader has given up
@@ -40,7 +40,7 @@ const LOOK_MS = 1_000;
 export class DrainRelease {
   readonly #deps: DrainReleaseDeps;
   readonly #drains = new Drains();
-  readonly #bell = new Bell();
+  readonly #wakeup = new WakeSignal();
 
   constructor(deps: DrainReleaseDeps) {
     this.#deps = deps;
@@ -50,12 +50,12 @@ export class DrainRelease {
     const begun = this.#drains.committed(batch, view);
     // Notify the node explicitly, because a change of only the task's status is not sent to it.
     for (const { nodeId, taskId } of begun) this.#deps.changed(nodeId, taskId);
-    if (begun.length > 0) this.#bell.ring();
+    if (begun.length > 0) this.#wakeup.notify();
   }
 
   /** Resumes the drains that were in progress when this manager started. */
   resume(view: ReadView): void {
-    if (this.#drains.resume(view)) this.#bell.ring();
+    if (this.#drains.resume(view)) this.#wakeup.notify();
   }
 
   /**
@@ -74,8 +74,8 @@ export class DrainRelease {
   async run(signal: AbortSignal): Promise<void> {
     const waiting = new Set<Promise<void>>();
     while (!signal.aborted) {
-      await this.#bell.heard(signal);
-      await sleep(this.#deps.clock, GATHER_MS, signal).catch(() => undefined);
+      await this.#wakeup.wait(signal);
+      await sleep(this.#deps.clock, BATCH_DELAY_MS, signal).catch(() => undefined);
       const group = this.#drains.take();
       if (group === undefined) continue;
       const released = this.#release(group, signal);
@@ -109,10 +109,10 @@ export class DrainRelease {
     while (!signal.aborted && drains.some(({ taskId }) => this.#drains.has(taskId))) {
       if (!isResumed && !drains.some(({ nodeId }) => hasSession(nodeId))) {
         // The manager that has the session asks the leader. Keep checking in case the agent reconnects here.
-        await sleep(clock, LOOK_MS, signal).catch(() => undefined);
+        await sleep(clock, POLL_MS, signal).catch(() => undefined);
         continue;
       }
-      const { behind, lagging } = await this.#ask(request, signal);
+      const { behind, lagging } = await this.#queryLeader(request, signal);
       const awaited = lagging.filter(({ givenUp }) => !givenUp);
       if (awaited.length === 0) {
         const nodes = (lagging.length > 0 ? lagging.map((node) => this.#describe(node)) : behind) // An older leader only sets `behind`.
@@ -142,7 +142,10 @@ export class DrainRelease {
   }
 
   /** Sends the request, retrying until a leader responds or the signal aborts. */
-  async #ask(request: AwaitAppliedRequest, signal: AbortSignal): Promise<AwaitAppliedResponse> {
+  async #queryLeader(
+    request: AwaitAppliedRequest,
+    signal: AbortSignal,
+  ): Promise<AwaitAppliedResponse> {
     const { clock, log, awaitApplied } = this.#deps;
     while (!signal.aborted) {
       try {

@@ -21,7 +21,7 @@ export type PluginCall = (
 ) => Promise<JsonFields>;
 
 const ACTIVATE_MS = 5_000;
-const ANSWER_MS = 30_000;
+const RESPONSE_TIMEOUT_MS = 30_000;
 /** Indexed by the protocol's numeric value in the plugin API. */
 const PROTOCOLS = ['tcp', 'udp', 'sctp'];
 
@@ -54,7 +54,7 @@ export async function driverSecret(
     );
   }
   try {
-    return await ask(call, spec.driver.name, requestOf(view, spec, task));
+    return await callDriver(call, spec.driver.name, requestOf(view, spec, task));
   } catch (cause) {
     const why = `secret ${spec.name}: ${messageOf(cause)}`;
     if (isShoalError(cause, 'failed-precondition'))
@@ -63,7 +63,11 @@ export async function driverSecret(
   }
 }
 
-async function ask(call: PluginCall, plugin: string, request: JsonFields): Promise<DriverSecret> {
+async function callDriver(
+  call: PluginCall,
+  plugin: string,
+  request: JsonFields,
+): Promise<DriverSecret> {
   const refused = (why: string) =>
     new ShoalError('failed-precondition', `plugin "${plugin}" ${why}`);
   const { Implements: kinds } = await call(plugin, 'Plugin.Activate', {}, ACTIVATE_MS);
@@ -73,7 +77,7 @@ async function ask(call: PluginCall, plugin: string, request: JsonFields): Promi
   ) {
     throw refused('is not a secret provider');
   }
-  const answer = await call(plugin, 'SecretProvider.GetSecret', request, ANSWER_MS);
+  const answer = await call(plugin, 'SecretProvider.GetSecret', request, RESPONSE_TIMEOUT_MS);
   const text = textOf(answer.Value).replaceAll(/[\r\n]/g, '');
   const value = Buffer.from(text, 'base64');
   if (value.toString('base64') !== text) throw refused('returned a value that is not base64');

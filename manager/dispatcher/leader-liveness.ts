@@ -5,9 +5,9 @@ import type { NodeLoad } from '../../shared/gen/shoal/v1/dispatcher.ts';
 import { type Node, NodeState } from '../../shared/gen/shoal/v1/objects.ts';
 import type { AwaitAppliedResponse, LivenessDigest } from '../../shared/gen/shoal/v1/peer.ts';
 import type { Log } from '../../shared/log.ts';
-import { ownTime } from '../../shared/own-time.ts';
-import { Bell } from '../model/bell.ts';
-import { factsOf } from '../model/facts.ts';
+import { stallAwareClock } from '../../shared/stall-aware-clock.ts';
+import { agentClusterInfo } from '../model/agent-cluster-info.ts';
+import { WakeSignal } from '../model/wake-signal.ts';
 import type { Consensus } from '../raft/client/consensus.ts';
 import { updateAction } from '../store/tables.ts';
 import type { ChangeBatch, WatchableStore, Writer } from '../store/types.ts';
@@ -32,7 +32,7 @@ const RETRY_MS = 50;
  */
 const STALL_MS = 1_000;
 /** Upper limit on the timeout of `awaitApplied`, regardless of the request. */
-const WAIT_MOST_MS = 10_000;
+const MAX_WAIT_MS = 10_000;
 
 /**
  * Receives the liveness digests of all managers on the leader, and keeps each node's status and description current in
@@ -41,7 +41,7 @@ const WAIT_MOST_MS = 10_000;
 export class LeaderLiveness {
   readonly #deps: LeaderLivenessDeps;
   readonly #ownTime: Clock;
-  readonly #bell = new Bell();
+  readonly #wakeup = new WakeSignal();
   #liveness: Liveness | undefined;
   #waits = new AppliedWaits();
   #ended = new AbortController();
@@ -50,7 +50,7 @@ export class LeaderLiveness {
 
   constructor(deps: LeaderLivenessDeps) {
     this.#deps = deps;
-    this.#ownTime = ownTime(deps.clock);
+    this.#ownTime = stallAwareClock(deps.clock);
   }
 
   /** Processes a digest. Throws NotLeaderError, and ignores the digest, if `run` is not active. */
@@ -59,7 +59,7 @@ export class LeaderLiveness {
     if (liveness === undefined) throw new NotLeaderError(undefined);
     const { store } = this.#deps;
     this.#noteStall(liveness);
-    if (liveness.digest(digest, store, this.#ownTime.monotonicMs())) this.#bell.ring();
+    if (liveness.digest(digest, store, this.#ownTime.monotonicMs())) this.#wakeup.notify();
     for (const { nodeId } of digest.sessions) {
       this.#waits.reached(nodeId, liveness.appliedRevision(nodeId) ?? 0);
     }
@@ -79,7 +79,7 @@ export class LeaderLiveness {
     if (this.#liveness === undefined) throw new NotLeaderError(undefined);
     const { store, clock } = this.#deps;
     const over = new AbortController();
-    const timer = clock.after(Math.min(withinMs, WAIT_MOST_MS), () => over.abort());
+    const timer = clock.after(Math.min(withinMs, MAX_WAIT_MS), () => over.abort());
     const until = AbortSignal.any([signal, over.signal, this.#ended.signal]);
     try {
       await reached(store, revision, until);
@@ -122,28 +122,28 @@ export class LeaderLiveness {
     this.#waits = new AppliedWaits();
     this.#ended = new AbortController();
     const unsubscribe = store.onCommit((batch) => {
-      if (concernsNodes(batch)) this.#bell.ring();
+      if (concernsNodes(batch)) this.#wakeup.notify();
       for (const change of batch.changes) {
         if (change.table !== 'node') continue;
         const isLost = change.action === 'remove' || !isUp(change.object);
         if (isLost) this.#waits.lost(change.object.id);
       }
     });
-    this.#bell.ring();
+    this.#wakeup.notify();
     try {
       while (!signal.aborted) {
-        await this.#bell.heard(signal);
+        await this.#wakeup.wait(signal);
         if (signal.aborted) return;
         this.#noteStall(liveness);
         const nowMs = clock.monotonicMs();
-        const { heartbeatPeriodMs } = factsOf(store);
+        const { heartbeatPeriodMs } = agentClusterInfo(store);
         const answers = (nodeId: string) => this.#answers(nodeId);
         const { changes, nextCheckMs } = liveness.decide(store, heartbeatPeriodMs, nowMs, answers);
         const isWritten = await this.#write(changes, signal);
         const waitMs = isWritten ? nextCheckMs && Math.max(1, nextCheckMs - nowMs) : RETRY_MS;
         this.#alarm?.cancel();
         this.#alarm =
-          waitMs === undefined ? undefined : clock.after(waitMs, () => this.#bell.ring());
+          waitMs === undefined ? undefined : clock.after(waitMs, () => this.#wakeup.notify());
       }
     } catch (error) {
       log.error('node liveness tracking failed', { error: messageOf(error) });
@@ -193,9 +193,9 @@ async function reached(
   index: number,
   signal: AbortSignal,
 ): Promise<void> {
-  const bell = new Bell();
-  const unsubscribe = store.onCommit(() => bell.ring());
-  while (store.index < index && !signal.aborted) await bell.heard(signal);
+  const wakeup = new WakeSignal();
+  const unsubscribe = store.onCommit(() => wakeup.notify());
+  while (store.index < index && !signal.aborted) await wakeup.wait(signal);
   unsubscribe();
 }
 

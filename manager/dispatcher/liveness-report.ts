@@ -2,9 +2,9 @@ import { type Clock, sleep, type Timer } from '../../shared/clock.ts';
 import { messageOf } from '../../shared/errors.ts';
 import type { LivenessDigest, NodeSession } from '../../shared/gen/shoal/v1/peer.ts';
 import type { Log } from '../../shared/log.ts';
-import { ownTime } from '../../shared/own-time.ts';
 import { RoundTrip } from '../../shared/round-trip.ts';
-import { Bell } from '../model/bell.ts';
+import { stallAwareClock } from '../../shared/stall-aware-clock.ts';
+import { WakeSignal } from '../model/wake-signal.ts';
 import type { Consensus } from '../raft/client/consensus.ts';
 import { BusyAgents, type Connections } from './busy-agents.ts';
 import type { DispatcherSession } from './session.ts';
@@ -53,7 +53,7 @@ type DescribedTo = Readonly<{ leader: string; description: unknown }>;
 /** Sends the leader periodic digests that list the nodes with a session on this manager, and their state. */
 export class LivenessReport {
   readonly #deps: LivenessReportDeps;
-  readonly #bell = new Bell();
+  readonly #wakeup = new WakeSignal();
   readonly #busy: BusyAgents | undefined;
   /** Nodes whose goodbye has not been reported to the leader yet. */
   readonly #departed = new Set<string>();
@@ -64,7 +64,7 @@ export class LivenessReport {
   readonly #toLeader = new RoundTrip();
   #allAtMs = 0;
   /** Send time of the last full digest that the leader accepted. */
-  #toldAtMs = 0;
+  #reportedAtMs = 0;
   #isAllDue = false;
   /** Timer for the next full digest. It is set if a heartbeat arrived too early to trigger one. */
   #behind: Timer | undefined;
@@ -72,38 +72,38 @@ export class LivenessReport {
 
   constructor(deps: LivenessReportDeps) {
     this.#deps = deps;
-    this.#busy = deps.connections && new BusyAgents(ownTime(deps.clock), deps.connections);
+    this.#busy = deps.connections && new BusyAgents(stallAwareClock(deps.clock), deps.connections);
   }
 
   leaderSilentMs(): number {
-    return Math.round(this.#deps.clock.monotonicMs() - this.#toldAtMs);
+    return Math.round(this.#deps.clock.monotonicMs() - this.#reportedAtMs);
   }
 
-  tellSoon(session: DispatcherSession): void {
+  reportSoon(session: DispatcherSession): void {
     this.#news.add(session);
-    this.#bell.ring();
+    this.#wakeup.notify();
   }
 
   /** Handles a heartbeat by sending or scheduling a full digest. */
   beat(): void {
     const { clock } = this.#deps;
     const waitMs = this.#allAtMs - clock.monotonicMs();
-    if (waitMs <= 0) this.#tellAll();
-    else this.#behind ??= clock.after(waitMs, () => this.#tellAll());
+    if (waitMs <= 0) this.#reportAll();
+    else this.#behind ??= clock.after(waitMs, () => this.#reportAll());
   }
 
-  #tellAll(): void {
+  #reportAll(): void {
     this.#behind?.cancel();
     this.#behind = undefined;
     this.#isAllDue = true;
-    this.#bell.ring();
+    this.#wakeup.notify();
   }
 
   /** Records that the node has sent a goodbye. */
   departed(nodeId: string): void {
     this.#departed.add(nodeId);
     if (nodeId === this.#deps.nodeId) this.#ownAgent = undefined;
-    this.#bell.ring();
+    this.#wakeup.notify();
   }
 
   forget(session: DispatcherSession): void {
@@ -123,15 +123,15 @@ export class LivenessReport {
     let latestMs = clock.monotonicMs() + this.#periodMs();
     while (!signal.aborted) {
       const waitMs = Math.max(0, latestMs - clock.monotonicMs());
-      const timer = clock.after(waitMs, () => this.#tellAll());
-      await this.#bell.heard(signal);
+      const timer = clock.after(waitMs, () => this.#reportAll());
+      await this.#wakeup.wait(signal);
       timer.cancel();
       if (!this.#isAllDue) await sleep(clock, DIGEST_SOON_MS, signal).catch(() => undefined);
       if (signal.aborted) break;
-      this.#bell.hush();
+      this.#wakeup.clear();
       const isAll = this.#isAllDue;
       this.#isAllDue = false;
-      if (isAll) await this.#lookAfterSilent();
+      if (isAll) await this.#checkSilentAgents();
       const { digest, told } = this.#digest(isAll ? this.#deps.sessions() : this.#news);
       this.#news.clear();
       try {
@@ -140,7 +140,7 @@ export class LivenessReport {
         this.#toLeader.add(clock.monotonicMs() - toldAtMs);
         told();
         if (!isAll) continue;
-        this.#toldAtMs = toldAtMs;
+        this.#reportedAtMs = toldAtMs;
         this.#allAtMs = clock.monotonicMs() + DIGEST_PERIOD_MS;
         latestMs = clock.monotonicMs() + this.#periodMs();
       } catch (error) {
@@ -157,14 +157,14 @@ export class LivenessReport {
     return ALONE_PERIOD_MS;
   }
 
-  async #lookAfterSilent(): Promise<void> {
+  async #checkSilentAgents(): Promise<void> {
     const { sessions, heartbeatPeriodMs } = this.#deps;
     const silentMs = (session: DispatcherSession) => this.#silentMs(session);
     await this.#busy?.look(sessions(), silentMs, heartbeatPeriodMs());
   }
 
   #silentMs(session: DispatcherSession): number {
-    return ownTime(this.#deps.clock).monotonicMs() - session.lastHeardMs;
+    return stallAwareClock(this.#deps.clock).monotonicMs() - session.lastHeardMs;
   }
 
   #digest(of: Iterable<DispatcherSession>): { digest: LivenessDigest; told: () => void } {

@@ -1,3 +1,4 @@
+import { AdaptiveTimeout } from '../../shared/adaptive-timeout.ts';
 import type { NodeLoad } from '../../shared/gen/shoal/v1/dispatcher.ts';
 import {
   type Node,
@@ -7,11 +8,10 @@ import {
 } from '../../shared/gen/shoal/v1/objects.ts';
 import type { LivenessDigest, NodeSession } from '../../shared/gen/shoal/v1/peer.ts';
 import { sameValue } from '../../shared/model/equal.ts';
-import { Rhythm } from '../../shared/rhythm.ts';
 import { retransmissionMs } from '../../shared/round-trip.ts';
 import { DEFAULT_HEARTBEAT_MS, MISSED_HEARTBEATS } from '../model/heartbeat.ts';
 import type { ReadView } from '../store/types.ts';
-import { type Overdue, Verdicts } from './verdicts.ts';
+import { FailureDetector, type Overdue } from './failure-detector.ts';
 
 /** An update to write to a node object. */
 export type NodeChange = Readonly<{
@@ -35,7 +35,7 @@ type Seen = {
   /** Time of the node's goodbye. Earlier heartbeats no longer count. */
   departedAtMs: number | undefined;
   description: NodeDescription | undefined;
-  readonly rhythm: Rhythm;
+  readonly rhythm: AdaptiveTimeout;
   /** The last report of a slow link. A new session has none until its first heartbeat, so it is kept for a while. */
   slowLink: { roundTripMs: number; atMs: number } | undefined;
   /** True if the node was granted a new timeout after a stall of the leader, and has not been heard from since. */
@@ -53,7 +53,7 @@ const MANAGER_SILENT_MS = 1_250;
 const MISSING_PERIODS = 2;
 /** On a slow link, a heartbeat can be lost this many times in a row. The time also covers an agent that reconnects instead. */
 const TOLERATED_LOSSES = 4;
-const SLOW_LINK_KEPT_MS = 10_000;
+const SLOW_LINK_TTL_MS = 10_000;
 
 /**
  * Decides on the leader which nodes are alive, based on the managers' digests.
@@ -63,17 +63,17 @@ const SLOW_LINK_KEPT_MS = 10_000;
  * - If a manager stops sending digests, the timeout of its nodes starts at its last digest and includes one more period
  *   to reconnect. This does not apply to the manager's own node.
  * - A node behind a slow link gets additional time for TCP retransmissions.
- * - A doubtful decision is delayed and checked again (`verdicts.ts`).
+ * - A doubtful decision is delayed and checked again (`failure-detector.ts`).
  * - A new leader gives every node the full timeout. Nodes that are down stay down until they send a heartbeat.
  * - A node that sends a goodbye is down immediately.
  *
- * Times count only the milliseconds in which the leader was running (`shared/own-time.ts`), so a stall of the leader
+ * Times count only the milliseconds in which the leader was running (`shared/stall-aware-clock.ts`), so a stall of the leader
  * does not count as silence of a node.
  */
 export class Liveness {
   readonly #nodes = new Map<string, Seen>();
   readonly #digestAtMs = new Map<string, number>();
-  readonly #verdicts = new Verdicts();
+  readonly #failureDetector = new FailureDetector();
   #periodMs = DEFAULT_HEARTBEAT_MS;
 
   /** Records a digest. Returns true if `decide` could now return new changes. */
@@ -128,13 +128,18 @@ export class Liveness {
         overdue.push({ node, deadlineMs, answers: answers(node.id) });
         continue;
       }
-      const change = judge(node, seen, { deadlineMs, periodMs, nowMs });
+      const change = evaluateNode(node, seen, { deadlineMs, periodMs, nowMs });
       if (change !== undefined) changes.push(change);
       if (deadlineMs > nowMs && seen.departedAtMs === undefined) {
         nextCheckMs = Math.min(nextCheckMs, deadlineMs);
       }
     }
-    const verdict = this.#verdicts.judge(overdue, { upCount, missingCount, periodMs, nowMs });
+    const verdict = this.#failureDetector.evaluate(overdue, {
+      upCount,
+      missingCount,
+      periodMs,
+      nowMs,
+    });
     for (const node of verdict.lost) {
       const { heard, grantedAtMs } = this.#seen(node.id, nowMs);
       changes.push(lost(node, nowMs - (heard?.atMs ?? grantedAtMs)));
@@ -183,7 +188,7 @@ export class Liveness {
     seen.rhythm.heard(seen.heard.atMs, this.#periodMs);
     const { roundTripMs } = session;
     if (roundTripMs !== undefined) seen.slowLink = { roundTripMs, atMs };
-    else if (atMs - (seen.slowLink?.atMs ?? atMs) > SLOW_LINK_KEPT_MS) seen.slowLink = undefined;
+    else if (atMs - (seen.slowLink?.atMs ?? atMs) > SLOW_LINK_TTL_MS) seen.slowLink = undefined;
     seen.description = session.description ?? seen.description;
     if (node === undefined) return false;
     return (
@@ -195,7 +200,7 @@ export class Liveness {
 
   #deadlineMs(nodeId: string, seen: Seen, periodMs: number, nowMs: number): number {
     const windowMs =
-      seen.rhythm.patienceMs(MISSED_HEARTBEATS * periodMs, periodMs) +
+      seen.rhythm.timeoutMs(MISSED_HEARTBEATS * periodMs, periodMs) +
       retransmissionMs(seen.slowLink?.roundTripMs, TOLERATED_LOSSES);
     const ownMs = lastSignMs(seen) + windowMs;
     if (seen.heard === undefined || seen.heard.managerId === nodeId) return ownMs;
@@ -215,7 +220,7 @@ export class Liveness {
       heard: undefined,
       departedAtMs: undefined,
       description: undefined,
-      rhythm: new Rhythm(),
+      rhythm: new AdaptiveTimeout(),
       slowLink: undefined,
       isExcused: false,
     };
@@ -224,7 +229,7 @@ export class Liveness {
   }
 }
 
-function judge(
+function evaluateNode(
   node: Node,
   seen: Seen,
   at: { deadlineMs: number; periodMs: number; nowMs: number },

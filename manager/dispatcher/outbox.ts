@@ -27,7 +27,7 @@ export class Outbox {
   readonly #dirty = new Set<string>();
   /** Progress through the complete set, or undefined once it has been sent. */
   #listing: Listing | undefined;
-  #listAgain = false;
+  #needsRelist = false;
   #sequence = 0;
   /** All changes up to this store index have been sent. */
   #sentRevision = 0;
@@ -59,7 +59,7 @@ export class Outbox {
     if (this.#dirty.size <= this.#dirtyMaxKeys) return;
     // Never restart a listing midway, because the agent would merge the partial set with the next one.
     if (this.#listing === undefined) this.#list();
-    else this.#listAgain = true;
+    else this.#needsRelist = true;
     this.#dirty.clear();
   }
 
@@ -80,7 +80,7 @@ export class Outbox {
   #list(): void {
     // Later changes are sent after the listing, so the listing carries the current revision.
     this.#dirty.clear();
-    this.#listAgain = false;
+    this.#needsRelist = false;
     this.#listing = { keys: [...this.#source.keys()], next: 0, revision: this.#source.revision() };
   }
 
@@ -96,7 +96,7 @@ export class Outbox {
     if (!more) {
       this.#listing = undefined;
       this.#sentRevision = listing.revision;
-      if (this.#listAgain) this.#list();
+      if (this.#needsRelist) this.#list();
     }
     return this.#encode(true, more, changes);
   }

@@ -3,12 +3,12 @@ import { messageOf } from '../../shared/errors.ts';
 import type { Knock, TaskSample, TaskSamples } from '../../shared/gen/shoal/v1/autoscale.ts';
 import type { NodeSamples, SampleBatch } from '../../shared/gen/shoal/v1/peer.ts';
 import type { Log } from '../../shared/log.ts';
-import { Bell } from '../model/bell.ts';
+import { WakeSignal } from '../model/wake-signal.ts';
 
 /** Minimum interval between batches. Wake-ups (`Knock`) bypass it, because a client is waiting. */
 const BATCH_PERIOD_MS = 500;
 /** Delay for batching wake-ups that arrive together. */
-const GATHER_MS = 5;
+const BATCH_DELAY_MS = 5;
 /** Maximum number of samples and wake-ups per call, which is about 0.5 MB. */
 const BATCH_MAX_SAMPLES = 5_000;
 /**
@@ -19,7 +19,7 @@ const NODE_MAX_MESSAGES = 4;
 /** Maximum number of samples per message. A node runs a few hundred tasks. */
 const MESSAGE_MAX_SAMPLES = 2_000;
 /** Maximum number of wake-ups per node, both in one message and in the queue. */
-const NODE_MAX_KNOCKS = 1_000;
+const NODE_MAX_WAKEUPS = 1_000;
 /** Valid ids have 25 characters. Much longer ones are dropped, because they could make a batch too large to send. */
 const ID_MAX_LENGTH = 64;
 /** Older samples and wake-ups are dropped. The samples are stale, and the waiting clients have given up. */
@@ -50,7 +50,7 @@ type Taken = Readonly<{ nodeId: string; pending: Pending }>;
 export class SampleRelay {
   readonly #deps: SampleRelayDeps;
   readonly #pending = new Map<string, Pending>();
-  readonly #bell = new Bell();
+  readonly #wakeup = new WakeSignal();
   #isUrgent = false;
   #wakeEarly: (() => void) | undefined;
 
@@ -66,12 +66,12 @@ export class SampleRelay {
       pending.messages.push({ atMs, samples: sound });
       if (pending.messages.length > NODE_MAX_MESSAGES) pending.messages.shift();
     }
-    for (const { serviceId, connections } of knocks.slice(0, NODE_MAX_KNOCKS)) {
+    for (const { serviceId, connections } of knocks.slice(0, NODE_MAX_WAKEUPS)) {
       if (connections === 0 || serviceId.length > ID_MAX_LENGTH) continue;
-      addKnock(pending, serviceId, connections, atMs);
+      addWakeup(pending, serviceId, connections, atMs);
       this.#isUrgent = true;
     }
-    this.#bell.ring();
+    this.#wakeup.notify();
     if (this.#isUrgent) this.#wakeEarly?.();
   }
 
@@ -79,7 +79,7 @@ export class SampleRelay {
     const { clock, log } = this.#deps;
     let sentAtMs = Number.NEGATIVE_INFINITY;
     while (!signal.aborted) {
-      await this.#bell.heard(signal);
+      await this.#wakeup.wait(signal);
       await this.#pause(sentAtMs + BATCH_PERIOD_MS, signal);
       if (signal.aborted) return;
       sentAtMs = clock.monotonicMs();
@@ -95,7 +95,7 @@ export class SampleRelay {
         log.debug('failed to send load samples to the leader', { error: messageOf(error) });
         // Wait a full period even if wake-ups are pending, because a new leader will not be available within 5 ms.
         await sleep(clock, BATCH_PERIOD_MS, signal).catch(() => undefined);
-        this.#putBack(taken.slice(sent));
+        this.#requeue(taken.slice(sent));
       }
     }
   }
@@ -107,12 +107,12 @@ export class SampleRelay {
     this.#wakeEarly = () => hurry.abort();
     if (!this.#isUrgent) {
       const either = AbortSignal.any([signal, hurry.signal]);
-      await sleep(clock, Math.max(GATHER_MS, untilMs - clock.monotonicMs()), either).catch(
+      await sleep(clock, Math.max(BATCH_DELAY_MS, untilMs - clock.monotonicMs()), either).catch(
         () => undefined,
       );
     }
     this.#wakeEarly = undefined;
-    if (this.#isUrgent) await sleep(clock, GATHER_MS, signal).catch(() => undefined);
+    if (this.#isUrgent) await sleep(clock, BATCH_DELAY_MS, signal).catch(() => undefined);
   }
 
   #of(nodeId: string): Pending {
@@ -128,11 +128,11 @@ export class SampleRelay {
     for (const [nodeId, pending] of this.#pending) taken.push({ nodeId, pending });
     this.#pending.clear();
     this.#isUrgent = false;
-    this.#bell.hush();
+    this.#wakeup.clear();
     return taken;
   }
 
-  #putBack(taken: readonly Taken[]): void {
+  #requeue(taken: readonly Taken[]): void {
     const oldestMs = this.#deps.clock.monotonicMs() - TOO_OLD_MS;
     for (const { nodeId, pending } of taken) {
       const recent = pending.messages.filter(({ atMs }) => atMs > oldestMs);
@@ -141,10 +141,10 @@ export class SampleRelay {
       const into = this.#of(nodeId);
       into.messages = [...recent, ...into.messages].slice(-NODE_MAX_MESSAGES);
       for (const [serviceId, { connections, atMs }] of knocks) {
-        addKnock(into, serviceId, connections, atMs);
+        addWakeup(into, serviceId, connections, atMs);
         this.#isUrgent = true;
       }
-      this.#bell.ring();
+      this.#wakeup.notify();
     }
   }
 
@@ -166,16 +166,16 @@ function nodeSamples(
   return { nodeId, ageMs: Math.round(ageMs), samples: { samples: [...samples], knocks } };
 }
 
-const MOST_CONNECTIONS = 0xffff_ffff;
+const MAX_CONNECTIONS = 0xffff_ffff;
 
 function hasIds({ taskId, serviceId }: TaskSample): boolean {
   return taskId.length <= ID_MAX_LENGTH && serviceId.length <= ID_MAX_LENGTH;
 }
 
-function addKnock(pending: Pending, serviceId: string, connections: number, atMs: number): void {
+function addWakeup(pending: Pending, serviceId: string, connections: number, atMs: number): void {
   const known = pending.knocks.get(serviceId);
-  if (known === undefined && pending.knocks.size >= NODE_MAX_KNOCKS) return;
-  const sum = Math.min(MOST_CONNECTIONS, (known?.connections ?? 0) + connections);
+  if (known === undefined && pending.knocks.size >= NODE_MAX_WAKEUPS) return;
+  const sum = Math.min(MAX_CONNECTIONS, (known?.connections ?? 0) + connections);
   pending.knocks.set(serviceId, {
     connections: sum,
     atMs: Math.min(atMs, known?.atMs ?? atMs),

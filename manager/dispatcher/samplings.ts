@@ -4,7 +4,7 @@ import { sameValue } from '../../shared/model/equal.ts';
 import { isHeld, keyOf } from '../model/items.ts';
 import { samplingOf } from '../model/scaling.ts';
 import type { ReadView } from '../store/types.ts';
-import { getOrMake } from './needs.ts';
+import { getOrCreate } from './node-dependencies.ts';
 
 /**
  * Tracks which nodes must sample the tasks of which services. It stores task ids instead of counts, which makes `hold`
@@ -43,7 +43,7 @@ export class Samplings {
       return;
     }
     nodes.set(nodeId, new Set([id]));
-    getOrMake(this.#servicesOf, nodeId, () => new Set<string>()).add(serviceId);
+    getOrCreate(this.#servicesOf, nodeId, () => new Set<string>()).add(serviceId);
     this.#touch(nodeId, keyOf.sampling(serviceId));
   }
 

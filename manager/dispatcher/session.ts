@@ -7,8 +7,8 @@ import type {
   SessionUpdate,
 } from '../../shared/gen/shoal/v1/dispatcher.ts';
 import type { NodeDescription } from '../../shared/gen/shoal/v1/objects.ts';
-import { ownTime } from '../../shared/own-time.ts';
-import { Bell } from '../model/bell.ts';
+import { stallAwareClock } from '../../shared/stall-aware-clock.ts';
+import { WakeSignal } from '../model/wake-signal.ts';
 import { type ItemSource, Outbox } from './outbox.ts';
 import { CHUNK_MAX_BYTES, encodeMessage } from './wire.ts';
 
@@ -17,7 +17,7 @@ const QUIET_MS = 10;
 /** Maximum delay between the first pending change and sending it. */
 const MAX_DELAY_MS = 100;
 /** How long a departing session waits for its node to be marked as down. The agent waits for 1 s when it shuts down. */
-const GOODBYE_KNOWN_WITHIN_MS = 800;
+const GOODBYE_TIMEOUT_MS = 800;
 
 export type SessionDeps = Readonly<{
   id: string;
@@ -39,7 +39,7 @@ export class DispatcherSession {
   readonly id: string;
   readonly nodeId: string;
   readonly peer: string | undefined;
-  /** Arrival time of the last message of any kind, on the `ownTime` clock. */
+  /** Arrival time of the last message of any kind, on the `stallAwareClock` clock. */
   lastHeardMs: number;
   /** The contents of the agent's hello, or undefined until it arrives. */
   hello: { address: string; description: NodeDescription | undefined } | undefined;
@@ -50,14 +50,14 @@ export class DispatcherSession {
   readonly #clock: Clock;
   readonly #update: () => SessionUpdate;
   readonly #leaderSilentMs: () => number;
-  readonly #bell = new Bell();
+  readonly #wakeup = new WakeSignal();
   readonly #up = Promise.withResolvers<void>();
   #outbox: Outbox | undefined;
   #appliedRevision = 0;
   #networkFault: string | undefined;
   #acknowledged = 0;
-  #owesAck = false;
-  #owesUpdate = false;
+  #isAckPending = false;
+  #isUpdatePending = false;
   readonly #logs = new Map<string, LogSubscriptionChange>();
   #firstTouchMs = 0;
   #lastTouchMs = 0;
@@ -74,7 +74,7 @@ export class DispatcherSession {
     this.#clock = deps.clock;
     this.#update = deps.update;
     this.#leaderSilentMs = deps.leaderSilentMs ?? (() => 0);
-    this.lastHeardMs = ownTime(deps.clock).monotonicMs();
+    this.lastHeardMs = stallAwareClock(deps.clock).monotonicMs();
   }
 
   // ---- incoming ----
@@ -90,7 +90,7 @@ export class DispatcherSession {
 
   greeted(address: string, description: NodeDescription | undefined): void {
     this.hello = { address, description };
-    this.#bell.ring();
+    this.#wakeup.notify();
   }
 
   /**
@@ -103,22 +103,22 @@ export class DispatcherSession {
     this.#networkFault = networkFault;
     this.load = load;
     this.roundTripMs = roundTripMs;
-    this.#owesAck = true;
-    this.#bell.ring();
+    this.#isAckPending = true;
+    this.#wakeup.notify();
     return isNews;
   }
 
   /** Sends a redundant ack as a probe, which the agent's kernel must acknowledge at the TCP level. */
   ask(): void {
-    this.#owesAck = true;
-    this.#bell.ring();
+    this.#isAckPending = true;
+    this.#wakeup.notify();
   }
 
   /** Acknowledges that all reports up to this sequence number are committed. */
   acknowledge(sequence: number): void {
     this.#acknowledged = Math.max(this.#acknowledged, sequence);
-    this.#owesAck = true;
-    this.#bell.ring();
+    this.#isAckPending = true;
+    this.#wakeup.notify();
   }
 
   /**
@@ -129,7 +129,7 @@ export class DispatcherSession {
   departs(isKnown: boolean): void {
     this.#isDeparting = true;
     if (isKnown) this.close();
-    else this.#departure ??= this.#clock.after(GOODBYE_KNOWN_WITHIN_MS, () => this.close());
+    else this.#departure ??= this.#clock.after(GOODBYE_TIMEOUT_MS, () => this.close());
   }
 
   get isDeparting(): boolean {
@@ -141,7 +141,7 @@ export class DispatcherSession {
   /** Starts sending the items of `source` to the agent, and keeps them up to date. */
   feed(source: ItemSource): void {
     this.#outbox = new Outbox(source, { chunkMaxBytes: CHUNK_MAX_BYTES });
-    this.#bell.ring();
+    this.#wakeup.notify();
   }
 
   touch(key: string): void {
@@ -154,8 +154,8 @@ export class DispatcherSession {
   }
 
   owesUpdate(): void {
-    this.#owesUpdate = true;
-    this.#bell.ring();
+    this.#isUpdatePending = true;
+    this.#wakeup.notify();
   }
 
   sendLogs(change: LogSubscriptionChange): void {
@@ -163,7 +163,7 @@ export class DispatcherSession {
     // A replaced entry moves to the end of the queue, which is fine because subscriptions are unordered.
     this.#logs.delete(id);
     this.#logs.set(id, change);
-    this.#bell.ring();
+    this.#wakeup.notify();
   }
 
   /** Closes the stream, and sends `error` to the agent if given. Only the first call sets the outcome. */
@@ -173,7 +173,7 @@ export class DispatcherSession {
     this.#timer?.cancel();
     this.#timer = undefined;
     this.#up.resolve();
-    this.#bell.ring();
+    this.#wakeup.notify();
   }
 
   /** The node's last reported data plane error. */
@@ -201,7 +201,7 @@ export class DispatcherSession {
    * requested.
    */
   async *messages(welcome: { heartbeatPeriodMs: () => number }): AsyncGenerator<Uint8Array> {
-    while (this.hello === undefined && this.#end === undefined) await this.#bell.heard();
+    while (this.hello === undefined && this.#end === undefined) await this.#wakeup.wait();
     if (this.#end === undefined) {
       yield encodeMessage({
         $case: 'welcome',
@@ -214,23 +214,23 @@ export class DispatcherSession {
     }
     while (this.#end === undefined) {
       const message = this.#next();
-      if (message === undefined) await this.#bell.heard();
+      if (message === undefined) await this.#wakeup.wait();
       else yield message;
     }
     if (this.#end.error !== undefined) throw this.#end.error;
   }
 
   #next(): Uint8Array | undefined {
-    if (this.#owesAck) {
-      this.#owesAck = false;
+    if (this.#isAckPending) {
+      this.#isAckPending = false;
       const leaderSilentMs = this.#leaderSilentMs();
       return encodeMessage({
         $case: 'ack',
         value: { sequence: this.#acknowledged, leaderSilentMs },
       });
     }
-    if (this.#owesUpdate) {
-      this.#owesUpdate = false;
+    if (this.#isUpdatePending) {
+      this.#isUpdatePending = false;
       return encodeMessage({ $case: 'update', value: this.#update() });
     }
     for (const [id, change] of this.#logs) {
@@ -253,6 +253,6 @@ export class DispatcherSession {
     }
     this.#timer = undefined;
     this.#isDue = true;
-    this.#bell.ring();
+    this.#wakeup.notify();
   }
 }

@@ -6,12 +6,12 @@ import type { TaskStatusBatch } from '../../shared/gen/shoal/v1/peer.ts';
 import type { TaskStatusChange } from '../../shared/gen/shoal/v1/store.ts';
 import type { Log } from '../../shared/log.ts';
 import type { Random } from '../../shared/random.ts';
-import { Bell } from '../model/bell.ts';
+import { WakeSignal } from '../model/wake-signal.ts';
 import type { ReadView } from '../store/types.ts';
 import type { DispatcherSession } from './session.ts';
 
 /** Delay after the first report, so that others can join its batch. */
-const GATHER_MS = 10;
+const BATCH_DELAY_MS = 10;
 /**
  * Minimum interval between batches. Each batch is a Raft entry on every manager's disk, and when many tasks start, the
  * overhead per entry costs more CPU than the statuses do.
@@ -50,7 +50,7 @@ type Taken = Readonly<{ session: DispatcherSession; pending: Pending }>;
 export class StatusRelay {
   readonly #deps: StatusRelayDeps;
   readonly #pending = new Map<DispatcherSession, Pending>();
-  readonly #bell = new Bell();
+  readonly #wakeup = new WakeSignal();
 
   constructor(deps: StatusRelayDeps) {
     this.#deps = deps;
@@ -60,7 +60,7 @@ export class StatusRelay {
     const pending = this.#pending.get(session) ?? { sequence: 0, changes: new Map() };
     pending.sequence = Math.max(pending.sequence, report.sequence);
     for (const change of report.changes) {
-      if (change.status !== undefined) pending.changes.set(change.taskId, clipped(change));
+      if (change.status !== undefined) pending.changes.set(change.taskId, truncated(change));
     }
     if (pending.changes.size > SESSION_MAX_CHANGES) {
       this.#pending.delete(session);
@@ -69,7 +69,7 @@ export class StatusRelay {
       return;
     }
     this.#pending.set(session, pending);
-    this.#bell.ring();
+    this.#wakeup.notify();
   }
 
   /** Drops the unsent statuses of a session. The agent reports them again in its next session. */
@@ -82,24 +82,24 @@ export class StatusRelay {
     let failures = 0;
     let sentAtMs = Number.NEGATIVE_INFINITY;
     while (!signal.aborted) {
-      await this.#bell.heard(signal);
+      await this.#wakeup.wait(signal);
       const taken: Taken[] = [];
       try {
         const nextAtMs = sentAtMs + BATCH_PERIOD_MS;
-        await sleep(clock, Math.max(GATHER_MS, nextAtMs - clock.monotonicMs()), signal);
+        await sleep(clock, Math.max(BATCH_DELAY_MS, nextAtMs - clock.monotonicMs()), signal);
         sentAtMs = clock.monotonicMs();
         taken.push(...this.#take());
         await this.#relay(taken, signal);
         failures = 0;
-        if (this.#pending.size > 0) this.#bell.ring();
+        if (this.#pending.size > 0) this.#wakeup.notify();
       } catch (error) {
         if (signal.aborted) return;
-        this.#putBack(taken);
+        this.#requeue(taken);
         failures += 1;
         const code = error instanceof ShoalError ? error.code : 'internal';
         log.debug('failed to report task statuses, retrying', { code, error: messageOf(error) });
         await sleep(clock, backoffMs(failures, RETRY, random), signal).catch(() => undefined);
-        this.#bell.ring();
+        this.#wakeup.notify();
       }
     }
   }
@@ -117,7 +117,7 @@ export class StatusRelay {
     return taken;
   }
 
-  #putBack(taken: readonly Taken[]): void {
+  #requeue(taken: readonly Taken[]): void {
     for (const { session, pending } of taken) {
       if (session.isClosed) continue;
       const newer = this.#pending.get(session);
@@ -145,7 +145,7 @@ export class StatusRelay {
   }
 }
 
-function clipped({ taskId, status }: TaskStatusChange): TaskStatusChange {
+function truncated({ taskId, status }: TaskStatusChange): TaskStatusChange {
   if (status === undefined) return { taskId, status };
   const clip = (text: string) => text.slice(0, TEXT_MAX_CHARACTERS);
   return { taskId, status: { ...status, message: clip(status.message), err: clip(status.err) } };

@@ -19,13 +19,13 @@ export type AlertKind =
   | 'quorum-at-risk';
 
 /**
- * The result of a rule. `message` is set if the alert is active. `againAtMs` is when time alone can change the result.
+ * The result of a rule. `message` is set if the alert is active. `recheckAtMs` is when time alone can change the result.
  */
-export type Finding = Readonly<{ message?: string; againAtMs?: number }>;
+export type Finding = Readonly<{ message?: string; recheckAtMs?: number }>;
 
-/** A crash loop is this many failures in one slot within CRASHES_WITHIN_MS. */
+/** A crash loop is this many failures in one slot within CRASH_WINDOW_MS. */
 const CRASHES = 3;
-const CRASHES_WITHIN_MS = 5 * 60_000;
+const CRASH_WINDOW_MS = 5 * 60_000;
 const MAX_MESSAGE = 500;
 
 export function alertId(kind: AlertKind, subjectId: string): string {
@@ -57,7 +57,7 @@ export function pendingTasks(tasks: readonly Task[], nowMs: number, pendingMs: n
     .sort((a, b) => a.dueMs - b.dueMs || (a.task.id < b.task.id ? -1 : 1));
   const [oldest] = waiting;
   if (oldest === undefined) return {};
-  if (oldest.dueMs > nowMs) return { againAtMs: oldest.dueMs };
+  if (oldest.dueMs > nowMs) return { recheckAtMs: oldest.dueMs };
   const { status } = oldest.task;
   const why = status?.err || status?.message || 'not scheduled yet';
   const count = waiting.filter(({ dueMs }) => dueMs <= nowMs).length;
@@ -82,14 +82,14 @@ export function crashLoop(service: Service, tasks: readonly Task[], nowMs: numbe
     const newest = failed.sort((a, b) => endedMs(b) - endedMs(a));
     const [last, nth] = [newest[0], newest[CRASHES - 1]];
     if (last === undefined || nth === undefined) continue;
-    const untilMs = endedMs(nth) + CRASHES_WITHIN_MS;
+    const untilMs = endedMs(nth) + CRASH_WINDOW_MS;
     if (untilMs > nowMs && untilMs > (found?.untilMs ?? 0)) found = { slot, last, untilMs };
   }
   if (found === undefined) return {};
   const { slot, last, untilMs } = found;
   const why = last.status?.err || last.status?.message || 'unknown reason';
-  const message = `${slot} failed ${CRASHES} times in ${CRASHES_WITHIN_MS / 60_000} minutes: ${why}`;
-  return { message, againAtMs: untilMs };
+  const message = `${slot} failed ${CRASHES} times in ${CRASH_WINDOW_MS / 60_000} minutes: ${why}`;
+  return { message, recheckAtMs: untilMs };
 }
 
 /** Detects a metric error in the autoscaler's last recorded decision. */

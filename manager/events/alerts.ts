@@ -20,7 +20,7 @@ import { isSink, pendingSecondsOf } from './settings.ts';
 export type AlertDeps = LeaderDeps & Readonly<{ consensus: Pick<Consensus, 'onStatus'> }>;
 
 /** Changes are batched for this long, because a rollout changes a service's tasks many times per second. */
-const ROUND_EACH_MS = 1_000;
+const ROUND_INTERVAL_MS = 1_000;
 /**
  * Delay before a quorum alert. It covers a manager restart, and a new leader that has not heard from the others yet.
  */
@@ -50,19 +50,19 @@ class Alerts implements LoopBody {
   readonly #services = new Set<string>();
   readonly #nodes = new Set<string>();
   /** When to check each service again, by service id. */
-  readonly #againAtMs = new Map<string, number>();
+  readonly #recheckAtMs = new Map<string, number>();
   #members: readonly MemberStatus[] = [];
   #isAtRisk = false;
   #atRiskSinceMs = 0;
   #isPlanned = false;
-  #ring: () => void = () => undefined;
+  #wake: () => void = () => undefined;
 
   constructor(deps: AlertDeps) {
     this.#deps = deps;
   }
 
-  start(ring: () => void): void {
-    this.#ring = ring;
+  start(wake: () => void): void {
+    this.#wake = wake;
     this.#sinksChanged();
   }
 
@@ -96,7 +96,8 @@ class Alerts implements LoopBody {
       return { units: [...store.all('alert')].map(({ id }) => [removeAction('alert', id)]) };
     }
     const nowMs = clock.now();
-    for (const [id, againAtMs] of this.#againAtMs) if (againAtMs <= nowMs) this.#services.add(id);
+    for (const [id, recheckAtMs] of this.#recheckAtMs)
+      if (recheckAtMs <= nowMs) this.#services.add(id);
     const actions: StoreAction[] = [];
     for (const id of this.#services) actions.push(...this.#ofService(id, nowMs, this.#pendingMs));
     for (const id of this.#nodes) {
@@ -117,13 +118,13 @@ class Alerts implements LoopBody {
     const isSure = !this.#isAtRisk || riskInMs <= 0;
     if (isSure) actions.push(...this.#ofManagers());
     const next = Math.min(
-      ...this.#againAtMs.values(),
+      ...this.#recheckAtMs.values(),
       isSure ? Number.POSITIVE_INFINITY : nowMs + riskInMs,
     );
     return {
       units: actions.map((action) => [action]),
       wakeInMs:
-        next === Number.POSITIVE_INFINITY ? undefined : Math.max(ROUND_EACH_MS, next - nowMs),
+        next === Number.POSITIVE_INFINITY ? undefined : Math.max(ROUND_INTERVAL_MS, next - nowMs),
     };
   }
 
@@ -140,9 +141,9 @@ class Alerts implements LoopBody {
       ['crash-loop', service === undefined ? {} : crashLoop(service, tasks, nowMs)],
       ['metric-unreadable', unreadableMetric(service && store.get('autoscaling', id))],
     ];
-    const times = findings.flatMap(([, { againAtMs }]) => againAtMs ?? []);
-    if (times.length > 0) this.#againAtMs.set(id, Math.min(...times));
-    else this.#againAtMs.delete(id);
+    const times = findings.flatMap(([, { recheckAtMs }]) => recheckAtMs ?? []);
+    if (times.length > 0) this.#recheckAtMs.set(id, Math.min(...times));
+    else this.#recheckAtMs.delete(id);
     const subject = { id, name: service?.spec?.name ?? '' };
     return findings.flatMap(([kind, finding]) => this.#change(kind, subject, finding));
   }
@@ -174,7 +175,7 @@ class Alerts implements LoopBody {
   #noteAll(): void {
     this.#services.clear();
     this.#nodes.clear();
-    this.#againAtMs.clear();
+    this.#recheckAtMs.clear();
     if (this.#pendingMs === undefined) return;
     const { store } = this.#deps;
     for (const { id } of store.all('service')) this.#services.add(id);
@@ -195,9 +196,9 @@ class Alerts implements LoopBody {
   #plan(): void {
     if (this.#isPlanned) return;
     this.#isPlanned = true;
-    this.#deps.clock.after(ROUND_EACH_MS, () => {
+    this.#deps.clock.after(ROUND_INTERVAL_MS, () => {
       this.#isPlanned = false;
-      this.#ring();
+      this.#wake();
     });
   }
 }

@@ -13,7 +13,7 @@ export type DeliveryDeps = LeaderDeps & Readonly<{ openSink: OpenSink }>;
 
 /** Maximum number of events per request. */
 const MAX_EVENTS = 100;
-const ANSWER_WITHIN_MS = 15_000;
+const ANSWER_TIMEOUT_MS = 15_000;
 const RETRY = { firstMs: 1_000, lastMs: 60_000 };
 
 /**
@@ -52,7 +52,7 @@ export async function deliver(
         }
       } catch (error) {
         if (signal.aborted) return;
-        if (!isNoLongerKept(error)) throw error;
+        if (!isHistoryExpired(error)) throw error;
         const gap = { after: position.index, through: store.index, atMs: clock.now() };
         deps.log.warn('some events were lost: they are no longer in the event history', gap);
         await sendUntilDone(deps, sink, [gapEvent(source, gap)], signal);
@@ -69,7 +69,7 @@ export async function deliver(
 }
 
 /** Reports whether a watch failed because its history was evicted, either at the start or while reading. */
-function isNoLongerKept(error: unknown): boolean {
+function isHistoryExpired(error: unknown): boolean {
   return isShoalError(error, 'failed-precondition') || isShoalError(error, 'resource-exhausted');
 }
 
@@ -83,7 +83,7 @@ async function sendUntilDone(
   for (let failures = 0; ; ) {
     signal.throwIfAborted();
     const late = new AbortController();
-    const timer = clock.after(ANSWER_WITHIN_MS, () =>
+    const timer = clock.after(ANSWER_TIMEOUT_MS, () =>
       late.abort(new ShoalError('deadline-exceeded', 'timed out waiting for a response')),
     );
     try {

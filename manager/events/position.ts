@@ -1,20 +1,20 @@
 import { sleep } from '../../shared/clock.ts';
 import { messageOf } from '../../shared/errors.ts';
-import { Bell } from '../model/bell.ts';
 import type { LeaderDeps } from '../model/loop.ts';
+import { WakeSignal } from '../model/wake-signal.ts';
 import { createAction, updateAction } from '../store/tables.ts';
 
 /**
  * Minimum interval between position writes, each of which is a Raft entry. A crash repeats at most this period's
  * events.
  */
-const STORE_EACH_MS = 2_000;
+const STORE_INTERVAL_MS = 2_000;
 
 /** The index up to which a sink has acknowledged events. It is stored so that the next leader can resume from it. */
 export class Position {
   readonly #deps: LeaderDeps;
   readonly #id: string;
-  readonly #bell = new Bell();
+  readonly #wakeup = new WakeSignal();
   #index: number;
 
   /** `firstIndex` is the starting position if none is stored. */
@@ -23,7 +23,7 @@ export class Position {
     this.#id = id;
     const stored = deps.store.get('sink', id);
     this.#index = stored?.acknowledgedIndex ?? firstIndex;
-    if (stored === undefined) this.#bell.ring();
+    if (stored === undefined) this.#wakeup.notify();
   }
 
   get index(): number {
@@ -36,17 +36,17 @@ export class Position {
    */
   move(index: number, isWorthStoring: boolean): void {
     this.#index = index;
-    if (isWorthStoring) this.#bell.ring();
+    if (isWorthStoring) this.#wakeup.notify();
   }
 
   /** Stores the position whenever it has advanced, until the signal aborts. Never rejects. */
   async keep(signal: AbortSignal): Promise<void> {
     const { store, writer, clock, log } = this.#deps;
     while (!signal.aborted) {
-      await this.#bell.heard(signal);
+      await this.#wakeup.wait(signal);
       try {
-        await sleep(clock, STORE_EACH_MS, signal);
-        this.#bell.hush();
+        await sleep(clock, STORE_INTERVAL_MS, signal);
+        this.#wakeup.clear();
         const stored = store.get('sink', this.#id);
         const sink = { id: this.#id, meta: stored?.meta, acknowledgedIndex: this.#index };
         const action =
@@ -55,7 +55,7 @@ export class Position {
       } catch (error) {
         if (signal.aborted) return;
         log.debug('failed to store the event sink position, retrying', { error: messageOf(error) });
-        this.#bell.ring();
+        this.#wakeup.notify();
       }
     }
   }

@@ -1,7 +1,7 @@
 import { sleep } from '../../shared/clock.ts';
 import { messageOf } from '../../shared/errors.ts';
 import type { Config } from '../../shared/gen/shoal/v1/objects.ts';
-import { Bell } from '../model/bell.ts';
+import { WakeSignal } from '../model/wake-signal.ts';
 import { removeAction } from '../store/tables.ts';
 import { type DeliveryDeps, deliver } from './deliver.ts';
 import { isSink } from './settings.ts';
@@ -17,12 +17,12 @@ type Delivery = Readonly<{ stop: AbortController; ended: Promise<void> }>;
 export async function runEvents(deps: DeliveryDeps, signal: AbortSignal): Promise<void> {
   const { store } = deps;
   const deliveries = new Map<string, Delivery>();
-  const bell = new Bell();
+  const wakeup = new WakeSignal();
   const unsubscribe = store.onCommit(({ changes }) => {
     const touched = changes.some(
       (change) => change.table === 'config' && (isSink(change.object) || isSink(change.previous)),
     );
-    if (touched) bell.ring();
+    if (touched) wakeup.notify();
   });
   try {
     while (!signal.aborted) {
@@ -38,7 +38,7 @@ export async function runEvents(deps: DeliveryDeps, signal: AbortSignal): Promis
       for (const config of declared) {
         if (!deliveries.has(config.id)) deliveries.set(config.id, start(deps, config, signal));
       }
-      await bell.heard(signal);
+      await wakeup.wait(signal);
     }
   } finally {
     unsubscribe();

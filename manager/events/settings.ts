@@ -40,24 +40,24 @@ export function parseSink(data: Uint8Array): SinkSettings {
   const values = parseObject(data);
   const kind = values.type;
   if (kind !== 'webhook' && kind !== 'nats' && kind !== 'redis') {
-    throw wrong('type', 'use "webhook", "nats" or "redis"');
+    throw invalidSetting('type', 'use "webhook", "nats" or "redis"');
   }
   const unknown = Object.keys(values).find((key) => !KEYS[kind].includes(key));
   if (unknown !== undefined) {
-    throw wrong(
+    throw invalidSetting(
       unknown.slice(0, 100),
       `unknown key for a ${kind} sink: use ${KEYS[kind].join(', ')}`,
     );
   }
   const text = (key: string, fallback = ''): string => {
     const value = values[key] ?? fallback;
-    if (typeof value !== 'string') throw wrong(key, 'must be a string');
+    if (typeof value !== 'string') throw invalidSetting(key, 'must be a string');
     return value;
   };
   const count = (key: string, fallback: number): number => {
     const value = values[key] ?? fallback;
     if (typeof value !== 'number' || !Number.isSafeInteger(value) || value < 1) {
-      throw wrong(key, 'must be a positive integer');
+      throw invalidSetting(key, 'must be a positive integer');
     }
     return value;
   };
@@ -95,7 +95,7 @@ function targetOf(
   count: (key: string, fallback: number) => number,
 ): SinkTarget {
   const url = text('url');
-  if (url === '') throw wrong('url', 'is required');
+  if (url === '') throw invalidSetting('url', 'is required');
   switch (kind) {
     case 'webhook':
       parseHttpUrl(url);
@@ -105,14 +105,14 @@ function targetOf(
       const subject = text('subject', 'shoal.events');
       // Wildcards and whitespace have special meanings in the NATS protocol.
       if (!/^[^\s.*>]+(\.[^\s.*>]+)*$/.test(subject)) {
-        throw wrong('subject', 'must be dot-separated words, for example shoal.events');
+        throw invalidSetting('subject', 'must be dot-separated words, for example shoal.events');
       }
       return { kind, url, subject };
     }
     default: {
       parseRedisAddresses(url);
       const stream = text('stream', 'shoal:events');
-      if (stream === '') throw wrong('stream', 'cannot be empty');
+      if (stream === '') throw invalidSetting('stream', 'cannot be empty');
       return { kind, url, stream, maxLength: count('max-length', DEFAULT_MAX_LENGTH) };
     }
   }
@@ -121,7 +121,7 @@ function targetOf(
 function eventTypes(value: unknown): string[] {
   if (value === undefined) return [];
   const isList = Array.isArray(value) && value.every((type) => EVENT_TYPES.includes(type));
-  if (!isList) throw wrong('events', `must be a list of ${EVENT_TYPES.join(', ')}`);
+  if (!isList) throw invalidSetting('events', `must be a list of ${EVENT_TYPES.join(', ')}`);
   return value;
 }
 
@@ -143,6 +143,6 @@ function parseObject(data: Uint8Array): Readonly<Record<string, unknown>> {
   return value as Readonly<Record<string, unknown>>;
 }
 
-function wrong(key: string, why: string): ShoalError {
+function invalidSetting(key: string, why: string): ShoalError {
   return new ShoalError('invalid-argument', `event sink: ${key}: ${why}`);
 }

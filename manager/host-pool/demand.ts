@@ -84,12 +84,12 @@ export function demandOf(view: DemandView): Demand {
   };
 }
 
-const MOST_NAMED = 3;
+const MAX_NAMED = 3;
 
 function listed(names: readonly string[]): string {
   const sorted = [...new Set(names)].sort();
-  const others = sorted.length - MOST_NAMED;
-  const shown = sorted.slice(0, MOST_NAMED).join(', ');
+  const others = sorted.length - MAX_NAMED;
+  const shown = sorted.slice(0, MAX_NAMED).join(', ');
   return others > 0 ? `${shown} and ${others} more services` : shown;
 }
 

@@ -1,6 +1,6 @@
 import type { Cluster, Node, PoolHost } from '../../shared/gen/shoal/v1/objects.ts';
 import { formatJoinToken } from '../../shared/pki/join-token.ts';
-import { factsOf } from '../model/facts.ts';
+import { agentClusterInfo } from '../model/agent-cluster-info.ts';
 import type { ReadView } from '../store/types.ts';
 import type { ProgramAction } from './step.ts';
 
@@ -38,7 +38,7 @@ function joinOf(
   rootDigest: (certificatePem: string) => string,
 ) {
   const digest = rootDigest(cluster?.rootCa?.certificatePem ?? '');
-  const managers = factsOf(view).managers.map(({ address }) => address);
+  const managers = agentClusterInfo(view).managers.map(({ address }) => address);
   return { token: formatJoinToken({ rootDigest: digest, secret: joinSecret }), managers };
 }
 

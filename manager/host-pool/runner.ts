@@ -28,14 +28,14 @@ import type { ChangeBatch } from '../store/types.ts';
 import { type Demand, demandOf, type WaitingTasks } from './demand.ts';
 import { type HostProgram, programInput } from './program.ts';
 import { spareNodes } from './spare.ts';
-import { dueCalls, type PoolEffect, type PoolNode, type ProgramAnswer, stepPool } from './step.ts';
+import { dueCalls, type PoolEffect, type PoolNode, type ProgramResult, stepPool } from './step.ts';
 
 /** Minimum interval between decisions, because tasks change far more often than hosts need to. */
 const PERIOD_MS = 1_000;
 /** Timers do not follow wall clock changes, so this limits how long the loop can miss one. */
-const LONGEST_SLEEP_MS = 3600_000;
+const MAX_SLEEP_MS = 3600_000;
 /** Time for the tasks of a drained host to become ready elsewhere. */
-const DRAIN_WITHIN_MS = 600_000;
+const DRAIN_TIMEOUT_MS = 600_000;
 const NO_DEMAND: Demand = { hosts: 0, reason: '', note: '' };
 const NO_PROGRAM =
   'host-program is not configured on the leader: set it in the shoald.yaml of each manager';
@@ -59,16 +59,16 @@ class PoolLoop implements LoopBody {
   readonly name = 'host-pool';
   readonly #deps: HostPoolDeps;
   readonly #signal: AbortSignal;
-  #ring: () => void = () => undefined;
+  #wake: () => void = () => undefined;
   /** Tasks that are waiting for a node. */
   readonly #waiting = new Map<string, Task>();
   /** When each pool node became idle, by node id. The value is undefined while the node is busy. */
   readonly #idleSinceMs = new Map<string, number | undefined>();
   /** Program calls in progress, by host name. */
   readonly #calls = new Map<string, Promise<void>>();
-  #answers: ProgramAnswer[] = [];
-  /** Number of `#answers` that the current round has processed. */
-  #heard = 0;
+  #results: ProgramResult[] = [];
+  /** Number of `#results` that the current round has processed. */
+  #consumedResults = 0;
   #reports: PoolEffect[] = [];
   #decidedAtMs = Number.NEGATIVE_INFINITY;
 
@@ -81,8 +81,8 @@ class PoolLoop implements LoopBody {
     await Promise.all(this.#calls.values());
   }
 
-  start(ring: () => void): void {
-    this.#ring = ring;
+  start(wake: () => void): void {
+    this.#wake = wake;
     for (const task of this.#deps.store.all('task')) this.#follow(task);
   }
 
@@ -112,12 +112,12 @@ class PoolLoop implements LoopBody {
     const before = adopted(cluster.hostPool ?? HostPool.fromPartial({}), store.all('node'), nowMs);
     const { demand, atMs: pendingAtMs } = this.#demand(before, nowMs);
     if (program === undefined) return withNote(cluster, NO_PROGRAM);
-    this.#heard = this.#answers.length;
+    this.#consumedResults = this.#results.length;
     const { pool, effects, atMs } = stepPool(before, {
       nowMs,
       spec,
       nodes: this.#nodes(before, nowMs, spec.pack && demand.hosts === 0),
-      answers: this.#answers,
+      answers: this.#results,
       demand,
       newName: () => `shoal-${newId(random).slice(0, 10)}`,
       newSecret: () => newJoinSecret(random),
@@ -128,7 +128,7 @@ class PoolLoop implements LoopBody {
     const wakeInMs =
       next.length === 0
         ? undefined
-        : Math.min(Math.max(PERIOD_MS, Math.min(...next) - nowMs), LONGEST_SLEEP_MS);
+        : Math.min(Math.max(PERIOD_MS, Math.min(...next) - nowMs), MAX_SLEEP_MS);
     if (pool === cluster.hostPool) return { units: [], wakeInMs };
     const unit = [
       updateAction('cluster', { ...cluster, hostPool: pool }),
@@ -138,8 +138,8 @@ class PoolLoop implements LoopBody {
   }
 
   committed(): boolean {
-    this.#answers = this.#answers.slice(this.#heard);
-    this.#heard = 0;
+    this.#results = this.#results.slice(this.#consumedResults);
+    this.#consumedResults = 0;
     for (const report of this.#reports) {
       if (report.kind !== 'report') continue;
       this.#deps.log[report.level]('host pool event', {
@@ -153,7 +153,7 @@ class PoolLoop implements LoopBody {
   }
 
   failed(): void {
-    this.#heard = 0;
+    this.#consumedResults = 0;
     this.#reports = [];
     this.#decidedAtMs = Number.NEGATIVE_INFINITY;
   }
@@ -164,7 +164,7 @@ class PoolLoop implements LoopBody {
     const pool = store.cluster()?.hostPool;
     if (pool === undefined || program === undefined || !this.#hasPool()) return;
     for (const { host, action } of dueCalls(pool, clock.now()).calls) {
-      const isAnswered = this.#answers.some(({ name }) => name === host.name);
+      const isAnswered = this.#results.some(({ name }) => name === host.name);
       if (this.#calls.has(host.name) || isAnswered) continue;
       const input = programInput(store, host, action, rootDigest);
       const call = program
@@ -173,8 +173,8 @@ class PoolLoop implements LoopBody {
         .then((error) => {
           this.#calls.delete(host.name);
           if (this.#signal.aborted) return;
-          this.#answers.push({ name: host.name, action, ...(error !== undefined && { error }) });
-          this.#ring();
+          this.#results.push({ name: host.name, action, ...(error !== undefined && { error }) });
+          this.#wake();
         });
       this.#calls.set(host.name, call);
     }
@@ -280,7 +280,7 @@ class PoolLoop implements LoopBody {
           ? {
               ...rest,
               availability: NodeAvailability.DRAIN,
-              drainUntilMs: this.#deps.clock.now() + DRAIN_WITHIN_MS,
+              drainUntilMs: this.#deps.clock.now() + DRAIN_TIMEOUT_MS,
             }
           : { ...rest, availability: NodeAvailability.ACTIVE };
       return [updateAction('node', { ...node, spec })];

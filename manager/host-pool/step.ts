@@ -15,7 +15,7 @@ export type PoolNode = Readonly<{
 
 export type ProgramAction = 'add' | 'remove';
 /** The result of calling the operator's program. `error` is unset on success. */
-export type ProgramAnswer = Readonly<{ name: string; action: ProgramAction; error?: string }>;
+export type ProgramResult = Readonly<{ name: string; action: ProgramAction; error?: string }>;
 
 export type PoolView = Readonly<{
   nowMs: number;
@@ -23,7 +23,7 @@ export type PoolView = Readonly<{
   /** The pool's nodes, by node id. */
   nodes: ReadonlyMap<string, PoolNode>;
   /** Program results since the last step. */
-  answers: readonly ProgramAnswer[];
+  answers: readonly ProgramResult[];
   /**
    * Additional hosts that pending tasks need. `reason` explains the need, and `note` lists tasks that a host would not
    * help.
@@ -45,10 +45,10 @@ export type PoolStep = Readonly<{
 }>;
 
 /** Maximum wait for the tasks of a drained host to stop. Grace periods are at most an hour. */
-const DRAIN_WITHIN_MS = 3_600_000;
+const DRAIN_TIMEOUT_MS = 3_600_000;
 /** Initial and maximum backoff between failed calls for one host. */
 const RETRY_FIRST_MS = 5_000;
-const RETRY_MOST_MS = 300_000;
+const RETRY_MAX_MS = 300_000;
 
 /**
  * Advances each host through the states adding, joined, draining and removing. A host can return only from draining to
@@ -56,9 +56,9 @@ const RETRY_MOST_MS = 300_000;
  */
 export function stepPool(before: HostPool, view: PoolView): PoolStep {
   const step = new Step(before, view);
-  for (const answer of view.answers) step.hear(answer);
+  for (const answer of view.answers) step.applyResult(answer);
   for (const host of step.hosts()) step.follow(host);
-  step.takeBack();
+  step.removeIdle();
   step.add();
   return step.result();
 }
@@ -86,7 +86,7 @@ function actionFor(host: PoolHost): ProgramAction | undefined {
 }
 
 function retryMs(failures: number): number {
-  return Math.min(RETRY_MOST_MS, RETRY_FIRST_MS * 2 ** Math.min(failures - 1, 10));
+  return Math.min(RETRY_MAX_MS, RETRY_FIRST_MS * 2 ** Math.min(failures - 1, 10));
 }
 
 class Step {
@@ -95,7 +95,7 @@ class Step {
   readonly #effects: PoolEffect[] = [];
   #pool: HostPool;
   /** Number of draining hosts that this step reactivates instead of adding new ones. */
-  #kept = 0;
+  #reactivated = 0;
   #atMs: number | undefined;
 
   constructor(pool: HostPool, view: PoolView) {
@@ -108,7 +108,7 @@ class Step {
     return [...this.#hosts.values()];
   }
 
-  hear({ name, action, error }: ProgramAnswer): void {
+  applyResult({ name, action, error }: ProgramResult): void {
     const host = this.#hosts.get(name);
     // Ignore the result if the host has joined or been abandoned since the call.
     if (host === undefined || actionFor(host) !== action) return;
@@ -135,30 +135,30 @@ class Step {
         this.#pool = { ...this.#pool, lastJoinedAtMs: nowMs, sample: description };
         this.#move(host, 'joined', '');
         this.#report('info', host, 'host joined the cluster');
-      } else if (this.#isOver(host.sinceMs + nsToMs(spec.joinWithinNs))) this.#giveUp(host);
+      } else if (this.#hasPassed(host.sinceMs + nsToMs(spec.joinWithinNs))) this.#giveUp(host);
     } else if (host.state === 'joined') {
       if (seen === undefined) this.#move(host, 'removing', 'the node was removed from the cluster');
       else if (seen.isDown && seen.idleSinceMs !== undefined) {
         // The node's tasks were already rescheduled, so there is nothing to drain.
-        if (this.#isOver(seen.idleSinceMs + nsToMs(spec.idleNs))) {
+        if (this.#hasPassed(seen.idleSinceMs + nsToMs(spec.idleNs))) {
           this.#move(host, 'removing', 'the node is down');
         }
       }
     } else if (host.state === 'draining') {
       if (seen === undefined || seen.tasks === 0) this.#move(host, 'removing', host.reason);
-      else if (demand.hosts > this.#kept && seen.isReady) {
-        this.#kept += 1;
+      else if (demand.hosts > this.#reactivated && seen.isReady) {
+        this.#reactivated += 1;
         this.#effects.push({ kind: 'activate', nodeId: host.nodeId });
         this.#move(host, 'joined', '');
         this.#report('info', host, 'host reactivated: tasks are waiting for capacity');
-      } else if (this.#isOver(host.sinceMs + DRAIN_WITHIN_MS)) {
+      } else if (this.#hasPassed(host.sinceMs + DRAIN_TIMEOUT_MS)) {
         this.#move(host, 'removing', host.reason);
       }
     }
   }
 
   /** Starts draining idle hosts, longest idle first. */
-  takeBack(): void {
+  removeIdle(): void {
     const { nowMs, spec, nodes, demand } = this.#view;
     const joined = this.hosts().filter(({ state }) => state === 'joined');
     const surplus = joined.length - spec.min;
@@ -170,7 +170,7 @@ class Step {
     const fromMs = this.#pool.lastJoinedAtMs + nsToMs(spec.coolDownNs);
     idle.sort((a, b) => a.idleSinceMs - b.idleSinceMs || (a.host.name < b.host.name ? -1 : 1));
     for (const { host, idleSinceMs } of idle.slice(0, surplus)) {
-      if (!this.#isOver(Math.max(fromMs, idleSinceMs + nsToMs(spec.idleNs)))) continue;
+      if (!this.#hasPassed(Math.max(fromMs, idleSinceMs + nsToMs(spec.idleNs)))) continue;
       this.#effects.push({ kind: 'drain', nodeId: host.nodeId });
       const reason = `idle for ${Math.round((nowMs - idleSinceMs) / 1000)} s`;
       this.#move(host, 'draining', reason);
@@ -183,11 +183,11 @@ class Step {
     const hosts = this.hosts();
     const adding = hosts.filter(({ state }) => state === 'adding').length;
     const used = hosts.filter(({ state }) => state === 'adding' || state === 'joined').length;
-    const wanted = Math.max(demand.hosts - this.#kept, spec.min - used);
+    const wanted = Math.max(demand.hosts - this.#reactivated, spec.min - used);
     // Hosts that are draining or being removed still count towards the maximum.
     const count = Math.min(wanted, spec.max - hosts.length, spec.maxAdding - adding);
     const waits = this.#pool.lastGivenUpAtMs + nsToMs(spec.coolDownNs);
-    const isPaused = wanted > 0 && this.#pool.lastGivenUpAtMs > 0 && !this.#isOver(waits);
+    const isPaused = wanted > 0 && this.#pool.lastGivenUpAtMs > 0 && !this.#hasPassed(waits);
     for (let made = 0; made < count && !isPaused; made += 1) {
       const reason = demand.hosts > made ? demand.reason : `fewer than ${spec.min} hosts`;
       const host: PoolHost = {
@@ -247,7 +247,7 @@ class Step {
   }
 
   /** Reports whether `atMs` has passed. If not, it schedules another step for that time. */
-  #isOver(atMs: number): boolean {
+  #hasPassed(atMs: number): boolean {
     if (atMs <= this.#view.nowMs) return true;
     this.#atMs = Math.min(this.#atMs ?? atMs, atMs);
     return false;

@@ -12,13 +12,13 @@ import type {
 import { NodeState } from '../../shared/gen/shoal/v1/objects.ts';
 import { newId } from '../../shared/ids.ts';
 import type { Log } from '../../shared/log.ts';
-import { ownTime } from '../../shared/own-time.ts';
 import type { Random } from '../../shared/random.ts';
-import { factsOf } from '../model/facts.ts';
+import { stallAwareClock } from '../../shared/stall-aware-clock.ts';
+import { agentClusterInfo } from '../model/agent-cluster-info.ts';
 import type { WatchableStore } from '../store/types.ts';
 import { Positions } from './positions.ts';
 import { resolveSelector, tasksByNode } from './select.ts';
-import { LocalSubscription, NODE_PATIENCE_MS, type PublicationEnd } from './subscription.ts';
+import { LocalSubscription, NODE_TIMEOUT_MS, type PublicationEnd } from './subscription.ts';
 import { toBatch } from './wire.ts';
 
 /** Access to the agents connected to this manager. The dispatcher implements it. */
@@ -59,7 +59,7 @@ const NO_SELECTOR = { serviceIds: [], taskIds: [] };
 /** Maximum concurrent subscriptions. Each buffers at most a few batches of 64 KiB. */
 const SUBSCRIPTIONS_MAX = 256;
 const MERGE_CAPACITY = 4;
-const PATIENCE_CHECK_MS = 1_000;
+const TIMEOUT_CHECK_MS = 1_000;
 const PEER_RETRY_MS = 1_000;
 /** Delay before resubscribing after a stream breaks. */
 const ROUND_PAUSE_MS = 250;
@@ -128,7 +128,7 @@ export class LogBroker {
       }
       if (round.isWithoutEnds) break;
       if (round.hasRead) progressMs = clock.monotonicMs();
-      const isLate = clock.monotonicMs() - progressMs >= NODE_PATIENCE_MS;
+      const isLate = clock.monotonicMs() - progressMs >= NODE_TIMEOUT_MS;
       for (const nodeId of [...missing.keys()]) {
         if (!isLate && store.get('node', nodeId)?.status?.state === NodeState.READY) continue;
         missing.delete(nodeId);
@@ -163,7 +163,7 @@ export class LogBroker {
     };
     const all = Promise.all([
       part(this.local(subscription, anySignal)),
-      ...factsOf(store)
+      ...agentClusterInfo(store)
         .managers.filter((manager) => manager.nodeId !== nodeId)
         .map(async ({ address }) => {
           const isOld = await this.#peerPart(address, subscription, part, anySignal);
@@ -194,7 +194,7 @@ export class LogBroker {
   /** Serves this manager's part of a subscription, from the agents connected to it. */
   async *local(request: LogSubscription, signal: AbortSignal): AsyncGenerator<LogBatch> {
     const { store, sessions, log } = this.#deps;
-    const clock = ownTime(this.#deps.clock);
+    const clock = stallAwareClock(this.#deps.clock);
     if (this.#open.size >= SUBSCRIPTIONS_MAX || this.#open.has(request.id)) {
       const why = `too many open log subscriptions on this manager (${this.#open.size}): close some and try again`;
       throw new ShoalError('resource-exhausted', why);
@@ -212,8 +212,8 @@ export class LogBroker {
     signal.addEventListener('abort', onAbort, { once: true });
     let timer: Timer | undefined;
     const check = () => {
-      subscription.checkPatience();
-      timer = clock.after(PATIENCE_CHECK_MS, check);
+      subscription.checkTimeouts();
+      timer = clock.after(TIMEOUT_CHECK_MS, check);
     };
     try {
       if (signal.aborted) return;

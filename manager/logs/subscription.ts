@@ -16,9 +16,9 @@ import { matches, tasksByNode } from './select.ts';
 /** Number of batches buffered for a slow reader before the agents' streams are blocked. */
 const CAPACITY = 8;
 /** Timeout for an agent that sends nothing although the reader is keeping up. */
-export const NODE_PATIENCE_MS = 10_000;
+export const NODE_TIMEOUT_MS = 10_000;
 
-type Asked = {
+type NodeRequest = {
   readonly taskIds: Set<string>;
   progressMs: number;
   /** Number of open streams from this node. */
@@ -50,7 +50,7 @@ export class LocalSubscription {
   readonly #deps: SubscriptionDeps;
   readonly #subscription: LogSubscription;
   readonly #selector: LogSelector;
-  readonly #asked = new Map<string, Asked>();
+  readonly #requests = new Map<string, NodeRequest>();
 
   constructor(deps: SubscriptionDeps, subscription: LogSubscription, selector: LogSelector) {
     this.#deps = deps;
@@ -64,16 +64,16 @@ export class LocalSubscription {
 
   /** Requests logs from every node that has matching tasks and a session on this manager. */
   start(): void {
-    for (const [nodeId, taskIds] of this.#tasks()) this.#ask(nodeId, taskIds);
+    for (const [nodeId, taskIds] of this.#tasks()) this.#requestLogs(nodeId, taskIds);
     this.#endWhenDone();
   }
 
   /** When following, requests the logs of a matching task that has just started. */
   taskChanged(task: Task): void {
     if (!this.isFollowing || !matches(this.#selector, task) || !hasStarted(task)) return;
-    const present = this.#asked.get(task.nodeId)?.taskIds;
+    const present = this.#requests.get(task.nodeId)?.taskIds;
     if (present?.has(task.id)) return;
-    this.#ask(task.nodeId, new Set([...(present ?? []), task.id]));
+    this.#requestLogs(task.nodeId, new Set([...(present ?? []), task.id]));
   }
 
   /**
@@ -81,19 +81,19 @@ export class LocalSubscription {
    * manager has that node's read positions, so it must resubscribe.
    */
   sessionOpened(nodeId: string): void {
-    if (!this.isFollowing || (this.#asked.get(nodeId)?.publishing ?? 0) > 0) return;
+    if (!this.isFollowing || (this.#requests.get(nodeId)?.publishing ?? 0) > 0) return;
     if (this.#tasks().has(nodeId)) this.batches.close();
   }
 
   sessionEnded(nodeId: string): void {
-    const asked = this.#asked.get(nodeId);
+    const asked = this.#requests.get(nodeId);
     if (asked === undefined || asked.publishing > 0 || this.isFollowing) return;
     this.#giveUp(nodeId, 'the agent session ended');
   }
 
   /** Registers a node's stream. Returns false if its logs were not requested or the subscription is closed. */
   publishStarts(nodeId: string): boolean {
-    const asked = this.#asked.get(nodeId);
+    const asked = this.#requests.get(nodeId);
     if (asked === undefined) return false;
     asked.publishing += 1;
     asked.progressMs = this.#deps.clock.monotonicMs();
@@ -105,7 +105,7 @@ export class LocalSubscription {
    * were not requested from this node are dropped.
    */
   async publish(nodeId: string, messages: readonly LogMessage[]): Promise<boolean> {
-    const asked = this.#asked.get(nodeId);
+    const asked = this.#requests.get(nodeId);
     if (asked === undefined) return false;
     const own = messages.filter(({ taskId }) => asked.taskIds.has(taskId));
     const named = own.map((message) => {
@@ -119,28 +119,28 @@ export class LocalSubscription {
   }
 
   publishEnds(nodeId: string, end: PublicationEnd): void {
-    const asked = this.#asked.get(nodeId);
+    const asked = this.#requests.get(nodeId);
     if (asked === undefined) return;
     asked.publishing -= 1;
     if (end.kind === 'broken') {
-      this.#note(nodeId, 'the stream was interrupted');
+      this.#logEarlyEnd(nodeId, 'the stream was interrupted');
       if (this.isFollowing) this.batches.close();
     } else if (this.#subscription.resume === undefined || end.isResumed) {
       this.ends.push({ nodeId, error: end.error });
     } // otherwise an older agent ignored `resume` and sent nothing
     if (this.isFollowing || asked.publishing > 0) return;
-    this.#asked.delete(nodeId);
+    this.#requests.delete(nodeId);
     this.#endWhenDone();
   }
 
   /** Times out silent nodes. Call it periodically. Nodes do not time out while a slow reader is blocking them. */
-  checkPatience(): void {
+  checkTimeouts(): void {
     if (this.isFollowing) return;
     const nowMs = this.#deps.clock.monotonicMs();
-    for (const [nodeId, asked] of [...this.#asked]) {
+    for (const [nodeId, asked] of [...this.#requests]) {
       if (this.batches.isFull) asked.progressMs = nowMs;
-      else if (nowMs - asked.progressMs >= NODE_PATIENCE_MS) {
-        this.#giveUp(nodeId, `no data received for ${NODE_PATIENCE_MS} ms`);
+      else if (nowMs - asked.progressMs >= NODE_TIMEOUT_MS) {
+        this.#giveUp(nodeId, `no data received for ${NODE_TIMEOUT_MS} ms`);
       }
     }
   }
@@ -148,10 +148,10 @@ export class LocalSubscription {
   /** Cancels the subscription on the nodes and ends the reader's stream. */
   close(): void {
     this.batches.close();
-    for (const nodeId of this.#asked.keys()) {
+    for (const nodeId of this.#requests.keys()) {
       this.#deps.send(nodeId, { subscription: this.#subscription, close: true, taskIds: [] });
     }
-    this.#asked.clear();
+    this.#requests.clear();
   }
 
   /** Returns the tasks to request now, by node. When following, `taskChanged` adds the others once they start. */
@@ -160,25 +160,25 @@ export class LocalSubscription {
     return tasksByNode(this.#deps.view, this.#selector, isWanted);
   }
 
-  #ask(nodeId: string, taskIds: Set<string>): void {
+  #requestLogs(nodeId: string, taskIds: Set<string>): void {
     const change = { subscription: this.#subscription, close: false, taskIds: [...taskIds] };
     if (!this.#deps.send(nodeId, change)) return; // the node has no session on this manager
     const progressMs = this.#deps.clock.monotonicMs();
-    const publishing = this.#asked.get(nodeId)?.publishing ?? 0;
-    this.#asked.set(nodeId, { taskIds, progressMs, publishing });
+    const publishing = this.#requests.get(nodeId)?.publishing ?? 0;
+    this.#requests.set(nodeId, { taskIds, progressMs, publishing });
   }
 
   #giveUp(nodeId: string, why: string): void {
-    this.#note(nodeId, why);
-    this.#asked.delete(nodeId);
+    this.#logEarlyEnd(nodeId, why);
+    this.#requests.delete(nodeId);
     this.#endWhenDone();
   }
 
   #endWhenDone(): void {
-    if (!this.isFollowing && this.#asked.size === 0) this.batches.close();
+    if (!this.isFollowing && this.#requests.size === 0) this.batches.close();
   }
 
-  #note(nodeId: string, why: string): void {
+  #logEarlyEnd(nodeId: string, why: string): void {
     const subscription = this.#subscription.id;
     this.#deps.log.info('the log stream of a node ended early', { nodeId, subscription, why });
   }

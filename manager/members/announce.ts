@@ -24,7 +24,7 @@ export type AnnounceDeps = Readonly<{
 }>;
 
 /** Returns the request that updates this member's addresses, or undefined if the Raft membership is up to date. */
-export function newsOf(
+export function addressUpdateOf(
   status: ConsensusStatus,
   { nodeId, address, raftAddress }: Pick<AnnounceDeps, 'nodeId' | 'address' | 'raftAddress'>,
 ): JoinRaftRequest | undefined {
@@ -43,7 +43,7 @@ export async function announceAddresses(deps: AnnounceDeps, signal: AbortSignal)
   const { consensus, remotes, joinHere, joinAt, clock, log } = deps;
   while (!signal.aborted) {
     const status = consensus.status();
-    const request = newsOf(status, deps);
+    const request = addressUpdateOf(status, deps);
     if (request === undefined) return;
     const others = status.members.filter(({ member }) => member.raftId !== status.raftId);
     const targets = new Set([...others.map(({ member }) => member.address), ...remotes]);

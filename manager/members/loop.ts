@@ -1,5 +1,5 @@
 import type { Clock } from '../../shared/clock.ts';
-import { Bell } from '../model/bell.ts';
+import { WakeSignal } from '../model/wake-signal.ts';
 import type { WatchableStore } from '../store/types.ts';
 import type { Members } from './members.ts';
 
@@ -12,21 +12,21 @@ export async function runMembers(
   signal: AbortSignal,
 ): Promise<void> {
   const { members, store, clock } = deps;
-  const bell = new Bell();
+  const wakeup = new WakeSignal();
   const unsubscribe = store.onCommit(({ changes }) => {
     const isRoleChange = changes.some(
       (change) =>
         change.table === 'node' &&
         (change.action === 'remove' || change.object.spec?.role !== change.previous?.spec?.role),
     );
-    if (isRoleChange) bell.ring();
+    if (isRoleChange) wakeup.notify();
   });
   members.forget();
   try {
     while (!signal.aborted) {
       await members.sweep(signal);
-      const timer = clock.after(RETRY_MS, () => bell.ring());
-      await bell.heard(signal);
+      const timer = clock.after(RETRY_MS, () => wakeup.notify());
+      await wakeup.wait(signal);
       timer.cancel();
     }
   } finally {

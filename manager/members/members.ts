@@ -31,7 +31,7 @@ export type MembersDeps = Readonly<{
 }>;
 
 /** Node objects have several writers, so version conflicts are retried instead of returned to the caller. */
-const WRITE_TRIES = 5;
+const WRITE_ATTEMPTS = 5;
 
 /**
  * Manages Raft membership and its record in the store. It works only on the leader and throws NotLeaderError elsewhere.
@@ -39,7 +39,7 @@ const WRITE_TRIES = 5;
 export class Members {
   readonly #deps: MembersDeps;
   /** The monotonic time at which this leader last saw each member active. */
-  #heardMs = new Map<string, number>();
+  #lastContactMs = new Map<string, number>();
 
   constructor(deps: MembersDeps) {
     this.#deps = deps;
@@ -115,7 +115,7 @@ export class Members {
     for (const step of memberSteps(store.all('node'), this.#views())) {
       const { nodeId } = step;
       try {
-        await this.#carryOut(step, signal);
+        await this.#applyStep(step, signal);
         if (step.kind === 'leave') log.info('removed manager from the Raft group', { nodeId });
         if (step.kind === 'remove') {
           log.warn('removed orphaned Raft member', {
@@ -137,10 +137,10 @@ export class Members {
 
   /** Clears the activity times at the start of a term, because earlier ones are outdated. */
   forget(): void {
-    this.#heardMs.clear();
+    this.#lastContactMs.clear();
   }
 
-  #carryOut(step: MemberStep, signal: AbortSignal): Promise<void> {
+  #applyStep(step: MemberStep, signal: AbortSignal): Promise<void> {
     switch (step.kind) {
       case 'leave':
         return this.leave(step.nodeId, signal);
@@ -158,11 +158,11 @@ export class Members {
     const heardMs = new Map<string, number>();
     const views = this.#deps.consensus.status().members.map(({ member, learner, active }) => {
       const { raftId } = member;
-      const lastMs = active ? nowMs : (this.#heardMs.get(raftId) ?? nowMs);
+      const lastMs = active ? nowMs : (this.#lastContactMs.get(raftId) ?? nowMs);
       heardMs.set(raftId, lastMs);
       return { member, learner, silentMs: nowMs - lastMs };
     });
-    this.#heardMs = heardMs;
+    this.#lastContactMs = heardMs;
     return views;
   }
 
@@ -201,7 +201,7 @@ export class Members {
         await writer.write([updateAction('node', next)], signal);
         return;
       } catch (error) {
-        if (!isShoalError(error, 'out-of-sequence') || tries >= WRITE_TRIES) throw error;
+        if (!isShoalError(error, 'out-of-sequence') || tries >= WRITE_ATTEMPTS) throw error;
       }
     }
   }

@@ -43,7 +43,7 @@ function stepsOfManager(node: Node, own: readonly MemberView[]): MemberStep[] {
   const steps: MemberStep[] = [];
   const staying: MemberView[] = [];
   for (const view of own) {
-    const why = uselessBecause(view, named);
+    const why = orphanReason(view, named);
     if (why === undefined) staying.push(view);
     else steps.push({ kind: 'remove', raftId: view.member.raftId, nodeId, why });
   }
@@ -56,7 +56,7 @@ function stepsOfManager(node: Node, own: readonly MemberView[]): MemberStep[] {
   return steps;
 }
 
-function uselessBecause(view: MemberView, named: MemberView | undefined): string | undefined {
+function orphanReason(view: MemberView, named: MemberView | undefined): string | undefined {
   if (view.silentMs < ORPHAN_AFTER_MS) return undefined;
   if (view.learner) return 'the learner never caught up and is unreachable';
   if (named !== undefined && named !== view) return 'the node rejoined with a new Raft ID';

@@ -19,7 +19,7 @@ export function parseAddress(text: string, defaultPort: number): Address {
   if (host === undefined || port < 1 || port > 65_535) {
     throw new ShoalError(
       'invalid-argument',
-      `${shown(text)} is not a valid address: use host:port`,
+      `${quoteUnlessSecret(text)} is not a valid address: use host:port`,
     );
   }
   return { host, port };
@@ -31,10 +31,10 @@ export function parseHttpUrl(text: string): URL {
   if (url === undefined || (url.protocol !== 'http:' && url.protocol !== 'https:')) {
     throw new ShoalError(
       'invalid-argument',
-      `${shown(text)} is not a valid URL: use http://host:port/path`,
+      `${quoteUnlessSecret(text)} is not a valid URL: use http://host:port/path`,
     );
   }
-  refuseCredentials(url);
+  rejectCredentials(url);
   return url;
 }
 
@@ -82,13 +82,16 @@ function parseServers(
     const rest = trimmed.slice(before.length).replace(/\/$/, '');
     if (rest.includes('@')) throw credentialsError();
     if (rest.includes('/')) {
-      throw new ShoalError('invalid-argument', `${shown(trimmed)} is not a valid ${expected}`);
+      throw new ShoalError(
+        'invalid-argument',
+        `${quoteUnlessSecret(trimmed)} is not a valid ${expected}`,
+      );
     }
     return { ...parseAddress(rest, defaultPort), tls: tls !== undefined };
   });
 }
 
-function refuseCredentials(url: URL): void {
+function rejectCredentials(url: URL): void {
   if (url.username !== '' || url.password !== '') throw credentialsError();
 }
 
@@ -100,6 +103,6 @@ function credentialsError(): ShoalError {
 }
 
 /** Quotes user input for an error message, unless it could contain a password. */
-function shown(text: string): string {
+function quoteUnlessSecret(text: string): string {
   return text.includes('@') ? 'the value' : JSON.stringify(text.slice(0, 100));
 }

@@ -6,7 +6,7 @@ import { parseHttpUrl } from './address.ts';
 
 /** The destination of scheduled backups. */
 export type BackupTarget =
-  | Readonly<{ kind: 'folder'; path: string }>
+  | Readonly<{ kind: 'directory'; path: string }>
   | Readonly<{
       kind: 's3';
       endpoint: URL;
@@ -28,31 +28,35 @@ export function backupTarget(schedule: BackupSchedule): BackupTarget {
   const [, bucket, path = ''] = /^s3:\/\/([^/]*)(?:\/(.*))?$/.exec(target) ?? [];
   if (bucket === undefined) {
     if (!target.startsWith('/') || target.split('/').includes('..') || target.includes('\0')) {
-      throw wrong(
+      throw invalidTarget(
         `"${target}" is not a valid backup target: use an absolute path or s3://BUCKET/PREFIX`,
       );
     }
     if (endpoint !== '' || region !== '')
-      throw wrong('an endpoint and a region apply only to S3 targets');
+      throw invalidTarget('an endpoint and a region apply only to S3 targets');
     if (usesS3Options(schedule)) {
-      throw wrong('a credentials profile and virtual-hosted addressing apply only to S3 targets');
+      throw invalidTarget(
+        'a credentials profile and virtual-hosted addressing apply only to S3 targets',
+      );
     }
-    return { kind: 'folder', path: target };
+    return { kind: 'directory', path: target };
   }
-  if (!BUCKET.test(bucket)) throw wrong(`"${bucket}" is not a valid bucket name`);
+  if (!BUCKET.test(bucket)) throw invalidTarget(`"${bucket}" is not a valid bucket name`);
   if (endpoint === '') {
-    throw wrong(
+    throw invalidTarget(
       'an S3 target requires an endpoint, for example https://s3.eu-central-1.amazonaws.com',
     );
   }
   const url = parseHttpUrl(endpoint);
   if (url.pathname !== '/' || url.search !== '' || url.hash !== '') {
-    throw wrong(
+    throw invalidTarget(
       `the endpoint "${endpoint}" must not have a path: specify the bucket and prefix as s3://BUCKET/PREFIX`,
     );
   }
   if (virtualHosted && /^(\[.*\]|[\d.]+)$/.test(url.hostname)) {
-    throw wrong('virtual-hosted addressing needs an endpoint with a host name, not an IP address');
+    throw invalidTarget(
+      'virtual-hosted addressing needs an endpoint with a host name, not an IP address',
+    );
   }
   const trimmed = path.replace(/\/+$/, '');
   const prefix = trimmed === '' ? '' : `${trimmed}/`;
@@ -72,10 +76,10 @@ export function backupTarget(schedule: BackupSchedule): BackupTarget {
  */
 export function backupPassphrase(data: Uint8Array): string {
   const words = decodeText(data).text.split('\n', 1)[0] ?? '';
-  if (words === '') throw wrong('the first line of the passphrase secret is empty');
+  if (words === '') throw invalidTarget('the first line of the passphrase secret is empty');
   return words;
 }
 
-function wrong(why: string): ShoalError {
+function invalidTarget(why: string): ShoalError {
   return new ShoalError('invalid-argument', `backups: ${why}`);
 }

@@ -1,6 +1,6 @@
 import type { ExternalCa } from '../../shared/gen/shoal/v1/objects.ts';
 import type { CertificateHolder } from '../../shared/pki/roles.ts';
-import { precondition } from './refuse.ts';
+import { precondition } from './errors.ts';
 import type { SigningRoot } from './trust.ts';
 
 /**

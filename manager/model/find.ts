@@ -1,7 +1,7 @@
 import { NodeState } from '../../shared/gen/shoal/v1/objects.ts';
 import { taskName } from '../../shared/model/service/task-name.ts';
 import type { ReadView, Tables } from '../store/types.ts';
-import { invalid, notFound } from './refuse.ts';
+import { invalid, notFound } from './errors.ts';
 
 /** The kinds of objects that a client can refer to by name or ID. */
 const KINDS = ['node', 'service', 'task', 'network', 'secret', 'config'] as const;

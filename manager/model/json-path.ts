@@ -16,17 +16,17 @@ export function parseJsonPath(path: string): PathStep[] {
     if (path[at] === '[') {
       const [text, index, name] =
         /^\[(?:(-?\d{1,9})|("(?:[^"\\]|\\.)*"))\]/.exec(path.slice(at)) ?? [];
-      if (text === undefined) throw wrong(path, at + 1, 'an index or a quoted name and "]"');
+      if (text === undefined) throw syntaxError(path, at + 1, 'an index or a quoted name and "]"');
       steps.push(index === undefined ? unquote(name ?? '', path, at + 1) : Number(index));
       at += text.length;
       continue;
     }
     if (at > 0) {
-      if (path[at] !== '.') throw wrong(path, at, '"." or "["');
+      if (path[at] !== '.') throw syntaxError(path, at, '"." or "["');
       at += 1;
     }
     const [name] = /^[^.[\]"\s]+/.exec(path.slice(at)) ?? [];
-    if (name === undefined) throw wrong(path, at, 'a name');
+    if (name === undefined) throw syntaxError(path, at, 'a name');
     steps.push(name);
     at += name.length;
   }
@@ -83,11 +83,11 @@ function unquote(quoted: string, path: string, at: number): string {
   try {
     return String(JSON.parse(quoted));
   } catch {
-    throw wrong(path, at, 'a JSON-quoted name');
+    throw syntaxError(path, at, 'a JSON-quoted name');
   }
 }
 
-function wrong(path: string, at: number, expected: string): ShoalError {
+function syntaxError(path: string, at: number, expected: string): ShoalError {
   const found = at < path.length ? JSON.stringify(path[at]) : 'the end';
   return new ShoalError(
     'invalid-argument',

@@ -36,10 +36,10 @@ export type Round = Readonly<{
 export interface LoopBody {
   readonly name: string;
   /**
-   * Initializes from the whole store. It is called once, before the first `onCommit`. `ring` requests a round for
+   * Initializes from the whole store. It is called once, before the first `onCommit`. `notify` requests a round for
    * events that do not come from the store.
    */
-  start(ring: () => void): void;
+  start(wake: () => void): void;
   /** Called synchronously during a commit, so it should only record what changed. Returns whether a round is needed. */
   onCommit(batch: ChangeBatch): boolean;
   /** Computes a round. It is synchronous, so that all of its reads see one snapshot. */
@@ -84,28 +84,28 @@ export async function runLeaderLoop(
 ): Promise<void> {
   const { store, clock } = deps;
   const log = deps.log.with({ loop: body.name });
-  const bell = new Bell(clock);
+  const wakeup = new TimedWakeSignal(clock);
   const backoff = new Backoff(deps.random);
   const unsubscribe = store.onCommit((batch) => {
-    if (body.onCommit(batch)) bell.ring();
+    if (body.onCommit(batch)) wakeup.notify();
   });
   try {
-    body.start(() => bell.ring());
-    bell.ring();
+    body.start(() => wakeup.notify());
+    wakeup.notify();
     while (!signal.aborted) {
-      await bell.heard(signal);
+      await wakeup.wait(signal);
       let pauseMs = DEBOUNCE_MS;
       const startMs = clock.monotonicMs();
       try {
         const round = body.decide();
         const tookMs = clock.monotonicMs() - startMs;
         pauseMs = Math.min(MAX_DEBOUNCE_MS, Math.max(DEBOUNCE_MS, 2 * tookMs));
-        for (const actions of cutUnits(round.units, { maxActions: backoff.maxActions })) {
+        for (const actions of batchUnits(round.units, { maxActions: backoff.maxActions })) {
           await deps.writer.write(actions, signal);
         }
-        if (body.committed?.(round.units.length > 0)) bell.ring();
+        if (body.committed?.(round.units.length > 0)) wakeup.notify();
         backoff.reset();
-        if (round.wakeInMs !== undefined) bell.ringIn(round.wakeInMs);
+        if (round.wakeInMs !== undefined) wakeup.notifyIn(round.wakeInMs);
       } catch (error) {
         const code = isShoalError(error) ? error.code : undefined;
         body.failed(code);
@@ -116,7 +116,7 @@ export async function runLeaderLoop(
           log.error('reconciliation failed', { ...fields, stack: stackOf(error) });
         else if (backoff.failures > 3) log.warn('failed to write reconciliation results', fields);
         else log.debug('failed to write reconciliation results', fields);
-        bell.ring();
+        wakeup.notify();
       }
       await sleep(clock, pauseMs, signal);
     }
@@ -124,7 +124,7 @@ export async function runLeaderLoop(
     if (!signal.aborted) throw error; // Only the waits are outside the inner try.
   } finally {
     unsubscribe();
-    bell.close();
+    wakeup.close();
   }
 }
 
@@ -132,7 +132,7 @@ export async function runLeaderLoop(
  * Packs units into transactions, in order. Tasks of one service and spec version differ by only a few hundred bytes, so
  * one of them is encoded to estimate the size of all.
  */
-export function cutUnits(
+export function batchUnits(
   units: readonly Unit[],
   limits: { maxBytes?: number; maxActions?: number } = {},
 ): StoreAction[][] {
@@ -208,9 +208,9 @@ class Backoff {
 }
 
 /** A wake-up signal with an optional timer. Pending wake-ups are coalesced into one. */
-class Bell {
+class TimedWakeSignal {
   readonly #clock: Clock;
-  #rung = false;
+  #isSignaled = false;
   #wake: (() => void) | undefined;
   #timer: ReturnType<Clock['after']> | undefined;
 
@@ -218,26 +218,26 @@ class Bell {
     this.#clock = clock;
   }
 
-  ring(): void {
-    this.#rung = true;
+  notify(): void {
+    this.#isSignaled = true;
     this.#wake?.();
   }
 
   /** Schedules a wake-up, replacing any that was scheduled before. */
-  ringIn(delayMs: number): void {
+  notifyIn(delayMs: number): void {
     this.#timer?.cancel();
     this.#timer = undefined;
-    if (delayMs <= 0) this.ring();
-    else this.#timer = this.#clock.after(delayMs, () => this.ring());
+    if (delayMs <= 0) this.notify();
+    else this.#timer = this.#clock.after(delayMs, () => this.notify());
   }
 
   /** Waits for a wake-up. Rejects with the signal's reason if it aborts first. */
-  heard(signal: AbortSignal): Promise<void> {
+  wait(signal: AbortSignal): Promise<void> {
     return new Promise((resolve, reject) => {
       const done = () => {
         signal.removeEventListener('abort', onAbort);
         this.#wake = undefined;
-        this.#rung = false;
+        this.#isSignaled = false;
         this.#timer?.cancel();
         this.#timer = undefined;
         resolve();
@@ -247,7 +247,7 @@ class Bell {
         reject(signal.reason);
       };
       if (signal.aborted) return onAbort();
-      if (this.#rung) return done();
+      if (this.#isSignaled) return done();
       this.#wake = done;
       signal.addEventListener('abort', onAbort, { once: true });
     });

@@ -1,5 +1,5 @@
 import type { TaskSpec } from '../../shared/gen/shoal/v1/objects.ts';
-import { isBridgedToo } from '../../shared/model/network/bridged.ts';
+import { isAlsoOnBridge } from '../../shared/model/network/bridged.ts';
 import { isEncrypted } from '../../shared/model/network/network-options.ts';
 import { isNodeLocal } from '../../shared/model/network/node-local.ts';
 import type { NetworkCapability } from '../../shared/version-gates/table.ts';
@@ -17,7 +17,7 @@ export function networkNeeds(
   store: Pick<ReadView, 'get'>,
   { spec: task, networks, serviceId = '' }: AttachedTask,
 ): NetworkCapability[] {
-  const needs = new Set<NetworkCapability>(isBridgedToo(task?.networks) ? ['bridge'] : []);
+  const needs = new Set<NetworkCapability>(isAlsoOnBridge(task?.networks) ? ['bridge'] : []);
   for (const { networkId } of networks) {
     const spec = store.get('network', networkId)?.spec;
     if (isNodeLocal(spec)) needs.add('node-local');

@@ -2,20 +2,20 @@ import { PLACE_PREFIX } from '../../shared/labels/names.ts';
 import { parseSpreadSubject, type Subject } from '../../shared/model/service/constraint.ts';
 import { nearest } from '../../shared/nearest.ts';
 
-const MOST_PRIORITY = 1000;
-const MOST_DISPLACED = 100;
+const MAX_PRIORITY = 1000;
+const MAX_PREEMPTED = 100;
 /** The default for the maximum number of tasks that one task can preempt. */
-export const DISPLACED = 3;
+export const DEFAULT_MAX_PREEMPTED = 3;
 
 /**
  * The target of an affinity or anti-affinity rule. `service` can be the service itself. `subject` defines which nodes
  * count as the same location: the same node, or nodes with the same label value.
  */
-export type Neighbour = Readonly<{ service: string; subject: Subject }>;
+export type Affinity = Readonly<{ service: string; subject: Subject }>;
 
 export type PlacementRules = Readonly<{
-  near: readonly Neighbour[];
-  apart: readonly Neighbour[];
+  near: readonly Affinity[];
+  apart: readonly Affinity[];
   /** The placement strategy. `pack` fills one node before it uses the next. */
   order: 'spread' | 'pack';
   /** If no node has capacity for a task, it preempts tasks with a lower priority. */
@@ -27,7 +27,7 @@ export type PlacementRules = Readonly<{
 }>;
 
 type Labels = Readonly<Record<string, string>>;
-type Words = {
+type LabelParser = {
   readonly [K in keyof PlacementRules]: Readonly<{
     /** Returns undefined if the value is invalid. */
     read(text: string): PlacementRules[K] | undefined;
@@ -36,21 +36,21 @@ type Words = {
   }>;
 };
 
-const NEIGHBOURS =
+const AFFINITY_SYNTAX =
   'service names, each with an optional node label: "db", "db by node.labels.zone"';
-const WORDS: Words = {
-  near: { read: neighbours, expected: NEIGHBOURS, otherwise: [] },
-  apart: { read: neighbours, expected: NEIGHBOURS, otherwise: [] },
+const PARSERS: LabelParser = {
+  near: { read: neighbours, expected: AFFINITY_SYNTAX, otherwise: [] },
+  apart: { read: neighbours, expected: AFFINITY_SYNTAX, otherwise: [] },
   order: { read: oneOf('spread', 'pack'), expected: 'spread or pack', otherwise: 'spread' },
   priority: {
-    read: wholeNumber(-MOST_PRIORITY, MOST_PRIORITY),
-    expected: `a whole number from -${MOST_PRIORITY} to ${MOST_PRIORITY}`,
+    read: wholeNumber(-MAX_PRIORITY, MAX_PRIORITY),
+    expected: `a whole number from -${MAX_PRIORITY} to ${MAX_PRIORITY}`,
     otherwise: 0,
   },
   displaces: {
-    read: wholeNumber(0, MOST_DISPLACED),
-    expected: `a number of tasks from 0 to ${MOST_DISPLACED}`,
-    otherwise: DISPLACED,
+    read: wholeNumber(0, MAX_PREEMPTED),
+    expected: `a number of tasks from 0 to ${MAX_PREEMPTED}`,
+    otherwise: DEFAULT_MAX_PREEMPTED,
   },
   volume: {
     read: oneOf('prefer', 'require', 'ignore'),
@@ -65,14 +65,14 @@ export function placementErrors(labels: Labels): string[] {
     if (!label.startsWith(PLACE_PREFIX)) return [];
     const key = label.slice(PLACE_PREFIX.length);
     if (!isWord(key)) {
-      const meant = nearest(key, Object.keys(WORDS));
-      const known = Object.keys(WORDS).map((word) => `${PLACE_PREFIX}${word}`);
+      const meant = nearest(key, Object.keys(PARSERS));
+      const known = Object.keys(PARSERS).map((word) => `${PLACE_PREFIX}${word}`);
       const advice =
         meant === undefined ? `use ${known.join(', ')}` : `did you mean ${PLACE_PREFIX}${meant}?`;
       return [`${label} is unknown: ${advice}`];
     }
-    if (WORDS[key].read(text.trim()) !== undefined) return [];
-    return [`${label} ${JSON.stringify(text)} is not valid: use ${WORDS[key].expected}`];
+    if (PARSERS[key].read(text.trim()) !== undefined) return [];
+    return [`${label} ${JSON.stringify(text)} is not valid: use ${PARSERS[key].expected}`];
   });
 }
 
@@ -84,7 +84,7 @@ export function placementOf(labels: Labels): PlacementRules | undefined {
   if (!Object.keys(labels).some((label) => label.startsWith(PLACE_PREFIX))) return undefined;
   const read = <K extends keyof PlacementRules>(key: K): PlacementRules[K] => {
     const text = labels[`${PLACE_PREFIX}${key}`];
-    const word: Words[K] = WORDS[key];
+    const word: LabelParser[K] = PARSERS[key];
     return (text === undefined ? undefined : word.read(text.trim())) ?? word.otherwise;
   };
   return {
@@ -97,8 +97,8 @@ export function placementOf(labels: Labels): PlacementRules | undefined {
   };
 }
 
-function neighbours(text: string): readonly Neighbour[] | undefined {
-  const found = text.split(',').map((part): Neighbour | undefined => {
+function neighbours(text: string): readonly Affinity[] | undefined {
+  const found = text.split(',').map((part): Affinity | undefined => {
     const match = /^([\w.-]+)(?:\s+by\s+(\S+))?$/.exec(part.trim());
     const subject = parseSpreadSubject(match?.[2] ?? 'node.id');
     return match?.[1] === undefined || subject === undefined
@@ -120,5 +120,5 @@ function wholeNumber(least: number, most: number) {
 }
 
 function isWord(key: string): key is keyof PlacementRules {
-  return Object.hasOwn(WORDS, key);
+  return Object.hasOwn(PARSERS, key);
 }

@@ -6,9 +6,9 @@ import {
 } from '../../shared/labels/names.ts';
 import { nearest } from '../../shared/nearest.ts';
 
-const LEAST_MS = 5_000;
-const MOST_MS = 24 * 3_600_000;
-const MOST_TASKS = 1_000;
+const MIN_MS = 5_000;
+const MAX_MS = 24 * 3_600_000;
+const MAX_TASKS = 1_000;
 const DEFAULT_BUDGET = 10;
 
 export type RebalancePolicy = Readonly<{
@@ -20,42 +20,40 @@ export type RebalancePolicy = Readonly<{
 
 type Labels = Readonly<Record<string, string>>;
 
-const WORDS = {
+const PARSERS = {
   after: {
     read(text: string): number | undefined {
       const afterMs = parseLabelDuration(text);
-      return afterMs !== undefined && afterMs >= LEAST_MS && afterMs <= MOST_MS
-        ? afterMs
-        : undefined;
+      return afterMs !== undefined && afterMs >= MIN_MS && afterMs <= MAX_MS ? afterMs : undefined;
     },
     expected: 'a duration from 5s to 24h, for example 5m',
   },
   budget: {
     read(text: string): number | undefined {
       const tasks = /^[1-9]\d{0,3}$/.test(text) ? Number(text) : Number.NaN;
-      return tasks <= MOST_TASKS ? tasks : undefined;
+      return tasks <= MAX_TASKS ? tasks : undefined;
     },
-    expected: `a number of tasks per hour from 1 to ${MOST_TASKS}`,
+    expected: `a number of tasks per hour from 1 to ${MAX_TASKS}`,
   },
 } as const;
-type Word = keyof typeof WORDS;
-export type RebalanceLabel = `${typeof REBALANCE_PREFIX}${Word}`;
+type LabelKey = keyof typeof PARSERS;
+export type RebalanceLabel = `${typeof REBALANCE_PREFIX}${LabelKey}`;
 
 /** Returns an error message for each invalid rebalancing label. */
 export function rebalanceErrors(labels: Labels): string[] {
   const errors = Object.entries(labels).flatMap(([label, text]) => {
     if (!label.startsWith(REBALANCE_PREFIX)) return [];
     const key = label.slice(REBALANCE_PREFIX.length);
-    if (!isWord(key)) {
-      const meant = nearest(key, Object.keys(WORDS));
+    if (!isLabelKey(key)) {
+      const meant = nearest(key, Object.keys(PARSERS));
       const advice =
         meant === undefined
           ? `use ${REBALANCE_AFTER_LABEL} or ${REBALANCE_BUDGET_LABEL}`
           : `did you mean ${REBALANCE_PREFIX}${meant}?`;
       return [`${label} is unknown: ${advice}`];
     }
-    if (WORDS[key].read(text.trim()) !== undefined) return [];
-    return [`${label} ${JSON.stringify(text)} is not valid: use ${WORDS[key].expected}`];
+    if (PARSERS[key].read(text.trim()) !== undefined) return [];
+    return [`${label} ${JSON.stringify(text)} is not valid: use ${PARSERS[key].expected}`];
   });
   if (labels[REBALANCE_BUDGET_LABEL] !== undefined && labels[REBALANCE_AFTER_LABEL] === undefined) {
     errors.push(
@@ -70,14 +68,14 @@ export function rebalanceErrors(labels: Labels): string[] {
  * service is created or updated.
  */
 export function rebalancePolicyOf(labels: Labels): RebalancePolicy | undefined {
-  const read = (key: Word) => {
+  const read = (key: LabelKey) => {
     const text = labels[`${REBALANCE_PREFIX}${key}`];
-    return text === undefined ? undefined : WORDS[key].read(text.trim());
+    return text === undefined ? undefined : PARSERS[key].read(text.trim());
   };
   const afterMs = read('after');
   return afterMs === undefined ? undefined : { afterMs, budget: read('budget') ?? DEFAULT_BUDGET };
 }
 
-function isWord(key: string): key is Word {
-  return Object.hasOwn(WORDS, key);
+function isLabelKey(key: string): key is LabelKey {
+  return Object.hasOwn(PARSERS, key);
 }

@@ -1,7 +1,7 @@
 import { type AwsProfile, awsProfiles } from '../../shared/aws-profiles.ts';
 import type { AwsKeys } from '../../shared/io/aws-signature.ts';
 import { decodeText } from '../../shared/text.ts';
-import { invalid } from './refuse.ts';
+import { invalid } from './errors.ts';
 
 /**
  * Returns the keys in a secret that contains `ID:KEY` or an AWS credentials file. All values come from one profile.

@@ -6,7 +6,7 @@ import { isTimeZone, offsetMs } from '../../shared/model/jobs/time-zone.ts';
 const MINUTE_MS = 60_000;
 const DAY_MS = 24 * 60 * MINUTE_MS;
 /** The largest amount by which any time zone sets its clocks back. The usual amount is one hour. */
-const MOST_SET_BACK_MS = 3 * 60 * MINUTE_MS;
+const MAX_SET_BACK_MS = 3 * 60 * MINUTE_MS;
 
 /**
  * Returns the time at which an active schedule last fired, or undefined if that was at least its `for` duration ago. A
@@ -42,7 +42,7 @@ export function inForceSince(schedule: AutoscaleSchedule, nowMs: number): number
  * time.
  */
 function latestLocalMs(timezone: string, nowMs: number): number {
-  const before = offsetMs(timezone, nowMs - MOST_SET_BACK_MS);
+  const before = offsetMs(timezone, nowMs - MAX_SET_BACK_MS);
   return nowMs + Math.max(before, offsetMs(timezone, nowMs));
 }
 
@@ -57,13 +57,13 @@ function toUtc(timezone: string, localMs: number): number {
   return offsetMs(timezone, moved) === after ? moved : candidate;
 }
 
-const MOST_REMEMBERED = 1_000;
+const MAX_CACHED = 1_000;
 const crons = new Map<string, Cron | undefined>();
 
 /** Parses a cron expression and caches the result. */
 function cronOf(text: string): Cron | undefined {
   if (!crons.has(text)) {
-    if (crons.size >= MOST_REMEMBERED) crons.clear();
+    if (crons.size >= MAX_CACHED) crons.clear();
     crons.set(text, parseCron(text));
   }
   return crons.get(text);

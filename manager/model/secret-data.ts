@@ -1,5 +1,5 @@
 import type { ReadView } from '../store/types.ts';
-import { precondition } from './refuse.ts';
+import { precondition } from './errors.ts';
 
 /**
  * Returns the content of a secret for the managers' own use, or undefined if it does not exist. Throws if the secret

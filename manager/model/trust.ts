@@ -6,7 +6,7 @@ import { certExpiryMs } from '../../shared/model/cluster/cluster-spec.ts';
  * Time for which a dropped root is kept, so that a node that was offline can still rejoin with a certificate from that
  * root.
  */
-const FORMER_KEPT_MS = 365 * 24 * 3_600_000;
+const FORMER_ROOT_TTL_MS = 365 * 24 * 3_600_000;
 /** Maximum number of former roots. Each adds a certificate to every TLS handshake. */
 const MAX_FORMER = 4;
 
@@ -62,7 +62,7 @@ export function finishRotation(root: RootCa, nowMs: number): RootCa {
   const dropped = FormerRoot.fromPartial({
     certificatePem,
     crossSignedPem: rotation.crossSignedPem,
-    untilMs: nowMs + FORMER_KEPT_MS,
+    untilMs: nowMs + FORMER_ROOT_TTL_MS,
   });
   return {
     ...root,

@@ -4,7 +4,7 @@ import { type Feature, type Subjects, VERSION_GATES } from '../../shared/version
 import { changedFeatures, usedFeatures } from '../../shared/version-gates/usage.ts';
 import { requireAction } from '../store/tables.ts';
 import type { ReadView } from '../store/types.ts';
-import { precondition } from './refuse.ts';
+import { precondition } from './errors.ts';
 
 /** Throws ShoalError `failed-precondition` if a node has to be upgraded before the cluster can use the feature. */
 export function checkFeature(view: ReadView, feature: Feature): void {

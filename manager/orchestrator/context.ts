@@ -5,7 +5,7 @@ import type { DirtyCheck } from './dirty.ts';
 /**
  * When a task started running and exited, by the leader's clock. A field is unset if this leader did not observe it.
  */
-export type Life = Readonly<{ runningSinceMs?: number; endedAtMs?: number }>;
+export type TaskLifetime = Readonly<{ runningSinceMs?: number; endedAtMs?: number }>;
 
 /** The cluster state that reconciling a service depends on, as of the start of a round. */
 export interface ClusterContext {
@@ -22,7 +22,7 @@ export interface ClusterContext {
   /** Returns how long this leader has seen the node down, by the monotonic clock, or 0 if it is not down. */
   downForMs(nodeId: string): number;
   /** Returns a task's observed lifetime. It is tracked only while the service is being updated. */
-  life(taskId: string): Life | undefined;
+  life(taskId: string): TaskLifetime | undefined;
   newId(): string;
 }
 

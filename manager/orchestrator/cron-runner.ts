@@ -11,7 +11,7 @@ import type { ChangeBatch } from '../store/types.ts';
 import { decideCron } from './cron.ts';
 
 /** Timers do not follow wall clock changes, so this limits how long the loop can miss one. */
-const LONGEST_SLEEP_MS = 3600_000;
+const MAX_SLEEP_MS = 3600_000;
 const MESSAGES = {
   run: 'starting scheduled job run',
   skip: 'skipping scheduled job run: the previous run has not finished',
@@ -29,7 +29,7 @@ class CronLoop implements LoopBody {
   readonly name = 'cron';
   readonly #deps: LeaderDeps;
   /** The next check time, by service id. */
-  readonly #lookAtMs = new Map<string, number>();
+  readonly #checkAtMs = new Map<string, number>();
   #taken: string[] = [];
   #lastRoundMs = 0;
 
@@ -39,7 +39,7 @@ class CronLoop implements LoopBody {
 
   start(): void {
     for (const { id, spec } of this.#deps.store.all('service')) {
-      if (cronOf(spec) !== undefined) this.#lookAtMs.set(id, 0);
+      if (cronOf(spec) !== undefined) this.#checkAtMs.set(id, 0);
     }
   }
 
@@ -48,10 +48,10 @@ class CronLoop implements LoopBody {
     for (const { table, action, object } of batch.changes) {
       if (table !== 'service') continue;
       if (action === 'remove' || cronOf(object.spec) === undefined) {
-        this.#lookAtMs.delete(object.id);
+        this.#checkAtMs.delete(object.id);
         continue;
       }
-      this.#lookAtMs.set(object.id, 0);
+      this.#checkAtMs.set(object.id, 0);
       isWorthARound = true;
     }
     return isWorthARound;
@@ -63,11 +63,11 @@ class CronLoop implements LoopBody {
     const units: Unit[] = [];
     // The clock was set back, so the stored check times may be far in the future. Recheck all jobs.
     if (nowMs < this.#lastRoundMs)
-      for (const id of this.#lookAtMs.keys()) this.#lookAtMs.set(id, 0);
+      for (const id of this.#checkAtMs.keys()) this.#checkAtMs.set(id, 0);
     this.#lastRoundMs = nowMs;
     this.#taken = [];
     let earliestMs = Number.POSITIVE_INFINITY;
-    for (const [id, lookAtMs] of this.#lookAtMs) {
+    for (const [id, lookAtMs] of this.#checkAtMs) {
       const service = lookAtMs <= nowMs ? store.get('service', id) : undefined;
       if (service === undefined) {
         earliestMs = Math.min(earliestMs, lookAtMs);
@@ -76,7 +76,7 @@ class CronLoop implements LoopBody {
       const decision = decideCron(service, nowMs);
       // After a write, the commit schedules the next check.
       const nextMs = decision.kind === 'wait' ? decision.atMs : undefined;
-      this.#lookAtMs.set(id, nextMs ?? Number.POSITIVE_INFINITY);
+      this.#checkAtMs.set(id, nextMs ?? Number.POSITIVE_INFINITY);
       earliestMs = Math.min(earliestMs, nextMs ?? Number.POSITIVE_INFINITY);
       if (decision.kind === 'wait') continue;
       this.#taken.push(id);
@@ -84,11 +84,11 @@ class CronLoop implements LoopBody {
       const at = new Date(decision.atMs).toISOString();
       log.info(MESSAGES[decision.kind], { service: service.spec?.name, at });
     }
-    const wakeInMs = Math.min(Math.max(1, earliestMs - nowMs), LONGEST_SLEEP_MS);
+    const wakeInMs = Math.min(Math.max(1, earliestMs - nowMs), MAX_SLEEP_MS);
     return { units, wakeInMs: earliestMs === Number.POSITIVE_INFINITY ? undefined : wakeInMs };
   }
 
   failed(): void {
-    for (const id of this.#taken) if (this.#lookAtMs.has(id)) this.#lookAtMs.set(id, 0);
+    for (const id of this.#taken) if (this.#checkAtMs.has(id)) this.#checkAtMs.set(id, 0);
   }
 }

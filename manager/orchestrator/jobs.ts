@@ -4,7 +4,7 @@ import { isTerminal, isWanted } from '../../shared/model/service/task-state.ts';
 import type { ServiceContext } from './context.ts';
 import { type Entry, observed, type ServiceDraft, type Slot } from './draft.ts';
 import { mayStillRun } from './partition.ts';
-import { endedItself, shouldRestart, superviseSlot } from './restart.ts';
+import { exitedOnItsOwn, shouldRestart, superviseSlot } from './restart.ts';
 import { clearNodes, nodesFor, removeAll } from './scale.ts';
 import { startPrepared } from './start.ts';
 import { newTask } from './tasks.ts';
@@ -82,7 +82,7 @@ type JobSize = { maxConcurrent?: number | undefined; totalCompletions?: number |
 function isFree(slot: Slot, iteration: number): boolean {
   if (slot.wanted.length > 0 || isDone(slot, iteration)) return false;
   const newest = ofIteration(slot, iteration)[0]?.task;
-  return newest === undefined || !endedItself(newest) || shouldRestart(newest, slot);
+  return newest === undefined || !exitedOnItsOwn(newest) || shouldRestart(newest, slot);
 }
 
 function isDone(slot: Slot, iteration: number): boolean {

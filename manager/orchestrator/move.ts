@@ -10,7 +10,7 @@ import { newTask } from './tasks.ts';
 /**
  * A replacement that is not ready by then stops blocking the next move, so that every task gets a chance to be placed.
  */
-const UP_WITHIN_MS = 60_000;
+const UP_TIMEOUT_MS = 60_000;
 
 /**
  * Returns a predicate for tasks that should move gracefully, because their node is being drained and its deadline has
@@ -40,7 +40,8 @@ export function moveTasks(draft: ServiceDraft, service: Service, context: Servic
   forgetMoves(draft, service, slots, context);
   if (slots.length === 0) return;
   const { parallelism, delayMs, order } = updatePolicyOf(service, false);
-  const isLimited = parallelism > 0 && (service.spec?.update !== undefined || isAsked(service));
+  const isLimited =
+    parallelism > 0 && (service.spec?.update !== undefined || isMoveRequested(service));
   let free = isLimited ? parallelism : Number.POSITIVE_INFINITY;
   if (isLimited) {
     for (const slot of draft.slots.values()) {
@@ -104,14 +105,14 @@ function inMotionUntilMs(slot: Slot, delayMs: number, { leaving, nowMs }: Servic
   const current = slot.wanted.find(({ task }) => !leaving(task));
   if (current === undefined) return 0;
   const madeAtMs = Math.min(nowMs, current.task.meta?.createdAtMs ?? nowMs);
-  return madeAtMs + (isServing(current) ? delayMs : Math.max(delayMs, UP_WITHIN_MS));
+  return madeAtMs + (isServing(current) ? delayMs : Math.max(delayMs, UP_TIMEOUT_MS));
 }
 
 function movesOf({ moves }: Service, nowMs: number): readonly string[] {
   return moves !== undefined && moves.untilMs > nowMs ? moves.taskIds : [];
 }
 
-function isAsked({ moves }: Service): boolean {
+function isMoveRequested({ moves }: Service): boolean {
   return moves !== undefined;
 }
 

@@ -7,7 +7,7 @@ import { ServiceDraft } from './draft.ts';
 import { stepJob } from './jobs.ts';
 import { explainMoves, forgetVolumeMove, leavingCheck, moveTasks } from './move.ts';
 import { orphanLost, reapSlot } from './reap.ts';
-import { replaceDisplaced, superviseSlot } from './restart.ts';
+import { replacePreempted, superviseSlot } from './restart.ts';
 import { removeAll, scaleGlobal, scaleReplicated } from './scale.ts';
 import { startPrepared } from './start.ts';
 import { finishSlot, isUpdating, stepUpdate } from './update.ts';
@@ -42,7 +42,7 @@ export function reconcileService(
   } else if (mode === 'replicated') {
     for (const slot of draft.slots.values()) {
       superviseSlot(draft, service, slot, context);
-      replaceDisplaced(draft, service, slot, context);
+      replacePreempted(draft, service, slot, context);
     }
     scaleReplicated(draft, service, context);
     moveTasks(draft, service, context);

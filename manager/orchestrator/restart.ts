@@ -2,10 +2,10 @@ import { type Service, type Task, TaskState } from '../../shared/gen/shoal/v1/ob
 import { isTerminal, isWanted } from '../../shared/model/service/task-state.ts';
 import { isDirty, type ServiceContext } from './context.ts';
 import { type Entry, observed, type ServiceDraft, type Slot, stateOf } from './draft.ts';
+import { type EvictionReason, evictionReasonOf } from './eviction-reason.ts';
 import { awaitedUntilMs, isExclusive, mayStillRun } from './partition.ts';
 import { type RestartPolicy, restartPolicyOf } from './policy.ts';
 import { newTask, startDueMs } from './tasks.ts';
-import { type Trouble, troubleOf } from './trouble.ts';
 
 /**
  * Restart backoff for services without a configured delay. A single failure is retried almost immediately, and a crash
@@ -29,11 +29,11 @@ export function superviseSlot(
   for (const entry of slot.wanted) {
     const trouble = context.leaving(entry.task)
       ? undefined
-      : troubleOf(context, service, entry.task);
+      : evictionReasonOf(context, service, entry.task);
     if (observed(entry) === TaskState.ORPHANED) {
       moveAway(draft, service, slot, entry, 'gone', context);
     } else if (isTerminal(observed(entry))) {
-      restartEnded(draft, service, slot, entry, context);
+      restartExited(draft, service, slot, entry, context);
     } else if (trouble !== undefined) {
       moveAway(draft, service, slot, entry, trouble, context);
     }
@@ -41,7 +41,7 @@ export function superviseSlot(
 }
 
 /** Creates a replacement for a task that the scheduler preempted. It stays pending until there is capacity. */
-export function replaceDisplaced(
+export function replacePreempted(
   draft: ServiceDraft,
   service: Service,
   slot: Slot,
@@ -53,19 +53,19 @@ export function replaceDisplaced(
   if (slot.wanted.length > 0) return;
   if (restartPolicyOf(last).condition === 'none') return;
   const like = isPaused(service) ? { like: last } : {};
-  const desiredState = hasToEnd(slot, context) ? TaskState.READY : TaskState.RUNNING;
+  const desiredState = mustStopFirst(slot, context) ? TaskState.READY : TaskState.RUNNING;
   draft.create(slot, newTask(cluster, service, { slot, desiredState, ...like }));
 }
 
 /** Reports whether the slot has a task that may still be running and must stop before the next one starts. */
-export function hasToEnd(slot: Slot, context: ServiceContext): boolean {
+export function mustStopFirst(slot: Slot, context: ServiceContext): boolean {
   return slot.entries.some(
     ({ removed, task }) =>
       !removed && !isWanted(task.desiredState) && isExclusive(task) && mayStillRun(task, context),
   );
 }
 
-function restartEnded(
+function restartExited(
   draft: ServiceDraft,
   service: Service,
   slot: Slot,
@@ -74,7 +74,7 @@ function restartEnded(
 ): void {
   const { nowMs } = context;
   const { task } = entry;
-  if (hasStandIn(service, slot, entry, context) || !shouldRestart(task, slot)) {
+  if (hasReplacement(service, slot, entry, context) || !shouldRestart(task, slot)) {
     draft.want(entry, TaskState.SHUTDOWN);
     return;
   }
@@ -94,7 +94,7 @@ export function moveAway(
   service: Service,
   slot: Slot,
   entry: Entry,
-  trouble: Trouble,
+  trouble: EvictionReason,
   context: ServiceContext,
 ): void {
   const { nowMs, cluster } = context;
@@ -110,7 +110,7 @@ export function moveAway(
   }
   // A job must complete, so its restart policy applies only to failed tasks and not to tasks that lost their node.
   const staysAway = restartPolicyOf(task).condition === 'none' && task.jobIteration === undefined;
-  if (hasStandIn(service, slot, entry, context) || staysAway) {
+  if (hasReplacement(service, slot, entry, context) || staysAway) {
     draft.want(entry, TaskState.SHUTDOWN);
     return;
   }
@@ -128,7 +128,7 @@ function replace(
 ): void {
   const { cluster } = context;
   draft.want(entry, TaskState.SHUTDOWN);
-  const isLater = startNotBeforeMs > 0 || hasToEnd(slot, context);
+  const isLater = startNotBeforeMs > 0 || mustStopFirst(slot, context);
   const desiredState = isLater ? TaskState.READY : TaskState.RUNNING;
   if (startNotBeforeMs > 0) draft.wakeAt(startNotBeforeMs);
   // While an update is paused, restart the task with its current spec so that the update does not spread.
@@ -142,7 +142,12 @@ export function isPaused(service: Service): boolean {
 }
 
 /** Reports whether another task in the slot makes a replacement for this one unnecessary. */
-function hasStandIn(service: Service, slot: Slot, entry: Entry, context: ServiceContext): boolean {
+function hasReplacement(
+  service: Service,
+  slot: Slot,
+  entry: Entry,
+  context: ServiceContext,
+): boolean {
   const others = slot.wanted.filter((other) => other !== entry && !isTerminal(observed(other)));
   if (others.length === 0) return false;
   // The new task of a start-first update is retried even though the old task is still running.
@@ -153,7 +158,7 @@ function hasStandIn(service: Service, slot: Slot, entry: Entry, context: Service
 }
 
 /** Reports whether the task exited on its own rather than being stopped. */
-export function endedItself(task: Task): boolean {
+export function exitedOnItsOwn(task: Task): boolean {
   const state = stateOf(task);
   return state === TaskState.COMPLETE || state === TaskState.FAILED || state === TaskState.REJECTED;
 }
@@ -166,7 +171,7 @@ export function shouldRestart(task: Task, slot: Slot): boolean {
   const policy = restartPolicyOf(task);
   if (policy.condition === 'none') return false;
   if (policy.condition === 'on-failure' && stateOf(task) === TaskState.COMPLETE) return false;
-  if (policy.maxAttempts === 0 || !endedItself(task)) return true;
+  if (policy.maxAttempts === 0 || !exitedOnItsOwn(task)) return true;
   return restartsBefore(task, slot, policy) < policy.maxAttempts;
 }
 
@@ -184,7 +189,7 @@ function restartsBefore(task: Task, slot: Slot, policy: RestartPolicy): number {
       madeAtMs !== undefined &&
       madeAtMs >= sinceMs &&
       older.specVersion === task.specVersion &&
-      endedItself(older)
+      exitedOnItsOwn(older)
     ) {
       restarts += 1;
     }

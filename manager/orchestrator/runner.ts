@@ -18,7 +18,7 @@ import {
 } from '../model/loop.ts';
 import type { Change, ChangeBatch } from '../store/types.ts';
 import { reapAttachments } from './attachments.ts';
-import type { ClusterContext, Life } from './context.ts';
+import type { ClusterContext, TaskLifetime } from './context.ts';
 import { stateOf } from './draft.ts';
 import { EvictionLimiter } from './eviction.ts';
 import { isDown } from './nodes.ts';
@@ -26,7 +26,7 @@ import { reconcileService } from './reconcile.ts';
 import { isUpdating } from './update.ts';
 
 /** Maximum units written per round. The rest wait for the next round, so that the event loop is not blocked. */
-const SLICE = 5000;
+const BATCH_SIZE = 5000;
 /** Retry delay for a service whose reconciliation throws. Other services are not affected. */
 const BROKEN_RETRY_MS = 5000;
 const DEFAULT_HISTORY_LIMIT = 5; // Swarm's default
@@ -47,7 +47,7 @@ class Orchestrator implements LoopBody {
   readonly #wakeAtMs = new Map<string, number>();
   readonly #eviction = new EvictionLimiter();
   /** Observed task lifetimes of the services that are being updated, by service id and task id. */
-  readonly #lives = new Map<string, Map<string, Life>>();
+  readonly #lifetimes = new Map<string, Map<string, TaskLifetime>>();
   /** The monotonic time at which this leader saw each down node go down. */
   readonly #downAtMs = new Map<string, number>();
   #taken: string[] = [];
@@ -98,7 +98,7 @@ class Orchestrator implements LoopBody {
     const units: Unit[] = [];
     this.#taken = [];
     for (const id of this.#dirty) {
-      if (units.length >= SLICE) break;
+      if (units.length >= BATCH_SIZE) break;
       this.#dirty.delete(id);
       this.#wakeAtMs.delete(id);
       this.#taken.push(id);
@@ -136,7 +136,7 @@ class Orchestrator implements LoopBody {
       downForMs: (nodeId) =>
         clock.monotonicMs() - (this.#downAtMs.get(nodeId) ?? clock.monotonicMs()),
       downSinceMs: (nodeId) => this.#eviction.downSinceMs(nodeId),
-      life: (taskId) => this.#lifeOf(taskId),
+      life: (taskId) => this.#lifetimeOf(taskId),
       newId: () => newId(random),
     };
   }
@@ -163,7 +163,7 @@ class Orchestrator implements LoopBody {
       return;
     }
     if (action === 'remove') {
-      this.#lives.get(object.serviceId)?.delete(object.id);
+      this.#lifetimes.get(object.serviceId)?.delete(object.id);
       this.#dirty.add(object.serviceId);
       return;
     }
@@ -171,7 +171,7 @@ class Orchestrator implements LoopBody {
     const [was, is] = [stateOf(previous), stateOf(object)];
     // States before RUNNING need no action, except for errors that an update reports (see below).
     if (is !== was && is >= TaskState.RUNNING) {
-      this.#noteLife(object, nowMs);
+      this.#recordLifetime(object, nowMs);
       this.#dirty.add(object.serviceId);
     } else if (
       object.desiredState !== previous.desiredState ||
@@ -179,7 +179,10 @@ class Orchestrator implements LoopBody {
       (is === TaskState.RUNNING && object.status?.healthy !== previous.status?.healthy)
     ) {
       this.#dirty.add(object.serviceId);
-    } else if (object.status?.err !== previous.status?.err && this.#lives.has(object.serviceId)) {
+    } else if (
+      object.status?.err !== previous.status?.err &&
+      this.#lifetimes.has(object.serviceId)
+    ) {
       this.#dirty.add(object.serviceId);
     }
   }
@@ -189,7 +192,7 @@ class Orchestrator implements LoopBody {
     this.#dirty.add(object.id);
     if (change.action === 'remove') {
       this.#globals.delete(object.id);
-      this.#lives.delete(object.id);
+      this.#lifetimes.delete(object.id);
     } else {
       this.#follow(object, nowMs);
     }
@@ -229,30 +232,30 @@ class Orchestrator implements LoopBody {
     const mode = service.spec?.mode?.$case;
     if (mode === 'global' || mode === 'globalJob') this.#globals.add(service.id);
     if (!isUpdating(service)) {
-      this.#lives.delete(service.id);
+      this.#lifetimes.delete(service.id);
       return;
     }
-    if (this.#lives.has(service.id)) return;
-    this.#lives.set(service.id, new Map());
+    if (this.#lifetimes.has(service.id)) return;
+    this.#lifetimes.set(service.id, new Map());
     for (const task of this.#deps.store.tasksOfService(service.id)) {
       // The task is already running, so take the start time from its status, which uses its node's clock.
       if (stateOf(task) === TaskState.RUNNING) {
-        this.#noteLife(task, Math.min(nowMs, task.status?.atMs ?? nowMs));
+        this.#recordLifetime(task, Math.min(nowMs, task.status?.atMs ?? nowMs));
       }
     }
   }
 
-  #noteLife(task: Task, atMs: number): void {
-    const lives = this.#lives.get(task.serviceId);
+  #recordLifetime(task: Task, atMs: number): void {
+    const lives = this.#lifetimes.get(task.serviceId);
     if (lives === undefined) return;
     const life = lives.get(task.id) ?? {};
     if (stateOf(task) === TaskState.RUNNING) lives.set(task.id, { ...life, runningSinceMs: atMs });
     else if (isTerminal(stateOf(task))) lives.set(task.id, { ...life, endedAtMs: atMs });
   }
 
-  #lifeOf(taskId: string): Life | undefined {
+  #lifetimeOf(taskId: string): TaskLifetime | undefined {
     const task = this.#deps.store.get('task', taskId);
-    return task === undefined ? undefined : this.#lives.get(task.serviceId)?.get(taskId);
+    return task === undefined ? undefined : this.#lifetimes.get(task.serviceId)?.get(taskId);
   }
 }
 

@@ -5,7 +5,7 @@ import { type ClusterContext, isDirty, type ServiceContext } from './context.ts'
 import { isRunning, type ServiceDraft, type Slot, stateOf } from './draft.ts';
 import { isDown, isDrained, meets, takesNewTasks } from './nodes.ts';
 import { awaitedUntilMs } from './partition.ts';
-import { endedItself, hasToEnd, shouldRestart } from './restart.ts';
+import { exitedOnItsOwn, mustStopFirst, shouldRestart } from './restart.ts';
 import { newTask } from './tasks.ts';
 
 /**
@@ -20,7 +20,7 @@ function isSettled(slot: Slot): boolean {
   const newest = slot.newest?.task;
   if (newest === undefined || newest.desiredState !== TaskState.SHUTDOWN) return false;
   if (stateOf(newest) < TaskState.ASSIGNED) return false;
-  return (endedItself(newest) || isPolicyNone(slot)) && !shouldRestart(newest, slot);
+  return (exitedOnItsOwn(newest) || isPolicyNone(slot)) && !shouldRestart(newest, slot);
 }
 
 function isPolicyNone(slot: Slot): boolean {
@@ -53,7 +53,7 @@ export function scaleReplicated(
   for (let number = 1; missing > 0; number++) {
     const slot = draft.slot(number, '');
     if (kept.has(slot)) continue;
-    const desiredState = hasToEnd(slot, context) ? TaskState.READY : TaskState.RUNNING;
+    const desiredState = mustStopFirst(slot, context) ? TaskState.READY : TaskState.RUNNING;
     draft.create(slot, newTask(cluster, service, { slot, desiredState, ...like }));
     missing -= 1;
   }
@@ -90,7 +90,7 @@ export function scaleGlobal(draft: ServiceDraft, service: Service, context: Serv
   for (const node of nodesFor(service, context)) {
     const slot = draft.slot(0, node.id);
     if (isOccupied(slot)) continue;
-    const desiredState = hasToEnd(slot, context) ? TaskState.READY : TaskState.RUNNING;
+    const desiredState = mustStopFirst(slot, context) ? TaskState.READY : TaskState.RUNNING;
     draft.create(slot, newTask(context.cluster, service, { slot, desiredState }));
   }
 }

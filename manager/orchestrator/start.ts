@@ -9,7 +9,7 @@ import { isFromFuture, startDueMs } from './tasks.ts';
 /** A replacement starts anyway if the old task is still running this long after its grace period. */
 const STOP_ALLOWANCE_MS = 15_000;
 /** Recheck interval while waiting for an exclusive task to stop. Its exit also triggers a reconciliation. */
-const LOOK_AGAIN_MS = 60_000;
+const RECHECK_MS = 60_000;
 const MIN_STOP_LIMIT_MS = 60_000; // Swarm's limit, regardless of the grace period
 
 /**
@@ -32,7 +32,7 @@ export function startPrepared(draft: ServiceDraft, slot: Slot, context: ServiceC
       if (isExclusive(other.task)) {
         // Wait until the node reports the exit or the partition timeout expires, however long that takes.
         const awaitedMs = awaitedUntilMs(other.task, context);
-        dueMs = Math.max(dueMs, awaitedMs > nowMs ? awaitedMs : nowMs + LOOK_AGAIN_MS);
+        dueMs = Math.max(dueMs, awaitedMs > nowMs ? awaitedMs : nowMs + RECHECK_MS);
         continue;
       }
       const limitMs = Math.max(MIN_STOP_LIMIT_MS, stopGraceMs(other.task) + STOP_ALLOWANCE_MS);

@@ -11,16 +11,16 @@ import { diskPressureCheck } from './disk-pressure.ts';
 import { type Entry, isRunning, observed, type ServiceDraft, type Slot } from './draft.ts';
 import { mayStillRun } from './partition.ts';
 import { type UpdatePolicy, updatePolicyOf } from './policy.ts';
-import { endedItself, isPaused } from './restart.ts';
+import { exitedOnItsOwn, isPaused } from './restart.ts';
 import { isOccupied } from './scale.ts';
 import { newTask } from './tasks.ts';
 
 /** Startup time added to the monitor period if this leader did not observe when a failed task started. */
 const START_ALLOWANCE_MS = 30_000;
 /** How long a running but unready task blocks the next step. It equals the time that agents wait for an open port. */
-const READY_WITHIN_MS = 30_000;
+const READY_TIMEOUT_MS = 30_000;
 /** Minimum interval between changes to the update's status message. */
-const TELL_MS = 1000;
+const STATUS_INTERVAL_MS = 1000;
 
 export function isUpdating(service: Service): boolean {
   const state = service.updateStatus?.state;
@@ -82,7 +82,7 @@ export function stepUpdate(draft: ServiceDraft, service: Service, context: Servi
     stuck === undefined
       ? dirty.map(blocker).find(Boolean)
       : `task ${slotName(stuck)}: ${stuck.status?.err ?? ''}`;
-  tell(draft, service, obstacle, startedAtMs, context);
+  reportProgress(draft, service, obstacle, startedAtMs, context);
 }
 
 /** Counts the slots that have a task of the current spec version. */
@@ -145,7 +145,7 @@ function unreadyUntilMs(draft: ServiceDraft, { task }: Entry, context: ServiceCo
   draft.hasClients ??= hasClients(draft, context);
   if (!draft.hasClients) return 0;
   const seenMs = context.cluster.life(task.id)?.runningSinceMs;
-  return (seenMs ?? Math.min(context.nowMs, status.atMs)) + READY_WITHIN_MS;
+  return (seenMs ?? Math.min(context.nowMs, status.atMs)) + READY_TIMEOUT_MS;
 }
 
 /**
@@ -212,7 +212,7 @@ function measure(
   };
   const up: { sinceMs: number; unreadyUntilMs: number }[] = [];
   for (const slot of slots) {
-    const made = slot.entries.filter(({ task }) => isMadeBy(service, startedAtMs, task));
+    const made = slot.entries.filter(({ task }) => isCreatedBy(service, startedAtMs, task));
     if (made.length > 0) progress.updatedSlots += 1;
     const failed = made.findLast(({ task }) => failedEarly(task, policy, context));
     if (failed !== undefined) progress.failed.push({ task: failed.task });
@@ -276,7 +276,7 @@ function pauseAfterStart(
   return isProven || failureAction === 'continue' ? delayMs : Math.max(delayMs, monitorMs);
 }
 
-function isMadeBy(service: Service, startedAtMs: number, task: Task): boolean {
+function isCreatedBy(service: Service, startedAtMs: number, task: Task): boolean {
   const madeAtMs = task.meta?.createdAtMs ?? startedAtMs;
   return task.specVersion === service.specVersion && madeAtMs >= startedAtMs;
 }
@@ -287,7 +287,7 @@ function failedEarly(
   { monitorMs }: UpdatePolicy,
   { cluster }: ServiceContext,
 ): boolean {
-  if (!endedItself(task)) return false;
+  if (!exitedOnItsOwn(task)) return false;
   const life = cluster.life(task.id);
   if (life?.runningSinceMs !== undefined && life.endedAtMs !== undefined) {
     return life.endedAtMs - life.runningSinceMs <= monitorMs;
@@ -299,7 +299,7 @@ function dueMs(task: Task): number {
   return Math.max(task.meta?.createdAtMs ?? 0, task.startNotBeforeMs);
 }
 
-function becauseOf({ task, lateMs }: Failure): string {
+function failureReason({ task, lateMs }: Failure): string {
   if (lateMs === undefined) return `due to failure or early termination of task ${task.id}`;
   const why = task.status?.err || task.status?.message || 'not started';
   return `due to no progress for ${lateMs / 1000} s: task ${slotName(task)}: ${why}`;
@@ -314,7 +314,7 @@ function fail(
   { nowMs }: ServiceContext,
 ): boolean {
   if (policy.failureAction === 'continue' || failure === undefined) return false;
-  const because = becauseOf(failure);
+  const because = failureReason(failure);
   const rollback = service.updateStatus?.state === 'rollback_started';
   const startedAtMs = service.updateStatus?.startedAtMs || nowMs;
   if (policy.failureAction === 'rollback' && service.previousSpec !== undefined) {
@@ -366,7 +366,7 @@ function brokenFirst(a: Slot, b: Slot): number {
 }
 
 /** Sets the update status to in progress, and adds what the update is waiting for, if anything. */
-function tell(
+function reportProgress(
   draft: ServiceDraft,
   service: Service,
   obstacle: string | undefined,
@@ -379,7 +379,7 @@ function tell(
   const message = obstacle === undefined ? basis : `${basis}${WAITING}${obstacle}`;
   if (isUpdating(service)) {
     if (current?.message === message && current.startedAtMs === startedAtMs) return;
-    const dueMs = (service.meta?.updatedAtMs ?? 0) + TELL_MS;
+    const dueMs = (service.meta?.updatedAtMs ?? 0) + STATUS_INTERVAL_MS;
     if (current?.startedAtMs === startedAtMs && dueMs > nowMs) {
       draft.wakeAt(dueMs);
       return;

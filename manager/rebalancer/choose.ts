@@ -1,6 +1,6 @@
 import type { Node, Task } from '../../shared/gen/shoal/v1/objects.ts';
 import { type Subject, subjectValue } from '../../shared/model/service/constraint.ts';
-import type { Seen } from '../scheduler/filter.ts';
+import type { NodeInfo } from '../scheduler/filter.ts';
 import { filtersOf } from '../scheduler/filters.ts';
 import { Overlay } from '../scheduler/overlay.ts';
 import { type ClusterView, FAILURES_TO_AVOID, type Group, plan } from '../scheduler/plan.ts';
@@ -20,7 +20,7 @@ export type MoveOptions = Readonly<{
 }>;
 
 /** The search stops after the scheduler has declined this many moves, because some other factor is blocking them. */
-const MOST_REFUSALS = 20;
+const MAX_REFUSALS = 20;
 
 /**
  * Returns moves that balance a service, first across the values of its placement preferences and then across the nodes
@@ -38,7 +38,7 @@ export function chooseMoves(cluster: ClusterView, group: Group, options: MoveOpt
   const overlay = new Overlay(cluster);
   const movable = newestLast(tasks);
   const moves: Move[] = [];
-  for (let refusals = 0; moves.length < budget && refusals < MOST_REFUSALS; ) {
+  for (let refusals = 0; moves.length < budget && refusals < MAX_REFUSALS; ) {
     const places = placesOf(overlay, one, subjects, movable, avoids);
     const crowded = findCrowded(places, 0);
     const task = crowded && movable.get(crowded.node.id)?.pop();
@@ -86,7 +86,7 @@ function placesOf(
   movable: ReadonlyMap<string, readonly Task[]>,
   avoids: (node: Node) => boolean,
 ): Place[] {
-  const seen: Seen[] = [...cluster.nodes()].map((node) => ({
+  const seen: NodeInfo[] = [...cluster.nodes()].map((node) => ({
     node,
     usage: cluster.usage(node.id),
   }));

@@ -12,37 +12,37 @@ import { type RebalancePolicy, rebalancePolicyOf } from '../model/rebalance-labe
 import { Mirror } from '../scheduler/mirror.ts';
 import { updateAction } from '../store/tables.ts';
 import type { Change, ChangeBatch } from '../store/types.ts';
-import { judge, withMoves } from './judge.ts';
+import { decideRebalance, withMoves } from './decide.ts';
 
 /** Tasks that cannot be placed elsewhere within this time stay on their node. */
-export const MOVE_WITHIN_MS = 600_000;
+export const MOVE_TIMEOUT_MS = 600_000;
 /** Interval for re-evaluating a service, because other services may have freed capacity. */
-const LOOK_AGAIN_MS = 60_000;
+const RECHECK_MS = 60_000;
 /** Maximum time for which one service's moves block other services. */
 const TURN_MS = 60_000;
 /** Time for the scheduler to place the last replacement. */
-const PLACED_WITHIN_MS = 1_000;
+const PLACED_TIMEOUT_MS = 1_000;
 /** Timer delays are limited to 32 bits of milliseconds. */
-const LONGEST_SLEEP_MS = 86_400_000;
+const MAX_SLEEP_MS = 86_400_000;
 
 /** Runs the leader loop that rebalances services that opt in. Resolves when `signal` aborts. */
 export function runRebalancer(deps: LeaderDeps, signal: AbortSignal): Promise<void> {
   return runLeaderLoop(deps, new Rebalancer(deps), signal);
 }
 
-type Followed = {
+type TrackedService = {
   policy: RebalancePolicy;
   quietSinceMs: number;
   /** When the service was last evaluated, and when to evaluate it again if nothing changes. */
   judgedAtMs: number;
-  againAtMs: number;
+  recheckAtMs: number;
 };
 
-/** Tracks which services have been quiet for long enough. `judge` selects the moves. All times are monotonic. */
+/** Tracks which services have been quiet for long enough. `decideRebalance` selects the moves. All times are monotonic. */
 class Rebalancer implements LoopBody {
   readonly name = 'rebalancer';
   readonly #deps: LeaderDeps;
-  readonly #services = new Map<string, Followed>();
+  readonly #services = new Map<string, TrackedService>();
   /**
    * Follows every commit like the scheduler's mirror. Both must record the same failures, or moved tasks would return.
    */
@@ -92,24 +92,24 @@ class Rebalancer implements LoopBody {
     const units: Unit[] = [];
     let nextMs = Number.POSITIVE_INFINITY;
     for (const [id, followed] of this.#services) {
-      if (this.#dueMs(followed) <= monotonicMs) units.push(...this.#look(id, followed));
+      if (this.#dueMs(followed) <= monotonicMs) units.push(...this.#evaluate(id, followed));
       nextMs = Math.min(nextMs, this.#dueMs(followed));
     }
     if (nextMs === Number.POSITIVE_INFINITY) return { units };
-    return { units, wakeInMs: Math.min(Math.max(1, nextMs - monotonicMs), LONGEST_SLEEP_MS) };
+    return { units, wakeInMs: Math.min(Math.max(1, nextMs - monotonicMs), MAX_SLEEP_MS) };
   }
 
-  #look(id: string, followed: Followed): Unit[] {
+  #evaluate(id: string, followed: TrackedService): Unit[] {
     const { store, clock, random, log } = this.#deps;
     const [nowMs, monotonicMs] = [clock.now(), clock.monotonicMs()];
     const service = store.get('service', id);
     if (service === undefined) return [];
     this.#forgetFailures();
     const view = { store, cluster: this.#cluster, nowMs, newId: () => newId(random) };
-    const verdict = judge(view, service, followed.policy);
+    const verdict = decideRebalance(view, service, followed.policy);
     const waitMs = verdict.kind === 'held' ? (verdict.untilMs ?? nowMs) - nowMs : 0;
     followed.judgedAtMs = monotonicMs;
-    followed.againAtMs = monotonicMs + Math.max(waitMs, LOOK_AGAIN_MS);
+    followed.recheckAtMs = monotonicMs + Math.max(waitMs, RECHECK_MS);
     if (verdict.kind === 'held' || verdict.moves.length === 0) return [];
     const { moves } = verdict;
     this.#turn = { serviceId: id, untilMs: monotonicMs + TURN_MS };
@@ -117,20 +117,20 @@ class Rebalancer implements LoopBody {
       service: service.spec?.name,
       tasks: moves.length,
     });
-    return [[updateAction('service', withMoves(service, moves, nowMs, nowMs + MOVE_WITHIN_MS))]];
+    return [[updateAction('service', withMoves(service, moves, nowMs, nowMs + MOVE_TIMEOUT_MS))]];
   }
 
   /** Ends a service's turn shortly after its moves finish. Returns true if this change finished them. */
   #endTurn({ object, previous, action }: Extract<Change, { table: 'service' }>): boolean {
     if (object.id !== this.#turn?.serviceId || previous?.moves === undefined) return false;
     if (action !== 'remove' && object.moves !== undefined) return false;
-    this.#turn.untilMs = this.#deps.clock.monotonicMs() + PLACED_WITHIN_MS;
+    this.#turn.untilMs = this.#deps.clock.monotonicMs() + PLACED_TIMEOUT_MS;
     return true;
   }
 
   #forgetFailures(): void {
     const { clock } = this.#deps;
-    if (clock.monotonicMs() - this.#forgotAtMs < LOOK_AGAIN_MS) return;
+    if (clock.monotonicMs() - this.#forgotAtMs < RECHECK_MS) return;
     this.#forgotAtMs = clock.monotonicMs();
     this.#cluster.forgetFailures(clock.now());
   }
@@ -140,9 +140,9 @@ class Rebalancer implements LoopBody {
     for (const followed of this.#services.values()) followed.judgedAtMs = Number.NEGATIVE_INFINITY;
   }
 
-  #dueMs({ policy, quietSinceMs, judgedAtMs, againAtMs }: Followed): number {
+  #dueMs({ policy, quietSinceMs, judgedAtMs, recheckAtMs }: TrackedService): number {
     const changedAtMs = Math.max(quietSinceMs, this.#nodesQuietSinceMs);
-    const ownMs = changedAtMs < judgedAtMs ? againAtMs : changedAtMs + policy.afterMs;
+    const ownMs = changedAtMs < judgedAtMs ? recheckAtMs : changedAtMs + policy.afterMs;
     return Math.max(ownMs, this.#turn?.untilMs ?? ownMs);
   }
 
@@ -155,7 +155,7 @@ class Rebalancer implements LoopBody {
     }
     const quietSinceMs = this.#deps.clock.monotonicMs();
     const judgedAtMs = Number.NEGATIVE_INFINITY;
-    this.#services.set(id, { policy, quietSinceMs, judgedAtMs, againAtMs: 0 });
+    this.#services.set(id, { policy, quietSinceMs, judgedAtMs, recheckAtMs: 0 });
     return true;
   }
 }

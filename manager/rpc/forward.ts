@@ -1,7 +1,7 @@
 import type { Clock, Timer } from '../../shared/clock.ts';
 import { isShoalError, NotLeaderError, ShoalError } from '../../shared/errors.ts';
 import type { Consensus, ConsensusStatus } from '../raft/client/consensus.ts';
-import { NO_ROOM_WORDS } from '../raft/node/full-disk.ts';
+import { DISK_FULL_MESSAGE } from '../raft/node/full-disk.ts';
 
 export type LeaderRoute =
   | Readonly<{ kind: 'here' }>
@@ -78,7 +78,9 @@ export async function onLeader<T>(deps: ForwardDeps, call: LeaderCall<T>): Promi
     }
     const leftMs = untilMs - clock.monotonicMs();
     if (leftMs <= 0) {
-      throw consensus.status().withoutRoom ? new ShoalError('unavailable', NO_ROOM_WORDS) : refusal;
+      throw consensus.status().withoutRoom
+        ? new ShoalError('unavailable', DISK_FULL_MESSAGE)
+        : refusal;
     }
     await changeOf(
       deps,

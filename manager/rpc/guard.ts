@@ -5,11 +5,11 @@ import { isShoalError, ShoalError } from '../../shared/errors.ts';
 import { sameValue } from '../../shared/model/equal.ts';
 import type { Caller } from '../../shared/rpc/caller.ts';
 import { callerOf } from '../access/callers.ts';
-import { checkCall, RIGHTS } from '../control/rights.ts';
+import { checkCall, METHOD_PERMISSIONS } from '../control/method-permissions.ts';
 import { unknownNode } from '../model/unknown-node.ts';
 import type { Consensus } from '../raft/client/consensus.ts';
 import type { ChangeBatch, WatchableStore } from '../store/types.ts';
-import { type CallerKind, judge, type MethodPath, type Verdict } from './authorisation.ts';
+import { authorize, type CallerKind, type MethodPath, type Verdict } from './authorization.ts';
 
 /** The parts of a call that identify its caller. */
 export type CallOrigin = Readonly<{
@@ -69,11 +69,11 @@ export class Guard {
   async admit(path: MethodPath, origin: CallOrigin): Promise<Admitted> {
     const { consensus } = this.#deps;
     const { caller } = origin;
-    let verdict = this.#judge(path, caller);
+    let verdict = this.#authorize(path, caller);
     if (verdict.kind === 'node-unknown') {
       // This replica may not yet have a node that just joined at the leader.
       await consensus.readBarrier(origin.signal);
-      verdict = this.#judge(path, caller);
+      verdict = this.#authorize(path, caller);
     }
     const refusal = this.#refusalOf(verdict);
     if (refusal !== undefined || verdict.kind !== 'allowed') throw refusal;
@@ -89,21 +89,21 @@ export class Guard {
   /** Resolves the user claim of a call. A host can claim any identity, because a claim only reduces its permissions. */
   async #userOf(path: MethodPath, origin: CallOrigin): Promise<User> {
     const { store, clock, consensus } = this.#deps;
-    const text = isJudged(path) ? origin.metadata(CLAIM_KEY) : undefined;
+    const text = needsAuthorization(path) ? origin.metadata(CLAIM_KEY) : undefined;
     if (text === undefined) return callerOf(store, undefined, clock.now());
     const claim = parseClaim(text);
-    const judge = () => {
+    const authorize = () => {
       const user = callerOf(store, claim, clock.now());
-      if (isJudged(path)) checkCall(user, path);
+      if (needsAuthorization(path)) checkCall(user, path);
       return user;
     };
     try {
-      return judge();
+      return authorize();
     } catch (error) {
       // This replica may not yet have a new user or permission, so catch up and check again.
       if (!isShoalError(error)) throw error;
       await consensus.readBarrier(origin.signal);
-      return judge();
+      return authorize();
     }
   }
 
@@ -166,7 +166,7 @@ export class Guard {
   }
 
   #check({ path, caller, revoked }: OpenStream): void {
-    const refusal = this.#refusalOf(this.#judge(path, caller));
+    const refusal = this.#refusalOf(this.#authorize(path, caller));
     if (refusal !== undefined) revoked.abort(refusal);
   }
 
@@ -183,9 +183,9 @@ export class Guard {
     }
   }
 
-  #judge(path: MethodPath, caller: Caller | undefined): Verdict {
+  #authorize(path: MethodPath, caller: Caller | undefined): Verdict {
     const { store, clusterId } = this.#deps;
-    return judge(path, caller, caller && store.get('node', caller.nodeId), clusterId);
+    return authorize(path, caller, caller && store.get('node', caller.nodeId), clusterId);
   }
 
   #refusalOf(verdict: Verdict): ShoalError | undefined {
@@ -201,6 +201,6 @@ const EXPIRY_CHECK_MS = 60_000;
 
 const USER_TABLES: ReadonlySet<string> = new Set(['user', 'credential']);
 
-function isJudged(path: MethodPath): path is keyof typeof RIGHTS {
-  return Object.hasOwn(RIGHTS, path);
+function needsAuthorization(path: MethodPath): path is keyof typeof METHOD_PERMISSIONS {
+  return Object.hasOwn(METHOD_PERMISSIONS, path);
 }

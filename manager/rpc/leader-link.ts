@@ -16,7 +16,7 @@ import { writeInBatches } from '../store/writer.ts';
 import { routeTo } from './forward.ts';
 
 /** The leader's handlers for reports from managers, including its own. */
-export interface LeaderSide {
+export interface LeaderHandlers {
   /** Writes task statuses, and resolves when they are committed. */
   takeStatuses(batch: TaskStatusBatch, signal: AbortSignal): Promise<void>;
   /** Processes a liveness digest. Throws NotLeaderError if this manager is not ready to act as the leader. */
@@ -27,12 +27,12 @@ export interface LeaderSide {
   awaitApplied(request: AwaitAppliedRequest, signal: AbortSignal): Promise<AwaitAppliedResponse>;
 }
 
-export function leaderSide(
+export function leaderHandlers(
   writer: Writer,
   liveness: Pick<LeaderLiveness, 'report' | 'awaitApplied'>,
   autoscaler: Pick<Autoscaler, 'report'>,
   followers: (networkIds: readonly string[]) => Iterable<string>,
-): LeaderSide {
+): LeaderHandlers {
   return {
     takeStatuses: ({ changes }, signal) =>
       writeInBatches(
@@ -65,7 +65,7 @@ export interface ReportCalls {
  */
 export function leaderLink(
   consensus: Pick<Consensus, 'status'>,
-  side: LeaderSide,
+  side: LeaderHandlers,
   calls: ReportCalls,
 ): LeaderLink {
   const address = (): string | undefined => {

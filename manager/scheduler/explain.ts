@@ -5,7 +5,7 @@ import { preference } from './spread.ts';
 import { claimOf, MutableUsage } from './usage.ts';
 
 /** The result of evaluating one node for an additional task of a group. */
-export type Verdict = Readonly<{
+export type NodeEvaluation = Readonly<{
   node: Node;
   /** The reason from the first filter that fails, or undefined if the task fits. */
   refusal: string | undefined;
@@ -14,7 +14,7 @@ export type Verdict = Readonly<{
 }>;
 
 /** Runs the scheduler's filters on every node, or only on the node that the group is bound to. */
-export function judgeNodes(cluster: ClusterView, group: Group): Verdict[] {
+export function evaluateNodes(cluster: ClusterView, group: Group): NodeEvaluation[] {
   const [first] = group.tasks;
   if (first === undefined) return [];
   const seen = () => [...cluster.nodes()].map((node) => ({ node, usage: cluster.usage(node.id) }));
@@ -40,11 +40,11 @@ export function nextNode(cluster: ClusterView, group: Group): Node | undefined {
 }
 
 /** Explains whether the scheduler would place an assigned task on the same node again, and if not, why. */
-export function explainPlace(cluster: ClusterView, group: Group, task: Task): string {
+export function explainPlacement(cluster: ClusterView, group: Group, task: Task): string {
   const own = cluster.node(task.nodeId);
   if (own === undefined) return 'its node was removed from the cluster';
   const without = withoutTask(cluster, task);
-  const [verdict] = judgeNodes(without, { ...group, nodeId: own.id });
+  const [verdict] = evaluateNodes(without, { ...group, nodeId: own.id });
   if (verdict?.refusal !== undefined) {
     return `the task stays, but its node would not accept it now: ${verdict.refusal}`;
   }

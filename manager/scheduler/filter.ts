@@ -2,17 +2,17 @@ import type { Node } from '../../shared/gen/shoal/v1/objects.ts';
 import type { NodeUsage } from './usage.ts';
 
 /** A node and its current usage, which is the input to a filter. */
-export type Seen = Readonly<{ node: Node; usage: NodeUsage }>;
+export type NodeInfo = Readonly<{ node: Node; usage: NodeUsage }>;
 
 /** One placement rule, created for a group of equivalent tasks. */
 export interface Filter {
   /** True if placing a task of the group can make a node fail this filter after it has passed. */
   readonly changes: boolean;
-  passes(seen: Seen): boolean;
+  passes(seen: NodeInfo): boolean;
   /** Returns Swarm's message for `count` nodes on which this was the first filter to fail. */
   explain(count: number): string;
   /** Returns a more detailed reason for one node that failed. */
-  detail(seen: Seen): string;
+  detail(seen: NodeInfo): string;
   /** Called after each placement. Implemented by filters for which a placement can make other nodes fail. */
   placed?(node: Node): void;
 }

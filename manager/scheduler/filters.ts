@@ -23,18 +23,18 @@ import {
   type TaskContext,
   VERSION_GATES,
 } from '../../shared/version-gates/table.ts';
-import type { Filter, Seen } from './filter.ts';
+import { type AffinityRule, affinityFilter } from './affinity.ts';
+import type { Filter, NodeInfo } from './filter.ts';
 import { reservedNames } from './generic.ts';
-import { type NeighbourRule, neighbourFilter } from './neighbours.ts';
 import { type Claim, claimOf, genericUnits, nameKey } from './usage.ts';
 
 /** The inputs to `filtersOf` that are not part of the task itself. */
 export type FilterOptions = Readonly<{
   /** Required plugins, in the `Type/name` format of node descriptions. */
   plugins?: readonly string[];
-  neighbours?: readonly NeighbourRule[];
+  neighbours?: readonly AffinityRule[];
   /** Returns all nodes with their current usage, for rules that span several nodes. */
-  seen?: () => Iterable<Seen>;
+  seen?: () => Iterable<NodeInfo>;
   networkNeeds?: readonly NetworkCapability[];
 }> &
   TaskContext;
@@ -56,7 +56,7 @@ export function filtersOf(task: Task, options: FilterOptions = {}): Filter[] {
   if (constraints.length > 0) filters.push(constraintFilter(constraints));
   if (platforms.length > 0) filters.push(platformFilter(platforms));
   for (const rule of options.neighbours ?? []) {
-    filters.push(neighbourFilter(rule, task.serviceId, options.seen ?? (() => [])));
+    filters.push(affinityFilter(rule, task.serviceId, options.seen ?? (() => [])));
   }
   if (claim.hostPorts.length > 0) filters.push(hostPortFilter(claim.hostPorts));
   if (maxReplicasPerNode > 0) filters.push(maxReplicasFilter(task.serviceId, maxReplicasPerNode));
@@ -82,7 +82,7 @@ const diskFilter: Filter = {
 };
 
 function resourceFilter(claim: Claim): Filter {
-  const missing = ({ node, usage }: Seen): string | undefined => {
+  const missing = ({ node, usage }: NodeInfo): string | undefined => {
     const has = node.description?.resources;
     if (claim.nanoCpus > (has?.nanoCpus ?? 0) - usage.reservedNanoCpus) {
       return `cpu (needs ${claim.nanoCpus / NANO_CPUS_PER_CPU})`;
@@ -102,7 +102,7 @@ function resourceFilter(claim: Claim): Filter {
 
 /** Each kind of generic resource has its own filter, so that the failure reason can name it. */
 function genericFilter(kind: string, needed: number): Filter {
-  const free = ({ node, usage }: Seen) => {
+  const free = ({ node, usage }: NodeInfo) => {
     const has = new Map(genericUnits(node.description?.resources)).get(kind) ?? 0;
     return has - (usage.generic.get(kind) ?? 0);
   };
@@ -116,7 +116,7 @@ function genericFilter(kind: string, needed: number): Filter {
 
 /** Passes nodes that have the named resource (`kind=name`) and have not assigned it to another task. */
 function namedFilter(name: string): Filter {
-  const has = ({ node }: Seen) =>
+  const has = ({ node }: NodeInfo) =>
     node.description?.resources?.generic.some((resource) => nameKey(resource) === name) ?? false;
   return {
     changes: true,
@@ -131,7 +131,7 @@ function namedFilter(name: string): Filter {
  * unknown.
  */
 function pluginFilter(plugins: readonly string[]): Filter {
-  const missing = ({ node }: Seen): string | undefined => {
+  const missing = ({ node }: NodeInfo): string | undefined => {
     const has = node.description?.plugins ?? [];
     return plugins.find((plugin) => {
       const type = plugin.slice(0, plugin.indexOf('/') + 1);
@@ -166,7 +166,7 @@ function featureFilter(feature: Feature): Filter {
 
 function constraintFilter(expressions: readonly string[]): Filter {
   const constraints = parsed(expressions);
-  const failed = ({ node }: Seen) =>
+  const failed = ({ node }: NodeInfo) =>
     constraints?.findIndex((constraint) => !meetsConstraint(constraint, node)) ?? 0;
   return {
     changes: false,

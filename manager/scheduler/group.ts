@@ -2,8 +2,8 @@ import type { Task } from '../../shared/gen/shoal/v1/objects.ts';
 import { isWanted } from '../../shared/model/service/task-state.ts';
 import { networkNeeds } from '../model/network-needs.ts';
 import type { ReadView } from '../store/types.ts';
+import { affinityRulesOf } from './affinity.ts';
 import type { Mirror } from './mirror.ts';
-import { neighboursOf } from './neighbours.ts';
 import { type Group, groupKey } from './plan.ts';
 import { pluginsOf } from './plugins.ts';
 import { isOnNode } from './usage.ts';
@@ -27,7 +27,7 @@ export function groupOf(
       ({ secretId }) => store.get('secret', secretId)?.spec?.driver,
     ),
     imagePolicy: store.cluster()?.spec?.imagePolicy,
-    neighbours: neighboursOf(store, cluster, first.serviceId),
+    neighbours: affinityRulesOf(store, cluster, first.serviceId),
     rules: cluster.rulesOf(first.serviceId),
     volumeMove: store.get('service', first.serviceId)?.volumeMove,
     heldAtVolume: new Set(tasks.filter((task) => isHeld(store, task)).map(({ id }) => id)),

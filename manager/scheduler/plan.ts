@@ -1,10 +1,10 @@
 import type { Node, Task, VolumeMove } from '../../shared/gen/shoal/v1/objects.ts';
 import type { NetworkCapability, TaskContext } from '../../shared/version-gates/table.ts';
 import type { PlacementRules } from '../model/placement-labels.ts';
-import type { Filter, Seen } from './filter.ts';
+import type { AffinityRule } from './affinity.ts';
+import type { Filter, NodeInfo } from './filter.ts';
 import { filtersOf } from './filters.ts';
 import { chooseGeneric } from './generic.ts';
-import type { NeighbourRule } from './neighbours.ts';
 import { buildTree, type Candidate, spreadSubjects } from './spread.ts';
 import { claimOf, MutableUsage, NO_USAGE, type NodeUsage } from './usage.ts';
 
@@ -32,7 +32,7 @@ export type Group = Readonly<{
   nodeId?: string | undefined;
   /** Required plugins, as `Type/name`. */
   plugins?: readonly string[];
-  neighbours?: readonly NeighbourRule[];
+  neighbours?: readonly AffinityRule[];
   rules?: PlacementRules | undefined;
   networkNeeds?: readonly NetworkCapability[];
   /** Ids of tasks whose predecessor is still stopping on the node that has their volumes. */
@@ -78,7 +78,7 @@ class RoundUsage {
     return this.#touched.get(nodeId) ?? this.cluster.usage(nodeId) ?? NO_USAGE;
   }
 
-  *seen(): Iterable<Seen> {
+  *seen(): Iterable<NodeInfo> {
     for (const node of this.cluster.nodes()) yield { node, usage: this.of(node.id) };
   }
 
@@ -185,8 +185,8 @@ function placeAtVolumes(
       return false;
     }
     // Waiting for the predecessor to stop only helps if capacity is the sole obstacle.
-    const lacksRoom = seen && filters.every((filter) => filter.changes || filter.passes(seen));
-    const isHeld = !isFailing && lacksRoom && group.heldAtVolume?.has(task.id);
+    const lacksCapacity = seen && filters.every((filter) => filter.changes || filter.passes(seen));
+    const isHeld = !isFailing && lacksCapacity && group.heldAtVolume?.has(task.id);
     if (rule !== 'require' && !isHeld) return true;
     const name = node?.description?.hostname ?? task.volumeNodeId;
     const why = seen === undefined ? 'which was removed' : (failed?.detail(seen) ?? '');
@@ -254,7 +254,7 @@ function refusalOf(round: RoundUsage, nodes: Iterable<Node>, filters: readonly F
   const failed = new Map<Filter, number>();
   const details = new Map<string, number>();
   for (const node of nodes) {
-    const seen: Seen = { node, usage: round.of(node.id) };
+    const seen: NodeInfo = { node, usage: round.of(node.id) };
     const filter = filters.find((candidate) => !candidate.passes(seen));
     if (filter === undefined) continue;
     increment(failed, filter);

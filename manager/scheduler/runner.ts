@@ -9,23 +9,23 @@ import {
 } from '../model/loop.ts';
 import { taskStatusAction, updateAction } from '../store/tables.ts';
 import type { ChangeBatch } from '../store/types.ts';
-import { displace, type Expected, relieve } from './displace.ts';
 import { groupOf } from './group.ts';
-import { isOverbooked } from './lack.ts';
 import { isPending, Mirror } from './mirror.ts';
+import { StoreOccupancy } from './occupancy.ts';
 import { planByPriority } from './overlay.ts';
 import { type Decision, type Group, plan } from './plan.ts';
+import { type Expected, preempt, victimsOfOverbooking } from './preempt.ts';
 import { Queue, type WaitingGroup } from './queue.ts';
-import { StoredTenants } from './tenants.ts';
+import { isOverbooked } from './shortfall.ts';
 
 /** Maximum number of placements, and of status updates, per round. The limit keeps the event loop responsive. */
-const SLICE = 5000;
+const BATCH_SIZE = 5000;
 /** Maximum number of (group, node) evaluations per round, which take about 50 ms. */
-const MAX_LOOKS = 100_000;
+const MAX_EVALUATIONS = 100_000;
 /** Minimum interval between retries of unschedulable tasks, however often capacity changes. */
 const RETRY_MS = 50;
 /** Minimum interval between changes of a task's pending reason. */
-const REWORD_MS = 1000;
+const STATUS_REFRESH_MS = 1000;
 const FORGET_FAILURES_MS = 60_000;
 
 /** Runs the scheduler on the leader until `signal` aborts. */
@@ -38,11 +38,11 @@ class Scheduler implements LoopBody {
   readonly #deps: LeaderDeps;
   #mirror = new Mirror();
   #queue = new Queue();
-  #roomMayHaveGrown = false;
+  #capacityMayHaveGrown = false;
   #retriedAtMs = Number.NEGATIVE_INFINITY;
   #forgotAtMs = 0;
   /** Time at which to retry the updates of pending reasons that were rate-limited. */
-  #rewordAtMs: number | undefined;
+  #statusRefreshAtMs: number | undefined;
   /** Nodes that have fewer resources than their tasks reserve. */
   readonly #overbooked = new Set<string>();
   /** Pending tasks that wait for other tasks to terminate, by task id. */
@@ -68,7 +68,8 @@ class Scheduler implements LoopBody {
     let dirty = false;
     for (const change of batch.changes) {
       const { roomMayHaveGrown, isUp = false } = this.#mirror.apply(change, nowMs);
-      if (roomMayHaveGrown || (isUp && this.#mirror.hasPriorities)) this.#roomMayHaveGrown = true;
+      if (roomMayHaveGrown || (isUp && this.#mirror.hasPriorities))
+        this.#capacityMayHaveGrown = true;
       if (isUp && this.#overbooked.size > 0) dirty = true;
       if (change.table === 'node' && this.#noteSize(change.object)) dirty = true;
       if (change.table !== 'task') continue;
@@ -80,7 +81,7 @@ class Scheduler implements LoopBody {
         this.#expected.delete(change.previous.id);
       }
     }
-    return dirty || (this.#roomMayHaveGrown && this.#queue.size > 0);
+    return dirty || (this.#capacityMayHaveGrown && this.#queue.size > 0);
   }
 
   decide(): Round {
@@ -88,7 +89,7 @@ class Scheduler implements LoopBody {
     const nowMs = clock.now();
     this.#forget(nowMs);
     const retryInMs = this.#retryRefused(clock.monotonicMs(), nowMs);
-    const { taken, more } = this.#takeSlice();
+    const { taken, more } = this.#takeBatch();
     const units: Unit[] = [];
     const assigned = new Set<string>();
     const refused = new Map<WaitingGroup, Reason>();
@@ -107,11 +108,12 @@ class Scheduler implements LoopBody {
       }
     }
     // Preempt only in a round without placements, because the mirror does not include them until the next round.
-    if (assigned.size === 0) units.push(...this.#makeRoom(waiting));
-    else if (waiting.size > 0 && this.#mirror.hasPriorities) this.#roomMayHaveGrown = true;
+    if (assigned.size === 0) units.push(...this.#preempt(waiting));
+    else if (waiting.size > 0 && this.#mirror.hasPriorities) this.#capacityMayHaveGrown = true;
     const allTold = this.#explain(refused, assigned, units, nowMs);
     if (more || !allTold) return { units, wakeInMs: 0 };
-    const rewordInMs = this.#rewordAtMs === undefined ? Infinity : this.#rewordAtMs - nowMs;
+    const rewordInMs =
+      this.#statusRefreshAtMs === undefined ? Infinity : this.#statusRefreshAtMs - nowMs;
     const wakeInMs = Math.min(retryInMs ?? Infinity, rewordInMs);
     return { units, wakeInMs: wakeInMs === Infinity ? undefined : wakeInMs };
   }
@@ -123,25 +125,25 @@ class Scheduler implements LoopBody {
   }
 
   /** Stops tasks on overcommitted nodes, and preempts tasks for those of higher priority. */
-  #makeRoom(waiting: ReadonlyMap<Group, readonly Task[]>): Unit[] {
+  #preempt(waiting: ReadonlyMap<Group, readonly Task[]>): Unit[] {
     const { store } = this.#deps;
     const units: Unit[] = [];
-    const tenants = new StoredTenants(store, this.#mirror);
+    const occupancy = new StoreOccupancy(store, this.#mirror);
     for (const nodeId of this.#overbooked) {
       const node = store.get('node', nodeId);
       if (node === undefined || !isOverbooked(node, this.#mirror.usage(nodeId))) {
         this.#overbooked.delete(nodeId);
         continue;
       }
-      for (const victim of relieve(this.#mirror, tenants, node)) {
-        tenants.stopped(victim);
+      for (const victim of victimsOfOverbooking(this.#mirror, occupancy, node)) {
+        occupancy.stopped(victim);
         units.push([stopAction(victim, "task reservations exceed the node's capacity")]);
       }
     }
     // If tasks were stopped above, wait for that write so that preemption sees the freed capacity.
     if (units.length > 0 || waiting.size === 0 || !this.#mirror.hasPriorities) return units;
     const groups = [...waiting].map(([group, tasks]) => ({ ...group, tasks }));
-    const { victims, expected } = displace(this.#mirror, tenants, groups, MAX_LOOKS);
+    const { victims, expected } = preempt(this.#mirror, occupancy, groups, MAX_EVALUATIONS);
     for (const { id } of groups.flatMap(({ tasks }) => tasks)) this.#expected.delete(id);
     for (const one of expected) this.#expected.set(one.task.id, one);
     return victims.map(({ victim, reason }) => [stopAction(victim, reason)]);
@@ -162,16 +164,16 @@ class Scheduler implements LoopBody {
    * Requeues unschedulable groups if they may now fit. If the retry is rate-limited, returns the delay until it is due.
    */
   #retryRefused(monotonicMs: number, nowMs: number): number | undefined {
-    if (this.#rewordAtMs !== undefined && nowMs >= this.#rewordAtMs) {
-      this.#rewordAtMs = undefined;
-      this.#roomMayHaveGrown = true;
+    if (this.#statusRefreshAtMs !== undefined && nowMs >= this.#statusRefreshAtMs) {
+      this.#statusRefreshAtMs = undefined;
+      this.#capacityMayHaveGrown = true;
     }
-    if (this.#queue.size === 0) this.#roomMayHaveGrown = false;
-    if (!this.#roomMayHaveGrown) return undefined;
+    if (this.#queue.size === 0) this.#capacityMayHaveGrown = false;
+    if (!this.#capacityMayHaveGrown) return undefined;
     const waitMs = this.#retriedAtMs + RETRY_MS - monotonicMs;
     if (waitMs > 0) return waitMs;
     this.#retriedAtMs = monotonicMs;
-    this.#roomMayHaveGrown = false;
+    this.#capacityMayHaveGrown = false;
     this.#queue.refresh();
     return undefined;
   }
@@ -182,10 +184,10 @@ class Scheduler implements LoopBody {
     return groups.sort((a, b) => priorityOf(b) - priorityOf(a));
   }
 
-  #takeSlice(): { taken: Map<Group, WaitingGroup>; more: boolean } {
+  #takeBatch(): { taken: Map<Group, WaitingGroup>; more: boolean } {
     const taken = new Map<Group, WaitingGroup>();
-    let left = SLICE;
-    let looks = MAX_LOOKS;
+    let left = BATCH_SIZE;
+    let looks = MAX_EVALUATIONS;
     for (const waiting of this.#byPriority(this.#queue.fresh())) {
       if (left === 0 || looks <= 0) return { taken, more: true };
       looks -= waiting.nodeId === undefined ? this.#mirror.nodeCount : 1;
@@ -209,16 +211,16 @@ class Scheduler implements LoopBody {
     units: Unit[],
     nowMs: number,
   ): boolean {
-    let left = SLICE;
+    let left = BATCH_SIZE;
     for (const [group, { err, message }] of refused) {
-      const mayReword = nowMs - group.wordedAtMs >= REWORD_MS;
+      const mayReword = nowMs - group.wordedAtMs >= STATUS_REFRESH_MS;
       for (const task of group.tasks.values()) {
         const { status } = task;
         if (status === undefined || assigned.has(task.id)) continue;
         if (status.err === err && status.message === message) continue;
         if (status.err !== '') {
           if (!mayReword) {
-            this.#rewordAtMs ??= group.wordedAtMs + REWORD_MS;
+            this.#statusRefreshAtMs ??= group.wordedAtMs + STATUS_REFRESH_MS;
             continue;
           }
           group.wordedAtMs = nowMs;

@@ -4,7 +4,7 @@ type Writer = ReturnType<(typeof StoreTransaction)['encode']>;
 type Encodes<T> = Readonly<{ encode(message: T, writer?: Writer): Writer }>;
 
 /** The buffer is not reused after a message larger than this, because such messages are rare. */
-const LARGEST_KEPT_BYTES = 64 << 10;
+const MAX_KEPT_BYTES = 64 << 10;
 
 /** A reused writer. Growing a new buffer would cost more than encoding a typical write. */
 let kept: Writer | undefined;
@@ -16,13 +16,13 @@ export function encodeWith<T>(codec: Encodes<T>, message: T): Uint8Array {
   const writer = reused === undefined ? codec.encode(message) : codec.encode(message, reused);
   if (reused === undefined) speedUp(writer);
   const bytes = writer.finish();
-  if (bytes.length <= LARGEST_KEPT_BYTES) kept = writer;
+  if (bytes.length <= MAX_KEPT_BYTES) kept = writer;
   return bytes;
 }
 
 /** Maximum varint length, in 7-bit groups, for the fast path. Larger and negative values use the library. */
 const VARINT_GROUPS = 7;
-const LARGEST_FAST = 2 ** (7 * VARINT_GROUPS);
+const MAX_FAST = 2 ** (7 * VARINT_GROUPS);
 const GROUPS: readonly Uint8Array[] = Array.from(
   { length: VARINT_GROUPS + 1 },
   (_, length) => new Uint8Array(length),
@@ -36,7 +36,7 @@ function speedUp(writer: Writer): void {
   const slow = writer.int64.bind(writer);
   writer.int64 = (value) => {
     if (typeof value !== 'number' || !Number.isInteger(value)) return slow(value);
-    if (value < 0 || value >= LARGEST_FAST) return slow(value);
+    if (value < 0 || value >= MAX_FAST) return slow(value);
     if (value <= 0x7fff_ffff) return writer.uint32(value);
     let length = 5;
     for (let rest = Math.floor(value / 2 ** 35); rest > 0; rest >>>= 7) length++;

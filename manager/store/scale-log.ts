@@ -5,18 +5,18 @@ import type { Autoscaling } from '../../shared/gen/shoal/v1/objects.ts';
 // of the state machine. Replicas with different limits would diverge.
 
 /** Maximum number of records per service. */
-const MOST_RECORDS = 50;
+const MAX_RECORDS = 50;
 /** Maximum number of no-change records, so that a flapping reason cannot evict the actual changes. */
-const MOST_UNCHANGED = 25;
+const MAX_UNCHANGED = 25;
 /** Maximum total length of the records' stored inputs. */
-const MOST_INPUTS = 16 * 1024;
+const MAX_INPUTS = 16 * 1024;
 
 /** Appends a record and trims the log. Unmodified records keep their identity. */
 export function withRecord(records: readonly ScaleRecord[], added: ScaleRecord): ScaleRecord[] {
   const all = [...records, added];
   const unchanged = all.filter((record) => !isChange(record));
-  const surplus = new Set(unchanged.slice(0, Math.max(0, unchanged.length - MOST_UNCHANGED)));
-  return withinInputs(all.filter((record) => !surplus.has(record)).slice(-MOST_RECORDS));
+  const surplus = new Set(unchanged.slice(0, Math.max(0, unchanged.length - MAX_UNCHANGED)));
+  return withinInputs(all.filter((record) => !surplus.has(record)).slice(-MAX_RECORDS));
 }
 
 /** Reports whether an update added a record. Otherwise it changed only the memory, which only the leader uses. */
@@ -32,9 +32,9 @@ function isChange({ from, to, held }: ScaleRecord): boolean {
   return !held && from !== to;
 }
 
-/** Drops the stored inputs of the oldest records to stay within MOST_INPUTS. */
+/** Drops the stored inputs of the oldest records to stay within MAX_INPUTS. */
 function withinInputs(records: readonly ScaleRecord[]): ScaleRecord[] {
-  let left = MOST_INPUTS;
+  let left = MAX_INPUTS;
   const bounded = records.toReversed().map((record) => {
     left -= record.inputJson.length;
     return left >= 0 || record.inputJson === '' ? record : { ...record, inputJson: '' };

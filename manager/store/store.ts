@@ -127,7 +127,7 @@ export class Store implements WatchableStore, StateMachine {
       this.#tables.commit(result.changes);
       const batch = { index, changes: result.changes, atMs: transaction.atMs };
       this.#history.push(batch);
-      this.#tell(batch);
+      this.#notify(batch);
     }
     const outcome: Outcome = result.kind === 'rejected' ? result : { kind: 'applied', index };
     for (const listener of this.#outcomeListeners) listener(transaction.id, outcome);
@@ -151,10 +151,10 @@ export class Store implements WatchableStore, StateMachine {
     // A very large difference would keep two copies of the state alive, so fail the watchers instead.
     if (changes.length <= this.#historyChanges) this.#history.pushDifference(batch);
     else this.#history.clear(index);
-    if (changes.length > 0) this.#tell(batch);
+    if (changes.length > 0) this.#notify(batch);
   }
 
-  #tell(batch: ChangeBatch): void {
+  #notify(batch: ChangeBatch): void {
     for (const listener of this.#listeners) listener(batch);
     for (const wake of this.#sleepers) wake();
     this.#sleepers.clear();

@@ -2,7 +2,7 @@ import type { Role } from './roles.ts';
 import { type Scope, WHOLE_CLUSTER } from './scope.ts';
 
 /** How a request was authenticated: through a local socket, or with one of the credential types. */
-export type Way = 'socket' | 'certificate' | 'token' | 'session';
+export type AuthMethod = 'socket' | 'certificate' | 'token' | 'session';
 
 /** The user or program that makes a request. */
 export type Caller = Readonly<{
@@ -15,7 +15,7 @@ export type Caller = Readonly<{
    * root on the hosts. Admins always have it.
    */
   mayUseHosts: boolean;
-  way: Way;
+  way: AuthMethod;
   /** The ID of the token or session, which managers use to look up its permissions. Empty for other callers. */
   credentialId: string;
   /** The client's address, or empty for the local socket. */

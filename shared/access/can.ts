@@ -49,11 +49,11 @@ const NEEDS: Readonly<Record<Exclude<AccessKind, 'host'>, Readonly<Record<Action
 };
 
 export function can(caller: Caller, action: Action, object: AccessObject): boolean {
-  return missingRight(caller, action, object) === undefined;
+  return denialReason(caller, action, object) === undefined;
 }
 
 /** Returns a message that explains which permission the caller lacks, or undefined if the action is allowed. */
-export function missingRight(
+export function denialReason(
   caller: Caller,
   action: Action,
   object: AccessObject,

@@ -1,5 +1,5 @@
 import { messageOf, ShoalError } from '../errors.ts';
-import type { Caller, Way } from './caller.ts';
+import type { AuthMethod, Caller } from './caller.ts';
 
 /** The RPC metadata key that identifies the user on whose behalf this host makes a call. */
 export const CLAIM_KEY = 'shoal-caller';
@@ -9,7 +9,7 @@ export const CLAIM_KEY = 'shoal-caller';
  * can only reduce the host's own permissions.
  */
 export type Claim = Readonly<{
-  way: Exclude<Way, 'socket'>;
+  way: Exclude<AuthMethod, 'socket'>;
   name: string;
   /** The ID of the token or session, or empty for a certificate. */
   credentialId: string;

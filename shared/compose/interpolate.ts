@@ -1,4 +1,4 @@
-import { isList, isMapping, type Node, type Place, withEntries, wrongAt } from './node.ts';
+import { errorAt, isList, isMapping, type Node, type Place, withEntries } from './node.ts';
 
 export type Variables = Readonly<Record<string, string | undefined>>;
 
@@ -96,7 +96,7 @@ export function interpolated(
       }),
     };
   } catch (error) {
-    throw error instanceof Error && error.name === 'Error' ? wrongAt(place, error.message) : error;
+    throw error instanceof Error && error.name === 'Error' ? errorAt(place, error.message) : error;
   }
 }
 

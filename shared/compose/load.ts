@@ -8,6 +8,7 @@ import { mergedFiles, mergedServices, pairsAsMapping } from './merge-files.ts';
 import {
   childOf,
   entriesOf,
+  errorAt,
   isList,
   isMapping,
   type Node,
@@ -16,16 +17,15 @@ import {
   plain,
   plainTree,
   withEntries,
-  wrongAt,
 } from './node.ts';
-import { absolutePath, folderOf } from './paths.ts';
+import { absolutePath, directoryOf } from './paths.ts';
 import { seccompFile } from './privileges.ts';
 import { isTree, PlaceError, type Tree } from './reader.ts';
 
 /** Provides access to the other files that a Compose file refers to. */
 export interface ComposeFiles {
   /** Parses another Compose file, whose relative paths are resolved against `folder`. */
-  parse(path: string, folder: string): Node;
+  parse(path: string, directory: string): Node;
   /** Returns the contents of a text file, or undefined if it does not exist. */
   text(path: string): string | undefined;
 }
@@ -58,9 +58,9 @@ export function loadCompose(roots: readonly Node[], options: LoadOptions): Loade
   const file = withEnvironments(withProfiles(withoutEmptyNames(merged), options), options, notes);
   const { faults, idle } = check(file);
   if (faults.length > 0) {
-    const more = faults.length - MOST_TOLD;
+    const more = faults.length - MAX_REPORTED_ERRORS;
     const lines = [
-      ...faults.slice(0, MOST_TOLD).map(noteText),
+      ...faults.slice(0, MAX_REPORTED_ERRORS).map(noteText),
       ...(more > 0 ? [`and ${more} more`] : []),
     ];
     throw new ShoalError('invalid-argument', lines.join('\n'));
@@ -76,14 +76,14 @@ export function loadCompose(roots: readonly Node[], options: LoadOptions): Loade
         return read();
       } catch (error) {
         if (!(error instanceof PlaceError)) throw error;
-        throw wrongAt(nearestPlace(places, error.path), error.message);
+        throw errorAt(nearestPlace(places, error.path), error.message);
       }
     },
   };
 }
 
 /** Maximum number of errors that are listed. The rest are only counted. */
-const MOST_TOLD = 20;
+const MAX_REPORTED_ERRORS = 20;
 
 /** Returns the location of the value at `path`, or of its nearest existing ancestor. */
 function nearestPlace(places: ReadonlyMap<string, Place>, path: string): Place {
@@ -95,11 +95,11 @@ function nearestPlace(places: ReadonlyMap<string, Place>, path: string): Place {
     const place = places.get(at);
     if (place !== undefined) return place;
   }
-  return places.get('') ?? { file: '', line: 1, folder: '' };
+  return places.get('') ?? { file: '', line: 1, directory: '' };
 }
 
 /** Maximum nesting depth of included files. */
-const MOST_DEEP = 50;
+const MAX_INCLUDE_DEPTH = 50;
 
 class Loader {
   readonly #options: LoadOptions;
@@ -117,9 +117,10 @@ class Loader {
 
   #file(root: Node, variables: Variables, depth: number): Node {
     const { place } = root;
-    if (depth > MOST_DEEP) throw wrongAt(place, 'compose files include each other in a cycle');
+    if (depth > MAX_INCLUDE_DEPTH)
+      throw errorAt(place, 'compose files include each other in a cycle');
     if (!isMapping(root.value)) {
-      throw wrongAt(place, 'a compose file must have a "services" key with at least one service');
+      throw errorAt(place, 'a compose file must have a "services" key with at least one service');
     }
     const file = interpolated(root, variables, this.#options.unset);
     const services = entriesOf(childOf(file, 'services')).map(
@@ -140,21 +141,21 @@ class Loader {
 
   /** Loads an `include` entry as a separate project with its own directory and `.env`, and adds it to `file`. */
   #included(file: Node, entry: Node, variables: Variables, depth: number): Node {
-    const { folder } = entry.place;
+    const { directory } = entry.place;
     const pathsOf = (node: Node | undefined) =>
       (node === undefined ? [] : isList(node.value) ? node.value : [node]).map(({ value }) =>
-        absolutePath(folder, String(value)),
+        absolutePath(directory, String(value)),
       );
     const paths = pathsOf(isMapping(entry.value) ? childOf(entry, 'path') : entry);
     const [first] = paths;
-    if (first === undefined) throw wrongAt(entry.place, 'include requires a file path');
-    const [project = folderOf(first)] = pathsOf(childOf(entry, 'project_directory'));
+    if (first === undefined) throw errorAt(entry.place, 'include requires a file path');
+    const [project = directoryOf(first)] = pathsOf(childOf(entry, 'project_directory'));
     const environments = pathsOf(childOf(entry, 'env_file'));
     const own = (environments.length > 0 ? environments : [`${project}/.env`]).flatMap((path) => {
       const text = this.#options.files.text(path);
       if (text !== undefined) return [atFile(path, () => parseDotenv(text, variables))];
       if (environments.length === 0) return [];
-      throw wrongAt(entry.place, `${path} does not exist`);
+      throw errorAt(entry.place, `${path} does not exist`);
     });
     const roots = paths.map((path) => this.#parse(path, project, entry.place));
     const other = this.merged(roots, Object.assign({}, ...own, variables), depth + 1);
@@ -175,7 +176,7 @@ class Loader {
       for (const [name, each] of entriesOf(node)) {
         const same = all.get(name);
         if (same !== undefined && JSON.stringify(plain(same)) !== JSON.stringify(plain(each))) {
-          throw wrongAt(
+          throw errorAt(
             same.place,
             `${part}.${name} is also defined in the file included at line ${place.line}: to override it, pass a separate file with another -c`,
           );
@@ -196,16 +197,16 @@ class Loader {
     );
     const other = childOf(extended, 'file');
     const path =
-      other === undefined ? place.file : absolutePath(other.place.folder, String(other.value));
+      other === undefined ? place.file : absolutePath(other.place.directory, String(other.value));
     const key = `${name} of ${path}`;
-    if (seen.includes(key)) throw wrongAt(place, `services extend each other in a cycle: ${key}`);
+    if (seen.includes(key)) throw errorAt(place, `services extend each other in a cycle: ${key}`);
     const there =
       other === undefined
         ? file
-        : interpolated(this.#parse(path, folderOf(path), place), variables, this.#options.unset);
+        : interpolated(this.#parse(path, directoryOf(path), place), variables, this.#options.unset);
     const found = childOf(childOf(there, 'services'), name);
     if (found === undefined)
-      throw wrongAt(place, `extends: service "${name}" not found in ${path || 'this file'}`);
+      throw errorAt(place, `extends: service "${name}" not found in ${path || 'this file'}`);
     const base = this.#extended(found, there, variables, [...seen, key]);
     const own = withEntries(
       service,
@@ -214,12 +215,12 @@ class Loader {
     return mergedServices(base, own);
   }
 
-  #parse(path: string, folder: string, from: Place): Node {
+  #parse(path: string, directory: string, from: Place): Node {
     try {
-      return this.#options.files.parse(path, folder);
+      return this.#options.files.parse(path, directory);
     } catch (error) {
       if (isShoalError(error) && error.message.startsWith(path)) throw error;
-      throw wrongAt(from, messageOf(error));
+      throw errorAt(from, messageOf(error));
     }
   }
 }
@@ -280,7 +281,7 @@ function withProfiles(file: Node, { profiles }: LoadOptions): Node {
       const names = away.get(other);
       if (names === undefined) return true;
       if (childOf(node, 'required')?.value === false) return false;
-      throw wrongAt(
+      throw errorAt(
         node.place,
         `service ${name} depends on ${other}, which is only enabled with --profile ${names}`,
       );
@@ -338,13 +339,13 @@ function variablesOf(
 ): readonly (readonly [string, Node])[] {
   const isLong = isMapping(entry.value);
   const given = isLong ? childOf(entry, 'path') : entry;
-  const path = absolutePath(entry.place.folder, String(given?.value ?? ''), variables.HOME);
+  const path = absolutePath(entry.place.directory, String(given?.value ?? ''), variables.HOME);
   const text = files.text(path);
   if (text === undefined) {
     if (childOf(entry, 'required')?.value === false) return [];
-    throw wrongAt(entry.place, `${path} does not exist`);
+    throw errorAt(entry.place, `${path} does not exist`);
   }
-  const place: Place = { file: path, line: 1, folder: folderOf(path) };
+  const place: Place = { file: path, line: 1, directory: directoryOf(path) };
   // docker rejects `NAME = value` and `export NAME=value`, so a file with such lines was written for compose.
   const needsCompose = /^[ \t]*(export[ \t]+[\w.-]+[ \t]*|[\w.-]+[ \t]+)=/m.test(text);
   if (isLong ? childOf(entry, 'format')?.value !== 'raw' : needsCompose) {
@@ -372,11 +373,11 @@ function withSeccompProfiles(file: Node, { files, variables }: LoadOptions): Nod
   const inlined = (option: Node): Node => {
     const name = seccompFile(String(option.value));
     if (name === undefined) return option;
-    const path = absolutePath(option.place.folder, name, variables.HOME);
+    const path = absolutePath(option.place.directory, name, variables.HOME);
     const text = files.text(path);
-    if (text === undefined) throw wrongAt(option.place, `${path} does not exist`);
+    if (text === undefined) throw errorAt(option.place, `${path} does not exist`);
     if (!isTree(parseJson(text)))
-      throw wrongAt(option.place, `${path} is not a JSON seccomp profile`);
+      throw errorAt(option.place, `${path} is not a JSON seccomp profile`);
     return { ...option, value: `seccomp=${text.trim().replaceAll(/\n\s*/g, '')}` };
   };
   return withPart(file, 'services', (_, service) => {
@@ -393,8 +394,8 @@ function withSeccompProfiles(file: Node, { files, variables }: LoadOptions): Nod
 function withPaths(file: Node, home: string): Node {
   const absolute = (node: Node): Node => {
     const { value, place } = node;
-    if (typeof value !== 'string' || place.folder === '') return node;
-    return { ...node, value: absolutePath(place.folder, value, home) };
+    if (typeof value !== 'string' || place.directory === '') return node;
+    return { ...node, value: absolutePath(place.directory, value, home) };
   };
   const inside = (node: Node, key: string, change: (each: Node) => Node): Node => {
     const each = childOf(node, key);
@@ -402,11 +403,11 @@ function withPaths(file: Node, home: string): Node {
   };
   const volume = (node: Node): Node => {
     const { value, place } = node;
-    if (typeof value === 'string' && place.folder !== '') {
+    if (typeof value === 'string' && place.directory !== '') {
       const [, source, rest = ''] = /^([.~][^:]*)(:.*)$/s.exec(value) ?? [];
       return source === undefined
         ? node
-        : { ...node, value: absolutePath(place.folder, source, home) + rest };
+        : { ...node, value: absolutePath(place.directory, source, home) + rest };
     }
     return childOf(node, 'type')?.value === 'bind' ? inside(node, 'source', absolute) : node;
   };

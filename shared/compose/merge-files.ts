@@ -1,12 +1,12 @@
 import {
   childOf,
+  errorAt,
   isList,
   isMapping,
   type Mapping,
   type Node,
   plain,
   withEntries,
-  wrongAt,
 } from './node.ts';
 import { absolutePath } from './paths.ts';
 import { shortPorts } from './ports.ts';
@@ -57,7 +57,7 @@ function merged(base: Node, over: Node, path: readonly string[]): Node {
   }
   if (isList(first.value) || isList(second.value)) {
     if (isMapping(first.value) || isMapping(second.value)) {
-      throw wrongAt(
+      throw errorAt(
         over.place,
         `${path.join('.')} is a list in one file and a mapping in the other`,
       );

@@ -5,7 +5,7 @@ import type { Tree } from './reader.ts';
  * The source location of a value. Relative paths are resolved against `folder`, which is empty in the dashboard because
  * it cannot read files.
  */
-export type Place = Readonly<{ file: string; line: number; folder: string }>;
+export type Place = Readonly<{ file: string; line: number; directory: string }>;
 export type Scalar = string | number | boolean | null;
 
 /** A value in a Compose file with its source location, which is preserved when files are merged. */
@@ -82,6 +82,6 @@ export function placeText({ file, line }: Place): string {
 }
 
 /** Returns an `invalid-argument` error whose message is prefixed with the location. */
-export function wrongAt(place: Place, text: string): ShoalError {
+export function errorAt(place: Place, text: string): ShoalError {
   return new ShoalError('invalid-argument', `${placeText(place)}: ${text}`);
 }

@@ -1,10 +1,10 @@
 /** Resolves `path` against `folder` and removes `.` and `..` components. A leading `~` expands to `home`. */
-export function absolutePath(folder: string, path: string, home = ''): string {
+export function absolutePath(directory: string, path: string, home = ''): string {
   const whole = /^~(\/|$)/.test(path)
     ? home + path.slice(1)
     : path.startsWith('/')
       ? path
-      : `${folder}/${path}`;
+      : `${directory}/${path}`;
   const parts: string[] = [];
   for (const part of whole.split('/')) {
     if (part === '..') parts.pop();
@@ -13,4 +13,5 @@ export function absolutePath(folder: string, path: string, home = ''): string {
   return `/${parts.join('/')}`;
 }
 
-export const folderOf = (path: string) => path.slice(0, Math.max(path.lastIndexOf('/'), 0)) || '/';
+export const directoryOf = (path: string) =>
+  path.slice(0, Math.max(path.lastIndexOf('/'), 0)) || '/';

@@ -1,6 +1,6 @@
 // Converts the `security_opt` and swap settings of a Compose file to service spec fields, and back.
 import type { PrivilegesJson, ServiceSpecJson } from '../docker/api/service-spec.ts';
-import { type Entry, type Tree, wrong } from './reader.ts';
+import { type Entry, invalidValue, type Tree } from './reader.ts';
 
 const LABEL_PARTS = ['User', 'Role', 'Type', 'Level'] as const;
 
@@ -64,7 +64,7 @@ export function readSwap(
   if (!total.isGiven || total.text === '0') return swappiness;
   if (total.text === '-1') return { ...swappiness, ...(memoryBytes > 0 && { SwapBytes: -1 }) };
   if (memoryBytes === 0 || total.bytes < memoryBytes) {
-    throw wrong(
+    throw invalidValue(
       total.path,
       'the total of memory and swap: also set mem_limit, and keep it at or below this value',
       total.value,

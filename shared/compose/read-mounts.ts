@@ -3,14 +3,14 @@ import { messageOf } from '../errors.ts';
 import { PROPAGATIONS } from '../model/volume/propagation.ts';
 import { tmpfsOptions } from '../model/volume/tmpfs-options.ts';
 import { BIND_RECURSIVE, hasTmpfsOptions } from './mount-options.ts';
-import { Entry, filled, PlaceError, wrong } from './reader.ts';
-import type { Surroundings } from './surroundings.ts';
+import { Entry, filled, invalidValue, PlaceError } from './reader.ts';
+import type { StackContext } from './stack-context.ts';
 
 /**
  * Reads the `volumes`, `tmpfs` and `shm_size` keys of a service. For the same target, `volumes` wins, because docker
  * reads only that key.
  */
-export function readMounts(service: Entry, around: Surroundings): MountJson[] {
+export function readMounts(service: Entry, around: StackContext): MountJson[] {
   const volumes = service.at('volumes');
   const tmpfs = service.at('tmpfs');
   const mounts = volumes.isGiven ? volumes.list.map((each) => mount(each, around)) : [];
@@ -27,7 +27,7 @@ const placeOf = (target = '') => target.replace(/\/+$/, '');
 /** Parses a `tmpfs` entry such as `/run` or `/run:size=64m,mode=755,uid=1000,exec`. */
 function shortTmpfs(entry: Entry): MountJson {
   const [Target = '', words = ''] = entry.text.split(/:(.*)/);
-  if (!Target.startsWith('/')) throw wrong(entry.path, 'PATH or PATH:OPTIONS', entry.value);
+  if (!Target.startsWith('/')) throw invalidValue(entry.path, 'PATH or PATH:OPTIONS', entry.value);
   const options = new Map<string, string | undefined>();
   try {
     for (const word of tmpfsOptions(words.split(','))) {
@@ -65,12 +65,12 @@ function sharedMemory(size: Entry): MountJson[] {
 }
 
 /** Parses a `volumes` entry: `NAME:/path:ro`, `/host:/path`, or the long syntax. */
-function mount(entry: Entry, around: Surroundings): MountJson {
+function mount(entry: Entry, around: StackContext): MountJson {
   if (typeof entry.value === 'string') return shortMount(entry, entry.value, around);
   const at = (key: string) => entry.at(key);
   const type = at('type').isGiven ? at('type').text : 'volume';
   const source = at('source');
-  if (type === 'bind') checkFolder(source);
+  if (type === 'bind') checkDirectory(source);
   const named = type === 'volume' && source.isGiven ? source : undefined;
   return {
     Type: type,
@@ -110,16 +110,16 @@ function bindOptions(bind: Entry): NonNullable<MountJson['BindOptions']> {
   };
 }
 
-function shortMount(entry: Entry, text: string, around: Surroundings): MountJson {
+function shortMount(entry: Entry, text: string, around: StackContext): MountJson {
   const [first = '', target, words = '', ...more] = text.split(':');
   if (first === '' || target === '' || more.length > 0) {
-    throw wrong(entry.path, 'SOURCE:TARGET or SOURCE:TARGET:ro', text);
+    throw invalidValue(entry.path, 'SOURCE:TARGET or SOURCE:TARGET:ro', text);
   }
   if (target === undefined) return { Type: 'volume', Target: first };
   const options = words.split(',');
   const isReadOnly = options.includes('ro');
   if (/^[/.~]/.test(first)) {
-    checkFolder(new Entry(first, entry.path));
+    checkDirectory(new Entry(first, entry.path));
     const propagation = options.find((each) => PROPAGATIONS.includes(each));
     return {
       Type: 'bind',
@@ -138,12 +138,12 @@ function shortMount(entry: Entry, text: string, around: Surroundings): MountJson
   };
 }
 
-function checkFolder(source: Entry): void {
+function checkDirectory(source: Entry): void {
   if (!source.isGiven || !source.text.startsWith('/')) {
-    throw wrong(source.path, 'an absolute path on the hosts', source.value);
+    throw invalidValue(source.path, 'an absolute path on the hosts', source.value);
   }
 }
 
-function volumeOptions(name: string, around: Surroundings, own: MountJson['VolumeOptions']) {
+function volumeOptions(name: string, around: StackContext, own: MountJson['VolumeOptions']) {
   return filled('VolumeOptions', { ...own, ...around.volume(name) });
 }

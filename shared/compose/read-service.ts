@@ -14,17 +14,17 @@ import { capabilities } from './capabilities.ts';
 import { shortPorts } from './ports.ts';
 import { readPrivileges, readSwap } from './privileges.ts';
 import { readMounts } from './read-mounts.ts';
-import { Entry, filled, isFilled, PlaceError, wrong } from './reader.ts';
-import type { Surroundings } from './surroundings.ts';
+import { Entry, filled, invalidValue, isFilled, PlaceError } from './reader.ts';
+import type { StackContext } from './stack-context.ts';
 import { labelsOfService } from './x-labels.ts';
 
 /** Converts one service of a Compose file to the body of `POST /services/create`. */
-export function readService(name: string, service: Entry, around: Surroundings): ServiceSpecJson {
+export function readService(name: string, service: Entry, around: StackContext): ServiceSpecJson {
   const { stack } = around;
   const ofStack = stack === '' ? {} : { [STACK_LABEL]: stack };
   const deploy = service.at('deploy');
   const image = service.at('image');
-  if (!image.isGiven) throw wrong(image.path, 'an image name');
+  if (!image.isGiven) throw invalidValue(image.path, 'an image name');
   const own = ownLabels(service);
   const mode = modeOf(service, around.isAwaited(name) || CRON_SCHEDULE_LABEL in own);
   const isJob = 'ReplicatedJob' in mode || 'GlobalJob' in mode;
@@ -114,7 +114,11 @@ function restart(service: Entry, isJob: boolean) {
   const [, name, attempts = '0'] =
     /^(always|unless-stopped|on-failure)(?::(\d+))?$/.exec(word.text) ?? [];
   if (name === undefined) {
-    throw wrong(word.path, 'no, always, unless-stopped, on-failure or on-failure:3', word.value);
+    throw invalidValue(
+      word.path,
+      'no, always, unless-stopped, on-failure or on-failure:3',
+      word.value,
+    );
   }
   // A job that restarted after each success would never finish.
   const Condition = name === 'on-failure' || isJob ? 'on-failure' : 'any';
@@ -166,7 +170,7 @@ function modeOf(service: Entry, isRun: boolean): NonNullable<ServiceSpecJson['Mo
   const replicas = given.isGiven ? given.count : 1;
   const word = mode.isGiven ? mode.text : isRun ? 'replicated-job' : 'replicated';
   if (given.isGiven && word.startsWith('global')) {
-    throw wrong(
+    throw invalidValue(
       given.path,
       `no replica count: mode ${word} runs one task on each node`,
       given.value,
@@ -182,14 +186,14 @@ function modeOf(service: Entry, isRun: boolean): NonNullable<ServiceSpecJson['Mo
     case 'global-job':
       return { GlobalJob: {} };
     default:
-      throw wrong(mode.path, 'replicated, global, replicated-job or global-job', mode.value);
+      throw invalidValue(mode.path, 'replicated, global, replicated-job or global-job', mode.value);
   }
 }
 
 function container(
   service: Entry,
   ofStack: Readonly<Record<string, string>>,
-  around: Surroundings,
+  around: StackContext,
 ): ContainerSpecJson {
   const at = (key: string) => service.at(key);
   const dns = {
@@ -264,7 +268,7 @@ function hosts(entry: Entry): readonly string[] {
   const lines: readonly (readonly [string, string])[] = Array.isArray(entry.value)
     ? entry.texts.map((text) => {
         const at = text.search(/[:=]/);
-        if (at < 1) throw wrong(entry.path, 'NAME:ADDRESS', text);
+        if (at < 1) throw invalidValue(entry.path, 'NAME:ADDRESS', text);
         return [text.slice(0, at), text.slice(at + 1)] as const;
       })
     : entry.entries
@@ -300,7 +304,7 @@ function file(
   kind: 'secrets' | 'configs',
   field: 'SecretName' | 'ConfigName',
   entry: Entry,
-  around: Surroundings,
+  around: StackContext,
 ): FileReferenceJson {
   const isShort = typeof entry.value === 'string';
   const source = isShort ? entry : entry.at('source');
@@ -350,7 +354,7 @@ function update(entry: Entry): UpdateConfigJson {
 /**
  * Returns the network attachments of a service. A stack service without `networks` joins the stack's default network.
  */
-function networks(name: string, entry: Entry, around: Surroundings) {
+function networks(name: string, entry: Entry, around: StackContext) {
   const isDefault = !entry.isGiven;
   if (isDefault && around.stack === '') return [];
   const named: readonly (readonly [Entry, Entry | undefined])[] = isDefault
@@ -384,7 +388,7 @@ function ports(entry: Entry): readonly PortJson[] {
   if (typeof entry.value !== 'object') {
     const short = shortPorts(entry.text);
     if (short === undefined) {
-      throw wrong(entry.path, 'PUBLISHED:TARGET, for example 8080:80', entry.value);
+      throw invalidValue(entry.path, 'PUBLISHED:TARGET, for example 8080:80', entry.value);
     }
     return short.ports;
   }
@@ -398,7 +402,7 @@ function ports(entry: Entry): readonly PortJson[] {
   if (!published.text.includes('-')) return [{ ...port, PublishedPort: published.count }];
   const range = shortPorts(`${published.text}:${port.TargetPort}`);
   if (range === undefined)
-    throw wrong(published.path, 'a port or a range of ports', published.value);
+    throw invalidValue(published.path, 'a port or a range of ports', published.value);
   return range.ports.map((each) => ({ ...each, ...port }));
 }
 

@@ -18,7 +18,7 @@ export class PlaceError extends ShoalError {
   }
 }
 
-export function wrong(path: string, expected: string, value?: unknown): PlaceError {
+export function invalidValue(path: string, expected: string, value?: unknown): PlaceError {
   const given = value === undefined ? '' : `, not ${JSON.stringify(value)}`;
   return new PlaceError(path, `expected ${expected}${given}`);
 }
@@ -44,7 +44,7 @@ export class Entry {
     const { value } = this;
     if (typeof value === 'string') return value;
     if (typeof value === 'number' || typeof value === 'boolean') return String(value);
-    throw wrong(this.path, 'a string', value);
+    throw invalidValue(this.path, 'a string', value);
   }
 
   /** The value as a boolean. Also accepts YAML 1.1 booleans such as `yes`, which YAML 1.2 parses as strings. */
@@ -53,27 +53,27 @@ export class Entry {
     const word = String(this.value).toLowerCase();
     if (['true', 'yes', 'y', 'on', '1'].includes(word)) return true;
     if (['false', 'no', 'n', 'off', '0'].includes(word)) return false;
-    throw wrong(this.path, 'true or false', this.value);
+    throw invalidValue(this.path, 'true or false', this.value);
   }
 
   get number(): number {
     const number =
       typeof this.value === 'string' ? Number(this.value.trim() || Number.NaN) : this.value;
     if (typeof number === 'number' && Number.isFinite(number)) return number;
-    throw wrong(this.path, 'a number', this.value);
+    throw invalidValue(this.path, 'a number', this.value);
   }
 
   get count(): number {
     const { number } = this;
     if (Number.isInteger(number) && number >= 0) return number;
-    throw wrong(this.path, 'a whole number, 0 or more', this.value);
+    throw invalidValue(this.path, 'a whole number, 0 or more', this.value);
   }
 
   /** A file mode. A string is octal, as for chmod. The YAML parser has already converted a number such as `0755`. */
   get mode(): number {
     if (typeof this.value === 'number') return this.count;
     const [, digits] = /^(?:0o?)?([0-7]{1,4})$/.exec(this.text) ?? [];
-    if (digits === undefined) throw wrong(this.path, 'a mode, for example 0755', this.value);
+    if (digits === undefined) throw invalidValue(this.path, 'a mode, for example 0755', this.value);
     return Number.parseInt(digits, 8);
   }
 
@@ -81,18 +81,18 @@ export class Entry {
   get durationNs(): number {
     const ms = typeof this.value === 'number' ? this.value * 1000 : parseDuration(this.text);
     if (ms !== undefined) return msToNs(ms);
-    throw wrong(this.path, 'a duration, for example 30s', this.value);
+    throw invalidValue(this.path, 'a duration, for example 30s', this.value);
   }
 
   /** The value as a size such as `512m` or `1.5g`. A plain number means bytes. */
   get bytes(): number {
     const bytes = parseSize(this.text.trim(), Math.round);
     if (bytes !== undefined) return bytes;
-    throw wrong(this.path, 'a size, for example 512m', this.value);
+    throw invalidValue(this.path, 'a size, for example 512m', this.value);
   }
 
   get list(): readonly Entry[] {
-    if (!Array.isArray(this.value)) throw wrong(this.path, 'a list', this.value);
+    if (!Array.isArray(this.value)) throw invalidValue(this.path, 'a list', this.value);
     return this.value.map((item, index) => new Entry(item, `${this.path}[${index}]`));
   }
 
@@ -122,13 +122,13 @@ export class Entry {
   }
 
   get entries(): readonly (readonly [string, Entry])[] {
-    if (!isTree(this.value)) throw wrong(this.path, 'a mapping', this.value);
+    if (!isTree(this.value)) throw invalidValue(this.path, 'a mapping', this.value);
     return Object.entries(this.value).map(([key, value]) => [key, this.#child(key, value)]);
   }
 
   /** Returns the child with the given key. If the key is missing, the returned entry has no value. */
   at(key: string): Entry {
-    if (this.isGiven && !isTree(this.value)) throw wrong(this.path, 'a mapping', this.value);
+    if (this.isGiven && !isTree(this.value)) throw invalidValue(this.path, 'a mapping', this.value);
     return this.#child(key, isTree(this.value) ? this.value[key] : undefined);
   }
 
@@ -163,7 +163,7 @@ export function words(text: string, path: string): readonly string[] {
       word = undefined;
     } else word = (word ?? '') + letter;
   }
-  if (quote !== '') throw wrong(path, `a command with a closing ${quote}`, text);
+  if (quote !== '') throw invalidValue(path, `a command with a closing ${quote}`, text);
   return word === undefined ? found : [...found, word];
 }
 

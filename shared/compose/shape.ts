@@ -38,7 +38,7 @@ export const keys = (known: Readonly<Record<string, Shape>>): Shape => ({
   keys: known,
 });
 export const either = (...of: readonly Shape[]): Shape => ({ kind: 'either', of });
-export const idle = (instead = ''): Shape => ({ kind: 'idle', instead });
+export const ignored = (instead = ''): Shape => ({ kind: 'idle', instead });
 
 export const texts = either(text, list(text));
 /** A mapping, or a list of `KEY=value` strings. */

@@ -2,8 +2,8 @@ import type { StringMap } from '../docker/api/common.ts';
 import type { MountJson, ServiceSpecJson } from '../docker/api/service-spec.ts';
 import { STACK_LABEL } from '../labels/names.ts';
 import { readService } from './read-service.ts';
-import { Entry, isTree, type Tree, wrong } from './reader.ts';
-import type { Surroundings } from './surroundings.ts';
+import { Entry, invalidValue, isTree, type Tree } from './reader.ts';
+import type { StackContext } from './stack-context.ts';
 
 /** The body of `POST /networks/create`. */
 export type NetworkBody = Readonly<{
@@ -63,7 +63,7 @@ export type Stack = Readonly<{
 export function readStack(tree: Tree, stack: string): Stack {
   const file = new Entry(tree, '');
   const services = file.at('services').isGiven ? file.at('services').entries : [];
-  if (services.length === 0) throw wrong('services', 'at least one service');
+  if (services.length === 0) throw invalidValue('services', 'at least one service');
   const used = new Set<string>();
   const inCluster = (name: string) => (stack === '' ? name : `${stack}_${name}`);
   const needsBy = (read: typeof needsOf) =>
@@ -73,15 +73,15 @@ export function readStack(tree: Tree, stack: string): Stack {
       ),
     );
   const declared = needsBy(needsOf);
-  checkCircles(declared, file);
+  checkCycles(declared, file);
   // `docker stack deploy` accepts links that form a cycle. In that case, links do not affect the order.
   const withImplied = [...declared, ...needsBy(impliedNeeds)];
-  const needs = inCircles(withImplied).size === 0 ? withImplied : declared;
+  const needs = inCycles(withImplied).size === 0 ? withImplied : declared;
   const around = surroundings(file, stack, used, needs);
   const specs = services.map(([name, service]) => {
     if (/^[a-zA-Z0-9]([a-zA-Z0-9_.-]*[a-zA-Z0-9])?$/.test(name))
       return readService(name, service, around);
-    throw wrong(service.path, 'a name of letters, digits, "-", "_" and "."');
+    throw invalidValue(service.path, 'a name of letters, digits, "-", "_" and "."');
   });
   return {
     services: specs,
@@ -113,7 +113,7 @@ function needsOf(service: Entry, file: Entry): readonly (readonly [string, Wait]
   return all.flatMap(([name, options]) => {
     if (!file.at('services').at(name).isGiven) {
       if (options?.at('required').isGiven && !options.at('required').flag) return [];
-      throw wrong(
+      throw invalidValue(
         options?.path ?? given.path,
         `a service defined in the file: "${name}" is not defined`,
       );
@@ -140,7 +140,7 @@ function impliedNeeds(service: Entry, file: Entry): readonly (readonly [string, 
 }
 
 /** Returns the services that are part of a dependency cycle or depend on one. */
-function inCircles(needs: readonly Need[]): ReadonlySet<string> {
+function inCycles(needs: readonly Need[]): ReadonlySet<string> {
   const open = new Set(needs.map(({ service }) => service));
   const isFree = (name: string) =>
     needs.every(({ service, on }) => service !== name || !open.has(on));
@@ -150,10 +150,10 @@ function inCircles(needs: readonly Need[]): ReadonlySet<string> {
   return open;
 }
 
-function checkCircles(needs: readonly Need[], file: Entry): void {
-  const open = inCircles(needs);
+function checkCycles(needs: readonly Need[], file: Entry): void {
+  const open = inCycles(needs);
   if (open.size > 0) {
-    throw wrong(
+    throw invalidValue(
       file.at('services').path,
       `services without circular dependencies: depends_on forms a cycle among ${[...open].join(', ')}`,
     );
@@ -165,7 +165,7 @@ function surroundings(
   stack: string,
   used: Set<string>,
   needs: readonly Need[],
-): Surroundings {
+): StackContext {
   const awaited = new Set(needs.filter(({ until }) => until === 'completed').map(({ on }) => on));
   return {
     stack,
@@ -177,7 +177,7 @@ function surroundings(
       const isDeclared = isTree(declared.value) && Object.hasOwn(declared.value, key);
       if (kind === 'networks') used.add(key);
       if (!isDeclared && !(kind === 'networks' && key === 'default')) {
-        throw wrong(
+        throw invalidValue(
           entry.path,
           `one of the file's ${kind}: ${JSON.stringify(key)} is not declared under "${kind}"`,
         );
@@ -262,7 +262,7 @@ function filesOf(file: Entry, kind: StackFile['kind'], stack: string): readonly 
       );
       const [source] = sources;
       if (source === undefined || sources.length > 1) {
-        throw wrong(
+        throw invalidValue(
           options.path,
           `one of file, environment, content, ${kind === 'secret' ? 'driver, ' : ''}or "external: true"`,
         );

@@ -1,11 +1,11 @@
 import { join } from 'node:path';
 import { getHeapStatistics } from 'node:v8';
 import { isMainThread } from 'node:worker_threads';
-import { checksUntilNext, judgeTrim, TRIM_START } from '../idle-trim.ts';
-import { LIB_FOLDER } from './lib-folder.ts';
+import { checksUntilNext, decideTrim, TRIM_START } from '../idle-trim.ts';
+import { LIB_DIRECTORY } from './lib-directory.ts';
 
 const CHECK_MS = 3_000;
-const ADDON = join(LIB_FOLDER, 'malloc-trim.node');
+const ADDON = join(LIB_DIRECTORY, 'malloc-trim.node');
 
 /**
  * Releases memory while this thread is idle. V8 collects garbage only when something allocates, so the garbage from
@@ -30,7 +30,7 @@ export function trimWhenIdle(isAtWork: () => boolean = () => false): void {
     const busyRatio = isAtWork() ? 1 : share;
     seen = now;
     const sample = { busyRatio, heapBytes: heapBytes(), heldBytes: heldBytes(), checks };
-    const judged = judgeTrim(state, sample);
+    const judged = decideTrim(state, sample);
     state = judged.state;
     if (!judged.collect) return;
     collect();

@@ -16,14 +16,14 @@ export type JoinToken = Readonly<{
   grant?: string;
 }>;
 
-export const MOST_GRANT_BYTES = 512;
+export const MAX_GRANT_BYTES = 512;
 
 const PREFIX = 'SWMTKN-1-';
 const DIGEST_LENGTH = 50;
 const SECRET_LENGTH = 25;
 const SECRET_BYTES = 16;
 const PATTERN = new RegExp(
-  `^${PREFIX}([0-9a-z]{50})-([0-9a-z]{25})((?:[0-9a-f]{2}){2,${MOST_GRANT_BYTES}})?$`,
+  `^${PREFIX}([0-9a-z]{50})-([0-9a-z]{25})((?:[0-9a-f]{2}){2,${MAX_GRANT_BYTES}})?$`,
 );
 
 /** Parses a join token. Throws ShoalError `invalid-argument` with a message that never contains the token. */

@@ -60,7 +60,7 @@ export async function scanned(
   };
 }
 
-const MOST_SUMMARY_CHARS = 80;
+const MAX_SUMMARY_CHARS = 80;
 
 export function findingRows(findings: readonly Finding[]) {
   return {
@@ -72,8 +72,8 @@ export function findingRows(findings: readonly Finding[]) {
         each.fixedIn || '-',
         each.id,
         each.severity,
-        each.summary.length > MOST_SUMMARY_CHARS
-          ? `${each.summary.slice(0, MOST_SUMMARY_CHARS - 3)}...`
+        each.summary.length > MAX_SUMMARY_CHARS
+          ? `${each.summary.slice(0, MAX_SUMMARY_CHARS - 3)}...`
           : each.summary,
       ].map(printable),
     ),

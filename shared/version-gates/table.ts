@@ -21,7 +21,7 @@ import {
   PARTITION_LABEL,
 } from '../labels/names.ts';
 import { isJob } from '../model/jobs/jobs.ts';
-import { isBridgedToo } from '../model/network/bridged.ts';
+import { isAlsoOnBridge } from '../model/network/bridged.ts';
 import { isEncrypted } from '../model/network/network-options.ts';
 import { isNodeLocal } from '../model/network/node-local.ts';
 import { partitionPolicyOf } from '../model/service/partition.ts';
@@ -203,7 +203,7 @@ const TABLE = {
     title: 'the "bridge" network together with other networks',
     usage: 'A service with `--network bridge` and another network',
     since: '0.2.0',
-    detect: { service: ({ task }) => isBridgedToo(task?.networks) },
+    detect: { service: ({ task }) => isAlsoOnBridge(task?.networks) },
     requiredInLog: true,
     network: { capability: 'bridge' },
   },

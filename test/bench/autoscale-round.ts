@@ -5,7 +5,7 @@
 
 import { decide } from '../../manager/autoscaler/decide.ts';
 import { AutoscaleLoop } from '../../manager/autoscaler/loop.ts';
-import { cutUnits } from '../../manager/model/loop.ts';
+import { batchUnits } from '../../manager/model/loop.ts';
 import type { TaskSample } from '../../shared/gen/shoal/v1/autoscale.ts';
 import { TaskState } from '../../shared/gen/shoal/v1/objects.ts';
 import { type NodeSamples, SampleBatch } from '../../shared/gen/shoal/v1/peer.ts';
@@ -97,7 +97,7 @@ async function second(spread: number, into: Figures): Promise<void> {
     const round = loop.decide();
     const decidedMs = cpuMs();
     decideMs += decidedMs - beganMs;
-    for (const actions of cutUnits(round.units)) await writer.write(actions);
+    for (const actions of batchUnits(round.units)) await writer.write(actions);
     writeMs += cpuMs() - decidedMs;
     into.units += round.units.length;
     if (round.wakeInMs !== 0) break;

@@ -52,7 +52,7 @@ const input = JSON.parse(process.argv[2] ?? '{}') as StoreMemberInput;
 const store = new Store();
 const { member, members, start } = input;
 const consensus = await startWorkerConsensus({
-  folder: input.folder,
+  directory: input.folder,
   listen: input.listen,
   identity: new IdentityHolder(input.identity),
   start: start === 'restart' ? { kind: start } : { kind: start, member, members },

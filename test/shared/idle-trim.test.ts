@@ -1,28 +1,28 @@
 import test from 'ava';
-import { checksUntilNext, judgeTrim, TRIM_START, type TrimState } from '../../shared/idle-trim.ts';
+import { checksUntilNext, decideTrim, TRIM_START, type TrimState } from '../../shared/idle-trim.ts';
 
 const MIB = 2 ** 20;
 const idle = { busyRatio: 0.02, heapBytes: 28 * MIB, heldBytes: 90 * MIB };
 
 test('judgeTrim() collects after two idle checks, and not after one', (t) => {
-  const first = judgeTrim(TRIM_START, idle);
+  const first = decideTrim(TRIM_START, idle);
   t.false(first.collect);
-  t.true(judgeTrim(first.state, idle).collect);
+  t.true(decideTrim(first.state, idle).collect);
 });
 
 test('judgeTrim() begins to count again after a busy check', (t) => {
-  const first = judgeTrim(TRIM_START, idle);
-  const busy = judgeTrim(first.state, { ...idle, busyRatio: 0.5 });
+  const first = decideTrim(TRIM_START, idle);
+  const busy = decideTrim(first.state, { ...idle, busyRatio: 0.5 });
   t.false(busy.collect);
-  const again = judgeTrim(busy.state, idle);
+  const again = decideTrim(busy.state, idle);
   t.false(again.collect);
-  t.true(judgeTrim(again.state, idle).collect);
+  t.true(decideTrim(again.state, idle).collect);
 });
 
 test('judgeTrim() leaves a thread alone that holds hardly more than after the last collection', (t) => {
   const settled: TrimState = { ...TRIM_START, idleChecks: 2, settledBytes: 88 * MIB };
-  t.false(judgeTrim(settled, idle).collect);
-  t.true(judgeTrim(settled, { ...idle, heldBytes: 92 * MIB }).collect);
+  t.false(decideTrim(settled, idle).collect);
+  t.true(decideTrim(settled, { ...idle, heldBytes: 92 * MIB }).collect);
 });
 
 /**
@@ -34,7 +34,7 @@ function collectionsOf(checks: number, heldBytes: (collections: number) => numbe
   let state = TRIM_START;
   for (let check = 1; check <= checks; check++) {
     const sample = { ...idle, heldBytes: heldBytes(at.length) };
-    const judged = judgeTrim(state, sample);
+    const judged = decideTrim(state, sample);
     state = judged.state;
     if (!judged.collect) continue;
     at.push(check);
@@ -64,23 +64,23 @@ test('judgeTrim() collects soon again after work', (t) => {
     collections: 9,
     settledBytes: 88 * MIB,
   };
-  const { state } = judgeTrim(long, { ...idle, busyRatio: 0.5 });
+  const { state } = decideTrim(long, { ...idle, busyRatio: 0.5 });
   const more = { ...idle, heldBytes: 95 * MIB };
-  t.true(judgeTrim(judgeTrim(state, more).state, more).collect);
+  t.true(decideTrim(decideTrim(state, more).state, more).collect);
 });
 
 test('judgeTrim() leaves a large heap to V8, unless most of it is what a burst left', (t) => {
-  const { state } = judgeTrim(TRIM_START, idle);
+  const { state } = decideTrim(TRIM_START, idle);
   const large = { ...idle, heapBytes: 200 * MIB, heldBytes: 300 * MIB };
-  t.false(judgeTrim(state, large).collect);
-  t.false(judgeTrim({ ...state, liveBytes: 150 * MIB }, large).collect);
-  t.true(judgeTrim({ ...state, liveBytes: 28 * MIB }, large).collect);
+  t.false(decideTrim(state, large).collect);
+  t.false(decideTrim({ ...state, liveBytes: 150 * MIB }, large).collect);
+  t.true(decideTrim({ ...state, liveBytes: 28 * MIB }, large).collect);
 });
 
 test('a thread that has rested is looked at less often, until it works again', (t) => {
   const rested: TrimState = { ...TRIM_START, collections: 1 };
   t.is(checksUntilNext(TRIM_START), 1);
   t.is(checksUntilNext(rested), 5);
-  t.is(judgeTrim(rested, { ...idle, checks: 5 }).state.idleChecks, 5);
-  t.is(checksUntilNext(judgeTrim(rested, { ...idle, busyRatio: 0.5 }).state), 1);
+  t.is(decideTrim(rested, { ...idle, checks: 5 }).state.idleChecks, 5);
+  t.is(checksUntilNext(decideTrim(rested, { ...idle, busyRatio: 0.5 }).state), 1);
 });

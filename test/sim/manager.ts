@@ -266,7 +266,7 @@ export class SimManager implements Served {
       setPeers: (peers) => {
         if (lives()) this.#peers = new Set(peers.keys());
       },
-      tellRemoved: (id) => {
+      notifyRemoved: (id) => {
         if (lives()) network.send(this.id, id, { kind: 'removed' });
       },
       close: () => Promise.resolve(),

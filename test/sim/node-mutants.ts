@@ -18,7 +18,7 @@ export const NODE_MUTANTS: readonly NodeMutant[] = [
   },
   {
     name: 'writes lazily what must be on disk',
-    edits: [{ file: 'node/keep.ts', find: '{ lazy: !mustSync },', replace: '{ lazy: true },' }],
+    edits: [{ file: 'node/persist.ts', find: '{ lazy: !mustSync },', replace: '{ lazy: true },' }],
   },
   {
     name: 'starts from a snapshot that was never synced',

@@ -36,7 +36,7 @@ export function loadFiles(
 /** Returns the stack for a single Compose file that cannot reference other files, as in the dashboard. */
 export function stackOf(file: string | object, stack = 'shop'): Stack {
   const root =
-    typeof file === 'string' ? parseYaml(file) : nodeOf(file, { file: '', line: 1, folder: '' });
+    typeof file === 'string' ? parseYaml(file) : nodeOf(file, { file: '', line: 1, directory: '' });
   const refuse = (path: string) => {
     throw new Error(path);
   };

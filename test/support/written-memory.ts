@@ -1,7 +1,7 @@
-import { handedOn, worthHandingOn } from '../../manager/autoscaler/handed-on.ts';
 import { resumeMemory } from '../../manager/autoscaler/memory.ts';
+import { persistedMemory, shouldPersistMemory } from '../../manager/autoscaler/persisted-memory.ts';
+import { shouldRecord } from '../../manager/autoscaler/should-record.ts';
 import type { Decision } from '../../manager/autoscaler/types.ts';
-import { worthRecording } from '../../manager/autoscaler/worth-recording.ts';
 import type { ScaleMemory, ScaleRecord } from '../../shared/gen/shoal/v1/autoscale.ts';
 
 /**
@@ -14,11 +14,11 @@ export class WrittenMemory {
   #record: ScaleRecord | undefined;
 
   decided({ memory, record, replicas }: Decision, nowMs: number): void {
-    const tells = worthRecording(this.#record, record);
+    const tells = shouldRecord(this.#record, record);
     const stored = { memory: this.#memory, atMs: this.#atMs };
-    if (!tells && worthHandingOn(stored, memory, replicas, nowMs) === undefined) return;
+    if (!tells && shouldPersistMemory(stored, memory, replicas, nowMs) === undefined) return;
     this.writes += 1;
-    this.#memory = handedOn(memory, replicas, nowMs);
+    this.#memory = persistedMemory(memory, replicas, nowMs);
     this.#atMs = nowMs;
     if (tells) this.#record = record;
   }

@@ -3,7 +3,7 @@ import type { Note } from '../../shared/compose/check.ts';
 import { type DifferenceLine, differenceOf } from '../../shared/compose/io/difference.ts';
 import { parseYaml, yamlText } from '../../shared/compose/io/yaml.ts';
 import { loadCompose } from '../../shared/compose/load.ts';
-import { type Node, nodeOf, wrongAt } from '../../shared/compose/node.ts';
+import { errorAt, type Node, nodeOf } from '../../shared/compose/node.ts';
 import { planOf, type Step } from '../../shared/compose/plan.ts';
 import { isTree, PlaceError } from '../../shared/compose/reader.ts';
 import { readStack, type Stack, type StackFile } from '../../shared/compose/stack.ts';
@@ -88,7 +88,7 @@ function read(
     profiles: [],
     files: NO_FILES,
     unset: (variable, place) => {
-      throw wrongAt(
+      throw errorAt(
         place,
         `variable ${variable} is not set in the dashboard: replace it with a value, or add a default with \${${variable}:-value}`,
       );

@@ -1,15 +1,15 @@
 import type { Service, ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
 import { AUTOSCALE_PREFIX } from '../../../shared/labels/names.ts';
-import { BY_HAND_HOLD_MS } from '../../../shared/model/autoscale/autoscale.ts';
+import { MANUAL_SCALE_HOLD_MS } from '../../../shared/model/autoscale/autoscale.ts';
 import {
   effectiveAutoscale,
   followsLoad,
   parseAutoscaleLabels,
 } from '../../../shared/model/autoscale/labels.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
-import { replicasOf, saidReplicas } from '../../../shared/model/service/replicas.ts';
+import { explicitReplicas, replicasOf } from '../../../shared/model/service/replicas.ts';
 
-const HELD_MINUTES = BY_HAND_HOLD_MS / 60_000;
+const HELD_MINUTES = MANUAL_SCALE_HOLD_MS / 60_000;
 
 /**
  * Returns warnings about a service's autoscaling settings, such as settings from other tools that mean something else
@@ -60,7 +60,7 @@ function countWarning(
   before: Service | undefined,
   spec: ServiceSpec,
 ): string | undefined {
-  const asked = saidReplicas(given);
+  const asked = explicitReplicas(given);
   const set = replicasOf(spec);
   const wasScaled = before?.spec !== undefined && followsLoad(before.spec);
   if (!wasScaled) {

@@ -1,5 +1,5 @@
 import type { Caller } from '../../../shared/access/caller.ts';
-import { type AccessObject, can, missingRight } from '../../../shared/access/can.ts';
+import { type AccessObject, can, denialReason } from '../../../shared/access/can.ts';
 import { hasRole } from '../../../shared/access/roles.ts';
 import { ShoalError } from '../../../shared/errors.ts';
 
@@ -93,7 +93,7 @@ export function canQueryRegistries(caller: Caller): boolean {
 
 /** Throws ShoalError `permission-denied` unless the caller is allowed to use hosts. */
 export function checkHostUse(caller: Caller): void {
-  const missing = missingRight(caller, 'use', HOST);
+  const missing = denialReason(caller, 'use', HOST);
   if (missing !== undefined) throw new ShoalError('permission-denied', missing);
 }
 

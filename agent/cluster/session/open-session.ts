@@ -1,3 +1,4 @@
+import { AdaptiveTimeout } from '../../../shared/adaptive-timeout.ts';
 import type { Clock, Timer } from '../../../shared/clock.ts';
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import type { TaskSamples } from '../../../shared/gen/shoal/v1/autoscale.ts';
@@ -9,9 +10,8 @@ import type {
 } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import type { NodeDescription } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { Log } from '../../../shared/log.ts';
-import { ownTime } from '../../../shared/own-time.ts';
-import { Rhythm } from '../../../shared/rhythm.ts';
 import { type RoundTrip, retransmissionMs } from '../../../shared/round-trip.ts';
+import { stallAwareClock } from '../../../shared/stall-aware-clock.ts';
 import { AssignmentAssembler } from './assignment-assembler.ts';
 import type { ManagerLink, SessionStream } from './link.ts';
 import type { ManagerDirectory } from './managers.ts';
@@ -71,7 +71,7 @@ export class OpenSession {
   #watchdog: Timer | undefined;
   #periodMs = 1_000;
   readonly #ownTime: Clock;
-  readonly #rhythm = new Rhythm();
+  readonly #rhythm = new AdaptiveTimeout();
   readonly #roundTrip: RoundTrip;
   /** Time of the last message from the manager. It uses `#ownTime`, which advances only while this process runs. */
   #lastMessageMs: number;
@@ -97,7 +97,7 @@ export class OpenSession {
     this.target = target;
     this.#reports = reports;
     this.#progress = progress;
-    this.#ownTime = ownTime(deps.clock);
+    this.#ownTime = stallAwareClock(deps.clock);
     this.#lastMessageMs = this.#ownTime.monotonicMs();
     this.#stream = deps.link.open(target);
   }
@@ -274,7 +274,7 @@ export class OpenSession {
   #watch(): void {
     const periodMs = this.#periodMs;
     const leastMs = Math.max(MIN_SILENT_MS, SILENT_PERIODS * periodMs);
-    const silentMostMs = this.#rhythm.patienceMs(leastMs, periodMs) + this.#slowLinkMs();
+    const silentMostMs = this.#rhythm.timeoutMs(leastMs, periodMs) + this.#slowLinkMs();
     const nowMs = this.#ownTime.monotonicMs();
     // If this process sent a heartbeat late, the manager still gets a full period to answer it.
     const answerByMs = (this.#askedMs ?? nowMs) + periodMs;

@@ -20,7 +20,7 @@ import {
   logKept,
   storedLogOptions,
 } from '../../../shared/model/logging/log-driver.ts';
-import { isBridgedToo } from '../../../shared/model/network/bridged.ts';
+import { isAlsoOnBridge } from '../../../shared/model/network/bridged.ts';
 import { taskName } from '../../../shared/model/service/task-name.ts';
 import type { VolumeOptions } from '../../../shared/model/volume/volume-options.ts';
 import { type HostNameFiles, hostsFile, resolvConf } from '../../containers/common/name-files.ts';
@@ -63,7 +63,7 @@ export function localTask(task: Task, host: HostFacts, containerId: string): Loc
       return [{ networkId, address, ...(address6 && { address6 }) }];
     }),
     hostPorts: task.ports.filter((port) => port.publishMode === 'host'),
-    ...(isBridgedToo(task.spec?.networks) && { isBridged: true }),
+    ...(isAlsoOnBridge(task.spec?.networks) && { isBridged: true }),
     ...(names && { interfaceNames: names }),
   };
 }

@@ -1,6 +1,6 @@
 // Derives interface names and sysctls from the `driver-opt` settings of a task's networks.
 import type { Task } from '../../../shared/gen/shoal/v1/objects.ts';
-import { isBridgedToo } from '../../../shared/model/network/bridged.ts';
+import { isAlsoOnBridge } from '../../../shared/model/network/bridged.ts';
 import {
   type EndpointOptions,
   endpointSysctls,
@@ -19,7 +19,7 @@ export function interfaceNames(task: Task): InterfaceNames | undefined {
     task.networks
       .filter(({ addresses }) => addresses.length > 0 === isOverlay)
       .map(({ networkId }) => networkId);
-  const hasEgress = task.networks.length === 0 || isBridgedToo(task.spec?.networks);
+  const hasEgress = task.networks.length === 0 || isAlsoOnBridge(task.spec?.networks);
   const ids = [...idsOf(true), ...(hasEgress ? [EGRESS_NETWORK] : []), ...idsOf(false)];
   const asked = ids.map((id) => optionsOf(task, id)[INTERFACE_OPTION]);
   if (asked.every((name) => name === undefined)) return undefined;

@@ -1,6 +1,6 @@
 import type { Clock } from '../../../shared/clock.ts';
 import { messageOf } from '../../../shared/errors.ts';
-import { ownTime } from '../../../shared/own-time.ts';
+import { stallAwareClock } from '../../../shared/stall-aware-clock.ts';
 import type { Runtime } from '../runtime/types.ts';
 
 export type ExecResult =
@@ -20,8 +20,8 @@ export async function execInContainer(
   signal: AbortSignal,
 ): Promise<ExecResult> {
   const late = new AbortController();
-  // The command may finish while the daemon is stalled. ownTime() lets its result be read before the timeout fires.
-  const timer = ownTime(clock).after(timeoutMs, () => late.abort());
+  // The command may finish while the daemon is stalled. stallAwareClock() lets its result be read before the timeout fires.
+  const timer = stallAwareClock(clock).after(timeoutMs, () => late.abort());
   try {
     const process = await runtime.exec(
       containerId,

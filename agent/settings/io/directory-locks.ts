@@ -1,5 +1,5 @@
 import { mkdirSync } from 'node:fs';
-import { lockFolder } from '../../../shared/io/folder-lock.ts';
+import { lockDirectory } from '../../../shared/io/directory-lock.ts';
 
 /**
  * Creates and locks the directories, and returns a function that unlocks them. Without the locks, a second shoald would
@@ -13,7 +13,7 @@ export function lockDirectories(directories: readonly string[]): () => void {
   try {
     for (const directory of new Set(directories)) {
       mkdirSync(directory, { recursive: true });
-      unlocks.push(lockFolder(directory, `another shoald uses ${directory}: stop it first`));
+      unlocks.push(lockDirectory(directory, `another shoald uses ${directory}: stop it first`));
     }
   } catch (error) {
     unlock();

@@ -5,22 +5,22 @@ import type { Secrets } from '../deps.ts';
 
 /** OWASP's recommended scrypt parameters for low memory use, with three passes over 32 MiB. */
 const COST = { N: 2 ** 15, r: 8, p: 3 } as const;
-const MOST_MEMORY_BYTES = 64 * 1024 * 1024;
+const MAX_MEMORY_BYTES = 64 * 1024 * 1024;
 const KEY_BYTES = 32;
 const SALT_BYTES = 16;
 /**
  * Maximum number of concurrent hashes. Each occupies memory and a thread pool thread, so more would block the manager's
  * file I/O.
  */
-const AT_ONCE = 1;
-const MOST_WAITING = 16;
+const MAX_CONCURRENT = 1;
+const MAX_WAITING = 16;
 
 /** Returns the hash functions. Passwords are hashed with scrypt and stored as `scrypt$N$r$p$salt$key`. */
 export function systemSecrets(): Secrets {
-  const limiter = new Limiter(AT_ONCE);
+  const limiter = new Limiter(MAX_CONCURRENT);
   let waiting = 0;
   const derive = async (password: string, salt: Buffer, cost: ScryptOptions): Promise<Buffer> => {
-    if (waiting >= MOST_WAITING) {
+    if (waiting >= MAX_WAITING) {
       throw new ShoalError(
         'resource-exhausted',
         'too many concurrent sign-in attempts: try again in a moment',
@@ -62,7 +62,7 @@ function scryptKey(password: string, salt: Buffer, cost: ScryptOptions): Promise
   return new Promise((resolve, reject) => {
     // Normalize the password, because different keyboards can encode the same character differently.
     const text = password.normalize('NFKC');
-    scrypt(text, salt, KEY_BYTES, { ...cost, maxmem: MOST_MEMORY_BYTES }, (error, key) => {
+    scrypt(text, salt, KEY_BYTES, { ...cost, maxmem: MAX_MEMORY_BYTES }, (error, key) => {
       if (error === null) resolve(key);
       else reject(error);
     });

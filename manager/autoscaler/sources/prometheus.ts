@@ -5,7 +5,7 @@ import { ShoalError } from '../../../shared/errors.ts';
  * one-element vector, and treats an empty vector as 0. Otherwise it throws ShoalError `failed-precondition`, with the
  * server's message if the query was rejected.
  */
-export function valueOfAnswer(answer: unknown): number {
+export function valueOfResponse(answer: unknown): number {
   const body = fieldsOf(answer);
   if (body.status !== 'success') {
     const said = body.error;

@@ -1,5 +1,5 @@
 import { METRIC_WINDOW_MS } from '../../../shared/model/autoscale/autoscale.ts';
-import type { OutsideReading } from '../sources.ts';
+import type { ExternalReading } from '../sources.ts';
 
 /** A reading is stale after this long, which is five polling intervals. */
 export const STALE_AFTER_MS = 10_000;
@@ -40,7 +40,7 @@ export class Readings {
   /**
    * Returns the current reading, or undefined before the first. A failure hides earlier values, which may be outdated.
    */
-  latest(nowMs: number): OutsideReading | undefined {
+  latest(nowMs: number): ExternalReading | undefined {
     if (this.#failures > 0) return { kind: 'error', error: this.#error, failures: this.#failures };
     const last = this.#values.at(-1);
     if (last === undefined) return undefined;

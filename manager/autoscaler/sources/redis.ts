@@ -2,16 +2,16 @@ import { ShoalError } from '../../../shared/errors.ts';
 import type { RedisCall } from '../../outbound/io/redis.ts';
 
 /** The location of a key or master. An empty host means the host that was queried. */
-export type Elsewhere = Readonly<{ host: string; port: number }>;
+export type Redirect = Readonly<{ host: string; port: number }>;
 
 /** Parses a Redis Cluster MOVED error. Returns undefined for any other message. */
-export function movedTo(message: string): Elsewhere | undefined {
+export function movedTo(message: string): Redirect | undefined {
   const [, host, port] = /^MOVED \d+ (\S*):(\d+)$/.exec(message) ?? [];
   return host === undefined ? undefined : { host, port: Number(port) };
 }
 
 /** Asks a Sentinel for the address of a master. Throws ShoalError `failed-precondition` if the name is unknown. */
-export async function masterOf(call: RedisCall, name: string): Promise<Elsewhere> {
+export async function masterOf(call: RedisCall, name: string): Promise<Redirect> {
   const answer = await call('SENTINEL', 'GET-MASTER-ADDR-BY-NAME', name);
   if (answer === null) throw refused(`Redis Sentinel has no master named ${name}`);
   if (!Array.isArray(answer)) throw unexpected('SENTINEL GET-MASTER-ADDR-BY-NAME');
@@ -31,7 +31,7 @@ const COUNTERS: Readonly<Record<string, string>> = {
 };
 
 /** Maximum number of stream entries counted with XRANGE, which also returns their content. */
-export const COUNT_AT_MOST = 500;
+export const MAX_COUNT = 500;
 
 /**
  * Returns the number of elements in a list, sorted set, set or hash. A missing key counts as empty, because Redis
@@ -53,7 +53,7 @@ export async function elementsOf(call: RedisCall, key: string): Promise<number> 
  * ShoalError `failed-precondition` if the key is not a stream.
  *
  * Redis reports the lag only from version 7.0, and not always (for example, after XDEL). In those cases the entries
- * after the last delivered one are counted, up to `COUNT_AT_MOST`.
+ * after the last delivered one are counted, up to `MAX_COUNT`.
  */
 export async function backlogOf(call: RedisCall, stream: string, group: string): Promise<number> {
   const type = await typeOf(call, stream);
@@ -85,7 +85,7 @@ function groupOf(answer: unknown, group: string): Group | undefined {
 }
 
 async function countBehind(call: RedisCall, stream: string, id: string): Promise<number> {
-  const behind = await call('XRANGE', stream, following(id), '+', 'COUNT', COUNT_AT_MOST);
+  const behind = await call('XRANGE', stream, following(id), '+', 'COUNT', MAX_COUNT);
   if (!Array.isArray(behind)) throw unexpected('XRANGE');
   return behind.length;
 }

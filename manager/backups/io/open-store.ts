@@ -2,7 +2,7 @@ import type { Clock } from '../../../shared/clock.ts';
 import { Dialer, dialerDeps } from '../../outbound/io/dialer.ts';
 import type { ReadView } from '../../store/types.ts';
 import type { OpenBackupStore } from '../backup-store.ts';
-import { FolderStore } from './folder-store.ts';
+import { DirectoryStore } from './directory-store.ts';
 import { S3Store } from './s3-store.ts';
 
 /** Returns a factory for backup stores. */
@@ -14,7 +14,7 @@ export function backupStoreOpener(
   const deps = dialerDeps(store, clock);
   const dialer = new Dialer(deps);
   return (target, secrets) =>
-    target.kind === 'folder'
-      ? new FolderStore(target.path)
+    target.kind === 'directory'
+      ? new DirectoryStore(target.path)
       : new S3Store(target, secrets, { dialer, secret: deps.secret, clock, partial });
 }

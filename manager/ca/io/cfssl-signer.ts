@@ -18,8 +18,8 @@ import {
 } from '../../../shared/pki/io/x509.ts';
 import { type CertificateHolder, organizationalUnit } from '../../../shared/pki/roles.ts';
 import { redact } from '../../../shared/redact.ts';
+import { precondition } from '../../model/errors.ts';
 import type { ExternalSigner } from '../../model/external-signer.ts';
-import { precondition } from '../../model/refuse.ts';
 import type { SigningRoot } from '../../model/trust.ts';
 
 type SigningRequest = Readonly<{

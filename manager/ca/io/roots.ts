@@ -1,9 +1,9 @@
 import { checkRoot } from '../../../shared/pki/io/trust.ts';
 import { createRootCa, crossSign } from '../../../shared/pki/io/x509.ts';
-import type { RootMaker } from '../../control/deps.ts';
+import type { RootFactory } from '../../control/deps.ts';
 
 /** Creates and validates root certificates in this process. */
-export const localRoots: RootMaker = {
+export const localRoots: RootFactory = {
   create: (nowMs) => createRootCa('swarm-ca', nowMs),
   crossSign,
   check: checkRoot,

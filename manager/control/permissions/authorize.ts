@@ -1,9 +1,9 @@
 import type { Caller } from '../../../shared/access/caller.ts';
-import { can, missingRight } from '../../../shared/access/can.ts';
+import { can, denialReason } from '../../../shared/access/can.ts';
 import { ShoalError } from '../../../shared/errors.ts';
 import type { StoreObject } from '../../../shared/gen/shoal/v1/objects.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
-import { nameless } from '../rights.ts';
+import { nameless } from '../method-permissions.ts';
 import {
   type Context,
   classify,
@@ -89,14 +89,14 @@ function workloadOf(findings: readonly Finding[]): Finding[] {
 function missingPermission(caller: Caller, permission: Permission): string | undefined {
   switch (permission) {
     case 'hosts':
-      return missingRight(caller, 'use', nameless('host'));
+      return denialReason(caller, 'use', nameless('host'));
     case 'admin':
-      return missingRight(caller, 'change', nameless('cluster'));
+      return denialReason(caller, 'change', nameless('cluster'));
     case 'unscoped':
       return caller.scope.length === 0 || can(caller, 'use', nameless('host'))
         ? undefined
         : `${caller.role} ${JSON.stringify(caller.name)} is not allowed to affect objects outside of the scope of this user or token`;
     default:
-      return missingRight(caller, permission.action, permission.object);
+      return denialReason(caller, permission.action, permission.object);
   }
 }

@@ -5,51 +5,55 @@ import { metricName, withAutoscaleDefaults } from '../../../shared/model/autosca
 import { metricKey } from '../../../shared/model/autoscale/settings-of.ts';
 import { parseHttpUrl, parseNatsUrls, parseRedisAddresses } from '../../model/address.ts';
 import { parseJsonPath } from '../../model/json-path.ts';
-import type { Judged, Where } from './autoscale-judged.ts';
+import type { AutoscaleErrors, SettingPath } from './autoscale-errors.ts';
 
 /** Maximum number of metrics per service. Every scaling decision evaluates all of them. */
-const MOST_METRICS = 16;
+const MAX_METRICS = 16;
 /** Maximum length of a metric name that is derived from a key or stream. Each decision record stores the name twice. */
-const MOST_NAME = 256;
+const MAX_NAME_LENGTH = 256;
 
 /** Validates the metrics that a service is scaled on. */
-export function checkMetrics(judged: Judged, service: ServiceSpec, spec: AutoscaleSpec): void {
+export function checkMetrics(
+  errors: AutoscaleErrors,
+  service: ServiceSpec,
+  spec: AutoscaleSpec,
+): void {
   const { metrics } = spec;
-  if (metrics.length > MOST_METRICS) {
-    judged.wrong(
+  if (metrics.length > MAX_METRICS) {
+    errors.add(
       ['Metrics', ''],
-      `has ${metrics.length} metrics: at most ${MOST_METRICS} are allowed`,
+      `has ${metrics.length} metrics: at most ${MAX_METRICS} are allowed`,
     );
     return;
   }
   if (metrics.length === 0) {
     const [cpu] = withAutoscaleDefaults(spec).metrics;
     if (cpu?.kind?.$case === 'cpu')
-      checkResource(judged, service, ['Metrics', ''], 'cpu', cpu.kind.value);
+      checkResource(errors, service, ['Metrics', ''], 'cpu', cpu.kind.value);
     return;
   }
   const seen = new Set<string>();
   metrics.forEach((metric, index) => {
     const name = metricName(metric);
-    if (metric.name === '' && name.length > MOST_NAME) {
-      judged.wrong(
+    if (metric.name === '' && name.length > MAX_NAME_LENGTH) {
+      errors.add(
         [`Metrics[${index}]`, metricKey(metrics, index)],
-        `requires an explicit name: the generated name has ${name.length} characters, and the maximum is ${MOST_NAME}`,
+        `requires an explicit name: the generated name has ${name.length} characters, and the maximum is ${MAX_NAME_LENGTH}`,
       );
     }
     if (seen.has(name)) {
-      judged.wrong(
+      errors.add(
         [`Metrics[${index}].Name`, metricKey(metrics, index)],
         `${JSON.stringify(name)} is used more than once: give each metric a unique name`,
       );
     }
     seen.add(name);
-    checkMetric(judged, service, spec, metric, index);
+    checkMetric(errors, service, spec, metric, index);
   });
 }
 
 function checkMetric(
-  judged: Judged,
+  errors: AutoscaleErrors,
   service: ServiceSpec,
   spec: AutoscaleSpec,
   metric: AutoscaleMetric,
@@ -58,58 +62,58 @@ function checkMetric(
   const { kind } = metric;
   const path = `Metrics[${index}]`;
   const key = metricKey(spec.metrics, index);
-  if (metric.name.length > 64) judged.wrong([`${path}.Name`, key], 'is longer than 64 characters');
+  if (metric.name.length > 64) errors.add([`${path}.Name`, key], 'is longer than 64 characters');
   if (kind === undefined) {
-    judged.wrong([path, key], 'has no metric type: specify CPU, Memory, Requests or another type');
+    errors.add([path, key], 'has no metric type: specify CPU, Memory, Requests or another type');
     return;
   }
   switch (kind.$case) {
     case 'cpu':
-      checkResource(judged, service, [`${path}.CPU`, key], 'cpu', kind.value);
+      checkResource(errors, service, [`${path}.CPU`, key], 'cpu', kind.value);
       return;
     case 'memory':
-      checkResource(judged, service, [`${path}.Memory`, key], 'memory', kind.value);
+      checkResource(errors, service, [`${path}.Memory`, key], 'memory', kind.value);
       return;
     case 'network':
-      judged.above0([`${path}.Network.PerReplica`, key], kind.value.perReplica);
+      errors.above0([`${path}.Network.PerReplica`, key], kind.value.perReplica);
       if (isOnNetwork(service, 'host')) {
-        judged.wrong([`${path}.Network`, key], 'cannot be measured per task on the host network');
+        errors.add([`${path}.Network`, key], 'cannot be measured per task on the host network');
       }
       return;
     case 'pids':
-      judged.above0([`${path}.Pids.PerReplica`, key], kind.value.perReplica);
+      errors.above0([`${path}.Pids.PerReplica`, key], kind.value.perReplica);
       return;
     case 'requests':
-      checkCounted(judged, service, [`${path}.Requests`, key], kind.value.perReplica);
+      checkCounted(errors, service, [`${path}.Requests`, key], kind.value.perReplica);
       return;
     case 'connections':
-      checkCounted(judged, service, [`${path}.Connections`, key], kind.value.perReplica);
+      checkCounted(errors, service, [`${path}.Connections`, key], kind.value.perReplica);
       return;
     default:
-      checkSource(judged, kind, path, key);
+      checkSource(errors, kind, path, key);
   }
 }
 
 /** Validates a CPU or memory target, which is either a fraction of the task's resources or an absolute amount. */
 function checkResource(
-  judged: Judged,
+  errors: AutoscaleErrors,
   service: ServiceSpec,
-  [path, key]: Where,
+  [path, key]: SettingPath,
   resource: 'cpu' | 'memory',
   { utilization, average }: { utilization?: number | undefined; average?: number | undefined },
 ): void {
   if ((utilization === undefined) === (average === undefined)) {
-    judged.wrong([path, key], 'requires exactly one of Utilization and Average');
+    errors.add([path, key], 'requires exactly one of Utilization and Average');
     return;
   }
   if (average !== undefined) {
-    judged.above0([`${path}.Average`, key], average);
+    errors.above0([`${path}.Average`, key], average);
     return;
   }
   if (utilization === undefined) return;
   const isDefault = path === 'Metrics';
-  const field: Where = isDefault ? [path, key] : [`${path}.Utilization`, key];
-  judged.above0(field, utilization);
+  const field: SettingPath = isDefault ? [path, key] : [`${path}.Utilization`, key];
+  errors.above0(field, utilization);
   const { limits, reservations } = service.task?.resources ?? {};
   if (amountOf(resource, reservations) > 0 || amountOf(resource, limits) > 0) return;
   const [reserve, instead] =
@@ -119,7 +123,7 @@ function checkResource(
   const subject = isDefault
     ? 'specifies no metric and defaults to CPU utilization, which'
     : `${Math.round(utilization * 1000) / 10}%`;
-  judged.wrong(
+  errors.add(
     field,
     `${subject} is relative to a task's reservation, but the service has none: set resources.${reserve} (or limits), or specify ${isDefault ? 'another metric' : instead}`,
   );
@@ -129,12 +133,12 @@ function checkResource(
  * Validates a requests or connections metric. Both are counted at the service's virtual IP, so the service needs one.
  */
 function checkCounted(
-  judged: Judged,
+  errors: AutoscaleErrors,
   service: ServiceSpec,
-  [path, key]: Where,
+  [path, key]: SettingPath,
   perReplica: number,
 ): void {
-  judged.above0([`${path}.PerReplica`, key], perReplica);
+  errors.above0([`${path}.PerReplica`, key], perReplica);
   const { endpoint, task } = service;
   const why =
     endpoint?.mode === 'dnsrr'
@@ -146,7 +150,7 @@ function checkCounted(
           ? 'the service has no network and publishes no port in ingress mode'
           : undefined;
   if (why !== undefined) {
-    judged.wrong([path, key], `are counted on the service's virtual IP, but ${why}`);
+    errors.add([path, key], `are counted on the service's virtual IP, but ${why}`);
   }
 }
 
@@ -154,23 +158,23 @@ function isOnNetwork(service: ServiceSpec, name: string): boolean {
   return service.task?.networks.some(({ target }) => target === name) ?? false;
 }
 
-function checkSource(judged: Judged, kind: SourceKind, path: string, key: string): void {
-  const at = (field: string, leaf: string): Where => [
+function checkSource(errors: AutoscaleErrors, kind: SourceKind, path: string, key: string): void {
+  const at = (field: string, leaf: string): SettingPath => [
     `${path}.${SOURCE_FIELDS[kind.$case]}.${field}`,
     `${key}.${leaf}`,
   ];
   const needed = (field: string, leaf: string, value: string) => {
-    if (value === '') judged.wrong(at(field, leaf), 'is missing');
+    if (value === '') errors.add(at(field, leaf), 'is missing');
   };
   const parsed = (field: string, leaf: string, value: string, parse: (text: string) => void) => {
     if (value === '') {
-      judged.wrong(at(field, leaf), 'is missing');
+      errors.add(at(field, leaf), 'is missing');
       return;
     }
     try {
       parse(value);
     } catch (error) {
-      judged.wrong(at(field, leaf), `is invalid: ${messageOf(error)}`);
+      errors.add(at(field, leaf), `is invalid: ${messageOf(error)}`);
     }
   };
   switch (kind.$case) {
@@ -195,15 +199,15 @@ function checkSource(judged: Judged, kind: SourceKind, path: string, key: string
       break;
   }
   if (kind.$case !== 'nats' && kind.value.auth?.credentialsSecret) {
-    judged.wrong(
+    errors.add(
       at('Auth.CredentialsSecret', 'credentials-secret'),
       'applies only to NATS: use a password or token for this source',
     );
   }
   const { perReplica = 0, activation = 0 } = kind.value.target ?? {};
-  judged.above0(at('PerReplica', 'per-replica'), perReplica);
+  errors.above0(at('PerReplica', 'per-replica'), perReplica);
   if (!(activation >= 0)) {
-    judged.wrong(at('Activation', 'activation'), `cannot be negative, got ${activation}`);
+    errors.add(at('Activation', 'activation'), `cannot be negative, got ${activation}`);
   }
 }
 

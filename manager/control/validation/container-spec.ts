@@ -10,7 +10,7 @@ import { ulimitProblem } from '../../../shared/model/container/ulimit.ts';
 import { checkLabels } from '../../../shared/model/labels.ts';
 import { parseIp } from '../../../shared/model/network/cidr.ts';
 import { HOST_GATEWAY } from '../../../shared/model/network/host-gateway.ts';
-import { invalid } from '../../model/refuse.ts';
+import { invalid } from '../../model/errors.ts';
 import { checkImageReference } from './image-reference.ts';
 import { checkMounts, isTemplate } from './mounts.ts';
 

@@ -1,6 +1,6 @@
 import type { EndpointSpec, PortConfig } from '../../../shared/gen/shoal/v1/objects.ts';
 import { portKey } from '../../../shared/model/network/port-key.ts';
-import { invalid } from '../../model/refuse.ts';
+import { invalid } from '../../model/errors.ts';
 
 const PROTOCOLS = ['tcp', 'udp', 'sctp'];
 const MAX_PORT = 65_535;

@@ -1,5 +1,5 @@
 import { isServiceImage } from '../../../shared/docker/reference.ts';
-import { invalid } from '../../model/refuse.ts';
+import { invalid } from '../../model/errors.ts';
 
 const MAX_LENGTH = 1024;
 const MAX_QUOTED_LENGTH = 512;

@@ -4,7 +4,7 @@ import { PROPAGATIONS } from '../../../shared/model/volume/propagation.ts';
 import { isPropagation, tmpfsOptions } from '../../../shared/model/volume/tmpfs-options.ts';
 import { isVolumeName } from '../../../shared/model/volume/volume-name.ts';
 import { checkVolumeOptions } from '../../../shared/model/volume/volume-options.ts';
-import { invalid, unimplemented } from '../../model/refuse.ts';
+import { invalid, unimplemented } from '../../model/errors.ts';
 
 const TYPES = ['bind', 'volume', 'tmpfs'];
 const DOCKER_ONLY_TYPES = ['cluster', 'image', 'npipe'];

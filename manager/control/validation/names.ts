@@ -1,5 +1,5 @@
 import { ShoalError } from '../../../shared/errors.ts';
-import { invalid } from '../../model/refuse.ts';
+import { invalid } from '../../model/errors.ts';
 
 const DNS_COMPONENT = /^[a-zA-Z0-9](?:[a-zA-Z0-9_-]*[a-zA-Z0-9])?$/;
 const FILE_NAME = /^[a-zA-Z0-9](?:[a-zA-Z0-9_.-]*[a-zA-Z0-9])?$/;

@@ -10,16 +10,16 @@ import {
   parseIp,
 } from '../../../shared/model/network/cidr.ts';
 import {
-  askedVxlan,
   isEncrypted,
   isMisspelledEncrypted,
   MTU_OPTION,
   optionEffect,
+  requestedVxlanId,
   VXLAN_OPTION,
 } from '../../../shared/model/network/network-options.ts';
 import { isNodeLocal } from '../../../shared/model/network/node-local.ts';
 import { checkAllowFrom } from '../../model/allow-from.ts';
-import { invalid, unimplemented } from '../../model/refuse.ts';
+import { invalid, unimplemented } from '../../model/errors.ts';
 import { checkNetworkName } from './names.ts';
 
 /** The minimums that every host must support (RFC 791, RFC 8200). `MAX_MTU` is the limit of a network interface. */
@@ -99,7 +99,7 @@ function checkOption(option: string, value: string, leastMtu: number): void {
     }
     return;
   }
-  if (option === VXLAN_OPTION && Number.isNaN(askedVxlan({ [option]: value }))) {
+  if (option === VXLAN_OPTION && Number.isNaN(requestedVxlanId({ [option]: value }))) {
     throw invalid(
       `option ${VXLAN_OPTION}: ${JSON.stringify(value)} must be one number from 1 to 16777215: all subnets of a network share one VXLAN ID`,
     );

@@ -26,9 +26,9 @@ import { partitionError, partitionPolicyOf } from '../../../shared/model/service
 import { rolloutErrors } from '../../../shared/model/service/rollout-labels.ts';
 import { unreachable } from '../../../shared/unreachable.ts';
 import { checkAllowFrom } from '../../model/allow-from.ts';
+import { invalid, unimplemented } from '../../model/errors.ts';
 import { placementErrors } from '../../model/placement-labels.ts';
 import { rebalanceErrors } from '../../model/rebalance-labels.ts';
-import { invalid, unimplemented } from '../../model/refuse.ts';
 import { checkAutoscale } from './autoscale.ts';
 import { checkContainerSpec } from './container-spec.ts';
 import { checkEndpoint, completeEndpoint } from './endpoint.ts';
@@ -93,7 +93,7 @@ export function checkServiceSpec(spec: ServiceSpec): void {
   if (wrong.length > 0) throw invalid(`labels: ${wrong.join('; ')}`);
   checkMode(spec.mode);
   checkTaskSpec(spec.task);
-  checkNotRolled(spec);
+  checkNoUpdateConfig(spec);
   checkUpdateConfig('update', spec.update);
   checkUpdateConfig('rollback', spec.rollback);
   checkEndpoint(spec.endpoint);
@@ -127,7 +127,7 @@ function checkDrainDelay(labels: ServiceSpec['labels']): void {
  * Rejects an update config on a job, because a new iteration starts immediately. A rollback config is ignored, as in
  * Swarm.
  */
-function checkNotRolled(spec: ServiceSpec): void {
+function checkNoUpdateConfig(spec: ServiceSpec): void {
   if (isJob(spec) && spec.update !== undefined) throw invalid('Jobs may not have an update config');
 }
 

@@ -1,5 +1,5 @@
 import type { RestartPolicy, UpdateConfig } from '../../../shared/gen/shoal/v1/objects.ts';
-import { invalid } from '../../model/refuse.ts';
+import { invalid } from '../../model/errors.ts';
 
 const ORDERS = ['', 'stop-first', 'start-first'];
 const FAILURE_ACTIONS = ['', 'pause', 'continue', 'rollback'];

@@ -3,10 +3,10 @@ import type { Clock } from '../../../shared/clock.ts';
 import { ShoalError } from '../../../shared/errors.ts';
 import type { InboundCheck } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import { parseIp } from '../../../shared/model/network/cidr.ts';
-import { ownTime } from '../../../shared/own-time.ts';
 import type { TlsIdentity } from '../../../shared/pki/identity.ts';
 import { holderOf } from '../../../shared/pki/roles.ts';
 import { contextOptions } from '../../../shared/rpc/io/credentials.ts';
+import { stallAwareClock } from '../../../shared/stall-aware-clock.ts';
 
 /** Allows for two lost SYN packets, which are retransmitted after 1 s and 3 s. */
 const CONNECT_TIMEOUT_MS = 4_000;
@@ -38,7 +38,7 @@ export function reachesNode(
       socket.destroy();
       resolve(isReachable);
     };
-    const failAfter = (ms: number) => ownTime(clock).after(ms, () => finish(false));
+    const failAfter = (ms: number) => stallAwareClock(clock).after(ms, () => finish(false));
     let timer = failAfter(CONNECT_TIMEOUT_MS);
     socket.once('connect', () => {
       timer.cancel();

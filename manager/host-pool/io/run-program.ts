@@ -8,14 +8,14 @@ import type { HostProgram } from '../program.ts';
  * Timeout for the program, because provisioning takes minutes. A program can also return early and let the host join
  * later.
  */
-const WITHIN_MS = 600_000;
-const MOST_OUTPUT_BYTES = 16 * 1024;
-const OUTPUT_WITHIN_MS = 1_000;
-const MOST_LINES = 50;
-const MOST_LINE = 300;
+const TIMEOUT_MS = 600_000;
+const MAX_OUTPUT_BYTES = 16 * 1024;
+const OUTPUT_TIMEOUT_MS = 1_000;
+const MAX_LINES = 50;
+const MAX_LINE_LENGTH = 300;
 
 /** Runs the executable at `path` without a shell, with the action as its only argument and the input on stdin. */
-export function hostProgram(path: string, log: Log, withinMs = WITHIN_MS): HostProgram {
+export function hostProgram(path: string, log: Log, withinMs = TIMEOUT_MS): HostProgram {
   return {
     async call(action, { text, secret }, signal) {
       if (signal.aborted) return 'this manager is no longer the leader';
@@ -24,7 +24,7 @@ export function hostProgram(path: string, log: Log, withinMs = WITHIN_MS): HostP
       const output = { bytes: 0, stdout: '', stderr: '' };
       for (const name of ['stdout', 'stderr'] as const) {
         child[name].setEncoding('utf8').on('data', (chunk: string) => {
-          const room = MOST_OUTPUT_BYTES - output.bytes;
+          const room = MAX_OUTPUT_BYTES - output.bytes;
           output.bytes += chunk.length;
           if (room > 0) output[name] += chunk.slice(0, room);
         });
@@ -54,22 +54,22 @@ export function hostProgram(path: string, log: Log, withinMs = WITHIN_MS): HostP
       clearTimeout(timer);
       signal.removeEventListener('abort', onAbort);
       // Limit the wait, because a background child such as a virtual machine can keep the pipes open.
-      if (child.pid !== undefined) await Promise.race([closed, sleep(OUTPUT_WITHIN_MS)]);
+      if (child.pid !== undefined) await Promise.race([closed, sleep(OUTPUT_TIMEOUT_MS)]);
       child.stdout.destroy();
       child.stderr.destroy();
       const clean = (words: string) => {
         // Drop a truncated last line, which could end in a partial secret that would not be redacted.
         const whole =
-          output.bytes > MOST_OUTPUT_BYTES ? words.slice(0, words.lastIndexOf('\n') + 1) : words;
+          output.bytes > MAX_OUTPUT_BYTES ? words.slice(0, words.lastIndexOf('\n') + 1) : words;
         return secret === '' ? whole : whole.replaceAll(secret, '***');
       };
       const lines = (clean(output.stdout) + clean(output.stderr)).split('\n').filter(isText);
-      for (const line of lines.slice(0, MOST_LINES)) {
-        log.info('host program output', { action, line: line.slice(0, MOST_LINE) });
+      for (const line of lines.slice(0, MAX_LINES)) {
+        log.info('host program output', { action, line: line.slice(0, MAX_LINE_LENGTH) });
       }
       if (killedBy !== '') return killedBy;
       const last = clean(output.stderr).split('\n').filter(isText).at(-1);
-      return why === '' ? undefined : (last?.slice(0, MOST_LINE) ?? why);
+      return why === '' ? undefined : (last?.slice(0, MAX_LINE_LENGTH) ?? why);
     },
   };
 }

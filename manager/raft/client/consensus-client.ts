@@ -19,22 +19,22 @@ import { ReadBarriers } from './read-barriers.ts';
 import { StateWriter } from './state-writer.ts';
 
 /** Maximum size of one transaction. Like Swarm, Shoal uses 1.5 MiB so that an entry cannot delay heartbeats. */
-const LARGEST_PROPOSAL_BYTES = 1_536 << 10;
+const MAX_SINGLE_PROPOSAL_BYTES = 1_536 << 10;
 const MAX_PROPOSALS = 8_192;
 const MAX_PROPOSAL_BYTES = 16 << 20;
-const MAX_ORDERS = 256;
+const MAX_ADMIN_CALLS = 256;
 /**
  * The applied index is sent to the node with the next batch, or after this delay if there is none. The node needs it
  * only for flow control and snapshots, so no request waits for it.
  */
-const TELL_APPLIED_MS = 20;
+const REPORT_APPLIED_MS = 20;
 /**
  * The applied index is sent immediately after this many bytes. This is well below the node's apply window, so applying
- * never stalls on TELL_APPLIED_MS.
+ * never stalls on REPORT_APPLIED_MS.
  */
-const TELL_APPLIED_BYTES = 256 << 10;
+const REPORT_APPLIED_BYTES = 256 << 10;
 /** Interval of progress reports during a long batch or restore. A leader that makes no progress is replaced. */
-const TELL_PROGRESS_MS = 1_000;
+const REPORT_PROGRESS_MS = 1_000;
 
 export type ClientPorts = Readonly<{
   stateMachine: StateMachine;
@@ -59,20 +59,20 @@ export class ConsensusClient implements Consensus {
   readonly #link: Link<ToNode>;
   readonly #reads: ReadBarriers;
   readonly #writes = new PendingCalls();
-  readonly #orders = new PendingCalls();
+  readonly #adminCalls = new PendingCalls();
   readonly #listeners = new Set<(status: ConsensusStatus) => void>();
   #outbox: ToNode[] = [];
   #proposals: { firstId: number; data: Uint8Array[] } | undefined;
   #flushDue = false;
   #nextId = 1; // id 0 is reserved for the node
   #appliedIndex = 0;
-  #toldApplied = 0;
-  #untoldBytes = 0;
-  #tellTimer: Timer | undefined;
-  #progressToldMs = 0;
+  #reportedApplied = 0;
+  #unreportedBytes = 0;
+  #reportTimer: Timer | undefined;
+  #progressReportedMs = 0;
   #node: NodeStatus | undefined;
-  #heardAtMs = 0;
-  #told: ConsensusStatus | undefined;
+  #lastContactMs = 0;
+  #lastNotified: ConsensusStatus | undefined;
   #closed: Promise<void> | undefined;
   readonly #ended = Promise.withResolvers<void>();
   readonly #started = Promise.withResolvers<string>();
@@ -103,16 +103,16 @@ export class ConsensusClient implements Consensus {
 
   /** Processes a batch of events from the node. */
   take(batch: readonly FromNode[]): void {
-    this.#progressToldMs = this.#ports.clock.monotonicMs();
+    this.#progressReportedMs = this.#ports.clock.monotonicMs();
     try {
-      for (const event of batch) this.#takeOne(event);
+      for (const event of batch) this.#handleMessage(event);
     } catch (error) {
       const failure = error instanceof Error ? error : new Error(messageOf(error));
       this.ended(failure); // never serve requests from a state that differs from the log
       this.#ports.fatal(failure);
       return;
     }
-    this.#tellIfChanged();
+    this.#notifyIfChanged();
   }
 
   // ------------------------------------------------------------------------------------- public API
@@ -120,7 +120,7 @@ export class ConsensusClient implements Consensus {
   status(): ConsensusStatus {
     const node = this.#node;
     const nowMs = this.#ports.clock.monotonicMs();
-    const leads = this.#leads();
+    const leads = this.#isLeader();
     return {
       raftId: node?.raftId ?? '',
       term: node?.term ?? 0,
@@ -131,7 +131,7 @@ export class ConsensusClient implements Consensus {
       commitIndex: Math.max(node?.commitIndex ?? 0, this.#appliedIndex),
       leaderHeardAtMs: leads
         ? nowMs
-        : Math.max(this.#heardAtMs, nowMs - this.#ports.pulse.silentMs()),
+        : Math.max(this.#lastContactMs, nowMs - this.#ports.pulse.silentMs()),
       ...(node?.removed === true ? { removed: true as const } : {}),
       ...(node?.withoutRoom === true ? { withoutRoom: true as const } : {}),
     };
@@ -140,10 +140,10 @@ export class ConsensusClient implements Consensus {
   async propose(data: Uint8Array, signal?: AbortSignal): Promise<number> {
     throwIfAborted(signal);
     this.#checkOpen();
-    if (data.length === 0 || data.length > LARGEST_PROPOSAL_BYTES) {
+    if (data.length === 0 || data.length > MAX_SINGLE_PROPOSAL_BYTES) {
       throw new ShoalError(
         'resource-exhausted',
-        `invalid Raft proposal size of ${data.length} bytes: must be 1 to ${LARGEST_PROPOSAL_BYTES} bytes`,
+        `invalid Raft proposal size of ${data.length} bytes: must be 1 to ${MAX_SINGLE_PROPOSAL_BYTES} bytes`,
       );
     }
     // Fail early based on the cached status, which saves a round trip. The node checks again.
@@ -170,15 +170,15 @@ export class ConsensusClient implements Consensus {
   }
 
   addMember(member: RaftMember, signal?: AbortSignal): Promise<void> {
-    return this.#order((id) => ({ kind: 'add-member', id, member }), signal);
+    return this.#adminCall((id) => ({ kind: 'add-member', id, member }), signal);
   }
 
   removeMember(raftId: string, signal?: AbortSignal): Promise<void> {
-    return this.#order((id) => ({ kind: 'remove-member', id, raftId }), signal);
+    return this.#adminCall((id) => ({ kind: 'remove-member', id, raftId }), signal);
   }
 
   transferLeadership(raftId?: string, signal?: AbortSignal): Promise<void> {
-    return this.#order((id) => ({ kind: 'transfer', id, to: raftId }), signal);
+    return this.#adminCall((id) => ({ kind: 'transfer', id, to: raftId }), signal);
   }
 
   onStatus(listener: (status: ConsensusStatus) => void): () => void {
@@ -216,16 +216,16 @@ export class ConsensusClient implements Consensus {
   ended(error?: Error): void {
     const why = error ?? new ShoalError('unavailable', 'this manager is stopping');
     this.#stateWriter.stop();
-    this.#tellTimer?.cancel();
+    this.#reportTimer?.cancel();
     this.#started.reject(why);
     this.#writes.rejectAll(
       new ShoalError('unknown-outcome', `Raft stopped before the write completed: ${why.message}`),
     );
-    this.#orders.rejectAll(why);
+    this.#adminCalls.rejectAll(why);
     this.#reads.fail(why);
     if (this.#node !== undefined) {
       this.#node = { ...this.#node, role: 'follower', leader: undefined };
-      this.#tellIfChanged();
+      this.#notifyIfChanged();
     }
     this.#closed ??= Promise.resolve();
     this.#ended.resolve();
@@ -233,7 +233,7 @@ export class ConsensusClient implements Consensus {
 
   // ----------------------------------------------------------------------------------------- events
 
-  #takeOne(event: FromNode): void {
+  #handleMessage(event: FromNode): void {
     switch (event.kind) {
       case 'started':
         this.#started.resolve(event.raftId);
@@ -249,11 +249,11 @@ export class ConsensusClient implements Consensus {
         for (let id = event.firstId; id < event.firstId + event.count; id++) {
           const error = fromPlain(event.error);
           this.#writes.reject(id, error);
-          this.#orders.reject(id, error);
+          this.#adminCalls.reject(id, error);
         }
         break;
       case 'done':
-        this.#orders.resolve(event.id, 0);
+        this.#adminCalls.resolve(event.id, 0);
         break;
       case 'read-ready':
         this.#reads.ready(event.context, event.index, this.#appliedIndex);
@@ -262,7 +262,7 @@ export class ConsensusClient implements Consensus {
         this.#reads.dropped(event.context);
         break;
       case 'status':
-        this.#takeStatus(event.status);
+        this.#handleStatus(event.status);
         break;
       case 'take-snapshot':
         this.#stateWriter.begin(this.#appliedIndex);
@@ -288,11 +288,11 @@ export class ConsensusClient implements Consensus {
       const index = event.first + i;
       if (data.length > 0) stateMachine.apply(index, data);
       if (this.#owesProgress()) {
-        this.#toldApplied = index;
+        this.#reportedApplied = index;
         this.#link.post([{ kind: 'applied', index }]);
       }
     }
-    this.#untoldBytes += event.bytes.length;
+    this.#unreportedBytes += event.bytes.length;
     this.#setApplied(event.first + parts.length - 1);
     for (let i = 0; i < event.done.length; i += 2) {
       const index = event.done[i + 1];
@@ -309,29 +309,29 @@ export class ConsensusClient implements Consensus {
 
   #owesProgress(): boolean {
     const nowMs = this.#ports.clock.monotonicMs();
-    if (nowMs - this.#progressToldMs < TELL_PROGRESS_MS) return false;
-    this.#progressToldMs = nowMs;
+    if (nowMs - this.#progressReportedMs < REPORT_PROGRESS_MS) return false;
+    this.#progressReportedMs = nowMs;
     return true;
   }
 
   #setApplied(index: number): void {
     this.#appliedIndex = index;
-    if (this.#untoldBytes >= TELL_APPLIED_BYTES) this.#scheduleFlush();
-    else this.#tellTimer ??= this.#ports.clock.after(TELL_APPLIED_MS, () => this.#flush());
+    if (this.#unreportedBytes >= REPORT_APPLIED_BYTES) this.#scheduleFlush();
+    else this.#reportTimer ??= this.#ports.clock.after(REPORT_APPLIED_MS, () => this.#flush());
     this.#reads.applied(index);
   }
 
-  #takeStatus(status: NodeStatus): void {
-    if (this.#leads()) this.#heardAtMs = this.#ports.clock.monotonicMs(); // this node was the leader until now
+  #handleStatus(status: NodeStatus): void {
+    if (this.#isLeader()) this.#lastContactMs = this.#ports.clock.monotonicMs(); // this node was the leader until now
     this.#node = status;
     if (status.leaderSilentMs === undefined) return;
     const heardAtMs = this.#ports.clock.monotonicMs() - status.leaderSilentMs;
-    this.#heardAtMs = Math.max(this.#heardAtMs, heardAtMs);
+    this.#lastContactMs = Math.max(this.#lastContactMs, heardAtMs);
   }
 
   // ---------------------------------------------------------------------------------------- helpers
 
-  #leads(): boolean {
+  #isLeader(): boolean {
     const from = this.#node?.role === 'leader' ? this.#node.leaderFromIndex : undefined;
     return from !== undefined && this.#appliedIndex >= from;
   }
@@ -343,22 +343,22 @@ export class ConsensusClient implements Consensus {
   }
 
   /** Notifies the listeners if the status changed. Indexes and timestamps change constantly and are ignored. */
-  #tellIfChanged(): void {
+  #notifyIfChanged(): void {
     const status = this.status();
-    if (this.#told !== undefined && sameNews(this.#told, status)) return;
-    this.#told = status;
+    if (this.#lastNotified !== undefined && sameStatus(this.#lastNotified, status)) return;
+    this.#lastNotified = status;
     for (const listener of [...this.#listeners]) listener(status);
   }
 
-  async #order(message: (id: number) => ToNode, signal?: AbortSignal): Promise<void> {
+  async #adminCall(message: (id: number) => ToNode, signal?: AbortSignal): Promise<void> {
     throwIfAborted(signal);
     this.#checkOpen();
-    if (this.#orders.size >= MAX_ORDERS) {
+    if (this.#adminCalls.size >= MAX_ADMIN_CALLS) {
       throw new ShoalError('resource-exhausted', 'too many pending Raft membership changes');
     }
     const id = this.#nextId++;
     this.#send(message(id));
-    await this.#orders.wait(id, 0, signal);
+    await this.#adminCalls.wait(id, 0, signal);
   }
 
   #checkOpen(): void {
@@ -392,13 +392,13 @@ export class ConsensusClient implements Consensus {
     this.#reads.sent();
     const batch = this.#outbox;
     this.#outbox = [];
-    if (this.#appliedIndex > this.#toldApplied) {
+    if (this.#appliedIndex > this.#reportedApplied) {
       // Send the applied index first, because later messages, such as a snapshot, may refer to it.
       batch.unshift({ kind: 'applied', index: this.#appliedIndex });
-      this.#toldApplied = this.#appliedIndex;
-      this.#untoldBytes = 0;
-      this.#tellTimer?.cancel();
-      this.#tellTimer = undefined;
+      this.#reportedApplied = this.#appliedIndex;
+      this.#unreportedBytes = 0;
+      this.#reportTimer?.cancel();
+      this.#reportTimer = undefined;
     }
     if (batch.length > 0) this.#link.post(batch);
   }
@@ -410,7 +410,7 @@ function throwIfAborted(signal: AbortSignal | undefined): void {
   }
 }
 
-function sameNews(a: ConsensusStatus, b: ConsensusStatus): boolean {
+function sameStatus(a: ConsensusStatus, b: ConsensusStatus): boolean {
   return (
     a.term === b.term &&
     a.isLeader === b.isLeader &&

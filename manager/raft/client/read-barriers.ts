@@ -1,6 +1,6 @@
 import type { Clock, Timer } from '../../../shared/clock.ts';
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
-import { NO_ROOM_WORDS } from '../node/full-disk.ts';
+import { DISK_FULL_MESSAGE } from '../node/full-disk.ts';
 
 /** Delay before retrying a dropped read. */
 const RETRY_MS = 50;
@@ -32,7 +32,7 @@ type Group = { waiters: Set<Waiter>; index: number | undefined };
  */
 export class ReadBarriers {
   readonly #ports: ReadPorts;
-  readonly #asked = new Map<number, Group>();
+  readonly #requested = new Map<number, Group>();
   /** Groups that have their read index and are waiting for it to be applied. */
   #answered: Group[] = [];
   #open: Group | undefined;
@@ -71,7 +71,7 @@ export class ReadBarriers {
         new ShoalError(
           'unavailable',
           this.#ports.hasRoom?.() === false
-            ? NO_ROOM_WORDS
+            ? DISK_FULL_MESSAGE
             : `no leader responded within ${timeoutMs} ms: a majority of the managers cannot be reached`,
         ),
       ),
@@ -87,18 +87,18 @@ export class ReadBarriers {
   }
 
   ready(context: number, index: number, appliedIndex: number): void {
-    const group = this.#asked.get(context);
+    const group = this.#requested.get(context);
     if (group === undefined) return;
-    this.#asked.delete(context);
+    this.#requested.delete(context);
     group.index = index;
     this.#answered.push(group);
     this.applied(appliedIndex);
   }
 
   dropped(context: number): void {
-    const group = this.#asked.get(context);
+    const group = this.#requested.get(context);
     if (group === undefined) return;
-    this.#asked.delete(context);
+    this.#requested.delete(context);
     for (const waiter of group.waiters) {
       waiter.group = this.#retry;
       this.#retry.waiters.add(waiter);
@@ -107,7 +107,7 @@ export class ReadBarriers {
       this.#retryTimer = undefined;
       const again = this.#retry;
       this.#retry = { waiters: new Set(), index: undefined };
-      if (again.waiters.size > 0) this.#ask(again);
+      if (again.waiters.size > 0) this.#request(again);
     });
   }
 
@@ -133,12 +133,12 @@ export class ReadBarriers {
     waiter.group = group;
     if (joined !== undefined) return;
     this.#open = group;
-    this.#ask(group);
+    this.#request(group);
   }
 
-  #ask(group: Group): void {
+  #request(group: Group): void {
     const context = this.#nextContext++;
-    this.#asked.set(context, group);
+    this.#requested.set(context, group);
     this.#ports.ask(context);
   }
 
@@ -148,6 +148,6 @@ export class ReadBarriers {
   }
 
   #groups(): Group[] {
-    return [...this.#asked.values(), ...this.#answered, this.#retry];
+    return [...this.#requested.values(), ...this.#answered, this.#retry];
   }
 }

@@ -6,7 +6,7 @@ import type { StateMachine } from './consensus.ts';
 /** Fraction of this thread's time spent on encoding a snapshot. The rest is left for writes. */
 const SHARE = 0.125;
 /** Limits the pause, because time spent waiting for a CPU is also measured as work. */
-const LONGEST_PAUSE_MS = 50;
+const MAX_PAUSE_MS = 50;
 
 export type StateWriterPorts = Readonly<{
   stateMachine: StateMachine;
@@ -58,7 +58,7 @@ export class StateWriter {
       return;
     }
     const workedMs = clock.monotonicMs() - startMs;
-    const pauseMs = Math.min(LONGEST_PAUSE_MS, workedMs * (1 / SHARE - 1));
+    const pauseMs = Math.min(MAX_PAUSE_MS, workedMs * (1 / SHARE - 1));
     this.#pause = clock.after(pauseMs, () => this.#next(chunks));
   }
 }

@@ -59,8 +59,8 @@ const DROP_REASONS: readonly DropReason[] = [
 ];
 const ENTRY_TYPES: readonly EntryType[] = ['normal', 'conf-change'];
 /** Encoded size of an empty entry: one byte each for the type, term and length. */
-const LEAST_ENTRY_BYTES = 3;
-const LARGEST_HEADER_BYTES = 128;
+const MIN_ENTRY_BYTES = 3;
+const MAX_HEADER_BYTES = 128;
 
 const typeNumbers = new Map(MESSAGE_TYPES.map((type, i) => [type, i]));
 
@@ -70,10 +70,10 @@ const typeNumbers = new Map(MESSAGE_TYPES.map((type, i) => [type, i]));
 export function encodeMessage(message: Message, room = 0): Uint8Array {
   let sizeHint = room;
   if (message.type === 'append') {
-    sizeHint += LARGEST_HEADER_BYTES;
+    sizeHint += MAX_HEADER_BYTES;
     for (const entry of message.entries) sizeHint += entryBytes(entry);
   } else if (message.type === 'propose') {
-    sizeHint += LARGEST_HEADER_BYTES;
+    sizeHint += MAX_HEADER_BYTES;
     for (const payload of message.data) sizeHint += payload.length + ENTRY_OVERHEAD_BYTES;
   }
   const writer = new Writer(sizeHint);
@@ -234,7 +234,7 @@ function writeEntries(writer: Writer, entries: readonly Entry[]): void {
 }
 
 function readEntries(reader: Reader, firstIndex: number): Entry[] {
-  const count = reader.count(LEAST_ENTRY_BYTES);
+  const count = reader.count(MIN_ENTRY_BYTES);
   const entries: Entry[] = [];
   for (let i = 0; i < count; i++) entries.push(readEntry(reader, firstIndex + i));
   return entries;

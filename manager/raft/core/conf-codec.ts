@@ -11,9 +11,9 @@ const TRANSITION_KINDS: readonly ConfTransition['kind'][] = [
   'leave-joint',
 ];
 /** Minimum encoded size of an id, which is its length byte. */
-const LEAST_ID_BYTES = 1;
+const MIN_ID_BYTES = 1;
 /** Minimum encoded size of a change: its kind and the lengths of its id and context. */
-const LEAST_CHANGE_BYTES = 3;
+const MIN_CHANGE_BYTES = 3;
 
 /** Encodes the payload of a `conf-change` entry. */
 export function encodeConfChange(change: ConfTransition): Uint8Array {
@@ -49,7 +49,7 @@ function readTransition(reader: Reader): ConfTransition {
   switch (kind) {
     case 'enter-joint': {
       const autoLeave = reader.boolean();
-      const count = reader.count(LEAST_CHANGE_BYTES);
+      const count = reader.count(MIN_CHANGE_BYTES);
       const changes: ConfChange[] = [];
       for (let i = 0; i < count; i++) {
         changes.push(readChange(reader, pick(CHANGE_KINDS, reader.byte())));
@@ -98,5 +98,5 @@ function writeIds(writer: Writer, ids: readonly RaftId[]): void {
 }
 
 function readIds(reader: Reader): RaftId[] {
-  return Array.from({ length: reader.count(LEAST_ID_BYTES) }, () => readId(reader));
+  return Array.from({ length: reader.count(MIN_ID_BYTES) }, () => readId(reader));
 }

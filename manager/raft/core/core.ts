@@ -1,6 +1,6 @@
 import type { Random } from '../../../shared/random.ts';
 import type { LogView } from './durable-log.ts';
-import { broken } from './invariant.ts';
+import { invariantViolation } from './invariant.ts';
 import { RaftLog } from './log.ts';
 import { Membership } from './membership.ts';
 import { Output } from './output.ts';
@@ -85,7 +85,7 @@ export class RaftCore implements Raft {
     this.#lastHard = hardState;
     this.#contract = new ReadyContract(this.#log, hardState, start.applied);
     if (this.#log.lastTerm() > hardState.term) {
-      throw broken(
+      throw invariantViolation(
         `the log ends in term ${this.#log.lastTerm()}, after the stored term ${hardState.term}`,
       );
     }
@@ -175,7 +175,7 @@ export class RaftCore implements Raft {
 
   ready(): Ready {
     if (this.#outstanding !== undefined)
-      throw broken('ready() called before advance() of the previous Ready');
+      throw invariantViolation('ready() called before advance() of the previous Ready');
     this.#roles.leadership?.flush();
     const softState = this.#softChanged() ? this.#soft() : undefined;
     const votesMoved = this.#votesMoved();
@@ -212,7 +212,8 @@ export class RaftCore implements Raft {
 
   advance(): void {
     const done = this.#outstanding;
-    if (done === undefined) throw broken('advance() called without an outstanding ready()');
+    if (done === undefined)
+      throw invariantViolation('advance() called without an outstanding ready()');
     this.#outstanding = undefined;
     if (done.snapshot !== undefined) this.#log.snapshotStable(done.snapshot);
     if (done.hasEntries) this.#log.stableTo(done.lastIndex, done.lastTerm);

@@ -1,12 +1,12 @@
 import type { RaftLog } from './log.ts';
 import type { Membership } from './membership.ts';
-import type { LogAnswer, Messenger } from './messenger.ts';
+import type { AppendResult, Messenger } from './messenger.ts';
 import type { AppendRequest, Heartbeat, SnapshotMeta, SnapshotRequest } from './types.ts';
 
 /** The reply to a leader of an older term. Only the newer term in the envelope matters. */
-export const OLD_TERM: LogAnswer = { index: 0, rejected: true, hintIndex: 0, hintTerm: 0 };
+export const OLD_TERM: AppendResult = { index: 0, rejected: true, hintIndex: 0, hintTerm: 0 };
 
-function accepted(index: number): LogAnswer {
+function accepted(index: number): AppendResult {
   return { index, rejected: false, hintIndex: 0, hintTerm: 0 };
 }
 
@@ -38,7 +38,7 @@ export class Follower {
 }
 
 /** Implements the receiver's side of AppendEntries (Raft paper, figure 2). */
-function takeAppend(log: RaftLog, request: AppendRequest): LogAnswer {
+function takeAppend(log: RaftLog, request: AppendRequest): AppendResult {
   const { prevIndex, prevTerm, commit, entries } = request;
   // The append is stale because it starts below the commit index. Report the commit index instead.
   if (prevIndex < log.commit) return accepted(log.commit);
@@ -53,7 +53,7 @@ function takeAppend(log: RaftLog, request: AppendRequest): LogAnswer {
 }
 
 /** Handles a snapshot, which the leader sends if it has compacted entries that this node needs. */
-function takeSnapshot(log: RaftLog, membership: Membership, snapshot: SnapshotMeta): LogAnswer {
+function takeSnapshot(log: RaftLog, membership: Membership, snapshot: SnapshotMeta): AppendResult {
   const { index, term } = snapshot;
   if (index <= log.commit || !membership.accepts(snapshot)) return accepted(log.commit);
   if (log.matches(index, term)) {

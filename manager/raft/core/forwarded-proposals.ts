@@ -3,7 +3,7 @@ import type { Output } from './output.ts';
 import type { ProposeReply, RaftId, RaftOptions } from './types.ts';
 
 /** Timeout of a forwarded proposal, in election timeouts. A healthy leader commits in a fraction of one. */
-const PATIENCE = 4;
+const TIMEOUT_FACTOR = 4;
 
 type Pending = {
   readonly deadline: number;
@@ -19,7 +19,7 @@ type Pending = {
  */
 export class ForwardedProposals {
   readonly #max: number;
-  readonly #patienceTicks: number;
+  readonly #timeoutTicks: number;
   readonly #pending = new Map<number, Pending>();
   #nextId: number;
   #now = 0;
@@ -27,7 +27,7 @@ export class ForwardedProposals {
   constructor(firstId: number, options: RaftOptions) {
     this.#nextId = firstId;
     this.#max = options.maxPendingReads;
-    this.#patienceTicks = PATIENCE * options.electionTicks;
+    this.#timeoutTicks = TIMEOUT_FACTOR * options.electionTicks;
   }
 
   get isWaiting(): boolean {
@@ -38,7 +38,7 @@ export class ForwardedProposals {
   add(): number | undefined {
     if (this.#spread() >= this.#max) return undefined;
     const requestId = this.#nextId++;
-    const deadline = this.#now + this.#patienceTicks;
+    const deadline = this.#now + this.#timeoutTicks;
     this.#pending.set(requestId, { deadline, place: undefined });
     return requestId;
   }

@@ -1,15 +1,15 @@
 import { hasCaughtUp } from './caught-up.ts';
 import { changeConf, changesOf, isJoint, isMove } from './conf-change.ts';
 import { encodeConfChange } from './conf-codec.ts';
-import { Feeder } from './feeder.ts';
-import { Handover } from './handover.ts';
-import { broken } from './invariant.ts';
+import { invariantViolation } from './invariant.ts';
+import { LeadershipTransfer } from './leadership-transfer.ts';
 import { LeaderLease } from './lease.ts';
 import type { RaftLog } from './log.ts';
 import type { Output } from './output.ts';
 import { type Progress, SEND_ALWAYS, SEND_NEWS } from './progress.ts';
 import { quorumReached } from './quorum.ts';
 import { type ConfirmedRead, ReadQueue } from './read-index.ts';
+import { Replicator } from './replicator.ts';
 import { Tracker } from './tracker.ts';
 import type {
   AppendReply,
@@ -44,7 +44,7 @@ export class Leadership {
   readonly #progress: Tracker;
   readonly #reads: ReadQueue;
   readonly #lease: LeaderLease;
-  readonly #feeder: Feeder;
+  readonly #replicator: Replicator;
   readonly #uncommitted: UncommittedBytes;
   // A property rather than a closure per call, because it is used for every reply.
   readonly #readAckOf = (id: RaftId): number =>
@@ -52,7 +52,7 @@ export class Leadership {
   #conf: ConfState;
   /** No further membership change is accepted until this index is applied. */
   #pendingConfIndex: number;
-  readonly #handover: Handover;
+  readonly #leadershipTransfer: LeadershipTransfer;
   #heartbeatTicks = 0;
   #quorumTicks = 0;
 
@@ -65,8 +65,8 @@ export class Leadership {
     this.#progress = new Tracker(options, log);
     this.#reads = new ReadQueue(options.maxPendingReads);
     this.#lease = new LeaderLease(options);
-    this.#handover = new Handover(options);
-    this.#feeder = new Feeder(options, term, log, output);
+    this.#leadershipTransfer = new LeadershipTransfer(options);
+    this.#replicator = new Replicator(options, term, log, output);
     this.#uncommitted = new UncommittedBytes(options.maxUncommittedBytes, term);
     // Any unapplied entry could be a membership change from an earlier leader.
     this.#pendingConfIndex = log.lastIndex();
@@ -77,7 +77,7 @@ export class Leadership {
   }
 
   get transferee(): RaftId | undefined {
-    return this.#handover.to;
+    return this.#leadershipTransfer.to;
   }
 
   // ---------------------------------------------------------------------------------------- time
@@ -88,7 +88,7 @@ export class Leadership {
    */
   tick(): boolean {
     this.#lease.tick();
-    this.#handover.tick();
+    this.#leadershipTransfer.tick();
     const isBeatDue = ++this.#heartbeatTicks >= this.#options.heartbeatTicks;
     this.#quorumTicks++;
     if (this.#quorumTicks >= (isBeatDue ? this.#options.electionTicks : this.#latestCheckTick())) {
@@ -150,14 +150,14 @@ export class Leadership {
   }
 
   proposeConfChange(change: ConfTransition): ProposeResult {
-    const reason = this.#whyNot(change);
+    const reason = this.#dropReason(change);
     if (reason !== undefined) return { kind: 'dropped', reason };
     const data = encodeConfChange(change);
     if (!this.#uncommitted.admit([data])) return { kind: 'dropped', reason: 'uncommitted-limit' };
     return this.#appendChange(data);
   }
 
-  #whyNot(change: ConfTransition): DropReason | undefined {
+  #dropReason(change: ConfTransition): DropReason | undefined {
     if (this.transferee !== undefined) return 'transferring';
     // Without this check, changes from two leaders that are unaware of each other could both take effect with
     // majorities that do not overlap (Ongaro, raft-dev, 2015).
@@ -265,7 +265,7 @@ export class Leadership {
     }
     this.#commitByCounting();
     progress.want(SEND_NEWS);
-    if (reply.from === this.transferee) this.#maybeHandOver();
+    if (reply.from === this.transferee) this.#maybeTransfer();
   }
 
   onHeartbeatReply(reply: HeartbeatReply): void {
@@ -283,7 +283,7 @@ export class Leadership {
     }
     // Resend `timeout-now`. It may have been lost, or may have arrived while the target could not campaign because it
     // had not yet applied a committed membership change.
-    if (reply.from === this.transferee) this.#maybeHandOver();
+    if (reply.from === this.transferee) this.#maybeTransfer();
   }
 
   reportUnreachable(id: RaftId): void {
@@ -372,17 +372,17 @@ export class Leadership {
   setConf(conf: ConfState): void {
     this.#conf = conf;
     this.#progress.sync(this.#conf);
-    this.#handover.setConf(conf);
+    this.#leadershipTransfer.setConf(conf);
     // If the quorum shrank, pending entries and reads may already have reached it.
     this.#commitByCounting();
     this.#confirmReads();
   }
 
   transfer(to: RaftId): TransferResult {
-    const result = this.#handover.start(to, this.#conf);
+    const result = this.#leadershipTransfer.start(to, this.#conf);
     if (result.kind === 'started') {
       this.#progress.get(to)?.want(SEND_ALWAYS);
-      this.#maybeHandOver();
+      this.#maybeTransfer();
     }
     return result;
   }
@@ -391,7 +391,7 @@ export class Leadership {
    * Tells the transfer target to campaign once it has the whole log. Proposals are blocked during a transfer, so the
    * log cannot grow.
    */
-  #maybeHandOver(): void {
+  #maybeTransfer(): void {
     const to = this.transferee;
     if (to === undefined || this.#progress.get(to)?.match !== this.#log.lastIndex()) return;
     // `timeout-now` can arrive at any later time in this term and overrides every voter's lease.
@@ -404,7 +404,7 @@ export class Leadership {
   needsFlush(): boolean {
     if (this.#canRead() || this.#owesLeave()) return true;
     for (const progress of this.#progress.all.values())
-      if (this.#feeder.owes(progress)) return true;
+      if (this.#replicator.owes(progress)) return true;
     return false;
   }
 
@@ -414,13 +414,14 @@ export class Leadership {
   flush(): void {
     this.#leaveJoint();
     this.#serveReads();
-    for (const [id, progress] of this.#progress.all) this.#feeder.feed(id, progress);
+    for (const [id, progress] of this.#progress.all) this.#replicator.feed(id, progress);
   }
 
   /** Returns this node's own progress, which is tracked even if the node is no longer a voter. */
   #own(): Progress {
     const progress = this.#progress.get(this.#options.id);
-    if (progress === undefined) throw broken('the leader is missing from its own configuration');
+    if (progress === undefined)
+      throw invariantViolation('the leader is missing from its own configuration');
     return progress;
   }
 

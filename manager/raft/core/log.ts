@@ -1,5 +1,5 @@
 import type { LogView } from './durable-log.ts';
-import { broken } from './invariant.ts';
+import { invariantViolation } from './invariant.ts';
 import type { Entry, SnapshotMeta } from './types.ts';
 
 /** Approximate size of an entry on the wire and in memory, excluding its payload. */
@@ -59,12 +59,14 @@ export class RaftLog {
     const first = view.firstIndex();
     const last = view.lastIndex();
     if (commit > last) {
-      throw broken(
+      throw invariantViolation(
         `the log ends at ${last} but ${commit} was committed: the tail of the log is lost`,
       );
     }
     if (applied < first - 1 || applied > Math.max(commit, first - 1)) {
-      throw broken(`applied index ${applied} is outside the log range ${first - 1} to ${commit}`);
+      throw invariantViolation(
+        `applied index ${applied} is outside the log range ${first - 1} to ${commit}`,
+      );
     }
     this.#view = view;
     this.#offset = last + 1;
@@ -94,7 +96,7 @@ export class RaftLog {
   lastTerm(): number {
     const term = this.term(this.lastIndex());
     if (term === undefined)
-      throw broken(`the term of the last index ${this.lastIndex()} is unavailable`);
+      throw invariantViolation(`the term of the last index ${this.lastIndex()} is unavailable`);
     return term;
   }
 
@@ -129,7 +131,7 @@ export class RaftLog {
     if (low >= high) return [];
     if (low < this.firstIndex()) return undefined;
     if (high > this.lastIndex() + 1)
-      throw broken(`requested entries up to ${high}, beyond the end of the log`);
+      throw invariantViolation(`requested entries up to ${high}, beyond the end of the log`);
     if (low >= this.#offset) {
       return sliceBytes(this.#unstable, low - this.#offset, high - this.#offset, maxBytes);
     }
@@ -157,7 +159,7 @@ export class RaftLog {
       const entry = entries[i] as Entry;
       if (this.matches(entry.index, entry.term)) continue;
       if (entry.index <= this.#commit) {
-        throw broken(
+        throw invariantViolation(
           `the leader would overwrite entry ${entry.index}, but the log is committed up to ${this.#commit}`,
         );
       }
@@ -184,7 +186,7 @@ export class RaftLog {
   commitTo(index: number): void {
     if (index <= this.#commit) return;
     if (index > this.lastIndex()) {
-      throw broken(
+      throw invariantViolation(
         `${index} is committed but the log ends at ${this.lastIndex()}: acknowledged entries are lost`,
       );
     }
@@ -193,7 +195,8 @@ export class RaftLog {
 
   /** Replaces the whole log with a snapshot. */
   restore(snapshot: SnapshotMeta): void {
-    if (snapshot.index <= this.#commit) throw broken('a snapshot would decrease the commit index');
+    if (snapshot.index <= this.#commit)
+      throw invariantViolation('a snapshot would decrease the commit index');
     this.#snapshot = snapshot;
     this.#unstable = [];
     this.#offset = snapshot.index + 1;
@@ -225,7 +228,7 @@ export class RaftLog {
   /** Marks a snapshot that was handed out as durable. A newer snapshot may have replaced it since. */
   snapshotStable(snapshot: SnapshotMeta): void {
     if (this.#view.term(snapshot.index) !== snapshot.term) {
-      throw broken(
+      throw invariantViolation(
         `advance() called before the snapshot at ${snapshot.index} was added to the log view`,
       );
     }
@@ -241,7 +244,7 @@ export class RaftLog {
     const count = index - this.#offset + 1;
     if (count <= 0 || this.#unstable[count - 1]?.term !== term) return;
     if (this.#view.term(index) !== term) {
-      throw broken(
+      throw invariantViolation(
         `advance() called before entry ${index} of term ${term} was added to the log view`,
       );
     }
@@ -262,7 +265,7 @@ export class RaftLog {
     const high = this.#commitAndStable() + 1;
     const entries = this.slice(this.#applying + 1, high, maxBytes - this.#applyingBytes);
     if (entries === undefined)
-      throw broken(`entry ${this.#applying + 1} was compacted before it was applied`);
+      throw invariantViolation(`entry ${this.#applying + 1} was compacted before it was applied`);
     const bytes = sumBytes(entries);
     this.#applying += entries.length;
     this.#applyingBytes += bytes;
@@ -273,7 +276,7 @@ export class RaftLog {
   appliedTo(index: number): void {
     if (index <= this.#applied) return; // a duplicate, or predates a snapshot restore
     if (index > this.#applying)
-      throw broken(
+      throw invariantViolation(
         `applied index ${index} exceeds the last entry returned for applying (${this.#applying})`,
       );
     this.#applied = index;

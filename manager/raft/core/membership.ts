@@ -1,6 +1,6 @@
 import { changeConf, isMember, isVoter } from './conf-change.ts';
 import { decodeConfChange } from './conf-codec.ts';
-import { broken } from './invariant.ts';
+import { invariantViolation } from './invariant.ts';
 import type { RaftLog } from './log.ts';
 import type { ConfState, Entry, RaftId, SnapshotMeta } from './types.ts';
 
@@ -42,7 +42,8 @@ export class Membership {
     const end = log.commit + 1;
     for (let next = log.applying + 1; next < end; ) {
       const page = log.slice(next, end, SCAN_BYTES);
-      if (page === undefined) throw broken(`entry ${next} was compacted before it was applied`);
+      if (page === undefined)
+        throw invariantViolation(`entry ${next} was compacted before it was applied`);
       if (page.some(isConfChange)) return false;
       next += page.length;
     }
@@ -55,10 +56,11 @@ export class Membership {
 
   /** Applies a membership change. Returns false if a restored snapshot already includes it. */
   apply(entry: Entry): boolean {
-    if (!isConfChange(entry)) throw broken(`entry ${entry.index} is not a membership change`);
+    if (!isConfChange(entry))
+      throw invariantViolation(`entry ${entry.index} is not a membership change`);
     if (entry.index <= this.#index) return false;
     if (this.#out[0] !== entry.index) {
-      throw broken(`the membership change at ${entry.index} is applied out of order`);
+      throw invariantViolation(`the membership change at ${entry.index} is applied out of order`);
     }
     this.#out.shift();
     this.#conf = changeConf(this.#conf, decodeConfChange(entry.data));
@@ -69,7 +71,7 @@ export class Membership {
   checkApplied(index: number): void {
     const first = this.#out[0];
     if (first !== undefined && first <= index) {
-      throw broken(`applied up to ${index} without the membership change at ${first}`);
+      throw invariantViolation(`applied up to ${index} without the membership change at ${first}`);
     }
   }
 

@@ -1,5 +1,5 @@
 import type { LoadedState, LogView } from './durable-log.ts';
-import { broken } from './invariant.ts';
+import { invariantViolation } from './invariant.ts';
 import { sliceBytes } from './log.ts';
 import type { Entry, SnapshotMeta } from './types.ts';
 
@@ -19,7 +19,9 @@ export class MemoryLog implements LogView {
     this.#snapshot = loaded?.snapshot;
     const first = this.#entries[0];
     if (first !== undefined && first.index !== this.#compacted.index + 1) {
-      throw broken(`the log starts at ${first.index}, compacted at ${this.#compacted.index}`);
+      throw invariantViolation(
+        `the log starts at ${first.index}, compacted at ${this.#compacted.index}`,
+      );
     }
   }
 
@@ -39,7 +41,7 @@ export class MemoryLog implements LogView {
 
   entries(low: number, high: number, maxBytes: number): readonly Entry[] {
     if (low < this.firstIndex() || high > this.lastIndex() + 1) {
-      throw broken(
+      throw invariantViolation(
         `requested entries ${low} to ${high - 1}, but the log has ${this.firstIndex()} to ${this.lastIndex()}`,
       );
     }
@@ -55,7 +57,7 @@ export class MemoryLog implements LogView {
     const first = entries[0];
     if (first === undefined) return;
     if (first.index < this.firstIndex() || first.index > this.lastIndex() + 1) {
-      throw broken(`entry ${first.index} would leave a gap after ${this.lastIndex()}`);
+      throw invariantViolation(`entry ${first.index} would leave a gap after ${this.lastIndex()}`);
     }
     this.#entries.length = this.#position(first.index);
     for (const entry of entries) this.#entries.push(entry);
@@ -71,7 +73,7 @@ export class MemoryLog implements LogView {
   /** Records a snapshot of this node's own state. The entries remain until `compact` is called. */
   setSnapshot(snapshot: SnapshotMeta): void {
     if (this.term(snapshot.index) !== snapshot.term) {
-      throw broken(`the snapshot at ${snapshot.index} does not match the log`);
+      throw invariantViolation(`the snapshot at ${snapshot.index} does not match the log`);
     }
     if (snapshot.index > (this.#snapshot?.index ?? 0)) this.#snapshot = snapshot;
   }
@@ -79,10 +81,10 @@ export class MemoryLog implements LogView {
   compact(toIndex: number): void {
     if (toIndex <= this.#compacted.index) return;
     if (toIndex > (this.#snapshot?.index ?? 0)) {
-      throw broken(`compacting to ${toIndex}, beyond the newest snapshot`);
+      throw invariantViolation(`compacting to ${toIndex}, beyond the newest snapshot`);
     }
     const term = this.term(toIndex);
-    if (term === undefined) throw broken(`compacting to ${toIndex}, not in the log`);
+    if (term === undefined) throw invariantViolation(`compacting to ${toIndex}, not in the log`);
     // Copy the remaining entries so that the dropped ones, which may be large, are freed at once. The copy is cheap
     // because few entries remain and compaction is rare.
     this.#entries = this.#entries.slice(this.#position(toIndex) + 1);

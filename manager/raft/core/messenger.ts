@@ -11,7 +11,7 @@ import type {
 } from './types.ts';
 
 /** The body of a follower's append reply, without the envelope. */
-export type LogAnswer = Pick<AppendReply, 'index' | 'rejected' | 'hintIndex' | 'hintTerm'>;
+export type AppendResult = Pick<AppendReply, 'index' | 'rejected' | 'hintIndex' | 'hintTerm'>;
 
 /** Builds vote requests and replies. Messages that a leader initiates are built in Leadership. */
 export class Messenger {
@@ -41,7 +41,7 @@ export class Messenger {
     this.#output.send({ type, from: this.#id, to, term, granted, commit, commitTerm });
   }
 
-  answerAppend(to: RaftId, term: number, answer: LogAnswer): void {
+  answerAppend(to: RaftId, term: number, answer: AppendResult): void {
     const { index, rejected, hintIndex, hintTerm } = answer;
     const from = this.#id;
     this.#output.send({

@@ -1,4 +1,4 @@
-import { broken } from './invariant.ts';
+import { invariantViolation } from './invariant.ts';
 import type { RaftLog } from './log.ts';
 import type { Entry, HardState, Message, RaftId, Ready } from './types.ts';
 
@@ -28,7 +28,7 @@ export class ReadyContract {
     const votesMoved = this.#checkHardState(ready.hardState);
     const writes = ready.entries.length > 0 || ready.snapshot !== undefined;
     if ((votesMoved || writes) && !ready.mustSync)
-      throw broken('a Ready that changes the term, vote or log does not set mustSync');
+      throw invariantViolation('a Ready that changes the term, vote or log does not set mustSync');
     for (const message of ready.messages) this.#checkBeforeSync(message, votesMoved);
     for (const message of ready.messagesAfterSync) this.#checkAfterSync(message);
     this.#checkEntries(ready);
@@ -42,14 +42,19 @@ export class ReadyContract {
   #checkHardState(next: HardState | undefined): boolean {
     if (next === undefined) return false;
     const { term, vote, commit } = next;
-    if (term < this.#term) throw broken(`the term decreased from ${this.#term} to ${term}`);
+    if (term < this.#term)
+      throw invariantViolation(`the term decreased from ${this.#term} to ${term}`);
     if (term === this.#term && this.#vote !== undefined && vote !== this.#vote) {
-      throw broken(`a second vote in term ${term}: for ${this.#vote}, then for ${vote}`);
+      throw invariantViolation(
+        `a second vote in term ${term}: for ${this.#vote}, then for ${vote}`,
+      );
     }
     if (commit < this.#commit)
-      throw broken(`the commit index decreased from ${this.#commit} to ${commit}`);
+      throw invariantViolation(`the commit index decreased from ${this.#commit} to ${commit}`);
     if (commit > this.#log.lastIndex()) {
-      throw broken(`${commit} is committed but the log ends at ${this.#log.lastIndex()}`);
+      throw invariantViolation(
+        `${commit} is committed but the log ends at ${this.#log.lastIndex()}`,
+      );
     }
     const votesMoved = term !== this.#term || vote !== this.#vote;
     this.#term = term;
@@ -63,12 +68,12 @@ export class ReadyContract {
     switch (message.type) {
       case 'append-reply':
         if (!message.rejected && message.index > this.#log.stableIndex()) {
-          throw broken(`${message.index} would be acknowledged before it is on disk`);
+          throw invariantViolation(`${message.index} would be acknowledged before it is on disk`);
         }
         break;
       case 'vote':
       case 'vote-reply':
-        if (votesMoved) throw broken('a vote would be sent before it is on disk');
+        if (votesMoved) throw invariantViolation('a vote would be sent before it is on disk');
         break;
       default:
         break;
@@ -88,11 +93,13 @@ export class ReadyContract {
     if (message.term !== this.#term) return;
     if (message.type === 'append-reply' && !message.rejected) {
       if (message.index > this.#log.lastIndex()) {
-        throw broken(`${message.index} would be acknowledged, but is beyond the end of the log`);
+        throw invariantViolation(
+          `${message.index} would be acknowledged, but is beyond the end of the log`,
+        );
       }
     } else if (message.type === 'vote-reply' && message.granted) {
       if (this.#vote !== message.to)
-        throw broken(`a vote for ${message.to} would be granted without being stored`);
+        throw invariantViolation(`a vote for ${message.to} would be granted without being stored`);
     }
   }
 
@@ -100,7 +107,9 @@ export class ReadyContract {
     // Pre-votes carry a future term.
     if (type === 'pre-vote' || type === 'pre-vote-reply') return;
     if (term > this.#term)
-      throw broken(`a ${type} message has term ${term}, but the stored term is ${this.#term}`);
+      throw invariantViolation(
+        `a ${type} message has term ${term}, but the stored term is ${this.#term}`,
+      );
   }
 
   /** Checks rule 2: the entries are contiguous and replace nothing that may have been applied. */
@@ -108,10 +117,14 @@ export class ReadyContract {
     const first = entries[0];
     if (first === undefined) return;
     if (first.index <= this.#handedOut) {
-      throw broken(`entry ${first.index} is overwritten after it was returned for applying`);
+      throw invariantViolation(
+        `entry ${first.index} is overwritten after it was returned for applying`,
+      );
     }
     if (snapshot !== undefined && first.index !== snapshot.index + 1) {
-      throw broken(`entry ${first.index} does not follow the snapshot at ${snapshot.index}`);
+      throw invariantViolation(
+        `entry ${first.index} does not follow the snapshot at ${snapshot.index}`,
+      );
     }
     this.#checkRun(entries, first.index, this.#log.lastIndex());
   }
@@ -124,7 +137,7 @@ export class ReadyContract {
     const last = this.#handedOut + committedEntries.length;
     if (committedEntries.length === 0) return;
     if (last > Math.min(this.#commit, this.#log.stableIndex())) {
-      throw broken(`entry ${last} would be applied before it is committed and durable`);
+      throw invariantViolation(`entry ${last} would be applied before it is committed and durable`);
     }
     this.#checkRun(committedEntries, this.#handedOut + 1, last);
     this.#handedOut = last;
@@ -135,10 +148,11 @@ export class ReadyContract {
     let term = 0;
     for (const entry of entries) {
       if (entry.index !== index++ || entry.term < term || entry.term > this.#term) {
-        throw broken(`entry ${entry.index} of term ${entry.term} is out of order`);
+        throw invariantViolation(`entry ${entry.index} of term ${entry.term} is out of order`);
       }
       term = entry.term;
     }
-    if (index !== last + 1) throw broken(`entries end at ${index - 1} and not at ${last}`);
+    if (index !== last + 1)
+      throw invariantViolation(`entries end at ${index - 1} and not at ${last}`);
   }
 }

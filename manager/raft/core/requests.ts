@@ -1,6 +1,6 @@
 import type { Random } from '../../../shared/random.ts';
-import { Asked, type LeaderKnown } from './asked.ts';
 import { SeenRequests } from './forwarded-proposals.ts';
+import { ForwardedRequests, type KnownLeader } from './forwarded-requests.ts';
 import type { Leadership } from './leadership.ts';
 import type { Messenger } from './messenger.ts';
 import type { Output } from './output.ts';
@@ -14,18 +14,18 @@ import type {
 } from './types.ts';
 
 /** This node's view of the leader. `leadership` is set if this node is the leader. */
-type Leading = LeaderKnown & Readonly<{ leadership: Leadership | undefined }>;
+type Leading = KnownLeader & Readonly<{ leadership: Leadership | undefined }>;
 
 /** Serves reads and proposals while this node is the leader, and forwards them otherwise. */
 export class Requests {
-  readonly asked: Asked;
+  readonly asked: ForwardedRequests;
   readonly #id: RaftId;
   readonly #output: Output;
   readonly #messenger: Messenger;
   readonly #seen: SeenRequests;
 
   constructor(options: RaftOptions, random: Random, output: Output, messenger: Messenger) {
-    this.asked = new Asked(options, random, output);
+    this.asked = new ForwardedRequests(options, random, output);
     this.#id = options.id;
     this.#output = output;
     this.#messenger = messenger;

@@ -2,7 +2,7 @@ import type { Random } from '../../../shared/random.ts';
 import { unreachable } from '../../../shared/unreachable.ts';
 import { Election } from './election.ts';
 import { Follower, OLD_TERM } from './follower.ts';
-import { broken } from './invariant.ts';
+import { invariantViolation } from './invariant.ts';
 import { Leadership } from './leadership.ts';
 import type { RaftLog } from './log.ts';
 import type { Membership } from './membership.ts';
@@ -19,7 +19,7 @@ import type {
   VoteReply,
   VoteRequest,
 } from './types.ts';
-import { judgeVote } from './vote.ts';
+import { decideVote } from './vote.ts';
 
 /**
  * Manages a member's term, role and elections, and dispatches incoming messages. Leader-only state is in `Leadership`,
@@ -129,12 +129,12 @@ export class Roles {
 
   /** Starts a campaign if this node is eligible. */
   #stand(): void {
-    if (this.#role === 'leader' || !this.#mayStand()) return;
-    if (this.#options.preVote) this.#askPreVotes();
-    else this.#askVotes(false);
+    if (this.#role === 'leader' || !this.#canCampaign()) return;
+    if (this.#options.preVote) this.#requestPreVotes();
+    else this.#requestVotes(false);
   }
 
-  #mayStand(): boolean {
+  #canCampaign(): boolean {
     return (
       this.#membership.isVoter() &&
       this.#log.unstableSnapshot() === undefined &&
@@ -142,16 +142,16 @@ export class Roles {
     );
   }
 
-  #askPreVotes(): void {
+  #requestPreVotes(): void {
     this.#role = 'pre-candidate';
     this.#setLeader(undefined);
     this.#beginCampaign();
     if (this.#election.record(this.#id, true, this.#membership.conf) === 'won')
-      this.#askVotes(false);
+      this.#requestVotes(false);
     else this.#messenger.requestVotes('pre-vote', this.#term + 1, false, this.#membership.conf);
   }
 
-  #askVotes(transfer: boolean): void {
+  #requestVotes(transfer: boolean): void {
     this.#role = 'candidate';
     this.#setTerm(this.#term + 1);
     this.#setLeader(undefined);
@@ -177,7 +177,7 @@ export class Roles {
         this.#becomeFollower(this.#term, undefined);
         break;
       case 'won':
-        if (this.#role === 'pre-candidate') this.#askVotes(false);
+        if (this.#role === 'pre-candidate') this.#requestVotes(false);
         else this.#becomeLeader();
         break;
     }
@@ -213,7 +213,8 @@ export class Roles {
 
   #setTerm(term: number): void {
     if (term === this.#term) return;
-    if (term < this.#term) throw broken(`the term would decrease from ${this.#term} to ${term}`);
+    if (term < this.#term)
+      throw invariantViolation(`the term would decrease from ${this.#term} to ${term}`);
     this.#term = term;
     this.#vote = undefined;
     this.#election.redraw();
@@ -254,7 +255,7 @@ export class Roles {
 
   #onVoteRequest(request: VoteRequest): void {
     const { from, term } = request;
-    const verdict = judgeVote(
+    const verdict = decideVote(
       {
         term: this.#term,
         vote: this.#vote,
@@ -296,15 +297,15 @@ export class Roles {
   #dispatch(message: Exclude<Message, VoteRequest>): void {
     switch (message.type) {
       case 'append':
-        this.#hearLeader(message.from);
+        this.#onLeaderContact(message.from);
         this.#follower.onAppend(message);
         break;
       case 'heartbeat':
-        this.#hearLeader(message.from);
+        this.#onLeaderContact(message.from);
         this.#follower.onHeartbeat(message);
         break;
       case 'snapshot':
-        this.#hearLeader(message.from);
+        this.#onLeaderContact(message.from);
         this.#follower.onSnapshot(message);
         break;
       case 'vote-reply':
@@ -338,9 +339,9 @@ export class Roles {
   }
 
   /** Records a message that only the leader of the current term can send. */
-  #hearLeader(from: RaftId): void {
+  #onLeaderContact(from: RaftId): void {
     if (this.#role === 'leader' || (this.#leader !== undefined && this.#leader !== from)) {
-      throw broken(`two leaders in term ${this.#term}: ${this.#leader} and ${from}`);
+      throw invariantViolation(`two leaders in term ${this.#term}: ${this.#leader} and ${from}`);
     }
     if (this.#role !== 'follower' || this.#leader !== from) this.#becomeFollower(this.#term, from);
     this.#election.restart();
@@ -374,8 +375,8 @@ export class Roles {
    * it to expire.
    */
   #onTimeoutNow(from: RaftId): void {
-    if (this.#role === 'leader' || this.#leader !== from || !this.#mayStand()) return;
-    this.#askVotes(true);
+    if (this.#role === 'leader' || this.#leader !== from || !this.#canCampaign()) return;
+    this.#requestVotes(true);
   }
 
   // ------------------------------------------------------------------------- reads and proposals

@@ -1,4 +1,4 @@
-import { broken } from './invariant.ts';
+import { invariantViolation } from './invariant.ts';
 import { malformed, Reader, Writer } from './wire.ts';
 
 const FORMAT = 1;
@@ -8,8 +8,8 @@ const WRITE = 1;
  * Minimum encoded sizes in a snapshot. A session has an id, a floor and a count. A write has a sequence number and an
  * index.
  */
-const LEAST_SESSION_BYTES = 3;
-const LEAST_WRITE_BYTES = 2;
+const MIN_SESSION_BYTES = 3;
+const MIN_WRITE_BYTES = 2;
 
 /**
  * The payload that a client puts in a log entry so that a retry is not applied twice. A retry must use the same
@@ -63,7 +63,7 @@ export class Sessions {
   /** Processes a command. Call it exactly once for each entry that has one, in log order. */
   take(index: number, command: SessionCommand): SessionVerdict {
     if (index <= this.#appliedIndex)
-      throw broken(`entry ${index} was applied to the client sessions twice`);
+      throw invariantViolation(`entry ${index} was applied to the client sessions twice`);
     this.#appliedIndex = index;
     if (command.kind === 'open') return this.#open(index);
     const { session: id, seq, floor, data } = command;
@@ -117,10 +117,10 @@ export class Sessions {
     if (reader.byte() !== FORMAT) throw malformed('unknown client session format');
     const sessions = new Sessions(limits);
     sessions.#appliedIndex = reader.varint();
-    for (let left = reader.count(LEAST_SESSION_BYTES); left > 0; left--) {
+    for (let left = reader.count(MIN_SESSION_BYTES); left > 0; left--) {
       const id = reader.varint();
       const session: Session = { floor: reader.varint(), applied: new Map() };
-      for (let writes = reader.count(LEAST_WRITE_BYTES); writes > 0; writes--) {
+      for (let writes = reader.count(MIN_WRITE_BYTES); writes > 0; writes--) {
         session.applied.set(reader.varint(), reader.varint());
       }
       sessions.#sessions.set(id, session);

@@ -11,7 +11,7 @@ export type Voter = Readonly<{
   upToDate: boolean;
 }>;
 /** `ignore` sends no reply and keeps the term, as if the request had been lost. */
-export type Verdict = 'grant' | 'refuse' | 'ignore';
+export type VoteDecision = 'grant' | 'refuse' | 'ignore';
 
 /**
  * Decides how to respond to a vote or pre-vote request.
@@ -21,7 +21,7 @@ export type Verdict = 'grant' | 'refuse' | 'ignore';
  *   cannot disrupt it. Campaigns for a leadership transfer are exempt.
  * - A pre-vote is not binding and can be granted to several candidates in the same term (9.6).
  */
-export function judgeVote(voter: Voter, request: VoteRequest): Verdict {
+export function decideVote(voter: Voter, request: VoteRequest): VoteDecision {
   const above = request.term > voter.term;
   if (above && voter.inLease && !request.transfer) return 'ignore';
   // Reply to a stale candidate so that it gets the current term. Otherwise it would retry forever.

@@ -1,6 +1,6 @@
 /**
  * A flat directory that stores the log and snapshots. Methods throw system errors (`code` ENOSPC, EIO and so on) and
- * block unless their name ends in `Soon`. `folder-disk.ts` has the real implementation.
+ * block unless their name ends in `Soon`. `directory-disk.ts` has the real implementation.
  */
 export interface Disk {
   /** The directory's path, for error messages. */
@@ -15,7 +15,7 @@ export interface Disk {
   /** Removes a file if it exists. */
   remove(name: string): void;
   /** Syncs the directory, so that file creations and removals survive a crash. */
-  syncFolder(): void;
+  syncDirectory(): void;
 }
 
 export interface DiskFile {
@@ -66,5 +66,5 @@ export function replaceWhole(disk: Disk, name: string, bytes: Uint8Array): void 
     file.close();
   }
   disk.rename(temporary, name);
-  disk.syncFolder();
+  disk.syncDirectory();
 }

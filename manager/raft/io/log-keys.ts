@@ -66,7 +66,7 @@ export class LogKeys {
     // If the new KEK unlocked the log, the previous KEK is no longer needed.
     const isDouble = stored.keys.some(({ formerly }) => formerly !== undefined);
     if (isDouble && kek !== undefined && unwrapAll(stored, kek, 'wrapped') !== undefined) {
-      this.#saveWithRoom(kek);
+      this.#saveWithSpace(kek);
     }
   }
 
@@ -109,7 +109,7 @@ export class LogKeys {
   keepOnly(used: ReadonlySet<string>): void {
     const kept = this.#keys.filter((one) => one === this.current || used.has(one.id));
     if (kept.length === this.#keys.length) return;
-    if (this.#saveWithRoom(this.#kek ?? this.#kekOnDisk(), kept)) this.#keys = kept;
+    if (this.#saveWithSpace(this.#kek ?? this.#kekOnDisk(), kept)) this.#keys = kept;
   }
 
   /**
@@ -126,7 +126,7 @@ export class LogKeys {
       this.#former = this.#kek;
       this.#save(kek);
       this.#disk.remove(KEK_FILE);
-      this.#disk.syncFolder();
+      this.#disk.syncDirectory();
     }
     this.#kek = kek;
   }
@@ -153,7 +153,7 @@ export class LogKeys {
   }
 
   /** Saves the keys, or returns false if the disk is full. Used for changes that can wait. */
-  #saveWithRoom(kek: Uint8Array, keys = this.#keys): boolean {
+  #saveWithSpace(kek: Uint8Array, keys = this.#keys): boolean {
     try {
       this.#save(kek, keys);
     } catch (error) {

@@ -7,7 +7,7 @@ import { type Disk, readWhole, replaceWhole } from './disk.ts';
 const FILE = 'notes';
 const FORMAT = 1;
 /** Minimum encoded size of a note: the lengths of its key and value. */
-const LEAST_NOTE_BYTES = 2;
+const MIN_NOTE_BYTES = 2;
 
 /**
  * A small, rarely written key-value file next to the log. It records this member's identity and whether it was removed.
@@ -51,7 +51,7 @@ function read(disk: Disk): Map<string, Uint8Array> {
   if (crc !== crc32(bytes.subarray(0, Math.max(0, end)))) throw damaged(disk);
   const reader = new Reader(bytes.subarray(0, end));
   if (reader.byte() !== FORMAT) throw damaged(disk);
-  for (let left = reader.count(LEAST_NOTE_BYTES); left > 0; left--) {
+  for (let left = reader.count(MIN_NOTE_BYTES); left > 0; left--) {
     notes.set(new TextDecoder().decode(reader.blob()), reader.blob());
   }
   return notes;

@@ -1,4 +1,4 @@
-import { FolderDisk } from './folder-disk.ts';
+import { DirectoryDisk } from './directory-disk.ts';
 import { LogKeys } from './log-keys.ts';
 import { WalLog } from './wal-log.ts';
 
@@ -6,8 +6,8 @@ import { WalLog } from './wal-log.ts';
  * Opens or creates the log in `folder`. `kek` is the key encryption key, which is needed only with autolock. Throws
  * `failed-precondition` if the log is in use or `kek` does not unlock it.
  */
-export function openLog(folder: string, kek?: Uint8Array): WalLog {
-  const disk = new FolderDisk(folder);
+export function openLog(directory: string, kek?: Uint8Array): WalLog {
+  const disk = new DirectoryDisk(directory);
   const unlock = disk.lock();
   try {
     return new OwnedLog(disk, new LogKeys(disk, kek), unlock);
@@ -19,7 +19,7 @@ export function openLog(folder: string, kek?: Uint8Array): WalLog {
 
 class OwnedLog extends WalLog {
   readonly #unlock: () => void;
-  constructor(disk: FolderDisk, keys: LogKeys, unlock: () => void) {
+  constructor(disk: DirectoryDisk, keys: LogKeys, unlock: () => void) {
     super(disk, keys);
     this.#unlock = unlock;
   }

@@ -3,9 +3,9 @@ import { messageOf } from '../../../shared/errors.ts';
 import type { RaftMember } from '../../../shared/gen/shoal/v1/peer.ts';
 import { systemClock } from '../../../shared/io/system.ts';
 import type { Log } from '../../../shared/log.ts';
-import { ownTime } from '../../../shared/own-time.ts';
 import type { IdentitySource } from '../../../shared/pki/identity.ts';
 import { peerRefusal } from '../../../shared/pki/roles.ts';
+import { stallAwareClock } from '../../../shared/stall-aware-clock.ts';
 import type { RaftId } from '../core/types.ts';
 import {
   encodeFrames,
@@ -15,7 +15,7 @@ import {
   FrameReader,
   type Hello,
   joinFrames,
-  LARGEST_HELLO_BYTES,
+  MAX_HELLO_BYTES,
   parseAddress,
 } from '../node/frames.ts';
 
@@ -260,9 +260,9 @@ export function connectTo(ports: Pick<LinkPorts, 'identity' | 'member'>, hello: 
   const { promise, resolve, reject } = Promise.withResolvers<void>();
   promise.catch(() => undefined);
   const connection: Connection = { socket, welcomed: promise, onFrame: () => undefined };
-  const reader = new FrameReader(LARGEST_HELLO_BYTES);
+  const reader = new FrameReader(MAX_HELLO_BYTES);
   let welcomed = false;
-  const timer = ownTime(systemClock).after(CONNECT_TIMEOUT_MS, () =>
+  const timer = stallAwareClock(systemClock).after(CONNECT_TIMEOUT_MS, () =>
     socket.destroy(new Error('connection timed out')),
   );
   socket.on('secureConnect', () => {

@@ -13,7 +13,7 @@ import {
   type Frame,
   FrameReader,
   type Hello,
-  LARGEST_FRAME_BYTES,
+  MAX_FRAME_BYTES,
   type Refusal,
 } from '../node/frames.ts';
 import type { SnapshotSink, TransportEvents } from '../node/ports.ts';
@@ -212,7 +212,7 @@ class Incoming {
       return;
     }
     this.#hello = hello;
-    this.#reader.allow(LARGEST_FRAME_BYTES);
+    this.#reader.allow(MAX_FRAME_BYTES);
     this.#socket.setTimeout(SILENCE_TIMEOUT_MS);
     this.#answer(FRAME.welcome);
     const nodeId = holderOf(this.#socket.getPeerCertificate().subject)?.nodeId;

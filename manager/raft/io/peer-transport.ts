@@ -24,7 +24,7 @@ const TICK_MS = 3_000;
 /** How long the connection to a removed member stays open, to deliver the notification and pending messages. */
 const PARTING_MS = 5_000;
 /** Timeout for the peer to accept one chunk, and to sync the complete snapshot. */
-const SNAPSHOT_PATIENCE_MS = 30_000;
+const SNAPSHOT_TIMEOUT_MS = 30_000;
 
 export type PeerTransportOptions = Readonly<{
   /** The host:port to listen on. Port 0 picks a free port. */
@@ -159,7 +159,7 @@ export class TlsPeerTransport implements PeerTransport {
     this.#connectAll();
   }
 
-  tellRemoved(id: RaftId): void {
+  notifyRemoved(id: RaftId): void {
     const link = this.#links.get(id);
     link?.send(encodeFrames([{ kind: FRAME.removed, payload: new Uint8Array(0) }]));
     link?.flush();
@@ -185,7 +185,7 @@ export class TlsPeerTransport implements PeerTransport {
   #connectAll(): void {
     if (this.#events === undefined || this.#stop.signal.aborted) return;
     for (const [id, known] of [...this.#introduced, ...this.#peers]) {
-      const member = this.#whereItIs(id, known);
+      const member = this.#currentAddress(id, known);
       if (id === this.#self || member.raftAddress === '') continue;
       clearTimeout(this.#partings.get(id));
       this.#partings.delete(id);
@@ -223,7 +223,7 @@ export class TlsPeerTransport implements PeerTransport {
   async #stream(message: SnapshotRequest, body: SnapshotBody): Promise<void> {
     const known = this.#peers.get(message.to);
     if (known === undefined) throw new Error("the peer's address is unknown");
-    const member = this.#whereItIs(message.to, known);
+    const member = this.#currentAddress(message.to, known);
     const { identity } = this.#options;
     const connection = connectTo(
       { identity, member },
@@ -239,7 +239,7 @@ export class TlsPeerTransport implements PeerTransport {
       if (kind === FRAME.snapshotDone) done.resolve();
     };
     socket.on('close', () => done.reject(new Error('the connection was lost')));
-    socket.setTimeout(SNAPSHOT_PATIENCE_MS, () =>
+    socket.setTimeout(SNAPSHOT_TIMEOUT_MS, () =>
       socket.destroy(new Error('the snapshot transfer timed out')),
     );
     try {
@@ -259,7 +259,7 @@ export class TlsPeerTransport implements PeerTransport {
     }
   }
 
-  #whereItIs(id: RaftId, member: RaftMember): RaftMember {
+  #currentAddress(id: RaftId, member: RaftMember): RaftMember {
     const raftAddress = this.#moved.get(id);
     return raftAddress === undefined ? member : { ...member, raftAddress };
   }

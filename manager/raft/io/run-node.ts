@@ -9,7 +9,7 @@ import { openLog } from './open-log.ts';
 import { TlsPeerTransport } from './peer-transport.ts';
 
 export type RunOptions = Readonly<{
-  folder: string;
+  directory: string;
   /** The key encryption key, if autolock is enabled. */
   kek: Uint8Array | undefined;
   listen: string;
@@ -26,7 +26,7 @@ export async function runNode(
   options: RunOptions,
   post: (batch: readonly FromNode[]) => void,
 ): Promise<RunningNode> {
-  const storage = openLog(options.folder, options.kek);
+  const storage = openLog(options.directory, options.kek);
   let transport: TlsPeerTransport | undefined;
   try {
     const { listen, advertise, identity, log, config, pulse } = options;

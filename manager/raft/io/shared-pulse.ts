@@ -4,19 +4,23 @@ import type { Pulse } from '../node/ports.ts';
 export class SharedPulse implements Pulse {
   readonly memory: SharedArrayBuffer;
   /** Time of the last contact with the leader in nanoseconds, or 0 if there has been none. */
-  readonly #heardAt: BigInt64Array;
+  readonly #lastContact: BigInt64Array;
 
   constructor(memory = new SharedArrayBuffer(BigInt64Array.BYTES_PER_ELEMENT)) {
     this.memory = memory;
-    this.#heardAt = new BigInt64Array(memory);
+    this.#lastContact = new BigInt64Array(memory);
   }
 
   heard(silentMs: number): void {
-    Atomics.store(this.#heardAt, 0, process.hrtime.bigint() - BigInt(Math.round(silentMs * 1e6)));
+    Atomics.store(
+      this.#lastContact,
+      0,
+      process.hrtime.bigint() - BigInt(Math.round(silentMs * 1e6)),
+    );
   }
 
   silentMs(): number {
-    const heardAt = Atomics.load(this.#heardAt, 0);
+    const heardAt = Atomics.load(this.#lastContact, 0);
     return heardAt === 0n
       ? Number.POSITIVE_INFINITY
       : Number(process.hrtime.bigint() - heardAt) / 1e6;

@@ -23,7 +23,7 @@ const MAGIC = 0x53_48_53_32; // "SHS2"
 const NAME = /^snap-(\d{16})-(\d{16})$/;
 const PURPOSE = 'shoal raft snapshot';
 const HEAD_BYTES = 4 + KEY_ID_BYTES + SALT_BYTES;
-const LARGEST_CHUNK_BYTES = 64 << 20;
+const MAX_CHUNK_BYTES = 64 << 20;
 const NOTHING = new Uint8Array(0);
 
 /** A sink that also has a blocking commit, for synchronous callers. */
@@ -140,7 +140,7 @@ class FileSink implements FileSnapshotSink {
     const { id, key } = keys.current;
     const salt = randomBytes(SALT_BYTES);
     this.#cipher = new FileCipher(key, salt, PURPOSE);
-    this.#file = this.#withRoom(() => disk.create(temporary));
+    this.#file = this.#withSpace(() => disk.create(temporary));
     try {
       this.#put(u32(MAGIC), Buffer.from(id, 'hex'), salt);
       this.#seal(encodeSnapshotMeta(meta));
@@ -152,7 +152,7 @@ class FileSink implements FileSnapshotSink {
 
   write(chunk: Uint8Array): void {
     if (chunk.length === 0) return; // an empty chunk would mark the end
-    if (chunk.length > LARGEST_CHUNK_BYTES) {
+    if (chunk.length > MAX_CHUNK_BYTES) {
       throw new ShoalError('internal', `invalid snapshot chunk size of ${chunk.length} bytes`);
     }
     this.#seal(chunk);
@@ -161,14 +161,14 @@ class FileSink implements FileSnapshotSink {
   async commit(): Promise<void> {
     this.#end();
     await this.#file.syncSoon().catch((error: unknown) => {
-      throw this.#roomOr(error);
+      throw this.#spaceOr(error);
     });
     this.#publish();
   }
 
   commitSync(): void {
     this.#end();
-    this.#withRoom(() => this.#file.sync());
+    this.#withSpace(() => this.#file.sync());
     this.#publish();
   }
 
@@ -191,18 +191,18 @@ class FileSink implements FileSnapshotSink {
     this.#open = false;
     this.#file.close();
     this.#disk.rename(this.#temporary, this.#name);
-    this.#disk.syncFolder();
+    this.#disk.syncDirectory();
   }
 
-  #withRoom<T>(work: () => T): T {
+  #withSpace<T>(work: () => T): T {
     try {
       return work();
     } catch (error) {
-      throw this.#roomOr(error);
+      throw this.#spaceOr(error);
     }
   }
 
-  #roomOr(error: unknown): unknown {
+  #spaceOr(error: unknown): unknown {
     return isDiskFull(error) ? new DiskFullError(this.#disk.path, { cause: error }) : error;
   }
 
@@ -217,7 +217,7 @@ class FileSink implements FileSnapshotSink {
   #put(...parts: readonly Uint8Array[]): void {
     for (const part of parts) {
       this.#crc = crc32(part, this.#crc);
-      this.#withRoom(() => this.#file.write(part, this.#at));
+      this.#withSpace(() => this.#file.write(part, this.#at));
       this.#at += part.length;
     }
   }
@@ -285,7 +285,7 @@ class FileReader {
   #unseal(): Uint8Array | undefined {
     const length = numberAt(this.#take(4), 0);
     if (length === 0) return undefined;
-    if (length > LARGEST_CHUNK_BYTES + TAG_BYTES) throw this.damaged('a chunk is too long');
+    if (length > MAX_CHUNK_BYTES + TAG_BYTES) throw this.damaged('a chunk is too long');
     const plain = this.#cipher.open(this.#number++, NOTHING, this.#take(length));
     if (plain === undefined) throw this.damaged(`its checksum is wrong before byte ${this.#at}`);
     return plain;

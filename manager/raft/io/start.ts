@@ -26,7 +26,7 @@ export type ConsensusStart =
 
 export type ConsensusOptions = Readonly<{
   /** The log's directory. It is created if necessary. */
-  folder: string;
+  directory: string;
   /** The key encryption key, if autolock is enabled. It is not stored on disk. */
   kek?: Uint8Array;
   /** The host:port on which to accept other members, usually 0.0.0.0:7946. */
@@ -73,7 +73,7 @@ const WORKER_LIMITS = { maxOldGenerationSizeMb: 384, maxYoungGenerationSizeMb: 4
 export async function startWorkerConsensus(options: ConsensusOptions): Promise<ConsensusClient> {
   const pulse = new SharedPulse();
   const input: WorkerInput = {
-    folder: options.folder,
+    folder: options.directory,
     kek: options.kek,
     listen: options.listen,
     advertise: options.advertise,
@@ -124,7 +124,7 @@ export async function startInlineConsensus(options: ConsensusOptions): Promise<C
   );
   running = await runNode(
     {
-      folder: options.folder,
+      directory: options.directory,
       kek: options.kek,
       listen: options.listen,
       advertise: options.advertise,

@@ -25,7 +25,7 @@ import { TermRuns } from './wal/terms.ts';
 
 /** Segments start small, which suits quiet clusters, and double in size up to the maximum. */
 const FIRST_SEGMENT_BYTES = 256 << 10;
-const LARGEST_SEGMENT_BYTES = 8 << 20;
+const MAX_SEGMENT_BYTES = 8 << 20;
 /** Space reserved for terms and votes, which must still be written when no more entries fit. */
 const RESERVE_BYTES = 16 << 10;
 /** Upper bound on the size of a segment's initial state record and end record. */
@@ -35,7 +35,7 @@ const FRAME_BYTES = 1 << 10;
  */
 const SNAPSHOTS_KEPT = 2;
 /** Number of `idle` calls between attempts to allocate a segment on a full disk. */
-const RETRY_ROOM_IDLES = 10;
+const DISK_FULL_RETRY_IDLES = 10;
 const NO_STATE: HardState = { term: 0, vote: undefined, commit: 0 };
 const NOTHING: Batch = {
   hardState: undefined,
@@ -227,7 +227,7 @@ export class WalLog implements NodeStorage {
     this.#idles++;
     const quiet = !this.#wroteSinceIdle;
     this.#wroteSinceIdle = false;
-    if (this.#spares.full && this.#idles % RETRY_ROOM_IDLES === 0) {
+    if (this.#spares.full && this.#idles % DISK_FULL_RETRY_IDLES === 0) {
       // Use the smallest size, so that a little free space is enough to remove the service that filled the disk.
       this.#spares.prepare(FIRST_SEGMENT_BYTES);
     }
@@ -307,7 +307,7 @@ export class WalLog implements NodeStorage {
     spare.file.sync();
     const file = segmentFile(sequence, firstIndex);
     this.#disk.rename(spare.name, file);
-    this.#disk.syncFolder();
+    this.#disk.syncDirectory();
     const cipher = segmentCipher(key, salt);
     this.#active = SegmentWriter.begin(spare.file, cipher, spare.size, header.crc);
     this.#segments.push({ sequence, firstIndex, file, keyId });
@@ -319,7 +319,7 @@ export class WalLog implements NodeStorage {
     });
     this.#active.write('state', 0, this.#hardState.term, state);
     old?.end();
-    this.#nextSize = Math.min(LARGEST_SEGMENT_BYTES, 2 * spare.size);
+    this.#nextSize = Math.min(MAX_SEGMENT_BYTES, 2 * spare.size);
   }
 
   /** Zeroes the remains of a torn write and starts a new segment. */
@@ -382,7 +382,7 @@ export class WalLog implements NodeStorage {
     }
     if (!rotating) return;
     // Sync the deletions first. Otherwise a file could reappear without its key after a power loss.
-    this.#disk.syncFolder();
+    this.#disk.syncDirectory();
     const used = new Set(this.#segments.map(({ keyId }) => keyId));
     for (const keyId of this.#files.keyIds()) used.add(keyId);
     this.#keys.keepOnly(used);

@@ -26,7 +26,7 @@ port.on('message', (message: ToWorker) => {
 try {
   node = await runNode(
     {
-      folder: input.folder,
+      directory: input.folder,
       kek: input.kek,
       listen: input.listen,
       advertise: input.advertise,

@@ -19,7 +19,7 @@ export const DEFAULT_COMPACTION: CompactionPolicy = {
   trailingEntries: 500,
 };
 
-const LEAST_LOG_RATIO = 1;
+const MIN_LOG_RATIO = 1;
 /** Snapshots up to this size are cheap, so `leastLogRatio` does not apply to them. */
 const SMALL_SNAPSHOT_BYTES = 1 << 20;
 
@@ -35,7 +35,7 @@ export function snapshotDue(
 ): boolean {
   if (appliedIndex - snapshotIndex < policy.snapshotEveryEntries) return false;
   if (snapshotBytes <= SMALL_SNAPSHOT_BYTES) return true;
-  return logBytes >= snapshotBytes * (policy.leastLogRatio ?? LEAST_LOG_RATIO);
+  return logBytes >= snapshotBytes * (policy.leastLogRatio ?? MIN_LOG_RATIO);
 }
 
 /** Returns the index to compact to once the snapshot at `snapshotIndex` is durable, or 0 for no compaction. */

@@ -23,8 +23,8 @@ export const FRAME = {
 
 const HEADER_BYTES = 5;
 /** Maximum frame size. It is well above the size of the largest entry or snapshot chunk. */
-export const LARGEST_FRAME_BYTES = 16 << 20;
-export const LARGEST_HELLO_BYTES = 4 << 10;
+export const MAX_FRAME_BYTES = 16 << 20;
+export const MAX_HELLO_BYTES = 4 << 10;
 
 export type Frame = Readonly<{ kind: number; payload: Uint8Array }>;
 
@@ -67,7 +67,7 @@ export class FrameReader {
   #headerLength = 0;
   #payload: Uint8Array | undefined;
   #payloadLength = 0;
-  constructor(limitBytes = LARGEST_HELLO_BYTES) {
+  constructor(limitBytes = MAX_HELLO_BYTES) {
     this.#limitBytes = limitBytes;
   }
 

@@ -1,23 +1,23 @@
 import type { FromNode, PlainError, ToNode } from './protocol.ts';
 
-export const NO_ROOM_WORDS =
+export const DISK_FULL_MESSAGE =
   "no space left on the disk of this manager's Raft log: free some space, or use another manager";
-const NO_ROOM: PlainError = {
+const DISK_FULL: PlainError = {
   code: 'resource-exhausted',
-  message: NO_ROOM_WORDS,
+  message: DISK_FULL_MESSAGE,
   leader: undefined,
 };
 
 /** Returns the rejection for a request that needs disk space, or undefined if the request works on a full disk. */
-export function refusedForRoom(message: ToNode): FromNode | undefined {
+export function diskFullRejection(message: ToNode): FromNode | undefined {
   switch (message.kind) {
     case 'propose': {
       const { firstId, lengths } = message;
-      return { kind: 'failed', firstId, count: lengths.length, error: NO_ROOM };
+      return { kind: 'failed', firstId, count: lengths.length, error: DISK_FULL };
     }
     case 'add-member':
     case 'remove-member':
-      return { kind: 'failed', firstId: message.id, count: 1, error: NO_ROOM };
+      return { kind: 'failed', firstId: message.id, count: 1, error: DISK_FULL };
     default:
       return undefined;
   }

@@ -6,7 +6,7 @@ import { Reader, Writer } from '../core/wire.ts';
 
 const FORMAT = 1;
 /** Number of most recently removed ids to keep, so that a member that was offline can be notified of its removal. */
-const REMOVED_KEPT = 256;
+const MAX_REMOVED = 256;
 
 /** The members and their addresses. Every snapshot stores this before the state machine's chunks. */
 export type Directory = Readonly<{
@@ -19,7 +19,7 @@ export type Directory = Readonly<{
  * snapshots. Every version since the last snapshot is kept, because a snapshot needs the members as of the state
  * machine's index, which lags behind.
  */
-export class MemberBook {
+export class MemberRegistry {
   #members = new Map<RaftId, RaftMember>();
   #removed: RaftId[] = [];
   /** Versions, oldest first. The first is from the last snapshot or restart. */
@@ -50,7 +50,7 @@ export class MemberBook {
     for (const id of before.votersOutgoing) if (!isMember(confState, id)) gone.push(id);
     for (const id of gone) {
       this.#members.delete(id);
-      if (!this.#removed.includes(id)) this.#removed = [...this.#removed, id].slice(-REMOVED_KEPT);
+      if (!this.#removed.includes(id)) this.#removed = [...this.#removed, id].slice(-MAX_REMOVED);
     }
     this.#history.push({ index: entry.index, confState, directory: this.directory() });
     return gone;
@@ -90,8 +90,11 @@ export class MemberBook {
  * Returns the peers to connect to, which are the members and any nodes that unapplied entries will add. Extra peers are
  * harmless, because only the configuration determines whose votes count.
  */
-export function reachable(book: MemberBook, tail: Iterable<Entry>): Map<RaftId, RaftMember> {
-  const all = new Map(book.directory().members.map((member) => [idOf(member), member]));
+export function reachable(
+  registry: MemberRegistry,
+  tail: Iterable<Entry>,
+): Map<RaftId, RaftMember> {
+  const all = new Map(registry.directory().members.map((member) => [idOf(member), member]));
   for (const entry of tail) {
     if (entry.type !== 'conf-change') continue;
     for (const { kind, id, context } of changesOf(decodeConfChange(entry.data))) {

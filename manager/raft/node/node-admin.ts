@@ -3,23 +3,23 @@ import { hasCaughtUp } from '../core/caught-up.ts';
 import { isMember } from '../core/conf-change.ts';
 import type { ConfChange, Entry, Raft, RaftId, RaftStatus } from '../core/types.ts';
 import { isAddress } from './frames.ts';
-import { encodeMember, idOf, type MemberBook } from './members.ts';
+import { encodeMember, idOf, type MemberRegistry } from './members.ts';
 import type { FromNode, PlainError } from './protocol.ts';
 
 /** How long a request is retried while another change blocks it. */
-const PATIENCE_TICKS = 50;
+const TIMEOUT_TICKS = 50;
 const NO_CONTEXT = new Uint8Array(0);
 
-type Order =
+type AdminRequest =
   | Readonly<{ kind: 'add'; id: number; raftId: RaftId; member: RaftMember }>
   | Readonly<{ kind: 'remove'; id: number; raftId: RaftId }>;
-type Waiting = { order: Order; ticks: number };
-type Proposed = Readonly<{ order: Order | undefined; index: number; term: number }>;
+type Waiting = { order: AdminRequest; ticks: number };
+type Proposed = Readonly<{ order: AdminRequest | undefined; index: number; term: number }>;
 type Transfer = { id: number; ticks: number };
 
 export type AdminPorts = Readonly<{
   raft: Raft;
-  book: MemberBook;
+  registry: MemberRegistry;
   post: (event: FromNode) => void;
   notLeader: () => PlainError;
   isActive: (id: RaftId) => boolean;
@@ -37,11 +37,11 @@ export class NodeAdmin {
   }
 
   add(id: number, member: RaftMember): void {
-    this.#try({ order: { kind: 'add', id, raftId: idOf(member), member }, ticks: PATIENCE_TICKS });
+    this.#try({ order: { kind: 'add', id, raftId: idOf(member), member }, ticks: TIMEOUT_TICKS });
   }
 
   remove(id: number, raftId: RaftId): void {
-    this.#try({ order: { kind: 'remove', id, raftId }, ticks: PATIENCE_TICKS });
+    this.#try({ order: { kind: 'remove', id, raftId }, ticks: TIMEOUT_TICKS });
   }
 
   transfer(id: number, to: RaftId | undefined): void {
@@ -160,13 +160,13 @@ export class NodeAdmin {
     }
   }
 
-  #hasMoved({ raftId, member }: Order & { kind: 'add' }): boolean {
-    const known = this.#ports.book.get(raftId);
+  #hasMoved({ raftId, member }: AdminRequest & { kind: 'add' }): boolean {
+    const known = this.#ports.registry.get(raftId);
     return known?.address !== member.address || known.raftAddress !== member.raftAddress;
   }
 
-  #mayAdd(order: Order & { kind: 'add' }): string | undefined {
-    if (this.#ports.book.wasRemoved(order.raftId)) {
+  #mayAdd(order: AdminRequest & { kind: 'add' }): string | undefined {
+    if (this.#ports.registry.wasRemoved(order.raftId)) {
       return `Raft member ${order.raftId} was removed: the manager must rejoin with a new ID`;
     }
     return isAddress(order.member.raftAddress)
@@ -175,7 +175,7 @@ export class NodeAdmin {
   }
 
   /** Returns the reason to reject a removal, if any. A majority of the remaining voters must be active. */
-  #mayRemove(order: Order, status: RaftStatus): string | undefined {
+  #mayRemove(order: AdminRequest, status: RaftStatus): string | undefined {
     const { voters } = status.confState;
     if (!voters.includes(order.raftId)) return undefined;
     if (order.raftId === status.id) {
@@ -192,7 +192,7 @@ export class NodeAdmin {
   }
 
   #promote(): void {
-    const { raft, book, isActive } = this.#ports;
+    const { raft, registry, isActive } = this.#ports;
     if (this.#proposed !== undefined) return;
     const status = raft.status();
     if (status.role !== 'leader' || status.confState.learners.length === 0) return;
@@ -200,7 +200,7 @@ export class NodeAdmin {
       ({ id, learner, state, match }) =>
         learner && state === 'replicate' && isActive(id) && hasCaughtUp(match, status.lastIndex),
     );
-    const member = ready === undefined ? undefined : book.get(ready.id);
+    const member = ready === undefined ? undefined : registry.get(ready.id);
     if (ready === undefined || member === undefined) return;
     const context = encodeMember(member);
     const result = raft.proposeConfChange({ kind: 'add-voter', id: ready.id, context });

@@ -1,7 +1,7 @@
 import type { LoadedState, SnapshotBody } from '../core/durable-log.ts';
-import { broken } from '../core/invariant.ts';
+import { invariantViolation } from '../core/invariant.ts';
 import type { Entry } from '../core/types.ts';
-import { decodeDirectory, type MemberBook } from './members.ts';
+import { decodeDirectory, type MemberRegistry } from './members.ts';
 import type { NodeProposals } from './node-proposals.ts';
 import type { NodeSnapshots } from './node-snapshots.ts';
 import type { NodeStorage } from './ports.ts';
@@ -9,7 +9,7 @@ import { type FromNode, pack } from './protocol.ts';
 
 export type ApplyingPorts = Readonly<{
   storage: NodeStorage;
-  book: MemberBook;
+  registry: MemberRegistry;
   proposals: NodeProposals;
   snapshots: NodeSnapshots;
   post: (event: FromNode) => void;
@@ -76,8 +76,8 @@ export class NodeApplying {
   /** Restores the state machine from a snapshot, which must be the latest one on disk. */
   restore({ index, term, confState }: SnapshotPlace): void {
     const [directory, ...chunks] = this.bodyOf({ index, term });
-    if (directory === undefined) throw broken(`snapshot ${index} is empty`);
-    this.#ports.book.reset(index, confState, decodeDirectory(directory));
+    if (directory === undefined) throw invariantViolation(`snapshot ${index} is empty`);
+    this.#ports.registry.reset(index, confState, decodeDirectory(directory));
     this.#handedOut = index;
     this.#ports.post({ kind: 'restore', index, chunks });
   }
@@ -85,7 +85,8 @@ export class NodeApplying {
   /** Returns a snapshot's body. A received snapshot is on disk before its message is processed, so it must exist. */
   bodyOf(name: Pick<SnapshotPlace, 'index' | 'term'>): SnapshotBody {
     const body = this.#ports.storage.openSnapshot(name);
-    if (body === undefined) throw broken(`the body of snapshot ${name.index} is missing`);
+    if (body === undefined)
+      throw invariantViolation(`the body of snapshot ${name.index} is missing`);
     return body;
   }
 }

@@ -1,7 +1,7 @@
 import { unreachable } from '../../../shared/unreachable.ts';
 import type { RaftCore } from '../core/core.ts';
 import { parseRaftId } from '../core/types.ts';
-import { refusedForRoom } from './full-disk.ts';
+import { diskFullRejection } from './full-disk.ts';
 import type { NodeAdmin } from './node-admin.ts';
 import type { NodeApplying } from './node-applying.ts';
 import type { NodeProposals } from './node-proposals.ts';
@@ -34,7 +34,7 @@ export class NodeInbox {
     const { storage, raft, proposals, admin, snapshots, applying, post } = this.#ports;
     // Also check for a pause, because the disk may have free space but not enough for the pending write.
     const hasNoRoom = storage.full || this.#ports.isParked();
-    const refused = hasNoRoom ? refusedForRoom(message) : undefined;
+    const refused = hasNoRoom ? diskFullRejection(message) : undefined;
     if (refused !== undefined) {
       post(refused);
       return;

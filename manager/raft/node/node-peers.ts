@@ -4,14 +4,14 @@ import type { RaftCore } from '../core/core.ts';
 import type { MemoryLog } from '../core/memory-log.ts';
 import type { Entry, RaftId } from '../core/types.ts';
 import { neededFrom } from './compaction.ts';
-import { idOf, type MemberBook, reachable } from './members.ts';
+import { idOf, type MemberRegistry, reachable } from './members.ts';
 import type { PeerTransport } from './ports.ts';
 
 export type PeersPorts = Readonly<{
   id: RaftId;
   raft: RaftCore;
   view: MemoryLog;
-  book: MemberBook;
+  registry: MemberRegistry;
   transport: PeerTransport;
   /** The members that the leader listed when this node joined. */
   joinedWith: readonly RaftMember[];
@@ -22,7 +22,7 @@ export type PeersPorts = Readonly<{
 /** Maintains the set of peers to connect to and tracks which of them are active. */
 export class NodePeers {
   readonly #ports: PeersPorts;
-  readonly #heardTick = new Map<RaftId, number>();
+  readonly #lastContactTick = new Map<RaftId, number>();
   #ticks = 0;
 
   constructor(ports: PeersPorts) {
@@ -34,11 +34,11 @@ export class NodePeers {
   }
 
   heard(from: RaftId): void {
-    this.#heardTick.set(from, this.#ticks);
+    this.#lastContactTick.set(from, this.#ticks);
   }
 
   isActive(id: RaftId): boolean {
-    const heard = this.#heardTick.get(id);
+    const heard = this.#lastContactTick.get(id);
     return heard !== undefined && this.#ticks - heard <= this.#ports.activeTicks;
   }
 
@@ -68,12 +68,12 @@ export class NodePeers {
    * those members and it could not reply to them otherwise.
    */
   #reachable(tail: Iterable<Entry>): Map<RaftId, RaftMember> {
-    const { id: self, raft, book, joinedWith } = this.#ports;
-    const known = reachable(book, tail);
+    const { id: self, raft, registry, joinedWith } = this.#ports;
+    const known = reachable(registry, tail);
     if (isMember(raft.status().confState, self)) return known;
     for (const member of joinedWith) {
       const id = idOf(member);
-      if (!known.has(id) && !book.wasRemoved(id)) known.set(id, member);
+      if (!known.has(id) && !registry.wasRemoved(id)) known.set(id, member);
     }
     return known;
   }

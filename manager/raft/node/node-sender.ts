@@ -8,7 +8,7 @@ import type {
   SnapshotRequest,
 } from '../core/types.ts';
 import type { NodeStorage, PeerTransport } from './ports.ts';
-import { SnapshotPace } from './snapshot-pace.ts';
+import { SnapshotBackoff } from './snapshot-backoff.ts';
 
 /**
  * How long a commit-only append is held back so that the next append can replace it. With sequential writes, each
@@ -41,18 +41,18 @@ export class NodeSender {
   readonly #ports: SenderPorts;
   /** The latest held-back message for each member. */
   readonly #held = new Map<RaftId, Message>();
-  readonly #pace: SnapshotPace;
+  readonly #pace: SnapshotBackoff;
   #lingering: Timer | undefined;
   /** The last message sent, if it was a heartbeat reply. */
   #answer: { reply: HeartbeatReply; atMs: number } | undefined;
 
   constructor(ports: SenderPorts) {
     this.#ports = ports;
-    this.#pace = new SnapshotPace({ clock: ports.clock, report: ports.snapshotEnded });
+    this.#pace = new SnapshotBackoff({ clock: ports.clock, report: ports.snapshotEnded });
   }
 
   send(messages: readonly Message[]): void {
-    if (messages.length === 0 || this.#wasSaid(messages)) return;
+    if (messages.length === 0 || this.#isDuplicate(messages)) return;
     if (messages.every(canLinger)) {
       for (const message of messages) this.#held.set(message.to, message);
       this.#lingering ??= this.#ports.clock.after(LINGER_MS, () => this.#release());
@@ -69,7 +69,7 @@ export class NodeSender {
     transport.flush();
   }
 
-  #wasSaid([message, ...others]: readonly Message[]): boolean {
+  #isDuplicate([message, ...others]: readonly Message[]): boolean {
     const last = this.#answer;
     this.#answer = undefined;
     if (message?.type !== 'heartbeat-reply' || others.length > 0) return false;

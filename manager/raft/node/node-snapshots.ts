@@ -2,7 +2,7 @@ import { entryBytes } from '../core/log.ts';
 import type { MemoryLog } from '../core/memory-log.ts';
 import type { Entry, SnapshotMeta } from '../core/types.ts';
 import { type CompactionPolicy, compactTo, snapshotDue } from './compaction.ts';
-import { encodeDirectory, type MemberBook } from './members.ts';
+import { encodeDirectory, type MemberRegistry } from './members.ts';
 import { DiskFullError, type NodeStorage, type SnapshotSink } from './ports.ts';
 
 /** A snapshot is also taken after this many bytes of entries, which bounds the in-memory log. */
@@ -16,7 +16,7 @@ const RETRY_ENTRIES = 1_000;
 export type SnapshotPorts = Readonly<{
   storage: NodeStorage;
   view: MemoryLog;
-  book: MemberBook;
+  registry: MemberRegistry;
   /** Returns the lowest index that another member needs next, or undefined if there is none. */
   neededFrom: () => number | undefined;
   /** Requests the state from the state machine. It arrives through calls to `begin`, `chunk` and `end`. */
@@ -37,7 +37,7 @@ type Taking = {
 export class NodeSnapshots {
   readonly #ports: SnapshotPorts;
   #policy: CompactionPolicy;
-  #asked = false;
+  #requested = false;
   #taking: Taking | undefined;
   #committing = false;
   /** Size of the entries since the last snapshot was requested. */
@@ -63,7 +63,7 @@ export class NodeSnapshots {
   }
 
   applied(index: number): void {
-    if (this.#asked || this.#committing) return;
+    if (this.#requested || this.#committing) return;
     const last = this.#ports.view.snapshot()?.index ?? 0;
     const [logBytes, snapshotBytes] = [this.#logBytes, this.#snapshotBytes];
     const due =
@@ -72,39 +72,39 @@ export class NodeSnapshots {
       snapshotDue(this.#policy, index, last, { logBytes, snapshotBytes });
     if (!due || index <= last || index < this.#notBefore) return;
     this.#logBytes = 0;
-    this.#ask();
+    this.#request();
   }
 
   /** Takes a snapshot now and discards the whole log before it. A failed snapshot is retried. */
   replaceAll(): void {
     this.#orders++;
-    this.#askForAll();
+    this.#requestFull();
   }
 
   /** Takes a new snapshot if the unreadable one at `index` is the latest, because a member may be waiting for it. */
   renew(index: number): void {
-    if (this.#ports.view.snapshot()?.index === index) this.#ask();
+    if (this.#ports.view.snapshot()?.index === index) this.#request();
   }
 
-  #askForAll(): void {
-    if (this.#orders > this.#ordersDone) this.#ask();
+  #requestFull(): void {
+    if (this.#orders > this.#ordersDone) this.#request();
   }
 
-  #ask(): void {
-    if (this.#asked || this.#committing) return;
-    this.#asked = true;
+  #request(): void {
+    if (this.#requested || this.#committing) return;
+    this.#requested = true;
     this.#ports.ask();
   }
 
   begin(index: number): void {
     this.#drop();
-    const { view, book, storage } = this.#ports;
+    const { view, registry, storage } = this.#ports;
     const term = view.term(index);
     // A newer snapshot from the leader arrived in the meantime.
     if (term === undefined || index <= (view.snapshot()?.index ?? 0)) return;
-    const { confState, directory } = book.asOf(index);
+    const { confState, directory } = registry.asOf(index);
     const meta = { index, term, confState };
-    this.#withRoom(index, () => {
+    this.#withSpace(index, () => {
       const sink = storage.beginSnapshot(meta);
       this.#taking = { meta, sink, orders: this.#orders, bytes: 0 };
       sink.write(encodeDirectory(directory));
@@ -115,11 +115,11 @@ export class NodeSnapshots {
     const taking = this.#taking;
     if (taking === undefined) return;
     taking.bytes += chunk.length;
-    this.#withRoom(taking.meta.index, () => taking.sink.write(chunk));
+    this.#withSpace(taking.meta.index, () => taking.sink.write(chunk));
   }
 
   end(ok: boolean): void {
-    this.#asked = false;
+    this.#requested = false;
     const taking = this.#taking;
     this.#taking = undefined;
     if (taking === undefined) return;
@@ -129,12 +129,12 @@ export class NodeSnapshots {
     }
     this.#committing = true;
     taking.sink.commit().then(
-      () => this.#guard(() => this.#withRoom(taking.meta.index, () => this.#committed(taking))),
+      () => this.#guard(() => this.#withSpace(taking.meta.index, () => this.#committed(taking))),
       (error: unknown) => {
         this.#committing = false;
         taking.sink.abort();
         this.#guard(() =>
-          this.#withRoom(taking.meta.index, () => {
+          this.#withSpace(taking.meta.index, () => {
             throw error;
           }),
         );
@@ -147,7 +147,7 @@ export class NodeSnapshots {
   }
 
   /** Runs `work`. A full disk only aborts this snapshot. The log keeps growing and the snapshot is retried later. */
-  #withRoom(index: number, work: () => void): void {
+  #withSpace(index: number, work: () => void): void {
     try {
       work();
     } catch (error) {
@@ -176,7 +176,7 @@ export class NodeSnapshots {
       storage.compact(to);
       view.compact(to);
     }
-    this.#askForAll();
+    this.#requestFull();
   }
 
   /** Returns the compaction index from the policy, raised so that the trailing entries fit in TRAILING_BYTES. */

@@ -1,11 +1,11 @@
 import { sameValue } from '../../../shared/model/equal.ts';
 import type { RaftId, RaftStatus } from '../core/types.ts';
-import { idOf, type MemberBook } from './members.ts';
+import { idOf, type MemberRegistry } from './members.ts';
 import type { NodeStatus } from './protocol.ts';
 
 export type StatusInput = Readonly<{
   raft: RaftStatus;
-  book: MemberBook;
+  registry: MemberRegistry;
   /** Reports whether a member responded within about an election timeout. Only the leader hears from all members. */
   isActive: (id: RaftId) => boolean;
   leaderFromIndex: number | undefined;
@@ -16,12 +16,12 @@ export type StatusInput = Readonly<{
 }>;
 
 /** Reports whether the status changed. `leaderSilentMs` is ignored because it is shared through `Pulse` (ports.ts). */
-export function isNews(status: NodeStatus, told: NodeStatus | undefined): boolean {
+export function hasStatusChanged(status: NodeStatus, told: NodeStatus | undefined): boolean {
   return !sameValue({ ...status, leaderSilentMs: told?.leaderSilentMs }, told);
 }
 
 /** Builds the status for the client, including this node's view of the other members. */
-export function statusOf({ raft, book, isActive, ...rest }: StatusInput): NodeStatus {
+export function statusOf({ raft, registry, isActive, ...rest }: StatusInput): NodeStatus {
   const progress = new Map(raft.progress.map((view) => [view.id, view]));
   const leads = raft.role === 'leader' && !rest.parked;
   return {
@@ -32,7 +32,7 @@ export function statusOf({ raft, book, isActive, ...rest }: StatusInput): NodeSt
     leaderFromIndex: leads ? rest.leaderFromIndex : undefined,
     commitIndex: raft.commit,
     leaderSilentMs: raft.leader === undefined ? undefined : raft.ticksSinceLeader * rest.tickMs,
-    members: book.of(raft.confState).map((member) => {
+    members: registry.of(raft.confState).map((member) => {
       const id = idOf(member);
       const own = id === raft.id;
       return {

@@ -6,9 +6,9 @@ import { EMPTY_CONF } from '../core/conf-change.ts';
 import { RaftCore } from '../core/core.ts';
 import { MemoryLog } from '../core/memory-log.ts';
 import type { Entry, Message, RaftId, Ready, SnapshotRequest } from '../core/types.ts';
-import { Fitness } from './fitness.ts';
-import { keep } from './keep.ts';
-import { MemberBook } from './members.ts';
+import { deferLateTimers } from './defer-late-timers.ts';
+import { LeaderHealthCheck } from './leader-health.ts';
+import { MemberRegistry } from './members.ts';
 import { NodeAdmin } from './node-admin.ts';
 import { NodeApplying } from './node-applying.ts';
 import { NodeInbox } from './node-inbox.ts';
@@ -17,8 +17,8 @@ import { NodeProposals } from './node-proposals.ts';
 import { NodeSender } from './node-sender.ts';
 import { NodeSnapshots } from './node-snapshots.ts';
 import { type NodeConfig, noteRemoved, optionsOf, prepare } from './node-start.ts';
-import { isNews, statusOf } from './node-status.ts';
-import { NodeTurns } from './node-turns.ts';
+import { hasStatusChanged, statusOf } from './node-status.ts';
+import { persistReady } from './persist.ts';
 import type { NodeStorage, PeerTransport, Pulse, SnapshotSink } from './ports.ts';
 import {
   type FromNode,
@@ -27,8 +27,8 @@ import {
   type ToNode,
   toPlain,
 } from './protocol.ts';
-import { readingFirst } from './read-first.ts';
 import { TickTimer } from './tick-timer.ts';
+import { TurnScheduler } from './turn-scheduler.ts';
 
 export type NodePorts = Readonly<{
   storage: NodeStorage;
@@ -55,14 +55,14 @@ export class RaftNode {
   readonly #id: RaftId;
   readonly #view: MemoryLog;
   readonly #raft: RaftCore;
-  readonly #book = new MemberBook();
+  readonly #members = new MemberRegistry();
   readonly #peers: NodePeers;
   readonly #sender: NodeSender;
   readonly #applying: NodeApplying;
-  readonly #fitness: Fitness;
+  readonly #health: LeaderHealthCheck;
   readonly #inbox: NodeInbox;
   readonly #ticking: TickTimer;
-  readonly #turns: NodeTurns;
+  readonly #turns: TurnScheduler;
   readonly #proposals: NodeProposals;
   readonly #admin: NodeAdmin;
   readonly #snapshots: NodeSnapshots;
@@ -71,7 +71,7 @@ export class RaftNode {
   #removed = false;
   #leaderFromIndex: number | undefined;
   #statusDue = true;
-  #told: NodeStatus | undefined;
+  #reportedStatus: NodeStatus | undefined;
   /** The `Ready` that could not be written because the disk is full. The node is paused while this is set. */
   #parked: Ready | undefined;
 
@@ -97,7 +97,7 @@ export class RaftNode {
       id: this.#id,
       raft: this.#raft,
       view: this.#view,
-      book: this.#book,
+      registry: this.#members,
       transport,
       joinedWith: loaded.directory.members,
       // An idle member answers only every second heartbeat.
@@ -110,7 +110,7 @@ export class RaftNode {
     });
     this.#admin = new NodeAdmin({
       raft: this.#raft,
-      book: this.#book,
+      registry: this.#members,
       post: (event) => this.#post(event),
       notLeader: () => this.#notLeader(),
       isActive: (id) => this.#peers.isActive(id),
@@ -120,7 +120,7 @@ export class RaftNode {
       {
         storage,
         view: this.#view,
-        book: this.#book,
+        registry: this.#members,
         neededFrom: () => this.#peers.neededFrom(),
         ask: () => this.#post({ kind: 'take-snapshot' }),
         fatal: (error) => this.#fail(error),
@@ -129,7 +129,7 @@ export class RaftNode {
     );
     this.#applying = new NodeApplying({
       storage,
-      book: this.#book,
+      registry: this.#members,
       proposals: this.#proposals,
       snapshots: this.#snapshots,
       post: (event) => this.#post(event),
@@ -146,7 +146,7 @@ export class RaftNode {
       snapshotGone: (to) =>
         ports.defer(() => this.#turns.guard(() => this.#raft.reportSnapshot(to, false))),
     });
-    this.#fitness = new Fitness(electionTicks);
+    this.#health = new LeaderHealthCheck(electionTicks);
     this.#inbox = new NodeInbox({
       raft: this.#raft,
       storage,
@@ -158,7 +158,7 @@ export class RaftNode {
       post: (event) => this.#post(event),
       close: () => void this.close().then(() => ports.post([{ kind: 'closed' }])),
     });
-    this.#ticking = new TickTimer(readingFirst(clock, ports.defer), tickMs, heartbeatTicks, {
+    this.#ticking = new TickTimer(deferLateTimers(clock, ports.defer), tickMs, heartbeatTicks, {
       tick: () => this.#turns.guard(() => this.#tick()),
       stalled: () => this.#raft.stalled(),
       dueTick: () => {
@@ -166,13 +166,13 @@ export class RaftNode {
         return isWaiting ? 1 : this.#raft.dueTick();
       },
     });
-    this.#turns = new NodeTurns({
+    this.#turns = new TurnScheduler({
       defer: ports.defer,
       enter: () => this.#ticking.catchUp(),
       turn: () => this.#turn(),
       fail: (error) => this.#fail(error),
     });
-    if (snapshot === undefined) this.#book.reset(0, EMPTY_CONF, loaded.directory);
+    if (snapshot === undefined) this.#members.reset(0, EMPTY_CONF, loaded.directory);
     else this.#applying.restore(snapshot);
     // Post this after the restore, so that a failed restore fails the start.
     this.#post({ kind: 'started', raftId: this.#id });
@@ -192,7 +192,7 @@ export class RaftNode {
       snapshotSent: (id, ok) => this.#sender.snapshotSent(id, ok),
       receiveSnapshot: (message) => this.#receiveSnapshot(message),
       removed: () => this.#turns.guard(() => this.#becomeRemoved('reported by another member')),
-      wasRemoved: (id) => this.#book.wasRemoved(id),
+      wasRemoved: (id) => this.#members.wasRemoved(id),
     });
     this.#ticking.start();
     const { voters } = this.#raft.status().confState;
@@ -244,15 +244,15 @@ export class RaftNode {
     this.#raft.tick();
     this.#admin.tick();
     if (this.#ticks % STATUS_TICKS === 0) this.#statusDue = true;
-    this.#checkFitness();
+    this.#checkHealth();
   }
 
   /** Transfers leadership if this leader is unable to serve requests. */
-  #checkFitness(): void {
+  #checkHealth(): void {
     const { handedOut, applied, restored } = this.#applying;
     const leads = this.#leaderFromIndex !== undefined;
     const diskFull = this.#ports.storage.full;
-    const why = this.#fitness.tick({ leads, diskFull, handedOut, applied, restored });
+    const why = this.#health.tick({ leads, diskFull, handedOut, applied, restored });
     if (why === undefined) return;
     this.#ports.log.error(`${why}: transferring leadership`, { handedOut, applied });
     this.#admin.transfer(0, undefined);
@@ -265,14 +265,14 @@ export class RaftNode {
       const ready = this.#raft.ready();
       this.#sender.send(ready.messages);
       this.#handOutEarly(ready);
-      if (keep(ready, this.#ports.storage, this.#applying)) this.#carryOut(ready);
+      if (persistReady(ready, this.#ports.storage, this.#applying)) this.#processReady(ready);
       else this.#park(ready);
     }
     if (this.#statusDue) {
       this.#statusDue = false;
       const status = statusOf({
         raft: this.#raft.status(),
-        book: this.#book,
+        registry: this.#members,
         isActive: (id) => this.#peers.isActive(id),
         leaderFromIndex: this.#leaderFromIndex,
         tickMs: this.#config.timing.tickMs,
@@ -280,8 +280,8 @@ export class RaftNode {
         parked: this.#parked !== undefined,
       });
       if (status.leaderSilentMs !== undefined) this.#ports.pulse.heard(status.leaderSilentMs);
-      if (isNews(status, this.#told)) {
-        this.#told = status;
+      if (hasStatusChanged(status, this.#reportedStatus)) {
+        this.#reportedStatus = status;
         this.#post({ kind: 'status', status });
       }
     }
@@ -313,17 +313,17 @@ export class RaftNode {
   }
 
   #retryParked(ready: Ready): void {
-    if (!keep(ready, this.#ports.storage, this.#applying)) return;
+    if (!persistReady(ready, this.#ports.storage, this.#applying)) return;
     this.#parked = undefined;
     // Time passed without ticks, so another member may be the leader by now.
     this.#raft.stalled();
     this.#ports.log.info('disk space is available again: resuming Raft');
-    this.#carryOut(ready);
+    this.#processReady(ready);
     this.#statusDue = true;
   }
 
   /** Completes a `Ready` after it has been persisted. Raft's safety depends on this order (see `Ready`). */
-  #carryOut(ready: Ready): void {
+  #processReady(ready: Ready): void {
     const { snapshot, entries } = ready;
     if (snapshot !== undefined) this.#view.install(snapshot);
     this.#view.append(entries);
@@ -369,11 +369,11 @@ export class RaftNode {
 
   #applyChange(entry: Entry): void {
     const confState = this.#raft.applyConfChange(entry);
-    const removed = this.#book.apply(entry, confState);
+    const removed = this.#members.apply(entry, confState);
     this.#statusDue = true;
     for (const id of removed) {
       if (id === this.#id) this.#becomeRemoved('the membership change was committed');
-      else this.#ports.transport.tellRemoved(id);
+      else this.#ports.transport.notifyRemoved(id);
     }
     this.#peers.update();
     this.#admin.applied(entry);
@@ -392,7 +392,7 @@ export class RaftNode {
   #notLeader(): PlainError {
     const { leader, transferringTo, role } = this.#raft.status();
     const id = role === 'leader' ? transferringTo : leader;
-    const nodeId = id === undefined ? undefined : this.#book.get(id)?.nodeId;
+    const nodeId = id === undefined ? undefined : this.#members.get(id)?.nodeId;
     const error = new NotLeaderError(nodeId);
     return { code: 'not-leader', message: error.message, leader: nodeId };
   }

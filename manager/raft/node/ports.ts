@@ -57,7 +57,7 @@ export interface PeerTransport {
   /** Sets the peers to connect to, which may include this node. Other connections are closed after a short delay. */
   setPeers(peers: ReadonlyMap<RaftId, RaftMember>): void;
   /** Notifies a member of its removal, if it is reachable. */
-  tellRemoved(id: RaftId): void;
+  notifyRemoved(id: RaftId): void;
   close(): Promise<void>;
 }
 

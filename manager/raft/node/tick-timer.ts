@@ -24,7 +24,7 @@ export class TickTimer {
   readonly #tickMs: number;
   readonly #events: TickEvents;
   /** Maximum number of ticks delivered after a pause. */
-  readonly #mostLate: number;
+  readonly #maxLate: number;
   #timer: Timer | undefined;
   /** Scheduled times of the last delivered tick and of the tick that the timer is waiting for. */
   #lastMs = Number.POSITIVE_INFINITY;
@@ -35,7 +35,7 @@ export class TickTimer {
   constructor(clock: Clock, tickMs: number, mostLate: number, events: TickEvents) {
     this.#clock = clock;
     this.#tickMs = tickMs;
-    this.#mostLate = mostLate;
+    this.#maxLate = mostLate;
     this.#events = events;
   }
 
@@ -70,7 +70,7 @@ export class TickTimer {
     if (this.#isGiving || this.#dueMs === Number.POSITIVE_INFINITY) return;
     const laterMs = this.#nextDueMs() - this.#dueMs;
     // Keep the timer if the deadline moved only slightly later. Under load, every message moves it.
-    const isNear = laterMs < this.#tickMs * (this.#mostLate - ROUNDING);
+    const isNear = laterMs < this.#tickMs * (this.#maxLate - ROUNDING);
     if (laterMs >= -this.#tickMs * ROUNDING && isNear) return;
     this.#timer?.cancel();
     this.#arm();
@@ -93,7 +93,7 @@ export class TickTimer {
     // Ticks follow a fixed schedule so that they do not drift. Ticks missed during a pause are dropped, because time in
     // which this node could not receive must not count as silence from its peers.
     const hasPaused = nowMs - this.#dueMs >= this.#tickMs;
-    this.#give(hasPaused ? Math.min(ticks, this.#mostLate) : ticks);
+    this.#give(hasPaused ? Math.min(ticks, this.#maxLate) : ticks);
     if (hasPaused) this.#lastMs = nowMs;
     if (this.#dueMs !== Number.POSITIVE_INFINITY) this.#arm();
   }

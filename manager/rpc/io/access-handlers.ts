@@ -6,7 +6,7 @@ import { handleUnary, type RpcServer } from '../../../shared/rpc/io/server.ts';
 import type { AccessControl } from '../../access/access-control.ts';
 import type { AuditLog } from '../../audit/audit-log.ts';
 import { mergeLines } from '../../audit/entries.ts';
-import { factsOf } from '../../model/facts.ts';
+import { agentClusterInfo } from '../../model/agent-cluster-info.ts';
 import type { WatchableStore } from '../../store/types.ts';
 import type { Admitted } from '../guard.ts';
 import type { ManagerChannels } from './manager-channels.ts';
@@ -114,7 +114,9 @@ export function accessHandlers(methods: Methods, deps: AccessHandlerDeps) {
     readAudit: handleUnary(
       methods.here(service.readAudit.path, async (query, signal) => {
         const { nodeId } = identity.current().holder;
-        const others = factsOf(store).managers.filter((manager) => manager.nodeId !== nodeId);
+        const others = agentClusterInfo(store).managers.filter(
+          (manager) => manager.nodeId !== nodeId,
+        );
         const missing: string[] = [];
         const remote = others.map(async ({ nodeId: id, address }) => {
           try {

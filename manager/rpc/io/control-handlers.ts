@@ -4,9 +4,9 @@ import { handleServerStream, handleUnary, type RpcServer } from '../../../shared
 import type { AuditLog } from '../../audit/audit-log.ts';
 import type { Autoscaler } from '../../autoscaler/autoscaler.ts';
 import type { CertificateAuthority } from '../../ca/authority.ts';
+import type { AuthorizedControl } from '../../control/authorized-control.ts';
 import { type BackupDeps, backup } from '../../control/backup.ts';
 import type { Control } from '../../control/control.ts';
-import type { JudgedControl } from '../../control/judged-control.ts';
 import { autoscaleMetrics, managerMetrics } from '../../control/metrics.ts';
 import { findTaskContainer } from '../../control/task-container.ts';
 import { findVolumeHost } from '../../control/volume-host.ts';
@@ -33,7 +33,7 @@ type ControlHandlerDeps = BackupDeps &
   Readonly<{
     control: Control;
     /** Returns the control API restricted to the caller's permissions. */
-    controlFor: (caller: Admitted) => JudgedControl;
+    controlFor: (caller: Admitted) => AuthorizedControl;
     hostnameOf: (nodeId: string) => string;
     autoscaler: Autoscaler;
     logs: LogBroker;

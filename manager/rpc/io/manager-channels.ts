@@ -25,7 +25,7 @@ const AUDIT_DEADLINE_MS = 5_000;
  */
 const RETIRE_AFTER_MS = 60_000;
 /** Extra time for a response, in addition to the wait time in the request. */
-const ANSWER_MS = 500;
+const RESPONSE_TIMEOUT_MS = 500;
 
 /**
  * Lazily opened connections to the other managers. Unary calls use a link, which in an idle cluster costs a tenth of
@@ -120,7 +120,7 @@ export class ManagerChannels implements ReportCalls, PeerLogs {
   }
 
   awaitApplied(...[address, request, signal]: Parameters<ReportCalls['awaitApplied']>) {
-    const options = { signal, deadlineMs: request.withinMs + ANSWER_MS };
+    const options = { signal, deadlineMs: request.withinMs + RESPONSE_TIMEOUT_MS };
     return this.linkTo(address).unary(PeerService.awaitApplied, request, options);
   }
 

@@ -2,7 +2,7 @@ import { CLAIM_KEY } from '../../../shared/access/claim.ts';
 import type { CallContext } from '../../../shared/rpc/call-context.ts';
 import type { RpcOptions } from '../../../shared/rpc/io/client.ts';
 import type { LinkClient } from '../../../shared/rpc/io/link-client.ts';
-import type { MethodPath } from '../authorisation.ts';
+import type { MethodPath } from '../authorization.ts';
 import { type ForwardDeps, onLeader } from '../forward.ts';
 import { type Admitted, FORWARDED_BY, FORWARDED_FOR, type Guard } from '../guard.ts';
 import type { ManagerChannels } from './manager-channels.ts';
@@ -21,7 +21,7 @@ type Definition<Req, Res> = Parameters<typeof LinkClient.prototype.unary<Req, Re
 /** The deadline for forwarding a call that has none, so that it cannot wait forever on another host. */
 const FORWARD_DEADLINE_MS = 30_000;
 
-/** Wrappers for RPC handlers. Each one first authorizes the call against the table in `../authorisation.ts`. */
+/** Wrappers for RPC handlers. Each one first authorizes the call against the table in `../authorization.ts`. */
 export class Methods {
   readonly #deps: MethodDeps;
 

@@ -5,12 +5,12 @@ import type { AuditLog } from '../../audit/audit-log.ts';
 import type { LogBroker } from '../../logs/broker.ts';
 import { toMessages } from '../../logs/wire.ts';
 import type { Members } from '../../members/members.ts';
-import type { LeaderSide } from '../leader-link.ts';
+import type { LeaderHandlers } from '../leader-link.ts';
 import type { Methods } from './methods.ts';
 
 type PeerHandlerDeps = Readonly<{
   members: Members;
-  leader: LeaderSide;
+  leader: LeaderHandlers;
   logs: LogBroker;
   audit: AuditLog;
 }>;

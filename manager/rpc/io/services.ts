@@ -15,11 +15,11 @@ import { ProviderSignIn } from '../../access/provider.ts';
 import type { AuditLog } from '../../audit/audit-log.ts';
 import { Autoscaler } from '../../autoscaler/autoscaler.ts';
 import { decide } from '../../autoscaler/decide.ts';
-import { createOutsideReader } from '../../autoscaler/sources/io/outside-reader.ts';
+import { createExternalReader } from '../../autoscaler/sources/io/external-reader.ts';
 import { CertificateAuthority } from '../../ca/authority.ts';
 import { localSigner } from '../../ca/io/signer.ts';
+import { AuthorizedControl } from '../../control/authorized-control.ts';
 import type { Control } from '../../control/control.ts';
-import { JudgedControl } from '../../control/judged-control.ts';
 import { Dispatcher } from '../../dispatcher/dispatcher.ts';
 import type { PluginCall } from '../../dispatcher/driver-secret.ts';
 import { tcpConnections } from '../../dispatcher/io/tcp-connections.ts';
@@ -27,12 +27,12 @@ import { LeaderLiveness } from '../../dispatcher/leader-liveness.ts';
 import { LogBroker } from '../../logs/broker.ts';
 import { runMembers } from '../../members/loop.ts';
 import { Members } from '../../members/members.ts';
+import { affectsAgentClusterInfo, agentClusterInfo } from '../../model/agent-cluster-info.ts';
 import type { ExternalDeps } from '../../model/external-signer.ts';
-import { factsOf, touchesFacts } from '../../model/facts.ts';
 import type { Consensus, StateMachine } from '../../raft/client/consensus.ts';
 import type { WatchableStore, Writer } from '../../store/types.ts';
 import { type Admitted, Guard } from '../guard.ts';
-import { leaderLink, leaderSide } from '../leader-link.ts';
+import { leaderHandlers, leaderLink } from '../leader-link.ts';
 import { accessHandlers } from './access-handlers.ts';
 import { caHandlers } from './ca-handlers.ts';
 import { CONTROL_ON_SERVER, controlHandlers } from './control-handlers.ts';
@@ -116,9 +116,9 @@ export function createManagerServices(deps: ManagerServicesDeps): ManagerService
     random,
     log: autoscalerLog,
     decide,
-    openOutside: () => createOutsideReader({ store, clock, random, log: autoscalerLog }),
+    openOutside: () => createExternalReader({ store, clock, random, log: autoscalerLog }),
   });
-  const leader = leaderSide(writer, liveness, autoscaler, (networkIds) =>
+  const leader = leaderHandlers(writer, liveness, autoscaler, (networkIds) =>
     dispatcher.followers(networkIds),
   );
   const dispatcher = new Dispatcher({
@@ -153,7 +153,7 @@ export function createManagerServices(deps: ManagerServicesDeps): ManagerService
   const hostnameOf = (id: string) => store.get('node', id)?.description?.hostname || id;
   const readListeners = async () => ({ nodeId, ports: await listeningPorts() });
   const controlFor = ({ user, nodeId: host }: Admitted) =>
-    new JudgedControl(
+    new AuthorizedControl(
       { control, store, consensus, audit: audit.by(hostnameOf(host)), readListeners },
       user,
     );
@@ -182,8 +182,8 @@ export function createManagerServices(deps: ManagerServicesDeps): ManagerService
 
   async function run(signal: AbortSignal): Promise<void> {
     const unsubscribe = store.onCommit((batch) => {
-      if (!touchesFacts(batch)) return;
-      channels.keepOnly(new Set(factsOf(store).managers.map(({ address }) => address)));
+      if (!affectsAgentClusterInfo(batch)) return;
+      channels.keepOnly(new Set(agentClusterInfo(store).managers.map(({ address }) => address)));
     });
     try {
       await dispatcher.run(signal);

@@ -8,7 +8,7 @@ import {
   YAMLException,
 } from 'js-yaml';
 import { type YamlEvents, yamlEvents } from '../../io/yaml-events.ts';
-import { type Mapping, type Node, type Place, type Scalar, wrongAt } from '../node.ts';
+import { errorAt, type Mapping, type Node, type Place, type Scalar } from '../node.ts';
 import { scalarOf } from '../scalar.ts';
 
 export function yamlText(value: unknown): string {
@@ -16,31 +16,31 @@ export function yamlText(value: unknown): string {
 }
 
 /** Maximum number of nodes after alias expansion. With anchors, a short file can expand to a huge one. */
-const MOST_NODES = 1_000_000;
+const MAX_NODES = 1_000_000;
 
 /**
  * Parses one YAML document as the docker CLI does. Scalars follow YAML 1.2, except that `0440` is octal. Throws
  * ShoalError `invalid-argument` that names the line.
  */
-export function parseYaml(given: string, file = '', folder = ''): Node {
-  const { text, events } = parsed(given, file, folder);
+export function parseYaml(given: string, file = '', directory = ''): Node {
+  const { text, events } = parsed(given, file, directory);
   const starts = [0];
   for (let at = text.indexOf('\n'); at >= 0; at = text.indexOf('\n', at + 1)) starts.push(at + 1);
   const placeAt = (position: number): Place => {
     const after = starts.findLastIndex((start) => start <= position);
-    return { file, line: Math.max(after, 0) + 1, folder };
+    return { file, line: Math.max(after, 0) + 1, directory };
   };
   return new Builder(text, events, placeAt).document();
 }
 
-function parsed(input: string, file: string, folder: string): YamlEvents {
+function parsed(input: string, file: string, directory: string): YamlEvents {
   try {
     return yamlEvents({ parseEvents, YAMLException }, input);
   } catch (error) {
     if (!(error instanceof YAMLException)) throw error;
     const index = error.mark?.line ?? 0;
-    throw wrongAt(
-      { file, line: index + 1, folder },
+    throw errorAt(
+      { file, line: index + 1, directory },
       /^ *\t/.test(input.split('\n')[index] ?? '')
         ? 'tabs are not allowed in indentation: use spaces'
         : `not valid YAML: ${error.reason}`,
@@ -72,7 +72,7 @@ class Builder {
     }
     const [first = empty, second] = documents.filter(({ value }) => value !== null);
     if (second !== undefined) {
-      throw wrongAt(
+      throw errorAt(
         second.place,
         'a compose file must contain a single YAML document: remove the "---" separator',
       );
@@ -87,7 +87,7 @@ class Builder {
         const name = this.#text.slice(event.anchorStart, event.anchorEnd);
         const found = this.#anchors.get(name);
         const place = this.#placeAt(event.anchorStart);
-        if (found === undefined) throw wrongAt(place, `*${name} has no anchor &${name} above it`);
+        if (found === undefined) throw errorAt(place, `*${name} has no anchor &${name} above it`);
         this.#count(found.size, place);
         return found.node;
       }
@@ -123,7 +123,7 @@ class Builder {
         return this.#kept(event, { value, place, ...tagOf(tag) }, before);
       }
       default:
-        throw wrongAt(near, 'not valid YAML: a value is missing');
+        throw errorAt(near, 'not valid YAML: a value is missing');
     }
   }
 
@@ -136,13 +136,13 @@ class Builder {
       const key = this.#node(place);
       const value = this.#node(key.place);
       if (typeof key.value === 'object' && key.value !== null) {
-        throw wrongAt(key.place, 'a key must be a scalar, not a list or a mapping');
+        throw errorAt(key.place, 'a key must be a scalar, not a list or a mapping');
       }
       const name = key.written ?? String(key.value ?? '');
       const first = places.get(name);
       if (name === '<<') merged.push(...(Array.isArray(value.value) ? value.value : [value]));
       else if (first !== undefined) {
-        throw wrongAt(key.place, `duplicate key "${name}": first defined on line ${first.line}`);
+        throw errorAt(key.place, `duplicate key "${name}": first defined on line ${first.line}`);
       } else {
         places.set(name, key.place);
         // If the value starts on a later line, report it at the line of its key.
@@ -155,7 +155,7 @@ class Builder {
     this.#next++;
     for (const { value, place: from } of merged) {
       if (!(value instanceof Map))
-        throw wrongAt(from, '"<<" requires a mapping or a list of mappings');
+        throw errorAt(from, '"<<" requires a mapping or a list of mappings');
       for (const [key, each] of value) if (!own.has(key)) own.set(key, each);
     }
     return own;
@@ -176,8 +176,8 @@ class Builder {
 
   #count(more: number, place: Place): void {
     this.#size += more;
-    if (this.#size > MOST_NODES)
-      throw wrongAt(place, 'the file is too large after expanding YAML aliases');
+    if (this.#size > MAX_NODES)
+      throw errorAt(place, 'the file is too large after expanding YAML aliases');
   }
 }
 

@@ -35,7 +35,7 @@ export const FAST_WINDOW_MAX_MS = METRIC_WINDOW_MS - SAMPLE_INTERVAL_MS;
 /**
  * Time for which the autoscaler keeps a manually set replica count. To keep it longer, use mode `off` or set min = max.
  */
-export const BY_HAND_HOLD_MS = 600_000;
+export const MANUAL_SCALE_HOLD_MS = 600_000;
 
 /** Default CPU target, as a fraction of the reservation, for a service that specifies no metric (HPA: 0.8). */
 export const DEFAULT_CPU_UTILIZATION = 0.7;

@@ -10,11 +10,11 @@ import {
   rate,
   share,
   throughput,
-  type Words,
+  type ValueCodec,
   word,
 } from './values.ts';
 
-const perTask: Words<number> = amount;
+const perTask: ValueCodec<number> = amount;
 export const METRICS = {
   cpu: cpuTarget,
   memory: memoryTarget,

@@ -10,7 +10,16 @@ import {
   SOURCES,
   secret,
 } from './keys.ts';
-import { amount, count, duration, flag, percent, policies, share, type Words } from './values.ts';
+import {
+  amount,
+  count,
+  duration,
+  flag,
+  percent,
+  policies,
+  share,
+  type ValueCodec,
+} from './values.ts';
 
 /**
  * Converts a spec to flat settings. This is the inverse of `parseSettings`, except for metric names. Only external
@@ -18,7 +27,7 @@ import { amount, count, duration, flag, percent, policies, share, type Words } f
  */
 export function settingsOf(spec: AutoscaleSpec): Record<string, string> {
   const settings: Record<string, string> = {};
-  const put = <T>(key: string, words: Words<T>, value: T | undefined): void => {
+  const put = <T>(key: string, words: ValueCodec<T>, value: T | undefined): void => {
     if (value !== undefined) settings[key] = words.write(value);
   };
   put('mode', SINGLE.mode, spec.mode || undefined);
@@ -56,7 +65,7 @@ export function settingsOf(spec: AutoscaleSpec): Record<string, string> {
   return settings;
 }
 
-type Put = <T>(key: string, words: Words<T>, value: T | undefined) => void;
+type Put = <T>(key: string, words: ValueCodec<T>, value: T | undefined) => void;
 
 /**
  * Returns the name of a source in setting keys. This is its own name if that is valid, or else a number if an earlier
@@ -105,7 +114,7 @@ function putMetric(put: Put, metric: AutoscaleMetric, name: string): void {
       const { auth, target, ...own } = kind.value;
       for (const [leaf, words] of Object.entries(SOURCES[key] as object) as [
         string,
-        Words<unknown>,
+        ValueCodec<unknown>,
       ][]) {
         const value = (own as Record<string, unknown>)[leaf];
         const isLeftOut = OPTIONAL_LEAVES.has(leaf) && !value;

@@ -24,7 +24,7 @@ import {
   type SourceKey,
   url,
 } from './keys.ts';
-import { amount, count, flag, type Words } from './values.ts';
+import { amount, count, flag, type ValueCodec } from './values.ts';
 
 /** An autoscaling spec as flat key-value strings, such as `cpu` -> `70%` or `redis-list.mails.key` -> `mails`. */
 export type Settings = Readonly<Record<string, string>>;
@@ -64,7 +64,7 @@ class Reader {
     const max =
       mode === 'off'
         ? this.#one('max', SINGLE.max)
-        : this.#needed('max', SINGLE.max, 'the maximum number of replicas, like 20');
+        : this.#required('max', SINGLE.max, 'the maximum number of replicas, like 20');
     const tolerance = this.#one('tolerance', SINGLE.tolerance);
     return {
       mode,
@@ -86,22 +86,22 @@ class Reader {
     };
   }
 
-  #one<T>(key: string, words: Words<T>): T | undefined {
+  #one<T>(key: string, words: ValueCodec<T>): T | undefined {
     const text = Object.hasOwn(this.#settings, key) ? this.#settings[key] : undefined;
     if (text === undefined) return undefined;
     const value = words.read(text.trim());
     if (value === undefined) {
-      this.#wrong(key, `${JSON.stringify(text)} is invalid: expected ${words.expected}`);
+      this.#addError(key, `${JSON.stringify(text)} is invalid: expected ${words.expected}`);
     }
     return value;
   }
 
-  #needed<T>(key: string, words: Words<T>, expected = words.expected): T | undefined {
-    if (!Object.hasOwn(this.#settings, key)) this.#wrong(key, `is missing: specify ${expected}`);
+  #required<T>(key: string, words: ValueCodec<T>, expected = words.expected): T | undefined {
+    if (!Object.hasOwn(this.#settings, key)) this.#addError(key, `is missing: specify ${expected}`);
     return this.#one(key, words);
   }
 
-  #wrong(key: string, message: string): void {
+  #addError(key: string, message: string): void {
     this.errors.push({ key, message });
   }
 
@@ -147,10 +147,10 @@ class Reader {
 
   #source(kind: SourceKey, name: string): AutoscaleMetric[] {
     const at = (leaf: string) => (name === '' ? `${kind}.${leaf}` : `${kind}.${name}.${leaf}`);
-    const text = (leaf: string, words: Words<string>) => this.#needed(at(leaf), words) ?? '';
+    const text = (leaf: string, words: ValueCodec<string>) => this.#required(at(leaf), words) ?? '';
     const maybe = (leaf: keyof typeof COMMON_LEAVES) =>
-      this.#one(at(leaf), COMMON_LEAVES[leaf] as Words<string>) ?? '';
-    const perReplica = this.#needed(
+      this.#one(at(leaf), COMMON_LEAVES[leaf] as ValueCodec<string>) ?? '';
+    const perReplica = this.#required(
       at('per-replica'),
       amount,
       'the target value per replica, like 5',
@@ -225,7 +225,7 @@ class Reader {
   #onError(): AutoscaleSpec['onError'] {
     const keys = ['on-error.after', 'on-error.replicas'] as const;
     if (!keys.some((key) => Object.hasOwn(this.#settings, key))) return undefined;
-    const [after, replicas] = keys.map((key) => this.#needed(key, SINGLE[key]) ?? 0);
+    const [after, replicas] = keys.map((key) => this.#required(key, SINGLE[key]) ?? 0);
     return { after: after ?? 0, replicas: replicas ?? 0 };
   }
 
@@ -233,9 +233,9 @@ class Reader {
     const at = (leaf: string) => `schedule.${name}.${leaf}`;
     return [
       {
-        cron: this.#needed(at('cron'), SCHEDULE.cron) ?? '',
-        forNs: this.#needed(at('for'), SCHEDULE.for) ?? 0,
-        min: this.#needed(at('min'), SCHEDULE.min) ?? 0,
+        cron: this.#required(at('cron'), SCHEDULE.cron) ?? '',
+        forNs: this.#required(at('for'), SCHEDULE.for) ?? 0,
+        min: this.#required(at('min'), SCHEDULE.min) ?? 0,
         max: this.#one(at('max'), SCHEDULE.max),
         timezone: this.#one(at('timezone'), SCHEDULE.timezone) ?? '',
       },

@@ -4,7 +4,7 @@ import { msToNs } from '../../docker/units.ts';
 import type { ScalingPolicy } from '../../gen/shoal/v1/autoscale.ts';
 
 /** The parser and formatter for one type of setting value. `write(read(text))` is equivalent to `text`. */
-export type Words<T> = Readonly<{
+export type ValueCodec<T> = Readonly<{
   /** Returns undefined if the text is invalid. */
   read(text: string): T | undefined;
   write(value: T): string;
@@ -20,25 +20,25 @@ function numberIn(text: string | undefined): number | undefined {
   return Number.isFinite(value) ? value : undefined;
 }
 
-export const word = (...allowed: readonly string[]): Words<string> => ({
+export const word = (...allowed: readonly string[]): ValueCodec<string> => ({
   read: (text) => (allowed.includes(text) ? text : undefined),
   write: (value) => value,
   expected: `one of ${allowed.join(', ')}`,
 });
 
-export const anyText = (expected: string): Words<string> => ({
+export const anyText = (expected: string): ValueCodec<string> => ({
   read: (text) => (text.trim() === '' ? undefined : text),
   write: (value) => value,
   expected,
 });
 
-export const flag: Words<boolean> = {
+export const flag: ValueCodec<boolean> = {
   read: (text) => (text === 'true' ? true : text === 'false' ? false : undefined),
   write: String,
   expected: 'true or false',
 };
 
-export const count: Words<number> = {
+export const count: ValueCodec<number> = {
   read(text) {
     const value = /^\d+$/.test(text) ? Number(text) : undefined;
     return Number.isSafeInteger(value) ? value : undefined;
@@ -47,14 +47,14 @@ export const count: Words<number> = {
   expected: 'a whole number, like 3',
 };
 
-export const amount: Words<number> = {
+export const amount: ValueCodec<number> = {
   read: numberIn,
   write: String,
   expected: 'a number, like 5',
 };
 
 /** A Go duration, parsed to nanoseconds. */
-export const duration: Words<number> = {
+export const duration: ValueCodec<number> = {
   read(text) {
     const lengthMs = text === '0' ? 0 : parseLabelDuration(text);
     const lengthNs = lengthMs === undefined ? undefined : msToNs(lengthMs);
@@ -68,7 +68,7 @@ export const duration: Words<number> = {
 const rounded = (value: number) => Number(value.toPrecision(15));
 
 /** A percentage, parsed to a fraction. `70%` is 0.7. */
-export const percent: Words<number> = {
+export const percent: ValueCodec<number> = {
   read(text) {
     const value = text.endsWith('%') ? numberIn(text.slice(0, -1)) : undefined;
     return value === undefined ? undefined : rounded(value / 100);
@@ -78,21 +78,21 @@ export const percent: Words<number> = {
 };
 
 /** A fraction, written as `10%` or `0.1`. */
-export const share: Words<number> = {
+export const share: ValueCodec<number> = {
   read: (text) => percent.read(text) ?? numberIn(text),
   write: percent.write,
   expected: 'a percentage, like 10%',
 };
 
 /** A size in bytes. As in Docker, `m`, `MB` and `MiB` are equivalent. */
-const size: Words<number> = {
+const size: ValueCodec<number> = {
   read: parseLabelSize,
   write: (bytes) => formatExactSize(bytes),
   expected: 'a size, like 512MiB',
 };
 
 /** A throughput, parsed to bytes per second. */
-export const throughput: Words<number> = {
+export const throughput: ValueCodec<number> = {
   read: (text) => size.read(text.replace(/\/s$/, '')),
   write: (bytes) => `${size.write(bytes)}/s`,
   expected: 'a rate, like 10MiB/s',
@@ -101,7 +101,7 @@ export const throughput: Words<number> = {
 const PER_SECONDS: Readonly<Record<string, number>> = { '': 1, s: 1, m: 60, min: 60, h: 3600 };
 
 /** An event rate, parsed to events per second. */
-export const rate: Words<number> = {
+export const rate: ValueCodec<number> = {
   read(text) {
     const match = /^([^/]+?)(?:\/(s|m|min|h))?$/.exec(text);
     const value = numberIn(match?.[1]);
@@ -118,7 +118,7 @@ type Target = Readonly<{ utilization: number } | { average: number }>;
  */
 const BARE_CORES_BELOW = 10;
 
-const cores: Words<number> = {
+const cores: ValueCodec<number> = {
   read(text) {
     const match = /^([^a-z]*)(cores?|m|)$/i.exec(text);
     const value = numberIn(match?.[1]?.trimEnd());
@@ -131,7 +131,7 @@ const cores: Words<number> = {
   expected: 'cores, like 0.5 (10 or more need the unit: 12 cores)',
 };
 
-function shareOr(absolute: Words<number>): Words<Target> {
+function shareOr(absolute: ValueCodec<number>): ValueCodec<Target> {
   return {
     read(text) {
       const utilization = percent.read(text);
@@ -152,7 +152,7 @@ export const memoryTarget = shareOr(size);
  * Scaling policies such as `4/15s,100%/15s`. Each limits the change per period, in tasks or as a percentage of the
  * replica count.
  */
-export const policies: Words<ScalingPolicy[]> = {
+export const policies: ValueCodec<ScalingPolicy[]> = {
   read(text) {
     const read = text.split(',').map((part) => policy(part.trim()));
     return read.every((one) => one !== undefined) ? read : undefined;

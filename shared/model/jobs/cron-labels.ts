@@ -9,7 +9,7 @@ import { isTimeZone } from './time-zone.ts';
 const CONCURRENCY = ['allow', 'forbid', 'replace'] as const;
 const MINUTE_MS = 60_000;
 const DAY_MS = 24 * 60 * MINUTE_MS;
-const MOST_KEPT = 100;
+const MAX_RETAINED_RUNS = 100;
 
 export type CronSettings = ZonedCron &
   Readonly<{
@@ -33,25 +33,30 @@ export type CronResult =
  * The parser for one label. `read` returns undefined for an invalid value, `expected` describes the format, and
  * `otherwise` is the default.
  */
-type Words<T> = Readonly<{ read: (text: string) => T | undefined; expected: string; otherwise: T }>;
+type LabelParser<T> = Readonly<{
+  read: (text: string) => T | undefined;
+  expected: string;
+  otherwise: T;
+}>;
 
-const kept = (otherwise: number): Words<number> => ({
-  read: (text) => (/^\d{1,3}$/.test(text) && Number(text) <= MOST_KEPT ? Number(text) : undefined),
-  expected: `a number of runs from 0 to ${MOST_KEPT}`,
+const kept = (otherwise: number): LabelParser<number> => ({
+  read: (text) =>
+    /^\d{1,3}$/.test(text) && Number(text) <= MAX_RETAINED_RUNS ? Number(text) : undefined,
+  expected: `a number of runs from 0 to ${MAX_RETAINED_RUNS}`,
   otherwise,
 });
 
-const WORDS = {
+const PARSERS = {
   'time-zone': {
     read: (text) => (text !== '' && isTimeZone(text) ? text : undefined),
     expected: 'an IANA name, for example Europe/Berlin',
     otherwise: '',
-  } satisfies Words<string>,
+  } satisfies LabelParser<string>,
   concurrency: {
     read: (text) => CONCURRENCY.find((word) => word === text),
     expected: CONCURRENCY.join(', '),
     otherwise: 'forbid',
-  } satisfies Words<CronSettings['concurrency']>,
+  } satisfies LabelParser<CronSettings['concurrency']>,
   'catch-up': {
     read(text) {
       const lengthMs = parseLabelDuration(text);
@@ -61,7 +66,7 @@ const WORDS = {
     },
     expected: 'a duration from 1m to 744h, for example 1h',
     otherwise: 10 * MINUTE_MS,
-  } satisfies Words<number>,
+  } satisfies LabelParser<number>,
   // These defaults match those of a Kubernetes CronJob.
   'keep-completed': kept(3),
   'keep-failed': kept(1),
@@ -69,10 +74,10 @@ const WORDS = {
     read: (text) => (text === 'true' ? true : text === 'false' ? false : undefined),
     expected: 'true or false',
     otherwise: false,
-  } satisfies Words<boolean>,
+  } satisfies LabelParser<boolean>,
 };
-export type CronLabel = `${typeof CRON_PREFIX}${'schedule' | keyof typeof WORDS}`;
-const KEYS = ['schedule', ...Object.keys(WORDS)];
+export type CronLabel = `${typeof CRON_PREFIX}${'schedule' | keyof typeof PARSERS}`;
+const KEYS = ['schedule', ...Object.keys(PARSERS)];
 
 /** Parses the `cron.*` labels, or returns undefined if there are none. */
 export function parseCronLabels(labels: Labels): CronResult | undefined {
@@ -82,22 +87,22 @@ export function parseCronLabels(labels: Labels): CronResult | undefined {
     .map((label) => label.slice(CRON_PREFIX.length))
     .filter((key) => !KEYS.includes(key))
     .map((key) => unknownLabel(key));
-  const read = <T>(key: keyof typeof WORDS, words: Words<T>): T => {
+  const read = <T>(key: keyof typeof PARSERS, words: LabelParser<T>): T => {
     const text = labels[`${CRON_PREFIX}${key}`];
     if (text === undefined) return words.otherwise;
     const value = words.read(text.trim());
     if (value === undefined) errors.push(wrong(key, text, `use ${words.expected}`));
     return value ?? words.otherwise;
   };
-  const timezone = read('time-zone', WORDS['time-zone']);
+  const timezone = read('time-zone', PARSERS['time-zone']);
   const cron = readSchedule(labels[CRON_SCHEDULE_LABEL], errors);
   const settings = {
     timezone,
-    concurrency: read('concurrency', WORDS.concurrency),
-    catchUpMs: read('catch-up', WORDS['catch-up']),
-    keepCompleted: read('keep-completed', WORDS['keep-completed']),
-    keepFailed: read('keep-failed', WORDS['keep-failed']),
-    suspend: read('suspend', WORDS.suspend),
+    concurrency: read('concurrency', PARSERS.concurrency),
+    catchUpMs: read('catch-up', PARSERS['catch-up']),
+    keepCompleted: read('keep-completed', PARSERS['keep-completed']),
+    keepFailed: read('keep-failed', PARSERS['keep-failed']),
+    suspend: read('suspend', PARSERS.suspend),
   };
   if (cron === undefined || errors.length > 0) return { ok: false, errors };
   return { ok: true, settings: { cron, ...settings } };

@@ -38,12 +38,12 @@ export function withNextRun(service: Service, followedUntilMs: number, nowMs: nu
 }
 
 /** Maximum number of concurrent runs of one job, which keeps slow runs from piling up. */
-const MOST_OPEN_RUNS = 20;
+const MAX_OPEN_RUNS = 20;
 
 /** Reports whether the job's active runs prevent a new run from starting, according to its concurrency policy. */
 export function isBlocked(service: Service): boolean {
   const { openRuns } = cronProgressOf(service);
   const concurrency = cronOf(service.spec)?.concurrency;
   if (concurrency === 'replace') return false;
-  return openRuns.length >= (concurrency === 'allow' ? MOST_OPEN_RUNS : 1);
+  return openRuns.length >= (concurrency === 'allow' ? MAX_OPEN_RUNS : 1);
 }

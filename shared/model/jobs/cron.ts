@@ -6,9 +6,9 @@ const DAY_MS = 24 * HOUR_MS;
 /**
  * Maximum number of days to search. 29 February falls on every weekday within 28 years, or within 40 years around 2100.
  */
-const MOST_DAYS = 41 * 366;
+const MAX_DAYS = 41 * 366;
 /** The largest clock change of any time zone, apart from zones that moved across the date line. */
-const MOST_CHANGE_MS = 3 * HOUR_MS;
+const MAX_CHANGE_MS = 3 * HOUR_MS;
 
 /** The values that each of the five cron fields matches. */
 export type Cron = Readonly<{
@@ -101,9 +101,9 @@ export type ZonedCron = Readonly<{ cron: Cron; timezone: string }>;
  */
 export function nextTime(zoned: ZonedCron, afterMs: number): number | undefined {
   const { cron, timezone } = zoned;
-  const earliestMs = afterMs + offsetMs(timezone, afterMs) - MOST_CHANGE_MS;
+  const earliestMs = afterMs + offsetMs(timezone, afterMs) - MAX_CHANGE_MS;
   const first = Math.floor(earliestMs / DAY_MS);
-  for (let day = first; day < first + MOST_DAYS; day++) {
+  for (let day = first; day < first + MAX_DAYS; day++) {
     if (!matchesDay(cron, day)) continue;
     const found =
       cron.hours.size === 24

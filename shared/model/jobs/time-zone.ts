@@ -31,7 +31,7 @@ export function momentOf(timezone: string, localMs: number): number {
 
 // ---- caches ---------------------------------------------------------------------------------
 
-const MOST_REMEMBERED = 1_000;
+const MAX_CACHED = 1_000;
 const formatters = new Map<string, Intl.DateTimeFormat>();
 const offsets = new Map<string, number>();
 
@@ -70,7 +70,7 @@ export function offsetMs(timezone: string, utcMs: number): number {
 }
 
 function keep<V>(map: Map<string, V>, key: string, value: V): V {
-  if (map.size >= MOST_REMEMBERED) map.clear();
+  if (map.size >= MAX_CACHED) map.clear();
   map.set(key, value);
   return value;
 }

@@ -85,7 +85,7 @@ export function missingHttpLogOption(driver: HttpLogDriver, options: Options): s
 }
 
 /** Returns an error message for the first invalid value. It never quotes a token, or a URL that could contain one. */
-export function wrongHttpLogOption(options: Options): string | undefined {
+export function httpLogOptionError(options: Options): string | undefined {
   for (const [name, [pattern, advice]] of Object.entries(FORMS)) {
     const value = options[name];
     if (value && !pattern.test(value)) {

@@ -3,17 +3,17 @@ import { MIB } from '../../docker/units.ts';
 import { ShoalError } from '../../errors.ts';
 import type { LogDriver } from '../../gen/shoal/v1/objects.ts';
 import {
+  httpLogOptionError,
   isHttpLogDriver,
   isOn,
   missingHttpLogOption,
-  wrongHttpLogOption,
 } from './http-log-options.ts';
 import { logNumber } from './log-number.ts';
 import {
   FORWARDING_DRIVERS,
   type ForwardingDriver,
-  wrongLogMode,
-  wrongLogOption,
+  logModeError,
+  logOptionError,
 } from './log-options.ts';
 
 /** The supported log drivers. `local` differs from `json-file` in how much it retains by default. */
@@ -111,7 +111,7 @@ export function checkMergedLogOptions(
   options: Readonly<Record<string, string>>,
 ): void {
   if (!isHttpLogDriver(driver)) return;
-  const wrong = missingHttpLogOption(driver, options) ?? wrongHttpLogOption(options);
+  const wrong = missingHttpLogOption(driver, options) ?? httpLogOptionError(options);
   if (wrong !== undefined) throw new ShoalError('invalid-argument', wrong);
 }
 
@@ -135,11 +135,11 @@ export function checkLogDriver(field: string, driver: LogDriver | undefined): vo
   }
   const refuse = (message: string) => new ShoalError('invalid-argument', `${field}: ${message}`);
   if (isForwarding(name)) {
-    const wrong = wrongLogOption(name, options);
+    const wrong = logOptionError(name, options);
     if (wrong !== undefined) throw refuse(wrong);
   }
   if (name === 'none') return;
-  const wrongMode = wrongLogMode(options);
+  const wrongMode = logModeError(options);
   if (wrongMode !== undefined) throw refuse(wrongMode);
   if (options.compress !== undefined && !/^(true|false)$/.test(options.compress)) {
     throw refuse(`invalid value for compress: "${options.compress}": use true or false`);

@@ -1,4 +1,4 @@
-import { HTTP_LOG_OPTIONS, wrongHttpLogOption } from './http-log-options.ts';
+import { HTTP_LOG_OPTIONS, httpLogOptionError } from './http-log-options.ts';
 import { logNumber } from './log-number.ts';
 
 /** The drivers that forward logs to another system and keep a local copy for `docker logs`. */
@@ -131,7 +131,7 @@ export function syslogFacility(text: string): number | undefined {
 }
 
 /**
- * Returns the driver's destination, or undefined if it is absent or invalid. `wrongLogOption` reports invalid
+ * Returns the driver's destination, or undefined if it is absent or invalid. `logOptionError` reports invalid
  * addresses.
  */
 export function logAddress(driver: ForwardingDriver, options: Options): LogAddress | undefined {
@@ -162,7 +162,7 @@ function parseAddress(driver: ForwardingDriver, text: string): LogAddress | stri
 }
 
 /** Returns an error message if a driver's options are invalid, in Docker's wording where one exists. */
-export function wrongLogOption(driver: ForwardingDriver, options: Options): string | undefined {
+export function logOptionError(driver: ForwardingDriver, options: Options): string | undefined {
   for (const [name, value] of Object.entries(options)) {
     if (hasLogOption(driver, name)) continue;
     if (name !== 'cache-disabled') return `unknown log opt '${name}' for ${driver} log driver`;
@@ -187,11 +187,11 @@ export function wrongLogOption(driver: ForwardingDriver, options: Options): stri
   if (address?.scheme === 'tcp' && driver === 'gelf' && `${compression}${level}` !== '') {
     return 'compression is only supported on UDP';
   }
-  return wrongHttpLogOption(options) ?? wrongShared(options);
+  return httpLogOptionError(options) ?? sharedOptionError(options);
 }
 
 /** Returns an error message if `mode` or `max-buffer-size` is invalid. All drivers have these options. */
-export function wrongLogMode(options: Options): string | undefined {
+export function logModeError(options: Options): string | undefined {
   const { mode = '' } = options;
   if (!['', 'blocking', 'non-blocking'].includes(mode)) {
     return `logger: logging mode not supported: ${mode}`;
@@ -199,20 +199,20 @@ export function wrongLogMode(options: Options): string | undefined {
   if (options['max-buffer-size'] !== undefined && mode !== 'non-blocking') {
     return "logger: max-buffer-size option is only supported with 'mode=non-blocking'";
   }
-  return wrongNumber(options, 'max-buffer-size');
+  return numberOptionError(options, 'max-buffer-size');
 }
 
-function wrongNumber(options: Options, name: string): string | undefined {
+function numberOptionError(options: Options, name: string): string | undefined {
   const value = options[name];
   return value !== undefined && !logNumber(name, value)
     ? `invalid value for ${name}: "${value}"`
     : undefined;
 }
 
-function wrongShared(options: Options): string | undefined {
+function sharedOptionError(options: Options): string | undefined {
   return (
-    wrongLogMode(options) ??
-    wrongNumber(options, 'cache-max-size') ??
-    wrongNumber(options, 'cache-max-file')
+    logModeError(options) ??
+    numberOptionError(options, 'cache-max-size') ??
+    numberOptionError(options, 'cache-max-file')
   );
 }

@@ -3,7 +3,7 @@ import { nearest } from '../../nearest.ts';
 export const MTU_OPTION = 'com.docker.network.driver.mtu';
 export const ENCRYPTED_OPTION = 'encrypted';
 export const VXLAN_OPTION = 'com.docker.network.driver.overlay.vxlanid_list';
-const MOST_VXLAN = 2 ** 24 - 1;
+const MAX_VXLAN_ID = 2 ** 24 - 1;
 
 /** Reports whether the options enable encryption. `--opt encrypted` without a value enables it. */
 export function isEncrypted(options: Readonly<Record<string, string>> = {}): boolean {
@@ -20,11 +20,13 @@ export function isMisspelledEncrypted(option: string): boolean {
  * Returns the requested VXLAN ID, or undefined if none is requested. Returns NaN if the value is not a single valid ID,
  * such as the list that Docker accepts for multiple subnets.
  */
-export function askedVxlan(options: Readonly<Record<string, string>> = {}): number | undefined {
+export function requestedVxlanId(
+  options: Readonly<Record<string, string>> = {},
+): number | undefined {
   const text = options[VXLAN_OPTION];
   if (text === undefined) return undefined;
   const number = /^\d{1,8}$/.test(text.trim()) ? Number(text) : Number.NaN;
-  return number >= 1 && number <= MOST_VXLAN ? number : Number.NaN;
+  return number >= 1 && number <= MAX_VXLAN_ID ? number : Number.NaN;
 }
 
 /** The effect in Shoal of an overlay network option from `--opt` or `driver_opts`. */

@@ -12,8 +12,8 @@ export type PartitionPolicy =
   | Readonly<{ kind: 'keep' }>
   | Readonly<{ kind: 'stop-after' | 'replace-after'; afterMs: number }>;
 
-const LEAST_MS = 10_000;
-const MOST_MS = 24 * 3_600_000;
+const MIN_MS = 10_000;
+const MAX_MS = 24 * 3_600_000;
 const KEEP: PartitionPolicy = { kind: 'keep' };
 
 type Labels = Readonly<Record<string, string>>;
@@ -34,7 +34,7 @@ function read(text: string): PartitionPolicy | undefined {
   if (word === 'keep' && time === '') return KEEP;
   if ((word !== 'stop-after' && word !== 'replace-after') || more.length > 0) return undefined;
   const afterMs = parseLabelDuration(time);
-  return afterMs !== undefined && afterMs >= LEAST_MS && afterMs <= MOST_MS
+  return afterMs !== undefined && afterMs >= MIN_MS && afterMs <= MAX_MS
     ? { kind: word, afterMs }
     : undefined;
 }

@@ -4,11 +4,13 @@ import type { ServiceSpec } from '../../gen/shoal/v1/objects.ts';
 export function replicasOf(spec: Pick<ServiceSpec, 'mode'> | undefined): number | undefined {
   if (spec === undefined) return undefined;
   const { mode } = spec;
-  return mode === undefined || mode.$case === 'replicated' ? (saidReplicas(spec) ?? 1) : undefined;
+  return mode === undefined || mode.$case === 'replicated'
+    ? (explicitReplicas(spec) ?? 1)
+    : undefined;
 }
 
 /** Returns the replica count only if the spec sets it explicitly. */
-export function saidReplicas({ mode }: Pick<ServiceSpec, 'mode'>): number | undefined {
+export function explicitReplicas({ mode }: Pick<ServiceSpec, 'mode'>): number | undefined {
   return mode?.$case === 'replicated' ? mode.value.replicas : undefined;
 }
 

@@ -9,7 +9,7 @@ import { nearest } from '../../nearest.ts';
 
 const SECOND_MS = 1000;
 const DAY_MS = 24 * 3600 * SECOND_MS;
-const MOST_CANARIES = 10_000;
+const MAX_CANARIES = 10_000;
 
 export type Rollout = Readonly<{
   /** A new task that is not running within this time counts as failed. Undefined means no deadline. */
@@ -20,7 +20,7 @@ export type Rollout = Readonly<{
 
 type Labels = Readonly<Record<string, string>>;
 
-const WORDS = {
+const PARSERS = {
   deadline: {
     read(text: string): number | undefined {
       const lengthMs = parseLabelDuration(text);
@@ -32,12 +32,12 @@ const WORDS = {
   },
   canary: {
     read: (text: string): number | undefined =>
-      /^\d{1,5}$/.test(text) && Number(text) <= MOST_CANARIES ? Number(text) : undefined,
+      /^\d{1,5}$/.test(text) && Number(text) <= MAX_CANARIES ? Number(text) : undefined,
     expected: 'a number of tasks, for example 1',
   },
 } as const;
-type Word = keyof typeof WORDS;
-export type RolloutLabel = `${typeof UPDATE_PREFIX}${Word}`;
+type LabelKey = keyof typeof PARSERS;
+export type RolloutLabel = `${typeof UPDATE_PREFIX}${LabelKey}`;
 
 /** Returns an error message for each invalid rollout or pre-stop label. */
 export function rolloutErrors(labels: Labels): string[] {
@@ -48,13 +48,13 @@ export function rolloutErrors(labels: Labels): string[] {
     }
     if (!label.startsWith(UPDATE_PREFIX)) continue;
     const key = label.slice(UPDATE_PREFIX.length);
-    if (!isWord(key)) {
-      const meant = nearest(key, Object.keys(WORDS));
+    if (!isLabelKey(key)) {
+      const meant = nearest(key, Object.keys(PARSERS));
       errors.push(
         `${label} is unknown: ${meant === undefined ? `use ${UPDATE_DEADLINE_LABEL} or ${UPDATE_CANARY_LABEL}` : `did you mean ${UPDATE_PREFIX}${meant}?`}`,
       );
-    } else if (WORDS[key].read(text.trim()) === undefined) {
-      errors.push(`${label} ${JSON.stringify(text)} is not valid: use ${WORDS[key].expected}`);
+    } else if (PARSERS[key].read(text.trim()) === undefined) {
+      errors.push(`${label} ${JSON.stringify(text)} is not valid: use ${PARSERS[key].expected}`);
     }
   }
   return errors;
@@ -62,9 +62,9 @@ export function rolloutErrors(labels: Labels): string[] {
 
 /** Returns the rollout settings of a service. Invalid labels are rejected when the service is created or updated. */
 export function rolloutOf(labels: Labels): Rollout {
-  const read = (key: Word) => {
+  const read = (key: LabelKey) => {
     const text = labels[`${UPDATE_PREFIX}${key}`];
-    return text === undefined ? undefined : WORDS[key].read(text.trim());
+    return text === undefined ? undefined : PARSERS[key].read(text.trim());
   };
   return { deadlineMs: read('deadline'), canary: read('canary') ?? 0 };
 }
@@ -87,6 +87,6 @@ export function preStopOf(labels: Labels): readonly string[] | undefined {
   }
 }
 
-function isWord(key: string): key is Word {
-  return Object.hasOwn(WORDS, key);
+function isLabelKey(key: string): key is LabelKey {
+  return Object.hasOwn(PARSERS, key);
 }

@@ -1,6 +1,6 @@
 import { createHmac } from 'node:crypto';
 import { ShoalError } from '../../errors.ts';
-import { type JoinToken, MOST_GRANT_BYTES, sameSecret, secretOf } from '../join-token.ts';
+import { type JoinToken, MAX_GRANT_BYTES, sameSecret, secretOf } from '../join-token.ts';
 
 type Labels = Readonly<Record<string, string>>;
 export type JoinSecrets = Readonly<{ workerSecret: string; managerSecret: string }>;
@@ -12,10 +12,10 @@ export type JoinSecrets = Readonly<{ workerSecret: string; managerSecret: string
  */
 export function labelledToken(rootDigest: string, secrets: JoinSecrets, labels: Labels): JoinToken {
   const bytes = Buffer.from(new URLSearchParams(labels).toString());
-  if (bytes.length > MOST_GRANT_BYTES) {
+  if (bytes.length > MAX_GRANT_BYTES) {
     throw new ShoalError(
       'invalid-argument',
-      `the labels take ${bytes.length} bytes, but a join token can hold at most ${MOST_GRANT_BYTES}: set the remaining labels with "docker node update"`,
+      `the labels take ${bytes.length} bytes, but a join token can hold at most ${MAX_GRANT_BYTES}: set the remaining labels with "docker node update"`,
     );
   }
   const grant = bytes.toString('hex');

@@ -12,7 +12,7 @@ const CERTIFICATE = 'CERTIFICATE';
  * Minimum remaining validity of a new root, as in Swarm. A root that expires sooner would have to be rotated again
  * right away.
  */
-const ROOT_LEAST_MS = 365 * 24 * 3_600_000;
+const MIN_ROOT_VALIDITY_MS = 365 * 24 * 3_600_000;
 
 /** Splits a PEM bundle into its certificates. */
 export function splitPem(pem: string): string[] {
@@ -83,7 +83,7 @@ export function checkRoot(certificatePem: string, keyPem: string, nowMs: number)
   if (asymmetricKeyType !== 'ec' || asymmetricKeyDetails?.namedCurve !== 'prime256v1') {
     throw refuse('its key must be ECDSA on P-256');
   }
-  if (Date.parse(certificate.validTo) < nowMs + ROOT_LEAST_MS) {
+  if (Date.parse(certificate.validTo) < nowMs + MIN_ROOT_VALIDITY_MS) {
     throw refuse('it expires in less than a year');
   }
 }

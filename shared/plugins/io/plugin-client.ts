@@ -49,8 +49,8 @@ export class PluginClient {
       if (entry.endsWith('.sock')) found.add(entry.slice(0, -'.sock'.length));
       else if (await exists(join(sockets, entry, `${entry}.sock`))) found.add(entry);
     }
-    for (const folder of files) {
-      for (const entry of await entriesOf(folder)) {
+    for (const directory of files) {
+      for (const entry of await entriesOf(directory)) {
         const [, name] = /^(.+)\.(?:spec|json)$/.exec(entry) ?? [];
         if (name !== undefined) found.add(name);
       }
@@ -92,8 +92,8 @@ export class PluginClient {
       for (const path of [join(sockets, `${name}.sock`), join(sockets, name, `${name}.sock`)]) {
         if (await exists(path)) return { kind: 'unix', path };
       }
-      for (const folder of files) {
-        for (const path of [join(folder, `${name}.spec`), join(folder, `${name}.json`)]) {
+      for (const directory of files) {
+        for (const path of [join(directory, `${name}.spec`), join(directory, `${name}.json`)]) {
           if (await exists(path)) return readPluginFile(path, await readFile(path, 'utf8'));
         }
       }
@@ -155,8 +155,8 @@ function fieldsOf(text: string): Record<string, unknown> | undefined {
   }
 }
 
-async function entriesOf(folder: string): Promise<string[]> {
-  return readdir(folder).catch((error: NodeJS.ErrnoException) => {
+async function entriesOf(directory: string): Promise<string[]> {
+  return readdir(directory).catch((error: NodeJS.ErrnoException) => {
     if (error.code === 'ENOENT' || error.code === 'ENOTDIR') return [];
     throw error;
   });

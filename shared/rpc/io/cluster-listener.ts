@@ -3,10 +3,10 @@ import { connect, createServer, type PeerCertificate, type TLSSocket } from 'nod
 import { messageOf, ShoalError } from '../../errors.ts';
 import { systemClock } from '../../io/system.ts';
 import type { Log } from '../../log.ts';
-import { ownTime } from '../../own-time.ts';
 import type { IdentitySource } from '../../pki/identity.ts';
 import { toPem } from '../../pki/pem.ts';
 import { holderOf, peerRefusal } from '../../pki/roles.ts';
+import { stallAwareClock } from '../../stall-aware-clock.ts';
 import type { Caller } from '../caller.ts';
 import { contextOptions } from './credentials.ts';
 import { LinkClient } from './link-client.ts';
@@ -15,9 +15,9 @@ import { LinkClient } from './link-client.ts';
 const LINK_PROTOCOL = 'shoal-calls';
 const GRPC_PROTOCOL = 'h2';
 /** The connect timeout. A host that is off or hung must not block a call until its deadline. */
-const CONNECT_WITHIN_MS = 3_000;
+const CONNECT_TIMEOUT_MS = 3_000;
 /** The server's handshake timeout. With a backlog, a handshake can take a few hundred milliseconds. */
-const HANDSHAKE_WITHIN_MS = 10_000;
+const HANDSHAKE_TIMEOUT_MS = 10_000;
 
 export type ClusterListener = Readonly<{ port: number; close: () => void }>;
 
@@ -46,10 +46,10 @@ export async function listenForCluster(
       requestCert: true,
       rejectUnauthorized: false,
       ALPNProtocols: [LINK_PROTOCOL, GRPC_PROTOCOL],
-      handshakeTimeout: HANDSHAKE_WITHIN_MS,
+      handshakeTimeout: HANDSHAKE_TIMEOUT_MS,
     },
     (socket) => {
-      if (!isWelcome(socket, options.mayRecover)) {
+      if (!isAccepted(socket, options.mayRecover)) {
         const { remoteAddress: peer, authorizationError } = socket;
         log.debug('rejected client certificate', { peer, error: String(authorizationError) });
         socket.destroy();
@@ -86,7 +86,7 @@ export async function listenForCluster(
  * Reports whether to accept a connection. A client without a certificate is accepted, so that it can fetch the root
  * certificate and join.
  */
-function isWelcome(socket: TLSSocket, mayRecover: (certificatePem: string) => boolean): boolean {
+function isAccepted(socket: TLSSocket, mayRecover: (certificatePem: string) => boolean): boolean {
   if (socket.authorized) return true;
   const { raw } = socket.getPeerCertificate() as Partial<PeerCertificate>;
   return raw === undefined || mayRecover(toPem('CERTIFICATE', raw));
@@ -111,8 +111,8 @@ export function clusterLink(address: string, identity: IdentitySource): LinkClie
     socket.setNoDelay(true);
     // Use the stall-aware clock, because the response may already be in the socket while this process is starved of
     // CPU.
-    const timer = ownTime(systemClock).after(CONNECT_WITHIN_MS, () =>
-      socket.destroy(new Error(`no connection to ${address} within ${CONNECT_WITHIN_MS} ms`)),
+    const timer = stallAwareClock(systemClock).after(CONNECT_TIMEOUT_MS, () =>
+      socket.destroy(new Error(`no connection to ${address} within ${CONNECT_TIMEOUT_MS} ms`)),
     );
     const done = () => timer.cancel();
     socket.once('secureConnect', done);

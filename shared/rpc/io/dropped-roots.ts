@@ -5,7 +5,7 @@ import { isIssuedByAny } from '../../pki/io/x509.ts';
 import { toPem } from '../../pki/pem.ts';
 
 /** Maximum number of cached results. The cache is cleared when it is full. */
-const MAX_JUDGED = 4_096;
+const MAX_CACHED = 4_096;
 
 /**
  * Tracks the root certificates that this process no longer trusts. A connection can outlive the root that verified its
@@ -13,7 +13,7 @@ const MAX_JUDGED = 4_096;
  */
 export class DroppedRoots {
   #droppedPem = '';
-  readonly #judged = new Map<string, boolean>();
+  readonly #cache = new Map<string, boolean>();
   readonly #stopFollowing: () => void;
 
   /** `onDrop` is called after each identity change that removes a root. */
@@ -25,7 +25,7 @@ export class DroppedRoots {
       known = present;
       if (dropped.length === 0) return;
       this.#droppedPem += dropped.join('');
-      this.#judged.clear();
+      this.#cache.clear();
       onDrop();
     });
   }
@@ -38,11 +38,11 @@ export class DroppedRoots {
     const { fingerprint256, raw } = certificate ?? {};
     if (fingerprint256 === undefined || raw === undefined) return false;
     if (this.#droppedPem === '') return false;
-    const before = this.#judged.get(fingerprint256);
+    const before = this.#cache.get(fingerprint256);
     if (before !== undefined) return before;
-    if (this.#judged.size >= MAX_JUDGED) this.#judged.clear();
+    if (this.#cache.size >= MAX_CACHED) this.#cache.clear();
     const isDropped = isIssuedByAny(toPem('CERTIFICATE', raw), this.#droppedPem);
-    this.#judged.set(fingerprint256, isDropped);
+    this.#cache.set(fingerprint256, isDropped);
     return isDropped;
   }
 

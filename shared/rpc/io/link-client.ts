@@ -168,7 +168,7 @@ export class LinkClient {
       const timer =
         deadlineMs === undefined
           ? undefined
-          : setTimeout(() => giveUp(tooLate(path, deadlineMs, mutates)), deadlineMs);
+          : setTimeout(() => giveUp(deadlineError(path, deadlineMs, mutates)), deadlineMs);
       signal?.addEventListener('abort', onAbort, { once: true });
       this.#pending.set(call, { mutates, message, settle });
       this.#pings ??= setInterval(() => this.#ping(), this.#pingMs);
@@ -287,7 +287,7 @@ function readyEvent(socket: Socket): 'connect' | 'secureConnect' {
   return 'encrypted' in socket ? 'secureConnect' : 'connect';
 }
 
-function tooLate(path: string, deadlineMs: number, mutates: boolean): ShoalError {
+function deadlineError(path: string, deadlineMs: number, mutates: boolean): ShoalError {
   const why = `${path}: no response within ${deadlineMs} ms`;
   return mutates ? unknownOutcome(why) : new ShoalError('deadline-exceeded', why);
 }

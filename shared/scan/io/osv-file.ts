@@ -4,7 +4,7 @@ import { isOsvRecord, type OsvRecord } from '../osv.ts';
 import { zipFiles } from './zip-files.ts';
 
 /** Maximum size of one JSON text. Node's maximum string length is twice this. */
-const MOST_TEXT_BYTES = 256 << 20;
+const MAX_TEXT_BYTES = 256 << 20;
 
 /**
  * Yields the records of an OSV file. It can be a zip with one record per file, JSON lines, a single record, or a JSON
@@ -79,7 +79,7 @@ async function wholeText(path: string): Promise<string> {
   let bytes = 0;
   for await (const part of createReadStream(path) as AsyncIterable<Buffer>) {
     bytes += part.length;
-    if (bytes > MOST_TEXT_BYTES) throw tooLong(path);
+    if (bytes > MAX_TEXT_BYTES) throw tooLong(path);
     parts.push(part);
   }
   return Buffer.concat(parts).toString();
@@ -98,7 +98,7 @@ async function* lines(path: string): AsyncGenerator<string> {
     }
     held.push(part.subarray(start));
     bytes += part.length - start;
-    if (bytes > MOST_TEXT_BYTES) throw tooLong(path);
+    if (bytes > MAX_TEXT_BYTES) throw tooLong(path);
   }
   yield Buffer.concat(held).toString();
 }

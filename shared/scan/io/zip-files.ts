@@ -5,9 +5,9 @@ const END = 0x06054b50;
 const END_64 = 0x06064b50;
 const ENTRY = 0x02014b50;
 const LOCAL = 0x04034b50;
-const MOST_COMMENT_BYTES = 65_535;
-const MOST_LIST_BYTES = 256 << 20;
-const MOST_FILE_BYTES = 64 << 20;
+const MAX_COMMENT_BYTES = 65_535;
+const MAX_LIST_BYTES = 256 << 20;
+const MAX_FILE_BYTES = 64 << 20;
 const STORED = 0;
 const DEFLATED = 8;
 
@@ -23,7 +23,7 @@ export function* zipFiles(path: string): Generator<{ name: string; content: Buff
   };
   try {
     const { count, place, bytes } = listOf(read, sizeBytes, path);
-    if (bytes > MOST_LIST_BYTES) throw new Error(`${path} has too many files`);
+    if (bytes > MAX_LIST_BYTES) throw new Error(`${path} has too many files`);
     const list = read(place, bytes);
     for (let at = 0, done = 0; done < count; done += 1) {
       if (at + 46 > bytes || list.readUInt32LE(at) !== ENTRY) throw damaged(path);
@@ -37,7 +37,7 @@ export function* zipFiles(path: string): Generator<{ name: string; content: Buff
       const start = list.readUInt32LE(at + 42);
       at = nameEnd + list.readUInt16LE(at + 30) + list.readUInt16LE(at + 32);
       if (name.endsWith('/')) continue;
-      if (packed > MOST_FILE_BYTES || size > MOST_FILE_BYTES || start === 0xffffffff)
+      if (packed > MAX_FILE_BYTES || size > MAX_FILE_BYTES || start === 0xffffffff)
         throw new Error(`${path}, ${name}: the file is too large`);
       const head = read(start, 30);
       if (head.readUInt32LE(0) !== LOCAL) throw damaged(path);
@@ -53,7 +53,7 @@ type Read = (at: number, bytes: number) => Buffer;
 
 /** Locates the central directory. An archive with more than 65,535 files stores the location in a ZIP64 record. */
 function listOf(read: Read, sizeBytes: number, path: string) {
-  const tailBytes = Math.min(sizeBytes, MOST_COMMENT_BYTES + 22);
+  const tailBytes = Math.min(sizeBytes, MAX_COMMENT_BYTES + 22);
   const tail = read(sizeBytes - tailBytes, tailBytes);
   let at = tailBytes - 22;
   while (at >= 0 && tail.readUInt32LE(at) !== END) at -= 1;
@@ -76,7 +76,7 @@ function unpacked(data: Buffer, method: number, where: string): Buffer {
   if (method === STORED) return data;
   if (method !== DEFLATED) throw new Error(`${where}: unsupported compression method (${method})`);
   try {
-    return inflateRawSync(data, { maxOutputLength: MOST_FILE_BYTES });
+    return inflateRawSync(data, { maxOutputLength: MAX_FILE_BYTES });
   } catch (error) {
     throw new Error(`${where}: the file is damaged or too large`, { cause: error });
   }

@@ -4,8 +4,8 @@ import { decide } from '../../../manager/autoscaler/decide.ts';
 import { EMPTY_MEMORY, resumeMemory } from '../../../manager/autoscaler/memory.ts';
 import { SCALE_REASONS } from '../../../manager/autoscaler/reasons.ts';
 import { replay } from '../../../manager/autoscaler/replay.ts';
+import { shouldRecord } from '../../../manager/autoscaler/should-record.ts';
 import type { DecisionInput, MetricInput } from '../../../manager/autoscaler/types.ts';
-import { worthRecording } from '../../../manager/autoscaler/worth-recording.ts';
 import type {
   AutoscaleSpec,
   ScaleMemory,
@@ -465,16 +465,16 @@ test('changes are worth a record, reasons that take turns are not each time', (t
     ...over,
   });
   const steady = at(0, {});
-  t.true(worthRecording(undefined, steady));
-  t.false(worthRecording(steady, at(3600, {})));
-  t.true(worthRecording(steady, at(1, { to: 4, reason: 'above-target' })));
-  t.false(worthRecording(steady, at(59, { reason: 'stabilized-down' })));
-  t.true(worthRecording(steady, at(60, { reason: 'stabilized-down' })));
-  t.false(worthRecording(steady, at(9, { reason: 'metric-failed' })));
-  t.true(worthRecording(steady, at(10, { reason: 'metric-failed' })));
+  t.true(shouldRecord(undefined, steady));
+  t.false(shouldRecord(steady, at(3600, {})));
+  t.true(shouldRecord(steady, at(1, { to: 4, reason: 'above-target' })));
+  t.false(shouldRecord(steady, at(59, { reason: 'stabilized-down' })));
+  t.true(shouldRecord(steady, at(60, { reason: 'stabilized-down' })));
+  t.false(shouldRecord(steady, at(9, { reason: 'metric-failed' })));
+  t.true(shouldRecord(steady, at(10, { reason: 'metric-failed' })));
   const held = at(0, { to: 2, held: true, reason: 'updating' });
-  t.false(worthRecording(held, at(100, { to: 2, held: true, reason: 'updating' })));
-  t.true(worthRecording(held, at(10, { to: 1, held: true, reason: 'updating' })));
+  t.false(shouldRecord(held, at(100, { to: 2, held: true, reason: 'updating' })));
+  t.true(shouldRecord(held, at(10, { to: 1, held: true, reason: 'updating' })));
 });
 
 test('a resumed memory counts what there is as recommended and as active, and a service at none as neither', (t) => {

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { BY_HAND_HOLD_MS } from '../../../shared/model/autoscale/autoscale.ts';
+import { MANUAL_SCALE_HOLD_MS } from '../../../shared/model/autoscale/autoscale.ts';
 import { type Answer, type Ask, ask, broken, cpu, list, NOW, requests, S } from './support/ask.ts';
 
 /** Tests scaling to and from zero as in KEDA, and the conditions that hold back a decision. */
@@ -350,7 +350,7 @@ const ROWS: readonly [string, Ask, Answer][] = [
       replicas: 8,
       metrics: [10],
       input: { setReplicas: 3 },
-      memory: { handSinceMs: NOW - BY_HAND_HOLD_MS + 1, handReplicas: 8 },
+      memory: { handSinceMs: NOW - MANUAL_SCALE_HOLD_MS + 1, handReplicas: 8 },
     },
     { to: 2, reason: 'scaled-by-hand', held: true },
   ],
@@ -361,7 +361,7 @@ const ROWS: readonly [string, Ask, Answer][] = [
       replicas: 8,
       metrics: [10],
       input: { setReplicas: 3 },
-      memory: { handSinceMs: NOW - BY_HAND_HOLD_MS, handReplicas: 8 },
+      memory: { handSinceMs: NOW - MANUAL_SCALE_HOLD_MS, handReplicas: 8 },
     },
     { to: 2, reason: 'below-target' },
   ],
@@ -372,7 +372,7 @@ const ROWS: readonly [string, Ask, Answer][] = [
       replicas: 8,
       metrics: [10],
       input: { setReplicas: 3 },
-      memory: { handSinceMs: NOW - BY_HAND_HOLD_MS, handReplicas: 5 },
+      memory: { handSinceMs: NOW - MANUAL_SCALE_HOLD_MS, handReplicas: 5 },
     },
     { to: 2, reason: 'scaled-by-hand', held: true },
   ],

@@ -3,7 +3,7 @@
 import type { ExecutionContext } from 'ava';
 import { Autoscaler } from '../../../manager/autoscaler/autoscaler.ts';
 import { decide as realDecide } from '../../../manager/autoscaler/decide.ts';
-import type { OutsideMetric, OutsideReading } from '../../../manager/autoscaler/sources.ts';
+import type { ExternalMetric, ExternalReading } from '../../../manager/autoscaler/sources.ts';
 import type { Decide } from '../../../manager/autoscaler/types.ts';
 import { createAction, updateAction } from '../../../manager/store/tables.ts';
 import type { Writer } from '../../../manager/store/types.ts';
@@ -61,13 +61,13 @@ export function readyTasks(service: Service, count: number, nodeId = 'n1'): Task
 }
 
 export class Outside {
-  wanted: readonly OutsideMetric[] = [];
-  readonly readings = new Map<string, OutsideReading>();
+  wanted: readonly ExternalMetric[] = [];
+  readonly readings = new Map<string, ExternalReading>();
   closed = 0;
-  follow(wanted: readonly OutsideMetric[]): void {
+  follow(wanted: readonly ExternalMetric[]): void {
     this.wanted = wanted;
   }
-  latest(key: string): OutsideReading | undefined {
+  latest(key: string): ExternalReading | undefined {
     return this.readings.get(key);
   }
   async close(): Promise<void> {

@@ -1,6 +1,6 @@
 import test from 'ava';
-import { inShort } from '../../../manager/autoscaler/records.ts';
-import { worthRecording } from '../../../manager/autoscaler/worth-recording.ts';
+import { truncateRecord } from '../../../manager/autoscaler/records.ts';
+import { shouldRecord } from '../../../manager/autoscaler/should-record.ts';
 import { ScaleRecord } from '../../../shared/gen/shoal/v1/autoscale.ts';
 
 const change = (atMs: number, inputJson = '') =>
@@ -10,13 +10,13 @@ const reason = (atMs: number) =>
 
 test('a question that is too long is left out', (t) => {
   const lengthOf = (characters: number) =>
-    inShort(change(1, 'x'.repeat(characters))).inputJson.length;
+    truncateRecord(change(1, 'x'.repeat(characters))).inputJson.length;
   t.deepEqual([8_192, 8_193].map(lengthOf), [8_192, 0]);
 });
 
 test('another reason is told once a minute, and though the clock stepped back', (t) => {
   const last = reason(100_000);
-  const told = (atMs: number) => worthRecording(last, { ...reason(atMs), reason: 'at-max' });
+  const told = (atMs: number) => shouldRecord(last, { ...reason(atMs), reason: 'at-max' });
   t.deepEqual([159_999, 160_000, 99_000].map(told), [false, true, true]);
 });
 
@@ -27,7 +27,7 @@ test('however much sources say, a log stays below what one object may have', (t)
   }));
   const said = (atMs: number) =>
     ScaleRecord.fromPartial({ ...change(atMs), metrics, message: 'cannot be read '.repeat(1_000) });
-  const records = Array.from({ length: 50 }, (_, i) => inShort(said(i)));
+  const records = Array.from({ length: 50 }, (_, i) => truncateRecord(said(i)));
   const bytes = records.reduce((sum, one) => sum + ScaleRecord.encode(one).finish().length, 0);
   t.true(bytes < 900_000, String(bytes));
   t.regex(records[0]?.message ?? '', /^cannot .*…$/);

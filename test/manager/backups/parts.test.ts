@@ -99,7 +99,7 @@ test('old backups go by number and age, never the newest, nor the files of other
 const s3 = { target: 's3://my-bucket/a/b/', endpoint: 'https://s3.example:9000' };
 test('backupTarget() knows folders and buckets', (t) => {
   const of = (fields: Partial<BackupSchedule>) => backupTarget(BackupSchedule.fromPartial(fields));
-  t.deepEqual(of({ target: '/mnt/backups' }), { kind: 'folder', path: '/mnt/backups' });
+  t.deepEqual(of({ target: '/mnt/backups' }), { kind: 'directory', path: '/mnt/backups' });
   t.like(of(s3), { kind: 's3', region: 'us-east-1', bucket: 'my-bucket', prefix: 'a/b/' });
   t.like(of({ ...s3, target: 's3://my-bucket' }), { prefix: '' });
   const wrong: [Partial<BackupSchedule>, RegExp][] = [

@@ -11,7 +11,7 @@ import { CfsslSigner } from '../../../manager/ca/io/cfssl-signer.ts';
 import { localRoots } from '../../../manager/ca/io/roots.ts';
 import { localSigner } from '../../../manager/ca/io/signer.ts';
 import { updateCluster } from '../../../manager/control/cluster.ts';
-import { factsOf } from '../../../manager/model/facts.ts';
+import { agentClusterInfo } from '../../../manager/model/agent-cluster-info.ts';
 import { finishRotation } from '../../../manager/model/trust.ts';
 import { unsupportedFeatureInUse } from '../../../manager/model/version-gates.ts';
 import { updateAction } from '../../../manager/store/tables.ts';
@@ -148,7 +148,11 @@ test('the servers sign in turn, the cluster keeps no key, and they cross-sign th
   await finish();
   await update({ taskHistoryLimit: 2 });
   t.is(stored().rootCa?.keyPem, '');
-  t.is(factsOf(store).certificateValidityMs, 0, 'or nodes would renew longer-lived ones for ever');
+  t.is(
+    agentClusterInfo(store).certificateValidityMs,
+    0,
+    'or nodes would renew longer-lived ones for ever',
+  );
   t.is(unsupportedFeatureInUse(store, []), 'external-ca');
   for (const path of ['/a', '/b']) {
     faults.set(path, 'down');

@@ -1,6 +1,6 @@
 import test from 'ava';
 import { AuditLog } from '../../../manager/audit/audit-log.ts';
-import { JudgedControl } from '../../../manager/control/judged-control.ts';
+import { AuthorizedControl } from '../../../manager/control/authorized-control.ts';
 import { own, type Table } from '../../../manager/control/permissions/rules.ts';
 import { createAction } from '../../../manager/store/tables.ts';
 import { type Caller, SOCKET_CALLER } from '../../../shared/access/caller.ts';
@@ -69,7 +69,7 @@ async function setUp() {
   });
   const audit = new AuditLog(memoryAudit(), the.clock, silentLog).by('h1');
   const readListeners = async () => ({ nodeId: 'n1', ports: ['tcp/9100'] });
-  const by = (caller: Caller) => new JudgedControl({ ...the, audit, readListeners }, caller);
+  const by = (caller: Caller) => new AuthorizedControl({ ...the, audit, readListeners }, caller);
   const sink = { type: 'webhook', url: 'http://hook/', 'token-secret': 'shop_sink' };
   const provider = { issuer: 'https://id.example', 'client-id': 'c', 'client-secret': 'shop_oidc' };
   const networks = [{ target: 'shop_shared', aliases: ['api'] }, { target: 'blog_net' }];

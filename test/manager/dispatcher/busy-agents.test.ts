@@ -1,8 +1,8 @@
 import test from 'ava';
-import { BUSY_MOST_MS, BusyAgents } from '../../../manager/dispatcher/busy-agents.ts';
+import { BusyAgents, MAX_BUSY_MS } from '../../../manager/dispatcher/busy-agents.ts';
 import { DispatcherSession } from '../../../manager/dispatcher/session.ts';
 import { peerKey } from '../../../manager/dispatcher/tcp-table.ts';
-import { ownTime } from '../../../shared/own-time.ts';
+import { stallAwareClock } from '../../../shared/stall-aware-clock.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 
 const PERIOD_MS = 1_000;
@@ -11,7 +11,7 @@ const PEER = '10.0.0.1:4000';
 /** Sets up a silent agent whose session is checked every half second. */
 function setUp(peer: string | undefined) {
   const clock = new ManualClock();
-  const time = ownTime(clock);
+  const time = stallAwareClock(clock);
   const acknowledged = new Set([peerKey(PEER) ?? '']);
   const agents = new BusyAgents(time, { acknowledged: async () => acknowledged });
   const update = () => {
@@ -40,7 +40,7 @@ test('a silent agent whose host acknowledges what it is sent is busy, for a whil
 
 test('an agent that hangs counts as silent in the end', async (t) => {
   const { pass } = setUp(PEER);
-  await pass(BUSY_MOST_MS);
+  await pass(MAX_BUSY_MS);
   t.is(await pass(5_000), 5_500);
 });
 

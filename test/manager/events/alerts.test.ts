@@ -172,7 +172,7 @@ test('crashLoop() wants three failures of one slot in five minutes, of the prese
   const found = crashLoop(service, [failed(4, 5), failed(4, 10), failed(4, 20)], 30);
   t.deepEqual(found, {
     message: 'slot 4 failed 3 times in 5 minutes: exit 1',
-    againAtMs: 300_005,
+    recheckAtMs: 300_005,
   });
 });
 
@@ -180,7 +180,7 @@ test('pendingTasks() says when the oldest task is due, and leaves out what is pl
   const service = serviceFixture();
   const task = (createdAtMs: number, fields = {}) =>
     taskOf(service, { meta: { createdAtMs }, ...fields });
-  t.deepEqual(pendingTasks([task(5_000), task(2_000)], 3_000, 10_000), { againAtMs: 12_000 });
+  t.deepEqual(pendingTasks([task(5_000), task(2_000)], 3_000, 10_000), { recheckAtMs: 12_000 });
   const placed = task(0, { status: { state: TaskState.RUNNING } });
   const stopped = task(0, { desiredState: TaskState.SHUTDOWN });
   t.deepEqual(pendingTasks([placed, stopped], 60_000, 10_000), {});

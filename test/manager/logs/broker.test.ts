@@ -1,6 +1,6 @@
 import test from 'ava';
 import { LogBroker } from '../../../manager/logs/broker.ts';
-import { NODE_PATIENCE_MS } from '../../../manager/logs/subscription.ts';
+import { NODE_TIMEOUT_MS } from '../../../manager/logs/subscription.ts';
 import { createAction, updateAction } from '../../../manager/store/tables.ts';
 import { aborted } from '../../../shared/abort.ts';
 import { Channel } from '../../../shared/channel.ts';
@@ -184,7 +184,7 @@ test('a node whose session ends, or that never answers, is not waited for', asyn
   void end.then(() => {
     hasEnded = true;
   });
-  await the.clock.advance(NODE_PATIENCE_MS - 1_500);
+  await the.clock.advance(NODE_TIMEOUT_MS - 1_500);
   t.false(hasEnded);
   await the.clock.advance(3_000);
   t.true(hasEnded);
@@ -271,7 +271,7 @@ test('a slow reader makes the agents wait, and their patience does not run meanw
   await first;
   await settle();
   t.true(given < 1_000, `${given} messages were taken though nobody reads`);
-  await the.clock.advance(10 * NODE_PATIENCE_MS);
+  await the.clock.advance(10 * NODE_TIMEOUT_MS);
   const { lines, end } = reading(messages);
   t.is((await Promise.all([end, publishing]))[0], '');
   t.is(lines.length, 4_999);
@@ -298,7 +298,7 @@ test('while following, tasks that start later are asked for, and a stream that b
   t.deepEqual(the.sessions.take(), ['n1 t1+t2 tail -1', 'n2 t3 tail -1']);
   await send('t2', 'b');
 
-  await the.clock.advance(10 * NODE_PATIENCE_MS);
+  await the.clock.advance(10 * NODE_TIMEOUT_MS);
   t.deepEqual(the.sessions.take(), [], 'a follower waits for as long as it likes');
   stream.close();
   await publishing;

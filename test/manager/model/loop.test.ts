@@ -1,6 +1,6 @@
 import test from 'ava';
 import {
-  cutUnits,
+  batchUnits,
   type LoopBody,
   type Round,
   runLeaderLoop,
@@ -127,7 +127,7 @@ test('cutUnits() keeps the order, keeps units whole and stays below both limits'
     createAction('task', taskOf(service, { slot: i, desiredState: TaskState.READY })),
   ]);
   for (const limits of [{ maxActions: 7 }, { maxBytes: 10_000 }]) {
-    const writes = cutUnits(units, limits);
+    const writes = batchUnits(units, limits);
     t.deepEqual(writes.flat(), units.flat());
     t.true(writes.length > 10);
     t.true(writes.every((actions) => actions.length % 2 === 0 && actions.length <= 8));
@@ -137,8 +137,8 @@ test('cutUnits() keeps the order, keeps units whole and stays below both limits'
   ];
   const around = [unit(), huge, unit()];
   t.deepEqual(
-    cutUnits(around, { maxBytes: 10_000 }).map((actions) => actions.length),
+    batchUnits(around, { maxBytes: 10_000 }).map((actions) => actions.length),
     [1, 1, 1],
   );
-  t.deepEqual(cutUnits([]), []);
+  t.deepEqual(batchUnits([]), []);
 });

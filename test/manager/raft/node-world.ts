@@ -141,7 +141,7 @@ export class Links implements PeerTransport {
   setPeers(peers: ReadonlyMap<RaftId, RaftMember>): void {
     this.peers = [...peers.keys()].map((one) => one[0] ?? '');
   }
-  tellRemoved(to: RaftId): void {
+  notifyRemoved(to: RaftId): void {
     this.#events.push(`removed to ${to[0]}`);
   }
   async close(): Promise<void> {

@@ -2,7 +2,7 @@
 // task moves back. Seeded clusters have zones, arbitrarily placed tasks and full nodes. Each move runs as one scheduler
 // round.
 import test from 'ava';
-import { movesFor } from '../../../manager/rebalancer/judge.ts';
+import { movesFor } from '../../../manager/rebalancer/decide.ts';
 import { Mirror } from '../../../manager/scheduler/mirror.ts';
 import { createAction, removeAction } from '../../../manager/store/tables.ts';
 import { NodeAvailability, type Service, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';

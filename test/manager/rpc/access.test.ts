@@ -3,7 +3,7 @@ import { connect as connectTls } from 'node:tls';
 import { Metadata, type MethodDefinition, type ServiceError } from '@grpc/grpc-js';
 import test, { type ExecutionContext } from 'ava';
 import { managerLink } from '../../../agent/cluster/session/io/manager-link.ts';
-import { ACCESS, type CallerKind, type MethodPath } from '../../../manager/rpc/authorisation.ts';
+import { ACCESS, type CallerKind, type MethodPath } from '../../../manager/rpc/authorization.ts';
 import type { Store } from '../../../manager/store/store.ts';
 import { createAction, removeAction, updateAction } from '../../../manager/store/tables.ts';
 import { isShoalError, messageOf } from '../../../shared/errors.ts';

@@ -1,6 +1,6 @@
 import test from 'ava';
 import { type Caller, SOCKET_CALLER } from '../../../shared/access/caller.ts';
-import { type AccessKind, type Action, can, missingRight } from '../../../shared/access/can.ts';
+import { type AccessKind, type Action, can, denialReason } from '../../../shared/access/can.ts';
 import type { Role } from '../../../shared/access/roles.ts';
 
 const caller = (role: Role, rest: Partial<Caller> = {}): Caller => ({
@@ -76,16 +76,16 @@ test('can() gives a host to admins, and to those with the right', (t) => {
 
 test('missingRight() names the caller, the object and the right', (t) => {
   t.is(
-    missingRight(caller('viewer'), 'change', object('service')),
+    denialReason(caller('viewer'), 'change', object('service')),
     'viewer "ann" is not allowed to change service "shop_web": this requires the operator role',
   );
   const scope = [{ prefixes: ['blog'], labels: [] }];
   t.is(
-    missingRight(caller('operator', { scope }), 'change', object('service')),
+    denialReason(caller('operator', { scope }), 'change', object('service')),
     'operator "ann" is not allowed to change service "shop_web": it is outside of the scope of this user or token',
   );
   t.is(
-    missingRight(caller('operator'), 'change', object('host', 'h1')),
+    denialReason(caller('operator'), 'change', object('host', 'h1')),
     'operator "ann" is not allowed to access the hosts: this requires the admin role or the "hosts" permission',
   );
 });

@@ -13,9 +13,9 @@ import { DEFAULT_TIMING, type NodeStart } from '../../../manager/raft/node/node-
 import type { PeerTransport, Pulse, TransportEvents } from '../../../manager/raft/node/ports.ts';
 import { runRebalancer } from '../../../manager/rebalancer/runner.ts';
 import {
-  type LeaderSide,
+  type LeaderHandlers,
+  leaderHandlers,
   leaderLink,
-  leaderSide,
   type ReportCalls,
 } from '../../../manager/rpc/leader-link.ts';
 import { runScheduler } from '../../../manager/scheduler/runner.ts';
@@ -48,7 +48,7 @@ export type ManagerDeps = Readonly<{
 
 type Replica = Readonly<{ process: Process; store: Store; consensus: ConsensusClient }>;
 export type Serving = Replica &
-  Readonly<{ control: Control; dispatcher: Dispatcher; side: LeaderSide }>;
+  Readonly<{ control: Control; dispatcher: Dispatcher; side: LeaderHandlers }>;
 
 /** The production components of a manager, assembled as in `manager/main.ts`, with a simulated disk and network. */
 export class Manager {
@@ -139,8 +139,11 @@ export class Manager {
     const writer = new StoreWriter({ consensus, store, clock, random });
     const deps = { store, writer, consensus, clock, random, log };
     const liveness = new LeaderLiveness(deps);
-    const side: LeaderSide = leaderSide(writer, liveness, { report: () => undefined }, (ids) =>
-      dispatcher.followers(ids),
+    const side: LeaderHandlers = leaderHandlers(
+      writer,
+      liveness,
+      { report: () => undefined },
+      (ids) => dispatcher.followers(ids),
     );
     const leader = leaderLink(consensus, side, this.#calls(clock));
     const dispatcher = new Dispatcher({ ...deps, nodeId: this.host, leader });
@@ -168,7 +171,7 @@ export class Manager {
     const at = async <T>(
       address: string,
       withinMs: number,
-      ask: (side: LeaderSide) => T | Promise<T>,
+      ask: (side: LeaderHandlers) => T | Promise<T>,
     ) => {
       const other = managers.find(({ member }) => member.address === address)?.serving;
       if (other === undefined) throw new ShoalError('unavailable', `${address} is down`);
@@ -215,7 +218,7 @@ export class Manager {
       },
       flush: () => undefined,
       setPeers: () => undefined,
-      tellRemoved: () => undefined,
+      notifyRemoved: () => undefined,
       close: () => Promise.resolve(),
     };
   }

@@ -44,7 +44,7 @@ export const CLUSTER_MUTANTS: readonly ClusterMutant[] = [
     room: 'orchestrator',
     file: 'jobs.ts',
     find: 'observed(entry) === TaskState.COMPLETE',
-    replace: 'endedItself(entry.task)',
+    replace: 'exitedOnItsOwn(entry.task)',
   },
   {
     name: 'managers do not wait for a host to stop its tasks',
@@ -71,7 +71,7 @@ export const CLUSTER_MUTANTS: readonly ClusterMutant[] = [
     name: 'refused tasks are not tried again',
     room: 'scheduler',
     file: 'runner.ts',
-    find: 'if (!this.#roomMayHaveGrown) return undefined;',
+    find: 'if (!this.#capacityMayHaveGrown) return undefined;',
     replace: 'if (nowMs > 0) return undefined;',
   },
   {

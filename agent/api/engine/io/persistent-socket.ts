@@ -3,7 +3,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { rename, writeFile } from 'node:fs/promises';
 import { createServer, type Server } from 'node:net';
 import { join } from 'node:path';
-import { LIB_FOLDER } from '../../../../shared/io/lib-folder.ts';
+import { LIB_DIRECTORY } from '../../../../shared/io/lib-directory.ts';
 import { grantSocket } from './socket-access.ts';
 
 // A container that bind-mounts the engine's socket is tied to that socket's inode, so a socket that shoald recreated on
@@ -97,7 +97,7 @@ function loadTakeDescriptor(): ((pid: number, fd: number) => number) | undefined
     exports: {},
   };
   try {
-    process.dlopen(addon, join(LIB_FOLDER, 'malloc-trim.node'));
+    process.dlopen(addon, join(LIB_DIRECTORY, 'malloc-trim.node'));
   } catch {
     return undefined;
   }

@@ -2,7 +2,7 @@ import { Socket } from 'node:net';
 import { join } from 'node:path';
 import { getSystemErrorMessage } from 'node:util';
 import { messageOf, ShoalError } from '../../../../shared/errors.ts';
-import { LIB_FOLDER } from '../../../../shared/io/lib-folder.ts';
+import { LIB_DIRECTORY } from '../../../../shared/io/lib-directory.ts';
 
 /** The order matches `enum kind` in ../namespace-sockets/namespace-sockets.c. */
 const KINDS = [
@@ -81,7 +81,7 @@ function addon(): Addon {
   if (loaded !== undefined) return loaded;
   const module = { exports: {} };
   try {
-    process.dlopen(module, join(LIB_FOLDER, 'namespace-sockets.node'));
+    process.dlopen(module, join(LIB_DIRECTORY, 'namespace-sockets.node'));
   } catch (cause) {
     const message = `${messageOf(cause)}: run "shoal setup" on this host`;
     throw new ShoalError('failed-precondition', message, { cause });

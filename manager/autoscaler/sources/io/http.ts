@@ -10,9 +10,9 @@ import type { Credentials } from '../../../outbound/credentials.ts';
 import type { Dialer } from '../../../outbound/io/dialer.ts';
 import { authorizationHeader, HttpConnection, statusError } from '../../../outbound/io/http.ts';
 import type { Connections } from '../connections.ts';
-import type { Source } from '../follower.ts';
-import { READ_WITHIN_MS } from '../pace.ts';
-import { queryPath, valueOfAnswer } from '../prometheus.ts';
+import { READ_TIMEOUT_MS } from '../intervals.ts';
+import type { Source } from '../poller.ts';
+import { queryPath, valueOfResponse } from '../prometheus.ts';
 import { poolKey } from './pool-key.ts';
 
 /** Maximum response size. Valid responses are small, and an endless one must not exhaust the leader's memory. */
@@ -41,10 +41,10 @@ export function prometheusSource(
   connections: Connections<HttpConnection>,
 ): Source {
   return jsonSource(url, auth, dialer, connections, ({ pathname }) => ({
-    target: queryPath(pathname, query, READ_WITHIN_MS),
+    target: queryPath(pathname, query, READ_TIMEOUT_MS),
     // Prometheus reports query errors as JSON with these status codes.
     okStatus: [200, 400, 422, 503],
-    toValue: valueOfAnswer,
+    toValue: valueOfResponse,
   }));
 }
 

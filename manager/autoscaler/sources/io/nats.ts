@@ -7,8 +7,8 @@ import type { Credentials } from '../../../outbound/credentials.ts';
 import type { Dialer } from '../../../outbound/io/dialer.ts';
 import { connectNats } from '../../../outbound/io/nats.ts';
 import type { Connection, Connections } from '../connections.ts';
-import type { Source } from '../follower.ts';
-import { READ_WITHIN_MS } from '../pace.ts';
+import { READ_TIMEOUT_MS } from '../intervals.ts';
+import type { Source } from '../poller.ts';
 import { poolKey } from './pool-key.ts';
 
 /** Returns a source for a JetStream consumer's backlog. `timeoutMs` is the timeout, including connecting. */
@@ -16,7 +16,7 @@ export function natsSource(
   metric: NatsMetric,
   dialer: Dialer,
   connections: Connections<NatsConnection>,
-  timeoutMs = READ_WITHIN_MS,
+  timeoutMs = READ_TIMEOUT_MS,
 ): Source {
   const lease = connections.lease();
   let attempt = 0;

@@ -15,8 +15,8 @@ import type { Credentials } from '../../../outbound/credentials.ts';
 import type { Dialer } from '../../../outbound/io/dialer.ts';
 import { openRedis, type RedisCall, type RedisConnection } from '../../../outbound/io/redis.ts';
 import type { Connections } from '../connections.ts';
-import type { Source } from '../follower.ts';
-import { backlogOf, type Elsewhere, elementsOf, masterOf, movedTo } from '../redis.ts';
+import type { Source } from '../poller.ts';
+import { backlogOf, elementsOf, masterOf, movedTo, type Redirect } from '../redis.ts';
 import { poolKey } from './pool-key.ts';
 
 type RedisMetric = RedisListMetric | RedisStreamMetric;
@@ -98,7 +98,7 @@ async function askSentinel(
   dial: Dial,
   known: Credentials,
   signal: AbortSignal,
-): Promise<Elsewhere> {
+): Promise<Redirect> {
   const ask = async (credentials: Credentials) => {
     const connection = await openRedis({ database: 0, tls }, dial, credentials);
     const close = () => connection.close(); // this connection is not pooled

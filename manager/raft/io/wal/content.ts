@@ -31,10 +31,10 @@ const ENTRY_TYPES = new Map(
   Object.entries(ENTRY_NUMBERS).map(([type, number]) => [number, type as EntryType]),
 );
 /** Encoded size of an empty entry: one byte each for the type, term and length. */
-const LEAST_ENTRY_BYTES = 3;
+const MIN_ENTRY_BYTES = 3;
 /** Upper bounds on the encoded size of one entry's header and of the batch's other fields. */
-const LARGEST_ENTRY_HEAD_BYTES = 20;
-const LARGEST_REST_BYTES = 160;
+const MAX_ENTRY_HEAD_BYTES = 20;
+const MAX_REST_BYTES = 160;
 
 /** Batches up to this size are encoded into a reused buffer, because each is encrypted and written immediately. */
 const KEPT_BYTES = 256 << 10;
@@ -42,8 +42,8 @@ const kept = new Uint8Array(KEPT_BYTES);
 
 /** Encodes a batch. The result is valid only until the next call. */
 export function encodeBatch(batch: Batch): Uint8Array {
-  let size = LARGEST_REST_BYTES;
-  for (const { data } of batch.entries) size += data.length + LARGEST_ENTRY_HEAD_BYTES;
+  let size = MAX_REST_BYTES;
+  for (const { data } of batch.entries) size += data.length + MAX_ENTRY_HEAD_BYTES;
   const writer = new Writer(size, kept);
   writer.byte(FORMAT);
   writeOptional(writer, batch.hardState, writeHardState);
@@ -66,7 +66,7 @@ export function decodeBatch(bytes: Uint8Array, firstIndex: number): Batch {
   const install = readOptional(reader, readPlace);
   const adopt = readOptional(reader, readPlace);
   const compact = readOptional(reader, readPlace);
-  const count = reader.count(LEAST_ENTRY_BYTES);
+  const count = reader.count(MIN_ENTRY_BYTES);
   const entries: Entry[] = [];
   for (let i = 0; i < count; i++) {
     const type = ENTRY_TYPES.get(reader.byte());

@@ -19,24 +19,24 @@ export type Damage =
  * zeros, either in a whole sector or from some byte to its end. A record is corrupt if it is complete but invalid, or
  * if any data follows it.
  */
-export function judge(bytes: Uint8Array, at: number): Damage {
+export function classifyDamage(bytes: Uint8Array, at: number): Damage {
   const end = endOfData(bytes, at);
   if (end === at) return { kind: 'none' };
   const torn: Damage = { kind: 'torn', end };
   const head = readHead(bytes, at);
   if (head === undefined) {
-    if (validRecordAfter(bytes, at, end)) return rotten('valid records follow it');
+    if (validRecordAfter(bytes, at, end)) return corrupt('valid records follow it');
     if (end < at + HEADER_BYTES || lacksSector(bytes, at, at + HEADER_BYTES)) return torn;
-    return rotten('its header is damaged');
+    return corrupt('its header is damaged');
   }
   const expectedEnd = at + recordBytes(head.length);
-  if (expectedEnd > bytes.length) return rotten('it extends beyond the end of the file');
-  if (end > expectedEnd) return rotten('more data follows it');
+  if (expectedEnd > bytes.length) return corrupt('it extends beyond the end of the file');
+  if (end > expectedEnd) return corrupt('more data follows it');
   if (end < expectedEnd || lacksSector(bytes, at, expectedEnd)) return torn;
-  return rotten('its checksum is wrong');
+  return corrupt('its checksum is wrong');
 }
 
-function rotten(why: string): Damage {
+function corrupt(why: string): Damage {
   return { kind: 'rotten', why };
 }
 

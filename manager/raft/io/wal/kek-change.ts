@@ -3,7 +3,7 @@ import { isDiskFull } from '../disk.ts';
 import type { LogKeys } from '../log-keys.ts';
 
 /** Number of `idle` calls between retries while the disk is full. */
-const RETRY_ROOM_IDLES = 10;
+const DISK_FULL_RETRY_IDLES = 10;
 
 /**
  * Changes the key encryption key (KEK) of an open log, and retries if the disk is full. The previous KEK keeps working
@@ -54,20 +54,20 @@ export class KekChange {
    */
   rotate(): boolean {
     this.#rotation = 'key';
-    return this.#goOn();
+    return this.#advance();
   }
 
   /** Retries a change that is waiting for disk space. The result has the same meaning as for `set`. */
   idle(): boolean {
     this.#idles++;
-    if (this.#idles % RETRY_ROOM_IDLES !== 0) return false;
+    if (this.#idles % DISK_FULL_RETRY_IDLES !== 0) return false;
     if (this.#due !== undefined) return this.set(this.#due.kek);
-    if (this.#rotation !== undefined) return this.#goOn();
+    if (this.#rotation !== undefined) return this.#advance();
     if (this.#isFormerOver) this.#dropFormer();
     return false;
   }
 
-  #goOn(): boolean {
+  #advance(): boolean {
     try {
       if (this.#rotation === 'key') this.#keys.rotate();
     } catch (error) {

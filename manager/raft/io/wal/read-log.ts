@@ -2,7 +2,7 @@ import { messageOf, ShoalError } from '../../../../shared/errors.ts';
 import type { Disk, DiskFile } from '../disk.ts';
 import type { LogKeys } from '../log-keys.ts';
 import { decodeBatch, decodeState } from './content.ts';
-import { judge } from './damage.ts';
+import { classifyDamage } from './damage.ts';
 import { boundPart, type FoundRecord, readRecord } from './record.ts';
 import { Replay } from './replay.ts';
 import {
@@ -126,7 +126,7 @@ class SegmentReader {
     // anything else is missing.
     if (!isLast) return { crc, end: at, tornEnd: undefined };
     if (ended) throw this.#refusal(at, 'the next segment is missing');
-    const damage = judge(this.#bytes, at);
+    const damage = classifyDamage(this.#bytes, at);
     if (damage.kind === 'rotten') throw this.#refusal(at, `a record is damaged: ${damage.why}`);
     if (this.#bytes.length < this.header.size) {
       throw this.#refusal(

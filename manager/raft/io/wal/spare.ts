@@ -11,9 +11,9 @@ export type SpareFile = Readonly<{ name: string; file: DiskFile; size: number }>
  */
 export class Spares {
   readonly #disk: Disk;
-  #made = 0;
+  #created = 0;
   #ready: SpareFile | undefined;
-  #making = false;
+  #creating = false;
   #closed = false;
   #full = false;
   #failure: unknown;
@@ -29,10 +29,10 @@ export class Spares {
 
   /** Starts preparing a file in the background, unless one is ready or in progress. */
   prepare(size: number): void {
-    if (this.#ready !== undefined || this.#making || this.#closed) return;
-    this.#making = true;
-    void this.#make(size).then(() => {
-      this.#making = false;
+    if (this.#ready !== undefined || this.#creating || this.#closed) return;
+    this.#creating = true;
+    void this.#createAsync(size).then(() => {
+      this.#creating = false;
     });
   }
 
@@ -47,7 +47,7 @@ export class Spares {
       this.#ready = undefined;
       return ready;
     }
-    const made = this.#makeNow(Math.max(size, least)) ?? this.#makeNow(least);
+    const made = this.#createSync(Math.max(size, least)) ?? this.#createSync(least);
     this.#full = made === undefined;
     return made;
   }
@@ -58,7 +58,7 @@ export class Spares {
     this.#closed = true;
   }
 
-  #makeNow(size: number): SpareFile | undefined {
+  #createSync(size: number): SpareFile | undefined {
     let spare: SpareFile | undefined;
     try {
       spare = this.#create(size);
@@ -72,7 +72,7 @@ export class Spares {
     }
   }
 
-  async #make(size: number): Promise<void> {
+  async #createAsync(size: number): Promise<void> {
     let spare: SpareFile | undefined;
     try {
       spare = this.#create(size);
@@ -91,7 +91,7 @@ export class Spares {
   }
 
   #create(size: number): SpareFile {
-    const name = `spare-${++this.#made}.tmp`;
+    const name = `spare-${++this.#created}.tmp`;
     return { name, file: this.#disk.create(name), size };
   }
 

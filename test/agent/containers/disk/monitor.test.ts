@@ -4,7 +4,7 @@ import type { Call } from '../../../../agent/api/http/http.ts';
 import { DiskMonitor } from '../../../../agent/containers/disk/monitor.ts';
 import type { DiskUsage } from '../../../../agent/containers/disk/pressure.ts';
 import { LocalEventBus } from '../../../../agent/containers/events/events.ts';
-import { NO_ROOM_WORDS } from '../../../../manager/raft/node/full-disk.ts';
+import { DISK_FULL_MESSAGE } from '../../../../manager/raft/node/full-disk.ts';
 import { silentLog } from '../../../../shared/log.ts';
 import { HEALTHY_DISK } from '../../../support/disk.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
@@ -34,7 +34,7 @@ class Host {
           pattern,
           async (call) => {
             await call.json();
-            if (left-- > 0) throw new Error(NO_ROOM_WORDS);
+            if (left-- > 0) throw new Error(DISK_FULL_MESSAGE);
             return { kind: 'empty', status: 200 };
           },
         ],

@@ -1,6 +1,6 @@
 // The responses follow the documentation of the Prometheus HTTP API (querying/api, instant queries).
 import test from 'ava';
-import { queryPath, valueOfAnswer } from '../../../../manager/autoscaler/sources/prometheus.ts';
+import { queryPath, valueOfResponse } from '../../../../manager/autoscaler/sources/prometheus.ts';
 
 const vector = (...values: string[]) => ({
   status: 'success',
@@ -19,7 +19,7 @@ const VALUES: readonly [string, unknown, number][] = [
 ];
 for (const [title, answer, value] of VALUES) {
   test(`the value of ${title} is ${value}`, (t) => {
-    t.is(valueOfAnswer(answer), value);
+    t.is(valueOfResponse(answer), value);
   });
 }
 
@@ -54,7 +54,7 @@ const REFUSED: readonly [string, unknown, RegExp][] = [
 ];
 for (const [title, answer, message] of REFUSED) {
   test(`an answer with ${title} has no value, and it is said why`, (t) => {
-    t.throws(() => valueOfAnswer(answer), { code: 'failed-precondition', message });
+    t.throws(() => valueOfResponse(answer), { code: 'failed-precondition', message });
   });
 }
 

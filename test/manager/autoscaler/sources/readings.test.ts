@@ -1,10 +1,10 @@
 import test from 'ava';
 import {
   firstPause,
+  MAX_RETRY_MS,
+  POLL_INTERVAL_MS,
   pauseAfter,
-  READ_EVERY_MS,
-  RETRY_AT_MOST_MS,
-} from '../../../../manager/autoscaler/sources/pace.ts';
+} from '../../../../manager/autoscaler/sources/intervals.ts';
 import { Readings, STALE_AFTER_MS } from '../../../../manager/autoscaler/sources/readings.ts';
 import { METRIC_WINDOW_MS } from '../../../../shared/model/autoscale/autoscale.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
@@ -54,13 +54,13 @@ test('a failure hides the values before it, is counted, and is forgotten with th
 });
 
 test('a source that answers is asked at an even pace', (t) => {
-  t.is(pauseAfter(0, new SeededRandom(1)), READ_EVERY_MS);
+  t.is(pauseAfter(0, new SeededRandom(1)), POLL_INTERVAL_MS);
 });
 
 test('pauses after failures double up to their limit, and are between half of it and all', (t) => {
   const random = new SeededRandom(1);
   for (let failures = 1; failures < 2_000; failures = Math.ceil(failures * 1.3)) {
-    const spanMs = Math.min(RETRY_AT_MOST_MS, READ_EVERY_MS * 2 ** (failures - 1));
+    const spanMs = Math.min(MAX_RETRY_MS, POLL_INTERVAL_MS * 2 ** (failures - 1));
     for (let round = 0; round < 20; round++) {
       const pauseMs = pauseAfter(failures, random);
       t.true(pauseMs >= spanMs / 2 && pauseMs <= spanMs, `${failures}: ${pauseMs} of ${spanMs}`);
@@ -72,5 +72,5 @@ test('first readings of many metrics are spread, and none waits long', (t) => {
   const random = new SeededRandom(1);
   const pauses = new Set(Array.from({ length: 1_000 }, () => firstPause(random)));
   t.true(pauses.size > 200);
-  t.true(Math.max(...pauses) < READ_EVERY_MS / 8);
+  t.true(Math.max(...pauses) < POLL_INTERVAL_MS / 8);
 });

@@ -2,8 +2,8 @@
 import test from 'ava';
 import {
   backlogOf,
-  COUNT_AT_MOST,
   elementsOf,
+  MAX_COUNT,
   masterOf,
   movedTo,
 } from '../../../../manager/autoscaler/sources/redis.ts';
@@ -88,7 +88,7 @@ for (const [title, fields] of [
       XRANGE: [1, 2, 3],
     });
     t.is(await backlogOf(call, 's', 'g'), 5);
-    t.is(asked.at(-1), `XRANGE s 5-2 + COUNT ${COUNT_AT_MOST}`);
+    t.is(asked.at(-1), `XRANGE s 5-2 + COUNT ${MAX_COUNT}`);
   });
 }
 

@@ -1,7 +1,7 @@
 import { decide } from '../../../../manager/autoscaler/decide.ts';
-import { type KeptQuestion, withQuestion } from '../../../../manager/autoscaler/kept-question.ts';
 import { EMPTY_MEMORY } from '../../../../manager/autoscaler/memory.ts';
 import type { ScaleReason } from '../../../../manager/autoscaler/reasons.ts';
+import { type RecordedInputs, withInputs } from '../../../../manager/autoscaler/recorded-inputs.ts';
 import type {
   Decision,
   DecisionInput,
@@ -114,10 +114,10 @@ export function ask(row: Ask): Decision {
 
 /** Makes a decision and returns its record as it would be stored. */
 export function askAndKeep(row: Ask): ScaleRecord {
-  return withQuestion(ask(row).record, questionOf(row));
+  return withInputs(ask(row).record, questionOf(row));
 }
 
-function questionOf(row: Ask): KeptQuestion & { nowMs: number } {
+function questionOf(row: Ask): RecordedInputs & { nowMs: number } {
   const spec = plain(row.spec);
   const nowMs = row.nowMs ?? NOW;
   const rows = row.tasks ?? Array.from({ length: row.replicas }, () => 0);

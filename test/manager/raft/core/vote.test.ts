@@ -1,6 +1,6 @@
 import test from 'ava';
 import type { VoteRequest } from '../../../../manager/raft/core/types.ts';
-import { judgeVote, type Verdict, type Voter } from '../../../../manager/raft/core/vote.ts';
+import { decideVote, type VoteDecision, type Voter } from '../../../../manager/raft/core/vote.ts';
 import { raftId } from '../group.ts';
 
 const A = raftId('a');
@@ -24,7 +24,7 @@ const REQUEST: VoteRequest = {
   transfer: false,
 };
 
-const table: [what: string, Partial<Voter>, Partial<VoteRequest>, Verdict][] = [
+const table: [what: string, Partial<Voter>, Partial<VoteRequest>, VoteDecision][] = [
   ['grants in a new term', {}, {}, 'grant'],
   ['grants in its own term when it has not voted', {}, { term: 5 }, 'grant'],
   ['grants again to the same candidate: the answer may be lost', { vote: A }, { term: 5 }, 'grant'],
@@ -56,6 +56,6 @@ const table: [what: string, Partial<Voter>, Partial<VoteRequest>, Verdict][] = [
 ];
 for (const [what, voter, request, verdict] of table) {
   test(`a voter ${what}`, (t) => {
-    t.is(judgeVote({ ...VOTER, ...voter }, { ...REQUEST, ...request }), verdict);
+    t.is(decideVote({ ...VOTER, ...voter }, { ...REQUEST, ...request }), verdict);
   });
 }

@@ -29,14 +29,14 @@ class Process {
   #child: ChildProcess | undefined;
   #nextId = 1;
   readonly #waiting = new Map<number, (answer: Answer) => void>();
-  constructor(member: RaftMember, identity: TlsIdentity, folder: string) {
+  constructor(member: RaftMember, identity: TlsIdentity, directory: string) {
     this.member = member;
     this.#identity = identity;
-    this.#folder = folder;
+    this.#folder = directory;
   }
   start(how: MemberInput['start'], members: readonly RaftMember[] = []): Promise<void> {
     const input: MemberInput = {
-      folder: this.#folder,
+      directory: this.#folder,
       identity: this.#identity,
       member: this.member,
       members,
@@ -81,11 +81,11 @@ class Process {
 
 test('acknowledged writes survive SIGKILL of leaders and followers under load', async (t) => {
   const ca = createRootCa();
-  const folder = await mkdtemp(join(tmpdir(), 'shoal-crash-'));
+  const directory = await mkdtemp(join(tmpdir(), 'shoal-crash-'));
   const processes: Process[] = [];
   t.teardown(async () => {
     await Promise.all(processes.map((one) => one.kill()));
-    await rm(folder, { recursive: true, force: true });
+    await rm(directory, { recursive: true, force: true });
   });
   const leader = async () => {
     let found: Process | undefined;
@@ -102,7 +102,7 @@ test('acknowledged writes survive SIGKILL of leaders and followers under load', 
       address: '',
       raftAddress: `127.0.0.1:${await freePort()}`,
     };
-    const one = new Process(member, issueIdentity(ca, member.nodeId), join(folder, `${i}`));
+    const one = new Process(member, issueIdentity(ca, member.nodeId), join(directory, `${i}`));
     const before = processes.map((other) => other.member);
     if (i > 0) t.is((await (await leader()).ask('add', { member })).code, 'ok');
     await one.start(i === 0 ? 'bootstrap' : 'join', before);

@@ -26,13 +26,13 @@ test.serial('members with a full disk stand aside, and come back when there is r
     // Disable compaction, so that the log keeps growing.
     compaction: { snapshotEveryEntries: 1_000_000, trailingEntries: 1_000_000 },
     starter: (options) => {
-      const folder = join(root, `m${mounts.length}`);
+      const directory = join(root, `m${mounts.length}`);
       if (mounts.length < 2) {
-        mkdirSync(folder);
-        execFileSync('/usr/bin/mount', ['-t', 'tmpfs', '-o', SMALL, 'tmpfs', folder]);
-        mounts.push(folder);
+        mkdirSync(directory);
+        execFileSync('/usr/bin/mount', ['-t', 'tmpfs', '-o', SMALL, 'tmpfs', directory]);
+        mounts.push(directory);
       }
-      return startInlineConsensus({ ...options, folder });
+      return startInlineConsensus({ ...options, directory });
     },
   });
   t.teardown(() => cluster.close());

@@ -45,7 +45,7 @@ export class WordList implements StateMachine {
 
 export type Manager = {
   member: RaftMember;
-  folder: string;
+  directory: string;
   identity: IdentityHolder;
   consensus: ConsensusClient;
   words: WordList;
@@ -93,12 +93,12 @@ export class TestCluster {
     const words = new WordList();
     const manager: Manager = {
       member,
-      folder: join(this.#root, member.raftId),
+      directory: join(this.#root, member.raftId),
       identity,
       words,
       fatal: undefined,
       consensus: await starter({
-        folder: join(this.#root, member.raftId),
+        directory: join(this.#root, member.raftId),
         listen: member.raftAddress,
         identity,
         start,

@@ -215,6 +215,6 @@ test('the error for a damaged key file names the file and the remedy', (t) => {
   for (const [name, text] of cases) {
     const after = disk.kill();
     after.tamper(name, () => Buffer.from(text));
-    t.regex(refusal(after), new RegExp(`"${name}".* is damaged.*join again`));
+    t.regex(refusal(after), new RegExp(`"${name}".* is damaged.*rejoin the node`));
   }
 });

@@ -7,7 +7,7 @@ import { IdentityHolder, type TlsIdentity } from '../../../../shared/pki/identit
 import { WordList, word } from './harness.ts';
 
 export type MemberInput = Readonly<{
-  folder: string;
+  directory: string;
   identity: TlsIdentity;
   member: RaftMember;
   members: readonly RaftMember[];
@@ -25,7 +25,7 @@ const input = JSON.parse(process.argv[2] ?? '{}') as MemberInput;
 const words = new WordList();
 const { member, members, start } = input;
 const consensus = await startWorkerConsensus({
-  folder: input.folder,
+  directory: input.directory,
   listen: member.raftAddress,
   identity: new IdentityHolder(input.identity),
   start: start === 'restart' ? { kind: start } : { kind: start, member, members },

@@ -246,7 +246,7 @@ test('a removed member is told at its hello and by a frame', async (t) => {
   introduce(c, d);
   tell(c, d, 1);
   await until('they talk', () => d.ear.messages.length === 1);
-  c.transport.tellRemoved(d.id);
+  c.transport.notifyRemoved(d.id);
   await until('it is told', () => d.ear.toldRemoved);
   t.pass();
 });

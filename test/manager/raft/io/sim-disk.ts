@@ -13,7 +13,7 @@ const SECTOR_BYTES = 512;
 /**
  * An in-memory directory with crash semantics. Writes are readable immediately, but only synced data is certain to
  * survive `crash`. The caller decides, sector by sector, which unsynced data survives. File names become durable with
- * `syncFolder`. Operations are counted, so that a test can inject a power loss or an error at any of them.
+ * `syncDirectory`. Operations are counted, so that a test can inject a power loss or an error at any of them.
  */
 export class SimDisk implements Disk {
   readonly path = '/simulated';
@@ -53,7 +53,7 @@ export class SimDisk implements Disk {
     this.#names.delete(name);
     this.#operation('remove', name);
   }
-  syncFolder(): void {
+  syncDirectory(): void {
     this.#operation('sync-folder', '');
     this.#durableNames = new Map(this.#names);
   }

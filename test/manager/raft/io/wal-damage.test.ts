@@ -3,7 +3,7 @@
  * entry is never lost silently. Each test corrupts one place in a log.
  */
 import test from 'ava';
-import { judge } from '../../../../manager/raft/io/wal/damage.ts';
+import { classifyDamage } from '../../../../manager/raft/io/wal/damage.ts';
 import { recordBytes } from '../../../../manager/raft/io/wal/record.ts';
 import { SEGMENT_HEADER_BYTES } from '../../../../manager/raft/io/wal/segment.ts';
 import {
@@ -217,7 +217,7 @@ test('a snapshot with any bit changed, or cut anywhere, is never restored from',
 
 test('zeros are no damage, and a stray bit behind the end is none that matters', (t) => {
   const zeros = new Uint8Array(4_096);
-  t.deepEqual(judge(zeros, 96), { kind: 'none' });
+  t.deepEqual(classifyDamage(zeros, 96), { kind: 'none' });
   zeros[2_000] = 1;
-  t.is(judge(zeros, 96).kind, 'torn');
+  t.is(classifyDamage(zeros, 96).kind, 'torn');
 });

@@ -74,15 +74,15 @@ test('a log is known by its owner, and is not started as another', async (t) => 
   const [only] = await cluster.grow(1);
   if (only === undefined) return t.fail();
   await only.consensus.close();
-  t.deepEqual(readLogOwner(only.folder), {
+  t.deepEqual(readLogOwner(only.directory), {
     raftId: only.member.raftId as never,
     clusterId: CLUSTER_ID,
     removed: false,
   });
-  t.is(readLogOwner(join(only.folder, 'nothing')), undefined);
+  t.is(readLogOwner(join(only.directory, 'nothing')), undefined);
   const other = await cluster.newMember();
   const asOther = startWorkerConsensus({
-    folder: only.folder,
+    directory: only.directory,
     listen: only.member.raftAddress,
     identity: only.identity,
     start: { kind: 'bootstrap', member: other },
@@ -107,8 +107,8 @@ test('a start fails with the reason: no log, a damaged log, an address that is t
   await new Promise<void>((resolve) => server.listen(port, '127.0.0.1', resolve));
   t.regex(await refusal(cluster.start(only.member, { kind: 'restart' })), /cannot listen/);
   await new Promise((resolve) => server.close(resolve));
-  for (const name of await readdir(only.folder)) {
-    if (name.startsWith('wal-')) await rm(join(only.folder, name));
+  for (const name of await readdir(only.directory)) {
+    if (name.startsWith('wal-')) await rm(join(only.directory, name));
   }
   t.regex(await refusal(cluster.start(only.member, { kind: 'restart' })), /segments are missing/);
 });

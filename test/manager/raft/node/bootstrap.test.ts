@@ -14,7 +14,7 @@ import type {
   Entry,
 } from '../../../../manager/raft/core/types.ts';
 import { forcedBatch } from '../../../../manager/raft/node/bootstrap.ts';
-import { idOf, MemberBook } from '../../../../manager/raft/node/members.ts';
+import { idOf, MemberRegistry } from '../../../../manager/raft/node/members.ts';
 import type { RaftMember } from '../../../../shared/gen/shoal/v1/peer.ts';
 import { entry, raftId } from '../group.ts';
 
@@ -55,15 +55,15 @@ function apply(state: LoadedState, confState: ConfState) {
   const batch = forcedBatch(state, self);
   const first = batch.entries[0]?.index ?? 0;
   const kept = state.entries.filter(({ index }) => index < first);
-  const book = new MemberBook();
-  book.reset(1, confState, { members: [], removed: [] });
+  const registry = new MemberRegistry();
+  registry.reset(1, confState, { members: [], removed: [] });
   let now = confState;
   for (const one of [...kept, ...batch.entries]) {
     if (one.type !== 'conf-change') continue;
     now = changeConf(now, decodeConfChange(one.data));
-    book.apply(one, now);
+    registry.apply(one, now);
   }
-  return { batch, kept, conf: now, book };
+  return { batch, kept, conf: now, registry };
 }
 
 const STARTS: readonly [string, ConfState, entries: readonly Entry[], commit: number][] = [
@@ -89,12 +89,12 @@ const STARTS: readonly [string, ConfState, entries: readonly Entry[], commit: nu
 for (const [title, confState, entries, commit] of STARTS) {
   test(`forcedBatch() leaves one voter, whoever there was: ${title}`, (t) => {
     const state = loaded(confState, entries, commit);
-    const { batch, conf: after, book } = apply(state, confState);
+    const { batch, conf: after, registry } = apply(state, confState);
     t.deepEqual(after, conf('a'));
     t.false(isJoint(after));
-    t.deepEqual(book.get(idOf(self)), self, 'the address it has now');
+    t.deepEqual(registry.get(idOf(self)), self, 'the address it has now');
     const others = new Set(members(confState).filter((id) => id !== raftId('a')));
-    for (const id of others) t.true(book.wasRemoved(id), `${id} is told when it comes back`);
+    for (const id of others) t.true(registry.wasRemoved(id), `${id} is told when it comes back`);
     t.is(batch.hardState?.commit, batch.entries.at(-1)?.index, 'all of it is committed');
   });
 }
@@ -126,10 +126,14 @@ test('forcedBatch() begins with the members that the end of the log leaves, comm
     { kind: 'add-voter', id: raftId('d'), context: none },
   ];
   const joint = changed(3, 3, { kind: 'enter-joint', changes, autoLeave: true });
-  const { conf: after, kept, book } = apply(loaded(conf('abc'), [added, joint], 1), conf('abc'));
+  const {
+    conf: after,
+    kept,
+    registry,
+  } = apply(loaded(conf('abc'), [added, joint], 1), conf('abc'));
   t.is(kept.length, 2);
   t.deepEqual(after, conf('a'));
-  for (const name of 'bcd') t.true(book.wasRemoved(raftId(name)), name);
+  for (const name of 'bcd') t.true(registry.wasRemoved(raftId(name)), name);
 });
 
 for (const [title, change] of [
@@ -145,13 +149,13 @@ for (const [title, change] of [
 ] as const) {
   test(`forcedBatch() lets nobody be taken out by a ${title} change that was not agreed to`, (t) => {
     const tail = [entry(2, 3), changed(3, 3, change), entry(4, 3)];
-    const { kept, conf: after, book } = apply(loaded(conf('abc'), tail, 2), conf('abc'));
+    const { kept, conf: after, registry } = apply(loaded(conf('abc'), tail, 2), conf('abc'));
     t.deepEqual(
       kept.map(({ index }) => index),
       [2],
     );
     t.deepEqual(after, conf('a'));
-    t.false(book.wasRemoved(raftId('a')));
+    t.false(registry.wasRemoved(raftId('a')));
   });
 }
 

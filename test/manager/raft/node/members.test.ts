@@ -13,7 +13,7 @@ import {
   decodeMember,
   encodeDirectory,
   encodeMember,
-  MemberBook,
+  MemberRegistry,
   reachable,
 } from '../../../../manager/raft/node/members.ts';
 import { id, member } from '../letters.ts';
@@ -29,10 +29,10 @@ const change = (index: number, kind: ConfChange['kind'], letter: string): Entry 
   }),
 });
 
-function begin(): { book: MemberBook; conf: ConfState; add: (entry: Entry) => void } {
-  const book = new MemberBook();
+function begin(): { registry: MemberRegistry; conf: ConfState; add: (entry: Entry) => void } {
+  const registry = new MemberRegistry();
   const state = {
-    book,
+    registry,
     conf: { ...EMPTY_CONF, voters: [id('a')] } as ConfState,
     add: (entry: Entry) => {
       const [kind, letter] = parts.get(entry.index) ?? ['remove', 'x'];
@@ -41,10 +41,10 @@ function begin(): { book: MemberBook; conf: ConfState; add: (entry: Entry) => vo
         id: id(letter),
         context: new Uint8Array(0),
       });
-      book.apply(entry, state.conf);
+      registry.apply(entry, state.conf);
     },
   };
-  book.reset(1, state.conf, { members: [member('a')], removed: [] });
+  registry.reset(1, state.conf, { members: [member('a')], removed: [] });
   return state;
 }
 const parts = new Map<number, [string, string]>([
@@ -65,10 +65,10 @@ test('members and directories go there and back', (t) => {
 });
 
 test('the book knows the members as of an index behind the last change', (t) => {
-  const { book, add } = begin();
+  const { registry, add } = begin();
   for (const entry of entries) add(entry);
   const names = (index: number) => {
-    const { confState, directory } = book.asOf(index);
+    const { confState, directory } = registry.asOf(index);
     return [
       confState.voters.map((one) => one[0]).join(''),
       confState.learners.map((one) => one[0]).join(''),
@@ -80,13 +80,13 @@ test('the book knows the members as of an index behind the last change', (t) => 
   t.deepEqual(names(4), ['a', 'b', 'ab', '']);
   t.deepEqual(names(8), ['ab', 'c', 'abc', '']);
   t.deepEqual(names(100), ['a', 'c', 'ac', 'b']);
-  t.true(book.wasRemoved(id('b')));
-  t.false(book.wasRemoved(id('c')));
+  t.true(registry.wasRemoved(id('b')));
+  t.false(registry.wasRemoved(id('c')));
 });
 
 test('a member whose address is not known is still listed', (t) => {
-  const { book } = begin();
-  const listed = book.of({ ...EMPTY_CONF, voters: [id('a'), id('z')] });
+  const { registry } = begin();
+  const listed = registry.of({ ...EMPTY_CONF, voters: [id('a'), id('z')] });
   t.deepEqual(
     listed.map(({ raftId, nodeId }) => [raftId, nodeId]),
     [
@@ -97,8 +97,8 @@ test('a member whose address is not known is still listed', (t) => {
 });
 
 test('links go also to those that the end of the log is about to add', (t) => {
-  const { book } = begin();
-  const known = reachable(book, entries);
+  const { registry } = begin();
+  const known = reachable(registry, entries);
   t.deepEqual([...known.keys()], [id('a'), id('b'), id('c')]);
 });
 
@@ -111,7 +111,7 @@ test('a learner is promoted when it is near the end of the log', (t) => {
 });
 
 test('a voter that a joint change takes out is removed when that is left, and not before', (t) => {
-  const { book } = begin();
+  const { registry } = begin();
   const none = new Uint8Array(0);
   const changes: ConfChange[] = [
     { kind: 'add-voter', id: id('b'), context: encodeMember(member('b')) },
@@ -126,9 +126,9 @@ test('a voter that a joint change takes out is removed when that is left, and no
     data: encodeConfChange(transition),
   });
   const joint = changeConf({ ...EMPTY_CONF, voters: [id('a')] }, enter);
-  t.deepEqual(book.apply(asEntry(3, enter), joint), []);
-  t.deepEqual(book.get(id('a')), member('a'), 'it is needed still');
-  t.deepEqual(book.apply(asEntry(4, leave), changeConf(joint, leave)), [id('a')]);
-  t.true(book.wasRemoved(id('a')));
-  t.is(book.get(id('a')), undefined);
+  t.deepEqual(registry.apply(asEntry(3, enter), joint), []);
+  t.deepEqual(registry.get(id('a')), member('a'), 'it is needed still');
+  t.deepEqual(registry.apply(asEntry(4, leave), changeConf(joint, leave)), [id('a')]);
+  t.true(registry.wasRemoved(id('a')));
+  t.is(registry.get(id('a')), undefined);
 });

@@ -13,7 +13,7 @@ import type {
   Role,
   TransferResult,
 } from '../../../../manager/raft/core/types.ts';
-import { MemberBook } from '../../../../manager/raft/node/members.ts';
+import { MemberRegistry } from '../../../../manager/raft/node/members.ts';
 import { NodeAdmin } from '../../../../manager/raft/node/node-admin.ts';
 import type { FromNode } from '../../../../manager/raft/node/protocol.ts';
 import { id, member } from '../letters.ts';
@@ -67,12 +67,12 @@ class Core {
 
 class World {
   readonly core = new Core();
-  readonly book = new MemberBook();
+  readonly registry = new MemberRegistry();
   readonly posted: FromNode[] = [];
   active = 'abcd';
   readonly admin = new NodeAdmin({
     raft: this.core as unknown as Raft,
-    book: this.book,
+    registry: this.registry,
     post: (event) => this.posted.push(event),
     notLeader: () => ({ code: 'not-leader', message: 'elsewhere', leader: 'node-b' }),
     isActive: (of) => this.active.includes(of[0] ?? '-'),
@@ -80,7 +80,7 @@ class World {
   });
   constructor() {
     const members = [...'abcd'].map(member);
-    this.book.reset(1, EMPTY_CONF, { members, removed: [id('x')] });
+    this.registry.reset(1, EMPTY_CONF, { members, removed: [id('x')] });
   }
   /** Summarizes the posted events, such as `done 1` or `failed-precondition 2`. */
   get told(): string[] {

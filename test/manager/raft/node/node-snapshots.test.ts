@@ -2,7 +2,7 @@ import test from 'ava';
 import { EMPTY_CONF } from '../../../../manager/raft/core/conf-change.ts';
 import { MemoryLog } from '../../../../manager/raft/core/memory-log.ts';
 import type { Entry, SnapshotMeta } from '../../../../manager/raft/core/types.ts';
-import { MemberBook } from '../../../../manager/raft/node/members.ts';
+import { MemberRegistry } from '../../../../manager/raft/node/members.ts';
 import { NodeSnapshots } from '../../../../manager/raft/node/node-snapshots.ts';
 import type { NodeStorage, SnapshotSink } from '../../../../manager/raft/node/ports.ts';
 
@@ -19,8 +19,8 @@ class World {
   #commits: PromiseWithResolvers<void>[] = [];
   readonly snapshots: NodeSnapshots;
   constructor(snapshotEveryEntries = 10, trailingEntries = 5) {
-    const book = new MemberBook();
-    book.reset(0, EMPTY_CONF, { members: [], removed: [] });
+    const registry = new MemberRegistry();
+    registry.reset(0, EMPTY_CONF, { members: [], removed: [] });
     this.snapshots = new NodeSnapshots(
       {
         storage: {
@@ -29,7 +29,7 @@ class World {
           compact: () => undefined,
         } as unknown as NodeStorage,
         view: this.view,
-        book,
+        registry,
         neededFrom: () => this.needed,
         ask: () => this.asked++,
         fatal: (error) => this.fatal.push(error),

@@ -1,4 +1,4 @@
-import type { Source } from '../../../../../manager/autoscaler/sources/follower.ts';
+import type { Source } from '../../../../../manager/autoscaler/sources/poller.ts';
 import { Dialer } from '../../../../../manager/outbound/io/dialer.ts';
 import { DnsCache } from '../../../../../manager/outbound/io/dns-cache.ts';
 import { Service } from '../../../../../shared/gen/shoal/v1/objects.ts';

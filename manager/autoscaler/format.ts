@@ -1,0 +1,48 @@
+import { formatBinarySize } from '../../shared/docker/size.ts';
+import { unreachable } from '../../shared/unreachable.ts';
+
+/** The unit in which a metric is displayed. */
+export type Unit = 'percent' | 'cores' | 'bytes' | 'bytes/s' | '/s' | '';
+
+export function tasks(count: number): string {
+  return count === 1 ? '1 task' : `${count} tasks`;
+}
+
+/** Formats the time of day in UTC, for example 14:05:10. */
+export function formatTime(atMs: number): string {
+  return new Date(atMs).toISOString().slice(11, 19);
+}
+
+/** Like `formatTime`, but adds the date if it is not today, for example 2026-11-23 14:05:10. */
+export function formatDateTime(atMs: number, nowMs: number): string {
+  const day = (ms: number) => new Date(ms).toISOString().slice(0, 10);
+  return day(atMs) === day(nowMs) ? formatTime(atMs) : `${day(atMs)} ${formatTime(atMs)}`;
+}
+
+export function percent(share: number): string {
+  return `${round(share * 100, 1)} %`;
+}
+
+export function quantity(value: number, unit: Unit): string {
+  switch (unit) {
+    case 'percent':
+      return percent(value);
+    case 'cores':
+      return `${round(value, 3)} cores`;
+    case 'bytes':
+      return formatBinarySize(value, ' ');
+    case 'bytes/s':
+      return `${formatBinarySize(value, ' ')}/s`;
+    case '/s':
+      return `${round(value, 1)}/s`;
+    case '':
+      return String(round(value, 1));
+    default:
+      return unreachable(unit);
+  }
+}
+
+function round(value: number, digits: number): number {
+  const scale = 10 ** digits;
+  return Math.round(value * scale) / scale;
+}

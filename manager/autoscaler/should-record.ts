@@ -1,0 +1,37 @@
+import type { ScaleRecord } from '../../shared/gen/shoal/v1/autoscale.ts';
+
+/** Minimum intervals between no-change records with different reasons. CALM_MS applies if both are in CALM. */
+const CALM_MS = 60_000;
+const OTHER_MS = 10_000;
+
+/** Reasons that alternate because of noise in the load and need no operator action. */
+const CALM: ReadonlySet<string> = new Set([
+  'within-tolerance',
+  'as-needed',
+  'not-ready',
+  'stabilized-up',
+  'stabilized-down',
+  'fast-window-holds',
+  'rate-limited',
+  'cooling-down',
+  'at-min',
+  'at-max',
+]);
+
+/** Reports whether two records have the same reason and the same change. */
+function sameReason(a: ScaleRecord, b: ScaleRecord): boolean {
+  return a.reason === b.reason && a.held === b.held && a.to - a.from === b.to - b.from;
+}
+
+/**
+ * Reports whether to store `next`, given the last stored record. Every change is stored. A new no-change reason is
+ * rate-limited so that it cannot flood the log.
+ */
+export function shouldRecord(last: ScaleRecord | undefined, next: ScaleRecord): boolean {
+  if (last === undefined) return true;
+  if (!next.held && next.to !== next.from) return true;
+  if (sameReason(last, next)) return false;
+  const calm = CALM.has(last.reason) && CALM.has(next.reason);
+  const sinceMs = next.atMs - last.atMs;
+  return sinceMs >= (calm ? CALM_MS : OTHER_MS) || sinceMs < 0; // the clock stepped back
+}

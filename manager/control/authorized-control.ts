@@ -1,0 +1,337 @@
+import type { Caller } from '../../shared/access/caller.ts';
+import { type Action, can } from '../../shared/access/can.ts';
+import { isShoalError } from '../../shared/errors.ts';
+import type {
+  ClusterInfo,
+  CreateRequest,
+  ExplainServiceRequest,
+  ExplainServiceResponse,
+  GetAutoscalingResponse,
+  GetClusterRequest,
+  GetRequest,
+  GetResponse,
+  ListRequest,
+  PlanServiceRequest,
+  PlanServiceResponse,
+  RemoveRequest,
+  UpdateClusterRequest,
+  UpdateRequest,
+  WatchChunk,
+  WatchRequest,
+} from '../../shared/gen/shoal/v1/control.ts';
+import type { LogSubscription } from '../../shared/gen/shoal/v1/logs.ts';
+import type { StoreObject } from '../../shared/gen/shoal/v1/objects.ts';
+import type { AuditTrail } from '../audit/audit-log.ts';
+import { resolveSelector } from '../logs/select.ts';
+import { outOfSequence } from '../model/errors.ts';
+import { find, parseKind } from '../model/find.ts';
+import type { Consensus } from '../raft/client/consensus.ts';
+import { toStoreObject } from '../store/tables.ts';
+import type { WatchableStore } from '../store/types.ts';
+import type { Control } from './control.ts';
+import { checkPermission, nameless, subjectOf } from './method-permissions.ts';
+import { authorizeFields } from './permissions/authorize.ts';
+import type { NodeListeners } from './permissions/rules.ts';
+import { claimsPorts } from './services.ts';
+
+export type AuthorizedControlDeps = Readonly<{
+  control: Control;
+  store: WatchableStore;
+  consensus: Pick<Consensus, 'readBarrier'>;
+  audit: AuditTrail;
+  /** Reads the listening ports of this manager's node. */
+  readListeners?: () => Promise<NodeListeners>;
+}>;
+
+/** Errors that a replica can return because it lags. */
+const STALE_ERRORS = ['permission-denied', 'not-found', 'out-of-sequence'] as const;
+
+/**
+ * Wraps `Control` and authorizes each call for one caller. A denied call has no effect and throws ShoalError
+ * `permission-denied`, which names the missing permission. Changes are recorded in the audit log, including denied
+ * ones.
+ */
+export class AuthorizedControl {
+  readonly #deps: AuthorizedControlDeps;
+  readonly #caller: Caller;
+
+  constructor(deps: AuthorizedControlDeps, caller: Caller) {
+    this.#deps = deps;
+    this.#caller = caller;
+  }
+
+  async get(request: GetRequest, signal?: AbortSignal): Promise<GetResponse> {
+    const found = await this.#deps.control.get(request, signal);
+    if (found.object !== undefined) this.#check('read', found.object);
+    return found;
+  }
+
+  /** Omits objects that the caller is not allowed to read. */
+  listChunks(request: ListRequest, signal?: AbortSignal): Promise<Iterable<Buffer>> {
+    return this.#deps.control.listChunks(request, signal, this.#canRead());
+  }
+
+  watch(request: WatchRequest, signal: AbortSignal): AsyncIterable<WatchChunk> {
+    return this.#deps.control.watch(request, signal, this.#canRead());
+  }
+
+  async create(request: CreateRequest, signal?: AbortSignal): Promise<StoreObject> {
+    const { object } = request;
+    const listeners = await this.#listeners(request);
+    return await this.#change(
+      'create',
+      object,
+      signal,
+      () => this.#authorizeCreate(object, listeners),
+      () => this.#deps.control.create(request, signal),
+    );
+  }
+
+  async update(request: UpdateRequest, signal?: AbortSignal): Promise<StoreObject> {
+    const listeners = await this.#listeners(request);
+    const stored = () => this.#stored(request.object?.kind?.$case ?? '', request.id);
+    return await this.#change(
+      'update',
+      stored,
+      signal,
+      () => this.#authorizeUpdate(request, listeners),
+      () => this.#deps.control.update(request, signal, !this.#usesHosts()),
+    );
+  }
+
+  remove(request: RemoveRequest, signal?: AbortSignal): Promise<void> {
+    const stored = () => this.#stored(request.kind, request.id);
+    return this.#change(
+      'remove',
+      stored,
+      signal,
+      () => this.#authorize(stored(), undefined),
+      () => this.#deps.control.remove(request, signal),
+    );
+  }
+
+  /** Returns the join tokens only to administrators, because a token can add a manager, which has full control. */
+  async getCluster(request?: GetClusterRequest, signal?: AbortSignal): Promise<ClusterInfo> {
+    const info = await this.#deps.control.getCluster(request, signal);
+    if (can(this.#caller, 'change', nameless('cluster'))) return info;
+    return { ...info, workerToken: '', managerToken: '' };
+  }
+
+  updateCluster(request: UpdateClusterRequest, signal?: AbortSignal): Promise<ClusterInfo> {
+    const judge = () => checkPermission(this.#caller, 'change', nameless('cluster'));
+    return this.#change('update', undefined, signal, judge, () =>
+      this.#deps.control.updateCluster(request, signal),
+    );
+  }
+
+  /** Omits nodes that the caller is not allowed to read. */
+  async explainService(
+    request: ExplainServiceRequest,
+    signal?: AbortSignal,
+  ): Promise<ExplainServiceResponse> {
+    const { control, store } = this.#deps;
+    const explained = await control.explainService(request, signal);
+    this.#check('read', this.#stored('service', explained.serviceId));
+    const sees = this.#canRead() ?? (() => true);
+    const nodes = explained.nodes.filter(({ nodeId }) => {
+      const node = store.get('node', nodeId);
+      return node !== undefined && sees(toStoreObject('node', node));
+    });
+    return { ...explained, nodes };
+  }
+
+  /**
+   * Requires the same permissions as the change itself. Hides the names of preempted tasks that the caller is not
+   * allowed to read.
+   */
+  async planService(
+    request: PlanServiceRequest,
+    signal?: AbortSignal,
+  ): Promise<PlanServiceResponse> {
+    const { change } = request;
+    if (this.#caller.way !== 'socket') {
+      await this.#deps.consensus.readBarrier(signal);
+      const listeners = change && (await this.#listeners(change.value));
+      if (change?.$case === 'create') this.#authorizeCreate(change.value.object, listeners);
+      else if (change?.$case === 'update') this.#authorizeUpdate(change.value, listeners);
+    }
+    const planned = await this.#deps.control.planService(request, signal);
+    const sees = this.#canRead();
+    if (sees === undefined) return planned;
+    const displaced = planned.displaced.map((task) => {
+      const serviceName = task.name.slice(0, task.name.lastIndexOf('.'));
+      const service = this.#deps.store.byName('service', serviceName);
+      const isSeen = service !== undefined && sees(toStoreObject('service', service));
+      return isSeen ? task : { ...task, name: 'a task outside your scope' };
+    });
+    return { ...planned, displaced };
+  }
+
+  autoscaling(response: GetAutoscalingResponse): GetAutoscalingResponse {
+    const { store } = this.#deps;
+    const sees = ({ serviceId, serviceName: name }: { serviceId: string; serviceName: string }) => {
+      const labels = store.get('service', serviceId)?.spec?.labels ?? {};
+      return can(this.#caller, 'read', { kind: 'service', name, labels });
+    };
+    return { services: response.services.filter(sees) };
+  }
+
+  /**
+   * Yields the logs that `subscribe` returns. Throws ShoalError `permission-denied` if a service or task is outside the caller's
+   * scope, or as soon as a change of labels moves it out.
+   */
+  async *logs<T>(
+    request: LogSubscription,
+    signal: AbortSignal,
+    subscribe: (request: LogSubscription, signal: AbortSignal) => AsyncIterable<T>,
+  ): AsyncGenerator<T> {
+    const { store } = this.#deps;
+    const selector = resolveSelector(store, request.selector);
+    const resolved = { ...request, selector };
+    this.checkLogs(resolved);
+    const serviceIds = new Set([
+      ...selector.serviceIds,
+      ...selector.taskIds.map((id) => store.get('task', id)?.serviceId),
+    ]);
+    const revoked = new AbortController();
+    const unsubscribe = store.onCommit(({ changes }) => {
+      for (const { table, object } of changes) {
+        if (table !== 'service' || !serviceIds.has(object.id)) continue;
+        try {
+          this.#check('read', toStoreObject(table, object));
+        } catch (error) {
+          revoked.abort(error);
+        }
+      }
+    });
+    try {
+      yield* subscribe(resolved, AbortSignal.any([signal, revoked.signal]));
+      revoked.signal.throwIfAborted();
+    } finally {
+      unsubscribe();
+    }
+  }
+
+  /** Throws ShoalError `permission-denied` if one of the services or tasks, given by id, is outside the caller's scope. */
+  checkLogs({ selector }: LogSubscription): void {
+    const { store } = this.#deps;
+    for (const id of selector?.serviceIds ?? []) {
+      const service = store.get('service', id);
+      if (service !== undefined) this.#check('read', toStoreObject('service', service));
+    }
+    for (const id of selector?.taskIds ?? []) {
+      const task = store.get('task', id);
+      if (task !== undefined) this.#check('read', toStoreObject('task', task));
+    }
+  }
+
+  /** Returns the read filter for the caller's scope, or undefined if the caller can read every object. */
+  #canRead(): ((object: StoreObject) => boolean) | undefined {
+    if (this.#caller.scope.length === 0) return undefined;
+    return (object) => can(this.#caller, 'read', subjectOf(this.#deps.store, object));
+  }
+
+  #check(action: Action, object: StoreObject): void {
+    checkPermission(this.#caller, action, subjectOf(this.#deps.store, object));
+  }
+
+  #stored(word: string, id: string): StoreObject {
+    const kind = parseKind(word);
+    return toStoreObject(kind, find(this.#deps.store, kind, id));
+  }
+
+  #usesHosts(): boolean {
+    return can(this.#caller, 'use', nameless('host'));
+  }
+
+  /** Reads this node's listening ports if the request can publish a port that the caller needs a permission for. */
+  async #listeners(request: CreateRequest | UpdateRequest): Promise<NodeListeners | undefined> {
+    const kind = request.object?.kind;
+    if (kind?.$case !== 'service' || this.#caller.role !== 'operator' || this.#usesHosts()) {
+      return undefined;
+    }
+    const isRollback = 'rollback' in request && request.rollback;
+    return isRollback || claimsPorts(kind.value.spec) ? this.#deps.readListeners?.() : undefined;
+  }
+
+  #authorizeCreate(object: StoreObject | undefined, listeners: NodeListeners | undefined): void {
+    if (object !== undefined) this.#authorize(undefined, object, listeners); // Otherwise `control` rejects the request.
+  }
+
+  /** A rollback is authorized like an update to the previous spec. */
+  #authorizeUpdate(
+    { id, version, object, rollback }: UpdateRequest,
+    listeners: NodeListeners | undefined,
+  ): void {
+    const kind = object?.kind;
+    if (object === undefined || kind === undefined) return;
+    const stored = this.#stored(kind.$case, id);
+    if (kind.$case !== 'service' || stored.kind?.$case !== 'service') {
+      this.#authorize(stored, object);
+      return;
+    }
+    const service = stored.kind.value;
+    // Otherwise the update could be applied to a later version than the one that it is compared with here.
+    if (version > (service.meta?.version ?? 0)) throw outOfSequence();
+    // Actions such as pause and rebalance have no spec.
+    const spec = (rollback ? service.previousSpec : kind.value.spec) ?? service.spec;
+    this.#authorize(stored, toStoreObject('service', { ...service, spec }), listeners);
+  }
+
+  /** Both versions must be in the scope, so that a change of labels cannot move an object into it or out of it. */
+  #authorize(
+    before: StoreObject | undefined,
+    after: StoreObject | undefined,
+    listeners?: NodeListeners,
+  ): void {
+    for (const object of [before, after]) if (object !== undefined) this.#check('change', object);
+    authorizeFields({ view: this.#deps.store, caller: this.#caller, listeners }, before, after);
+  }
+
+  /**
+   * Authorizes, performs and audits a change. A denial is rechecked after a read barrier, because this replica may not
+   * yet have an object that the caller has just created.
+   */
+  async #change<T>(
+    action: string,
+    about: StoreObject | undefined | (() => StoreObject),
+    signal: AbortSignal | undefined,
+    judge: () => void,
+    carryOut: () => Promise<T>,
+  ): Promise<T> {
+    const { store, consensus, audit } = this.#deps;
+    // Read the subject first, because a removed object cannot be looked up afterwards.
+    let subject = this.#subject(about);
+    return await audit.follow(
+      this.#caller,
+      () => ({ action, ...subject }),
+      async () => {
+        if (this.#caller.way !== 'socket') {
+          try {
+            judge();
+          } catch (error) {
+            if (!STALE_ERRORS.some((code) => isShoalError(error, code))) throw error;
+            const { index } = store;
+            await consensus.readBarrier(signal);
+            if (store.index === index) throw error;
+            subject = this.#subject(about);
+            judge();
+          }
+        }
+        return await carryOut();
+      },
+    );
+  }
+
+  #subject(about: StoreObject | undefined | (() => StoreObject)) {
+    try {
+      const object = typeof about === 'function' ? about() : about;
+      if (object === undefined) return { kind: 'cluster', name: '', id: '' };
+      const { name } = subjectOf(this.#deps.store, object);
+      return { kind: object.kind?.$case ?? '', name, id: object.kind?.value.id ?? '' };
+    } catch (error) {
+      if (isShoalError(error)) return { kind: '', name: '', id: '' };
+      throw error;
+    }
+  }
+}

@@ -1,0 +1,105 @@
+import type {
+  HostUsers,
+  ManagerPeer,
+  SessionUpdate,
+} from '../../shared/gen/shoal/v1/dispatcher.ts';
+import { ImagePolicy, Node } from '../../shared/gen/shoal/v1/objects.ts';
+import { sameValue } from '../../shared/model/equal.ts';
+import type { ChangeBatch, ReadView } from '../store/types.ts';
+import { heartbeatPeriodMs } from './heartbeat.ts';
+import { signingRoot, trustedRootsPem, validityMsOf } from './trust.ts';
+
+/** The cluster-wide information that every agent receives in addition to its assignments. */
+export type AgentClusterInfo = Readonly<{
+  managers: readonly ManagerPeer[];
+  rootCaPem: string;
+  signingRootPem: string;
+  certificateValidityMs: number;
+  renewWithinMs: number;
+  dataPathPort: number;
+  heartbeatPeriodMs: number;
+  imagePolicy: ImagePolicy;
+  hostUsers: HostUsers;
+}>;
+
+export function agentClusterInfo(view: ReadView): AgentClusterInfo {
+  const managers: ManagerPeer[] = [];
+  for (const node of view.all('node')) {
+    const address = node.managerStatus?.address ?? '';
+    if (address !== '') managers.push({ nodeId: node.id, address });
+  }
+  // Sort the managers, because the table is unordered and a different order must not count as a change.
+  managers.sort((a, b) => (a.nodeId < b.nodeId ? -1 : 1));
+  const cluster = view.cluster();
+  const root = cluster?.rootCa;
+  return {
+    managers,
+    rootCaPem: root === undefined ? '' : trustedRootsPem(root),
+    signingRootPem: root === undefined ? '' : signingRoot(root).certificatePem,
+    // An external CA sets the validity itself, so send 0 to keep nodes from renewing in order to get a shorter one.
+    certificateValidityMs: cluster?.spec?.externalCas.length ? 0 : validityMsOf(cluster?.spec),
+    renewWithinMs: renewWithinMs(view.count('node')),
+    dataPathPort: cluster?.dataPathPort ?? 0,
+    heartbeatPeriodMs: heartbeatPeriodMs(view, managers.length),
+    imagePolicy: cluster?.spec?.imagePolicy ?? ImagePolicy.fromPartial({}),
+    hostUsers: hostUsersOf(view),
+  };
+}
+
+/** Returns the user list with which nodes authorize client certificates. It contains no passwords and no scopes. */
+function hostUsersOf(view: ReadView): HostUsers {
+  const users = [...view.all('user')].flatMap(({ spec }) =>
+    spec === undefined ? [] : [{ name: spec.name, role: spec.role, mayUseHosts: spec.mayUseHosts }],
+  );
+  return { users: users.sort((a, b) => (a.name < b.name ? -1 : 1)) };
+}
+
+const RENEWAL_SPREAD_MS = 20;
+const MIN_RENEWAL_MS = 500;
+
+/**
+ * Returns the period over which nodes spread requested certificate renewals, each of which costs a signature and a
+ * write. It grows in powers of two, so that a joining node rarely causes an update for all other nodes.
+ */
+function renewWithinMs(nodes: number): number {
+  const atMostMs = RENEWAL_SPREAD_MS * 2 ** Math.ceil(Math.log2(Math.max(1, nodes)));
+  return Math.max(MIN_RENEWAL_MS, atMostMs);
+}
+
+/** Reports whether a batch of changes can affect the result of `agentClusterInfo`. */
+export function affectsAgentClusterInfo(batch: ChangeBatch): boolean {
+  return batch.changes.some((change) => {
+    if (change.table === 'cluster' || change.table === 'user') return true;
+    if (change.table !== 'node') return false;
+    if (change.action !== 'update') return true; // The node count affects the heartbeat period.
+    return !sameValue(change.object.managerStatus, change.previous?.managerStatus);
+  });
+}
+
+/**
+ * Builds the session update for a node. It includes the node's spec, but not the data that the agent reported itself.
+ */
+export function updateFor(node: Node, facts: AgentClusterInfo): SessionUpdate {
+  const { id, meta, spec, certificateRole } = node;
+  return {
+    node: Node.fromPartial({ id, ...(meta && { meta }), ...(spec && { spec }), certificateRole }),
+    managers: [...facts.managers],
+    rootCaPem: facts.rootCaPem,
+    signingRootPem: facts.signingRootPem,
+    certificateValidityMs: facts.certificateValidityMs,
+    renewWithinMs: facts.renewWithinMs,
+    dataPathPort: facts.dataPathPort,
+    heartbeatPeriodMs: facts.heartbeatPeriodMs,
+    imagePolicy: facts.imagePolicy,
+    hostUsers: facts.hostUsers,
+  };
+}
+
+/** Reports whether a node change leaves the result of `updateFor` the same for its agent. */
+export function sameForAgent(before: Node | undefined, after: Node): boolean {
+  return (
+    before !== undefined &&
+    before.certificateRole === after.certificateRole &&
+    sameValue(before.spec, after.spec)
+  );
+}

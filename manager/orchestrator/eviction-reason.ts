@@ -1,0 +1,28 @@
+import { NodeAvailability, type Service, type Task } from '../../shared/gen/shoal/v1/objects.ts';
+import { isDirty, nodeOf, type ServiceContext } from './context.ts';
+import { isDown, isDrained, meets } from './nodes.ts';
+
+/** The reason why a task cannot stay on its node. */
+export type EvictionReason = 'gone' | 'down' | 'drained' | 'constraint';
+
+/**
+ * Returns why a task must leave its node, if it must. An up-to-date task is checked against the service's current
+ * constraints. A task that a rolling update has yet to replace is checked against its own.
+ */
+export function evictionReasonOf(
+  context: ServiceContext,
+  service: Service,
+  task: Task,
+): EvictionReason | undefined {
+  if (task.nodeId === '') return undefined;
+  const node = nodeOf(context, task);
+  if (node === undefined) return 'gone';
+  if (isDown(node)) return 'down';
+  if (isDrained(node)) return 'drained';
+  // Tasks on a paused node are left alone.
+  if (node.spec?.availability !== NodeAvailability.ACTIVE) return undefined;
+  const wanted = service.spec?.task?.placement?.constraints ?? [];
+  const own = task.spec?.placement?.constraints ?? [];
+  if (wanted.length === 0 && own.length === 0) return undefined;
+  return meets(isDirty(context, task) ? own : wanted, node) ? undefined : 'constraint';
+}

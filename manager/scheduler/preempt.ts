@@ -1,0 +1,259 @@
+import type { Node, Task } from '../../shared/gen/shoal/v1/objects.ts';
+import { slotName } from '../../shared/model/service/task-name.ts';
+import { isWanted } from '../../shared/model/service/task-state.ts';
+import { DEFAULT_MAX_PREEMPTED } from '../model/placement-labels.ts';
+import type { Filter } from './filter.ts';
+import { filtersOf } from './filters.ts';
+import { Overlay } from './overlay.ts';
+import { type ClusterView, type Group, plan } from './plan.ts';
+import { isOverbooked, reliefOn } from './shortfall.ts';
+import { type Claim, claimOf, isOnNode, MutableUsage } from './usage.ts';
+
+/** The tasks that currently occupy the nodes, and the priorities of their services. */
+export interface Occupancy {
+  on(nodeId: string): Iterable<Task>;
+  priorityOf(serviceId: string): number;
+  /** The lowest priority of any service. */
+  readonly leastPriority: number;
+  /** Returns how many tasks of the service can stop without leaving fewer running than a rolling update would. */
+  spareOf(serviceId: string): number;
+}
+
+export type Victim = Readonly<{ victim: Task; reason: string }>;
+/** A pending task that will fit on a node once the stopping tasks there have terminated. */
+export type Expected = Readonly<{ task: Task; nodeId: string }>;
+export type Preemption = Readonly<{
+  /** The tasks to preempt, each with a reason that names the preempting task. */
+  victims: readonly Victim[];
+  expected: readonly Expected[];
+}>;
+
+/**
+ * Chooses tasks to stop on an overcommitted node so that the remaining reservations fit, within each service's update
+ * limits.
+ */
+export function victimsOfOverbooking(
+  cluster: ClusterView,
+  occupancy: Occupancy,
+  node: Node,
+): readonly Task[] {
+  const usage = new MutableUsage(new ProjectedCluster(cluster, occupancy).usage(node.id));
+  const open = [...occupancy.on(node.id)].filter(canStop);
+  const fits = () => !isOverbooked(node, usage);
+  const spareOf = (id: string) => occupancy.spareOf(id);
+  const bounds = { most: open.length, occupancy, spareOf, isPartial: true };
+  return fewest(node, open, usage, fits, bounds) ?? [];
+}
+
+/**
+ * Chooses tasks to preempt for pending tasks of higher priority. For each pending task, picks the node that needs the
+ * fewest victims, preferring victims of low priority. Tasks that are already stopping count as gone, so a task that
+ * waits for them does not preempt more. Evaluates at most `mostLooks` nodes, and leaves the remaining tasks for a later
+ * round.
+ */
+export function preempt(
+  cluster: ClusterView,
+  occupancy: Occupancy,
+  groups: readonly Group[],
+  mostLooks: number,
+): Preemption {
+  const later = new ProjectedCluster(cluster, occupancy);
+  const displaced: Victim[] = [];
+  const expected: Expected[] = [];
+  const taken = new Map<string, number>();
+  const spareOf = (id: string) => occupancy.spareOf(id) - (taken.get(id) ?? 0);
+  const priority = ({ serviceId }: Group) => occupancy.priorityOf(serviceId);
+  let looks = mostLooks;
+  const { leastPriority } = occupancy;
+  // Skip groups of the lowest priority, which can neither preempt nor reserve capacity. Most long-pending tasks are in
+  // them.
+  const able = groups.filter((group) => priority(group) > leastPriority);
+  for (const group of able.sort((a, b) => priority(b) - priority(a))) {
+    for (const task of group.tasks) {
+      if (looks <= 0) return { victims: displaced, expected };
+      const nodes = [...nodesOf(cluster, group, task)];
+      looks -= 2 * nodes.length;
+      const [decision] = plan(later, [{ ...group, tasks: [task] }]);
+      if (decision?.kind === 'assign') {
+        later.add(decision.nodeId, decision.task);
+        expected.push({ task, nodeId: decision.nodeId });
+        continue;
+      }
+      const seen = () => nodes.map((node) => ({ node, usage: later.usage(node.id) }));
+      const filters = filtersOf(task, { ...group, seen });
+      const victimsOf = (node: Node) =>
+        victimsOn(node, later, group, filters, { occupancy, spareOf });
+      const best = cheapest(nodes, victimsOf, occupancy);
+      // The tasks of a group are equivalent, so the remaining ones cannot be placed either.
+      if (best === undefined) break;
+      for (const victim of best.victims) {
+        const [own, other] = [task, victim].map(({ serviceId }) => occupancy.priorityOf(serviceId));
+        displaced.push({
+          victim,
+          reason: `preempted by ${slotName(task)}: priority ${own} is higher than ${other}`,
+        });
+        taken.set(victim.serviceId, (taken.get(victim.serviceId) ?? 0) + 1);
+        later.remove(victim);
+      }
+      later.add(best.node.id, task);
+      expected.push({ task, nodeId: best.node.id });
+    }
+  }
+  return { victims: displaced, expected };
+}
+
+/** The future cluster, in which all stopping tasks have terminated and this round's decisions have been applied. */
+class ProjectedCluster extends Overlay {
+  readonly #occupancy: Occupancy;
+
+  constructor(cluster: ClusterView, occupancy: Occupancy) {
+    super(cluster);
+    this.#occupancy = occupancy;
+  }
+
+  protected override begin(nodeId: string): MutableUsage {
+    const usage = super.begin(nodeId);
+    for (const task of this.#occupancy.on(nodeId)) {
+      if (isOnNode(task) && !isWanted(task.desiredState)) usage.subtract(claimOf(task));
+    }
+    return usage;
+  }
+}
+
+function nodesOf(cluster: ClusterView, group: Group, task: Task): Iterable<Node> {
+  const nodeId =
+    group.nodeId ?? (group.rules?.volume === 'require' ? task.volumeNodeId : undefined);
+  if (nodeId === undefined) return cluster.nodes();
+  const node = cluster.node(nodeId);
+  return node === undefined ? [] : [node];
+}
+
+type Choice = Readonly<{ node: Node; victims: readonly Task[] }>;
+
+function cheapest(
+  nodes: readonly Node[],
+  victimsOf: (node: Node) => readonly Task[] | undefined,
+  occupancy: Occupancy,
+): Choice | undefined {
+  const dearest = ({ victims }: Choice) =>
+    Math.max(...victims.map(({ serviceId }) => occupancy.priorityOf(serviceId)));
+  let best: Choice | undefined;
+  for (const node of nodes) {
+    const victims = victimsOf(node);
+    if (victims === undefined) continue;
+    const choice = { node, victims };
+    const order =
+      best === undefined
+        ? -1
+        : victims.length - best.victims.length ||
+          dearest(choice) - dearest(best) ||
+          (node.id < best.node.id ? -1 : 1);
+    if (order < 0) best = choice;
+  }
+  return best;
+}
+
+/** Returns the tasks to preempt on a node, or undefined if no allowed preemption makes a task of the group fit. */
+function victimsOn(
+  node: Node,
+  later: ProjectedCluster,
+  group: Group,
+  filters: readonly Filter[],
+  { occupancy, spareOf }: Pick<Bounds, 'occupancy' | 'spareOf'>,
+): readonly Task[] | undefined {
+  const most = group.rules?.displaces ?? DEFAULT_MAX_PREEMPTED;
+  if (most === 0) return undefined;
+  const usage = new MutableUsage(later.usage(node.id));
+  const fits = () => filters.every((filter) => filter.passes({ node, usage }));
+  if (!filters.every((filter) => filter.changes || filter.passes({ node, usage })))
+    return undefined;
+  const own = occupancy.priorityOf(group.serviceId);
+  const open = [...occupancy.on(node.id)].filter(
+    (task) =>
+      canStop(task) && occupancy.priorityOf(task.serviceId) < own && spareOf(task.serviceId) > 0,
+  );
+  const [first] = group.tasks;
+  const needs = first && claimOf(first);
+  return fewest(node, open, usage, fits, { most, occupancy, spareOf, needs });
+}
+
+function canStop(task: Task): boolean {
+  return isOnNode(task) && isWanted(task.desiredState);
+}
+
+type Bounds = Readonly<{
+  most: number;
+  occupancy: Occupancy;
+  spareOf: (serviceId: string) => number;
+  /** The resources of the task to place. If undefined, only the node's current tasks must fit. */
+  needs?: Claim | undefined;
+  /** If true, returns the tasks that can be stopped even if that does not free enough. */
+  isPartial?: boolean;
+}>;
+
+/**
+ * Greedily chooses a small set of tasks to stop. Each step picks a single task that frees enough, or else the task that
+ * frees the most of the missing resources. Subtracts the chosen tasks from `usage`.
+ */
+function fewest(
+  node: Node,
+  open: readonly Task[],
+  usage: MutableUsage,
+  fits: () => boolean,
+  { most, occupancy, spareOf, needs, isPartial = false }: Bounds,
+): readonly Task[] | undefined {
+  const chosen: Task[] = [];
+  const sizeOf = sizeOn(node);
+  const frees = (task: Task) => {
+    usage.subtract(claimOf(task));
+    const isEnough = fits();
+    usage.add(claimOf(task));
+    return isEnough;
+  };
+  while (!fits()) {
+    if (chosen.length === most) return undefined;
+    const reliefOf = reliefOn(node, usage, needs);
+    const left = open.filter(
+      (task) =>
+        !chosen.includes(task) &&
+        // Otherwise a task that frees nothing useful would be stopped and rescheduled in a loop.
+        (!isPartial || reliefOf(task) > 0) &&
+        chosen.filter(({ serviceId }) => serviceId === task.serviceId).length <
+          spareOf(task.serviceId),
+    );
+    const enough = left.filter(frees).sort(
+      (a, b) =>
+        occupancy.priorityOf(a.serviceId) - occupancy.priorityOf(b.serviceId) ||
+        sizeOf(a) - sizeOf(b) ||
+        // Prefer the newest task, which loses the least work.
+        (b.meta?.createdAtMs ?? 0) - (a.meta?.createdAtMs ?? 0) ||
+        (a.id < b.id ? -1 : 1),
+    );
+    const next =
+      enough[0] ??
+      left
+        .map((task) => ({ task, relief: reliefOf(task), size: sizeOf(task) }))
+        .sort((a, b) => b.relief - a.relief || b.size - a.size || (a.task.id < b.task.id ? -1 : 1))
+        .at(0)?.task;
+    if (next === undefined) return isPartial ? chosen : undefined;
+    chosen.push(next);
+    usage.subtract(claimOf(next));
+  }
+  // A later choice can make an earlier one unnecessary.
+  return chosen.filter((task) => {
+    usage.add(claimOf(task));
+    if (fits()) return false;
+    usage.subtract(claimOf(task));
+    return true;
+  });
+}
+
+/** Returns a function that sizes a task as the larger of its shares of the node's CPU and memory. */
+function sizeOn({ description }: Node): (task: Task) => number {
+  const { nanoCpus = 0, memoryBytes = 0 } = description?.resources ?? {};
+  return (task) => {
+    const claim = claimOf(task);
+    const parts = [claim.nanoCpus / (nanoCpus || 1), claim.memoryBytes / (memoryBytes || 1)];
+    return Math.max(...parts);
+  };
+}

@@ -1,0 +1,16 @@
+import type { MountJson } from '../docker/api/service-spec.ts';
+import type { Entry } from './reader.ts';
+
+/** The context that is needed to convert one service of a Compose file. */
+export type StackContext = Readonly<{
+  /** The stack name. If it is empty, service names get no prefix. */
+  stack: string;
+  /**
+   * Returns the cluster-wide name for a key of the file. Throws ShoalError `invalid-argument` if the key is not
+   * declared.
+   */
+  nameOf: (kind: 'networks' | 'volumes' | 'secrets' | 'configs', entry: Entry) => string;
+  /** Reports whether another service waits for this one to complete. */
+  isAwaited: (service: string) => boolean;
+  volume: (name: string) => MountJson['VolumeOptions'];
+}>;

@@ -1,9 +1,0 @@
-import { fileURLToPath } from 'node:url';
-
-/**
- * The directory of the compiled C components, such as the log helper and the memory addon. `deploy/common.sh` defines
- * its location.
- */
-export const LIB_FOLDER =
-  process.env.SHOAL_LIB ??
-  fileURLToPath(new URL('../../node_modules/.cache/shoal', import.meta.url));

@@ -1,0 +1,363 @@
+import test from 'ava';
+import fc from 'fast-check';
+import { AuditLog } from '../../../manager/audit/audit-log.ts';
+import { AuthorizedControl } from '../../../manager/control/authorized-control.ts';
+import { type Caller, SOCKET_CALLER } from '../../../shared/access/caller.ts';
+import { isShoalError } from '../../../shared/errors.ts';
+import { AuditQuery } from '../../../shared/gen/shoal/v1/access.ts';
+import {
+  CreateRequest,
+  GetRequest,
+  ListChunk,
+  ListRequest,
+  RemoveRequest,
+  UpdateClusterRequest,
+  UpdateRequest,
+  WatchRequest,
+} from '../../../shared/gen/shoal/v1/control.ts';
+import { LogSubscription } from '../../../shared/gen/shoal/v1/logs.ts';
+import { StoreObject } from '../../../shared/gen/shoal/v1/objects.ts';
+import { silentLog } from '../../../shared/log.ts';
+import { controlFixture } from '../../support/control.ts';
+import { memoryAudit } from '../../support/memory-audit.ts';
+import { nodeFixture } from '../../support/objects.ts';
+
+const viewer: Caller = {
+  ...SOCKET_CALLER,
+  name: 'ann',
+  role: 'viewer',
+  mayUseHosts: false,
+  way: 'token',
+  from: '10.0.0.7',
+};
+const shop = [{ prefixes: ['shop_'], labels: [] }];
+const operator: Caller = { ...viewer, name: 'olga', role: 'operator', scope: shop };
+
+async function setUp() {
+  const the = await controlFixture({ node: [nodeFixture()] });
+  const audit = new AuditLog(memoryAudit(), the.clock, silentLog);
+  const { control, store, consensus } = the;
+  const by = (caller: Caller) =>
+    new AuthorizedControl({ control, store, consensus, audit: audit.by('h1') }, caller);
+  const lines = async () => {
+    const found = await audit.read(AuditQuery.fromPartial({}));
+    return found.map(({ who, from, host, action, kind, name, result }) =>
+      [who, from, host, action, kind, name, result].join(' '),
+    );
+  };
+  return { ...the, by, lines };
+}
+
+const object = (kind: string, spec: object) =>
+  StoreObject.fromPartial({ kind: { $case: kind, value: { spec } } as never });
+const serviceObject = (
+  name: string,
+  container: object = {},
+  task: object = {},
+  rest: object = {},
+) =>
+  object('service', {
+    name,
+    task: { container: { image: 'web:1', ...container }, ...task },
+    ...rest,
+  });
+const nameOf = (object: StoreObject | undefined): string => {
+  const value = object?.kind?.value;
+  return value !== undefined && 'spec' in value && value.spec && 'name' in value.spec
+    ? value.spec.name
+    : '';
+};
+const isDenied = (error: unknown) => isShoalError(error, 'permission-denied');
+
+/** Service settings that an operator with the scope `shop_` is denied, with the expected error. */
+const REACHING: readonly [string, object, object, RegExp][] = [
+  [
+    'a folder of the host',
+    { mounts: [{ type: 'bind', source: '/etc', target: '/e' }] },
+    {},
+    /the mount of \/etc/,
+  ],
+  [
+    'a folder of the host, by options of a volume',
+    {
+      mounts: [
+        {
+          type: 'volume',
+          source: 'shop_x',
+          target: '/e',
+          volume: { driverOptions: { type: 'none', o: 'bind', device: '/' } },
+        },
+      ],
+    },
+    {},
+    /the options of volume shop_x/,
+  ],
+  [
+    'the volume of others',
+    { mounts: [{ type: 'volume', source: 'blog_db', target: '/e' }] },
+    {},
+    /use volume "blog_db"/,
+  ],
+  ['a capability', { capabilityAdd: ['CAP_SYS_ADMIN'] }, {}, /the capability CAP_SYS_ADMIN/],
+  ['no seccomp', { privileges: { seccompMode: 'unconfined' } }, {}, /non-default security profile/],
+  ['the host network', {}, { networks: [{ target: 'host' }] }, /the host network/],
+  [
+    'the Splunk token of the host',
+    {},
+    { logDriver: { options: { 'splunk-url': 'http://127.0.0.1:1' } } },
+    /the log option splunk-url/,
+  ],
+  [
+    'the AWS keys of the host',
+    {},
+    { logDriver: { name: 'awslogs', options: { 'awslogs-endpoint': 'http://127.0.0.1:1' } } },
+    /the log option awslogs-endpoint/,
+  ],
+  ['the network of others', {}, { networks: [{ target: 'blog_net' }] }, /use network "blog_net"/],
+  [
+    'the secret of others',
+    { secrets: [{ secretName: 'blog_password' }] },
+    {},
+    /use secret "blog_password"/,
+  ],
+  [
+    'the config of others',
+    { configs: [{ configName: 'blog_conf' }] },
+    {},
+    /use config "blog_conf"/,
+  ],
+];
+
+for (const [what, container, task, reason] of REACHING) {
+  test(`an operator cannot give a service ${what}`, async (t) => {
+    const the = await setUp();
+    await the.createNetwork({ name: 'blog_net', driver: 'overlay' });
+    await the.createFile('secret', 'blog_password');
+    await the.createFile('config', 'blog_conf');
+    const { index } = the.store;
+    const request = { object: serviceObject('shop_web', container, task) };
+    const error = await t.throwsAsync(() => the.by(operator).create(request));
+    t.true(isDenied(error), String(error));
+    t.regex(error.message, reason);
+    t.is(the.store.index, index);
+    const id = await the.by(operator).create({ object: serviceObject('shop_web') });
+    const stored = the.store.byName('service', 'shop_web');
+    t.is(id.kind?.value.id, stored?.id);
+    const update = UpdateRequest.fromPartial({
+      id: stored?.id ?? '',
+      version: stored?.meta?.version ?? 0,
+      ...request,
+    });
+    t.true(isDenied(await t.throwsAsync(() => the.by(operator).update(update))));
+  });
+}
+
+test('an operator changes what is in its scope, and nothing gets in or out by another label', async (t) => {
+  const the = await setUp();
+  const byLabel: Caller = { ...operator, scope: [{ prefixes: [], labels: ['team=a'] }] };
+  const mine = { labels: { team: 'a' } };
+  await the.by(byLabel).create({ object: serviceObject('mine', {}, {}, mine) });
+  await the.createService({ name: 'others' });
+  const change = (name: string, rest: object) => {
+    const stored = the.store.byName('service', name);
+    const update = {
+      id: name,
+      version: stored?.meta?.version ?? 0,
+      object: serviceObject(name, {}, {}, rest),
+    };
+    return the.by(byLabel).update(UpdateRequest.fromPartial(update));
+  };
+  t.true(isDenied(await t.throwsAsync(() => change('others', mine))));
+  t.true(isDenied(await t.throwsAsync(() => change('mine', { labels: {} }))));
+  await change('mine', { ...mine, mode: { $case: 'replicated', value: { replicas: 3 } } });
+  const remove = (id: string) =>
+    the.by(byLabel).remove(RemoveRequest.fromPartial({ kind: 'service', id }));
+  t.true(isDenied(await t.throwsAsync(() => remove('others'))));
+  await remove('mine');
+  t.is(the.store.byName('service', 'mine'), undefined);
+});
+
+test('an operator scales a service that an administrator has given a folder of the host, and cannot change its image', async (t) => {
+  const the = await setUp();
+  const container = { mounts: [{ type: 'bind', source: '/srv', target: '/s' }] };
+  await the.by(SOCKET_CALLER).create({ object: serviceObject('shop_files', container) });
+  const change = (more: object, rest: object) => {
+    const stored = the.store.byName('service', 'shop_files');
+    const object = serviceObject('shop_files', { ...container, ...more }, {}, rest);
+    const version = stored?.meta?.version ?? 0;
+    return the
+      .by(operator)
+      .update(UpdateRequest.fromPartial({ id: 'shop_files', version, object }));
+  };
+  await change({}, { mode: { $case: 'replicated', value: { replicas: 3 } } });
+  t.true(isDenied(await t.throwsAsync(() => change({ image: 'other:1' }, {}))));
+  const command = { labels: { 'shoal.pre-stop': 'cat /s/key' } };
+  t.true(isDenied(await t.throwsAsync(() => change({}, command))));
+});
+
+test('a caller with a scope sees no services, tasks, secrets and configs of others, and all nodes and networks', async (t) => {
+  const the = await setUp();
+  for (const name of ['shop_web', 'blog']) {
+    await the.createService({ name });
+    await the.createFile('secret', `${name}_key`);
+  }
+  const names = async (kind: string) => {
+    const chunks = await the.by(operator).listChunks(ListRequest.fromPartial({ kind }));
+    const objects = [...chunks].flatMap((bytes) => ListChunk.decode(bytes).objects);
+    return objects.map(nameOf);
+  };
+  t.deepEqual(await names('service'), ['shop_web']);
+  t.deepEqual(await names('secret'), ['shop_web_key']);
+  t.deepEqual(await names('network'), ['ingress']);
+  t.is((await names('node')).length, 1);
+  const get = (id: string) => the.by(operator).get(GetRequest.fromPartial({ kind: 'service', id }));
+  t.true(isDenied(await t.throwsAsync(() => get('blog'))));
+  t.is((await get('shop_web')).object?.kind?.$case, 'service');
+  const stop = new AbortController();
+  const seen: string[] = [];
+  const watch = the.by(operator).watch(WatchRequest.fromPartial({}), stop.signal);
+  const watching = (async () => {
+    for await (const { events } of watch) {
+      for (const { object } of events) {
+        seen.push(nameOf(object));
+        stop.abort();
+      }
+    }
+  })().catch((error: unknown) => {
+    if (!stop.signal.aborted) throw error;
+  });
+  await the.createService({ name: 'blog2' });
+  await the.createService({ name: 'shop_api' });
+  await watching;
+  t.deepEqual(seen, ['shop_api']);
+  const blog = the.store.byName('service', 'blog')?.id ?? '';
+  const logs = LogSubscription.fromPartial({ selector: { serviceIds: [blog] } });
+  t.true(isDenied(t.throws(() => the.by(operator).checkLogs(logs))));
+});
+
+test('join tokens are shown to administrators only, and secrets to nobody', async (t) => {
+  const the = await setUp();
+  t.is((await the.by(operator).getCluster()).managerToken, '');
+  t.regex((await the.by({ ...viewer, role: 'admin' }).getCluster()).managerToken, /^SWMTKN-1-/);
+  await the.createFile('secret', 'shop_key', 'hidden');
+  const request = GetRequest.fromPartial({ kind: 'secret', id: 'shop_key' });
+  for (const caller of [operator, { ...viewer, role: 'admin' } as const, SOCKET_CALLER]) {
+    const { object } = await the.by(caller).get(request);
+    t.is(object?.kind?.$case === 'secret' ? object.kind.value.spec?.data.length : -1, 0);
+  }
+});
+
+test('an operator cannot send the events of the cluster elsewhere, or change who signs people in', async (t) => {
+  const the = await setUp();
+  for (const label of ['shoal.event-sink', 'shoal.sign-in']) {
+    const config = object('config', {
+      name: 'shop_x',
+      labels: { [label]: '' },
+      data: Buffer.from('{}'),
+    });
+    t.true(isDenied(await t.throwsAsync(() => the.by(operator).create({ object: config }))));
+  }
+});
+
+test('each change is written down with its result, refused ones too, and reads are not', async (t) => {
+  const the = await setUp();
+  await the.by(operator).create({ object: serviceObject('shop_web') });
+  await t.throwsAsync(() => the.by(operator).create({ object: serviceObject('blog') }));
+  await t.throwsAsync(() => the.by(SOCKET_CALLER).create({ object: serviceObject('shop_web') }));
+  await the.by(viewer).get(GetRequest.fromPartial({ kind: 'service', id: 'shop_web' }));
+  await the
+    .by(SOCKET_CALLER)
+    .remove(RemoveRequest.fromPartial({ kind: 'service', id: 'shop_web' }));
+  t.deepEqual(await the.lines(), [
+    'olga 10.0.0.7 h1 create service shop_web done',
+    'olga 10.0.0.7 h1 create service blog permission-denied',
+    'root  h1 create service shop_web already-exists',
+    'root  h1 remove service shop_web done',
+  ]);
+});
+
+test('no viewer changes the state, whatever it asks for', async (t) => {
+  const the = await setUp();
+  await the.createService({ name: 'web' });
+  await the.createFile('secret', 'key');
+  await the.createFile('config', 'conf');
+  await the.createNetwork({ name: 'net', driver: 'overlay' });
+  const kinds = fc.constantFrom('service', 'secret', 'config', 'network', 'node');
+  const reference = fc.constantFrom('web', 'key', 'conf', 'net', 'new', '');
+  const spec = fc.record({ name: reference, labels: fc.dictionary(fc.string(), fc.string()) });
+  const request = fc.record({
+    call: fc.constantFrom('create', 'update', 'remove', 'cluster'),
+    kind: kinds,
+    id: reference,
+    spec,
+    version: fc.nat(20),
+    rollback: fc.boolean(),
+    prefixes: fc.array(reference, { maxLength: 2 }),
+    rotate: fc.boolean(),
+  });
+  await fc.assert(
+    fc.asyncProperty(
+      request,
+      async ({ call, kind, id, spec, version, rollback, prefixes, rotate }) => {
+        const before = the.store.index;
+        const scope = prefixes.length === 0 ? [] : [{ prefixes, labels: [] }];
+        const control = the.by({ ...viewer, scope });
+        const changed = object(kind, spec);
+        const calls = {
+          create: () => control.create(CreateRequest.fromPartial({ object: changed })),
+          update: () =>
+            control.update(UpdateRequest.fromPartial({ id, version, rollback, object: changed })),
+          remove: () => control.remove(RemoveRequest.fromPartial({ kind, id, force: rollback })),
+          cluster: () =>
+            control.updateCluster(
+              UpdateClusterRequest.fromPartial({ version, rotateManagerToken: rotate }),
+            ),
+        };
+        const refused = await calls[call]().then(
+          () => false,
+          () => true,
+        );
+        return refused && the.store.index === before;
+      },
+    ),
+    { seed: 7, numRuns: 300 },
+  );
+  t.pass();
+});
+
+test('a plan names no tasks that the caller may not see', async (t) => {
+  const { by, control } = await setUp();
+  const planned = {
+    ...{ serviceName: 'shop_web', tasks: [], moreTasks: 0, kept: 0, note: '' },
+    displaced: ['shop_batch.1', 'blog_db.2'].map((name) => ({
+      name,
+      from: 'h1',
+      to: '',
+      reason: 'r',
+    })),
+  };
+  for (const name of ['shop_batch', 'blog_db']) {
+    await control.create(CreateRequest.fromPartial({ object: serviceObject(name) }));
+  }
+  control.planService = async () => planned;
+  const change = { $case: 'create', value: { object: serviceObject('shop_web') } } as const;
+  const namesFor = async (caller: Caller) =>
+    (await by(caller).planService({ change })).displaced.map(({ name }) => name);
+  t.deepEqual(await namesFor(SOCKET_CALLER), ['shop_batch.1', 'blog_db.2']);
+  t.deepEqual(await namesFor(operator), ['shop_batch.1', 'a task outside your scope']);
+});
+
+test('a secret of a driver needs the right to use hosts', async (t) => {
+  const the = await setUp();
+  const request = { object: object('secret', { name: 'shop_key', driver: { name: 'vault' } }) };
+  await t.throwsAsync(() => the.by(operator).create(request), { code: 'permission-denied' });
+  t.is(nameOf(await the.by({ ...operator, mayUseHosts: true }).create(request)), 'shop_key');
+});
+
+test('an operator creates overlay networks, but none on links of the hosts', async (t) => {
+  const the = await setUp();
+  const create = (driver: string) =>
+    the.by(operator).create({ object: object('network', { name: `shop_${driver}`, driver }) });
+  await create('overlay');
+  t.true(isDenied(await t.throwsAsync(() => create('macvlan'))));
+});
