@@ -1,7 +1,7 @@
+import { doubledMs } from '../../shared/backoff.ts';
 import type { Clock } from '../../shared/clock.ts';
 
-const INITIAL_LOCKOUT_MS = 1_000;
-const MAX_LOCKOUT_MS = 60_000;
+const LOCKOUT = { firstMs: 1_000, lastMs: 60_000 };
 const ENTRY_TTL_MS = 15 * 60_000;
 const MAX_KEYS = 10_000;
 
@@ -26,10 +26,7 @@ export class SignInThrottle {
   waitMs(key: string): number {
     const entry = this.#entries.get(key);
     if (entry === undefined || entry.failures < this.#freeAttempts) return 0;
-    const pause = Math.min(
-      MAX_LOCKOUT_MS,
-      INITIAL_LOCKOUT_MS * 2 ** (entry.failures - this.#freeAttempts),
-    );
+    const pause = doubledMs(entry.failures - this.#freeAttempts + 1, LOCKOUT);
     return Math.max(0, entry.lastMs + pause - this.#clock.monotonicMs());
   }
 

@@ -1,3 +1,4 @@
+import { doubledMs } from '../../shared/backoff.ts';
 import { nsToMs } from '../../shared/docker/units.ts';
 import type { HostPool, HostPoolSpec, Node, PoolHost } from '../../shared/gen/shoal/v1/objects.ts';
 import type { PoolHostState } from '../../shared/model/cluster/host-pool.ts';
@@ -47,8 +48,7 @@ export type PoolStep = Readonly<{
 /** Maximum wait for the tasks of a drained host to stop. Grace periods are at most an hour. */
 const DRAIN_TIMEOUT_MS = 3_600_000;
 /** Initial and maximum backoff between failed calls for one host. */
-const RETRY_FIRST_MS = 5_000;
-const RETRY_MAX_MS = 300_000;
+const RETRY = { firstMs: 5_000, lastMs: 300_000 };
 
 /**
  * Advances each host through the states adding, joined, draining and removing. A host can return only from draining to
@@ -73,7 +73,7 @@ export function dueCalls(
   for (const host of pool.hosts) {
     const action = actionFor(host);
     if (action === undefined) continue;
-    const atMs = host.failures === 0 ? 0 : host.failedAtMs + retryMs(host.failures);
+    const atMs = host.failures === 0 ? 0 : host.failedAtMs + doubledMs(host.failures, RETRY);
     if (atMs <= nowMs) calls.push({ host, action });
     else next = Math.min(next ?? atMs, atMs);
   }
@@ -83,10 +83,6 @@ export function dueCalls(
 function actionFor(host: PoolHost): ProgramAction | undefined {
   if (host.state === 'removing') return 'remove';
   return host.state === 'adding' && !host.accepted && host.nodeId === '' ? 'add' : undefined;
-}
-
-function retryMs(failures: number): number {
-  return Math.min(RETRY_MAX_MS, RETRY_FIRST_MS * 2 ** Math.min(failures - 1, 10));
 }
 
 class Step {

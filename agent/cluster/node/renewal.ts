@@ -1,3 +1,4 @@
+import { Backoff } from '../../../shared/backoff.ts';
 import { type Clock, sleep } from '../../../shared/clock.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import type { SessionUpdate } from '../../../shared/gen/shoal/v1/dispatcher.ts';
@@ -24,8 +25,7 @@ export type CertificateRenewerDeps = Readonly<{
 // As in Swarm, renew at a random point between 50% and 80% of the lifetime, and back off from 5 s to 1 h after errors.
 const EARLIEST_SHARE = 0.5;
 const LATEST_SHARE = 0.8;
-const RETRY_FIRST_MS = 5_000;
-const MAX_RETRY_MS = 3_600_000;
+const RETRY = { firstMs: 5_000, lastMs: 3_600_000 };
 /** Maximum backoff while the managers are waiting for a renewal or are rejecting the current certificate. */
 const MAX_URGENT_RETRY_MS = 10_000;
 /** Long sleeps are split into days, because setTimeout accepts at most 2^31 ms. */
@@ -91,7 +91,7 @@ export class CertificateRenewer {
   /** Runs until `signal` aborts. */
   async run(signal: AbortSignal): Promise<void> {
     const { clock, identity, log } = this.#deps;
-    let retryMs = RETRY_FIRST_MS;
+    const backoff = new Backoff(RETRY);
     let notBeforeMs = 0;
     const stop = identity.onChange(() => this.#wake());
     try {
@@ -107,16 +107,17 @@ export class CertificateRenewer {
           const fresh = await this.#deps.renew(signal);
           this.#isRefused = false;
           identity.replace(fresh);
-          retryMs = RETRY_FIRST_MS;
+          backoff.reset();
           log.info('certificate renewed');
         } catch (error) {
           if (signal.aborted) return;
-          log.warn('cannot renew the certificate', { error: messageOf(error), againInMs: retryMs });
+          log.warn('cannot renew the certificate', {
+            error: messageOf(error),
+            againInMs: backoff.delayMs,
+          });
         }
         // Wait after a success too, to avoid a tight loop if a manager also rejects the new certificate.
-        notBeforeMs = clock.now() + retryMs;
-        const mostMs = isUrgent ? MAX_URGENT_RETRY_MS : MAX_RETRY_MS;
-        retryMs = Math.min(retryMs * 2, mostMs);
+        notBeforeMs = clock.now() + backoff.next(isUrgent ? MAX_URGENT_RETRY_MS : RETRY.lastMs);
       }
     } finally {
       stop();

@@ -1,3 +1,4 @@
+import { Backoff } from '../../../shared/backoff.ts';
 import { type Clock, sleep } from '../../../shared/clock.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import type { SessionUpdate } from '../../../shared/gen/shoal/v1/dispatcher.ts';
@@ -26,8 +27,7 @@ export type RoleReconcilerDeps = Readonly<{
 }>;
 
 // Retry delays like those of Swarm's agents for a requested renewal, but with a shorter first delay.
-const RETRY_FIRST_MS = 500;
-const MAX_RETRY_MS = 10_000;
+const RETRY = { firstMs: 500, lastMs: 10_000 };
 
 /** Applies the role changes that sessions report for this node. Tasks keep running during a change. */
 export class RoleReconciler {
@@ -52,23 +52,22 @@ export class RoleReconciler {
   /** Runs until `signal` aborts. */
   async run(signal: AbortSignal): Promise<void> {
     const { clock, log } = this.#deps;
-    let retryMs = RETRY_FIRST_MS;
+    const backoff = new Backoff(RETRY);
     while (!signal.aborted) {
       const news = this.#pendingUpdate;
       this.#pendingUpdate = undefined;
       try {
         if (news === undefined) await this.#nextUpdate(signal);
         else await this.#follow(news, signal);
-        retryMs = RETRY_FIRST_MS;
+        backoff.reset();
       } catch (error) {
         if (signal.aborted) return;
         log.warn('cannot change the node role yet', {
           error: messageOf(error),
-          againInMs: retryMs,
+          againInMs: backoff.delayMs,
         });
         this.#pendingUpdate ??= news;
-        await sleep(clock, retryMs, signal).catch(() => undefined);
-        retryMs = Math.min(retryMs * 2, MAX_RETRY_MS);
+        await sleep(clock, backoff.next(), signal).catch(() => undefined);
       }
     }
   }

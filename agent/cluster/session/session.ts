@@ -1,3 +1,4 @@
+import { Backoff } from '../../../shared/backoff.ts';
 import { sleep } from '../../../shared/clock.ts';
 import { isShoalError, messageOf, NodeRemovedError, ShoalError } from '../../../shared/errors.ts';
 import type { TaskSamples } from '../../../shared/gen/shoal/v1/autoscale.ts';
@@ -25,8 +26,7 @@ export type SessionDeps = OpenSessionDeps &
   }>;
 
 // Like Swarm's agents, back off from 100 ms to 8 s. The delay applies only after all managers have been tried.
-const BACKOFF_FIRST_MS = 100;
-const MAX_BACKOFF_MS = 8_000;
+const BACKOFF = { firstMs: 100, lastMs: 8_000 };
 /**
  * Maximum backoff on a host with its own manager. That manager is starting, and it needs no protection from a reconnect
  * storm.
@@ -155,7 +155,7 @@ export class AgentSession implements Session {
 
   async #run(): Promise<void> {
     const { clock, random, managers, handler } = this.#deps;
-    let backoffMs = BACKOFF_FIRST_MS;
+    const backoff = new Backoff(BACKOFF);
     let periodMs = 1_000;
     let failures = 0;
     let lost: string | undefined;
@@ -198,13 +198,13 @@ export class AgentSession implements Session {
       }
       const mostMs = managers.hasLocal
         ? MAX_LOCAL_BACKOFF_MS
-        : Math.min(MAX_BACKOFF_MS, MAX_BACKOFF_PERIODS * periodMs);
+        : Math.min(BACKOFF.lastMs, MAX_BACKOFF_PERIODS * periodMs);
       failures = wasWelcome || localOnly ? 0 : failures + 1;
-      backoffMs = wasWelcome ? BACKOFF_FIRST_MS : backoffMs;
       const pauseMs = wasWelcome
         ? randomInt(random, 0, SPREAD_MS)
-        : randomInt(random, backoffMs / 2, backoffMs);
-      if (!wasWelcome) backoffMs = Math.min(backoffMs * 2, mostMs);
+        : randomInt(random, backoff.delayMs / 2, backoff.delayMs);
+      if (wasWelcome) backoff.reset();
+      else backoff.next(mostMs);
       // Subtract the time spent on unresponsive managers, so that a manager that returns is found quickly.
       const spentMs = wasWelcome ? 0 : clock.monotonicMs() - beganMs;
       if (this.#isOver()) return;

@@ -1,4 +1,4 @@
-import { backoffMs } from '../../../shared/backoff.ts';
+import { Backoff, backoffMs } from '../../../shared/backoff.ts';
 import { type Clock, sleep } from '../../../shared/clock.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import type { Log } from '../../../shared/log.ts';
@@ -18,8 +18,7 @@ export type ForwarderOptions = Readonly<{
   log: Log;
 }>;
 
-const POLL_MIN_MS = 50;
-const POLL_MAX_MS = 1_000;
+const POLL = { firstMs: 50, lastMs: 1_000 };
 /** Interval for saving the log position. After a crash, at most this much of the log is sent again. */
 const SAVE_EVERY_MS = 1_000;
 const RETRY = { firstMs: 200, lastMs: 15_000 };
@@ -138,23 +137,24 @@ class Forwarder {
   }
 
   async #forward(to: Destination): Promise<void> {
-    let pollMs = POLL_MIN_MS;
+    const poll = new Backoff(POLL);
     let quietMs = 0;
     while (!this.#isStopped) {
       const isLast = this.#removedAtMs !== undefined;
       const next = await this.#read();
       if (next === 'failed') return;
       if (next !== undefined) {
-        [pollMs, quietMs] = [POLL_MIN_MS, 0];
+        poll.reset();
+        quietMs = 0;
         if (await this.#sendBatch(to, next.lines, next.place)) continue;
         return;
       }
       if (isLast) break;
       if (quietMs >= (to.holdMs ?? 0) && !(await this.#flush(to))) return;
       this.#save();
+      const pollMs = poll.next();
       await this.#pause(pollMs);
       quietMs += pollMs;
-      pollMs = Math.min(pollMs * 2, POLL_MAX_MS);
     }
     await this.#flush(to);
   }

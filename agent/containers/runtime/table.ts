@@ -1,3 +1,4 @@
+import { Backoff } from '../../../shared/backoff.ts';
 import { type Clock, sleep, type Timer } from '../../../shared/clock.ts';
 import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
 import { type TaskProcess, TaskStatus } from '../../../shared/gen/containerd/tasks.ts';
@@ -27,8 +28,7 @@ export type TableOptions = Readonly<{
   log: Log;
 }>;
 
-const RECONNECT_MIN_MS = 50;
-const RECONNECT_MAX_MS = 2_000;
+const RECONNECT = { firstMs: 50, lastMs: 2_000 };
 const ORPHANS_AFTER_MS = [0, 2_000];
 const REFRESH_RETRY_MS = 2_000;
 const KILLED = 128 + 9;
@@ -135,7 +135,7 @@ export class ContainerTable {
   async #follow(onListed: () => void): Promise<void> {
     const { client, clock, log } = this.#options;
     const { signal } = this.#closing;
-    let delayMs = RECONNECT_MIN_MS;
+    const backoff = new Backoff(RECONNECT);
     while (!signal.aborted) {
       try {
         for await (const event of taskEvents(client, signal)) {
@@ -145,7 +145,7 @@ export class ContainerTable {
           }
           await this.#resync();
           this.#outageWatcher.stop();
-          delayMs = RECONNECT_MIN_MS;
+          backoff.reset();
           onListed();
           this.#events.emit({ kind: 'resync' });
         }
@@ -154,8 +154,7 @@ export class ContainerTable {
         log.warn('lost connection to containerd, reconnecting', { error: messageOf(error) });
       }
       if (!signal.aborted) this.#outageWatcher.start();
-      await sleep(clock, delayMs, signal).catch(() => undefined);
-      delayMs = Math.min(delayMs * 2, RECONNECT_MAX_MS);
+      await sleep(clock, backoff.next(), signal).catch(() => undefined);
     }
   }
 

@@ -1,11 +1,12 @@
 import { setTimeout as delay } from 'node:timers/promises';
+import { doubledMs } from '../../../shared/backoff.ts';
 import { isShoalError } from '../../../shared/errors.ts';
 import { isFinal } from '../../host/http/io/http.ts';
 
 const TRIES = 5;
 /** An attempt that transfers this many additional bytes resets the attempt count. */
 const PROGRESS_BYTES = 8 << 20;
-const RETRY_MS = 500;
+const RETRY = { firstMs: 500, lastMs: 4_000 };
 
 /**
  * Retries `work` after transient errors, with backoff. `reached` returns the transfer's progress, so that a transfer
@@ -30,6 +31,6 @@ export async function retrying<T>(
       }
       if (!transient || tries === TRIES || isFinal(error)) throw error;
     }
-    await delay(RETRY_MS * 2 ** (tries - 1), undefined, { signal });
+    await delay(doubledMs(tries, RETRY), undefined, { signal });
   }
 }

@@ -1,4 +1,5 @@
 import { connect, type TLSSocket } from 'node:tls';
+import { Backoff } from '../../../shared/backoff.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import type { RaftMember } from '../../../shared/gen/shoal/v1/peer.ts';
 import { systemClock } from '../../../shared/io/system.ts';
@@ -22,8 +23,7 @@ import {
 export const ALPN = 'shoal-raft';
 /** Timeout from the first packet until the peer's welcome frame. */
 const CONNECT_TIMEOUT_MS = 2_000;
-const FIRST_RETRY_MS = 50;
-const LAST_RETRY_MS = 1_000;
+const RETRY = { firstMs: 50, lastMs: 1_000 };
 /** Time to wait for a pong. A peer that loses power sends no FIN, and TCP alone would take minutes to notice. */
 const PONG_TIMEOUT_MS = 3_000;
 /** Ping interval of a busy connection. Pings are sent along with other messages to avoid extra wake-ups. */
@@ -55,7 +55,7 @@ export class PeerLink {
   #closed = false;
   #queue: Uint8Array[] = [];
   #queuedBytes = 0;
-  #retryMs = FIRST_RETRY_MS;
+  readonly #backoff = new Backoff(RETRY);
   #retryTimer: NodeJS.Timeout | undefined;
   #pingAtMs = Number.NEGATIVE_INFINITY;
   #isAnswered = true;
@@ -175,7 +175,7 @@ export class PeerLink {
     socket.welcomed.then(
       () => {
         this.#ready = true;
-        this.#retryMs = FIRST_RETRY_MS;
+        this.#backoff.reset();
         this.#lastRefusal = '';
         this.#pingAtMs = performance.now();
         this.#isAnswered = true;
@@ -209,8 +209,7 @@ export class PeerLink {
     this.#drop();
     if (this.#closed) return;
     // Add jitter so that disconnected members do not retry in lockstep.
-    const delayMs = this.#retryMs * (0.5 + Math.random() / 2);
-    this.#retryMs = Math.min(LAST_RETRY_MS, this.#retryMs * 2);
+    const delayMs = this.#backoff.next() * (0.5 + Math.random() / 2);
     this.#retryTimer = setTimeout(() => this.#connect(), delayMs);
   }
 

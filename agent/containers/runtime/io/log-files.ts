@@ -1,12 +1,12 @@
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import { Backoff } from '../../../../shared/backoff.ts';
 import { findTail, LineSplitter, matchLine, oldestLogFile, parseLogLine } from '../logs.ts';
 import type { LogLine, LogQuery } from '../types.ts';
 import { BLOCK_BYTES, LogFile, readBlock } from './log-file.ts';
 
-const POLL_MIN_MS = 20;
-const POLL_MAX_MS = 200;
+const POLL = { firstMs: 20, lastMs: 200 };
 
 /**
  * Reads a container's rotated log files and yields one batch of lines per read. A batch is empty if no line matched the
@@ -25,7 +25,7 @@ export async function* readLogFiles(
     await closeAll(files.splice(0, from.file));
     let { position } = from;
     const cutter = new LineSplitter();
-    let pollMs = POLL_MIN_MS;
+    const poll = new Backoff(POLL);
     for (;;) {
       signal.throwIfAborted();
       // Check before reading, so that this read includes everything written before the log ended.
@@ -33,7 +33,7 @@ export async function* readLogFiles(
       const [file] = files;
       const block = file === undefined ? undefined : await readBlock(await file.text(), position);
       if (block !== undefined && block.length > 0) {
-        pollMs = POLL_MIN_MS;
+        poll.reset();
         position += block.length;
         const { lines, isOver } = wantedLines(cutter.push(block), query);
         yield lines;
@@ -54,9 +54,8 @@ export async function* readLogFiles(
         if (file !== undefined) continue;
       }
       if (over && newer.length === 0) return;
-      if (query.untilMs > 0 && Date.now() > query.untilMs + POLL_MAX_MS) return;
-      await delay(pollMs, undefined, { signal });
-      pollMs = Math.min(pollMs * 2, POLL_MAX_MS);
+      if (query.untilMs > 0 && Date.now() > query.untilMs + POLL.lastMs) return;
+      await delay(poll.next(), undefined, { signal });
     }
   } finally {
     await closeAll(files);

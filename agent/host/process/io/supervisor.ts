@@ -1,6 +1,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { closeSync, mkdirSync, openSync, readFileSync, rmSync } from 'node:fs';
 import { dirname } from 'node:path';
+import { Backoff } from '../../../../shared/backoff.ts';
 import { type Clock, sleep } from '../../../../shared/clock.ts';
 import { isDiskFault } from '../../../../shared/disk-errors.ts';
 import { messageOf } from '../../../../shared/errors.ts';
@@ -21,8 +22,7 @@ export type ProcessSpec = Readonly<{
   check?: () => Promise<void>;
 }>;
 
-const RESTART_FIRST_MS = 100;
-const RESTART_MAX_MS = 10_000;
+const RESTART = { firstMs: 100, lastMs: 10_000 };
 /** After a process has run this long, the restart backoff is reset. */
 const STABLE_AFTER_MS = 10_000;
 const POLL_MS = 250;
@@ -93,7 +93,7 @@ export class Supervisor {
 
   async #run(): Promise<void> {
     const { signal: ending } = this.#stopping;
-    let delayMs = RESTART_FIRST_MS;
+    const backoff = new Backoff(RESTART);
     while (!ending.aborted) {
       const startedAt = this.#clock.monotonicMs();
       const adopted = readPid(this.#spec.pidFile);
@@ -112,10 +112,10 @@ export class Supervisor {
       }
       if (ending.aborted) return;
       this.#pid = 0;
-      if (this.#clock.monotonicMs() - startedAt > STABLE_AFTER_MS) delayMs = RESTART_FIRST_MS;
+      if (this.#clock.monotonicMs() - startedAt > STABLE_AFTER_MS) backoff.reset();
+      const delayMs = backoff.next();
       this.#log.warn('process exited, restarting', { afterMs: delayMs });
       await sleep(this.#clock, delayMs, ending);
-      delayMs = Math.min(delayMs * 2, RESTART_MAX_MS);
     }
   }
 
