@@ -156,22 +156,19 @@ export function planRemoval(
   const short = found.imageId.slice('sha256:'.length, 'sha256:'.length + 12);
   const byName = isReferenceTo(nameOrId, found);
   if (byName) {
-    const others = own.filter(({ name }) => name !== found.name);
-    const { digest } = parseReference(found.name);
-    const untagged = [familiarName(parseReference(found.name))];
-    // If the image has other names, only this one is removed. A dangling name does not count.
-    const tagsLeft = others.filter(({ name }) => !isDangling(name));
-    if (tagsLeft.length > 0) {
-      return { names: [found.name], untagged, deletes: false, keepDangling: false };
+    const removed = removedNames(nameOrId, found, own);
+    const untagged = removed.map((name) => familiarName(parseReference(name)));
+    // If the image has other names, it remains. A dangling name does not count.
+    if (own.some(({ name }) => !isDangling(name) && !removed.includes(name))) {
+      return { names: removed, untagged, deletes: false, keepDangling: false };
     }
     if (container !== undefined && !force) {
       throw conflict(
         `unable to remove repository reference "${nameOrId}" (must force) - container ${container.id.slice(0, 12)} is using its referenced image ${short}`,
       );
     }
-    if (digest === undefined && found.pulled) {
-      untagged.push(`${familiarRepository(parseReference(found.name))}@${found.targetDigest}`);
-    }
+    const repoDigest = `${familiarRepository(parseReference(found.name))}@${found.targetDigest}`;
+    if (found.pulled && !untagged.includes(repoDigest)) untagged.push(repoDigest);
     const inUse = container !== undefined;
     return {
       names: own.map(({ name }) => name).filter((name) => !(inUse && isDangling(name))),
@@ -203,6 +200,25 @@ export function planRemoval(
     deletes: !isUsed,
     keepDangling: isUsed,
   };
+}
+
+/**
+ * Returns the containerd names that are removed with a reference. As in dockerd, the last tag of a repository also
+ * removes the image's digest names in that repository. `own` holds all names of the image.
+ */
+function removedNames(raw: string, found: NamedImage, own: readonly NamedImage[]): string[] {
+  const wanted = parseReference(raw);
+  const inRepository = own
+    .filter(({ name }) => !isDangling(name))
+    .map(({ name }) => ({ name, ...parseReference(name) }))
+    .filter(({ domain, path }) => domain === wanted.domain && path === wanted.path);
+  if (wanted.digest !== undefined) {
+    // A digest also matches a tag, so prefer the digest name if there is one.
+    return [inRepository.find(({ digest }) => digest === wanted.digest)?.name ?? found.name];
+  }
+  const others = inRepository.filter(({ name }) => name !== found.name);
+  const isLastTag = others.every(({ digest }) => digest !== undefined);
+  return [found.name, ...(isLastTag ? others.map(({ name }) => name) : [])];
 }
 
 function isReferenceTo(nameOrId: string, found: NamedImage): boolean {

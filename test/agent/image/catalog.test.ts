@@ -95,6 +95,50 @@ test('the last name takes the image with it', (t) => {
   t.deepEqual(removal.untagged, ['web:1', `web@${digest('1')}`]);
 });
 
+const BY_DIGEST = `web@${digest('1')}`;
+const PINNED = [
+  named('docker.io/library/web:1', 'a', true),
+  named(`docker.io/library/${BY_DIGEST}`, 'a', true),
+];
+
+for (const [title, name, others, untagged, deletes] of [
+  [
+    'the last tag also removes the digest name and the image',
+    'web:1',
+    [],
+    ['web:1', BY_DIGEST],
+    true,
+  ],
+  ['one of two tags keeps the digest name', 'web:1', ['docker.io/library/web:2'], ['web:1'], false],
+  [
+    'the last tag of one repository removes its digest name',
+    'web:1',
+    ['reg.example/web:1'],
+    ['web:1', BY_DIGEST],
+    false,
+  ],
+  [
+    'the last tag keeps the digest name of another repository',
+    'web:1',
+    [`reg.example/${BY_DIGEST}`],
+    ['web:1', BY_DIGEST],
+    false,
+  ],
+  ['a digest name keeps the tag', BY_DIGEST, [], [BY_DIGEST], false],
+] as const) {
+  test(`planRemoval(): removing ${title}`, (t) => {
+    const removal = plan(name, [...PINNED, ...others.map((other) => named(other, 'a'))]);
+    const names = untagged.map((each) => `docker.io/library/${each}`);
+    t.deepEqual(removal, { names, untagged, deletes, keepDangling: false });
+  });
+}
+
+test('planRemoval(): a digest name does not exempt the last tag of an image in use from force', (t) => {
+  const container = { id: 'c0ffee', isRunning: true };
+  t.throws(() => plan('web:1', PINNED, { force: false, container }), { message: /must force/ });
+  t.like(plan('web:1', PINNED, { force: true, container }), { deletes: false, keepDangling: true });
+});
+
 test('an image in use needs force, and then stays without a name', (t) => {
   const container = { id: 'c0ffee000000aaaa', isRunning: false };
   t.throws(() => plan('web:1', ALL, { force: false, container }), {
