@@ -7,6 +7,8 @@ import {
   type Task,
   TaskState,
 } from '../../shared/gen/shoal/v1/objects.ts';
+import { isMeasuredPerTask, metricName } from '../../shared/model/autoscale/autoscale.ts';
+import { effectiveAutoscale } from '../../shared/model/autoscale/labels.ts';
 import { isWanted } from '../../shared/model/service/task-state.ts';
 import type { MemberStatus } from '../raft/client/consensus.ts';
 
@@ -92,9 +94,15 @@ export function crashLoop(service: Service, tasks: readonly Task[], nowMs: numbe
   return { message, recheckAtMs: untilMs };
 }
 
-/** Detects a metric error in the autoscaler's last recorded decision. */
-export function unreadableMetric(scaling: Autoscaling | undefined): Finding {
-  const failed = scaling?.records.at(-1)?.metrics.find(({ error }) => error !== '');
+/**
+ * Detects a metric error in the autoscaler's last recorded decision. At zero replicas, per-task metrics are ignored,
+ * because there is no task to measure.
+ */
+export function unreadableMetric(scaling: Autoscaling | undefined, { spec }: Service): Finding {
+  const record = scaling?.records.at(-1);
+  const metrics = record?.from === 0 && spec !== undefined ? effectiveAutoscale(spec)?.metrics : [];
+  const ignored = new Set(metrics?.filter(isMeasuredPerTask).map(metricName));
+  const failed = record?.metrics.find(({ name, error }) => error !== '' && !ignored.has(name));
   return failed === undefined ? {} : { message: `${failed.name}: ${failed.error}` };
 }
 

@@ -139,7 +139,10 @@ class Alerts implements LoopBody {
     const findings: readonly (readonly [AlertKind, Finding])[] = [
       ['task-pending', pendingTasks(tasks, nowMs, pendingMs)],
       ['crash-loop', service === undefined ? {} : crashLoop(service, tasks, nowMs)],
-      ['metric-unreadable', unreadableMetric(service && store.get('autoscaling', id))],
+      [
+        'metric-unreadable',
+        service === undefined ? {} : unreadableMetric(store.get('autoscaling', id), service),
+      ],
     ];
     const times = findings.flatMap(([, { recheckAtMs }]) => recheckAtMs ?? []);
     if (times.length > 0) this.#recheckAtMs.set(id, Math.min(...times));

@@ -149,3 +149,10 @@ export function metricName(metric: AutoscaleMetric): string {
       return kind.$case;
   }
 }
+
+const PER_TASK_KINDS = ['cpu', 'memory', 'network', 'pids', 'requests', 'connections'];
+
+/** Reports whether agents measure a metric for each task. The leader reads the other kinds from external systems. */
+export function isMeasuredPerTask({ kind }: AutoscaleMetric): boolean {
+  return kind !== undefined && PER_TASK_KINDS.includes(kind.$case);
+}

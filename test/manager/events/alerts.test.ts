@@ -1,5 +1,10 @@
 import test from 'ava';
-import { crashLoop, pendingTasks, quorumAtRisk } from '../../../manager/events/alert-rules.ts';
+import {
+  crashLoop,
+  pendingTasks,
+  quorumAtRisk,
+  unreadableMetric,
+} from '../../../manager/events/alert-rules.ts';
 import { runAlerts } from '../../../manager/events/alerts.ts';
 import { eventsOf } from '../../../manager/events/cloud-event.ts';
 import {
@@ -24,6 +29,7 @@ import {
   taskOf,
 } from '../../support/objects.ts';
 import { storeFixture } from '../../support/store.ts';
+import { ask, broken, cpu, list, plain, requests } from '../autoscaler/support/ask.ts';
 
 const sinkConfig = (settings: object = {}) => {
   const data = Buffer.from(JSON.stringify({ type: 'redis', url: 'redis:6379', ...settings }));
@@ -214,3 +220,27 @@ test('disk pressure is an alert until it ends', async (t) => {
   t.deepEqual(told, [`begin ${message}`, `end ${message}`]);
   await end();
 });
+
+for (const [title, metrics, question, isActive] of [
+  ['requests at zero replicas', [requests(10)], { replicas: 0 }, false],
+  [
+    'CPU beside a readable queue at zero replicas',
+    [list(5), cpu(0.5)],
+    { replicas: 0, metrics: [0] },
+    false,
+  ],
+  [
+    'an unreachable queue at zero replicas',
+    [list(5), cpu(0.5)],
+    { replicas: 0, metrics: [broken()] },
+    true,
+  ],
+  ['a running task without samples', [requests(10)], { replicas: 1, tasks: ['missing'] }, true],
+] as const) {
+  test(`unreadableMetric() ${isActive ? 'reports' : 'ignores'} ${title}`, (t) => {
+    const spec = plain({ min: 0, metrics: [...metrics] });
+    const scaling = Autoscaling.fromPartial({ records: [ask({ spec, ...question }).record] });
+    const service = serviceFixture({ spec: { autoscale: spec } });
+    t.is(unreadableMetric(scaling, service).message !== undefined, isActive);
+  });
+}
