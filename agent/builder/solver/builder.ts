@@ -160,7 +160,7 @@ export class EngineBuilder implements Builder {
 
   async usage(): Promise<readonly CacheRecord[]> {
     await this.#sweep();
-    await this.#deps.cache.measure();
+    await this.#measure();
     const shared = await this.#shared();
     return this.#deps.cache.table.all.map((result) => this.#record(result, shared));
   }
@@ -169,7 +169,7 @@ export class EngineBuilder implements Builder {
     await this.#sweep();
     const { cache, snapshots } = this.#deps;
     await this.#releaseUnneeded();
-    await cache.measure();
+    await this.#measure();
     const shared = await this.#shared();
     const cacheBytes = cache.table.all.reduce((sum, { sizeBytes = 0 }) => sum + sizeBytes, 0);
     const gone = cache.table.evictionCandidates(
@@ -201,6 +201,20 @@ export class EngineBuilder implements Builder {
   async #releaseUnneeded(): Promise<void> {
     await this.#deps.cache.releaseUnneeded();
     await this.#deps.snapshots.releaseIngests(() => this.#open.size === 0);
+  }
+
+  #measure(): Promise<void> {
+    const { cache, folders, log } = this.#deps;
+    // Build commands control the contents of a cache mount. One that cannot be measured must not prevent pruning.
+    return cache.measure((mount) =>
+      folders.sizeBytes(mount).catch((error: unknown) => {
+        log.warn('failed to measure a cache mount', {
+          mount: mount.description,
+          error: messageOf(error),
+        });
+        return 0;
+      }),
+    );
   }
 
   #isInUse(result: CacheEntry): boolean {
@@ -236,7 +250,7 @@ export class EngineBuilder implements Builder {
       try {
         await this.#releaseUnneeded();
         if (this.#open.size === 0) mark.clear();
-        await cache.measure();
+        await this.#measure();
         const isInUse = (result: CacheEntry) => this.#isInUse(result);
         const gone = cache.table.evictionCandidates(mostBytes(), isInUse, undefined, MAX_RESULTS);
         for (const result of gone) await this.#remove(result);

@@ -183,12 +183,20 @@ export class StepCache {
     await this.#release(result);
   }
 
-  /** Measures the entries that have no size yet. This is deferred so that builds do not wait for it. */
-  async measure(): Promise<void> {
+  /**
+   * Measures the entries that have no size yet. This is deferred so that builds do not wait for it. `mountBytes`
+   * returns the size of a cache mount, which is measured again after each use.
+   */
+  async measure(mountBytes: (mount: CacheEntry) => Promise<number>): Promise<void> {
     for (const result of this.#table.all) {
-      if (result.sizeBytes !== undefined || result.snapshot === '') continue;
-      const sizeBytes = await this.#snapshots.sizeBytes(result.snapshot);
+      const isMount = result.kind === 'exec.cachemount';
+      if (result.sizeBytes !== undefined || (result.snapshot === '' && !isMount)) continue;
+      const sizeBytes = await (isMount
+        ? mountBytes(result)
+        : this.#snapshots.sizeBytes(result.snapshot));
       const now = this.#table.get(result.key);
+      // The size of a cache mount is outdated if a command used the mount in the meantime.
+      if (isMount && now?.useCount !== result.useCount) continue;
       if (now?.id === result.id) this.change({ ...now, sizeBytes });
     }
   }

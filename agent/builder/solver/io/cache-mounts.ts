@@ -2,6 +2,7 @@ import { chmodSync, chownSync, existsSync, mkdirSync, rmSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Limiter } from '../../../../shared/limiter.ts';
+import { allocatedBytes } from '../../../host/disk/io/directory-size.ts';
 import { sha256 } from '../../../image/io/digest.ts';
 import type { RunMount } from '../../plan-types.ts';
 import type { CacheEntry } from '../cache-table.ts';
@@ -63,6 +64,10 @@ export class CacheMounts {
 
   isInUse({ key }: CacheEntry): boolean {
     return this.#users.has(key);
+  }
+
+  sizeBytes({ key }: CacheEntry): Promise<number> {
+    return allocatedBytes(join(this.#directory, key));
   }
 
   async remove({ key }: CacheEntry): Promise<void> {

@@ -1,5 +1,4 @@
-import type { Stats } from 'node:fs';
-import { readdir, rmdir, stat } from 'node:fs/promises';
+import { readdir, rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Clock } from '../../../../shared/clock.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
@@ -18,14 +17,12 @@ import {
 import { sameValue } from '../../../../shared/model/equal.ts';
 import { checkVolumeOptions } from '../../../../shared/model/volume/volume-options.ts';
 import type { Random } from '../../../../shared/random.ts';
+import { allocatedBytes, apparentBytes } from '../../../host/disk/io/directory-size.ts';
 import { type MountRequest, mountRequest } from '../mount-line.ts';
 import { checkVolumeName, LOCAL_DRIVER } from '../names.ts';
 import type { Volume, VolumeChange, VolumeMounts, Volumes } from '../types.ts';
 import type { Mounter } from './mounter.ts';
 import type { PluginVolume, VolumePlugins } from './volume-plugins.ts';
-
-/** The unit of `Stats.blocks`, regardless of the file system's block size. */
-const BLOCK_BYTES = 512;
 
 /** The content of volume.json. Files written by earlier versions have no `options`. */
 type Stored = Omit<Volume, 'mountpoint' | 'options'> & Partial<Pick<Volume, 'options'>>;
@@ -219,25 +216,15 @@ export class LocalVolumes implements Volumes, VolumeMounts {
 
   async sizeBytes(name: string): Promise<number> {
     const volume = await this.get(name);
-    if (!isPlainDirectory(volume)) return 0;
-    let total = 0;
-    for await (const { size } of filesOf(volume)) total += size;
-    return total;
+    return isPlainDirectory(volume) ? apparentBytes(volume.mountpoint) : 0;
   }
 
   /**
    * Returns the disk usage of a directory volume. Holes in sparse files are not counted, and hard-linked files count
    * once.
    */
-  async diskBytes(volume: Volume): Promise<number> {
-    const counted = new Set<number>();
-    let total = 0;
-    for await (const { ino, nlink, blocks } of filesOf(volume)) {
-      if (counted.has(ino)) continue;
-      if (nlink > 1) counted.add(ino);
-      total += blocks * BLOCK_BYTES;
-    }
-    return total;
+  diskBytes(volume: Volume): Promise<number> {
+    return allocatedBytes(volume.mountpoint);
   }
 
   async #requestFor({ name, driver, options }: Volume): Promise<MountRequest> {
@@ -308,16 +295,6 @@ export class LocalVolumes implements Volumes, VolumeMounts {
       options: stored.options ?? {},
       mountpoint: join(this.#directory, stored.name, '_data'),
     };
-  }
-}
-
-async function* filesOf({ mountpoint }: Volume): AsyncGenerator<Stats> {
-  for (const entry of await readdir(mountpoint, { recursive: true, withFileTypes: true })) {
-    if (!entry.isFile()) continue;
-    const found = await stat(join(entry.parentPath, entry.name)).catch(
-      nothingThere<Stats | undefined>(undefined),
-    );
-    if (found !== undefined) yield found;
   }
 }
 

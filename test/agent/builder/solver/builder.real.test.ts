@@ -471,6 +471,21 @@ test.serial(
   },
 );
 
+test.serial(
+  'cache mounts count toward the size of the build cache, and are measured again after each use',
+  async (t) => {
+    const sizeAfter = async (file: string) => {
+      const write = `dd if=/dev/urandom of=/sized/${file} bs=1024 count=1024`;
+      await build(`FROM box:1\nRUN --mount=type=cache,target=/sized ${write}`);
+      const records = (await builder.usage()).filter(({ kind }) => kind === 'exec.cachemount');
+      const mount = records.find(({ description }) => description.includes('/sized'));
+      return Math.round((mount?.sizeBytes ?? 0) / 2 ** 20);
+    };
+    t.is(await sizeAfter('a'), 1);
+    t.is(await sizeAfter('b'), 2);
+  },
+);
+
 test.serial('ADD fetches URLs and repositories, and again only what has changed', async (t) => {
   const folder = context({ 'sources/inside/x': 'of the repository' });
   const git = (...args: string[]) => {
