@@ -10,7 +10,7 @@ import { ManualClock } from '../../../support/manual-clock.ts';
 test('what a start leaves while containerd is away is not forgotten', async (t) => {
   let isAway = true;
   const parts = {
-    table: { holds: () => true, saveLife: async () => undefined },
+    table: { holds: () => true, saveStatus: async () => undefined },
     store: {
       createTask: async () => 7,
       startTask: () => Promise.reject(new ShoalError('internal', 'no answer to Start')),
