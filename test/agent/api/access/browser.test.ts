@@ -35,11 +35,11 @@ for (const [method, origin, site, allowed] of REQUESTS) {
   });
 }
 
-test('isSameOrigin() refuses a request that does not say which host it is for', (t) => {
+test('isSameOrigin() rejects a request without a Host header', (t) => {
   t.false(isSameOrigin({ method: 'GET', host: undefined, origin: undefined, site: undefined }));
 });
 
-test('sessionIn() finds what sessionCookie() has set, and nothing once it is removed', (t) => {
+test('sessionIn() reads the cookie that sessionCookie() sets, and nothing after it is cleared', (t) => {
   const set = sessionCookie('abc', 90_000);
   t.is(set, '__Host-shoal-session=abc; Path=/; Max-Age=90; Secure; HttpOnly; SameSite=Strict');
   t.is(sessionIn(`theme=dark; ${set.split(';')[0]}`), 'abc');
@@ -48,7 +48,7 @@ test('sessionIn() finds what sessionCookie() has set, and nothing once it is rem
   t.is(sessionIn('x__Host-shoal-session=abc'), undefined);
 });
 
-test('bearerIn() reads one token, in any case of the word', (t) => {
+test('bearerIn() reads a single token and ignores the case of "Bearer"', (t) => {
   t.is(bearerIn('Bearer abc'), 'abc');
   t.is(bearerIn('bearer  abc '), 'abc');
   t.is(bearerIn('Basic abc'), undefined);

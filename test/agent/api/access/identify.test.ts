@@ -25,7 +25,7 @@ function callerOf(users: HostUsers | undefined, certificateName: string, authori
   return { caller, asked };
 }
 
-test('without users each certificate is an administrator, and no token is looked at', (t) => {
+test('without users, every certificate is an administrator and tokens are ignored', (t) => {
   for (const users of [undefined, { users: [] }]) {
     const { caller, asked } = callerOf(users, 'whoever', 'Bearer x');
     t.like(caller, { name: 'whoever', role: 'admin', mayUseHosts: true, from: '10.0.0.7' });
@@ -33,7 +33,7 @@ test('without users each certificate is an administrator, and no token is looked
   }
 });
 
-test('with users a certificate has the rights of the user with its name', (t) => {
+test('with users, a certificate has the permissions of the user that it names', (t) => {
   t.like(callerOf(USERS, 'ann').caller, { role: 'admin', mayUseHosts: true });
   t.like(callerOf(USERS, 'ben').caller, { role: 'viewer', mayUseHosts: false });
   t.like(callerOf(USERS, 'ops').caller, { role: 'operator', mayUseHosts: true });
@@ -47,7 +47,7 @@ test('with users a certificate has the rights of the user with its name', (t) =>
   }
 });
 
-test('a token counts before the certificate', async (t) => {
+test('a token takes precedence over the client certificate', async (t) => {
   const { caller, asked } = callerOf(USERS, 'ann', 'Bearer secret');
   t.is(await caller, byToken);
   t.deepEqual(asked, [{ kind: 'token', secret: 'secret' }]);

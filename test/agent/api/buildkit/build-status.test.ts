@@ -6,7 +6,7 @@ import type { CacheRecord } from '../../../../agent/builder/types.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
 import { PruneRequest } from '../../../../shared/gen/buildkit/control.ts';
 
-test('a command that failed is told in the words of BuildKit, with its lines', (t) => {
+test("buildStatus() reports a failed command with BuildKit's message and its source lines", (t) => {
   const lines = Array.from({ length: 5_000 }, (_, i) => `RUN step ${i + 1}`);
   const error = new BuildError('invalid-argument', 'The command returned a non-zero code: 3', {
     source: { name: 'Dockerfile', content: lines.join('\n'), firstLine: 2_000, lastLine: 2_001 },
@@ -25,7 +25,7 @@ test('a command that failed is told in the words of BuildKit, with its lines', (
   t.is(sent[2_009], '');
 });
 
-test('other errors are their words alone, but for a build that was cancelled', (t) => {
+test('buildStatus() maps a cancelled build to CANCELLED and other errors to UNKNOWN', (t) => {
   t.like(buildStatus(new ShoalError('unimplemented', 'no')), { code: 2, message: 'no' });
   t.like(buildStatus(new Error('bug')), { code: 2, message: 'bug' });
   t.like(buildStatus(new ShoalError('cancelled', 'enough')), { code: 1, message: 'enough' });
@@ -44,7 +44,7 @@ const record = (kind: CacheRecord['kind'], isShared: boolean): CacheRecord => ({
   useCount: 1,
 });
 
-test('the cache is filtered as buildx asks', (t) => {
+test('the build cache is filtered by the filters that buildx sends', (t) => {
   const records = [
     record('regular', true),
     record('regular', false),
@@ -62,7 +62,7 @@ test('the cache is filtered as buildx asks', (t) => {
   t.throws(() => kept('size==3'), { message: /invalid filter "size==3": use one of id/ });
 });
 
-test('pruning keeps what it is told to', (t) => {
+test('pruneRequestOf() converts the retention limits of a prune request', (t) => {
   const request = PruneRequest.fromPartial({
     filter: ['type==regular'],
     all: true,

@@ -16,7 +16,7 @@ const record = (id: string, lastUsedMs: number): CacheRecord => ({
   useCount: 1,
 });
 
-test('contexts of clients are shown and pruned with the cache', async (t) => {
+test('cached client contexts are listed and pruned with the build cache', async (t) => {
   const cache = new FakeBuilder();
   cache.cache = [{ ...record('step', 1), kind: 'regular' }];
   const removed: string[] = [];

@@ -28,7 +28,7 @@ async function ask(call: Call, given: Partial<BuildRequest> = {}, content = Buff
   };
 }
 
-test('a check lists the warnings of all stages, or of those that its target needs', async (t) => {
+test('a build check lists the warnings of all stages, or of those that the target needs', async (t) => {
   const { warnings, code } = await ask('check');
   t.is(code, '1');
   t.is(warnings.length, 1);
@@ -39,7 +39,7 @@ test('a check lists the warnings of all stages, or of those that its target need
   t.is((await ask('check', { target: 'web' })).code, '0');
 });
 
-test('an outline has the arguments, secrets and agents that the target uses', async (t) => {
+test('an outline lists the build arguments, secrets and SSH agents that the target uses', async (t) => {
   const { name, args, secrets, ssh } = await ask('outline', { args: { MAJOR: '3' } });
   t.is(name, 'web');
   t.deepEqual(
@@ -55,7 +55,7 @@ test('an outline has the arguments, secrets and agents that the target uses', as
   t.like(ssh[0], { name: 'default', required: false });
 });
 
-test('targets are listed with their descriptions, also of a file that Windows saved', async (t) => {
+test('targets are listed with their descriptions, also for a Dockerfile saved on Windows', async (t) => {
   const { targets } = await ask('targets');
   t.like(targets, [
     { name: 'tools', description: 'are for developers', default: false },

@@ -1,7 +1,7 @@
 import test from 'ava';
 import { parseFrontendOptions } from '../../../../agent/api/buildkit/frontend-options.ts';
 
-test('without options the Dockerfile of the folder is built', (t) => {
+test('the frontend options default to the Dockerfile in the context directory', (t) => {
   t.like(parseFrontendOptions({}), {
     filename: 'Dockerfile',
     contextName: 'context',
@@ -14,7 +14,7 @@ test('without options the Dockerfile of the folder is built', (t) => {
   });
 });
 
-test('what buildx sends is read', (t) => {
+test('the frontend options that buildx sends are parsed', (t) => {
   const options = parseFrontendOptions({
     filename: 'sub/Dockerfile',
     target: 'test',
@@ -68,7 +68,7 @@ test('what buildx sends is read', (t) => {
   });
 });
 
-test('a frontend other than the Dockerfile of Docker is refused by name', (t) => {
+test("a frontend other than Docker's Dockerfile frontend is rejected by name", (t) => {
   const syntax = (name: string) => () =>
     parseFrontendOptions({ 'build-arg:BUILDKIT_SYNTAX': name });
   t.notThrows(syntax('docker/dockerfile:1.7-labs'));
@@ -85,12 +85,12 @@ for (const [options, message] of [
   [{ 'shm-size': 'big' }, /invalid shm-size: "big"/],
   [{ 'add-hosts': 'x' }, /invalid add-host: "x"/],
 ] as const) {
-  test(`refused with what to do: ${JSON.stringify(options)}`, (t) => {
+  test(`the frontend options ${JSON.stringify(options)} are rejected with a remedy`, (t) => {
     t.throws(() => parseFrontendOptions(options), { message });
   });
 }
 
-test('attestations are made where they are asked for, and not by default', (t) => {
+test('attestations are generated only on request', (t) => {
   const attest = (options: Record<string, string>) => parseFrontendOptions(options).attest;
   t.is(attest({ 'attest:provenance': 'mode=min,inline-only=true' }), undefined);
   t.is(attest({ 'attest:sbom': 'type=sbom,disabled=true' }), undefined);
@@ -102,7 +102,7 @@ test('attestations are made where they are asked for, and not by default', (t) =
   t.like(attest({ 'attest:sbom': '' }), { provenance: undefined, sbom: true });
 });
 
-test('labels have the same order however the client sends them', (t) => {
+test('the order of labels does not depend on the order in the request', (t) => {
   const { labels } = parseFrontendOptions({ 'label:b': '2', 'label:a': '1' });
   t.deepEqual(Object.keys(labels), ['a', 'b']);
 });

@@ -2,7 +2,7 @@ import test from 'ava';
 import { GrpcMessages, grpcFrame } from '../../../../agent/api/buildkit/grpc-frames.ts';
 import fc from '../../../support/properties.ts';
 
-test('messages come out as they went in, however the stream is cut', (t) => {
+test('gRPC messages are decoded intact however the stream is split', (t) => {
   const messages = fc.array(fc.uint8Array({ maxLength: 300 }), { maxLength: 20 });
   fc.assert(
     fc.property(messages, fc.integer({ min: 1, max: 50 }), (sent, piece) => {
@@ -22,7 +22,7 @@ test('messages come out as they went in, however the stream is cut', (t) => {
   );
 });
 
-test('compressed, oversized and incomplete messages are refused', (t) => {
+test('compressed, oversized and truncated gRPC messages are rejected', (t) => {
   const push = (bytes: number[]) => () => [...new GrpcMessages().push(Buffer.from(bytes))];
   t.throws(push([1, 0, 0, 0, 0]), { message: /compressed/ });
   t.throws(push([0, 255, 0, 0, 0]), { message: /an oversized gRPC message of 4278190080 bytes/ });

@@ -41,7 +41,7 @@ async function serve(t: ExecutionContext, route: Route) {
   return { open, call };
 }
 
-test('requests that make no sense get a status, and the connection goes on', async (t) => {
+test('a malformed gRPC request gets an error status, and the connection stays usable', async (t) => {
   const { call } = await serve(
     t,
     unary(METHOD, async (request) => request),
@@ -60,7 +60,7 @@ test('requests that make no sense get a status, and the connection goes on', asy
   t.like(await call(HELLO), { code: '0', answer: HELLO });
 });
 
-test('an error after messages arrives with any text', async (t) => {
+test('an error that follows streamed messages reaches the client, whatever its text', async (t) => {
   const failing = serverStream(METHOD, async function* (request) {
     yield request;
     throw new Error('100% Käse\n\ud83d');
@@ -69,7 +69,7 @@ test('an error after messages arrives with any text', async (t) => {
   t.deepEqual(await call(HELLO), { answer: HELLO, code: '2', message: '100% Käse\n\ufffd' });
 });
 
-test('a stream waits for its reader, and ends when that leaves', async (t) => {
+test('a gRPC stream applies backpressure and ends when its reader disconnects', async (t) => {
   const ended = Promise.withResolvers<boolean>();
   const endless = serverStream(METHOD, async function* (_, { signal }) {
     signal.addEventListener('abort', () => ended.resolve(true));
@@ -82,7 +82,7 @@ test('a stream waits for its reader, and ends when that leaves', async (t) => {
   t.true(await ended.promise);
 });
 
-test('a tunnel carries bytes both ways', async (t) => {
+test('a gRPC tunnel carries bytes in both directions', async (t) => {
   const { call } = await serve(
     t,
     tunnel(METHOD, (_, connection) => void connection.pipe(connection)),

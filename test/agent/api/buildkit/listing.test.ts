@@ -13,7 +13,7 @@ function check(...entries: readonly [path: string, mode?: number][]): void {
   }
 }
 
-test('a list in the order of a walk is accepted', (t) => {
+test('a file listing in directory walk order is accepted', (t) => {
   t.notThrows(() =>
     check(['.x'], ['a', FOLDER], ['a/b', FOLDER], ['a/b/c'], ['a/d'], ['a-b'], ['a.txt'], ['b']),
   );
@@ -32,23 +32,23 @@ for (const path of [
   'a\0b',
   'é'.repeat(200),
 ]) {
-  test(`the path ${JSON.stringify(path.slice(0, 20))} is refused`, (t) => {
+  test(`a file listing with the path ${JSON.stringify(path.slice(0, 20))} is rejected`, (t) => {
     t.throws(() => check(['a', FOLDER], [path]), { code: 'invalid-argument' });
   });
 }
 
-test('what lies below a link, a file or nothing is refused', (t) => {
+test('a listed path whose parent is a symlink, a file or missing is rejected', (t) => {
   t.throws(() => check(['a', LINK], ['a/passwd']), { message: /is not a directory/ });
   t.throws(() => check(['a'], ['a/b']), { message: /is not a directory/ });
   t.throws(() => check(['a/b']), { message: /is not a directory/ });
   t.throws(() => check(['a', FOLDER], ['b', FOLDER], ['a/b']), { message: /out of order/ });
 });
 
-test('a path that comes twice is refused: the second could replace a folder by a link', (t) => {
+test('a duplicate path is rejected, because it could replace a directory with a symlink', (t) => {
   t.throws(() => check(['a', FOLDER], ['a', LINK]), { message: /is a duplicate/ });
 });
 
-test('paths are ordered name by name, by the bytes of UTF-8', (t) => {
+test('paths are ordered by component, in UTF-8 byte order', (t) => {
   const name = fc
     .string({ unit: 'binary', minLength: 1, maxLength: 4 })
     .map((text) => text.replaceAll(/[/\0]/g, '_'));

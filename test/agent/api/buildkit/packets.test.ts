@@ -24,7 +24,7 @@ const stats = fc.record({
   linkname: fc.string({ unit: 'binary' }),
 });
 
-test('what is written is read again', (t) => {
+test('file transfer packets round-trip through encoding and decoding', (t) => {
   fc.assert(
     fc.property(stats, uint32, fc.uint8Array(), (stat, id, data) => {
       t.deepEqual(readPacket(statPacket(stat)).stat, stat);
@@ -40,7 +40,7 @@ test('what is written is read again', (t) => {
   t.is(Buffer.from(readPacket(errorPacket('no')).data).toString(), 'no');
 });
 
-test('times before 1970 are read', (t) => {
+test('packets with timestamps before 1970 are decoded', (t) => {
   const stat = {
     path: 'a',
     mode: 0,
@@ -54,7 +54,7 @@ test('times before 1970 are read', (t) => {
   t.true(Math.abs(read + 1_000_000_000) < 10_000, `${read}`);
 });
 
-test('any bytes are read or refused, and never break the reader otherwise', (t) => {
+test('the packet reader either decodes or cleanly rejects arbitrary bytes', (t) => {
   const whole = fc.tuple(stats, fc.array(fc.tuple(fc.nat(400), fc.nat(255))));
   const broken = whole.map(([stat, changes]) => {
     const bytes = Buffer.from(statPacket(stat));
@@ -75,7 +75,7 @@ test('any bytes are read or refused, and never break the reader otherwise', (t) 
   );
 });
 
-test('modes are those of the file system', (t) => {
+test('packet file modes convert to file system modes', (t) => {
   t.is(kindOf(2 ** 31 + 0o755), 'folder');
   t.is(kindOf(2 ** 27 + 0o777), 'symlink');
   t.is(kindOf(0o644), 'file');

@@ -1,7 +1,7 @@
 import test from 'ava';
 import { ofPlatform, platformsValue } from '../../../../agent/api/buildkit/platforms.ts';
 
-test('steps of one platform are told apart from those of others', (t) => {
+test('ofPlatform() adds the platform to the ids and names of build steps', (t) => {
   const label = ofPlatform('linux/arm64', (bytes) => `<${Buffer.from(bytes)}>`);
   const vertex = { id: 'b', inputs: ['a'], name: '[build 2/5] RUN make', startedMs: 1 };
   t.deepEqual(label({ kind: 'vertex', vertex }), {
@@ -19,7 +19,7 @@ test('steps of one platform are told apart from those of others', (t) => {
   t.like(label({ kind: 'warning', vertex: '', message: 'careful' }), { vertex: '' });
 });
 
-test('clients are told which platforms there are', (t) => {
+test('the supported platforms are reported to clients', (t) => {
   t.deepEqual(JSON.parse(`${platformsValue(['linux/amd64', 'linux/arm/v7'])}`), {
     Platforms: [
       { ID: 'linux/amd64', Platform: { architecture: 'amd64', os: 'linux' } },

@@ -17,7 +17,7 @@ async function all(progress: ProgressLog): Promise<StatusResponse[]> {
   return responses;
 }
 
-test('a client that comes late gets all output, and the last state of each step', async (t) => {
+test('a late client receives all output and the latest state of each step', async (t) => {
   const progress = new ProgressLog(new ManualClock());
   progress.add({ kind: 'vertex', vertex });
   progress.add(log('hello'));
@@ -38,7 +38,7 @@ test('a client that comes late gets all output, and the last state of each step'
   t.is(response?.warnings[0]?.ranges[0]?.start?.line, 3);
 });
 
-test('a client gets what comes later, gathered', async (t) => {
+test('a connected client receives new progress in batches', async (t) => {
   const clock = new ManualClock();
   const progress = new ProgressLog(clock);
   const watched = all(progress);
@@ -52,7 +52,7 @@ test('a client gets what comes later, gathered', async (t) => {
   t.deepEqual(texts, ['ab', 'c']);
 });
 
-test('output that nobody takes is held up to a bound, and steps are never lost', async (t) => {
+test('unread build output is buffered up to a limit, and steps are never dropped', async (t) => {
   const progress = new ProgressLog(new ManualClock());
   progress.add({ kind: 'vertex', vertex });
   for (let i = 0; i < 200; i++) progress.add(log(`${i} `.padEnd(100_000, 'x')));

@@ -75,7 +75,7 @@ function emptyFolder(t: { teardown(fn: () => void): void }): string {
   return folder;
 }
 
-test('a folder becomes what the client lists, with modes and times', (t) => {
+test("the received directory matches the client's listing, including modes and times", (t) => {
   const folder = emptyFolder(t);
   const files = { a: undefined, 'a/empty': '', 'a/text': 'hello', link: { link: '/etc' } };
   t.deepEqual(send(folder, files), ['a/empty', 'a/text']);
@@ -88,7 +88,7 @@ test('a folder becomes what the client lists, with modes and times', (t) => {
   t.is(below.mtimeMs, 1e12);
 });
 
-test('the next time only what is new or changed is asked for, and what is gone is removed', (t) => {
+test('a later transfer requests only new or changed files and removes deleted ones', (t) => {
   const folder = emptyFolder(t);
   send(folder, {
     a: undefined,
@@ -106,7 +106,7 @@ test('the next time only what is new or changed is asked for, and what is gone i
   t.deepEqual(send(folder, next, { times: { g: 2e18 } }), []);
 });
 
-test('once a build uses the folder it only grows', (t) => {
+test('a transfer only adds files to a directory that a build is using', (t) => {
   const folder = emptyFolder(t);
   send(folder, { a: '1' });
   t.deepEqual(send(folder, { a: '1', b: '2' }, { onlyAdds: true }), ['b']);
@@ -117,7 +117,7 @@ test('once a build uses the folder it only grows', (t) => {
   });
 });
 
-test('a transfer that ends half way leaves a folder that is fetched anew', (t) => {
+test('the directory of an interrupted transfer is fetched again', (t) => {
   const folder = emptyFolder(t);
   send(folder, { a: '1' });
   const tree = new ReceivedTree(folder, { onlyAdds: false, request: () => undefined });
@@ -126,7 +126,7 @@ test('a transfer that ends half way leaves a folder that is fetched anew', (t) =
   t.false(readdirSync(folder).includes('index'));
 });
 
-test('what a client must not send is refused', (t) => {
+test('a transfer that violates the protocol is rejected', (t) => {
   const folder = emptyFolder(t);
   const tree = new ReceivedTree(folder, { onlyAdds: false, request: () => undefined });
   tree.take(statPacket(statOf('a', { link: '/tmp' })));
@@ -135,7 +135,7 @@ test('what a client must not send is refused', (t) => {
   tree.close();
 });
 
-test('more files than are remembered are all fetched, and pipes are left out', (t) => {
+test('a transfer of 5,000 files fetches all of them and skips named pipes', (t) => {
   const folder = emptyFolder(t);
   const files: Record<string, string> = {};
   for (let i = 10_000; i < 15_000; i++) files[`f${i}`] = String(i);

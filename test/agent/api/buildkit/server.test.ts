@@ -75,54 +75,54 @@ type FrontendResult = Parameters<typeof release>[1];
 const release = (ref: string, result: Parameters<typeof bridge.return>[0]['result']) =>
   ask((metadata, done) => bridge.return({ result, error: undefined }, metadata, done), ref);
 
-test.serial('a build is asked for, watched, returned and stored', async (t) => {
-  host.builder.work = async ({ context }, onEvent, signal) => {
-    await context?.folder(['.'], signal);
-    onEvent({ kind: 'warning', vertex: '', message: 'careful' });
-  };
-  // Send the calls that refer to the build before the call that starts it.
-  const watched: StatusResponse[] = [];
-  const status = control.status({ ref: 'one' });
-  status.on('data', (response) => watched.push(response));
-  const ended = new Promise((resolve) => status.once('end', resolve));
-  const built = build('one');
-  const done = start('one', [{ type: 'moby', attrs: { name: 'a:1,b:2' } }]);
-  await release('one', (await built).result);
-  t.deepEqual((await done).exporterResponse, {
-    'containerimage.digest': BUILT_ID,
-    'containerimage.config.digest': BUILT_ID,
-    'image.name': 'a:1,b:2',
-  });
-  await ended;
-  const names = new Set(watched.flatMap(({ vertexes }) => vertexes.map(({ name }) => name)));
-  t.true(names.has('[internal] load build definition from Dockerfile'));
-  t.true(names.has('[internal] load build context'));
-  t.deepEqual(host.builder.stored.at(-1), ['a:1', 'b:2']);
-  t.is(host.builder.open, 0);
-});
-
 test.serial(
-  'the history has the build, without that of clients who only look around',
+  'a client can start a build, watch its progress, return its result and store the image',
   async (t) => {
-    const request = BuildHistoryRequest.fromPartial({ earlyExit: true, ref: 'one' });
-    const call = control.listenBuildHistory(request);
-    const told = once(call, 'metadata');
-    const [event] = await Array.fromAsync<BuildHistoryEvent>(call);
-    const [headers] = (await told) as [Metadata];
-    t.regex(String(headers.get('buildkit-current-timestamp')[0]), /^\d{4}-/);
-    const { logs, exporterResponse } = event?.record ?? {};
-    t.is(exporterResponse?.['image.name'], 'a:1,b:2');
-    const content = new ContentClient(`unix://${host.socketPath}`, credentials.createInsecure());
-    t.teardown(() => content.close());
-    const digest = logs?.digest ?? '';
-    const parts = await Array.fromAsync<ReadResponse>(content.read({ digest, offset: 4, size: 0 }));
-    t.is(Buffer.concat(parts.map(({ data }) => data)).length, (logs?.size ?? 0) - 4);
-    const status = await Array.fromAsync<StatusResponse>(control.status({ ref: 'one' }));
-    t.true(status.some(({ vertexes }) => vertexes.length > 0));
+    host.builder.work = async ({ context }, onEvent, signal) => {
+      await context?.folder(['.'], signal);
+      onEvent({ kind: 'warning', vertex: '', message: 'careful' });
+    };
+    // Send the calls that refer to the build before the call that starts it.
+    const watched: StatusResponse[] = [];
+    const status = control.status({ ref: 'one' });
+    status.on('data', (response) => watched.push(response));
+    const ended = new Promise((resolve) => status.once('end', resolve));
+    const built = build('one');
+    const done = start('one', [{ type: 'moby', attrs: { name: 'a:1,b:2' } }]);
+    await release('one', (await built).result);
+    t.deepEqual((await done).exporterResponse, {
+      'containerimage.digest': BUILT_ID,
+      'containerimage.config.digest': BUILT_ID,
+      'image.name': 'a:1,b:2',
+    });
+    await ended;
+    const names = new Set(watched.flatMap(({ vertexes }) => vertexes.map(({ name }) => name)));
+    t.true(names.has('[internal] load build definition from Dockerfile'));
+    t.true(names.has('[internal] load build context'));
+    t.deepEqual(host.builder.stored.at(-1), ['a:1', 'b:2']);
+    t.is(host.builder.open, 0);
   },
 );
 
-test.serial('a build for several platforms has a result for each, and one image', async (t) => {
+test.serial('the history lists the build and omits sessions that built nothing', async (t) => {
+  const request = BuildHistoryRequest.fromPartial({ earlyExit: true, ref: 'one' });
+  const call = control.listenBuildHistory(request);
+  const told = once(call, 'metadata');
+  const [event] = await Array.fromAsync<BuildHistoryEvent>(call);
+  const [headers] = (await told) as [Metadata];
+  t.regex(String(headers.get('buildkit-current-timestamp')[0]), /^\d{4}-/);
+  const { logs, exporterResponse } = event?.record ?? {};
+  t.is(exporterResponse?.['image.name'], 'a:1,b:2');
+  const content = new ContentClient(`unix://${host.socketPath}`, credentials.createInsecure());
+  t.teardown(() => content.close());
+  const digest = logs?.digest ?? '';
+  const parts = await Array.fromAsync<ReadResponse>(content.read({ digest, offset: 4, size: 0 }));
+  t.is(Buffer.concat(parts.map(({ data }) => data)).length, (logs?.size ?? 0) - 4);
+  const status = await Array.fromAsync<StatusResponse>(control.status({ ref: 'one' }));
+  t.true(status.some(({ vertexes }) => vertexes.length > 0));
+});
+
+test.serial('a multi-platform build has one result per platform and a single image', async (t) => {
   const platforms: string[] = [];
   host.builder.work = async ({ platform }) => void platforms.push(platform);
   const stored = host.builder.stored.length;
@@ -142,7 +142,7 @@ test.serial('a build for several platforms has a result for each, and one image'
   t.is(host.builder.open, 0);
 });
 
-test.serial('a build gets the result of another one', async (t) => {
+test.serial('a build can use the result of another build', async (t) => {
   host.builder.work = async () => undefined;
   const [parent, child] = [start('parent'), start('child')];
   const { result } = await build('parent');
@@ -158,7 +158,7 @@ test.serial('a build gets the result of another one', async (t) => {
 });
 
 test.serial(
-  'a failure has its lines in the details, and ends the build when it is returned',
+  'a failure includes its source lines in the error details, and returning it ends the build',
   async (t) => {
     host.builder.work = async () => {
       const source = { name: 'Dockerfile', content: 'FROM x', firstLine: 1, lastLine: 1 };
@@ -175,7 +175,7 @@ test.serial(
   },
 );
 
-test.serial('a client that cancels its build ends it', async (t) => {
+test.serial('a build stops when its client cancels it', async (t) => {
   const stopped = Promise.withResolvers<void>();
   const begun = Promise.withResolvers<void>();
   host.builder.work = (_request, _onEvent, signal) => {

@@ -64,7 +64,7 @@ function services(): OfferedService[] {
   ];
 }
 
-test('a build reaches the secrets, logins and the agent of its client, until it ends', async (t) => {
+test("a build can use its client's secrets, registry logins and SSH agent until it ends", async (t) => {
   const folder = await mkdtemp(join(tmpdir(), 'shoal-client-'));
   const socketPath = join(folder, 'docker.sock');
   const sessions = new Sessions(systemClock);

@@ -42,7 +42,7 @@ const ECHO: OfferedService = [
   },
 ];
 
-test('a session that is never called ends with its connection', async (t) => {
+test('an unused session closes with its connection', async (t) => {
   const [client, ours] = duplexPair();
   const session = new SessionConnection({}, ours);
   client.end(Buffer.from([0, 0, 0, 4, 0, 0, 0, 0, 0]));
@@ -51,7 +51,7 @@ test('a session that is never called ends with its connection', async (t) => {
   t.true(ours.destroyed);
 });
 
-test('a session that waits for its first call is greeted', async (t) => {
+test('a session sends the HTTP/2 preface before its first call', async (t) => {
   const [client, ours] = duplexPair();
   const session = new SessionConnection({}, ours);
   t.teardown(() => ours.destroy());
@@ -59,7 +59,7 @@ test('a session that waits for its first call is greeted', async (t) => {
   t.false(session.closed.aborted);
 });
 
-test('calls go to the client on the connection that it opened', async (t) => {
+test('session calls reach the client over the connection that the client opened', async (t) => {
   const folder = await mkdtemp(join(tmpdir(), 'shoal-session-'));
   const socketPath = join(folder, 'docker.sock');
   const sessions = new Sessions(systemClock);

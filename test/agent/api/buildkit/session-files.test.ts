@@ -81,7 +81,7 @@ test('a second build fetches only what has changed, also after a restart', async
   t.is((await readdir(kept)).length, 1);
 });
 
-test('builds of one folder at the same time do not share their files', async (t) => {
+test('concurrent builds of the same directory do not share files', async (t) => {
   const { kept, sender: _, client: __, ...parts } = await setUp(t);
   const options = { ...parts, name: 'context', exclude: [], key: 'app' };
   const both = [new SessionFiles(options), new SessionFiles(options)];
@@ -91,7 +91,7 @@ test('builds of one folder at the same time do not share their files', async (t)
   t.is((await readdir(kept)).length, 1);
 });
 
-test('small files are read through links that stay in the folder', async (t) => {
+test('small files are read through symlinks that stay inside the context', async (t) => {
   const { client, session } = await setUp(t);
   await symlink('/Dockerfile', join(client, 'link'));
   await symlink('../../../src/../link', join(client, 'src/far'));
@@ -115,7 +115,7 @@ test('small files are read through links that stay in the folder', async (t) => 
   await t.throwsAsync(read('large'), { message: 'large is too large: 9000000 bytes' });
 });
 
-test('a build that is cancelled while it fetches leaves nothing', async (t) => {
+test('a build that is cancelled during the transfer leaves no files', async (t) => {
   const { client, kept, ...parts } = await setUp(t);
   await writeFile(join(client, 'large'), Buffer.alloc(30_000_000));
   const files = new SessionFiles({ ...parts, name: 'context', exclude: [], key: 'app' });

@@ -19,7 +19,7 @@ function session(id: string): Session & { end: () => void } {
   };
 }
 
-test('a build gets a session that is open, or that opens a moment later', async (t) => {
+test('a build finds a session that is already open or opens shortly afterwards', async (t) => {
   const sessions = new Sessions(new ManualClock());
   const early = sessions.wait('a', never);
   const a = session('a');
@@ -29,7 +29,7 @@ test('a build gets a session that is open, or that opens a moment later', async 
   t.is(await sessions.wait('a', never), a);
 });
 
-test('a session that does not come, or is closed, is an error in time', async (t) => {
+test('waiting for a missing or closed session fails within the timeout', async (t) => {
   const clock = new ManualClock();
   const sessions = new Sessions(clock);
   const a = session('a');
@@ -40,7 +40,7 @@ test('a session that does not come, or is closed, is an error in time', async (t
   await ended;
 });
 
-test('a build that is cancelled waits no longer', async (t) => {
+test('a cancelled build stops waiting for its session', async (t) => {
   const sessions = new Sessions(new ManualClock());
   const cancel = new AbortController();
   const waiting = sessions.wait('a', cancel.signal);
@@ -48,7 +48,7 @@ test('a build that is cancelled waits no longer', async (t) => {
   await t.throwsAsync(waiting, { message: 'enough' });
 });
 
-test('the end of an old connection does not close the new one of the same session', async (t) => {
+test("closing a session's old connection does not close its new one", async (t) => {
   const sessions = new Sessions(new ManualClock());
   const [old, renewed] = [session('a'), session('a')];
   sessions.add(old);

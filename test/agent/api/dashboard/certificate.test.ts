@@ -11,7 +11,7 @@ import { createKeyAndCsr, createRootCa } from '../../../../shared/pki/io/x509.ts
 import { ManualClock } from '../../../support/manual-clock.ts';
 import { SERVER_ROOT, signedByServerRoot } from '../../../support/server-root.ts';
 
-test('a certificate by the root is for the names and addresses of the host, and for no client', async (t) => {
+test("a certificate from the root CA covers the host's names and addresses and is server-only", async (t) => {
   const names = ['h1', '10.0.0.1', 'fd00::1'];
   const issue = async (csr: string, wanted: readonly string[]) => signedByServerRoot(csr, wanted);
   const source = certificateOfCluster(issue, () => names, new ManualClock());
@@ -26,7 +26,7 @@ test('a certificate by the root is for the names and addresses of the host, and 
   t.is(await source(), await source(), 'the same serves the next connection');
 });
 
-test('a certificate of files is read again once they are replaced', async (t) => {
+test('the dashboard certificate is reloaded when its files are replaced', async (t) => {
   const folder = await mkdtemp(join(tmpdir(), 'shoal-dashboard-'));
   t.teardown(() => rm(folder, { recursive: true }));
   const files = { cert: join(folder, 'cert.pem'), key: join(folder, 'key.pem') };

@@ -50,7 +50,7 @@ async function cookieOf(dashboard: Context['dashboard'], name: string): Promise<
   return headers['set-cookie']?.[0]?.split(';')[0] ?? '';
 }
 
-test('who is not signed in gets the sign-in and nothing else', async (t) => {
+test('an unauthenticated client can reach only the sign-in page', async (t) => {
   const { dashboard } = t.context;
   const page = await ask(dashboard, 'GET', '');
   t.regex(page.body, /<title>Sign in/);
@@ -73,7 +73,7 @@ test('who is not signed in gets the sign-in and nothing else', async (t) => {
   t.is((await ask(dashboard, 'GET', 'api/services', { headers: forged })).status, 401);
 });
 
-test('a session makes calls with the rights of its person, until it is ended', async (t) => {
+test('a session has the permissions of its user until it ends', async (t) => {
   const { dashboard, host } = t.context;
   const headers = { cookie: await cookieOf(dashboard, 'ann') };
   t.regex((await ask(dashboard, 'GET', '', { headers })).body, /web\/main\.js/);
@@ -106,7 +106,7 @@ test.serial('an open stream is closed when its session ends', async (t) => {
   await closed;
 });
 
-test('requests from other pages are refused, also to sign in', async (t) => {
+test('cross-origin requests are rejected, including sign-in', async (t) => {
   const { dashboard } = t.context;
   const cookie = await cookieOf(dashboard, 'ann');
   const other = { origin: 'https://evil.example', 'sec-fetch-site': 'cross-site' };
@@ -127,7 +127,7 @@ test('requests from other pages are refused, also to sign in', async (t) => {
   t.is(ready.headers['cross-origin-resource-policy'], 'cross-origin');
 });
 
-test('calls that the page does not make are refused, also to administrators', async (t) => {
+test('API calls that the dashboard does not use are rejected, even for administrators', async (t) => {
   const { dashboard } = t.context;
   const headers = { cookie: await cookieOf(dashboard, 'ann') };
   for (const path of ['api/containers/create', 'api/swarm/leave', 'api/build']) {
@@ -137,7 +137,7 @@ test('calls that the page does not make are refused, also to administrators', as
   }
 });
 
-test('people change their own password, by the current one', async (t) => {
+test('users can change their own password by giving the current one', async (t) => {
   const { dashboard } = t.context;
   const headers = { cookie: await cookieOf(dashboard, 'vera') };
   const change = (current: string, wanted: string, more: Record<string, string> = headers) =>

@@ -21,7 +21,7 @@ const cluster = (fields: Partial<NonNullable<HostCheck['cluster']>>): Partial<Ho
   cluster: { isLocked: false, managers: [], overlay: [], nodes: undefined, ...fields },
 });
 
-test('a host on which all is well has no remedy to give', (t) => {
+test('the doctor suggests no remedy for a healthy host', (t) => {
   const found = findings({
     ...WELL,
     ...cluster({
@@ -97,7 +97,7 @@ const CASES: readonly [
   ],
 ];
 for (const [what, level, text, remedy] of CASES) {
-  test(`${text} is a ${level} with its remedy, and stands first`, (t) => {
+  test(`the doctor lists ${text} first, at level ${level} and with a remedy`, (t) => {
     const [first] = findings({ ...WELL, ...what });
     t.is(first?.level, level);
     t.regex(first?.text ?? '', text);
@@ -105,7 +105,7 @@ for (const [what, level, text, remedy] of CASES) {
   });
 }
 
-test('a clock that only a slow answer makes look wrong is not blamed', (t) => {
+test('the doctor does not mistake a slow response for clock skew', (t) => {
   const managers = [{ address: 'a:2377', clockAheadMs: 1_500, errorMs: 900 }];
   const found = findings({ ...WELL, ...cluster({ managers }) });
   t.is(found.find(({ check }) => check === 'clock')?.level, 'ok');

@@ -58,7 +58,7 @@ test('the connections to a node are summarized, and a clamped segment size count
   ]);
 });
 
-test('a damaged listing gives only paths to the given peers', (t) => {
+test('a corrupt listing yields only paths to the given peers', (t) => {
   const position = fc.nat(LISTING.length);
   const property = fc.property(position, fc.string(), position, (end, text, start) =>
     tcpPaths(LISTING.slice(0, end) + text + LISTING.slice(start), ['10.0.4.4']).every(

@@ -53,11 +53,11 @@ const ON_THIS_HOST = {
   },
 };
 
-test('the socket is for root and its group', (t) => {
+test('the API socket is accessible only to root and its group', (t) => {
   t.is(statSync(t.context.host.socketPath).mode & 0o777, 0o660);
 });
 
-test('every answer names the API version, and a ping the host’s standing', async (t) => {
+test('every response has the API version header, and a ping reports the swarm status', async (t) => {
   const { socketPath } = t.context.host;
   const get = await http(socketPath, 'GET', '/_ping');
   t.is(get.body, 'OK');
@@ -275,7 +275,7 @@ POST /volumes/prune
 POST /networks/prune`;
 
 for (const line of FILTERED.trim().split('\n')) {
-  test(`${line} refuses a filter that Docker does not have`, async (t) => {
+  test(`${line} rejects an unknown filter`, async (t) => {
     const [method = '', path = ''] = line.split(' ');
     const asked = filtered(path, { colour: ['red'] });
     const { status, body } = await http(t.context.host.socketPath, method, asked);
@@ -302,7 +302,7 @@ for (const [list, name, value, words] of [
   ['containers/json', 'publish', '80:80', "filter for 'publish' should not contain ':': 80:80"],
   ['containers/json', 'expose', 'web', 'error while looking up for expose web: invalid port'],
 ] as const) {
-  test(`GET /${list} refuses ${name}=${value}`, async (t) => {
+  test(`GET /${list} rejects ${name}=${value}`, async (t) => {
     const path = filtered(`/${list}`, { [name]: [value] });
     const { status, body } = await http(t.context.host.socketPath, 'GET', path);
     t.is(status, 400);
@@ -311,7 +311,7 @@ for (const [list, name, value, words] of [
 }
 
 for (const [title, method, path, options, status, words] of BAD) {
-  test(`${title} is ${status}: ${words}`, async (t) => {
+  test(`${title} returns ${status}: ${words}`, async (t) => {
     const answer = await http(t.context.host.socketPath, method, path, options);
     t.is(answer.status, status, answer.body);
     t.is(answer.headers['content-type'], 'application/json');
@@ -320,7 +320,7 @@ for (const [title, method, path, options, status, words] of BAD) {
   });
 }
 
-test('a body of 10 MB is refused without being kept, and the connection goes on', async (t) => {
+test('a 10 MB body is rejected without being buffered, and the connection stays usable', async (t) => {
   const { socketPath } = t.context.host;
   const body = `{"Name":"${'a'.repeat(10_000_000)}"}`;
   for (const headers of [JSON_TYPE, { ...JSON_TYPE, 'Transfer-Encoding': 'chunked' }]) {
@@ -330,7 +330,7 @@ test('a body of 10 MB is refused without being kept, and the connection goes on'
   }
 });
 
-test('a secret of 500 KiB fits', async (t) => {
+test('a secret of 500 KiB is accepted', async (t) => {
   const data = Buffer.alloc(500 * 1024 - 1, 'x').toString('base64');
   const answer = await httpJson(t.context.host.socketPath, 'POST', '/secrets/create', {
     Name: 'large',
@@ -339,7 +339,7 @@ test('a secret of 500 KiB fits', async (t) => {
   t.is(answer.status, 201, answer.body);
 });
 
-test('an update needs the version that is stored: one of two clients is told so', async (t) => {
+test('an update requires the stored version, so one of two clients gets a version conflict', async (t) => {
   const { host } = t.context;
   const id = await createService(host, 'two-writers');
   const { json } = await httpJson(host.socketPath, 'GET', `/services/${id}`);
@@ -360,7 +360,7 @@ test('an update needs the version that is stored: one of two clients is told so'
   t.true(unversioned.body.includes("invalid service version ''"));
 });
 
-test('a taken name and a taken port are refused with their owners', async (t) => {
+test('a name or port that is in use is rejected with the service that owns it', async (t) => {
   const { host } = t.context;
   const ports = { EndpointSpec: { Ports: [{ TargetPort: 80, PublishedPort: 4711 }] } };
   await createService(host, 'owner', { ...SPEC, ...ports });
@@ -379,7 +379,7 @@ test('a taken name and a taken port are refused with their owners', async (t) =>
   t.true(port.body.includes("port '4711' is already in use by service 'owner'"));
 });
 
-test('a host outside of a swarm, a worker and a locked one refuse cluster calls in Docker’s words', async (t) => {
+test("cluster calls fail with Docker's messages outside a swarm, on a worker and on a locked node", async (t) => {
   const host = await EngineHost.start();
   t.teardown(() => host.close());
   const say = async () => {
@@ -419,7 +419,7 @@ test('a host outside of a swarm, a worker and a locked one refuse cluster calls 
   t.is((await http(host.socketPath, 'GET', '/_ping')).headers.swarm, 'locked');
 });
 
-test('info warns of what the administrator of the host has to see to', async (t) => {
+test("info warns about host problems that need the administrator's attention", async (t) => {
   const host = await EngineHost.start();
   t.teardown(() => host.close());
   const warnings = async () => {
@@ -431,7 +431,7 @@ test('info warns of what the administrator of the host has to see to', async (t)
   t.deepEqual(await warnings(), ['WARNING: a filter drops it']);
 });
 
-test('init and join pass on what the client said', async (t) => {
+test("init and join forward the client's options", async (t) => {
   const host = await EngineHost.start();
   t.teardown(() => host.close());
   const outside = { ...host.localStatus, localState: 'inactive', isManager: false } as const;
@@ -466,7 +466,7 @@ test('init and join pass on what the client said', async (t) => {
   t.like(joinRequest, { listenAddress: '0.0.0.0:2377', joinToken: 'SWMTKN-1-abc-def' });
 });
 
-test('an exec’s stdin ends with the client’s half of the connection, its output does not', async (t) => {
+test("a half-close by the client ends an exec's stdin but not its output", async (t) => {
   const { host } = t.context;
   await createService(host, 'shell', ON_THIS_HOST);
   const container = await containerOf(host, 'shell');
@@ -503,7 +503,7 @@ test('an exec’s stdin ends with the client’s half of the connection, its out
   t.regex(attached.body, /has already run/);
 });
 
-test('a client that does not upgrade gets an exec’s output until the connection closes', async (t) => {
+test("a client that does not upgrade receives an exec's output until the connection closes", async (t) => {
   const { host } = t.context;
   await createService(host, 'plain', ON_THIS_HOST);
   const container = await containerOf(host, 'plain');
@@ -522,7 +522,7 @@ test('a client that does not upgrade gets an exec’s output until the connectio
   t.is(answer.body, '\x01\0\0\0\0\0\0\x03hi\n');
 });
 
-test('a command that ends before its terminal gets its size keeps its output and exit code', async (t) => {
+test('an exec that exits before its terminal is resized keeps its output and exit code', async (t) => {
   const { host } = t.context;
   await createService(host, 'short', ON_THIS_HOST);
   const container = await containerOf(host, 'short');
@@ -543,7 +543,7 @@ test('a command that ends before its terminal gets its size keeps its output and
   });
 });
 
-test('a start that does not ask for a terminal gets frames, whatever the exec has', async (t) => {
+test('an exec start without Tty gets multiplexed output, even if the exec has a terminal', async (t) => {
   const { host } = t.context;
   await createService(host, 'framed', ON_THIS_HOST);
   const container = await containerOf(host, 'framed');
@@ -558,7 +558,7 @@ test('a start that does not ask for a terminal gets frames, whatever the exec ha
   t.is(answer.body, '\x01\0\0\0\0\0\0\x03hi\n');
 });
 
-test('an upgrade to what is not a stream gets an ordinary answer', async (t) => {
+test('an upgrade request to a non-streaming route gets a normal response', async (t) => {
   const answer = await rawExchange(
     t.context.host.socketPath,
     'POST /plugins/pull HTTP/1.1\r\nHost: d\r\nConnection: Upgrade\r\nUpgrade: h2c\r\n\r\n',
@@ -567,7 +567,7 @@ test('an upgrade to what is not a stream gets an ordinary answer', async (t) => 
   t.true(answer.endsWith('{"message":"this is not supported yet: plugins (docker plugin)"}\n'));
 });
 
-test('logs are framed, or raw before API 1.42’s media types', async (t) => {
+test('logs have the multiplexed-stream media type, or raw-stream before API 1.42', async (t) => {
   const { host } = t.context;
   await createService(host, 'talker', ON_THIS_HOST);
   const container = await containerOf(host, 'talker');
@@ -580,7 +580,7 @@ test('logs are framed, or raw before API 1.42’s media types', async (t) => {
   t.is(old.body, now.body);
 });
 
-test('followed logs and events send their headers before there is anything to tell', async (t) => {
+test('followed logs and events send their headers before the first entry', async (t) => {
   const { host } = t.context;
   await createService(host, 'followed', ON_THIS_HOST);
   const container = await containerOf(host, 'followed');
@@ -593,7 +593,7 @@ test('followed logs and events send their headers before there is anything to te
   }
 });
 
-test('events tell what the cluster and the host do from the answer’s head on', async (t) => {
+test('the event stream has all cluster and host events that occur after its headers', async (t) => {
   const { host } = t.context;
   let id = '';
   const filters = encodeURIComponent('{"type":{"service":true,"volume":true}}');
@@ -620,7 +620,7 @@ test('events tell what the cluster and the host do from the answer’s head on',
   );
 });
 
-test('events of the past are told up to now when the end is now', async (t) => {
+test('past events are returned up to the present when until is now', async (t) => {
   const { host } = t.context;
   await httpJson(host.socketPath, 'POST', '/volumes/create', { Name: 'earlier' });
   const until = (Date.now() / 1000).toFixed(3);
@@ -628,7 +628,7 @@ test('events of the past are told up to now when the end is now', async (t) => {
   t.true(body.includes('"ID":"earlier"'));
 });
 
-test("the cluster's past is told in order with the host's, and on a worker not at all", async (t) => {
+test('past cluster events are merged in order with host events, and omitted on a worker', async (t) => {
   const host = await EngineHost.start();
   t.teardown(() => host.close());
   await createService(host, 'before');
@@ -657,7 +657,7 @@ test("the cluster's past is told in order with the host's, and on a worker not a
   t.deepEqual(await told(), ['second']);
 });
 
-test('wait sends its headers before the container ends, then the exit code', async (t) => {
+test('wait sends its headers before the container exits, then the exit code', async (t) => {
   const { host } = t.context;
   await createService(host, 'waited', ON_THIS_HOST);
   const container = await containerOf(host, 'waited');
@@ -673,7 +673,7 @@ test('wait sends its headers before the container ends, then the exit code', asy
   t.is(stop.body, '');
 });
 
-test('wait takes the condition that it is given', async (t) => {
+test('wait honors its condition parameter', async (t) => {
   const host = await EngineHost.start();
   t.teardown(() => host.close());
   const add = (status: 'created' | 'exited', exitCode = 0) => {
@@ -717,7 +717,7 @@ test('wait takes the condition that it is given', async (t) => {
   t.regex((await wait(add('created').id, 'x')).message, /invalid condition: "x"/);
 });
 
-test('stop kills what does not heed its signal', async (t) => {
+test('stop kills a container that ignores the stop signal', async (t) => {
   const host = await EngineHost.start();
   t.teardown(() => host.close());
   await createService(host, 'deaf', ON_THIS_HOST);
@@ -731,7 +731,7 @@ test('stop kills what does not heed its signal', async (t) => {
   );
 });
 
-test('an import of any size goes through without being kept', async (t) => {
+test('an import of any size is streamed without being buffered', async (t) => {
   const { host } = t.context;
   const answer = await http(
     host.socketPath,
@@ -759,7 +759,7 @@ test('an import from a URL is fetched by the host', async (t) => {
   t.is((await from('https://files.example/missing')).status, 500);
 });
 
-test('a pull that fails before it begins is an error, not a stream', async (t) => {
+test('a pull that fails before it starts returns an error status, not a stream', async (t) => {
   const { host } = t.context;
   const missing = await http(host.socketPath, 'POST', '/images/create?fromImage=missing&tag=1');
   t.is(missing.status, 404);
@@ -774,7 +774,7 @@ test('a pull that fails before it begins is an error, not a stream', async (t) =
   t.like(lines[1], { id: 'abcdef012345', progressDetail: { current: 5, total: 10 } });
 });
 
-test('without a tag all tags are pulled, as by docker pull -a', async (t) => {
+test('a pull without a tag pulls all tags, like docker pull -a', async (t) => {
   const { host } = t.context;
   for (const name of ['all', 'all:']) {
     const answer = await http(host.socketPath, 'POST', `/images/create?fromImage=${name}`);
@@ -784,7 +784,7 @@ test('without a tag all tags are pulled, as by docker pull -a', async (t) => {
   }
 });
 
-test('a login is answered by what the registry says', async (t) => {
+test("a login returns the registry's result", async (t) => {
   const { host } = t.context;
   const login = (body: object) =>
     http(host.socketPath, 'POST', '/auth', { body: JSON.stringify(body), headers: JSON_TYPE });
@@ -797,7 +797,7 @@ test('a login is answered by what the registry says', async (t) => {
   t.is((await login({ serveraddress: 'x' })).status, 400);
 });
 
-test('registry credentials of a service reach its spec, and no client', async (t) => {
+test("a service's registry credentials are stored in its spec and never returned to clients", async (t) => {
   const { host } = t.context;
   const answer = await http(host.socketPath, 'POST', '/services/create', {
     body: JSON.stringify({ Name: 'private', ...SPEC }),
@@ -810,7 +810,7 @@ test('registry credentials of a service reach its spec, and no client', async (t
   t.false(shown.body.includes('eyJ1c2Vy'));
 });
 
-test('a second daemon on the same socket is refused', async (t) => {
+test('a second daemon cannot listen on the same socket', async (t) => {
   const { EngineServer } = await import('../../../../agent/api/engine/io/server.ts');
   const { silentLog } = await import('../../../../shared/log.ts');
   const second = new EngineServer(async () => ({ reply: { kind: 'empty', status: 200 } }), {
@@ -820,7 +820,7 @@ test('a second daemon on the same socket is refused', async (t) => {
   await t.throwsAsync(second.listen(), { message: /another daemon is listening/ });
 });
 
-test('a push answers in Docker’s lines, and its errors are the last of them', async (t) => {
+test("a push streams Docker's progress messages and reports an error as the last one", async (t) => {
   const { host } = t.context;
   const push = async (path: string) => {
     const { status, body } = await http(host.socketPath, 'POST', `/images/${path}`);
@@ -862,7 +862,7 @@ test('a push answers in Docker’s lines, and its errors are the last of them', 
   }
 });
 
-test('a search answers with what its filters leave', async (t) => {
+test('a search returns only the results that match its filters', async (t) => {
   const { socketPath } = t.context.host;
   const search = (query: string) => http(socketPath, 'GET', `/images/search?${query}`);
   const found = async (filters: object) => {

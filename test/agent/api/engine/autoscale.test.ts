@@ -43,7 +43,7 @@ const withReplicas = (spec: Spec, Replicas: number) => ({
   Mode: { Replicated: { Replicas } },
 });
 
-test.serial('an update without the field keeps it, one with null takes it away', async (t) => {
+test.serial('an update that omits Autoscale keeps it, and one with null removes it', async (t) => {
   const { create, update, show } = client(t.context.host);
   const Autoscale = { Min: 2, Max: 9, Metrics: [{ CPU: { Average: 0.5 } }] };
   t.is((await create('field', { Autoscale })).status, 201);
@@ -59,7 +59,7 @@ test.serial('an update without the field keeps it, one with null takes it away',
 });
 
 test.serial(
-  'answers warn of words that mean something else and of counts that will not stay',
+  'responses warn about reinterpreted labels and replica counts that autoscaling overrides',
   async (t) => {
     const { create, update } = client(t.context.host);
     const alias = { 'swarm.autoscaler': 'true', 'swarm.autoscaler.maximum': '4' };
@@ -113,7 +113,7 @@ test.serial(
   },
 );
 
-test.serial('a declaration that is wrong is refused by the name of its label', async (t) => {
+test.serial('an invalid autoscaling label is rejected by name', async (t) => {
   const { create } = client(t.context.host);
   const { status, json } = await create('wrong', { Labels: { ...LABELS, 'autoscale.maxx': '3' } });
   t.is(status, 400);
@@ -121,7 +121,7 @@ test.serial('a declaration that is wrong is refused by the name of its label', a
 });
 
 test.serial(
-  'settings are changed one by one, beside what labels or the field say already',
+  'autoscaling settings change individually and merge with the existing labels or field',
   async (t) => {
     const { create, send, show } = client(t.context.host);
     await create('set', { Labels: LABELS, Mode: { Replicated: { Replicas: 3 } } });
@@ -157,7 +157,7 @@ test.serial(
 );
 
 test.serial(
-  'labels that count for nothing are told when they change, until they hold again',
+  'changing overridden autoscaling labels gives a warning until the override is unset',
   async (t) => {
     const { create, send, show, update } = client(t.context.host);
     const path = '/services/both/autoscale';
@@ -180,23 +180,28 @@ test.serial(
   },
 );
 
-test.serial('a setting is not changed where settings cannot say the rest', async (t) => {
-  const { create, send, show } = client(t.context.host);
-  const Metrics = [
-    { Name: 'mean', CPU: { Average: 0.5 } },
-    { Name: 'most', CPU: { Average: 0.9 } },
-  ];
-  await create('twice', { Autoscale: { Max: 9, Metrics } });
-  const { status, json } = await send('POST', '/services/twice/autoscale', { Set: { max: '20' } });
-  t.is(status, 400);
-  t.regex(json.message ?? '', /several metrics of the same type/);
-  t.deepEqual((await show('twice')).Spec.Autoscale, { Max: 9, Metrics });
-  const whole = { Set: { max: '20', cpu: '0.5' }, Unset: ['*'] };
-  t.is((await send('POST', '/services/twice/autoscale', whole)).status, 200);
-});
+test.serial(
+  'a partial update is rejected if settings cannot express the existing autoscaling spec',
+  async (t) => {
+    const { create, send, show } = client(t.context.host);
+    const Metrics = [
+      { Name: 'mean', CPU: { Average: 0.5 } },
+      { Name: 'most', CPU: { Average: 0.9 } },
+    ];
+    await create('twice', { Autoscale: { Max: 9, Metrics } });
+    const { status, json } = await send('POST', '/services/twice/autoscale', {
+      Set: { max: '20' },
+    });
+    t.is(status, 400);
+    t.regex(json.message ?? '', /several metrics of the same type/);
+    t.deepEqual((await show('twice')).Spec.Autoscale, { Max: 9, Metrics });
+    const whole = { Set: { max: '20', cpu: '0.5' }, Unset: ['*'] };
+    t.is((await send('POST', '/services/twice/autoscale', whole)).status, 200);
+  },
+);
 
 test.serial(
-  'the state is shown with records and what they would be now, and beside the service',
+  'the autoscaling state is returned with its records and current evaluation',
   async (t) => {
     const { host } = t.context;
     const { create, show } = client(host);
@@ -263,7 +268,7 @@ test.serial(
 );
 
 test.serial(
-  'a service that is not scaled is shown without asking the leader of its state',
+  'inspecting a service without autoscaling does not query the leader for its state',
   async (t) => {
     const { host } = t.context;
     const { create, show } = client(host);

@@ -1,7 +1,7 @@
 import test from 'ava';
 import { BufferBudget } from '../../../../agent/api/engine/buffer-budget.ts';
 
-test('HeldMemory cuts those that have held some the longest, never the one that asks', (t) => {
+test('BufferBudget evicts the oldest holders first and never the requester', (t) => {
   const cut: string[] = [];
   const held = new BufferBudget(100);
   const hold = (name: string, bytes: number) => held.hold(bytes, () => cut.push(name));

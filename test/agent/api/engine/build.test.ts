@@ -67,7 +67,7 @@ const lines = (body: string) =>
     .split('\r\n')
     .map((line) => JSON.parse(line));
 
-test.serial('docker build sends a folder and gets an image with names', async (t) => {
+test.serial('docker build uploads a directory and produces a tagged image', async (t) => {
   let main = '';
   host.builder.work = async ({ context }, onEvent, signal) => {
     const files = (await context?.folder(['.'], signal)) ?? '';
@@ -93,7 +93,7 @@ test.serial('docker build sends a folder and gets an image with names', async (t
   t.deepEqual(await contextsLeft(), []);
 });
 
-test.serial('a Dockerfile may come alone, or from outside of the context', async (t) => {
+test.serial('a Dockerfile can be sent without a context or from outside the context', async (t) => {
   const alone = await host.docker(['build', '-q', '-'], { input: 'FROM scratch\n' });
   t.deepEqual(alone, { code: 0, stdout: `${BUILT_ID}\n`, stderr: alone.stderr });
   writeFileSync(join(host.folder, 'other'), 'FROM other\n');
@@ -103,7 +103,7 @@ test.serial('a Dockerfile may come alone, or from outside of the context', async
   t.is(Buffer.from(request?.dockerfile.content ?? []).toString(), 'FROM other\n');
 });
 
-test.serial('docker build ends with the code of the command that failed', async (t) => {
+test.serial('docker build exits with the code of the failed command', async (t) => {
   host.builder.work = async (_request, onEvent) => {
     from(onEvent);
     throw failed(3);
@@ -116,14 +116,14 @@ test.serial('docker build ends with the code of the command that failed', async 
   t.deepEqual(await contextsLeft(), []);
 });
 
-test.serial('docker build names the file and the line of a mistake', async (t) => {
+test.serial('docker build reports the file and line of a Dockerfile error', async (t) => {
   host.builder.work = async () => {
     throw new BuildError('invalid-argument', '"/x": not found', { source: failed(1).source });
   };
   t.regex((await host.docker(['build', folder])).stderr, /"\/x": not found \(Dockerfile:2\)/);
 });
 
-test.serial('errors before the first step have a status of their own', async (t) => {
+test.serial('build errors before the first step return an HTTP error status', async (t) => {
   const post = (query: string, body: Uint8Array) =>
     http(host.socketPath, 'POST', `/build?${query}`, { body });
   host.builder.work = async () => {
@@ -150,7 +150,7 @@ test.serial('errors before the first step have a status of their own', async (t)
   t.deepEqual(await contextsLeft(), []);
 });
 
-test.serial('a Dockerfile of the web is built without a context', async (t) => {
+test.serial('a remote Dockerfile is built without a context', async (t) => {
   const { body } = await http(
     host.socketPath,
     'POST',
@@ -165,7 +165,7 @@ test.serial('a Dockerfile of the web is built without a context', async (t) => {
   t.is(Buffer.from(request?.dockerfile.content ?? []).toString(), 'http://files.example/D');
 });
 
-test.serial('credentials come with the request, by registry', async (t) => {
+test.serial('a build receives per-registry credentials from the request', async (t) => {
   const config = {
     'https://index.docker.io/v1/': { username: 'joe', password: 'x' },
     'reg.example:5000': { auth: Buffer.from('ann:y').toString('base64') },
@@ -181,7 +181,7 @@ test.serial('credentials come with the request, by registry', async (t) => {
   t.is(await client?.credentials('other.example', signal), undefined);
 });
 
-test.serial('a build ends when its client leaves, or says so', async (t) => {
+test.serial('a build stops when its client disconnects or cancels it', async (t) => {
   const { socketPath } = host;
   const body = tar('.');
   for (const way of ['leave', 'cancel']) {
@@ -210,7 +210,7 @@ test.serial('a build ends when its client leaves, or says so', async (t) => {
   t.is((await http(socketPath, 'POST', '/build/cancel')).status, 400);
 });
 
-test.serial('clients of version 2 get steps that they draw themselves', async (t) => {
+test.serial('clients of builder version 2 receive structured progress to render', async (t) => {
   host.builder.work = async (_request, onEvent) => from(onEvent);
   const { body } = await http(host.socketPath, 'POST', '/build?version=2&t=web', {
     body: tar('.'),
@@ -231,7 +231,7 @@ test.serial('clients of version 2 get steps that they draw themselves', async (t
   t.is(wrong.status, 400);
 });
 
-test.serial('credentials come by a session that dockerode opens', async (t) => {
+test.serial('a build receives credentials through a session that dockerode opens', async (t) => {
   // dockerode sends a body without a length, and ends it before it starts HTTP/2.
   const headers = { Connection: 'Upgrade', Upgrade: 'h2c', 'X-Docker-Expose-Session-Uuid': 's1' };
   const opened = request({
@@ -265,7 +265,7 @@ test.serial('credentials come by a session that dockerode opens', async (t) => {
   t.is(user, 'joe', body);
 });
 
-test.serial('the cache is shown, and pruned', async (t) => {
+test.serial('the build cache can be listed and pruned', async (t) => {
   host.builder.cache = [
     {
       id: 'abc',

@@ -5,7 +5,7 @@ import {
   forwardInput,
 } from '../../../../agent/api/engine/detach-keys.ts';
 
-test('keys are control characters and plain ones; a terminal has ctrl-p ctrl-q unless others are asked for', (t) => {
+test('detach keys are control or plain characters, and default to ctrl-p ctrl-q on a terminal', (t) => {
   t.deepEqual(detachKeys('', true), [16, 17]);
   t.deepEqual(detachKeys('', false), []);
   t.deepEqual(detachKeys('a,ctrl-C,ctrl-@,ctrl-[,ctrl-_,~', false), [97, 3, 0, 27, 31, 126]);
@@ -25,7 +25,7 @@ function typed(keys: string, ...pieces: string[]): [string, boolean] {
   return [passed + Buffer.from(watch.rest()), false];
 }
 
-test('the keys are found in any pieces, and what only begins like them is passed on', (t) => {
+test('detach keys are detected across chunks, and a partial match is forwarded', (t) => {
   t.deepEqual(typed('pq', 'abpq', 'never'), ['ab', true]);
   t.deepEqual(typed('pq', 'ab', 'p', 'q'), ['ab', true]);
   t.deepEqual(typed('pq', 'ap', 'bppq'), ['apbp', true]);
@@ -33,7 +33,7 @@ test('the keys are found in any pieces, and what only begins like them is passed
   t.deepEqual(typed('', 'pq'), ['pq', false]);
 });
 
-test('a process gets what is typed until the keys come', async (t) => {
+test('a process receives input until the detach keys are typed', async (t) => {
   let written = '';
   const process = {
     writeStdin: async (data: Uint8Array) => {

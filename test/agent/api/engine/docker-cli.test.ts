@@ -84,7 +84,7 @@ test('version, info and node ls show the host and the cluster', async (t) => {
   t.regex(await docker(t, 'node', 'inspect', '--pretty', 'self'), /Hostname:\s+h1/);
 });
 
-test('info warns of nothing on a host that has all limits', async (t) => {
+test('info has no warnings on a host that supports all resource limits', async (t) => {
   const { stderr } = await t.context.host.docker(['info']);
   t.notRegex(stderr, /WARNING/);
 });
@@ -98,7 +98,7 @@ test('service create waits until the service has converged', async (t) => {
   t.is(tasks.match(/web\.\d +web:1 +h[12] +Running +Running/g)?.length, 3);
 });
 
-test('every option of the list round-trips through create and inspect', async (t) => {
+test('service options round-trip through create and inspect', async (t) => {
   await docker(t, 'network', 'create', '-d', 'overlay', '--subnet', '10.9.0.0/24', 'ov');
   await dockerWith(t, 'hush', 'secret', 'create', '-l', 'a=b', 'key', '-');
   await dockerWith(t, 'x = 1', 'config', 'create', 'conf', '-');
@@ -182,7 +182,7 @@ test('networks, secrets and configs are listed, inspected and removed', async (t
   t.regex(await fails(t, 'network', 'rm', 'ov'), /network ov not found/);
 });
 
-test('scale, update and rollback change what runs', async (t) => {
+test('scale, update and rollback change the running tasks', async (t) => {
   await docker(t, 'service', 'scale', '-d', 'web=5');
   t.regex(await docker(t, 'service', 'inspect', 'web', '--format', '{{json .Spec.Mode}}'), /5/);
   await docker(
@@ -227,7 +227,7 @@ test('ps, inspect, logs, top and stats show a task’s container', async (t) => 
   t.regex(await docker(t, 'stats', '--no-stream', id), /10MiB \/ 100MiB/);
 });
 
-test('ports of the host are shown by ps, port and inspect, and found by filters', async (t) => {
+test('published host ports appear in ps, port and inspect, and match filters', async (t) => {
   const { runtime } = t.context.host;
   const ports = [
     { protocol: 'tcp', target: 80, published: 8080 },
@@ -248,7 +248,7 @@ test('ports of the host are shown by ps, port and inspect, and found by filters'
     t.false(await found(filter), filter);
 });
 
-test('sizes are told to who asks, and top has the columns that are asked for', async (t) => {
+test('container sizes are reported on request, and top shows the requested columns', async (t) => {
   const id = await steadyContainer(t);
   t.regex(await docker(t, 'ps', '-s', '--format', '{{.Size}}'), /\(virtual /);
   t.regex(await docker(t, 'inspect', '--size', '-f', '{{.SizeRw}}', id), /^\d+/);
@@ -259,7 +259,7 @@ test('sizes are told to who asks, and top has the columns that are asked for', a
   t.regex(await fails(t, 'top', id, '-o', 'comm'), /Couldn't find PID field in ps output/);
 });
 
-test('service logs that lack some lines end with an error that says whose', async (t) => {
+test('incomplete service logs end with an error that names the missing source', async (t) => {
   const { host } = t.context;
   await steadyContainer(t);
   const why =
@@ -275,7 +275,7 @@ test('service logs that lack some lines end with an error that says whose', asyn
   );
 });
 
-test('a line longer than a log entry is one line of service logs', async (t) => {
+test('a line that spans several log entries is one line in service logs', async (t) => {
   await steadyContainer(t);
   const { lines } = t.context.host.runtime;
   const part = (text: string, partial: boolean) => ({
@@ -292,7 +292,7 @@ test('a line longer than a log entry is one line of service logs', async (t) => 
   t.regex(long ?? '', /^2026\S+ steady\.1\.\w+@h1 +\| x{16384}y$/);
 });
 
-test('exec carries stdin, both outputs and the exit code', async (t) => {
+test('exec carries stdin, stdout, stderr and the exit code', async (t) => {
   const { host } = t.context;
   const id = await steadyContainer(t);
   t.is(await docker(t, 'exec', id, 'echo', 'hi'), 'hi\n');
@@ -321,7 +321,7 @@ test('images are pulled, imported, loaded, saved, tagged and removed', async (t)
   t.regex(await fails(t, 'pull', 'missing'), /pull access denied/);
 });
 
-test('volumes are made, listed and removed; one in use is kept', async (t) => {
+test('volumes are created, listed and removed, and a volume in use is kept', async (t) => {
   await docker(t, 'volume', 'create', '--label', 'a=b', 'vol');
   t.regex(await docker(t, 'volume', 'ls', '--filter', 'label=a=b'), /local +vol/);
   t.regex(await docker(t, 'volume', 'inspect', 'vol'), /_data/);
@@ -329,7 +329,7 @@ test('volumes are made, listed and removed; one in use is kept', async (t) => {
   t.regex(await fails(t, 'volume', 'rm', 'vol'), /no such volume/);
 });
 
-test('a volume has the options it was made with, and shows no credentials', async (t) => {
+test('a volume shows its creation options without credentials', async (t) => {
   const options = (o: string) => [
     '--opt',
     'type=cifs',
@@ -354,7 +354,7 @@ test('a volume has the options it was made with, and shows no credentials', asyn
   await docker(t, 'volume', 'rm', 'share');
 });
 
-test('prune and df answer the CLI', async (t) => {
+test('prune and df work with the Docker CLI', async (t) => {
   await docker(t, 'volume', 'create', 'unused');
   t.regex(await docker(t, 'volume', 'prune', '-af'), /unused[\s\S]*Total reclaimed space: 0B/);
   await docker(t, 'network', 'create', '-d', 'overlay', 'unused-net');
@@ -366,7 +366,7 @@ test('prune and df answer the CLI', async (t) => {
   t.regex(await docker(t, 'system', 'df', '-v'), /Local Volumes space usage/);
 });
 
-test('nodes are drained, relabelled and inspected; a live one is not removed', async (t) => {
+test('nodes are drained, relabeled and inspected, and a live node cannot be removed', async (t) => {
   await docker(t, 'node', 'update', '--availability', 'drain', '--label-add', 'zone=b', 'h2');
   t.regex(await docker(t, 'node', 'ls', '--filter', 'node.label=zone=b'), /h2 +Ready +Drain/);
   await until(async () => !/Running +Running/.test(await docker(t, 'node', 'ps', 'h2')));
@@ -374,7 +374,7 @@ test('nodes are drained, relabelled and inspected; a live one is not removed', a
   t.regex(await fails(t, 'node', 'demote', 'h1'), /last manager/);
 });
 
-test('tokens are shown and rotated, the cluster’s settings changed', async (t) => {
+test('join tokens are shown and rotated, and cluster settings are updated', async (t) => {
   const token = () => docker(t, 'swarm', 'join-token', '-q', 'worker');
   const before = await token();
   t.regex(before, /^SWMTKN-1-/);
@@ -385,7 +385,7 @@ test('tokens are shown and rotated, the cluster’s settings changed', async (t)
   t.regex(await docker(t, 'info'), /Task History Retention Limit: 3/);
 });
 
-test('inspect finds objects of every kind, and says when there is none', async (t) => {
+test('inspect finds objects of every kind and reports missing ones', async (t) => {
   await dockerWith(t, 'hush', 'secret', 'create', 'found', '-');
   t.regex(await docker(t, 'inspect', 'web'), /"TaskTemplate"/);
   t.regex(await docker(t, 'inspect', 'found'), /"Name": "found"/);
@@ -407,12 +407,12 @@ const REFUSED: [args: string, words: RegExp][] = [
   ['service rm nope', /nope.* not found|no such service/i],
 ];
 for (const [args, words] of REFUSED) {
-  test(`docker ${args} fails and says why`, async (t) => {
+  test(`docker ${args} fails with the reason`, async (t) => {
     t.regex(await fails(t, ...args.split(' ')), words);
   });
 }
 
-test('a task that fits nowhere says why, and a service rm takes it away', async (t) => {
+test('an unschedulable task reports the reason, and service rm removes it', async (t) => {
   await docker(t, 'service', 'create', '-d', '--name', 'huge', '--reserve-memory', '100g', 'web:1');
   await until(async () =>
     /insufficient resources/.test(await docker(t, 'service', 'ps', '--no-trunc', 'huge')),

@@ -133,7 +133,7 @@ const rows = (text: string) =>
     .map((line) => line.split(' ') as [method: string, path: string]);
 
 for (const prefix of ['', '/v1.24', '/v1.51']) {
-  test(`every endpoint that is served is known under "${prefix}"`, async (t) => {
+  test(`every supported endpoint is routed under the prefix "${prefix}"`, async (t) => {
     for (const [method, path] of rows(SERVED)) {
       const { status, body } = await http(t.context.host.socketPath, method, `${prefix}${path}`);
       t.not(status, 501, `${method} ${path}: ${body}`);
@@ -142,7 +142,7 @@ for (const prefix of ['', '/v1.24', '/v1.51']) {
   });
 }
 
-test('every endpoint that is not served says what is missing', async (t) => {
+test('every unsupported endpoint names the missing feature', async (t) => {
   for (const [method, path] of rows(MISSING)) {
     const { status, body } = await http(t.context.host.socketPath, method, `/v1.51${path}`);
     t.is(status, 501, `${method} ${path}: ${body}`);
@@ -150,7 +150,7 @@ test('every endpoint that is not served says what is missing', async (t) => {
   }
 });
 
-test('it says so also to who asks for an upgrade of the connection', async (t) => {
+test('an unsupported endpoint also returns its error for an upgrade request', async (t) => {
   for (const [request, protocol] of [
     ['POST /plugins/pull', 'h2c'],
     ['POST /plugins/create', 'tcp'],
@@ -162,7 +162,7 @@ test('it says so also to who asks for an upgrade of the connection', async (t) =
   }
 });
 
-test('a page that Docker does not have either is not found', async (t) => {
+test('a path that Docker does not have either returns 404', async (t) => {
   for (const [method, path] of rows('GET /no/such\nPOST /info\nDELETE /containers')) {
     const { status, body } = await http(t.context.host.socketPath, method, path);
     t.is(status, 404);

@@ -30,7 +30,7 @@ const standalone = (networkMode: string): StandaloneRecord => ({
   stopped: false,
 });
 
-test('a bridge is made as asked for, shown, listed and removed', async (t) => {
+test('a bridge network is created as requested, inspected, listed and removed', async (t) => {
   const id = await docker(
     t,
     'network create --subnet 10.9.0.0/24 --gateway 10.9.0.254 --ip-range 10.9.0.128/25 --aux-address nas=10.9.0.7 --label a=b -o com.docker.network.bridge.name=br-mine back',
@@ -60,7 +60,7 @@ test('a bridge is made as asked for, shown, listed and removed', async (t) => {
   t.regex(await docker(t, 'network inspect back'), /network back not found/);
 });
 
-test('names are unique on the host and in its cluster', async (t) => {
+test('network names are unique across the host and its cluster', async (t) => {
   await docker(t, 'network create one');
   await docker(t, 'network create -d overlay two');
   t.regex(await docker(t, 'network create one'), /network with name one already exists/);
@@ -74,7 +74,7 @@ test('names are unique on the host and in its cluster', async (t) => {
   );
 });
 
-test('a network is found in its own scope alone', async (t) => {
+test('a network is found only in its own scope', async (t) => {
   await docker(t, 'network create one');
   await docker(t, 'network create -d overlay two');
   const { socketPath } = t.context.host;
@@ -90,7 +90,7 @@ test('a network is found in its own scope alone', async (t) => {
   }
 });
 
-test('what cannot be is refused in words that clients know', async (t) => {
+test('invalid network requests are rejected with the messages that clients expect', async (t) => {
   await docker(t, 'network create --subnet 10.9.0.0/24 back');
   for (const [line, words] of [
     ['--subnet 10.9.0.0/16 wide', /Pool overlaps with other one on this address space/],
@@ -118,7 +118,7 @@ test('a bridge network whose subnet overlaps a route is created with a warning',
   t.regex(JSON.stringify(json), /10.0.2.0\/24 of network clash overlaps route 10.0.0.0\/16/);
 });
 
-test('a container that does not run joins and leaves networks for its next start', async (t) => {
+test('networks that a stopped container joins or leaves apply at its next start', async (t) => {
   const { host } = t.context;
   const network = { mode: 'netns', path: '', endpoints: [] } as const;
   const config = containerConfig('true', {
@@ -149,7 +149,7 @@ test('a container that does not run joins and leaves networks for its next start
   t.regex(await docker(t, 'network connect host web'), /connected to host network/);
 });
 
-test('a running container is a member; its network stays as long as it is', async (t) => {
+test('a network lists a running container and cannot be removed while it is attached', async (t) => {
   const { host } = t.context;
   await docker(t, 'network create back');
   await docker(t, 'network create idle');

@@ -57,7 +57,7 @@ const CASES: readonly [filters: Record<string, unknown>, ids: string[]][] = [
   [{ reference: ['nothing'] }, []],
 ];
 for (const [filters, ids] of CASES) {
-  test(`images with ${JSON.stringify(filters)}`, async (t) => {
+  test(`the image filter ${JSON.stringify(filters)} selects the matching images`, async (t) => {
     t.deepEqual(
       (await left(filters)).map(({ id }) => id),
       ids,
@@ -65,7 +65,7 @@ for (const [filters, ids] of CASES) {
   });
 }
 
-test('only the names that a reference asks for are shown', async (t) => {
+test('a reference filter shows only the matching names of an image', async (t) => {
   const [image] = await left({ reference: ['registry.example:5000/*/*'] });
   t.deepEqual(image?.tags, ['registry.example:5000/team/web:1']);
 });
@@ -74,7 +74,7 @@ const refused = async (t: ExecutionContext, filters: Record<string, unknown>, me
   const error = await t.throwsAsync(left(filters));
   t.is(error?.message, message);
 };
-test('values that mean nothing are refused', async (t) => {
+test('invalid image filter values are rejected', async (t) => {
   await refused(t, { dangling: ['maybe'] }, "invalid filter 'dangling=[maybe]'");
   await refused(t, { dangling: ['true', 'false'] }, "invalid filter 'dangling=[true false]'");
   await refused(t, { before: ['nope'] }, 'No such image: nope');
@@ -111,7 +111,7 @@ for (const [pattern, name, matches] of PATTERNS) {
 }
 
 for (const pattern of ['[', '[]', '[a', 'a\\', '[a-', '[-a]', '[^]']) {
-  test(`"${pattern}" is no pattern`, (t) => {
+  test(`"${pattern}" is not a valid reference pattern`, (t) => {
     t.throws(() => referencePattern(pattern), { message: /syntax error in pattern$/ });
   });
 }

@@ -14,7 +14,7 @@ test.afterEach.always((t) => t.context.host.close());
 
 const POLICY = { Keys: [SIGNER], Repositories: ['registry.example/*'] };
 
-test('the policy stays when a client that does not know it updates the cluster', async (t) => {
+test('a swarm update from a Docker client preserves the image policy', async (t) => {
   const { socketPath } = t.context.host;
   const ask = (method: string, path: string, body?: object) =>
     httpJson(socketPath, method, path, body);
@@ -33,7 +33,7 @@ test('the policy stays when a client that does not know it updates the cluster',
   t.deepEqual((await ask('GET', '/cluster/image-policy')).json, none);
 });
 
-test('a container is made of an image once it is signed', async (t) => {
+test('a container can be created from an image only after the image is signed', async (t) => {
   const { host } = t.context;
   const image = imageFixture({ targetDigest: SIGNED_DIGEST });
   host.images.images.set(image.id, image);

@@ -20,7 +20,7 @@ const object = fc
     return { kind: { $case: 'config', value: configFixture({ id, meta }) } };
   });
 
-test('a chunk opens to its objects with their ids and versions, and to what stands beside them', (t) => {
+test('splitChunk() returns the objects, their ids and versions, the service status and the index', (t) => {
   fc.assert(
     fc.property(fc.array(object, { maxLength: 5 }), version, (objects, index) => {
       const serviceStatus = objects.map((_, i) => ({
@@ -47,13 +47,13 @@ test('a chunk opens to its objects with their ids and versions, and to what stan
   );
 });
 
-test('an object that has no meta yet has version 0', (t) => {
+test('an object without metadata has version 0', (t) => {
   const value = serviceFixture({ id: 'x', meta: undefined });
   const entry = StoreObject.encode({ kind: { $case: 'service', value } }).finish();
   t.deepEqual(headOf(Buffer.from(entry)), { id: 'x', version: 0 });
 });
 
-test('bytes that are no list are refused', (t) => {
+test('bytes that are not a list chunk are rejected', (t) => {
   const refused = (fn: () => unknown) => t.true(isShoalError(t.throws(fn), 'internal'));
   refused(() => splitChunk(Buffer.from([0x0a, 0x05, 1])));
   refused(() => headOf(Buffer.from([0x1a, 0x02, 0x10, 0x01])));

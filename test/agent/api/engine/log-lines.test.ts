@@ -20,7 +20,7 @@ function part(taskId: string, text: string, partial: boolean, stream = 1): LogMe
 const told = (messages: readonly (LogMessage | undefined)[]) =>
   messages.flatMap((line) => (line ? [[line.taskId, String(line.data), line.partial]] : []));
 
-test('parts of several lines that come mixed are joined by task and stream', (t) => {
+test('interleaved partial log lines are joined by task and stream', (t) => {
   const joiner = new LineJoiner();
   const shown = [
     part('a', 'one ', true),
@@ -41,7 +41,7 @@ test('parts of several lines that come mixed are joined by task and stream', (t)
   t.deepEqual(joiner.rest(), []);
 });
 
-test('a line whose end never comes is not lost', (t) => {
+test('an unterminated log line is not lost', (t) => {
   const joiner = new LineJoiner();
   joiner.push(part('a', 'cut ', true));
   joiner.push(part('a', 'off', true));
@@ -49,7 +49,7 @@ test('a line whose end never comes is not lost', (t) => {
   t.deepEqual(joiner.rest(), []);
 });
 
-test('no more than 8 MiB wait, whatever the tasks write, and no byte is lost', (t) => {
+test('at most 8 MiB of partial lines are buffered, and no byte is lost', (t) => {
   const size = 16 << 10;
   const steps = fc.array(fc.record({ task: fc.nat(40), ends: fc.constant(false) }), {
     minLength: 600,

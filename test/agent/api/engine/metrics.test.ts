@@ -40,7 +40,7 @@ test.after.always(async (t) => {
   await t.context.host?.close();
 });
 
-test('a host tells of itself, its containers and its manager', async (t) => {
+test('the metrics cover the host, its containers and its manager', async (t) => {
   const { body, headers } = await http(t.context.host.socketPath, 'GET', '/metrics');
   t.regex(String(headers['content-type']), /^text\/plain; version=0.0.4/);
   t.regex(body, /^engine_daemon_container_states_containers\{state="running"\} 1$/m);
@@ -62,20 +62,20 @@ test('a host tells of itself, its containers and its manager', async (t) => {
   t.deepEqual(complaints, []);
 });
 
-test('a second program cannot serve metrics at the same address, and is told so', async (t) => {
+test('a second process that serves metrics at the same address fails with an error', async (t) => {
   const { host, port } = t.context;
   await t.throwsAsync(serveMetrics(host.dispatch, { address: '127.0.0.1', port }, silentLog), {
     message: /cannot serve metrics on 127.0.0.1, port \d+: .*EADDRINUSE/,
   });
 });
 
-test('a host is healthy, and ready once its manager has a leader', async (t) => {
+test('/healthz succeeds, and /readyz succeeds when the manager has a leader', async (t) => {
   const { socketPath } = t.context.host;
   t.is((await http(socketPath, 'GET', '/healthz')).body, 'ok\n');
   t.is((await http(socketPath, 'GET', '/readyz')).status, 200);
 });
 
-test('Prometheus reads them, and each query of the dashboard and the alerts has an answer', async (t) => {
+test('Prometheus scrapes the metrics, and every dashboard and alert query returns data', async (t) => {
   const folder = join(t.context.host.folder, 'prometheus');
   mkdirSync(folder);
   const config = readFileSync(join(MONITORING, 'prometheus.yml'), 'utf8')

@@ -26,14 +26,14 @@ function isOpen(by: Caller, route: string): boolean {
   }
 }
 
-test('checkRoute() opens no route that there is not, which would be a slip of the pen', (t) => {
+test('every unrestricted route exists in the route table', (t) => {
   t.deepEqual(
     [...UNRESTRICTED_ROUTES].filter((route) => !ROUTES.includes(route)),
     [],
   );
 });
 
-test('checkRoute() keeps all that reaches the host from callers without the right to use hosts', (t) => {
+test('checkRoute() denies routes that reach the host to callers without host access', (t) => {
   const reachesHost =
     /^\w+ \/(containers|exec|images|build|commit|volumes|system|session|grpc|doctor|metrics|cluster\/(backup|restore)|swarm\/(init|join|leave|unlock$)|networks\/(prune|\{id\}\/))/;
   for (const role of ['viewer', 'operator'] as const) {
@@ -46,7 +46,7 @@ test('checkRoute() keeps all that reaches the host from callers without the righ
   }
 });
 
-test('checkRoute() opens all routes to administrators, and to those who may use hosts', (t) => {
+test('checkRoute() allows all routes for administrators and callers with host access', (t) => {
   for (const by of [
     SOCKET_CALLER,
     caller({ role: 'admin' }),
@@ -59,7 +59,7 @@ test('checkRoute() opens all routes to administrators, and to those who may use 
   }
 });
 
-test('checkRoute() lets operators ask registries, and no viewer', (t) => {
+test('checkRoute() allows registry queries for operators but not for viewers', (t) => {
   const routes = ['GET /distribution/{name*}/json', 'POST /auth'];
   t.deepEqual(
     routes.map((route) => isOpen(caller({ role: 'operator' }), route)),
@@ -71,7 +71,7 @@ test('checkRoute() lets operators ask registries, and no viewer', (t) => {
   );
 });
 
-test('a refused request is answered with 403 and the missing right, and its route never runs', async (t) => {
+test('a denied request returns 403 with the missing permission, and its handler never runs', async (t) => {
   let runs = 0;
   const dispatch = engineDispatch([
     [

@@ -31,7 +31,7 @@ import type { MessageInitShape } from '../../../support/types.ts';
 
 // ---- versions, routes, queries ------------------------------------------------------------------
 
-test('splitVersion() takes versions 1.24 to 1.51 and paths without one', (t) => {
+test('splitVersion() accepts versions 1.24 to 1.51 and paths without a version', (t) => {
   t.deepEqual(splitVersion('/v1.41/info'), { api: 41, path: '/info' });
   t.deepEqual(splitVersion('/_ping'), { api: 51, path: '/_ping' });
   t.deepEqual(splitVersion('/volumes'), { api: 51, path: '/volumes' });
@@ -46,7 +46,7 @@ test('splitVersion() takes versions 1.24 to 1.51 and paths without one', (t) => 
   }
 });
 
-test('Router finds the first pattern that fits, with names that hold slashes', (t) => {
+test('Router selects the first matching pattern and supports names that contain slashes', (t) => {
   const seen: string[] = [];
   const route = (pattern: string): [string, () => ReturnType<typeof json>] => [
     pattern,
@@ -89,7 +89,7 @@ test('parseFilters() reads both encodings alike', (t) => {
   t.throws(() => read('{'), { message: /not JSON/ });
 });
 
-test('labelsMatch() wants all labels, by key or by key and value', (t) => {
+test('labelsMatch() requires all labels, by key or by key and value', (t) => {
   const filters = new Map([['label', ['a', 'b=2']]]);
   t.true(labelsMatch(filters, { a: '', b: '2', c: '' }));
   t.false(labelsMatch(filters, { a: '', b: '3' }));
@@ -133,20 +133,20 @@ const STATUS: [code: ErrorCode, status: number, rpc: string][] = [
   ['unknown-outcome', 500, 'Unknown'],
 ];
 for (const [code, status, rpc] of STATUS) {
-  test(`the cluster's "${code}" is ${status} with gRPC's word for it`, (t) => {
+  test(`the cluster error "${code}" maps to ${status} with the gRPC code name`, (t) => {
     const answer = errorResponse(rpcError(new ShoalError(code, 'why')));
     t.deepEqual(answer, { status, message: `rpc error: code = ${rpc} desc = why` });
   });
 }
 
-test('a version conflict has the words that clients retry on', (t) => {
+test('a version conflict has the message that clients retry on', (t) => {
   t.deepEqual(errorResponse(rpcError(new ShoalError('out-of-sequence', 'version 5 is not 6'))), {
     status: 500,
     message: 'rpc error: code = Unknown desc = update out of sequence',
   });
 });
 
-test('what the state of this host forbids is a conflict, in plain words', (t) => {
+test('errorResponse() maps a local failed precondition to 409 without a gRPC prefix', (t) => {
   t.deepEqual(errorResponse(new ShoalError('failed-precondition', 'in use')), {
     status: 409,
     message: 'in use',
@@ -156,7 +156,7 @@ test('what the state of this host forbids is a conflict, in plain words', (t) =>
 
 // ---- streams --------------------------------------------------------------------------------------
 
-test('primed() throws what comes before the first item, and gives all items otherwise', async (t) => {
+test('primed() throws an error that precedes the first item, and otherwise yields all items', async (t) => {
   const breaks = (async function* () {
     yield* [];
     throw new Error('at once');
@@ -170,7 +170,7 @@ test('primed() throws what comes before the first item, and gives all items othe
 
 // ---- events ---------------------------------------------------------------------------------------
 
-test('LocalEventBus keeps the last 1024 events, each later than the one before', (t) => {
+test('LocalEventBus keeps the last 1024 events with strictly increasing timestamps', (t) => {
   const bus = new LocalEventBus(new ManualClock());
   const heard: string[] = [];
   const stop = bus.subscribe((event) => heard.push(event.actorId));
@@ -185,7 +185,7 @@ test('LocalEventBus keeps the last 1024 events, each later than the one before',
   t.true(past.every((event, i) => i === 0 || event.atNs > (past[i - 1]?.atNs ?? 0n)));
 });
 
-test('eventLine() writes nanoseconds that no JavaScript number holds', (t) => {
+test('eventLine() writes nanosecond timestamps beyond the precision of a JavaScript number', (t) => {
   const event = stamp(
     { type: 'container', action: 'die', actorId: 'c1', attributes: { image: 'web:1' } },
     'local',
@@ -228,7 +228,7 @@ test('matches() filters by type, by action before its colon, by actor and by lab
   t.false(with_('scope', 'swarm'));
 });
 
-test('swarmEvents() tells what changed of a service and of a node', (t) => {
+test('swarmEvents() reports the changed attributes of a service and a node', (t) => {
   const before = serviceFixture({
     spec: { name: 'web', mode: { $case: 'replicated', value: { replicas: 1 } } },
   });
@@ -256,7 +256,7 @@ test('swarmEvents() tells what changed of a service and of a node', (t) => {
   );
 });
 
-test('swarmEvents() tells why a service was scaled, and not why it was not', (t) => {
+test('swarmEvents() emits a scale event with its reason only when the replica count changes', (t) => {
   const record = {
     from: 1,
     to: 3,
@@ -294,7 +294,7 @@ test('swarmEvents() tells why a service was scaled, and not why it was not', (t)
 
 // ---- small ones -----------------------------------------------------------------------------------
 
-test('registryAuth() reads base64url of JSON and takes nonsense for none', (t) => {
+test('registryAuth() decodes base64url JSON and treats invalid input as no credentials', (t) => {
   const header = (value: unknown) => Buffer.from(JSON.stringify(value)).toString('base64url');
   t.deepEqual(registryAuth(header({ username: 'u', password: 'p' })), {
     username: 'u',
@@ -308,7 +308,7 @@ test('registryAuth() reads base64url of JSON and takes nonsense for none', (t) =
   }
 });
 
-test('messageDetails() says where a line comes from in the order and form the CLI cuts off', (t) => {
+test("messageDetails() formats a line's origin in the order and format that the CLI parses", (t) => {
   const message = LogMessage.fromPartial({ nodeId: 'n', serviceId: 's', taskId: 't=1' });
   t.is(
     messageDetails(message),
@@ -316,7 +316,7 @@ test('messageDetails() says where a line comes from in the order and form the CL
   );
 });
 
-test('ExecTable forgets ended ones first, and refuses more when all run', (t) => {
+test('ExecTable evicts execs that are not running, and rejects new ones when all are running', (t) => {
   const table = new ExecTable(new SeededRandom(1));
   const config = { ...EXEC, cmd: ['x'] };
   const first = table.add('c', config, '');
@@ -328,7 +328,7 @@ test('ExecTable forgets ended ones first, and refuses more when all run', (t) =>
   t.throws(() => table.add('c', config, ''), { message: /too many exec processes/ });
 });
 
-test('Rendered renders each version once, and forgets the oldest beyond its room', (t) => {
+test('the render cache renders each version once and evicts the oldest when it is full', (t) => {
   let renderings = 0;
   const rendered = new JsonCache<ReturnType<typeof serviceFixture>>(({ id, allocationError }) => {
     renderings += 1;

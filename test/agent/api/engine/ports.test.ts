@@ -43,7 +43,7 @@ async function joined(signal: AbortSignal) {
   return { run: () => reply.run(client), closed: closed.promise };
 }
 
-test('a client that goes away closes its connection to a server that goes on', async (t) => {
+test('a client disconnect closes the forwarded connection to a server that stays open', async (t) => {
   const gone = new AbortController();
   const { run, closed } = await joined(gone.signal);
   const running = run();
@@ -53,7 +53,7 @@ test('a client that goes away closes its connection to a server that goes on', a
   t.pass();
 });
 
-test('a client that left before it was connected leaves no connection behind', async (t) => {
+test('a client that disconnects before forwarding starts leaks no connection', async (t) => {
   const gone = new AbortController();
   const { run, closed } = await joined(gone.signal);
   gone.abort();

@@ -22,7 +22,7 @@ async function ask(host: EngineHost, method: string, path: string, body?: object
 const filtered = (path: string, filters: Record<string, readonly string[]>) =>
   `${path}?filters=${encodeURIComponent(JSON.stringify(filters))}`;
 
-test('containers that have ended go; those that run or are about to, and refused labels, stay', async (t) => {
+test('container prune removes only exited containers that match its filters', async (t) => {
   const { host } = t.context;
   const add = (labels: Record<string, string>, status: 'running' | 'exited' | 'created') => {
     const config = containerConfig('true', { labels });
@@ -43,7 +43,7 @@ test('containers that have ended go; those that run or are about to, and refused
   t.is(host.runtime.containers.size, 2);
 });
 
-test('images: those without a name, or all that are unused; shared layers count once', async (t) => {
+test('image prune removes dangling or all unused images, and counts shared layers once', async (t) => {
   const { host } = t.context;
   const layers = (...names: string[]) => ({
     diffIds: names,
@@ -74,7 +74,7 @@ test('images: those without a name, or all that are unused; shared layers count 
   t.deepEqual([...host.images.images.keys()], [used.id]);
 });
 
-test('the reaper of Testcontainers takes all that has the labels of its session, and nothing else', async (t) => {
+test('the Testcontainers reaper removes exactly the objects with its session labels', async (t) => {
   const { host } = t.context;
   const labelsOf = (session: string) => ({
     'org.testcontainers': 'true',
@@ -109,7 +109,7 @@ const withVolume = (name: string) =>
     ],
   });
 
-test('volumes: those without a name, or all that no container has', async (t) => {
+test('volume prune removes anonymous or all unused volumes', async (t) => {
   const { host } = t.context;
   for (const Name of ['held', 'free']) await ask(host, 'POST', '/volumes/create', { Name });
   const { Name: unnamed } = await ask(host, 'POST', '/volumes/create', {});
@@ -124,7 +124,7 @@ test('volumes: those without a name, or all that no container has', async (t) =>
   );
 });
 
-test('a volume stays that a container gets while the prune looks at it', async (t) => {
+test('volume prune keeps a volume that a container starts using during the prune', async (t) => {
   const { host } = t.context;
   const { Name } = await ask(host, 'POST', '/volumes/create', {});
   const list = host.runtime.list.bind(host.runtime);
@@ -136,13 +136,13 @@ test('a volume stays that a container gets while the prune looks at it', async (
   t.deepEqual((await ask(host, 'POST', '/volumes/prune')).VolumesDeleted, []);
 });
 
-test('before API 1.42 a prune of volumes took named ones as well', async (t) => {
+test('volume prune also removes named volumes before API 1.42', async (t) => {
   const { host } = t.context;
   await ask(host, 'POST', '/volumes/create', { Name: 'free' });
   t.deepEqual((await ask(host, 'POST', '/v1.41/volumes/prune')).VolumesDeleted, ['free']);
 });
 
-test('networks that no service has go; the ingress network stays', async (t) => {
+test('network prune removes networks without services and keeps the ingress network', async (t) => {
   const { host } = t.context;
   for (const Name of ['held', 'free']) {
     await ask(host, 'POST', '/networks/create', { Name, Driver: 'overlay' });
@@ -161,7 +161,7 @@ test('networks that no service has go; the ingress network stays', async (t) => 
   t.deepEqual(names.sort(), ['held', 'ingress']);
 });
 
-test('there is no build cache, and more than one age is refused', async (t) => {
+test('pruning an empty build cache reclaims nothing, and a second until filter is rejected', async (t) => {
   const { host } = t.context;
   t.deepEqual(await ask(host, 'POST', '/build/prune'), { CachesDeleted: [], SpaceReclaimed: 0 });
   const path = filtered('/containers/prune', { until: ['1h', '2h'] });

@@ -50,7 +50,7 @@ async function startHost(t: ExecutionContext) {
 
 const withStale = (path: string) => `${path}${path.includes('?') ? '&' : '?'}stale=1`;
 
-test('every read of the cluster says the index it was made at, and a stale one that it is stale', async (t) => {
+test('every cluster read reports its index, and a stale read is marked as stale', async (t) => {
   const { host, paths } = await startHost(t);
   for (const path of paths) {
     for (const isStale of [false, true]) {
@@ -68,7 +68,7 @@ test('every read of the cluster says the index it was made at, and a stale one t
   }
 });
 
-test('without a leader stale reads are answered, and no others', async (t) => {
+test('without a leader, only stale reads succeed', async (t) => {
   const { host, paths } = await startHost(t);
   host.consensus.barrierError = new ShoalError('unavailable', 'no leader');
   for (const path of paths) {
@@ -81,7 +81,7 @@ test('without a leader stale reads are answered, and no others', async (t) => {
   }
 });
 
-test('what is not read from the cluster has no index, and what changes it is never stale', async (t) => {
+test('local reads have no index, and writes ignore the stale parameter', async (t) => {
   const { host } = await startHost(t);
   const version = await http(host.socketPath, 'GET', '/version?stale=1');
   t.is(version.headers['shoal-stale'], undefined);
@@ -97,7 +97,7 @@ test('what is not read from the cluster has no index, and what changes it is nev
   t.deepEqual([local.status, local.headers['shoal-index']], [200, undefined]);
 });
 
-test('events go on where they were when the manager was away', async (t) => {
+test('the event stream resumes at its position after a manager outage', async (t) => {
   const { host } = await startHost(t);
   const make = (name: string) =>
     httpJson(host.socketPath, 'POST', '/configs/create', { Name: name, Data: 'eA==' });

@@ -52,19 +52,19 @@ async function docker(t: ExecutionContext<Context>, args: string[], input = ''):
   return stdout;
 }
 
-test('exec carries stdin to its end, and much of it', async (t) => {
+test('a remote exec carries a large stdin through to EOF', async (t) => {
   t.is(await docker(t, ['exec', '-i', 'box', 'cat'], 'some input'), 'some input');
   t.is((await docker(t, ['exec', '-i', 'box', 'cat'], 'x'.repeat(3_000_000))).length, 3_000_000);
 });
 
-test('exec has a terminal', async (t) => {
+test('a remote exec supports a terminal', async (t) => {
   const { by } = t.context;
   const command = ['docker', ...by, 'exec', '-it', 'box', 'echo', 'hi'].join(' ');
   const { stdout } = await promisify(execFile)('script', ['-qec', command, '/dev/null']);
   t.regex(stdout, /hi\r?\n/);
 });
 
-test('a context keeps the address and the certificates', async (t) => {
+test('a Docker context stores the address and the certificates', async (t) => {
   const { host, folder, url } = t.context;
   const files = ['ca', 'cert', 'key'].map((name) => `${name}=${join(folder, name)}.pem`);
   const args = ['context', 'create', 'far', '--docker', [`host=${url}`, ...files].join()];
@@ -73,7 +73,7 @@ test('a context keeps the address and the certificates', async (t) => {
   t.is(stdout, 'box\n');
 });
 
-test('a client without a certificate is refused, and one without TLS', async (t) => {
+test('clients without a certificate or without TLS are rejected', async (t) => {
   const { host, folder, url } = t.context;
   const ca = `--tlscacert=${join(folder, 'ca.pem')}`;
   const bare = await host.docker(['ps'], { by: ['-H', url, '--tlsverify', ca] });

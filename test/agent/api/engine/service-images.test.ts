@@ -20,7 +20,7 @@ const onNode = (digest: string): FoundImage => ({
   isPulled: false,
 });
 
-test('a name is resolved by this host, then by its registry, then by other nodes', async (t) => {
+test('an image name is resolved by this host, then by its registry, then by other nodes', async (t) => {
   const host = await EngineHost.start();
   t.teardown(() => host.close());
   host.elsewhere.set('missing/app:1', onNode(digestOf('7')));
@@ -37,7 +37,7 @@ test('a name is resolved by this host, then by its registry, then by other nodes
   t.is((await resolve('missing/app:2')).status, 500);
 });
 
-test('a service gets the digest of the image that this host has, and keeps it where it has none', async (t) => {
+test("a service is pinned to the local image's digest and keeps it on a host without the image", async (t) => {
   const host = await EngineHost.start();
   t.teardown(() => host.close());
   const imageOf = async (name: string) => {
@@ -64,7 +64,7 @@ test('a service gets the digest of the image that this host has, and keeps it wh
   t.is(third.image, 'web');
 });
 
-test('a service gets the image of another node, unless a registry has one of its name', async (t) => {
+test("a service uses another node's image unless a registry has an image of that name", async (t) => {
   const host = await EngineHost.start();
   t.teardown(() => host.close());
   const imageOf = async (name: string, image: string) => {

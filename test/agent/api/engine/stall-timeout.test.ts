@@ -37,12 +37,12 @@ async function read(chunks: readonly { afterMs: number; bytes: number }[], readM
 
 const times = <T>(count: number, value: T): T[] => Array.from({ length: count }, () => value);
 
-test('a body that moves may take as long as it takes', async (t) => {
+test('a request body that makes progress never times out', async (t) => {
   const steady = times(50, { afterMs: 900, bytes: 100 });
   t.deepEqual(await read(steady), { total: 5_000, end: 'whole', timers: 0 });
 });
 
-test('one that stalls is given up, also when a byte comes now and then', async (t) => {
+test('a stalled request body times out, even if single bytes trickle in', async (t) => {
   const stalled = [
     { afterMs: 0, bytes: 500 },
     { afterMs: 5_000, bytes: 500 },
@@ -51,7 +51,7 @@ test('one that stalls is given up, also when a byte comes now and then', async (
   t.like(await read(times(1_000, { afterMs: 90, bytes: 1 })), { total: 11, end: 408 });
 });
 
-test('a slow reader is not held against the sender', async (t) => {
+test('a slow reader does not cause the sender to time out', async (t) => {
   const quick = times(20, { afterMs: 0, bytes: 10 });
   t.like(await read(quick, 700), { total: 200, end: 'whole' });
 });

@@ -11,7 +11,7 @@ test.beforeEach(async (t) => {
 });
 test.afterEach.always((t) => t.context.host.close());
 
-test('a locked node does nothing but wait for its key', async (t) => {
+test('a locked node rejects cluster requests until it is unlocked', async (t) => {
   const { host } = t.context;
   host.localStatus = { ...host.localStatus, localState: 'locked' };
   host.unlockedBy = 'SWMKEY-1-right';
@@ -26,7 +26,7 @@ test('a locked node does nothing but wait for its key', async (t) => {
   t.is((await httpJson(host.socketPath, 'GET', '/nodes')).status, 200);
 });
 
-test('the unlock key is shown while managers lock themselves', async (t) => {
+test('the unlock key is returned while autolock is enabled', async (t) => {
   const { socketPath } = t.context.host;
   const { json } = await httpJson(socketPath, 'GET', '/swarm');
   const { Version, Spec } = json as { Version: { Index: number }; Spec: object };

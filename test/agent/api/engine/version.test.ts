@@ -4,7 +4,7 @@ import { ENGINE_VERSION } from '../../../../agent/api/engine/version.ts';
 import { describeHost } from '../../../../agent/cluster/node/io/description.ts';
 import { SHOAL_VERSION } from '../../../../shared/version.ts';
 
-test("the cluster is told the same engine version as this host's clients", (t) => {
+test('the cluster and local clients see the same engine version', (t) => {
   const description = describeHost({
     hostname: 'h1',
     labels: {},
@@ -14,6 +14,6 @@ test("the cluster is told the same engine version as this host's clients", (t) =
   t.is(description.engineVersion, ENGINE_VERSION);
 });
 
-test("our own version is the package's", (t) => {
+test('the Shoal version matches the package version', (t) => {
   t.is(SHOAL_VERSION, JSON.parse(readFileSync('package.json', 'utf8')).version);
 });

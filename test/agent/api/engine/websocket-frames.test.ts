@@ -29,7 +29,7 @@ function read(bytes: Buffer, pieceBytes: number) {
   return { text, answers, isClosed };
 }
 
-test('messages are put together from any pieces, pings answered, the end seen', (t) => {
+test('the WebSocket reader reassembles messages, answers pings and detects the close', (t) => {
   const long = 'y'.repeat(300);
   const bytes = Buffer.concat([
     client(1, 'one', false),
@@ -47,14 +47,14 @@ test('messages are put together from any pieces, pings answered, the end seen', 
   }
 });
 
-test('what no client sends is refused', (t) => {
+test('invalid WebSocket frames from a client are rejected', (t) => {
   t.throws(() => read(Buffer.from('GET / HTTP/1.1'), 100), { instanceOf: RangeError });
   t.throws(() => read(Buffer.from([130, 1, 65]), 100), {
     message: /invalid WebSocket client frame/,
   });
 });
 
-test('a server’s frames say their length in three ways', (t) => {
+test('server frames use all three WebSocket length encodings', (t) => {
   t.deepEqual([...dataFrame(Buffer.from('a'))], [130, 1, 97]);
   t.deepEqual([...dataFrame(Buffer.alloc(300)).subarray(0, 4)], [130, 126, 1, 44]);
   t.deepEqual(

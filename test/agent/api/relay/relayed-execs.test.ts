@@ -1,7 +1,7 @@
 import test from 'ava';
 import { RelayedExecs } from '../../../../agent/api/relay/relayed-execs.ts';
 
-test('execs are forgotten oldest first, but none that somebody is at', (t) => {
+test('relayed execs are evicted oldest first, except those in use', (t) => {
   const execs = new RelayedExecs();
   const place = { containerId: 'c', nodeId: 'n', nodeName: 'h', address: '' };
   execs.add('held', place);

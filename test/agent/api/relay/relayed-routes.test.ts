@@ -75,7 +75,7 @@ function host(find?: () => Error) {
   return { ask, asked, sent, runtime, here };
 }
 
-test('containers of this host are served here; what is done in its tasks is told to the manager', async (t) => {
+test('local containers are served locally, and actions on their tasks are reported to the manager', async (t) => {
   const { ask, asked, sent } = host();
   const isHere = async (line: string, body?: object) => {
     const reply = await ask(line, body);
@@ -93,7 +93,7 @@ test('containers of this host are served here; what is done in its tasks is told
   t.deepEqual(sent, []);
 });
 
-test('calls about a task elsewhere go there, and those about its execs follow', async (t) => {
+test("calls for a remote task and its execs are relayed to the task's host", async (t) => {
   const { ask, sent } = host();
   await ask(`GET /v1.41/containers/${FAR.slice(0, 12)}/logs?stdout=1&tail=5`);
   await ask(`POST /containers/${FAR}/exec`, { Cmd: ['ls'] });
@@ -108,7 +108,7 @@ test('calls about a task elsewhere go there, and those about its execs follow', 
   ]);
 });
 
-test('a manager that is away keeps nobody out of the containers of this host', async (t) => {
+test('local containers stay accessible while the manager is unavailable', async (t) => {
   const away = host(() => new ShoalError('unavailable', 'no manager'));
   t.is((await away.ask(`POST /containers/${id('1')}/exec`, { Cmd: ['ls'] })).kind, 'json');
   t.like(await away.ask(`POST /containers/${FAR}/exec`, { Cmd: ['ls'] }), { status: 503 });
@@ -118,7 +118,7 @@ test('a manager that is away keeps nobody out of the containers of this host', a
   t.like(await refused.ask(`POST /containers/${id('1')}/exec`, { Cmd: ['ls'] }), { status: 403 });
 });
 
-test('other hosts reach tasks alone, and only into them', async (t) => {
+test('other hosts can reach only task containers, and only through the relayed routes', async (t) => {
   const { here, runtime } = host();
   const all: Route[] = [...here, ['POST /containers/{id}/stop', () => json({})]];
   const withExec = all.map(

@@ -120,7 +120,7 @@ async function jsonOf(reply: Reply): Promise<unknown> {
   return JSON.parse((await bytesOf(reply.chunks)).toString());
 }
 
-test('a manager is let in, and says in whose name it asks', async (t) => {
+test("a host accepts a manager's request with the identity of the original caller", async (t) => {
   const { place } = await start(t);
   t.like(await jsonOf(await by(manager).send(place, call({}))), { name: 'root', way: 'socket' });
   const ann = { ...SOCKET_CALLER, name: 'ann', way: 'session', from: '10.9.9.9' } as const;
@@ -131,14 +131,14 @@ test('a manager is let in, and says in whose name it asks', async (t) => {
 });
 
 for (const [who, identity] of Object.entries({ worker, former, stranger })) {
-  test(`${who}: nobody but managers of this cluster is let in`, async (t) => {
+  test(`a host rejects a peer that is not a manager of its cluster: ${who}`, async (t) => {
     const { place } = await start(t);
     const error = await t.throwsAsync(() => by(identity).send(place, call({})));
     t.true(isShoalError(error, 'unavailable') || isShoalError(error, 'unimplemented'));
   });
 }
 
-test('hosts that cannot be reached are named, with the reason', async (t) => {
+test('the error for an unreachable host names the host and the reason', async (t) => {
   const { place } = await start(t);
   const refusal = (at: Partial<TaskContainer>) =>
     t.throwsAsync(() => by(manager).send({ ...place, ...at }, call({})));
@@ -151,7 +151,7 @@ test('hosts that cannot be reached are named, with the reason', async (t) => {
   t.regex(error.message, /^node h2 runs Shoal 0\.1\.0/);
 });
 
-test('files are sent as they come', async (t) => {
+test('relayed files are streamed', async (t) => {
   const { place } = await start(t);
   const body = async function* () {
     for (let part = 0; part < 50; part += 1) yield Buffer.alloc(100_000);
@@ -160,7 +160,7 @@ test('files are sent as they come', async (t) => {
   t.deepEqual(await jsonOf(reply), { length: 5_000_000 });
 });
 
-test('files that break off do not arrive as if they were whole', async (t) => {
+test('an interrupted file transfer does not appear complete', async (t) => {
   const { place } = await start(t);
   const ended = new Promise<string>((resolve) => {
     uploadEnded = resolve;
@@ -175,7 +175,7 @@ test('files that break off do not arrive as if they were whole', async (t) => {
   t.is(await ended, 'broken off');
 });
 
-test('a stream goes both ways, and on after the end of the input', async (t) => {
+test('a relayed stream is bidirectional and continues after the input ends', async (t) => {
   const { place } = await start(t);
   const body = JSON.stringify({ begin: 'begin' });
   const echo = call({ method: 'POST', target: '/echo', body, isStream: true });
@@ -197,7 +197,7 @@ test('a stream goes both ways, and on after the end of the input', async (t) => 
   return undefined;
 });
 
-test('a client that goes away takes its connection along', async (t) => {
+test('a client disconnect closes the relayed connection', async (t) => {
   const { place } = await start(t);
   const gone = new AbortController();
   const body = JSON.stringify({ begin: '' });
@@ -216,7 +216,7 @@ test('a client that goes away takes its connection along', async (t) => {
   return undefined;
 });
 
-test('a host that leaves its cluster ends the streams of managers', async (t) => {
+test('a host that leaves its cluster closes the streams of managers', async (t) => {
   const { place, server } = await start(t);
   const body = JSON.stringify({ begin: 'begin' });
   const echo = call({ method: 'POST', target: '/echo', body, isStream: true });
@@ -235,7 +235,7 @@ test('a host that leaves its cluster ends the streams of managers', async (t) =>
   return undefined;
 });
 
-test('files that are refused early are refused with the reason of the host', async (t) => {
+test("an upload that the host rejects early fails with the host's error", async (t) => {
   const { place } = await start(t);
   const body = async function* () {
     for (let part = 0; part < 500; part += 1) yield Buffer.alloc(100_000);
@@ -247,7 +247,7 @@ test('files that are refused early are refused with the reason of the host', asy
   }
 });
 
-test('files that break off are not the fault of the host', async (t) => {
+test("an interrupted upload fails with the client's error, not a host error", async (t) => {
   const { place } = await start(t);
   const body = async function* () {
     yield Buffer.alloc(100_000);
@@ -257,7 +257,7 @@ test('files that break off are not the fault of the host', async (t) => {
   t.like(await t.throwsAsync(sending), { status: 408 });
 });
 
-test('nothing is sent for a client that has left already', async (t) => {
+test('nothing is relayed for a client that has already disconnected', async (t) => {
   const { place } = await start(t);
   const signal = AbortSignal.abort(new Error('the client went away'));
   const error = await t.throwsAsync(() => by(manager).send(place, call({ signal })));

@@ -71,7 +71,7 @@ const textIn = async (files: FetchedContext, path: string) => {
   return found && Buffer.from(found).toString();
 };
 
-test.serial('open() removes what a crash left', (t) => {
+test.serial('open() removes contexts left by a crash', (t) => {
   t.deepEqual(readdirSync(kept), []);
 });
 
@@ -98,33 +98,38 @@ for (const [kind, make] of Object.entries(COMPRESSED)) {
   });
 }
 
-test.serial('archive() keeps nothing of a broken, ended or hostile archive', async (t) => {
-  const whole = tar();
-  const cut = contexts.archive(parts(whole.subarray(0, 1300)), signal);
-  t.true(isShoalError(await t.throwsAsync(cut), 'invalid-argument'));
+test.serial(
+  'archive() leaves no files after a corrupt, aborted or malicious archive',
+  async (t) => {
+    const whole = tar();
+    const cut = contexts.archive(parts(whole.subarray(0, 1300)), signal);
+    t.true(isShoalError(await t.throwsAsync(cut), 'invalid-argument'));
 
-  const outside = execFileSync('tar', [
-    '-C',
-    sources,
-    '-cPf',
-    '-',
-    '--transform=s,^,../../,',
-    'Dockerfile',
-  ]);
-  t.regex((await t.throwsAsync(contexts.archive(parts(outside), signal))).message, /outside/);
-  t.false(existsSync(join(root, 'Dockerfile')));
+    const outside = execFileSync('tar', [
+      '-C',
+      sources,
+      '-cPf',
+      '-',
+      '--transform=s,^,../../,',
+      'Dockerfile',
+    ]);
+    t.regex((await t.throwsAsync(contexts.archive(parts(outside), signal))).message, /outside/);
+    t.false(existsSync(join(root, 'Dockerfile')));
 
-  const gone = new AbortController();
-  const endless = (async function* () {
-    yield whole.subarray(0, 2048);
-    gone.abort(new Error('the client went away'));
-    await new Promise(() => undefined);
-  })();
-  await t.throwsAsync(contexts.archive(endless, gone.signal), { message: 'the client went away' });
-  t.deepEqual(readdirSync(kept), []);
-});
+    const gone = new AbortController();
+    const endless = (async function* () {
+      yield whole.subarray(0, 2048);
+      gone.abort(new Error('the client went away'));
+      await new Promise(() => undefined);
+    })();
+    await t.throwsAsync(contexts.archive(endless, gone.signal), {
+      message: 'the client went away',
+    });
+    t.deepEqual(readdirSync(kept), []);
+  },
+);
 
-test.serial('remote() tells a Dockerfile from an archive by its content', async (t) => {
+test.serial('remote() distinguishes a Dockerfile from an archive by its content', async (t) => {
   web.set('http://files.example/x', Buffer.from('FROM busybox\nRUN true\n'));
   web.set('http://files.example/y', tar('-z'));
   web.set('http://files.example/z', tar());
@@ -143,7 +148,7 @@ test.serial('remote() tells a Dockerfile from an archive by its content', async 
   await t.throwsAsync(contexts.remote('/etc', signal), { message: /neither a git repository/ });
 });
 
-test.serial('remote() fetches a branch, tag, commit or folder of a repository', async (t) => {
+test.serial('remote() fetches a branch, tag, commit or subdirectory of a repository', async (t) => {
   const repository = join(root, 'repository.git');
   const git = (...args: string[]) =>
     execFileSync(
@@ -200,7 +205,7 @@ const clientWith = (secrets: Readonly<Record<string, string>>): ClientSecrets =>
 });
 
 test.serial(
-  'remote() sends the client’s token to the repository, and follows no redirect with it',
+  "remote() sends the client's token to the repository and does not follow redirects with it",
   async (t) => {
     const seen: (string | undefined)[] = [];
     const moved = createServer((request, response) => {
@@ -223,15 +228,18 @@ test.serial(
   },
 );
 
-test.serial('remote() gives ssh the client’s agent, and explains an unknown server', async (t) => {
-  const { PATH } = process.env;
-  const ssh = '#!/bin/sh\necho "$SSH_AUTH_SOCK: Host key verification failed." >&2; exit 255';
-  writeFileSync(join(root, 'ssh'), ssh, { mode: 0o755 });
-  process.env.PATH = `${root}:${PATH}`;
-  t.teardown(() => {
-    process.env.PATH = PATH;
-  });
-  await t.throwsAsync(contexts.remote('git@127.0.0.1:private.git', signal, clientWith({})), {
-    message: /\/agent\/default.*ssh_known_hosts/s,
-  });
-});
+test.serial(
+  "remote() passes the client's SSH agent to ssh, and explains an unknown server",
+  async (t) => {
+    const { PATH } = process.env;
+    const ssh = '#!/bin/sh\necho "$SSH_AUTH_SOCK: Host key verification failed." >&2; exit 255';
+    writeFileSync(join(root, 'ssh'), ssh, { mode: 0o755 });
+    process.env.PATH = `${root}:${PATH}`;
+    t.teardown(() => {
+      process.env.PATH = PATH;
+    });
+    await t.throwsAsync(contexts.remote('git@127.0.0.1:private.git', signal, clientWith({})), {
+      message: /\/agent\/default.*ssh_known_hosts/s,
+    });
+  },
+);

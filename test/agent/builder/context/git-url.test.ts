@@ -29,7 +29,7 @@ for (const [text, expected] of READ) {
 }
 
 for (const ref of ['--upload-pack=id', 'a..b', 'a b', 'a\nb', 'a*']) {
-  test(`parseGitUrl() refuses the reference ${JSON.stringify(ref)}`, (t) => {
+  test(`parseGitUrl() rejects the reference ${JSON.stringify(ref)}`, (t) => {
     const error = t.throws(() => parseGitUrl(`https://git.example/b.git#${ref}`));
     t.true(isShoalError(error, 'invalid-argument'));
   });

@@ -2,7 +2,7 @@ import test from 'ava';
 import { applyChanges } from '../../../../agent/builder/language/changes.ts';
 import { isShoalError } from '../../../../shared/errors.ts';
 
-test('instructions change the configuration of an import as those of a Dockerfile do', (t) => {
+test('--change instructions modify an imported configuration as in a Dockerfile', (t) => {
   t.deepEqual(
     applyChanges([
       'CMD ["/web","-p"]',
@@ -37,7 +37,7 @@ test('instructions change the configuration of an import as those of a Dockerfil
   );
 });
 
-test('a change that cannot be made is refused', (t) => {
+test('an invalid --change instruction is rejected', (t) => {
   const refused: Record<string, RegExp> = {
     'RUN x': /^run is not a valid change command$/,
     'COPY a b': /^copy is not a valid change command$/,
@@ -56,7 +56,7 @@ test('a change that cannot be made is refused', (t) => {
   }
 });
 
-test('a change is made on what the image has, and keeps the rest', (t) => {
+test("a --change instruction builds on the image's configuration and keeps other fields", (t) => {
   const base = {
     Env: ['PATH=/bin', 'A=1'],
     Cmd: ['serve'],

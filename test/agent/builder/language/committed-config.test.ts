@@ -11,7 +11,7 @@ const CONTAINER = {
   User: '',
 };
 
-test('an image gets the configuration of its container, changed', (t) => {
+test("a committed image has its container's configuration with the changes applied", (t) => {
   t.deepEqual(committedConfig(CONTAINER, undefined, []), {
     Env: ['PATH=/bin', 'A=1'],
     Cmd: ['serve', '-v'],
@@ -42,7 +42,7 @@ test('an image gets the configuration of its container, changed', (t) => {
   });
 });
 
-test('a configuration that a client gives is filled from the container', (t) => {
+test("a commit fills in the client's configuration from the container", (t) => {
   const given = { Env: ['A=2', 'C=3'], Entrypoint: ['/run'], Labels: null };
   t.deepEqual(committedConfig(CONTAINER, given, []), {
     Env: ['A=2', 'C=3', 'PATH=/bin'],

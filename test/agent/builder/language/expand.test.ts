@@ -40,7 +40,7 @@ const TABLE: readonly [text: string, expected: string][] = [
 ];
 
 for (const [text, expected] of TABLE) {
-  test(`expand() makes ${text} what a shell would`, (t) => {
+  test(`expand() expands ${text} like a shell`, (t) => {
     t.is(expand(text, lookup, OPTIONS), expected);
   });
 }
@@ -61,14 +61,14 @@ const REFUSED: readonly [text: string, problem: RegExp][] = [
 ];
 
 for (const [text, problem] of REFUSED) {
-  test(`expand() refuses ${text.slice(0, 40)}`, (t) => {
+  test(`expand() rejects ${text.slice(0, 40)}`, (t) => {
     const error = t.throws(() => expand(text, lookup, OPTIONS));
     t.true(isShoalError(error, 'invalid-argument'));
     t.regex(messageOf(error), problem);
   });
 }
 
-test('expandWords() cuts at blanks outside quotes, also at those of a variable', (t) => {
+test('expandWords() splits at unquoted whitespace, including whitespace in variables', (t) => {
   t.deepEqual(expandWords('a$LIST"$LIST" c\\ d', lookup, OPTIONS), [
     'a',
     'one',
@@ -78,7 +78,7 @@ test('expandWords() cuts at blanks outside quotes, also at those of a variable',
   ]);
 });
 
-test('expand() keeps what people are to read', (t) => {
+test('expand() can keep quotes and unset variables for display', (t) => {
   const options = { ...OPTIONS, keepsQuotes: true, keepsUnset: true };
   t.is(
     expand('"$HOME" \'$HOME\' $NONE ${NONE:-x}', lookup, options),
@@ -86,12 +86,12 @@ test('expand() keeps what people are to read', (t) => {
   );
 });
 
-test('expand() takes another escape character', (t) => {
+test('expand() supports a custom escape character', (t) => {
   t.is(expand('C:\\dir `$HOME', lookup, { escapeChar: '`' }), 'C:\\dir $HOME');
 });
 // biome-ignore-end lint/suspicious/noTemplateCurlyInString: as above
 
-test('expand() stops variables that double without end', (t) => {
+test('expand() limits variables that grow exponentially', (t) => {
   const long = 'x'.repeat(600_000);
   t.throws(() => expand('$A$A', () => long, OPTIONS), { message: /variables exceed 1 MB/ });
 });

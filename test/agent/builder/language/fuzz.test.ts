@@ -26,7 +26,7 @@ const BREAKS = [
 ];
 
 for (let seed = 1; seed <= 20; seed++) {
-  test(`planBuild() gives a plan or a BuildError, seed ${seed}`, (t) => {
+  test(`planBuild() returns a plan or throws a BuildError, seed ${seed}`, (t) => {
     const random = new SeededRandom(seed);
     for (let round = 0; round < 50; round++) {
       let text = 'FROM a AS b\n';

@@ -136,7 +136,7 @@ const ERRORS: readonly [text: string, message: string][] = [
 ];
 
 for (const [text, message] of ERRORS) {
-  test(`parseDockerfile() refuses ${text}`, (t) => {
+  test(`parseDockerfile() rejects ${text}`, (t) => {
     const error = t.throws(() => one(text), { instanceOf: BuildError });
     t.is(error?.message, `dockerfile parse error on line 2: ${message}`);
     t.is(error?.code, 'invalid-argument');
@@ -144,7 +144,7 @@ for (const [text, message] of ERRORS) {
   });
 }
 
-test('parseDockerfile() refuses files without a stage', (t) => {
+test('parseDockerfile() rejects files without a stage', (t) => {
   t.throws(() => dockerfileOf('# nothing\n\n'), { message: 'file with no instructions' });
   t.throws(() => dockerfileOf('ARG A\n'), { message: 'dockerfile contains no stages to build' });
   t.throws(() => dockerfileOf('RUN x\nFROM a\n'), {
@@ -185,7 +185,7 @@ test('parseDockerfile() reads directives at the top only', (t) => {
   });
 });
 
-test('parseDockerfile() reads heredocs: several, quoted, with tabs', (t) => {
+test('parseDockerfile() reads multiple, quoted and tab-stripped heredocs', (t) => {
   const [, copy, run, shift] = instructionsOf(
     `FROM a
 COPY <<one <<-"two" /x/
@@ -213,7 +213,7 @@ RUN echo $((1 << 2)) # <<EOF`.replace(' # <<EOF', ''),
   t.like(shift, { heredocs: [], firstLine: 11 });
 });
 
-test('parseDockerfile() reads files as people save them', (t) => {
+test('parseDockerfile() reads files in the formats that editors save', (t) => {
   const text = 'FROM a\r\nRUN one \\\r\n  two\r\n';
   const bytes = (encoding: BufferEncoding, mark = '') => Buffer.from(mark + text, encoding);
   for (const content of [bytes('utf8'), bytes('utf8', '\uFEFF'), bytes('utf16le', '\uFEFF')]) {
@@ -222,7 +222,7 @@ test('parseDockerfile() reads files as people save them', (t) => {
   }
 });
 
-test('parseDockerfile() takes comments in any code page, but no such instruction', (t) => {
+test('parseDockerfile() accepts any encoding in comments, but not in instructions', (t) => {
   const comment = Uint8Array.of(0x23, 0xcf, 0xf0, 0xe8, 0xe2, 0xe5, 0xf2, 0x0a); // Cyrillic
   const content = Buffer.concat([comment, Buffer.from('FROM a\nRUN printf "\u001b[1m"\n')]);
   t.is(parseDockerfile({ name: 'x', content }).stages.length, 1);

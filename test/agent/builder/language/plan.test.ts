@@ -43,7 +43,7 @@ CMD ["app"]
   t.deepEqual(plan.result.config, { Env: [PATH], Cmd: ['app'] });
 });
 
-test('planBuild() names the lines that are to blame', (t) => {
+test('planBuild() reports the source lines of an error', (t) => {
   const error = t.throws(() => planOf('FROM alpine\nBLAH x\n'), { instanceOf: BuildError });
   t.is(error?.message, 'dockerfile parse error on line 2: unknown instruction: BLAH');
   t.like(error?.source, { name: 'Dockerfile', firstLine: 2, lastLine: 2 });

@@ -19,12 +19,12 @@ const historyOf = (text: string, given?: Parameters<typeof planOf>[1]) =>
   planOf(text, given).result.history.map(({ createdBy }) => createdBy);
 
 // biome-ignore-start lint/suspicious/noTemplateCurlyInString: this is the language under test
-test('ENV: all of one instruction see the values from before it', (t) => {
+test('all assignments in one ENV see the values from before the instruction', (t) => {
   const { config } = planOf('FROM a\nENV abc=hello\nENV abc=bye def=$abc\nENV ghi=$abc').result;
   t.deepEqual(config.Env?.slice(1), ['abc=bye', 'def=hello', 'ghi=bye']);
 });
 
-test('variables are put in by the builder, but not in RUN, CMD and ENTRYPOINT', (t) => {
+test('the builder expands variables, except in RUN, CMD and ENTRYPOINT', (t) => {
   const plan = planOf(`FROM a
 ARG V=1
 ENV E=$V L\${V}="a b"
@@ -55,7 +55,7 @@ HEALTHCHECK CMD $V`);
   t.deepEqual(work(plan, 'run')[0]?.args, ['/bin/sh', '-c', 'echo $V']);
 });
 
-test('ARG: one from before FROM is for FROM, until a stage names it', (t) => {
+test('an ARG before FROM applies only to FROM until a stage redeclares it', (t) => {
   const text = 'ARG V=1 W=$V\nFROM a:$V\nRUN x\nARG V\nARG W=own\nRUN y';
   t.deepEqual(planOf(text).result.base, { reference: 'a:1', platform: 'linux/amd64' });
   t.deepEqual(
@@ -67,17 +67,17 @@ test('ARG: one from before FROM is for FROM, until a stage names it', (t) => {
   t.deepEqual(envOf(text, given), ['V=2', 'W=own']);
 });
 
-test('ARG: stages built on a stage have its arguments, and ENV of the same name wins', (t) => {
+test('a stage inherits the ARGs of its base stage, and an ENV of the same name overrides them', (t) => {
   const text = 'FROM a AS b\nARG V=1 E=2\nENV E=3\nFROM b\nRUN x';
   t.deepEqual(envOf(text, { args: { E: '4' } }), ['V=1', 'E=3']);
 });
 
-test('ARG: reaches RUN, not the image', (t) => {
+test('an ARG is visible to RUN but is not stored in the image', (t) => {
   const { config } = planOf('FROM a\nARG V=1\nRUN x').result;
   t.is(config.Env?.length, 1);
 });
 
-test('predefined arguments: proxies reach RUN unasked and uncounted, platforms once declared', (t) => {
+test('proxy arguments reach RUN outside the cache key, and platform arguments need an ARG', (t) => {
   const args = { http_proxy: 'http://p', NO_PROXY: 'x', all_proxy: null };
   const [first, second] = runs('FROM a\nRUN x\nARG TARGETARCH TARGETPLATFORM no_proxy\nRUN y', {
     args,
@@ -92,7 +92,7 @@ test('predefined arguments: proxies reach RUN unasked and uncounted, platforms o
   t.deepEqual(second?.env.slice(1), ['TARGETARCH=amd64', 'TARGETPLATFORM=linux/amd64']);
 });
 
-test('RUN: shell form goes to SHELL, a list runs as it is', (t) => {
+test('RUN passes the shell form to SHELL and runs the exec form directly', (t) => {
   const text = 'FROM a\nSHELL ["bash", "-ec"]\nRUN a && b\nRUN ["a", "b"]\nCMD c';
   t.deepEqual(
     runs(text).map(({ args }) => args),
@@ -104,7 +104,7 @@ test('RUN: shell form goes to SHELL, a list runs as it is', (t) => {
   t.like(planOf(text).result.config, { Shell: ['bash', '-ec'], Cmd: ['bash', '-ec', 'c'] });
 });
 
-test('RUN: a heredoc is one script, a file with #!, or for the shell', (t) => {
+test('a RUN heredoc runs as a script, as a file with a shebang, or as shell input', (t) => {
   const text = `FROM a
 RUN <<-EOF
 \ta
@@ -136,7 +136,7 @@ TWO`;
   );
 });
 
-test('RUN: network, security, user and folder', (t) => {
+test('RUN applies the network, security mode, user and working directory', (t) => {
   const text =
     'FROM a\nUSER u:g\nWORKDIR w\nRUN --network=none --security=insecure x\nRUN --network=default y';
   t.like(runs(text)[0], { network: 'none', isPrivileged: true, user: 'u:g', workingDir: '/w' });
@@ -211,13 +211,13 @@ const MOUNTS: readonly [text: string, expected: RunMount][] = [
 ];
 
 for (const [text, expected] of MOUNTS) {
-  test(`RUN --mount=${text}`, (t) => {
+  test(`planBuild() parses RUN --mount=${text}`, (t) => {
     const file = `FROM x AS b\nRUN x\nFROM a\nARG V=1\nWORKDIR /w\nRUN --mount=${text} x`;
     t.deepEqual(runs(file).at(-1)?.mounts, [expected]);
   });
 }
 
-test('COPY: sources are relative to the root, the target to WORKDIR', (t) => {
+test('COPY sources are relative to the context root, and the target to WORKDIR', (t) => {
   const [one, several, up] = copies(
     'FROM a\nWORKDIR /w\nCOPY ./a/../b/ c\nCOPY /a b* .\nADD --unpack=false ../x ..\n',
   );
@@ -226,11 +226,11 @@ test('COPY: sources are relative to the root, the target to WORKDIR', (t) => {
   t.like(up, { target: '/', sources: [{ pattern: 'x', unpack: false }] });
 });
 
-test('COPY: several files go into a folder, also without a slash', (t) => {
+test('COPY of several files targets a directory, even without a trailing slash', (t) => {
   t.is(copies('FROM a\nCOPY a b /x')[0]?.target, '/x/');
 });
 
-test('COPY: a heredoc is a file, with variables unless its word is in quotes', (t) => {
+test('a COPY heredoc becomes a file, with variables expanded unless its delimiter is quoted', (t) => {
   const [copy] = copies('FROM a\nARG V=1\nCOPY <<a <<"b" /x/\n\'$V\' \\$V\na\n$V\nb\n');
   t.deepEqual(copy?.sources, [
     { kind: 'text', name: 'a', content: "'1' $V\n" },
@@ -238,7 +238,7 @@ test('COPY: a heredoc is a file, with variables unless its word is in quotes', (
   ]);
 });
 
-test('COPY: --parents keeps what follows /./', (t) => {
+test('COPY --parents keeps the path after /./', (t) => {
   const [copy] = copies('FROM a\nCOPY --parents x/y/./z/*.txt a/b /t/');
   t.like(copy, {
     keepParents: true,
@@ -246,7 +246,7 @@ test('COPY: --parents keeps what follows /./', (t) => {
   });
 });
 
-test('ADD: unpacks local archives, knows URLs and repositories', (t) => {
+test('ADD unpacks local archives and recognizes URLs and Git repositories', (t) => {
   const [local, url, git] = copies(`FROM a
 ADD a.tar /x
 ADD --checksum=sha256:0a --unpack http://h/a.tar /x
@@ -260,7 +260,7 @@ ADD --keep-git-dir git@h:r.git#main:sub /x`);
   ]);
 });
 
-test('WORKDIR: relative ones add up; each makes a folder of USER', (t) => {
+test('relative WORKDIRs accumulate, and each creates a directory owned by USER', (t) => {
   const plan = planOf('FROM a\nUSER u\nWORKDIR /a\nWORKDIR b/../c/\nWORKDIR /', {}, {});
   t.deepEqual(works(plan), [
     { kind: 'folder', path: '/a', user: 'u' },
@@ -269,7 +269,7 @@ test('WORKDIR: relative ones add up; each makes a folder of USER', (t) => {
   t.is(plan.result.config.WorkingDir, '/');
 });
 
-test('ENTRYPOINT: drops a CMD of the base, keeps one of the same stage', (t) => {
+test("ENTRYPOINT clears the base image's CMD but keeps a CMD from the same stage", (t) => {
   const images = { a: { config: { Cmd: ['old'], Env: ['PATH=/x'] } } };
   t.deepEqual(planOf('FROM a\nENTRYPOINT ["e"]', {}, images).result.config, {
     Env: ['PATH=/x'],
@@ -279,7 +279,7 @@ test('ENTRYPOINT: drops a CMD of the base, keeps one of the same stage', (t) => 
   t.deepEqual(kept.Cmd, ['new']);
 });
 
-test('LABEL: those of the request come last', (t) => {
+test('labels from the build request are applied after LABEL instructions', (t) => {
   const labels = { b: 'request' };
   t.deepEqual(planOf('FROM a\nLABEL b=file a=1', { labels }).result.config.Labels, {
     b: 'request',
@@ -287,7 +287,7 @@ test('LABEL: those of the request come last', (t) => {
   });
 });
 
-test('histories read as those of BuildKit', (t) => {
+test('image history entries match those of BuildKit', (t) => {
   const text = `FROM a
 MAINTAINER me
 ARG A B=2
@@ -352,7 +352,7 @@ const REFUSED: readonly [text: string, message: string | RegExp][] = [
 ];
 
 for (const [text, message] of REFUSED) {
-  test(`planBuild() refuses ${text}`, (t) => {
+  test(`planBuild() rejects ${text}`, (t) => {
     const error = t.throws(() => planOf(`FROM a\n${text}`), { instanceOf: BuildError, message });
     t.is(error?.source.firstLine, 2);
   });

@@ -8,7 +8,7 @@ import { buildRequest, dockerfileOf, planOf } from '../../../support/build-reque
 
 const titles = (plan: Plan) => plan.steps.map(({ title }) => title);
 
-test('FROM: a stage by name in any case, scratch, an image for a platform', (t) => {
+test('FROM accepts a case-insensitive stage name, scratch, or an image with a platform', (t) => {
   const text = `FROM --platform=linux/arm64/v8 a AS Base
 RUN 1
 FROM bASE AS next
@@ -37,7 +37,7 @@ test('planBuild() stops at the target', (t) => {
   t.throws(() => planOf(text, { target: '0' }), { message: 'target stage "0" could not be found' });
 });
 
-test('the result is for the platform of the request, else for that of its image', (t) => {
+test('the result has the requested platform, or else that of the base image', (t) => {
   const images = { a: { platform: 'linux/386' } };
   t.is(planOf('FROM a', {}, images).result.platform, 'linux/386');
   t.is(planOf('FROM a', { platform: 'linux/aarch64' }, images).result.platform, 'linux/arm64');
@@ -45,7 +45,7 @@ test('the result is for the platform of the request, else for that of its image'
   t.throws(() => planOf('FROM a', { platform: 'a/b/c/d' }), { message: /invalid platform/ });
 });
 
-test('ONBUILD of an image runs first, and may need more images', (t) => {
+test('ONBUILD triggers of a base image run first and can require more images', (t) => {
   const file = dockerfileOf('FROM child\nRUN own');
   const request = buildRequest();
   const images = new Map();
@@ -75,7 +75,7 @@ test('ONBUILD of an image runs first, and may need more images', (t) => {
   t.is(plan.result.config.OnBuild, undefined);
 });
 
-test('ONBUILD may bring a stage that needs an image of its own', (t) => {
+test('an ONBUILD trigger can pull in a stage that requires its own image', (t) => {
   const file = dockerfileOf('FROM tools AS extra\nFROM child');
   const request = buildRequest();
   const config = { OnBuild: ['COPY --from=extra /t /'] };
@@ -88,12 +88,12 @@ test('ONBUILD may bring a stage that needs an image of its own', (t) => {
   );
 });
 
-test('ONBUILD of a stage runs in those built on it', (t) => {
+test('ONBUILD triggers of a stage run in the stages that are based on it', (t) => {
   const plan = planOf('FROM a AS b\nONBUILD RUN later\nRUN now\nFROM b AS c\nFROM c');
   t.deepEqual(titles(plan), ['[b 2/2] RUN now', '[c 1/1] ONBUILD RUN later']);
 });
 
-test('ONBUILD that is no good is told with the line of its FROM', (t) => {
+test('an invalid ONBUILD trigger is reported at the line of its FROM', (t) => {
   const images = { bad: { config: { OnBuild: ['FROM x'] } } };
   const error = t.throws(() => planOf('FROM a\nFROM bad', {}, images), { instanceOf: BuildError });
   t.is(error?.message, "FROM isn't allowed as an ONBUILD trigger");
@@ -115,7 +115,7 @@ class NothingBuilt implements Built {
   close = async () => undefined;
 }
 
-test('named contexts take the place of images and stages', (t) => {
+test('named contexts override images and stages', (t) => {
   const namedContexts = new Map<string, NamedContext>([
     ['alpine', { kind: 'image', reference: 'mine:2' }],
     ['src', { kind: 'files', files: new NoFiles() }],
@@ -154,14 +154,14 @@ const REFUSED: readonly [text: string, line: number, message: string][] = [
 ];
 
 for (const [text, firstLine, message] of REFUSED) {
-  test(`planBuild() refuses ${JSON.stringify(text)}`, (t) => {
+  test(`planBuild() rejects ${JSON.stringify(text)}`, (t) => {
     const error = t.throws(() => planOf(text), { instanceOf: BuildError });
     t.is(error?.message, message);
     t.is(error?.source.firstLine, firstLine);
   });
 }
 
-test('other front ends are refused by name, that of Docker is built in', (t) => {
+test("Docker's Dockerfile frontend is built in, and other frontends are rejected by name", (t) => {
   for (const syntax of [
     'docker/dockerfile:1',
     'docker/dockerfile-upstream:master',
@@ -175,7 +175,7 @@ test('other front ends are refused by name, that of Docker is built in', (t) => 
   t.throws(() => planOf('FROM a', { args: { BUILDKIT_SYNTAX: 'r.io/other:1' } }), { message });
 });
 
-test('SOURCE_DATE_EPOCH dates the image', (t) => {
+test("SOURCE_DATE_EPOCH sets the image's timestamps", (t) => {
   t.is(planOf('FROM a', { args: { SOURCE_DATE_EPOCH: '1700000000' } }).result.createdMs, 1.7e12);
   t.is(planOf('ARG SOURCE_DATE_EPOCH=1\nFROM a').result.createdMs, 1000);
   t.false('createdMs' in planOf('FROM a').result);
@@ -184,7 +184,7 @@ test('SOURCE_DATE_EPOCH dates the image', (t) => {
   });
 });
 
-test('--no-cache is for all stages, or for those it names', (t) => {
+test('--no-cache applies to all stages or to the named ones', (t) => {
   const text = 'FROM a AS one\nRUN 1\nFROM one\nRUN 2';
   const ignoring = (noCache: boolean | string[]) =>
     planOf(text, { noCache }).steps.map(({ ignoresCache }) => ignoresCache);
@@ -198,6 +198,6 @@ test('--no-cache is for all stages, or for those it names', (t) => {
   );
 });
 
-test('a stage on a stage has the platform of its image', (t) => {
+test("a stage based on another stage has the platform of that stage's image", (t) => {
   t.is(planOf('FROM --platform=linux/arm64 a AS b\nFROM b').result.platform, 'linux/arm64');
 });

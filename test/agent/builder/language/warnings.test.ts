@@ -82,7 +82,7 @@ for (const [text, warning] of TABLE) {
   });
 }
 
-test('planBuild() warns of arguments that nothing uses', (t) => {
+test('planBuild() warns about unused build arguments', (t) => {
   const args = {
     USED: '1',
     TYPO: '2',
@@ -95,7 +95,7 @@ test('planBuild() warns of arguments that nothing uses', (t) => {
   ]);
 });
 
-test('planBuild() warns of a FROM that needs an argument, an ignored file, another platform', (t) => {
+test('planBuild() warns about a missing FROM argument, an ignored file and a platform mismatch', (t) => {
   t.deepEqual(warnings('ARG B\nFROM $B', { args: { B: 'a' } }), [
     'InvalidDefaultArgInFrom: Default value for ARG $B results in empty or invalid base image name (line 2)',
   ]);
@@ -111,7 +111,7 @@ test('planBuild() warns of a FROM that needs an argument, an ignored file, anoth
   });
 });
 
-test('a Dockerfile chooses its warnings', (t) => {
+test('a Dockerfile can configure which warnings are reported', (t) => {
   const text = 'FROM a as b\nCMD x\n# check=skip=JSONArgsRecommended\nENTRYPOINT y';
   const rules = (start: string) => warnings(start + text).map((each) => each.split(':')[0]);
   t.deepEqual(rules(''), ['FromAsCasing', 'JSONArgsRecommended']);

@@ -72,7 +72,7 @@ async function load(name: string, layers: readonly Buffer[]): Promise<void> {
 const status = (name: string) =>
   `Package: ${name}\nStatus: install ok installed\nArchitecture: amd64\nVersion: 1:1.35.0-4\n\n`;
 
-test('lists what the layers of an image leave, and follows no link', async (t) => {
+test("the inventory lists the packages in an image's merged layers without following symlinks", async (t) => {
   const outside = join(daemon.folder, 'composer.lock');
   writeFileSync(outside, '{"packages":[{"name":"of/host","version":"1"}]}');
   await load('box:1', [
@@ -113,7 +113,7 @@ test('lists what the layers of an image leave, and follows no link', async (t) =
   t.is(document.relationships.length, 3);
 });
 
-test('an image of one layer, and several at once', async (t) => {
+test('the inventory handles a single-layer image and concurrent scans', async (t) => {
   await load('one:1', [await tarOf({ 'var/lib/dpkg/status': status('busybox') })]);
   const image = await images.get('one:1');
   const documents = await Promise.all(

@@ -150,13 +150,13 @@ Version: 1:12.2.0-14~x
 ];
 
 for (const [path, content, purls] of CASES) {
-  test(`reads ${path}: ${purls.join(' ') || 'nothing'}`, async (t) => {
+  test(`the inventory of ${path} lists ${purls.join(' ') || 'nothing'}`, async (t) => {
     t.deepEqual(await found(file(path, content)), purls);
     t.deepEqual(await found(file(path, content.replaceAll('\n', '\r\n'))), purls, 'of Windows');
   });
 }
 
-test('the distribution is in the purls of its packages, and of no others', async (t) => {
+test('only the purls of distribution packages include the distribution', async (t) => {
   const purls = await found(
     file('etc/os-release', 'NAME="Debian"\nVERSION_ID="12"\nID=debian\n'),
     file('var/lib/dpkg/status.d/a', 'Package: a\nVersion: 1\nArchitecture: all\n'),
@@ -216,7 +216,7 @@ function rpmDatabase(count: number): Buffer {
   }
 }
 
-test("reads rpm's SQLite database, whatever a row's size", async (t) => {
+test("the inventory reads rpm's SQLite database with rows of any size", async (t) => {
   const { packages, gaps } = await inventoryOf(
     each([file('var/lib/rpm/rpmdb.sqlite', rpmDatabase(300))]),
   );
@@ -258,7 +258,7 @@ const NODEJS = berkeleyDatabase(
   rpmHeader({ 1999: 'x'.repeat(500), 1000: 'npm', 1001: '9', 1002: '1', 5096: 'nodejs:18:1:a' }),
 );
 
-test("reads rpm's Berkeley DB database, and the module of a package", async (t) => {
+test("the inventory reads rpm's Berkeley DB database, including package modules", async (t) => {
   const { packages } = await inventoryOf(each([file('var/lib/rpm/Packages', NODEJS)]));
   t.deepEqual(
     packages.map((one) => purl(one, { id: 'rocky', version: '8.9' })),
@@ -294,7 +294,7 @@ function goNote(): Buffer {
   return Buffer.concat([head, counted('go1.21.3'), counted(`${mark}${GO_MODULES}${mark}`)]);
 }
 
-test("reads what Go's linker notes in programs", async (t) => {
+test('the inventory reads the build info in Go binaries', async (t) => {
   t.deepEqual(await found({ ...file('bin/app', goNote()), kind: 'go-note' }), [
     'pkg:golang/stdlib@1.21.3',
     'pkg:golang/x.org/a@v1.0.0',
@@ -302,7 +302,7 @@ test("reads what Go's linker notes in programs", async (t) => {
   ]);
 });
 
-test('files that are too large, binary or broken are named, and the others read', async (t) => {
+test('the inventory reports oversized, binary and corrupt files and reads the others', async (t) => {
   t.deepEqual(
     await found(
       { ...file('a/yarn.lock', ''), sizeBytes: 1e9, content: undefined },
@@ -319,7 +319,7 @@ test('files that are too large, binary or broken are named, and the others read'
   );
 });
 
-test('no damaged file breaks the list or takes it long (seed 1)', async (t) => {
+test('no corrupt file makes the inventory fail or hang (seed 1)', async (t) => {
   const random = new SeededRandom(1);
   const below = (limit: number) => new DataView(random.bytes(4).buffer).getUint32(0) % limit;
   const samples = [
@@ -338,7 +338,7 @@ test('no damaged file breaks the list or takes it long (seed 1)', async (t) => {
   }
 });
 
-test('long lines of spaces, marks and digits are read at once', async (t) => {
+test('long lines of spaces, punctuation and digits do not stall the inventory', async (t) => {
   for (const part of [
     ' ',
     '"',

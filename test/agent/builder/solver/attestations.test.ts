@@ -17,7 +17,7 @@ function made(isWhole: boolean) {
   return provenance({ request, platform: 'linux/amd64', images, ...times, isWhole });
 }
 
-test('provenance names the images that were used, and arguments only when all is asked for', (t) => {
+test('provenance lists the base images, and the build arguments only in max mode', (t) => {
   const { type, predicate } = made(false);
   t.is(type, 'https://slsa.dev/provenance/v0.2');
   t.like(predicate, {
@@ -34,7 +34,7 @@ test('provenance names the images that were used, and arguments only when all is
   t.regex(whole, /"filename":"Dockerfile"/);
 });
 
-test('attestations are a manifest that names its image', (t) => {
+test('attestations form a manifest that references their image', (t) => {
   const image = { digest: 'sha256:01', names: ['web:1', 'web'], platform: 'linux/amd64' };
   const { blobs, config, layers } = attestationParts(image, [spdxAttestation({ packages: [] })]);
   t.deepEqual(

@@ -118,7 +118,7 @@ function context(files: Readonly<Record<string, string>>): string {
 }
 
 test.serial(
-  'an image of RUN and COPY steps runs at once, and the same build is found in the cache',
+  'an image built with RUN and COPY runs immediately, and a rebuild uses the cache',
   async (t) => {
     // This file is large enough for its digest to be cached.
     const large = 'L'.repeat(20_000);
@@ -165,19 +165,17 @@ test.serial(
   },
 );
 
-test.serial(
-  'COPY and ADD take owners, modes, wildcards, links and archives as the Dockerfile says',
-  async (t) => {
-    const folder = context({
-      'src/a.sh': 'a',
-      'src/b.txt': 'b',
-      'src/deep/c.txt': 'c',
-      'x.md': 'x',
-    });
-    symlinkSync('/etc/passwd', join(folder, 'outside'));
-    execFileSync('tar', ['-czf', 'pack.tgz', '-C', 'src', 'deep'], { cwd: folder });
-    const { output } = await build(
-      `FROM box:1 AS files
+test.serial('COPY and ADD handle owners, modes, wildcards, links and archives', async (t) => {
+  const folder = context({
+    'src/a.sh': 'a',
+    'src/b.txt': 'b',
+    'src/deep/c.txt': 'c',
+    'x.md': 'x',
+  });
+  symlinkSync('/etc/passwd', join(folder, 'outside'));
+  execFileSync('tar', ['-czf', 'pack.tgz', '-C', 'src', 'deep'], { cwd: folder });
+  const { output } = await build(
+    `FROM box:1 AS files
     COPY --chown=web --chmod=750 src/*.sh /bin/
     COPY --exclude=*.txt src /plain
     COPY --parents src/./deep/c.txt /kept/
@@ -192,31 +190,30 @@ two
     COPY --link --from=files /texts /plain /linked/
     COPY --from=files --chown=1000 /bin/a.sh /
     RUN stat -c '%n %a %u:%g' /bin /a.sh /linked; cat /linked/one /linked/two; ls /linked`,
-      { context: folderContext(folder), args: {} },
-    );
-    t.is(
-      output,
-      '/bin 755 0:0\n/a.sh 750 1000:1000\n/linked 755 0:0\n and \n$HOME\na.sh\ndeep\none\ntwo\n',
-    );
-    const listed = await build(
-      `FROM box:1
+    { context: folderContext(folder), args: {} },
+  );
+  t.is(
+    output,
+    '/bin 755 0:0\n/a.sh 750 1000:1000\n/linked 755 0:0\n and \n$HOME\na.sh\ndeep\none\ntwo\n',
+  );
+  const listed = await build(
+    `FROM box:1
     ADD pack.tgz /unpacked/
     COPY --parents src/./deep/c.txt /kept/
     COPY --chown=web:log x.md /made/by/name
     COPY nothing* /empty/
     RUN cat /unpacked/deep/c.txt /kept/deep/c.txt; stat -c ' %u:%g' /made/by/name; ls /empty`,
-      { context: folderContext(folder) },
-    );
-    t.is(listed.output, 'cc 1000:1002\n');
-    const wrong = await t.throwsAsync(
-      build('FROM box:1\nCOPY missing /x', { context: folderContext(folder) }),
-    );
-    t.like(wrong, { message: '"/missing": not found', source: { firstLine: 2 } });
-    await t.throwsAsync(build('FROM box:1\nCOPY outside /x', { context: folderContext(folder) }), {
-      message: /not found/,
-    });
-  },
-);
+    { context: folderContext(folder) },
+  );
+  t.is(listed.output, 'cc 1000:1002\n');
+  const wrong = await t.throwsAsync(
+    build('FROM box:1\nCOPY missing /x', { context: folderContext(folder) }),
+  );
+  t.like(wrong, { message: '"/missing": not found', source: { firstLine: 2 } });
+  await t.throwsAsync(build('FROM box:1\nCOPY outside /x', { context: folderContext(folder) }), {
+    message: /not found/,
+  });
+});
 
 /** Each case has Dockerfile instructions and the expected files below /o, as `path:uid`. */
 const COPIES: readonly (readonly [string, string | RegExp])[] = [
@@ -260,7 +257,7 @@ for (const [lines, expected] of COPIES) {
   });
 }
 
-test.serial('files of an image have no more names than its steps gave them', async (t) => {
+test.serial('files in a built image have only the hard links that its steps created', async (t) => {
   const request = { context: folderContext(context({ job: 'of cron' })) };
   for (const isForFiles of [false, true]) {
     const steps = `FROM box:1
@@ -279,7 +276,7 @@ test.serial('files of an image have no more names than its steps gave them', asy
   }
 });
 
-test.serial('with rewritten times, steps that run again give the same image', async (t) => {
+test.serial('with rewritten timestamps, rerunning the steps produces the same image', async (t) => {
   const steps = (year: number) => `FROM box:1 AS other
     RUN touch -t ${year}01010000 /new
     FROM box:1
@@ -295,43 +292,46 @@ test.serial('with rewritten times, steps that run again give the same image', as
   ]);
 });
 
-test.serial('a pushed image goes with compressed layers, and runs on another host', async (t) => {
-  const { host: address, stop } = await startDockerRegistry();
-  t.teardown(stop);
-  const quiet = { onProgress: () => undefined };
-  const name = `${address}/made:1`;
-  const steps = 'FROM box:1\nRUN echo pushed > /pushed\nENV A=1';
-  const { imageId } = await build(steps, {}, [name]);
-  const { digest } = await host.images.push(name, { ...quiet, signal: soon() });
-  const manifest = await fetch(`http://${address}/v2/made/manifests/${digest}`, {
-    headers: { accept: 'application/vnd.oci.image.manifest.v1+json' },
-  });
-  const { layers } = (await manifest.json()) as { layers: readonly { mediaType: string }[] };
-  t.deepEqual(
-    layers.map(({ mediaType }) => mediaType.replace(/^.*\./, '')),
-    ['tar+gzip', 'tar+gzip'],
-  );
-  // Repeating the build yields the same image, which keeps its registry digest.
-  t.deepEqual((await build(steps, {}, [name])).imageId, imageId);
-  t.deepEqual((await host.images.get(name)).repoDigests, [`${address}/made@${digest}`]);
-  t.is((await host.images.list()).filter(({ id }) => id === imageId).length, 1);
-  // Pushing under another name does not compress or upload anything again.
-  const next = `${address}/made:2`;
-  await build(steps, {}, [next]);
-  const told: string[] = [];
-  const onProgress = ({ status }: { status: string }) => told.push(status);
-  t.is((await host.images.push(next, { onProgress, signal: soon() })).digest, digest);
-  t.deepEqual([...new Set(told)], ['Preparing', 'Layer already exists']);
+test.serial(
+  'a built image is pushed with compressed layers and runs on another host',
+  async (t) => {
+    const { host: address, stop } = await startDockerRegistry();
+    t.teardown(stop);
+    const quiet = { onProgress: () => undefined };
+    const name = `${address}/made:1`;
+    const steps = 'FROM box:1\nRUN echo pushed > /pushed\nENV A=1';
+    const { imageId } = await build(steps, {}, [name]);
+    const { digest } = await host.images.push(name, { ...quiet, signal: soon() });
+    const manifest = await fetch(`http://${address}/v2/made/manifests/${digest}`, {
+      headers: { accept: 'application/vnd.oci.image.manifest.v1+json' },
+    });
+    const { layers } = (await manifest.json()) as { layers: readonly { mediaType: string }[] };
+    t.deepEqual(
+      layers.map(({ mediaType }) => mediaType.replace(/^.*\./, '')),
+      ['tar+gzip', 'tar+gzip'],
+    );
+    // Repeating the build yields the same image, which keeps its registry digest.
+    t.deepEqual((await build(steps, {}, [name])).imageId, imageId);
+    t.deepEqual((await host.images.get(name)).repoDigests, [`${address}/made@${digest}`]);
+    t.is((await host.images.list()).filter(({ id }) => id === imageId).length, 1);
+    // Pushing under another name does not compress or upload anything again.
+    const next = `${address}/made:2`;
+    await build(steps, {}, [next]);
+    const told: string[] = [];
+    const onProgress = ({ status }: { status: string }) => told.push(status);
+    t.is((await host.images.push(next, { onProgress, signal: soon() })).digest, digest);
+    t.deepEqual([...new Set(told)], ['Preparing', 'Layer already exists']);
 
-  const other = await TestHost.start();
-  t.teardown(() => other.daemon.stop());
-  const image = await other.images.pull(name, { ...quiet, signal: soon() });
-  t.is(image.id, imageId);
-  const seen = await other.outputOf('cat /pushed', { imageId, chainId: image.chainId });
-  t.deepEqual(seen, ['1pushed']);
-});
+    const other = await TestHost.start();
+    t.teardown(() => other.daemon.stop());
+    const image = await other.images.pull(name, { ...quiet, signal: soon() });
+    t.is(image.id, imageId);
+    const seen = await other.outputOf('cat /pushed', { imageId, chainId: image.chainId });
+    t.deepEqual(seen, ['1pushed']);
+  },
+);
 
-test.serial('steps of all stages are found again in a cache of a registry', async (t) => {
+test.serial('the steps of all stages are restored from a registry cache', async (t) => {
   const { host: address, stop } = await startDockerRegistry();
   t.teardown(stop);
   const to = { reference: `${address}/cache:1`, auth: undefined };
@@ -361,7 +361,7 @@ test.serial('steps of all stages are found again in a cache of a registry', asyn
 });
 
 test.serial(
-  'builds for several platforms become one image with attestations, and a base for each',
+  'a multi-platform build produces one image with attestations and a base per platform',
   async (t) => {
     const { host: address, stop } = await startDockerRegistry();
     t.teardown(stop);
@@ -438,7 +438,7 @@ test.serial(
 );
 
 test.serial(
-  'commands get what they ask to be mounted, and none of it stays in the image',
+  'RUN commands get their mounts, and no mount content remains in the image',
   async (t) => {
     const folder = context({ 'lib/x': 'from the context' });
     const client = {
@@ -486,54 +486,57 @@ test.serial(
   },
 );
 
-test.serial('ADD fetches URLs and repositories, and again only what has changed', async (t) => {
-  const folder = context({ 'sources/inside/x': 'of the repository' });
-  const git = (...args: string[]) => {
-    const author = ['-c', 'user.name=a', '-c', 'user.email=a@b'];
-    execFileSync('git', [...author, ...args], { cwd: join(folder, 'sources') });
-  };
-  for (const line of ['init -q -b main', 'add .', 'commit -qm one', 'update-server-info'])
-    git(...line.split(' '));
-  let text = 'one';
-  const answers: string[] = [];
-  const server = createServer((request, response) => {
-    const path = request.url ?? '';
-    if (path !== '/file.txt' && path !== '/100%') {
-      const file = join(folder, 'sources', path.replace('/own.git', '.git').replace(/\?.*/, ''));
-      if (existsSync(file) && statSync(file).isFile()) response.end(readFileSync(file));
-      else response.writeHead(404).end();
-      return;
-    }
-    const isSame = request.headers['if-none-match'] === `"${text}"`;
-    answers.push(isSame ? 'same' : text);
-    response.writeHead(isSame ? 304 : 200, {
-      etag: `"${text}"`,
-      'last-modified': 'Wed, 01 Jan 2020 00:00:00 GMT',
+test.serial(
+  'ADD fetches URLs and repositories, and refetches only those that changed',
+  async (t) => {
+    const folder = context({ 'sources/inside/x': 'of the repository' });
+    const git = (...args: string[]) => {
+      const author = ['-c', 'user.name=a', '-c', 'user.email=a@b'];
+      execFileSync('git', [...author, ...args], { cwd: join(folder, 'sources') });
+    };
+    for (const line of ['init -q -b main', 'add .', 'commit -qm one', 'update-server-info'])
+      git(...line.split(' '));
+    let text = 'one';
+    const answers: string[] = [];
+    const server = createServer((request, response) => {
+      const path = request.url ?? '';
+      if (path !== '/file.txt' && path !== '/100%') {
+        const file = join(folder, 'sources', path.replace('/own.git', '.git').replace(/\?.*/, ''));
+        if (existsSync(file) && statSync(file).isFile()) response.end(readFileSync(file));
+        else response.writeHead(404).end();
+        return;
+      }
+      const isSame = request.headers['if-none-match'] === `"${text}"`;
+      answers.push(isSame ? 'same' : text);
+      response.writeHead(isSame ? 304 : 200, {
+        etag: `"${text}"`,
+        'last-modified': 'Wed, 01 Jan 2020 00:00:00 GMT',
+      });
+      response.end(isSame ? undefined : text);
     });
-    response.end(isSame ? undefined : text);
-  });
-  server.listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  t.teardown(() => server.close());
-  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
-  const steps = (first: string) => `FROM box:1
+    server.listen(0, '127.0.0.1');
+    await once(server, 'listening');
+    t.teardown(() => server.close());
+    const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+    const steps = (first: string) => `FROM box:1
     RUN echo ${first}
     ADD ${url}/file.txt ${url}/own.git#main:inside /added/
     RUN cat /added/file.txt /added/x; stat -c ' %a %Y' /added/file.txt`;
-  t.is((await build(steps('a'))).output, 'a\noneof the repository 600 1577836800\n');
-  t.deepEqual((await build(steps('a'))).cached, [true, true, true]);
-  t.deepEqual(answers.splice(0), ['one', 'same']);
-  // The step runs again, so the file must be downloaded again.
-  t.is((await build(steps('b'))).output, 'b\noneof the repository 600 1577836800\n');
-  text = 'two';
-  t.is((await build(steps('b'))).output, 'twoof the repository 600 1577836800\n');
-  t.deepEqual(answers, ['same', 'one', 'two']);
-  t.is((await build(`FROM box:1\nADD ${url}/100% /\nRUN cat /100%`)).output, 'two');
-  const promised = `FROM box:1\nADD --checksum=sha256:${'0'.repeat(64)} ${url}/file.txt /`;
-  await t.throwsAsync(build(promised), { message: /digest mismatch/ });
-});
+    t.is((await build(steps('a'))).output, 'a\noneof the repository 600 1577836800\n');
+    t.deepEqual((await build(steps('a'))).cached, [true, true, true]);
+    t.deepEqual(answers.splice(0), ['one', 'same']);
+    // The step runs again, so the file must be downloaded again.
+    t.is((await build(steps('b'))).output, 'b\noneof the repository 600 1577836800\n');
+    text = 'two';
+    t.is((await build(steps('b'))).output, 'twoof the repository 600 1577836800\n');
+    t.deepEqual(answers, ['same', 'one', 'two']);
+    t.is((await build(`FROM box:1\nADD ${url}/100% /\nRUN cat /100%`)).output, 'two');
+    const promised = `FROM box:1\nADD --checksum=sha256:${'0'.repeat(64)} ${url}/file.txt /`;
+    await t.throwsAsync(build(promised), { message: /digest mismatch/ });
+  },
+);
 
-test.serial('a stage may begin with the files of a named context', async (t) => {
+test.serial('a stage can start from the files of a named context', async (t) => {
   const folder = context({ 'sub/x': 'of a folder' });
   const namedContexts = new Map([
     ['lib', { kind: 'files' as const, files: folderContext(folder) }],
@@ -551,7 +554,7 @@ test.serial('a stage may begin with the files of a named context', async (t) => 
 });
 
 test.serial(
-  'a cancelled build leaves nothing that runs, and a killed one nothing after the next start',
+  'a cancelled build leaves no process, and a killed build is cleaned up at the next start',
   async (t) => {
     const stop = new AbortController();
     // Use a unique duration to tell this process apart from the sleep processes of other tests.
@@ -593,7 +596,7 @@ test.serial(
   },
 );
 
-test.serial('pruning gives back what no image needs, and what images need stays', async (t) => {
+test.serial('pruning the build cache frees only data that no image needs', async (t) => {
   const big = 'dd if=/dev/zero of=/big bs=1M count=3 2>/dev/null';
   await build(`FROM box:1\nRUN ${big}\nRUN echo top > /top`, {}, ['kept:1']);
   await build(`FROM box:1\nRUN ${big}; echo other > /other`, {}, ['gone:1']);
@@ -621,7 +624,7 @@ test.serial('pruning gives back what no image needs, and what images need stays'
 });
 
 test.serial(
-  'a squashed image has one layer over that of its base, and finished builds are bases, too',
+  'a squashed image has one layer on top of its base, and finished builds can be bases',
   async (t) => {
     const dockerfile = 'FROM box:1\nRUN echo a > /a; rm -r /home\nRUN echo b > /b; rm /a\nENV A=1';
     await build(dockerfile, { squash: true }, ['flat:1']);
@@ -657,7 +660,7 @@ test.serial(
 );
 
 test.serial(
-  'an image that is removed while a build takes files from it serves it to its end',
+  'a build can keep copying from an image that is removed during the build',
   async (t) => {
     await build('FROM box:1\nRUN echo old > /old', {}, ['base:1']);
     await builder.prune({ all: true, filters: {} });
@@ -681,7 +684,7 @@ test.serial(
   },
 );
 
-test.serial('an image that was removed and loaded again is copied from', async (t) => {
+test.serial('a build can copy from an image that was removed and loaded again', async (t) => {
   await build('FROM box:1\nRUN echo back > /back', {}, ['back:1']);
   const archive = await Array.fromAsync(host.images.save(['back:1'], soon()));
   for (let round = 0; round < 2; round += 1) {

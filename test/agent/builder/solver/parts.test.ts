@@ -6,7 +6,7 @@ import { ownerIds } from '../../../../agent/builder/solver/owner.ts';
 import { baseImage } from '../../../../agent/builder/solver/plan-request.ts';
 import { runStep } from '../../../support/build-plans.ts';
 
-test('a RUN counts with its environment, but not with proxies and secrets', (t) => {
+test('the cache key of RUN includes its environment but not proxies or secrets', (t) => {
   const key = (fields: Parameters<typeof runStep>[1], network = 'bridge') =>
     stepKey('base', { kind: 'run', step: runStep('make', fields), mounts: [], network }).text;
   t.is(key({}), key({ uncountedEnv: ['http_proxy=x'] }));
@@ -15,7 +15,7 @@ test('a RUN counts with its environment, but not with proxies and secrets', (t) 
   t.not(key({}), key({}, 'none'));
 });
 
-test('copied files count by their content, not by where they come from', (t) => {
+test('the cache key of copied files depends on their content, not their origin', (t) => {
   const key = (base: string, digest: string, name: string) =>
     stepKey(base, {
       kind: 'copy',
@@ -48,7 +48,7 @@ function kept(key: string, base: string, lastUsedMs: number): CacheEntry {
   return { ...common, key, id: key, base, lastUsedMs, useCount: 0, sizeBytes: 10 };
 }
 
-test('the least recently used goes first, and nothing that others lie on', (t) => {
+test('the cache evicts the least recently used entry first and keeps the parents of others', (t) => {
   const table = new CacheTable();
   for (const each of [
     kept('a', 'image', 1),
@@ -68,7 +68,7 @@ test('the least recently used goes first, and nothing that others lie on', (t) =
   t.deepEqual([first?.key, more], ['d', []]);
 });
 
-test('names fit patterns as in Go', (t) => {
+test('file names match patterns as in Go', (t) => {
   const cases: [string, string, boolean][] = [
     ['a.txt', '*.txt', true],
     ['.txt', '*.txt', true],
@@ -86,14 +86,14 @@ test('names fit patterns as in Go', (t) => {
     t.is(matchesName(name, pattern), expected, `${name} ${pattern}`);
 });
 
-test('owners are looked up in the files that they are for', (t) => {
+test("owner names are resolved in the target's file system", (t) => {
   const files = { passwd: 'web:x:1000:1001::/:/bin/sh\n', group: 'log:x:7:\n' };
   const cases = { '': '', '5': '5:5', '5:6': '5:6', web: '1000:1001', 'web:log': '1000:7' };
   for (const [owner, expected] of Object.entries(cases)) t.is(ownerIds(owner, files), expected);
   t.throws(() => ownerIds('nobody', files), { message: /unable to find user nobody/ });
 });
 
-test('what an image does not have may be null', (t) => {
+test('baseImage() accepts null for missing configuration fields', (t) => {
   const { config, platform } = baseImage({
     os: 'linux',
     architecture: 'amd64',

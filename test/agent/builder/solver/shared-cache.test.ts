@@ -5,7 +5,7 @@ import { chainIds } from '../../../../agent/image/io/digest.ts';
 
 const layer = (digest: string) => ({ mediaType: 'layer', digest, size: 3 });
 
-test('steps are found by what they did and what they lie on', async (t) => {
+test('shared cache steps are keyed by their inputs and their parent layer', async (t) => {
   const steps = [
     { below: '', inputs: 'copy', diffId: 'd1', createdMs: 5 },
     { below: 'd1', inputs: 'run', diffId: 'd2', createdMs: 6 },
@@ -27,7 +27,7 @@ test('steps are found by what they did and what they lie on', async (t) => {
   t.deepEqual(fetched, [{ name: chainId, parent: 'd1', layer: layers[1], diffId: 'd2' }]);
 });
 
-test('a description that is damaged has no steps', (t) => {
+test('a corrupt cache configuration yields no steps', (t) => {
   const read = (text: string) => sharedSteps({ layers: [] }, Buffer.from(text), () => undefined);
   t.deepEqual(read('{"steps": [{"inputs": 1}, null]}'), []);
   t.deepEqual(read('{}'), []);

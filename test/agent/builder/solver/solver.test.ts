@@ -76,7 +76,7 @@ const IMAGE: FilesFrom = { kind: 'image', reference: 'box:1', platform: '' };
 const from = (step: number): FilesFrom => ({ kind: 'step', step });
 const never = () => new AbortController().signal;
 
-test('steps run at the same time where they need nothing of each other, and in order where they do', async (t) => {
+test('independent steps run concurrently, and dependent steps run in order', async (t) => {
   const steps = new FakeSteps();
   const solving = solverOf(steps).solve(
     job(
@@ -99,7 +99,7 @@ test('steps run at the same time where they need nothing of each other, and in o
   t.is((await solving).result.id, 'box:1>a>copy');
 });
 
-test('no more steps run at once than allowed, and what is in the cache does not run', async (t) => {
+test('the solver respects its concurrency limit and skips cached steps', async (t) => {
   const steps = new FakeSteps();
   steps.kept.set('box:1>2', { id: 'kept', snapshot: 'kept' });
   const events: BuildEvent[] = [];
@@ -120,7 +120,7 @@ test('no more steps run at once than allowed, and what is in the cache does not 
   t.deepEqual(cached, ['[stage-0 4/6] run']);
 });
 
-test('a step that two builds need at the same time runs once, and both see all that it prints', async (t) => {
+test('a step that two concurrent builds need runs once, and both receive all its output', async (t) => {
   const steps = new FakeSteps();
   const solver = solverOf(steps);
   const [one, two]: [BuildEvent[], BuildEvent[]] = [[], []];
@@ -143,7 +143,7 @@ test('a step that two builds need at the same time runs once, and both see all t
   t.is(steps.begun.length, 1);
 });
 
-test('a build that is cancelled settles once its steps are gone', async (t) => {
+test('a cancelled build settles only after its steps have stopped', async (t) => {
   const steps = new FakeSteps();
   const leaving = new AbortController();
   const solving = solverOf(steps).solve(job(plan([runStep('long')])), leaving.signal);
@@ -153,7 +153,7 @@ test('a build that is cancelled settles once its steps are gone', async (t) => {
   t.deepEqual(steps.stopped, ['box:1>long']);
 });
 
-test('the first step that fails ends the others, with the lines that are to blame', async (t) => {
+test('the first failed step cancels the others and reports its source lines', async (t) => {
   const steps = new FakeSteps();
   const events: BuildEvent[] = [];
   const works = ['good', 'bad'].map((name) => ({ base: IMAGE, work: runStep(name) }));

@@ -92,7 +92,7 @@ class Parts {
   }
 }
 
-test('the history has builds with what they told, also after a restart', async (t) => {
+test('the build history keeps builds and their logs across a restart', async (t) => {
   const parts = new Parts(t);
   parts.build('a', { said: 'hello world' });
   await parts.clock.advance(1_000);
@@ -115,7 +115,7 @@ test('the history has builds with what they told, also after a restart', async (
   await t.throwsAsync(history.blob(sha256(Buffer.from('x'))), { message: /not found/ });
 });
 
-test('a pinned build keeps its log, and a file that a crash has cut off is removed', async (t) => {
+test('a pinned build keeps its log, and a file truncated by a crash is removed', async (t) => {
   const parts = new Parts(t);
   parts.build('a', { said: 'hello world' });
   await parts.history.update(UpdateBuildHistoryRequest.fromPartial({ ref: 'a', pinned: true }));
@@ -131,14 +131,14 @@ test('a pinned build keeps its log, and a file that a crash has cut off is remov
   }
 });
 
-test('a folder among the records does not stop builds', async (t) => {
+test('a directory among the history records does not block builds', async (t) => {
   const parts = new Parts(t);
   mkdirSync(join(parts.folder, 'history/earlier/build'), { recursive: true });
   parts.open();
   t.deepEqual(await parts.refs(), []);
 });
 
-test('secrets of a build are not kept', async (t) => {
+test('the build history does not store secrets', async (t) => {
   const parts = new Parts(t);
   const secrets = new SecretRedactor();
   secrets.add(Buffer.from('first-line-é\nsecond-line\n'));
@@ -167,7 +167,7 @@ test('secrets of a build are not kept', async (t) => {
   t.notRegex(parts.text(), /first-line|second-line|argument|hunter2|key-of-joe|of-the-cache/);
 });
 
-test('old builds are forgotten, and of many the oldest; pinned ones stay', async (t) => {
+test('the build history drops unpinned builds by age and by count', async (t) => {
   const parts = new Parts(t);
   parts.build('pinned');
   parts.build('old');
@@ -188,7 +188,7 @@ test('old builds are forgotten, and of many the oldest; pinned ones stay', async
   t.is(readdirSync(join(parts.folder, 'history')).length, 100);
 });
 
-test('a build can be removed, and those who listen are told', async (t) => {
+test('removing a build from the history notifies listeners', async (t) => {
   const parts = new Parts(t);
   const gone = new AbortController();
   const events = parts.history.listen(BuildHistoryRequest.fromPartial({}), gone.signal);
@@ -206,7 +206,7 @@ test('a build can be removed, and those who listen are told', async (t) => {
   await t.throwsAsync(parts.history.update(again), { message: /no history record for build a/ });
 });
 
-test('filters choose builds by state, name, repository and time', async (t) => {
+test('history filters select builds by state, name, repository and time', async (t) => {
   const parts = new Parts(t);
   parts.build('a', { attrs: { 'vcs:source': 'https://git.example/shop.git' } });
   await parts.clock.advance(2 * 3_600_000);

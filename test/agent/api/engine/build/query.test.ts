@@ -59,12 +59,12 @@ const REFUSED: readonly (readonly [string, RegExp])[] = [
 ];
 
 for (const [query, reason] of REFUSED) {
-  test(`parseBuildQuery() refuses ${query}`, (t) => {
+  test(`parseBuildQuery() rejects ${query}`, (t) => {
     t.regex(t.throws(() => read(query)).message, reason);
   });
 }
 
-test('parsePruneQuery() reads both generations of limits', (t) => {
+test('parsePruneQuery() reads both the old and the new storage limit parameters', (t) => {
   const prune = (query: string) => parsePruneQuery(new URLSearchParams(query), 10_000);
   t.deepEqual(prune(''), { all: false, filters: {} });
   t.deepEqual(prune('all=1&keep-storage=500&filters=%7B%22until%22%3A%7B%224s%22%3Atrue%7D%7D'), {
@@ -83,7 +83,7 @@ test('parsePruneQuery() reads both generations of limits', (t) => {
   t.throws(() => prune('filters=%7B%22name%22%3A%5B%22a%22%5D%7D'), { message: /invalid filter/ });
 });
 
-test('parsePruneQuery() takes the labels of `docker system prune`, which no cache has', (t) => {
+test('parsePruneQuery() accepts the label filters of docker system prune, which no cache has', (t) => {
   const prune = (name: string) => {
     const filters = JSON.stringify({ [name]: ['keep'] });
     return parsePruneQuery(new URLSearchParams({ filters }), 10_000);

@@ -25,7 +25,7 @@ function textOf(steps: StepLines, events: readonly BuildEvent[]): string {
   return events.flatMap((event) => steps.on(event).map(({ line }) => line.stream)).join('');
 }
 
-test('steps that run at the same time are told one after the other', (t) => {
+test('StepLines prints concurrent steps one after the other', (t) => {
   const steps = new StepLines();
   const text = textOf(steps, [
     step(1, 'FROM busybox'),
@@ -55,7 +55,7 @@ test('steps that run at the same time are told one after the other', (t) => {
   );
 });
 
-test('a failure is told with all that led to it', (t) => {
+test('StepLines prints a failure with all the output that led to it', (t) => {
   const steps = new StepLines();
   const before = textOf(steps, [
     step(1, 'FROM busybox', over),
@@ -70,7 +70,7 @@ test('a failure is told with all that led to it', (t) => {
   t.is(rest.join(''), `Step 3/4 : RUN false\n ---> Running in ${short(3)}\ncannot\n`);
 });
 
-test('characters that come in two parts stay whole, and what waits for its turn is bounded', (t) => {
+test('StepLines keeps split characters intact and bounds the output of waiting steps', (t) => {
   const steps = new StepLines();
   const euro = Buffer.from('€\n');
   textOf(steps, [step(1, 'FROM busybox', over), step(2, 'RUN slow', started)]);
@@ -86,7 +86,7 @@ test('characters that come in two parts stay whole, and what waits for its turn 
   t.true(told.length < 1_200_000);
 });
 
-test('the end has the id where clients look for it', (t) => {
+test('StepLines ends with the image id in the messages that clients parse', (t) => {
   const steps = new StepLines();
   steps.on({
     kind: 'warning',

@@ -47,7 +47,7 @@ async function clientOf(t: ExecutionContext, handlers: Partial<Handlers>) {
   return manager.by(SOCKET_CALLER);
 }
 
-test('list() joins the chunks of a long answer, in order', async (t) => {
+test('list() joins the chunks of a long response in order', async (t) => {
   const services = Array.from({ length: 5 }, () => serviceFixture());
   let asked: ListRequest | undefined;
   const client = await clientOf(t, {
@@ -74,7 +74,7 @@ test('list() joins the chunks of a long answer, in order', async (t) => {
   t.like(asked, { kind: 'service', names: ['w'], withStatus: true, upToDate: false, stale: false });
 });
 
-test('errors come back with the code and the words of the manager', async (t) => {
+test("errors keep the manager's code and message", async (t) => {
   const client = await clientOf(t, {
     create: handleUnary(() => {
       throw new ShoalError('already-exists', 'name taken');
@@ -85,7 +85,7 @@ test('errors come back with the code and the words of the manager', async (t) =>
   t.is(error.message, 'name taken');
 });
 
-test('an object of another kind than asked for is an error, not a surprise', async (t) => {
+test('a response with an object of the wrong kind is an error', async (t) => {
   const client = await clientOf(t, {
     get: handleUnary(() => ({
       object: { kind: { $case: 'node', value: nodeFixture() } },
@@ -99,7 +99,7 @@ test('an object of another kind than asked for is an error, not a surprise', asy
   t.is((await client.getCluster()).nodes, 3);
 });
 
-test('without a manager calls fail as unavailable and do not hang', async (t) => {
+test('without a manager, calls fail as unavailable instead of hanging', async (t) => {
   const manager = managerControl(join(tmpdir(), 'no-such-shoal.sock'));
   t.teardown(() => manager.close());
   const error = await t.throwsAsync(manager.by(SOCKET_CALLER).getCluster());
@@ -125,7 +125,7 @@ test('watch() ends when its signal aborts', async (t) => {
   t.true(isShoalError(error, 'cancelled'));
 });
 
-test('calls say in whose name they are made, and say nothing for the host itself', async (t) => {
+test("calls carry the caller's identity, except those of the host itself", async (t) => {
   const folder = await mkdtemp(join(tmpdir(), 'shoal-control-'));
   const path = join(folder, 'manager.sock');
   const server = new RpcServer({ identity: new IdentityHolder(IDENTITY) });

@@ -19,7 +19,7 @@ function get(socketPath: string): Promise<string> {
   });
 }
 
-test('a socket that a container holds is answered by the next daemon too', async (t) => {
+test('the next daemon serves an API socket that a container has mounted', async (t) => {
   const folder = await mkdtemp(join(tmpdir(), 'shoal-kept-'));
   const path = join(folder, 'docker.sock');
   const serve = async (body: string) => {

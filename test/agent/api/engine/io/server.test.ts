@@ -69,7 +69,7 @@ async function answers(socket: Socket, count: number): Promise<string[]> {
 const head = (method: string, path: string, more = '') =>
   `${method} ${path} HTTP/1.1\r\nHost: d\r\n${more}\r\n`;
 
-test('requests sent at once on one connection are carried out one after the other', async (t) => {
+test('pipelined requests on one connection run sequentially', async (t) => {
   let running = 0;
   let most = 0;
   const { socketPath } = await serve(t, async ({ target, body }) => {
@@ -94,7 +94,7 @@ test('requests sent at once on one connection are carried out one after the othe
   t.is(most, 1);
 });
 
-test('a client that takes no answer has no more requests carried out, and costs nobody else', async (t) => {
+test('a client that does not read responses stalls only its own requests', async (t) => {
   const { socketPath, began } = await serve(t, ({ target }) =>
     target === '/large' ? 'x'.repeat(4 << 20) : 'small',
   );
@@ -106,7 +106,7 @@ test('a client that takes no answer has no more requests carried out, and costs 
   socket.destroy();
 });
 
-test('past the bound of connections a request is refused, but not the question whether the daemon lives', async (t) => {
+test('requests beyond the connection limit are rejected, except /_ping', async (t) => {
   const { socketPath } = await serve(
     t,
     ({ signal, target }) => {
@@ -127,7 +127,7 @@ test('past the bound of connections a request is refused, but not the question w
   t.pass();
 });
 
-test('answers that nobody takes are held up to a bound, then the oldest connection is cut', async (t) => {
+test('unread responses are buffered up to a limit, then the oldest connection is closed', async (t) => {
   const { socketPath } = await serve(t, () => 'x'.repeat(1 << 20), { mostHeldBytes: 5 << 19 });
   const stalled: Socket[] = [];
   const closed: number[] = [];
@@ -145,7 +145,7 @@ test('answers that nobody takes are held up to a bound, then the oldest connecti
   for (const socket of stalled) socket.destroy();
 });
 
-test('a client that goes away ends its request', async (t) => {
+test('a client disconnect aborts its request', async (t) => {
   const asked = Promise.withResolvers<AbortSignal>();
   const gone = Promise.withResolvers<void>();
   const { socketPath } = await serve(t, async ({ signal }) => {
@@ -163,7 +163,7 @@ test('a client that goes away ends its request', async (t) => {
   t.true(signal.aborted);
 });
 
-test('a request whose body never ends is given up', async (t) => {
+test('a request whose body never ends times out', async (t) => {
   const clock = new ManualClock();
   const reading = Promise.withResolvers<void>();
   const ended = Promise.withResolvers<string>();
@@ -185,7 +185,7 @@ test('a request whose body never ends is given up', async (t) => {
   t.regex(await ended.promise, /the request body stalled: received only 1 bytes in 60000 ms/);
 });
 
-test('a body that the route has no use for does not begin the stream', async (t) => {
+test('an unread request body does not leak into the hijacked stream', async (t) => {
   const folder = await mkdtemp(join(tmpdir(), 'shoal-server-'));
   const socketPath = join(folder, 'shoal.sock');
   const echo: Dispatch = async () => ({
@@ -225,7 +225,7 @@ test('a client can finish sending a body that the route stopped reading', async 
   t.deepEqual(await answers(socket, 2), ['refused', 'refused']);
 });
 
-test('a client that never finishes such a body is disconnected', async (t) => {
+test('a client that never finishes a body that the route stopped reading is disconnected', async (t) => {
   const clock = new ManualClock();
   const { socketPath } = await serve(t, stopEarly, { clock });
   const socket = await connected(socketPath);

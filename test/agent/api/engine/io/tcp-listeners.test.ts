@@ -105,14 +105,14 @@ async function secured(port: number, options: ClientOptions = client(ours)): Pro
 
 const requestFor = (path: string) => `GET ${path} HTTP/1.1\r\nHost: d\r\n\r\n`;
 
-test('a client with a certificate of the authority is served, by IPv6 too', async (t) => {
+test('a client with a certificate from the CA is served, also over IPv6', async (t) => {
   const { port } = await serve(t);
   t.is(await get(port, client(ours)), 'fine');
   const six = await serve(t, {}, '::1');
   t.is(await get(six.port, client(ours), '::1'), 'fine');
 });
 
-test('clients without a valid certificate never reach HTTP', async (t) => {
+test('clients without a valid certificate never reach the HTTP server', async (t) => {
   const { port, asked } = await serve(t);
   const { ca, servername } = client(ours);
   const refused: readonly [ConnectionOptions, RegExp][] = [
@@ -133,7 +133,7 @@ test('clients without a valid certificate never reach HTTP', async (t) => {
   t.deepEqual(asked, []);
 });
 
-test('a hijacked connection has two halves, of which the client may end its own first', async (t) => {
+test('a client can half-close a hijacked TCP connection', async (t) => {
   const { port } = await serve(t);
   for (const maxVersion of ['TLSv1.2', 'TLSv1.3'] as const) {
     const socket = await secured(port, { ...client(ours), maxVersion, allowHalfOpen: true });
@@ -146,7 +146,7 @@ test('a hijacked connection has two halves, of which the client may end its own 
   }
 });
 
-test('new connections get a certificate that was renewed, half of a pair is left aside', async (t) => {
+test('new connections use a renewed certificate once both it and its key are replaced', async (t) => {
   const { port, files } = await serve(t);
   const before = await secured(port);
   writeFileSync(files.cert, foreign.leaf.cert);
@@ -163,7 +163,7 @@ test('new connections get a certificate that was renewed, half of a pair is left
   before.destroy();
 });
 
-test('connections by TCP count towards the same bound', async (t) => {
+test('TCP connections count toward the same connection limit', async (t) => {
   const { port } = await serve(t, { maxConnections: 1 });
   const socket = await secured(port);
   socket.write('POST /echo HTTP/1.1\r\nHost: d\r\nConnection: Upgrade\r\nUpgrade: tcp\r\n\r\n');
@@ -176,7 +176,7 @@ test('connections by TCP count towards the same bound', async (t) => {
   refused.destroy();
 });
 
-test('clients that are gone take no place', async (t) => {
+test('closed connections do not count toward the connection limit', async (t) => {
   const { port } = await serve(t, { maxConnections: 1 });
   const { ca, servername } = client(ours);
   for (let i = 0; i < 300; i++) {
@@ -190,7 +190,7 @@ test('clients that are gone take no place', async (t) => {
   t.is(await get(port, client(ours)), 'fine');
 });
 
-test('an answer that is not taken by TCP is bounded too', async (t) => {
+test('unread responses on TCP connections are also bounded', async (t) => {
   const { port } = await serve(t, { mostHeldBytes: 1 });
   const stalled = await secured(port);
   stalled.write(requestFor('/large'));
@@ -200,7 +200,7 @@ test('an answer that is not taken by TCP is bounded too', async (t) => {
   t.pass();
 });
 
-test('bytes that are not TLS end their connection, and nothing else', async (t) => {
+test('non-TLS bytes close only their own connection', async (t) => {
   const { port } = await serve(t);
   const raw = connect(port, '127.0.0.1');
   raw.on('error', () => undefined);
@@ -216,13 +216,13 @@ test('bytes that are not TLS end their connection, and nothing else', async (t) 
   t.is(await get(port, client(ours)), 'fine');
 });
 
-test('plain TCP is served where it is asked for', async (t) => {
+test('plain TCP is served when it is configured', async (t) => {
   const port = await freePort();
   await serve(t, { tcpHosts: [{ address: '127.0.0.1', port, tls: undefined }] });
   t.is(await (await fetch(`http://127.0.0.1:${port}/_ping`)).text(), 'fine');
 });
 
-test('a file that cannot be used is named before anything is served', async (t) => {
+test('an unusable TLS file is reported by name before anything is served', async (t) => {
   const { folder, files } = tlsFiles(t);
   const port = await freePort();
   const empty = join(folder, 'empty');
@@ -243,7 +243,7 @@ test('a file that cannot be used is named before anything is served', async (t) 
   }
 });
 
-test('a port that is taken is named', async (t) => {
+test('the error for a TCP port in use names the port', async (t) => {
   const taken = createServer((socket: Socket) => socket.destroy());
   await new Promise<void>((resolve) => taken.listen(0, '127.0.0.1', resolve));
   t.teardown(() => taken.close());
@@ -253,7 +253,7 @@ test('a port that is taken is named', async (t) => {
   });
 });
 
-test('clients with a certificate are identified by its name; who may not use the host cannot build either', async (t) => {
+test('clients are identified by certificate name, and building requires host access', async (t) => {
   const found: string[] = [];
   const served: string[] = [];
   const ann: Caller = { ...SOCKET_CALLER, name: 'ann', role: 'viewer', mayUseHosts: false };
@@ -297,7 +297,7 @@ test('clients with a certificate are identified by its name; who may not use the
   t.deepEqual(served, ['/grpc']);
 });
 
-test('a connection that breaks while its client is identified has nothing carried out', async (t) => {
+test('no request runs on a connection that closes during authentication', async (t) => {
   const identifying = Promise.withResolvers<void>();
   const identified = Promise.withResolvers<void>();
   const { port, asked } = await serve(t, {

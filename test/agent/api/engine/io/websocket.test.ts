@@ -43,7 +43,7 @@ async function echo(t: ExecutionContext): Promise<string> {
   return `ws://127.0.0.1:${(port.address() as AddressInfo).port}/`;
 }
 
-test('a WebSocket client gets bytes and sends them, and sees the end', async (t) => {
+test('a WebSocket client sends and receives bytes and sees the close', async (t) => {
   const client = new WebSocket(await echo(t));
   client.binaryType = 'arraybuffer';
   const long = 'x'.repeat(200_000);

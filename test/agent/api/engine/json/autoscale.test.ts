@@ -4,7 +4,7 @@ import { serviceSpec } from '../../../../../agent/api/engine/json/service.ts';
 import { anyAutoscale } from '../../../../support/autoscale.ts';
 import fc from '../../../../support/properties.ts';
 
-test('how a service is scaled survives the way to a client and back whole', (t) => {
+test('an autoscaling spec round-trips through JSON', (t) => {
   fc.assert(
     fc.property(anyAutoscale, (given) => {
       const wire: unknown = JSON.parse(JSON.stringify(autoscaleSpec.encode(given)));
@@ -14,7 +14,7 @@ test('how a service is scaled survives the way to a client and back whole', (t) 
   );
 });
 
-test('it is a field of the service’s spec, in the manner of Docker’s', (t) => {
+test("Autoscale is a field of the service spec that follows Docker's conventions", (t) => {
   const sent = {
     Name: 'web',
     Labels: {},
@@ -65,7 +65,7 @@ for (const [json, message] of [
   [{ Min: '1' }, /Autoscale\.Min must be a whole number/],
   [[], /Autoscale must be an object/],
 ] as const) {
-  test(`a slip is refused by the name of the field: ${JSON.stringify(json)}`, (t) => {
+  test(`the error for an invalid Autoscale value names the field: ${JSON.stringify(json)}`, (t) => {
     t.throws(() => autoscaleSpec.decode(json, 'Autoscale'), { message });
   });
 }

@@ -17,7 +17,7 @@ const WHOLE = {
   Suspend: true,
 };
 
-test('Cron becomes labels, which a client that does not know the field sends back', (t) => {
+test('Cron is stored as labels, which clients that lack the field send back', (t) => {
   const spec = job({ Cron: WHOLE });
   t.deepEqual(spec.labels, {
     'cron.schedule': '0 3 * * *',
@@ -42,7 +42,7 @@ test('Cron replaces all labels of the schedule, and null removes them', (t) => {
   t.deepEqual(job({ Labels, Cron: null, Mode: { Global: {} } }).labels, Labels);
 });
 
-test('defaults that are spelled out are no new schedule, which would drop a run that is due', (t) => {
+test('explicit defaults do not change the schedule, which would drop a run that is due', (t) => {
   const spec = job({ Labels: { 'cron.schedule': '@daily', 'cron.suspend': 'false' } });
   t.true(hasSameSchedule(spec, job({ Cron: cronJson(spec) })));
   t.false(hasSameSchedule(spec, job({ Cron: { ...DAILY, TimeZone: 'Asia/Tokyo' } })));
@@ -57,7 +57,7 @@ for (const [fields, message] of [
   [{ Cron: { ...DAILY, KeepFailed: 101 } }, /^Cron\.KeepFailed "101" is not valid/],
   [{ Cron: DAILY, Mode: { Replicated: {} } }, /^Cron requires a job/],
 ] as const) {
-  test(`a job is refused with ${JSON.stringify(fields)}`, (t) => {
+  test(`a job with ${JSON.stringify(fields)} is rejected`, (t) => {
     t.throws(() => job(fields), { code: 'invalid-argument', message });
   });
 }

@@ -3,7 +3,7 @@ import { networkServicesJson } from '../../../../../agent/api/engine/json/networ
 import { NodeState } from '../../../../../shared/gen/shoal/v1/objects.ts';
 import { nodeFixture, serviceFixture, taskFixture } from '../../../../support/objects.ts';
 
-test('a verbose look at a network shows its services, their tasks’ addresses and the hosts', (t) => {
+test('a verbose network inspect shows services, task addresses and peers', (t) => {
   const node = (id: string, address: string) =>
     nodeFixture({ id, status: { state: NodeState.READY, address } });
   const service = serviceFixture({

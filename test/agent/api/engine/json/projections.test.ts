@@ -42,7 +42,7 @@ import fc from '../../../../support/properties.ts';
 
 const wire = (value: unknown): Record<string, unknown> => JSON.parse(JSON.stringify(value));
 
-test('a cluster spec survives the way to a client and back whole', (t) => {
+test('a cluster spec round-trips through JSON', (t) => {
   const size = fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER });
   const spec = fc.record({
     name: fc.string(),
@@ -69,13 +69,13 @@ test('a cluster spec survives the way to a client and back whole', (t) => {
   );
 });
 
-test('a cluster spec without a history limit has Swarm’s, and 0 stays 0', (t) => {
+test("the task history limit defaults to Swarm's value, and 0 stays 0", (t) => {
   t.is(clusterSpec.decode({}, '').taskHistoryLimit, 5);
   const none = { Orchestration: { TaskHistoryRetentionLimit: 0 } };
   t.is(clusterSpec.decode(none, '').taskHistoryLimit, 0);
 });
 
-test('a node shows its standing as a manager, and its certificate when it is the cluster’s', (t) => {
+test("a node shows its manager status, and its TLS info if it matches the cluster's", (t) => {
   const info = { TrustRoot: 'PEM', CertIssuerSubject: 's', CertIssuerPublicKey: 'k' };
   const node = {
     ...nodeFixture({ status: { state: NodeState.DOWN, address: '10.0.0.1' } }),
@@ -123,7 +123,7 @@ test('a node shows its standing as a manager, and its certificate when it is the
   t.is(nodeJson(up, tls).Description.TLSInfo?.CertIssuerSubject, '', 'it reported nothing');
 });
 
-test('a node that is down shows the root it comes back by, once a rotation is over', (t) => {
+test('a down node shows the new root CA after a rotation has finished', (t) => {
   const info = { TrustRoot: 'PEM', CertIssuerSubject: 's', CertIssuerPublicKey: 'k' };
   const own = { issuerDigest: 'old', rootDigests: ['old'], keyDigest: 'k' };
   const shown = (state: NodeState, rootDigest: string) => {
@@ -135,7 +135,7 @@ test('a node that is down shows the root it comes back by, once a rotation is ov
   t.not(shown(NodeState.DOWN, 'old')?.CertIssuerSubject, 's', 'the rotation goes on');
 });
 
-test('while the root is rotated a cluster shows the old root as trusted and the next as the issuer', (t) => {
+test('during a root rotation, a cluster shows the old root as trusted and the new one as issuer', (t) => {
   const [old, next] = [createRootCa('swarm-ca'), createRootCa('next-ca')];
   const rotation = { ...next, crossSignedPem: '' };
   const cluster = Cluster.fromPartial({ rootCa: { ...old, rotation } });
@@ -145,13 +145,13 @@ test('while the root is rotated a cluster shows the old root as trusted and the 
   t.deepEqual(clusterTls(Cluster.fromPartial({ rootCa: old })), tlsInfo(old.certificatePem));
 });
 
-test('a node spec with another role word is refused, naming the right ones', (t) => {
+test('a node spec with an unknown role is rejected with the list of valid roles', (t) => {
   t.throws(() => nodeSpec.decode({ Role: 'boss' }, ''), {
     message: 'Role must be one of worker, manager, not "boss"',
   });
 });
 
-test('a task shows its state in words, its failure, and the networks it is on', (t) => {
+test('a task shows its state name, its error and its networks', (t) => {
   const network = networkFixture({ ipam: [{ subnet: '10.0.1.0/24', gateway: '10.0.1.1' }] });
   const task = taskFixture({
     nodeId: 'n',
@@ -179,7 +179,7 @@ test('a global task has no slot', (t) => {
   t.false('Slot' in taskJson(taskFixture({ slot: 0 }), () => undefined));
 });
 
-test('a job’s task shall complete, and its slots count from 0: clients look for the first one there', (t) => {
+test('a job task has the desired state complete, and its slots start at 0 as clients expect', (t) => {
   const shown = (task: Parameters<typeof taskFixture>[0]) =>
     wire(taskJson(taskFixture({ jobIteration: 2, ...task }), () => undefined));
   t.like(shown({ slot: 1, desiredState: TaskState.RUNNING }), {
@@ -194,7 +194,7 @@ test('a job’s task shall complete, and its slots count from 0: clients look fo
   t.is(shown({ slot: 0 }).Slot, undefined);
 });
 
-test('a task shows what it got of the node’s generic resources', (t) => {
+test('a task shows its assigned generic resources', (t) => {
   const assignedResources = [
     { kind: 'gpu', value: { $case: 'named' as const, value: 'UUID1' } },
     { kind: 'fpga', value: { $case: 'discrete' as const, value: 2 } },
@@ -208,7 +208,7 @@ test('a task shows what it got of the node’s generic resources', (t) => {
   );
 });
 
-test('a config shows its data, a secret never', (t) => {
+test('a config shows its data, but a secret does not', (t) => {
   t.like(wire(configJson(configFixture())), {
     Spec: { Data: Buffer.from('key = value').toString('base64') },
   });
@@ -216,7 +216,7 @@ test('a config shows its data, a secret never', (t) => {
   t.is(secretSpec.decode({ Data: 'aHVzaA==' }, '').data.toString(), 'hush');
 });
 
-test('a network body becomes a spec; what it cannot have is refused by name', (t) => {
+test('a network request is converted to a spec, and unsupported fields are rejected by name', (t) => {
   const create = (body: unknown) => clusterNetworkSpec(networkRequest.decode(body, ''));
   const spec = create({
     Name: 'n',
@@ -238,7 +238,7 @@ test('a network body becomes a spec; what it cannot have is refused by name', (t
   }
 });
 
-test('a network shows what was allocated rather than what was asked for', (t) => {
+test('a network shows the allocated values rather than the requested ones', (t) => {
   const network = networkFixture({
     vni: 4097,
     ipam: [{ subnet: '10.0.1.0/24', gateway: '10.0.1.1' }],
@@ -261,7 +261,7 @@ const RUNNING = {
   error: '',
 } as const;
 
-test('statusText() words a container’s state as docker ps does', (t) => {
+test("statusText() formats a container's state like docker ps", (t) => {
   t.is(statusText(RUNNING, 4_500), 'Up 3 seconds');
   t.is(
     statusText({ ...RUNNING, status: 'exited', exitCode: 137, finishedAtMs: 2_000 }, 62_000),
@@ -319,7 +319,7 @@ test('a container shows its address, image and limits where clients look for the
   });
 });
 
-test('a container at rest shows the addresses and names that it asked for', (t) => {
+test('a stopped container shows its requested addresses and names', (t) => {
   const networks = {
     front: {
       IPAMConfig: { IPv4Address: '10.0.1.5', IPv6Address: '', LinkLocalIPs: [] },
@@ -350,7 +350,7 @@ test('a container at rest shows the addresses and names that it asked for', (t) 
   });
 });
 
-test('health is shown as docker ps and inspect do', (t) => {
+test('health is formatted like docker ps and docker inspect', (t) => {
   const probe = { startedAtMs: 1_000, endedAtMs: 1_500, exitCode: 1, output: 'refused' };
   const check = {
     test: ['CMD-SHELL', 'wget -q localhost'],
@@ -388,7 +388,7 @@ test('health is shown as docker ps and inspect do', (t) => {
   t.false('Health' in bare.State, 'as Docker does without a check');
 });
 
-test('an image shows Go’s nulls for what it does not have', (t) => {
+test('an image shows null for missing fields, as Go does', (t) => {
   const shown = imageJson(imageFixture(), { api: 48, hasVersion: true });
   t.deepEqual<object, object>(shown.ContainerConfig, shown.Config);
   t.true('Hostname' in imageJson(imageFixture(), { api: 49, hasVersion: true }).Config);
@@ -424,14 +424,14 @@ const DURATIONS: [seconds: number, words: string][] = [
   [70 * 86_400, '2 months'],
   [800 * 86_400, '2 years'],
 ];
-test('humanDuration() words durations as docker does', (t) => {
+test('humanDuration() formats durations like Docker', (t) => {
   t.deepEqual(
     DURATIONS.map(([seconds]) => humanDuration(seconds * 1000)),
     DURATIONS.map(([, words]) => words),
   );
 });
 
-test('humanSize() and progressBar() are what docker pull shows', (t) => {
+test('humanSize() and progressBar() match the output of docker pull', (t) => {
   t.deepEqual([0, 999, 1500, 3_000_000].map(humanSize), ['0B', '999B', '1.5kB', '3MB']);
   t.is(progressBar(5, 10).length, 53 + '  5B/10B'.length);
   t.regex(progressBar(5, 10), /^\[={25}> {25}\] {2}5B\/10B$/);
@@ -463,7 +463,7 @@ test('topJson() has a PID column in both styles', (t) => {
   t.deepEqual(topJson([row], 'aux', 0).Titles.slice(0, 2), ['USER', 'PID']);
 });
 
-test('tlsInfo() has the subject and public key of the root as base64 of DER', (t) => {
+test("tlsInfo() returns the root's subject and public key as base64-encoded DER", (t) => {
   const { certificatePem } = createRootCa('swarm-ca');
   const certificate = new X509Certificate(certificatePem);
   const spki = certificate.publicKey.export({ type: 'spki', format: 'der' });
@@ -473,12 +473,12 @@ test('tlsInfo() has the subject and public key of the root as base64 of DER', (t
   t.is(info.TrustRoot, certificatePem);
 });
 
-test('tlsInfo() of what is no certificate is empty', (t) => {
+test('tlsInfo() is empty for an invalid certificate', (t) => {
   t.is(tlsInfo('CERT').TrustRoot, '');
   t.is(tlsInfo('').CertIssuerPublicKey, '');
 });
 
-test('external authorities come back as a client gave them', (t) => {
+test('external CAs are returned as the client sent them', (t) => {
   const CAConfig = {
     ExternalCAs: [{ Protocol: 'cfssl', URL: 'x', Options: { profile: 'a' }, CACert: 'pem' }],
   };

@@ -189,7 +189,7 @@ const spec: fc.Arbitrary<ServiceSpec> = fc.record({
   ),
 });
 
-test('a spec survives the way to a client and back whole', (t) => {
+test('a service spec round-trips through JSON', (t) => {
   fc.assert(
     fc.property(spec, (given) => {
       const wire: unknown = JSON.parse(JSON.stringify(serviceSpec.encode(given)));
@@ -199,7 +199,7 @@ test('a spec survives the way to a client and back whole', (t) => {
   );
 });
 
-test('a spec as the CLI sends it comes back as it was', (t) => {
+test('a service spec from the Docker CLI is returned unchanged', (t) => {
   const sent = {
     Name: 'web',
     Labels: { a: 'b' },
@@ -253,7 +253,7 @@ test('a spec as the CLI sends it comes back as it was', (t) => {
   t.deepEqual(JSON.parse(JSON.stringify(serviceSpec.encode(serviceSpec.decode(sent, '')))), sent);
 });
 
-test('networks in the place from before API 1.44 become the task’s, unless it has its own', (t) => {
+test('the Networks field from before API 1.44 applies to the task unless it has its own', (t) => {
   const old = serviceSpec.decode({ Networks: [{ Target: 'n1' }] }, '');
   t.is(old.task?.networks[0]?.target, 'n1');
   const both = serviceSpec.decode(
@@ -266,7 +266,7 @@ test('networks in the place from before API 1.44 become the task’s, unless it 
   );
 });
 
-test('no mode is one replica, two modes are refused', (t) => {
+test('a spec without a mode has one replica, and a spec with two modes is rejected', (t) => {
   t.deepEqual(serviceSpec.decode({}, '').mode, { $case: 'replicated', value: { replicas: 1 } });
   t.throws(() => serviceSpec.decode({ Mode: { Global: {}, Replicated: {} } }, ''), {
     message: /must specify only one service mode/,
@@ -281,20 +281,20 @@ const REFUSED: [body: object, field: string][] = [
   [{ PluginSpec: { Name: 'x' } }, 'TaskTemplate.PluginSpec.Name'],
 ];
 for (const [template, field] of REFUSED) {
-  test(`${field} is refused by name`, (t) => {
+  test(`${field} is rejected by name`, (t) => {
     const error = t.throws(() => serviceSpec.decode({ TaskTemplate: template }, ''));
     t.true(error.message.includes(field), error.message);
   });
 }
 
-test('credentials of a registry are never shown', (t) => {
+test('registry credentials are never returned', (t) => {
   const service = serviceFixture({
     spec: { task: { container: { image: 'x', registryAuth: 'c2VjcmV0' } } },
   });
   t.false(JSON.stringify(serviceJson(service)).includes('c2VjcmV0'));
 });
 
-test('withDefaults() fills what holds when nothing is said, and keeps what was said', (t) => {
+test('withDefaults() fills in omitted fields and keeps explicit ones', (t) => {
   const filled = withDefaults(serviceSpec.decode({ UpdateConfig: { Parallelism: 4 } }, ''));
   t.is(filled.update?.parallelism, 4);
   t.is(filled.update?.order, 'stop-first');
@@ -304,7 +304,7 @@ test('withDefaults() fills what holds when nothing is said, and keeps what was s
   t.is(filled.task?.container?.stopGracePeriodNs, 10e9);
 });
 
-test('a job shows which run it is in, and since when; other services have no such status', (t) => {
+test('only a job shows a job status, with its iteration and start time', (t) => {
   const mode = { $case: 'globalJob' as const, value: {} };
   const job = serviceFixture({ specVersion: 3, lastExecutionAtMs: 1000, spec: { mode } });
   t.deepEqual(serviceJson(job).JobStatus, {
@@ -332,7 +332,7 @@ test('a job shows which run it is in, and since when; other services have no suc
   );
 });
 
-test('withDefaults() gives jobs no update policy: they are never rolled', (t) => {
+test('withDefaults() gives jobs no update policy, because jobs have no rolling updates', (t) => {
   const filled = withDefaults(serviceSpec.decode({ Mode: { ReplicatedJob: {} } }, ''));
   t.is(filled.update, undefined);
   t.is(filled.task?.restart?.condition, 'any');
