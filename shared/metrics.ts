@@ -1,16 +1,20 @@
 import type { Metric, MetricSample } from './gen/shoal/v1/control.ts';
+import { METRICS } from './metric-table.ts';
 
 type Labels = Readonly<Record<string, string>>;
 type Values = number | readonly (readonly [Labels, number])[];
 
-/** Creates a gauge with a single value, or with one value per label set. */
-export function gauge(name: string, help: string, values: Values): Metric {
-  return { name, help, type: 'gauge', samples: samples(values) };
-}
+type Name = keyof typeof METRICS;
+type LabelName<N extends Name> = (typeof METRICS)[N]['labels'][number];
+/** A single value if the metric has no labels, and otherwise one value per label set. */
+type ValuesOf<N extends Name> = [LabelName<N>] extends [never]
+  ? number
+  : readonly (readonly [Readonly<Record<LabelName<N>, string>>, number])[];
 
-/** Creates a counter, which only increases until the process restarts. `name` must end in `_total`. */
-export function counter(name: string, help: string, values: Values): Metric {
-  return { name, help, type: 'counter', samples: samples(values) };
+/** Returns the current values of a metric that is declared in metric-table.ts. */
+export function metric<N extends Name>(name: N, values: ValuesOf<N>): Metric {
+  const { help, type } = METRICS[name];
+  return { name, help, type, samples: samples(values) };
 }
 
 function samples(values: Values): MetricSample[] {
@@ -44,10 +48,10 @@ export function metricsText(metrics: readonly Metric[], accept = ''): MetricsTex
 /** Merges metrics with the same name, because shoald and the manager both report process metrics. */
 function together(metrics: readonly Metric[]): Iterable<Metric> {
   const byName = new Map<string, Metric>();
-  for (const metric of metrics) {
-    const before = byName.get(metric.name);
-    const samples = [...(before?.samples ?? []), ...metric.samples];
-    byName.set(metric.name, { ...(before ?? metric), samples });
+  for (const next of metrics) {
+    const before = byName.get(next.name);
+    const samples = [...(before?.samples ?? []), ...next.samples];
+    byName.set(next.name, { ...(before ?? next), samples });
   }
   return byName.values();
 }

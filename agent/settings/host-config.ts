@@ -187,6 +187,9 @@ const SHOAL_ONLY: Readonly<Record<string, Reader>> = {
 /** All daemon.json keys that Shoal's own files accept. */
 export const KNOWN_KEYS: readonly string[] = [COMMON, SHOAL_ONLY].flatMap(Object.keys);
 
+/** The keys that are ignored in Docker's daemon.json. */
+export const OWN_FILE_KEYS: readonly string[] = Object.keys(SHOAL_ONLY);
+
 const LOG_OPTIONS = ['max-size', 'max-file', 'compress'];
 /** Docker settings whose values match Shoal's fixed behavior, so they are not reported as ignored. */
 const FIXED_SETTINGS: Readonly<Record<string, unknown>> = {

@@ -5,13 +5,19 @@
  */
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
+import { renderCli } from './cli.ts';
 import { renderLabels } from './labels.ts';
+import { renderMetrics } from './metrics.ts';
 import type { Page } from './page.ts';
+import { renderSettings } from './settings.ts';
 import { renderVersions } from './versions.ts';
 
 const PAGES: readonly Page[] = [
   // Keep this list sorted by path.
+  { path: 'docs/reference/cli.md', render: renderCli },
   { path: 'docs/reference/labels.md', render: renderLabels },
+  { path: 'docs/reference/metrics.md', render: renderMetrics },
+  { path: 'docs/reference/settings.md', render: renderSettings },
   { path: 'docs/reference/versions.md', render: renderVersions },
 ];
 

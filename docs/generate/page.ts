@@ -36,3 +36,13 @@ export function fromTemplate(file: string, parts: Readonly<Record<string, string
   if (unused.size > 0) throw new Error(`${file}: no placeholder for ${[...unused].join(', ')}`);
   return `${GENERATED_NOTICE}\n${text}`;
 }
+
+/** Returns inline code. */
+export function code(text: string): string {
+  return `\`${text}\``;
+}
+
+/** Escapes plain text, such as a help text, so that Markdown displays it unchanged. */
+export function plainText(text: string): string {
+  return text.replace(/[\\`*<[$~]|(?<![a-z\d])_|_(?![a-z\d])/gi, '\\$&');
+}

@@ -1,16 +1,14 @@
 import type { Metric, ServiceAutoscaling } from '../../shared/gen/shoal/v1/control.ts';
 import { NodeRole, NodeState, type Task, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
-import { counter, gauge } from '../../shared/metrics.ts';
+import { metric } from '../../shared/metrics.ts';
 import { POOL_HOST_STATES } from '../../shared/model/cluster/host-pool.ts';
 import { isWanted, taskStateName } from '../../shared/model/service/task-state.ts';
 import type { ConsensusStatus } from '../raft/client/consensus.ts';
 import type { ReadView, TableName } from '../store/types.ts';
 import { countTasks, modeWord } from './list.ts';
 
-const TABLES = [
-  'node',
+const COUNTED_TABLES = [
   'service',
-  'task',
   'network',
   'secret',
   'config',
@@ -51,12 +49,8 @@ function backupMetrics(view: ReadView): Metric[] {
   if (target === '') return [];
   const { madeAtMs = 0, error = '' } = cluster?.backupStatus ?? {};
   return [
-    gauge('shoal_backup_failed', 'Whether the last backup failed: 1 or 0.', Number(error !== '')),
-    gauge(
-      'shoal_backup_last_made_timestamp_seconds',
-      'Time of the last successful scheduled backup, or 0 if there is none.',
-      madeAtMs / 1000,
-    ),
+    metric('shoal_backup_failed', Number(error !== '')),
+    metric('shoal_backup_last_made_timestamp_seconds', madeAtMs / 1000),
   ];
 }
 
@@ -65,42 +59,16 @@ function raftMetrics(status: ConsensusStatus, nowMs: number): Metric[] {
   const voters = members.filter(({ learner }) => !learner);
   const silentMs = isLeader ? 0 : Math.max(0, nowMs - status.leaderHeardAtMs);
   return [
-    gauge(
-      'swarm_manager_leader',
-      'Whether this manager is the Raft leader: 1 or 0.',
-      Number(isLeader),
-    ),
-    gauge(
-      'shoal_raft_has_leader',
-      'Whether this manager has a Raft leader: 1 or 0. The cluster state cannot change without one.',
-      Number(status.leaderRaftId !== undefined),
-    ),
-    gauge('shoal_raft_term', 'Current Raft term. Each election starts a new term.', status.term),
-    gauge(
-      'shoal_raft_commit_index',
-      'Index of the last Raft entry known to be committed.',
-      status.commitIndex,
-    ),
-    gauge(
-      'shoal_raft_applied_index',
-      "Index of the last Raft entry applied to this manager's store.",
-      status.appliedIndex,
-    ),
-    gauge('shoal_raft_members', 'Number of voting managers.', voters.length),
+    metric('swarm_manager_leader', Number(isLeader)),
+    metric('shoal_raft_has_leader', Number(status.leaderRaftId !== undefined)),
+    metric('shoal_raft_term', status.term),
+    metric('shoal_raft_commit_index', status.commitIndex),
+    metric('shoal_raft_applied_index', status.appliedIndex),
+    metric('shoal_raft_members', voters.length),
     ...(isLeader
-      ? [
-          gauge(
-            'shoal_raft_members_reachable',
-            'Number of voting managers that the leader can reach. Reported only by the leader.',
-            voters.filter(({ active }) => active).length,
-          ),
-        ]
+      ? [metric('shoal_raft_members_reachable', voters.filter(({ active }) => active).length)]
       : []),
-    gauge(
-      'shoal_raft_leader_silent_seconds',
-      "Time since this manager's last contact with the leader.",
-      silentMs / 1000,
-    ),
+    metric('shoal_raft_leader_silent_seconds', silentMs / 1000),
   ];
 }
 
@@ -116,41 +84,31 @@ function clusterMetrics(view: ReadView, nowMs: number): Metric[] {
   const inState = (state: NodeState) =>
     nodes.filter(({ status }) => (status?.state ?? NodeState.UNKNOWN) === state).length;
   return [
-    gauge(
+    metric(
       'swarm_manager_nodes',
-      'Number of nodes by state.',
       NODE_STATES.map(([word, state]) => [{ state: word }, inState(state)] as const),
     ),
-    gauge(
+    metric(
       'shoal_node_ready',
-      'Whether a node is ready: 1 or 0.',
       nodes.map((node) => {
         const role = node.spec?.role === NodeRole.MANAGER ? 'manager' : 'worker';
         const labels = { node_id: node.id, hostname: node.description?.hostname ?? '', role };
         return [labels, Number(node.status?.state === NodeState.READY)] as const;
       }),
     ),
-    gauge(
+    metric(
       'shoal_node_disk_pressure',
-      'Whether a node receives no new tasks because of disk pressure: 1 or 0.',
       nodes.map(({ id, description }) => {
         const labels = { node_id: id, hostname: description?.hostname ?? '' };
         return [labels, Number(Boolean(description?.diskPressure))] as const;
       }),
     ),
-    gauge(
+    metric(
       'swarm_manager_tasks_total',
-      'Number of tasks by state.',
       [...tasks].map(([state, count]) => [{ state: taskStateName(state) }, count] as const),
     ),
-    gauge(
-      'shoal_task_longest_pending_seconds',
-      'Time that the oldest pending task has been waiting for a node.',
-      (nowMs - waitingSinceMs) / 1000,
-    ),
-    ...TABLES.filter((table) => table !== 'node' && table !== 'task').map((table) =>
-      gauge(`swarm_manager_${table}s_total`, `Number of ${table}s.`, view.count(table)),
-    ),
+    metric('shoal_task_longest_pending_seconds', (nowMs - waitingSinceMs) / 1000),
+    ...COUNTED_TABLES.map((table) => metric(`swarm_manager_${table}s_total`, view.count(table))),
   ];
 }
 
@@ -165,16 +123,14 @@ function serviceMetrics(view: ReadView): Metric[] {
     counts: countTasks(view, service),
   }));
   return [
-    gauge(
+    metric(
       'shoal_service_tasks_desired',
-      'Desired number of tasks of a service.',
       services.map(
         ({ labels, mode, counts }) => [{ ...labels, mode }, counts.desiredTasks] as const,
       ),
     ),
-    gauge(
+    metric(
       'shoal_service_tasks_running',
-      'Number of running tasks of a service on nodes that are up.',
       services.map(
         ({ labels, mode, counts }) => [{ ...labels, mode }, counts.runningTasks] as const,
       ),
@@ -189,26 +145,13 @@ function hostPoolMetrics(view: ReadView): Metric[] {
   if (pool === undefined) return [];
   const inState = (state: string) => pool.hosts.filter((host) => host.state === state).length;
   return [
-    gauge(
+    metric(
       'shoal_pool_hosts',
-      'Number of hosts in the host pool by state.',
       POOL_HOST_STATES.map((state) => [{ state }, inState(state)] as const),
     ),
-    gauge(
-      'shoal_pool_hosts_max',
-      'Maximum number of hosts in the host pool.',
-      cluster?.spec?.hostPool?.max ?? 0,
-    ),
-    gauge(
-      'shoal_pool_hosts_failing',
-      'Number of hosts for which the last host-program call failed.',
-      pool.hosts.filter(({ failures }) => failures > 0).length,
-    ),
-    counter(
-      'shoal_pool_hosts_given_up_total',
-      'Total number of provisioned hosts that never joined the cluster.',
-      pool.givenUp,
-    ),
+    metric('shoal_pool_hosts_max', cluster?.spec?.hostPool?.max ?? 0),
+    metric('shoal_pool_hosts_failing', pool.hosts.filter(({ failures }) => failures > 0).length),
+    metric('shoal_pool_hosts_given_up_total', pool.givenUp),
   ];
 }
 
@@ -223,21 +166,18 @@ export function autoscaleMetrics(scaled: readonly ServiceAutoscaling[]): Metric[
     last.metrics.map((reading) => ({ labels: { ...labels, metric: reading.name }, reading })),
   );
   return [
-    gauge(
+    metric(
       'shoal_autoscale_tasks',
-      'Number of replicas that the autoscaler has chosen for a service.',
       asked.map(({ labels, tasks }) => [labels, tasks] as const),
     ),
-    gauge(
+    metric(
       'shoal_autoscale_ratio',
-      "Ratio of a service's metric to its target. A value above 1 calls for more replicas. Absent while the metric cannot be read.",
       readings.flatMap(({ labels, reading }) =>
         reading.ratio === undefined ? [] : [[labels, reading.ratio] as const],
       ),
     ),
-    gauge(
+    metric(
       'shoal_autoscale_source_error',
-      'Whether a metric could not be read: 1 or 0.',
       readings.map(({ labels, reading }) => [labels, Number(reading.error !== '')] as const),
     ),
   ];

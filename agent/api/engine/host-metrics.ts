@@ -6,7 +6,7 @@ import {
   STACK_LABEL,
   TASK_NAME_LABEL,
 } from '../../../shared/labels/names.ts';
-import { counter, gauge } from '../../../shared/metrics.ts';
+import { metric } from '../../../shared/metrics.ts';
 import type { Container, ContainerStats } from '../../containers/runtime/types.ts';
 import type { HostFacts, LocalNodeStatus } from './types.ts';
 
@@ -17,7 +17,7 @@ export type MeasuredContainer = Readonly<{
 }>;
 
 /** Labels that dashboards group containers by. Other labels are omitted to keep the response small. */
-const SHOWN_LABELS = [
+export const SHOWN_LABELS = [
   SERVICE_NAME_LABEL,
   TASK_NAME_LABEL,
   STACK_LABEL,
@@ -60,28 +60,12 @@ function engineMetrics(
   const isInCluster = localStatus.localState === 'active';
   const node = { swarm_id: localStatus.clusterId, node_id: localStatus.nodeId };
   return [
-    gauge(
-      'engine_daemon_engine_info',
-      'Version information about this host. The value is always 1.',
-      [[info, 1]],
-    ),
-    gauge('engine_daemon_engine_cpus_cpus', 'Number of CPUs on this host.', host.cpus),
-    gauge(
-      'engine_daemon_engine_memory_bytes',
-      'Total memory of this host in bytes.',
-      host.memoryBytes,
-    ),
-    gauge('engine_daemon_container_states_containers', 'Number of containers by state.', states),
-    gauge(
-      'swarm_node_info',
-      'Identity of this host as a cluster node. The value is always 1.',
-      isInCluster ? [[node, 1]] : [],
-    ),
-    gauge(
-      'swarm_node_manager',
-      'Whether this host is a manager (1) or not (0).',
-      Number(isInCluster && localStatus.isManager),
-    ),
+    metric('engine_daemon_engine_info', [[info, 1]]),
+    metric('engine_daemon_engine_cpus_cpus', host.cpus),
+    metric('engine_daemon_engine_memory_bytes', host.memoryBytes),
+    metric('engine_daemon_container_states_containers', states),
+    metric('swarm_node_info', isInCluster ? [[node, 1]] : []),
+    metric('swarm_node_manager', Number(isInCluster && localStatus.isManager)),
   ];
 }
 
@@ -99,70 +83,56 @@ function containerMetrics(containers: readonly MeasuredContainer[]): Metric[] {
       ),
     );
   return [
-    counter(
+    metric(
       'container_cpu_usage_seconds_total',
-      'Total CPU time consumed by the container in seconds.',
       running.map(({ labels, stats }) => [{ ...labels, cpu: 'total' }, stats.cpuTotalNs / NS]),
     ),
-    counter(
+    metric(
       'container_cpu_cfs_throttled_seconds_total',
-      'Total time that the container was throttled by its CPU limit in seconds.',
       each(({ throttledNs }) => throttledNs / NS),
     ),
-    gauge(
+    metric(
       'container_memory_usage_bytes',
-      'Memory usage of the container in bytes, including the page cache.',
       each(({ memoryUsageBytes }) => memoryUsageBytes),
     ),
-    gauge(
+    metric(
       'container_memory_working_set_bytes',
-      'Working set of the container in bytes: memory that the kernel cannot easily reclaim.',
       each((stats) => Math.max(0, stats.memoryUsageBytes - stats.memoryInactiveFileBytes)),
     ),
-    gauge(
+    metric(
       'container_spec_memory_limit_bytes',
-      "Memory limit of the container in bytes, or the host's memory if it has no limit.",
       each(({ memoryLimitBytes }) => memoryLimitBytes),
     ),
-    gauge(
+    metric(
       'container_processes',
-      'Number of processes and threads in the container.',
       each(({ pids }) => pids),
     ),
-    counter(
+    metric(
       'container_fs_reads_bytes_total',
-      'Total bytes read from block devices by the container.',
       each(({ blockReadBytes }) => blockReadBytes),
     ),
-    counter(
+    metric(
       'container_fs_writes_bytes_total',
-      'Total bytes written to block devices by the container.',
       each(({ blockWriteBytes }) => blockWriteBytes),
     ),
-    counter(
-      'container_network_receive_bytes_total',
-      'Total network bytes received by the container.',
-      eachInterface('rxBytes'),
-    ),
-    counter(
-      'container_network_transmit_bytes_total',
-      'Total network bytes sent by the container.',
-      eachInterface('txBytes'),
-    ),
-    gauge(
+    metric('container_network_receive_bytes_total', eachInterface('rxBytes')),
+    metric('container_network_transmit_bytes_total', eachInterface('txBytes')),
+    metric(
       'container_start_time_seconds',
-      'Start time of the container in seconds since the Unix epoch.',
       running.map(({ labels, container }) => [labels, container.state.startedAtMs / 1000]),
     ),
   ];
 }
 
-function labelsOf({ config }: Container): Record<string, string> {
+/** Returns the name of the metric label that holds a container label. */
+export function metricLabelOf(containerLabel: string): string {
+  return `container_label_${containerLabel.replace(/[^a-zA-Z0-9]/g, '_')}`;
+}
+
+function labelsOf({ config }: Container) {
   const shown = SHOWN_LABELS.flatMap((name) => {
     const value = config.labels[name];
-    return value === undefined
-      ? []
-      : [[`container_label_${name.replace(/[^a-zA-Z0-9]/g, '_')}`, value] as const];
+    return value === undefined ? [] : [[metricLabelOf(name), value] as const];
   });
   return {
     id: `/docker/${config.id}`,

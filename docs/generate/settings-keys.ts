@@ -1,0 +1,162 @@
+// Descriptions of the keys in agent/settings/host-config.ts. They are Markdown, and shoald does not load them.
+import type { FLAGS } from '../../agent/settings/usage.ts';
+
+type FlagDetails = Readonly<{
+  /** The key in daemon.json that the flag overrides. */
+  key?: string;
+  /** Text that follows the flag's help. */
+  note?: string;
+}>;
+
+export const FLAG_DETAILS: Readonly<Partial<Record<(typeof FLAGS)[number][0], FlagDetails>>> = {
+  'state-dir': { key: 'data-root' },
+  'run-dir': { key: 'exec-root' },
+  socket: { key: 'hosts' },
+  host: {
+    key: 'hosts',
+    note: 'The key lists one `unix://` socket, and `tcp://` addresses for [remote access](../guides/remote-access.md).',
+  },
+  tlsverify: { key: 'tlsverify' },
+  tlscacert: { key: 'tlscacert' },
+  tlscert: { key: 'tlscert' },
+  tlskey: { key: 'tlskey' },
+  'metrics-addr': {
+    key: 'metrics-addr',
+    note: 'An example is `127.0.0.1:9323`. See [Monitoring](../guides/monitoring.md).',
+  },
+  'host-program': { note: 'See [Node autoscaling](../guides/scaling.md#node-autoscaling).' },
+  'dashboard-addr': { note: 'See [The dashboard](../guides/dashboard.md).' },
+  'ip-forward': {
+    key: 'ip-forward',
+    note: 'With `false`, containers reach other machines only if you enable forwarding yourself.',
+  },
+  'ip-forward-no-drop': {
+    key: 'ip-forward-no-drop',
+    note: 'See [Forwarding](../guides/firewalls.md#forwarding).',
+  },
+  'allow-direct-routing': {
+    key: 'allow-direct-routing',
+    note: 'See [Direct routing](../guides/firewalls.md#direct-routing).',
+  },
+  'insecure-registry': {
+    key: 'insecure-registries',
+    note: 'The registry can also have an untrusted certificate. The value can be a subnet. Loopback addresses are always allowed.',
+  },
+  label: {
+    key: 'labels',
+    note: 'Constraints refer to it as `engine.labels.KEY`. Anyone with a join token can set any engine label or hostname. To restrict secrets to certain hosts, use constraints on `node.labels.KEY`, which only managers and [tokens with labels](../guides/services.md#labels-at-join) can set.',
+  },
+  'node-generic-resource': {
+    key: 'node-generic-resources',
+    note: 'See [GPUs and other resources](../guides/host-settings.md#gpus-and-other-resources).',
+  },
+  'log-level': { key: 'log-level' },
+};
+
+type KeyInfo = Readonly<{ default?: string; description: string }>;
+
+/** The keys that no flag overrides. */
+export const FILE_KEYS: Readonly<Record<string, KeyInfo>> = {
+  'registry-mirrors': {
+    description:
+      'URLs that are tried before Docker Hub, for images and tag lists. A mirror that fails is skipped.',
+  },
+  proxies: {
+    default: '`HTTP_PROXY`, `HTTPS_PROXY` and `NO_PROXY`, in upper or lower case',
+    description:
+      'An object with `http-proxy`, `https-proxy` (HTTP or `socks5://`) and `no-proxy`. Proxies apply to registries and log drivers, not to containers.',
+  },
+  'credential-helpers': {
+    description:
+      'Helpers that [fetch registry credentials](../guides/host-settings.md#credentials-that-expire) on this host. Shoal only.',
+  },
+  'max-concurrent-downloads': {
+    default: 'a separate limit for each pull',
+    description: 'Maximum number of concurrent layer downloads across all pulls.',
+  },
+  'max-concurrent-uploads': {
+    default: '5',
+    description: 'Maximum number of concurrent layer uploads across all pushes.',
+  },
+  'image-gc': {
+    default: 'disabled',
+    description:
+      '`{"keep-storage": "20g", "unused-for": "168h"}` removes pulled images while all images together use more than 20 GiB. It removes those that no container, task or build on this host has used for a week, least recently used first. Images that were built, loaded or committed on this host are kept. Shoal only.',
+  },
+  'disk-pressure': {
+    default: '5%, but at most 2 GiB and 50,000 inodes',
+    description:
+      '`{"min-free": "10g", "min-free-inodes": "2%"}` sets the thresholds below which this node [receives no new tasks](../guides/operations.md#disk-pressure). Each is an amount or a percentage, and 0 disables the check. Shoal only.',
+  },
+  'image-policy': {
+    description:
+      '[Restricts the images](../guides/image-trust.md#image-policy) that can run on this host. Shoal only.',
+  },
+  dns: { description: 'Default DNS servers for containers, tasks and build steps.' },
+  'dns-search': {
+    description: 'Default DNS search domains for containers, tasks and build steps.',
+  },
+  'dns-opts': { description: 'Default resolver options for containers, tasks and build steps.' },
+  'default-ulimits': {
+    description: 'Default ulimits for tasks. A service overrides each limit by name.',
+  },
+  init: {
+    default: '`false`',
+    description: 'Whether containers and tasks run an init process by default.',
+  },
+  'no-new-privileges': {
+    default: '`false`',
+    description: 'Whether containers and tasks are prevented from gaining privileges by default.',
+  },
+  'default-shm-size': {
+    default: '64 MiB',
+    description: 'Default size of `/dev/shm` in containers and tasks.',
+  },
+  'host-gateway-ip': {
+    default: 'the address at which other nodes reach this host',
+    description: 'The address that `host-gateway` resolves to in `--host` and `extra_hosts`.',
+  },
+  'default-address-pools': {
+    description:
+      '`[{"base": "10.10.0.0/16", "size": 24}]` sets the pools for bridge networks that are created without a subnet.',
+  },
+  bip: {
+    description:
+      "The host's address on the network `bridge`, such as `192.168.1.1/24`. A change takes effect when no container is running on the network.",
+  },
+  'fixed-cidr': {
+    description:
+      'The address range for containers on the network `bridge`. It must be within the subnet of `bip`.',
+  },
+  'fixed-cidr-v6': { description: 'The IPv6 subnet of the network `bridge`.' },
+  mtu: { description: 'The MTU of the network `bridge`.' },
+  icc: {
+    default: '`true`',
+    description: 'Whether containers on the network `bridge` can connect to each other.',
+  },
+  'ip-masq': {
+    default: '`true`',
+    description: 'Whether outbound traffic from the network `bridge` is masqueraded.',
+  },
+  ip: {
+    default: 'all addresses',
+    description: 'The default host address for ports that are published on the network `bridge`.',
+  },
+  'default-network-opts': {
+    description:
+      '`{"bridge": {"com.docker.network.driver.mtu": "1400"}}` sets default options for bridge networks.',
+  },
+  'log-driver': {
+    default: '`json-file`',
+    description:
+      'The default log driver for containers and services: `json-file`, `local`, `none` or a [forwarding driver](../guides/logs.md).',
+  },
+  'log-opts': {
+    description:
+      'Default log options: `max-size`, `max-file`, `compress`, `mode`, `max-buffer-size`, and the options of the forwarding drivers, such as `syslog-address`.',
+  },
+  debug: {
+    default: '`false`',
+    description: '`true` sets the log level to `debug`, and overrides the key `log-level`.',
+  },
+};

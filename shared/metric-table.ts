@@ -1,0 +1,351 @@
+export type MetricInfo = Readonly<{
+  /** The section of docs/reference/metrics.md that lists the metric. */
+  topic:
+    | 'host'
+    | 'containers'
+    | 'disks'
+    | 'processes'
+    | 'raft'
+    | 'cluster'
+    | 'autoscaling'
+    | 'pool'
+    | 'backups';
+  /** A counter only increases until the process restarts, and its name must end in `_total`. */
+  type: 'gauge' | 'counter';
+  /** The labels that every sample has. */
+  labels: readonly string[];
+  help: string;
+}>;
+
+/**
+ * Every metric that Shoal exports, by name. `metric()` in metrics.ts accepts only these names, and `npm run docs`
+ * generates the reference from this table. Dashboards and alerts depend on the names and labels, so never change them.
+ */
+export const METRICS = {
+  engine_daemon_engine_info: {
+    topic: 'host',
+    type: 'gauge',
+    labels: ['version', 'architecture', 'kernel', 'os'],
+    help: 'Version information about this host. The value is always 1.',
+  },
+  engine_daemon_engine_cpus_cpus: {
+    topic: 'host',
+    type: 'gauge',
+    labels: [],
+    help: 'Number of CPUs on this host.',
+  },
+  engine_daemon_engine_memory_bytes: {
+    topic: 'host',
+    type: 'gauge',
+    labels: [],
+    help: 'Total memory of this host in bytes.',
+  },
+  engine_daemon_container_states_containers: {
+    topic: 'host',
+    type: 'gauge',
+    labels: ['state'],
+    help: 'Number of containers by state.',
+  },
+  swarm_node_info: {
+    topic: 'host',
+    type: 'gauge',
+    labels: ['swarm_id', 'node_id'],
+    help: 'Identity of this host as a cluster node. The value is always 1.',
+  },
+  swarm_node_manager: {
+    topic: 'host',
+    type: 'gauge',
+    labels: [],
+    help: 'Whether this host is a manager (1) or not (0).',
+  },
+
+  container_cpu_usage_seconds_total: {
+    topic: 'containers',
+    type: 'counter',
+    labels: ['id', 'name', 'image', 'cpu'],
+    help: 'Total CPU time consumed by the container in seconds.',
+  },
+  container_cpu_cfs_throttled_seconds_total: {
+    topic: 'containers',
+    type: 'counter',
+    labels: ['id', 'name', 'image'],
+    help: 'Total time that the container was throttled by its CPU limit in seconds.',
+  },
+  container_memory_usage_bytes: {
+    topic: 'containers',
+    type: 'gauge',
+    labels: ['id', 'name', 'image'],
+    help: 'Memory usage of the container in bytes, including the page cache.',
+  },
+  container_memory_working_set_bytes: {
+    topic: 'containers',
+    type: 'gauge',
+    labels: ['id', 'name', 'image'],
+    help: 'Working set of the container in bytes: memory that the kernel cannot easily reclaim.',
+  },
+  container_spec_memory_limit_bytes: {
+    topic: 'containers',
+    type: 'gauge',
+    labels: ['id', 'name', 'image'],
+    help: "Memory limit of the container in bytes, or the host's memory if it has no limit.",
+  },
+  container_processes: {
+    topic: 'containers',
+    type: 'gauge',
+    labels: ['id', 'name', 'image'],
+    help: 'Number of processes and threads in the container.',
+  },
+  container_fs_reads_bytes_total: {
+    topic: 'containers',
+    type: 'counter',
+    labels: ['id', 'name', 'image'],
+    help: 'Total bytes read from block devices by the container.',
+  },
+  container_fs_writes_bytes_total: {
+    topic: 'containers',
+    type: 'counter',
+    labels: ['id', 'name', 'image'],
+    help: 'Total bytes written to block devices by the container.',
+  },
+  container_network_receive_bytes_total: {
+    topic: 'containers',
+    type: 'counter',
+    labels: ['id', 'name', 'image', 'interface'],
+    help: 'Total network bytes received by the container.',
+  },
+  container_network_transmit_bytes_total: {
+    topic: 'containers',
+    type: 'counter',
+    labels: ['id', 'name', 'image', 'interface'],
+    help: 'Total network bytes sent by the container.',
+  },
+  container_start_time_seconds: {
+    topic: 'containers',
+    type: 'gauge',
+    labels: ['id', 'name', 'image'],
+    help: 'Start time of the container in seconds since the Unix epoch.',
+  },
+
+  shoal_disk_pressure: {
+    topic: 'disks',
+    type: 'gauge',
+    labels: ['path'],
+    help: '1 if a file system that holds Shoal data is read-only or low on space or inodes, otherwise 0.',
+  },
+  shoal_disk_free_bytes: {
+    topic: 'disks',
+    type: 'gauge',
+    labels: ['path'],
+    help: 'Available bytes on a file system that holds Shoal data.',
+  },
+  shoal_disk_size_bytes: {
+    topic: 'disks',
+    type: 'gauge',
+    labels: ['path'],
+    help: 'Size in bytes of a file system that holds Shoal data.',
+  },
+  shoal_disk_free_inodes: {
+    topic: 'disks',
+    type: 'gauge',
+    labels: ['path'],
+    help: 'Available inodes on a file system that holds Shoal data.',
+  },
+
+  process_cpu_seconds_total: {
+    topic: 'processes',
+    type: 'counter',
+    labels: ['program'],
+    help: 'User and system CPU time of the process.',
+  },
+  process_resident_memory_bytes: {
+    topic: 'processes',
+    type: 'gauge',
+    labels: ['program'],
+    help: 'Resident memory of the process.',
+  },
+  process_open_fds: {
+    topic: 'processes',
+    type: 'gauge',
+    labels: ['program'],
+    help: 'Open file descriptors of the process.',
+  },
+  process_start_time_seconds: {
+    topic: 'processes',
+    type: 'gauge',
+    labels: ['program'],
+    help: 'Start time of the process in seconds since the Unix epoch.',
+  },
+
+  swarm_manager_leader: {
+    topic: 'raft',
+    type: 'gauge',
+    labels: [],
+    help: 'Whether this manager is the Raft leader: 1 or 0.',
+  },
+  shoal_raft_has_leader: {
+    topic: 'raft',
+    type: 'gauge',
+    labels: [],
+    help: 'Whether this manager has a Raft leader: 1 or 0. The cluster state cannot change without one.',
+  },
+  shoal_raft_term: {
+    topic: 'raft',
+    type: 'gauge',
+    labels: [],
+    help: 'Current Raft term. Each election starts a new term.',
+  },
+  shoal_raft_commit_index: {
+    topic: 'raft',
+    type: 'gauge',
+    labels: [],
+    help: 'Index of the last Raft entry known to be committed.',
+  },
+  shoal_raft_applied_index: {
+    topic: 'raft',
+    type: 'gauge',
+    labels: [],
+    help: "Index of the last Raft entry applied to this manager's store.",
+  },
+  shoal_raft_members: {
+    topic: 'raft',
+    type: 'gauge',
+    labels: [],
+    help: 'Number of voting managers.',
+  },
+  shoal_raft_members_reachable: {
+    topic: 'raft',
+    type: 'gauge',
+    labels: [],
+    help: 'Number of voting managers that the leader can reach. Reported only by the leader.',
+  },
+  shoal_raft_leader_silent_seconds: {
+    topic: 'raft',
+    type: 'gauge',
+    labels: [],
+    help: "Time since this manager's last contact with the leader.",
+  },
+
+  swarm_manager_nodes: {
+    topic: 'cluster',
+    type: 'gauge',
+    labels: ['state'],
+    help: 'Number of nodes by state.',
+  },
+  shoal_node_ready: {
+    topic: 'cluster',
+    type: 'gauge',
+    labels: ['node_id', 'hostname', 'role'],
+    help: 'Whether a node is ready: 1 or 0.',
+  },
+  shoal_node_disk_pressure: {
+    topic: 'cluster',
+    type: 'gauge',
+    labels: ['node_id', 'hostname'],
+    help: 'Whether a node receives no new tasks because of disk pressure: 1 or 0.',
+  },
+  swarm_manager_tasks_total: {
+    topic: 'cluster',
+    type: 'gauge',
+    labels: ['state'],
+    help: 'Number of tasks by state.',
+  },
+  shoal_task_longest_pending_seconds: {
+    topic: 'cluster',
+    type: 'gauge',
+    labels: [],
+    help: 'Time that the oldest pending task has been waiting for a node.',
+  },
+  shoal_service_tasks_desired: {
+    topic: 'cluster',
+    type: 'gauge',
+    labels: ['service', 'service_id', 'mode'],
+    help: 'Desired number of tasks of a service.',
+  },
+  shoal_service_tasks_running: {
+    topic: 'cluster',
+    type: 'gauge',
+    labels: ['service', 'service_id', 'mode'],
+    help: 'Number of running tasks of a service on nodes that are up.',
+  },
+  swarm_manager_services_total: {
+    topic: 'cluster',
+    type: 'gauge',
+    labels: [],
+    help: 'Number of services.',
+  },
+  swarm_manager_networks_total: {
+    topic: 'cluster',
+    type: 'gauge',
+    labels: [],
+    help: 'Number of networks.',
+  },
+  swarm_manager_secrets_total: {
+    topic: 'cluster',
+    type: 'gauge',
+    labels: [],
+    help: 'Number of secrets.',
+  },
+  swarm_manager_configs_total: {
+    topic: 'cluster',
+    type: 'gauge',
+    labels: [],
+    help: 'Number of configs.',
+  },
+
+  shoal_autoscale_tasks: {
+    topic: 'autoscaling',
+    type: 'gauge',
+    labels: ['service', 'service_id'],
+    help: 'Number of replicas that the autoscaler has chosen for a service.',
+  },
+  shoal_autoscale_ratio: {
+    topic: 'autoscaling',
+    type: 'gauge',
+    labels: ['service', 'service_id', 'metric'],
+    help: "Ratio of a service's metric to its target. A value above 1 calls for more replicas. Absent while the metric cannot be read.",
+  },
+  shoal_autoscale_source_error: {
+    topic: 'autoscaling',
+    type: 'gauge',
+    labels: ['service', 'service_id', 'metric'],
+    help: 'Whether a metric could not be read: 1 or 0.',
+  },
+
+  shoal_pool_hosts: {
+    topic: 'pool',
+    type: 'gauge',
+    labels: ['state'],
+    help: 'Number of hosts in the host pool by state.',
+  },
+  shoal_pool_hosts_max: {
+    topic: 'pool',
+    type: 'gauge',
+    labels: [],
+    help: 'Maximum number of hosts in the host pool.',
+  },
+  shoal_pool_hosts_failing: {
+    topic: 'pool',
+    type: 'gauge',
+    labels: [],
+    help: 'Number of hosts for which the last host-program call failed.',
+  },
+  shoal_pool_hosts_given_up_total: {
+    topic: 'pool',
+    type: 'counter',
+    labels: [],
+    help: 'Total number of provisioned hosts that never joined the cluster.',
+  },
+
+  shoal_backup_failed: {
+    topic: 'backups',
+    type: 'gauge',
+    labels: [],
+    help: 'Whether the last backup failed: 1 or 0.',
+  },
+  shoal_backup_last_made_timestamp_seconds: {
+    topic: 'backups',
+    type: 'gauge',
+    labels: [],
+    help: 'Time of the last successful scheduled backup, or 0 if there is none.',
+  },
+} as const satisfies Readonly<Record<string, MetricInfo>>;
