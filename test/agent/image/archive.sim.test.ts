@@ -168,14 +168,14 @@ const load = (archive: Buffer, size = 4_096) =>
   });
 
 for (const [name, kind] of Object.entries(KINDS)) {
-  test(`an archive of the kind ${name} is loaded, in pieces of any size`, async (t) => {
+  test(`an archive of type ${name} is loaded from chunks of any size`, async (t) => {
     for (const size of [3, 100_000]) {
       const [image] = await load(await tarOf(kind(unchanged)), size);
       t.deepEqual(image?.names, ['web:1']);
     }
   });
 
-  test(`any odd value in an archive of the kind ${name} is the user's mistake`, async (t) => {
+  test(`any malformed value in an archive of type ${name} is reported as invalid input`, async (t) => {
     const documents = new Map<string, object>();
     kind((document, value) => {
       documents.set(document, value);
@@ -197,7 +197,7 @@ for (const [name, kind] of Object.entries(KINDS)) {
   });
 }
 
-test(`damaged archives are refused with their cause, seeds 1 to ${SEEDS}`, async (t) => {
+test(`corrupt archives are rejected with the cause, seeds 1 to ${SEEDS}`, async (t) => {
   for (let seed = 1; seed <= SEEDS; seed += 1) {
     const wrong = await misjudged(await damaged(new SeededRandom(seed)));
     if (wrong !== undefined) t.fail(`seed ${seed}: ${wrong}`);

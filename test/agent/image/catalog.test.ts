@@ -23,7 +23,7 @@ const ALL = [
 ];
 const IDLE = { force: false, container: undefined };
 
-test('a repository is saved with all its tags, an id or a digest without a name', (t) => {
+test('saving a repository includes all its tags, and saving an id or digest includes none', (t) => {
   const saved = (name: string) =>
     savedNames(name, ALL).map(({ found, tag }) => [found.imageId, tag]);
   t.deepEqual(saved('web:2'), [[digest('b'), 'web:2']]);
@@ -39,7 +39,7 @@ test('a repository is saved with all its tags, an id or a digest without a name'
   }
 });
 
-test('an image is found by name, digest, id and the beginning of its id', (t) => {
+test('an image is found by name, digest, id and id prefix', (t) => {
   t.is(findImage('web:1', ALL)?.imageId, digest('a'));
   t.is(findImage('docker.io/library/web:2', ALL)?.imageId, digest('b'));
   t.is(findImage(`web@${digest('1')}`, ALL)?.imageId, digest('a'));
@@ -55,7 +55,7 @@ test('an image is found by name, digest, id and the beginning of its id', (t) =>
   t.throws(() => findImage('a', alike), { message: /multiple IDs found with provided prefix: a/ });
 });
 
-test('names are shown in familiar form; only what was pulled has a digest', (t) => {
+test('image names are shown in familiar form, and only pulled images have a digest', (t) => {
   t.deepEqual(namesOf(digest('a'), ALL), {
     tags: ['web:1'],
     repoDigests: [`web@${digest('1')}`],
@@ -76,7 +76,7 @@ const plan = (
   return planRemoval(name, found, all, options);
 };
 
-test('one of several names is only taken away, even from an image in use', (t) => {
+test('removing one of several names only untags the image, even if it is in use', (t) => {
   const removal = plan('web:2', ALL, {
     force: false,
     container: { id: 'c0ffee', isRunning: true },
@@ -89,7 +89,7 @@ test('one of several names is only taken away, even from an image in use', (t) =
   });
 });
 
-test('the last name takes the image with it', (t) => {
+test('removing the last name deletes the image', (t) => {
   const removal = plan('web:1', ALL);
   t.true(removal.deletes);
   t.deepEqual(removal.untagged, ['web:1', `web@${digest('1')}`]);
@@ -139,7 +139,7 @@ test('planRemoval(): a digest name does not exempt the last tag of an image in u
   t.like(plan('web:1', PINNED, { force: true, container }), { deletes: false, keepDangling: true });
 });
 
-test('an image in use needs force, and then stays without a name', (t) => {
+test('removing an image in use requires force and only untags it', (t) => {
   const container = { id: 'c0ffee000000aaaa', isRunning: false };
   t.throws(() => plan('web:1', ALL, { force: false, container }), {
     message:
@@ -150,7 +150,7 @@ test('an image in use needs force, and then stays without a name', (t) => {
   t.false(forced.deletes);
 });
 
-test('by id: several repositories need force, use forbids it', (t) => {
+test('removal by id requires force for several repositories and fails for a running container', (t) => {
   t.throws(() => plan('bbbb', ALL), {
     message: /unable to delete b{12} \(must be forced\) - image is referenced in multiple/,
   });
@@ -168,7 +168,7 @@ test('by id: several repositories need force, use forbids it', (t) => {
   t.false(plan('aaaa', ALL, { force: true, container }).deletes, 'the container keeps it');
 });
 
-test('one pull serves all who want the image, until the last has lost interest', async (t) => {
+test('concurrent requests share one pull until the last one is cancelled', async (t) => {
   const work = new SingleFlight<number>();
   let runs = 0;
   let given: AbortSignal | undefined;

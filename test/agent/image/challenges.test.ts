@@ -21,7 +21,7 @@ test('supportedChallenges() finds Bearer and Basic among other schemes, in any o
   t.deepEqual(supportedChallenges(undefined), []);
 });
 
-test('parseChallenges() reads back any list of challenges', (t) => {
+test('parseChallenges() round-trips any list of challenges', (t) => {
   const token = fc.stringMatching(/^[a-z][a-z0-9_-]{0,8}$/);
   const parameters = fc.uniqueArray(fc.tuple(token, fc.string()), { selector: ([name]) => name });
   const challenge = fc.record({ scheme: token, parameters });

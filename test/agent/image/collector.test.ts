@@ -53,7 +53,7 @@ function start(keepBytes: number, ...images: Image[]) {
   return { after, users, wanted, ask: (id: string) => asked.set(id, clock.now()) };
 }
 
-test('images go when they take too much and were not used for long, the oldest use first', async (t) => {
+test('image GC removes long-unused images above the size limit, least recently used first', async (t) => {
   const { after, users } = start(25, pulled('a', 10), pulled('b', 10), pulled('c', 10));
   users.set('sha256:a', { id: 'box', isRunning: false });
   t.deepEqual(await after(0), ['a', 'b', 'c']);
@@ -63,7 +63,7 @@ test('images go when they take too much and were not used for long, the oldest u
   t.deepEqual(await after(100), ['a', 'c']);
 });
 
-test('what a container, a task or nobody else has stays, however large', async (t) => {
+test('image GC keeps images that containers or tasks use and images created locally', async (t) => {
   const own = pulled('own', 50, { isLocallyCreated: true });
   const { after, users, wanted } = start(0, pulled('a', 10), pulled('b', 10), own, pulled('c', 10));
   users.set('sha256:a', { id: 'box', isRunning: false });
@@ -72,7 +72,7 @@ test('what a container, a task or nobody else has stays, however large', async (
   t.deepEqual(await after(100), ['a', 'b', 'own']);
 });
 
-test('an image that a build began with is as good as used', async (t) => {
+test("image GC counts a build's base image as recently used", async (t) => {
   const { after, ask } = start(10, pulled('a', 10), pulled('b', 10));
   await after(0);
   await after(5);
@@ -80,7 +80,7 @@ test('an image that a build began with is as good as used', async (t) => {
   t.deepEqual(await after(5), ['a']);
 });
 
-test('layers that others have make no room', async (t) => {
+test('image GC does not count shared layers as freed space', async (t) => {
   const base = { diffIds: ['sha256:base'], layerBytes: [30], sizeBytes: 30 };
   const { after, users } = start(20, pulled('a', 30, base), pulled('b', 30, base));
   users.set('sha256:b', { id: 'box', isRunning: true });
@@ -88,7 +88,7 @@ test('layers that others have make no room', async (t) => {
   t.deepEqual(await after(10), ['b']);
 });
 
-test('an image is made here as long as one of its names is of no registry', (t) => {
+test('an image counts as locally created while one of its names is not from a registry', (t) => {
   const digest = `sha256:${'1'.repeat(64)}`;
   const named = (name: string, isPulled: boolean) => ({
     name,

@@ -7,7 +7,7 @@ import { hostCredentials } from '../../../agent/image/io/credential-helper.ts';
 
 const named = (name: string) => ({ kind: 'helper', name }) as const;
 
-test('a registry has the helper of its name, else of the longest pattern', (t) => {
+test('a registry uses the credential helper for its name, or else for the longest pattern', (t) => {
   const helpers = {
     '*': named('any'),
     '*.amazonaws.com': named('aws'),
@@ -27,7 +27,7 @@ test('a registry has the helper of its name, else of the longest pattern', (t) =
   t.is(helperFor('registry.example', { 'registry.example:5000': named('x') }), undefined);
 });
 
-test('helpers are asked as Docker asks them', (t) => {
+test('credential helpers are invoked as Docker invokes them', (t) => {
   t.deepEqual(helperCall(named('ecr-login'), 'registry.example'), {
     argv: ['docker-credential-ecr-login', 'get'],
     input: 'registry.example',
@@ -51,7 +51,7 @@ function program(t: ExecutionContext, script: string): string {
   return path;
 }
 
-test('a helper and a command give credentials; a failure says why', async (t) => {
+test('credential helpers and commands return credentials, and failures include the reason', async (t) => {
   const helper = program(
     t,
     'read -r host; echo "{\\"Username\\": \\"$1\\", \\"Secret\\": \\"$host\\"}"',

@@ -2,7 +2,7 @@ import { spawnSync } from 'node:child_process';
 import test from 'ava';
 import { useHostRoots } from '../../../agent/image/io/trust.ts';
 
-test('roots are found where a host has only a bundle of them', (t) => {
+test('root certificates are found on a host that has only a CA bundle', (t) => {
   // Use a private mount namespace to imitate Fedora, which has no hashed certificate names in /etc/ssl/certs.
   const script = `set -e
     mount -t tmpfs none /opt
@@ -16,7 +16,7 @@ test('roots are found where a host has only a bundle of them', (t) => {
   t.is(`${child.stdout}${child.stderr}`, 'yes');
 });
 
-test('roots that the operator names are left alone', (t) => {
+test('root certificates that the operator configures are not overridden', (t) => {
   const env = { SSL_CERT_FILE: '/own.pem' };
   useHostRoots(env);
   t.deepEqual(env, { SSL_CERT_FILE: '/own.pem' });

@@ -165,7 +165,7 @@ test.serial('a docker-archive is loaded, plain and compressed', async (t) => {
   ]);
 });
 
-test.serial('archives that make no sense are refused', async (t) => {
+test.serial('malformed image archives are rejected', async (t) => {
   const load = async (entries: Entry[]) =>
     refused(images.load(chunks(await tarOf(entries)), soon()));
   t.regex(await load([['x', 'y']]), /^invalid-argument: the archive has neither a manifest.json/);
@@ -229,7 +229,7 @@ test.serial('archives and layers compressed with xz and bzip2 are read', async (
   }
 });
 
-test.serial('an archive of Docker before 1.10 is read', async (t) => {
+test.serial('an archive from Docker before 1.10 is loaded', async (t) => {
   const [base, top] = [await layer('a', 'base'), await layer('b', 'top')];
   const step = (fields: object) =>
     JSON.stringify({ architecture: 'amd64', os: 'linux', ...fields });
@@ -251,7 +251,7 @@ test.serial('an archive of Docker before 1.10 is read', async (t) => {
   t.is(image.history[1]?.createdBy, '/bin/sh -c touch /b');
 });
 
-test.serial('a layer that cannot be unpacked is told without the host’s paths', async (t) => {
+test.serial('the error for a layer that cannot be unpacked omits host paths', async (t) => {
   const bad = await tarOf([
     ['file', 'x'],
     ['file/below', 'y'],
@@ -262,7 +262,7 @@ test.serial('a layer that cannot be unpacked is told without the host’s paths'
   t.false(/tmpmounts|containerd-mount/.test(error), error);
 });
 
-test.serial('what is saved can be loaded elsewhere, as either kind of archive', async (t) => {
+test.serial('a saved image loads on another host in either archive format', async (t) => {
   const saved = await gather(images.save(['load:1'], soon()));
   const files = await filesOf(saved);
   const [item] = JSON.parse(`${files.get('manifest.json')}`);
@@ -290,29 +290,26 @@ test.serial('what is saved can be loaded elsewhere, as either kind of archive', 
   );
 });
 
-test.serial(
-  'several images are saved into one archive, and all their tags come back',
-  async (t) => {
-    const { id } = await images.get('load:1');
-    const make = (reference: string, text: string) =>
-      layer('x', text).then(({ tar }) =>
-        images.import(chunks(tar), { reference, message: '', config: {}, signal: soon() }),
-      );
-    const [one, two] = [await make('many:1', 'one'), await make('many:2', 'two')];
-    await images.tag('many:1', 'reg.example/more:x');
-    const saved = await gather(images.save(['many', 'reg.example/more:x', id], soon()));
-    const other = await TestContainerd.start();
-    t.teardown(() => other.stop());
-    const there = other.images();
-    const names = ['many:1', 'reg.example/more:x', 'many:2', id];
-    t.deepEqual([...(await there.load(chunks(saved), soon()))].sort(), names.sort());
-    t.deepEqual((await there.get(one.id)).tags, ['many:1', 'reg.example/more:x']);
-    t.deepEqual((await there.get(two.id)).tags, ['many:2']);
-    t.deepEqual((await there.get(id)).tags, []);
-  },
-);
+test.serial('several images are saved in one archive and loaded with all their tags', async (t) => {
+  const { id } = await images.get('load:1');
+  const make = (reference: string, text: string) =>
+    layer('x', text).then(({ tar }) =>
+      images.import(chunks(tar), { reference, message: '', config: {}, signal: soon() }),
+    );
+  const [one, two] = [await make('many:1', 'one'), await make('many:2', 'two')];
+  await images.tag('many:1', 'reg.example/more:x');
+  const saved = await gather(images.save(['many', 'reg.example/more:x', id], soon()));
+  const other = await TestContainerd.start();
+  t.teardown(() => other.stop());
+  const there = other.images();
+  const names = ['many:1', 'reg.example/more:x', 'many:2', id];
+  t.deepEqual([...(await there.load(chunks(saved), soon()))].sort(), names.sort());
+  t.deepEqual((await there.get(one.id)).tags, ['many:1', 'reg.example/more:x']);
+  t.deepEqual((await there.get(two.id)).tags, ['many:2']);
+  t.deepEqual((await there.get(id)).tags, []);
+});
 
-test.serial('a root file system becomes an image; a compressed one is the same', async (t) => {
+test.serial('a root file system imports as the same image, compressed or not', async (t) => {
   const options = {
     reference: 'imp:1',
     message: 'by hand',
@@ -342,33 +339,30 @@ test.serial('a root file system becomes an image; a compressed one is the same',
   );
 });
 
-test.serial(
-  'a name that is given to another image leaves the old one without a name',
-  async (t) => {
-    const make = async (text: string) =>
-      images.import(chunks((await layer('x', text)).tar), {
-        reference: 'moved:1',
-        message: '',
-        config: {},
-        signal: soon(),
-      });
-    const old = await make('old');
-    const young = await make('young');
-    t.is((await images.get('moved:1')).id, young.id);
-    t.deepEqual((await images.get(old.id)).tags, []);
-    await images.tag(old.id, 'moved:0');
-    t.deepEqual((await images.get(old.id)).tags, ['moved:0']);
-    t.is((await images.list()).filter(({ id }) => id === old.id).length, 1);
-    // Removing the last tag deletes the image, even though the image was dangling earlier.
-    const removed = await images.remove('moved:0', IDLE);
-    t.deepEqual(removed, [{ untagged: 'moved:0' }, { deleted: old.id }, { deleted: old.chainId }]);
-    t.regex(await refused(images.get(old.id)), /^not-found/);
-    t.regex(await refused(images.tag('nope:1', 'x:1')), /^not-found: No such image: nope:1/);
-  },
-);
+test.serial('moving a tag to another image leaves the old image untagged', async (t) => {
+  const make = async (text: string) =>
+    images.import(chunks((await layer('x', text)).tar), {
+      reference: 'moved:1',
+      message: '',
+      config: {},
+      signal: soon(),
+    });
+  const old = await make('old');
+  const young = await make('young');
+  t.is((await images.get('moved:1')).id, young.id);
+  t.deepEqual((await images.get(old.id)).tags, []);
+  await images.tag(old.id, 'moved:0');
+  t.deepEqual((await images.get(old.id)).tags, ['moved:0']);
+  t.is((await images.list()).filter(({ id }) => id === old.id).length, 1);
+  // Removing the last tag deletes the image, even though the image was dangling earlier.
+  const removed = await images.remove('moved:0', IDLE);
+  t.deepEqual(removed, [{ untagged: 'moved:0' }, { deleted: old.id }, { deleted: old.chainId }]);
+  t.regex(await refused(images.get(old.id)), /^not-found/);
+  t.regex(await refused(images.tag('nope:1', 'x:1')), /^not-found: No such image: nope:1/);
+});
 
 test.serial(
-  'an image with several names loses one; its layers stay while another image has them',
+  'removing one name keeps the image, and layers stay while another image uses them',
   async (t) => {
     const one = await images.get('load:1');
     t.deepEqual(await images.remove('load:same', IDLE), [{ untagged: 'load:same' }]);
@@ -379,7 +373,7 @@ test.serial(
 );
 
 test.serial(
-  'an image in use is refused; by force it stays without a name until it is free',
+  'removing an image in use fails, and force leaves it untagged until it is unused',
   async (t) => {
     const image = await images.import(busyboxRootfs(), {
       reference: 'used:1',
@@ -414,23 +408,20 @@ test.serial(
   },
 );
 
-test.serial(
-  'images survive the garbage collector and a new process, without their leases',
-  async (t) => {
-    const registry = await new FakeRegistry().start();
-    t.teardown(() => registry.stop());
-    registry.image('1', [await layer('a', 'kept'), await layer('b', 'too')]);
-    const name = `${registry.host}/kept:1`;
-    const pulled = await images.ensure(name, undefined, soon());
-    await collectGarbage();
-    await daemon.killDaemon();
-    await daemon.startDaemon();
-    const fresh = daemon.images();
-    t.deepEqual(await fresh.get(name), pulled);
-    await registry.stop();
-    t.is((await fresh.ensure(name, undefined, soon())).chainId, pulled.chainId);
-  },
-);
+test.serial('images survive garbage collection and a restart without their leases', async (t) => {
+  const registry = await new FakeRegistry().start();
+  t.teardown(() => registry.stop());
+  registry.image('1', [await layer('a', 'kept'), await layer('b', 'too')]);
+  const name = `${registry.host}/kept:1`;
+  const pulled = await images.ensure(name, undefined, soon());
+  await collectGarbage();
+  await daemon.killDaemon();
+  await daemon.startDaemon();
+  const fresh = daemon.images();
+  t.deepEqual(await fresh.get(name), pulled);
+  await registry.stop();
+  t.is((await fresh.ensure(name, undefined, soon())).chainId, pulled.chainId);
+});
 
 test.serial('abandoned leases are released, but not those in use or of other owners', async (t) => {
   const client = daemon.client();
@@ -445,7 +436,7 @@ test.serial('abandoned leases are released, but not those in use or of other own
   await client.call(LeasesService.delete, { id: 'other-owner', sync: false });
 });
 
-test.serial('what another load left is held by the load that relies on it', async (t) => {
+test.serial('a load holds the content that it reuses from another load', async (t) => {
   const client = daemon.client();
   const content = new ContentStore(client);
   const store = new ImageStore(client, content, {
@@ -477,7 +468,7 @@ test.serial('what another load left is held by the load that relies on it', asyn
   }
 });
 
-test.serial('an image that somebody else put here is unpacked when it is wanted', async (t) => {
+test.serial('an image that another client stored is unpacked on demand', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'shoal-ctr-'));
   t.teardown(() => rmSync(folder, { recursive: true, force: true }));
   writeFileSync(join(folder, 'image.tar'), await dockerArchive());
@@ -499,7 +490,7 @@ test.serial('an image that somebody else put here is unpacked when it is wanted'
   await runtime.remove(config.id, { force: true });
 });
 
-test.serial('who stores a blob that somebody else is storing waits for it', async (t) => {
+test.serial('a blob write waits for a concurrent write of the same blob', async (t) => {
   const content = new ContentStore(daemon.client());
   const bytes = Buffer.from(`stored twice ${daemon.name}`);
   const [begun, goOn] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];

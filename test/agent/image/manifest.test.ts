@@ -19,7 +19,7 @@ const descriptor = (digit: string, platform?: Descriptor['platform']): Descripto
 });
 const AMD64 = { os: 'linux', architecture: 'amd64' };
 
-test('the platform of the host is chosen from an index, its variant first', (t) => {
+test("the host's platform is selected from an index, preferring its variant", (t) => {
   const index = {
     manifests: [
       descriptor('1', { os: 'windows', architecture: 'amd64' }),
@@ -38,7 +38,7 @@ test('the platform of the host is chosen from an index, its variant first', (t) 
   t.is(error?.message, 'no matching manifest for linux/riscv64 in the manifest list entries');
 });
 
-test('a platform is read in any of its forms', (t) => {
+test('a platform is parsed in any of its forms', (t) => {
   t.deepEqual(parsePlatform(undefined, AMD64), AMD64);
   t.deepEqual(parsePlatform('linux', AMD64), AMD64);
   t.deepEqual(parsePlatform('linux/x86_64', AMD64), AMD64);
@@ -46,7 +46,7 @@ test('a platform is read in any of its forms', (t) => {
   t.throws(() => parsePlatform('a/b/c/d', AMD64));
 });
 
-test('what is no manifest is refused', (t) => {
+test('an invalid manifest is rejected', (t) => {
   const layers = [descriptor('a')];
   t.deepEqual(parseManifest(bytes({ config: descriptor('b'), layers })), {
     config: descriptor('b'),
@@ -75,7 +75,7 @@ test('what is no manifest is refused', (t) => {
   t.throws(() => parseManifest(new Uint8Array([0xff, 0xfe])), { message: /not valid JSON/ });
 });
 
-test('a configuration with nothing in it is an image without defaults', (t) => {
+test('an empty configuration yields an image without defaults', (t) => {
   const { image, diffIds } = parseConfig(bytes({ config: null }));
   t.deepEqual(diffIds, []);
   t.deepEqual(image.config.env, []);
@@ -93,7 +93,7 @@ test('a configuration with nothing in it is an image without defaults', (t) => {
   t.deepEqual(full.volumes, ['/v']);
 });
 
-test('challenges of registries are understood', (t) => {
+test('registry authentication challenges are parsed', (t) => {
   const parseChallenge = (header: string | undefined) => supportedChallenges(header)[0];
   t.deepEqual(parseChallenge('Basic realm="x"'), { scheme: 'basic' });
   const header = 'Bearer realm="https://a/token",service="reg,istry",scope="repository:x:pull"';

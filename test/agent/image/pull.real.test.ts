@@ -40,47 +40,55 @@ const refused = async (run: Promise<unknown>) => {
   return isShoalError(error) ? `${error.code}: ${error.message}` : String(error);
 };
 
-test.serial('an image is pulled, unpacked, named, and told about as by docker pull', async (t) => {
-  const layers = [await layer('a', 'one'), await layer('b', 'two')];
-  const { digest } = registry.image('1', layers, { Env: ['A=1'], Cmd: ['/a'] });
-  const name = `${registry.host}/team/web`;
-  const told: ImageProgress[] = [];
-  const image = await images.pull(`${name}:1`, {
-    ...quiet(),
-    onProgress: (line) => told.push(line),
-  });
-  t.deepEqual(image.tags, [`${name}:1`]);
-  t.deepEqual(image.repoDigests, [`${name}@${digest}`]);
-  t.deepEqual(image.config.env, ['A=1']);
-  t.is(image.diffIds.length, 2);
-  t.true(image.sizeBytes > 0);
-  t.deepEqual(told[0], { id: '1', status: 'Pulling from team/web' });
-  const statuses = told.map(({ status }) => status);
-  for (const status of ['Pulling fs layer', 'Downloading', 'Download complete', 'Pull complete']) {
-    t.is(statuses.filter((each) => each === status).length, 2, status);
-  }
-  t.deepEqual(statuses.slice(-2), [
-    `Digest: ${digest}`,
-    `Status: Downloaded newer image for ${name}:1`,
-  ]);
-  const again: string[] = [];
-  const { log } = registry;
-  log.length = 0;
-  await images.pull(`${name}:1`, { ...quiet(), onProgress: ({ status }) => again.push(status) });
-  t.is(again.at(-1), `Status: Image is up to date for ${name}:1`);
-  t.deepEqual(
-    log.filter((line) => line.includes('/blobs/')),
-    [],
-    'nothing is loaded twice',
-  );
-  t.deepEqual(log, ['HEAD /v2/team/web/manifests/1 200']);
-  for (const each of [`${name}:1`, `${name}@${digest}`, image.id, image.id.slice(7, 19)]) {
-    t.is((await images.get(each)).id, image.id);
-  }
-});
+test.serial(
+  'a pull unpacks and tags the image and reports progress like docker pull',
+  async (t) => {
+    const layers = [await layer('a', 'one'), await layer('b', 'two')];
+    const { digest } = registry.image('1', layers, { Env: ['A=1'], Cmd: ['/a'] });
+    const name = `${registry.host}/team/web`;
+    const told: ImageProgress[] = [];
+    const image = await images.pull(`${name}:1`, {
+      ...quiet(),
+      onProgress: (line) => told.push(line),
+    });
+    t.deepEqual(image.tags, [`${name}:1`]);
+    t.deepEqual(image.repoDigests, [`${name}@${digest}`]);
+    t.deepEqual(image.config.env, ['A=1']);
+    t.is(image.diffIds.length, 2);
+    t.true(image.sizeBytes > 0);
+    t.deepEqual(told[0], { id: '1', status: 'Pulling from team/web' });
+    const statuses = told.map(({ status }) => status);
+    for (const status of [
+      'Pulling fs layer',
+      'Downloading',
+      'Download complete',
+      'Pull complete',
+    ]) {
+      t.is(statuses.filter((each) => each === status).length, 2, status);
+    }
+    t.deepEqual(statuses.slice(-2), [
+      `Digest: ${digest}`,
+      `Status: Downloaded newer image for ${name}:1`,
+    ]);
+    const again: string[] = [];
+    const { log } = registry;
+    log.length = 0;
+    await images.pull(`${name}:1`, { ...quiet(), onProgress: ({ status }) => again.push(status) });
+    t.is(again.at(-1), `Status: Image is up to date for ${name}:1`);
+    t.deepEqual(
+      log.filter((line) => line.includes('/blobs/')),
+      [],
+      'nothing is loaded twice',
+    );
+    t.deepEqual(log, ['HEAD /v2/team/web/manifests/1 200']);
+    for (const each of [`${name}:1`, `${name}@${digest}`, image.id, image.id.slice(7, 19)]) {
+      t.is((await images.get(each)).id, image.id);
+    }
+  },
+);
 
 test.serial(
-  'ensure() pulls once for all who ask at once, and not at all when it is here',
+  'ensure() pulls once for concurrent callers, and not at all for a local image',
   async (t) => {
     registry.image('1', [await layer('c', 'three')]);
     const name = `${registry.host}/once:1`;
@@ -94,20 +102,17 @@ test.serial(
   },
 );
 
-test.serial(
-  'images that share layers are pulled at once without getting in each other’s way',
-  async (t) => {
-    const shared = await layer('big', 'x'.repeat(100_000));
-    for (const n of [1, 2, 3]) registry.image(`${n}`, [shared, await layer('own', `${n}`)]);
-    const pulled = await Promise.all(
-      [1, 2, 3].map((n) => images.ensure(`${registry.host}/shared:${n}`, undefined, soon())),
-    );
-    t.is(new Set(pulled.map(({ chainId }) => chainId)).size, 3);
-    t.is(new Set(pulled.map(({ diffIds }) => diffIds[0])).size, 1);
-  },
-);
+test.serial('images that share layers can be pulled concurrently', async (t) => {
+  const shared = await layer('big', 'x'.repeat(100_000));
+  for (const n of [1, 2, 3]) registry.image(`${n}`, [shared, await layer('own', `${n}`)]);
+  const pulled = await Promise.all(
+    [1, 2, 3].map((n) => images.ensure(`${registry.host}/shared:${n}`, undefined, soon())),
+  );
+  t.is(new Set(pulled.map(({ chainId }) => chainId)).size, 3);
+  t.is(new Set(pulled.map(({ diffIds }) => diffIds[0])).size, 1);
+});
 
-test.serial('of an index the image of this platform is taken, or the one asked for', async (t) => {
+test.serial("a pull selects the host's platform or the requested one from an index", async (t) => {
   const linux = registry.image('amd', [await layer('p', 'amd64')]);
   const arm = registry.image('arm', [await layer('p', 'arm64')]);
   const { digest } = registry.index('multi', [
@@ -132,7 +137,7 @@ test.serial('of an index the image of this platform is taken, or the one asked f
   t.deepEqual(single.platforms, [{ architecture: 'amd64', os: 'linux' }]);
 });
 
-test.serial('a digest in the name is that digest and no other', async (t) => {
+test.serial('a pull by digest accepts only that digest', async (t) => {
   const { digest } = registry.image('1', [await layer('d', 'right')]);
   const name = `${registry.host}/pinned`;
   const image = await images.ensure(`${name}:1@${digest}`, undefined, soon());
@@ -150,31 +155,28 @@ test.serial('a digest in the name is that digest and no other', async (t) => {
   );
 });
 
-test.serial(
-  'a layer that is not what its digest promises is refused, and nothing is kept of it',
-  async (t) => {
-    const good = await layer('e', 'good');
-    const bad = await layer('e', 'evil');
-    registry.image('1', [good]);
-    const [digest = ''] = [...registry.blobs].find(([, data]) => data === good.gzip) ?? [];
-    const padded = Buffer.alloc(good.gzip.length);
-    bad.gzip.copy(padded);
-    registry.blobs.set(digest, padded);
-    const name = `${registry.host}/lying:1`;
-    t.is(
-      await refused(images.pull(name, quiet())),
-      `invalid-argument: filesystem layer verification failed for digest ${digest}`,
-    );
-    t.regex(await refused(images.get(name)), /^not-found: No such image: /);
-    // The blob is longer than its descriptor states.
-    registry.blobs.set(digest, Buffer.concat([good.gzip, randomBytes(10)]));
-    t.regex(await refused(images.pull(name, quiet())), /^invalid-argument: blob sha256:/);
-    registry.blobs.set(digest, good.gzip);
-    t.is((await images.pull(name, quiet())).diffIds.length, 1);
-  },
-);
+test.serial('a layer that does not match its digest is rejected and discarded', async (t) => {
+  const good = await layer('e', 'good');
+  const bad = await layer('e', 'evil');
+  registry.image('1', [good]);
+  const [digest = ''] = [...registry.blobs].find(([, data]) => data === good.gzip) ?? [];
+  const padded = Buffer.alloc(good.gzip.length);
+  bad.gzip.copy(padded);
+  registry.blobs.set(digest, padded);
+  const name = `${registry.host}/lying:1`;
+  t.is(
+    await refused(images.pull(name, quiet())),
+    `invalid-argument: filesystem layer verification failed for digest ${digest}`,
+  );
+  t.regex(await refused(images.get(name)), /^not-found: No such image: /);
+  // The blob is longer than its descriptor states.
+  registry.blobs.set(digest, Buffer.concat([good.gzip, randomBytes(10)]));
+  t.regex(await refused(images.pull(name, quiet())), /^invalid-argument: blob sha256:/);
+  registry.blobs.set(digest, good.gzip);
+  t.is((await images.pull(name, quiet())).diffIds.length, 1);
+});
 
-test.serial('a layer that unpacks to something else is refused', async (t) => {
+test.serial('a layer that does not match its diff id is rejected', async (t) => {
   const one = await layer('f', 'one');
   const other = await layer('f', 'other');
   registry.image('1', [{ tar: other.tar, gzip: one.gzip }]);
@@ -184,7 +186,7 @@ test.serial('a layer that unpacks to something else is refused', async (t) => {
   );
 });
 
-test.serial('a broken download goes on where it stopped', async (t) => {
+test.serial('an interrupted download resumes at its offset', async (t) => {
   const big = await layer('big', randomBytes(3 << 20).toString('base64'));
   registry.image('1', [big]);
   const ranges: (string | undefined)[] = [];
@@ -208,7 +210,7 @@ test.serial('a broken download goes on where it stopped', async (t) => {
   t.true((offsets[1] ?? 0) > 0 && (offsets[2] ?? 0) > (offsets[1] ?? 0), offsets.join());
 });
 
-test.serial('a download that stalls goes on over another connection', async (t) => {
+test.serial('a stalled download resumes on a new connection', async (t) => {
   const big = await layer('big', randomBytes(3 << 20).toString('base64'));
   registry.image('1', [big]);
   const ranges: (string | undefined)[] = [];
@@ -227,7 +229,7 @@ test.serial('a download that stalls goes on over another connection', async (t) 
 });
 
 test.serial(
-  'a layer that a mirror has wrong, or breaks off, comes from the registry',
+  'a layer that a mirror corrupts or truncates is fetched from the registry',
   async (t) => {
     const mirror = await new FakeRegistry().start();
     t.teardown(() => mirror.stop());
@@ -251,7 +253,7 @@ test.serial(
   },
 );
 
-test.serial('a registry that ignores ranges is read from the start again', async (t) => {
+test.serial('a download restarts from the beginning if the registry ignores ranges', async (t) => {
   const big = await layer('big', randomBytes(2 << 20).toString('base64'));
   registry.image('1', [big]);
   let broken = false;
@@ -267,59 +269,69 @@ test.serial('a registry that ignores ranges is read from the start again', async
   t.is((await images.pull(`${registry.host}/ranges:1`, quiet())).diffIds.length, 1);
 });
 
-test.serial('a registry in trouble is asked again a few times, a refusal is final', async (t) => {
-  registry.image('1', [await layer('g', 'x')]);
-  let left = 2;
-  registry.fault = (_, response) => left-- > 0 && refuse(response, 503, 'UNAVAILABLE', 'try later');
-  await images.pull(`${registry.host}/busy:1`, quiet());
-  registry.fault = () => false;
-  registry.log.length = 0;
-  const name = `${registry.host}/busy:none`;
-  t.is(
-    await refused(images.pull(name, quiet())),
-    `not-found: manifest for ${name} not found: manifest unknown: manifest unknown`,
-  );
-  t.is(registry.count('GET /v2/busy/manifests/'), 1);
-  t.is(await refused(images.ensure(name, undefined, soon())), `not-found: No such image: ${name}`);
-});
-
-test.serial('a token is fetched with the user’s name, and again when it has ended', async (t) => {
-  registry.image('1', [await layer('h', 'x')]);
-  const asked: string[] = [];
-  let valid = '';
-  registry.fault = (request, response) => {
-    const { authorization = '' } = request.headers;
-    if (request.url?.startsWith('/token')) {
-      asked.push(`${request.url} ${authorization}`);
-      if (authorization !== `Basic ${Buffer.from('joe:secret').toString('base64')}`) {
-        return refuse(response, 401, 'UNAUTHORIZED', 'who are you');
-      }
-      valid = `t${asked.length}`;
-      response.end(JSON.stringify({ token: valid }));
-      return true;
-    }
-    if (valid !== '' && authorization === `Bearer ${valid}`) {
-      // The first token is good for one request.
-      if (valid === 't1') valid = '';
-      return false;
-    }
-    return refuse(response, 401, 'UNAUTHORIZED', 'authentication required', {
-      'www-authenticate': `Bearer realm="${registry.url}/token",service="reg",scope="repository:team/private:pull"`,
-    });
-  };
-  const name = `${registry.host}/team/private:1`;
-  const auth = { username: 'joe', password: 'secret', identityToken: '' };
-  await images.pull(name, { ...quiet(), auth });
-  t.is(asked.length, 2);
-  t.regex(asked[0] ?? '', /service=reg&scope=repository%3Ateam%2Fprivate%3Apull&account=joe/);
-  t.regex(
-    await refused(images.pull(name, quiet())),
-    /^unauthenticated: pull access denied for .*team\/private, repository does not exist or may require 'docker login': unauthorized/,
-  );
-});
+test.serial(
+  'a pull retries transient registry errors a few times, but not a refusal',
+  async (t) => {
+    registry.image('1', [await layer('g', 'x')]);
+    let left = 2;
+    registry.fault = (_, response) =>
+      left-- > 0 && refuse(response, 503, 'UNAVAILABLE', 'try later');
+    await images.pull(`${registry.host}/busy:1`, quiet());
+    registry.fault = () => false;
+    registry.log.length = 0;
+    const name = `${registry.host}/busy:none`;
+    t.is(
+      await refused(images.pull(name, quiet())),
+      `not-found: manifest for ${name} not found: manifest unknown: manifest unknown`,
+    );
+    t.is(registry.count('GET /v2/busy/manifests/'), 1);
+    t.is(
+      await refused(images.ensure(name, undefined, soon())),
+      `not-found: No such image: ${name}`,
+    );
+  },
+);
 
 test.serial(
-  'basic authentication works, and credentials do not follow to other hosts',
+  "a token is fetched with the user's credentials, and again after it expires",
+  async (t) => {
+    registry.image('1', [await layer('h', 'x')]);
+    const asked: string[] = [];
+    let valid = '';
+    registry.fault = (request, response) => {
+      const { authorization = '' } = request.headers;
+      if (request.url?.startsWith('/token')) {
+        asked.push(`${request.url} ${authorization}`);
+        if (authorization !== `Basic ${Buffer.from('joe:secret').toString('base64')}`) {
+          return refuse(response, 401, 'UNAUTHORIZED', 'who are you');
+        }
+        valid = `t${asked.length}`;
+        response.end(JSON.stringify({ token: valid }));
+        return true;
+      }
+      if (valid !== '' && authorization === `Bearer ${valid}`) {
+        // The first token is good for one request.
+        if (valid === 't1') valid = '';
+        return false;
+      }
+      return refuse(response, 401, 'UNAUTHORIZED', 'authentication required', {
+        'www-authenticate': `Bearer realm="${registry.url}/token",service="reg",scope="repository:team/private:pull"`,
+      });
+    };
+    const name = `${registry.host}/team/private:1`;
+    const auth = { username: 'joe', password: 'secret', identityToken: '' };
+    await images.pull(name, { ...quiet(), auth });
+    t.is(asked.length, 2);
+    t.regex(asked[0] ?? '', /service=reg&scope=repository%3Ateam%2Fprivate%3Apull&account=joe/);
+    t.regex(
+      await refused(images.pull(name, quiet())),
+      /^unauthenticated: pull access denied for .*team\/private, repository does not exist or may require 'docker login': unauthorized/,
+    );
+  },
+);
+
+test.serial(
+  'basic authentication works, and credentials are not sent to other hosts',
   async (t) => {
     registry.image('1', [await layer('i', 'x')]);
     const storage = await new FakeRegistry().start();
@@ -345,7 +357,7 @@ test.serial(
   },
 );
 
-test.serial('mirrors are asked first, and passed over when they lack it or are down', async (t) => {
+test.serial('mirrors are tried first and skipped if they lack the image or are down', async (t) => {
   const mirror = await new FakeRegistry().start();
   t.teardown(() => mirror.stop());
   const layers = [await layer('j', 'mirrored')];
@@ -361,7 +373,7 @@ test.serial('mirrors are asked first, and passed over when they lack it or are d
 });
 
 test.serial(
-  'a registry with a certificate that nobody vouches for is spoken to where that is allowed',
+  'a registry with an untrusted certificate is used if it is allowed to be insecure',
   async (t) => {
     const folder = mkdtempSync(join(tmpdir(), 'shoal-tls-'));
     t.teardown(() => rmSync(folder, { recursive: true, force: true }));
@@ -376,7 +388,7 @@ test.serial(
   },
 );
 
-test.serial('Docker’s own registry is understood', async (t) => {
+test.serial("a pull works against Docker's registry server", async (t) => {
   const { host, stop } = await startDockerRegistry();
   t.teardown(stop);
   const base = `http://${host}/v2`;
@@ -403,15 +415,18 @@ test.serial('Docker’s own registry is understood', async (t) => {
   );
 });
 
-test.serial('nobody there is told quickly and by name', async (t) => {
-  const error = await refused(images.pull('127.0.0.1:1/x:1', quiet()));
-  t.regex(error, /^unavailable: Get "http:\/\/127.0.0.1:1\/v2\/x\/manifests\/1": .*ECONNREFUSED/);
-  t.regex(
-    await refused(images.ensure('127.0.0.1:1/x:1', undefined, soon())),
-    /^unavailable: No such image: 127.0.0.1:1\/x:1 \(Get /,
-  );
-  t.regex(await refused(images.ensure('Bad Name', undefined, soon())), /^invalid-argument: /);
-});
+test.serial(
+  'a pull from an unreachable registry fails quickly and names the registry',
+  async (t) => {
+    const error = await refused(images.pull('127.0.0.1:1/x:1', quiet()));
+    t.regex(error, /^unavailable: Get "http:\/\/127.0.0.1:1\/v2\/x\/manifests\/1": .*ECONNREFUSED/);
+    t.regex(
+      await refused(images.ensure('127.0.0.1:1/x:1', undefined, soon())),
+      /^unavailable: No such image: 127.0.0.1:1\/x:1 \(Get /,
+    );
+    t.regex(await refused(images.ensure('Bad Name', undefined, soon())), /^invalid-argument: /);
+  },
+);
 
 test.serial('a root file system is imported from a URL, for any platform', async (t) => {
   const { tar, gzip } = await layer('m', 'from afar');
@@ -430,7 +445,7 @@ test.serial('a root file system is imported from a URL, for any platform', async
   );
 });
 
-test.serial('a pull can be given up, and taken up again', async (t) => {
+test.serial('a pull can be cancelled and resumed', async (t) => {
   const big = await layer('big', randomBytes(2 << 20).toString('base64'));
   registry.image('1', [big]);
   let slow = true;
@@ -451,7 +466,7 @@ test.serial('a pull can be given up, and taken up again', async (t) => {
   t.is((await images.ensure(name, undefined, soon())).diffIds.length, 1);
 });
 
-test.serial('manifests that are none, or too big, are refused', async (t) => {
+test.serial('invalid and oversized manifests are rejected', async (t) => {
   registry.manifest('v1', { schemaVersion: 1, fsLayers: [] }, 'application/json');
   registry.manifests.set('text', { type: 'text/plain', body: Buffer.from('hello') });
   registry.manifests.set('huge', { type: 'x', body: Buffer.alloc(9 << 20, ' ') });

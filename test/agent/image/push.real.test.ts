@@ -49,7 +49,7 @@ async function imageFor(name: string, ...texts: string[]): Promise<string> {
 }
 const big = () => randomBytes(3 << 20).toString('base64');
 
-test.serial('Docker’s registry takes an image, and another host runs the same', async (t) => {
+test.serial("an image pushed to Docker's registry server runs on another host", async (t) => {
   const { host, stop } = await startDockerRegistry();
   t.teardown(stop);
   const { digest } = source.image('1', [await layer('a', big()), await layer('b', 'two')]);
@@ -79,29 +79,26 @@ test.serial('Docker’s registry takes an image, and another host runs the same'
   t.is(there.id, (await images.get(`${name}:1`)).id);
 });
 
-test.serial(
-  'an image made here goes compressed, and then has the digest of the registry',
-  async (t) => {
-    const { host, stop } = await startDockerRegistry();
-    t.teardown(stop);
-    const { tar } = await layer('plain', 'as it is');
-    const options = { reference: `${host}/plain:1`, message: '', config: {}, signal: soon() };
-    const made = await images.import(
-      (async function* () {
-        yield tar;
-      })(),
-      options,
-    );
-    const { digest } = await images.push(`${host}/plain:1`, quiet());
-    t.not(digest, made.targetDigest);
-    const now = await images.get(`${host}/plain:1`);
-    t.deepEqual([now.id, now.targetDigest], [made.id, digest]);
-    t.is((await images.push(`${host}/plain:1`, quiet())).digest, digest);
-    t.is((await images.resolve(`${host}/plain:1`, undefined, soon())).digest, digest);
-  },
-);
+test.serial("a local image is pushed compressed and then has the registry's digest", async (t) => {
+  const { host, stop } = await startDockerRegistry();
+  t.teardown(stop);
+  const { tar } = await layer('plain', 'as it is');
+  const options = { reference: `${host}/plain:1`, message: '', config: {}, signal: soon() };
+  const made = await images.import(
+    (async function* () {
+      yield tar;
+    })(),
+    options,
+  );
+  const { digest } = await images.push(`${host}/plain:1`, quiet());
+  t.not(digest, made.targetDigest);
+  const now = await images.get(`${host}/plain:1`);
+  t.deepEqual([now.id, now.targetDigest], [made.id, digest]);
+  t.is((await images.push(`${host}/plain:1`, quiet())).digest, digest);
+  t.is((await images.resolve(`${host}/plain:1`, undefined, soon())).digest, digest);
+});
 
-test.serial('a broken upload goes on where it stopped', async (t) => {
+test.serial('an interrupted upload resumes at its offset', async (t) => {
   const name = await imageFor('broken', big());
   const ranges: (string | undefined)[] = [];
   registry.fault = (request) => {
@@ -122,7 +119,7 @@ test.serial('a broken upload goes on where it stopped', async (t) => {
   t.regex(ranges[1] ?? '', /^[1-9]\d+-\d+$/);
 });
 
-test.serial('a registry that forgets an upload gets it from the beginning', async (t) => {
+test.serial('an upload restarts from the beginning if the registry has lost it', async (t) => {
   const name = await imageFor('forgotten', big());
   let broken = 0;
   registry.fault = (request) => {
@@ -138,60 +135,60 @@ test.serial('a registry that forgets an upload gets it from the beginning', asyn
   t.true(registry.manifests.has(digest));
 });
 
-test.serial(
-  'one token allows to read and to write, and is asked for with credentials',
-  async (t) => {
-    const name = await imageFor('private', 'x', 'y');
-    const asked: string[] = [];
-    registry.fault = (request, response) => {
-      const { authorization = '' } = request.headers;
-      if (request.url?.startsWith('/token')) {
-        asked.push(new URL(request.url, registry.url).searchParams.getAll('scope').join(' '));
-        const isJoe = authorization === `Basic ${Buffer.from('joe:secret').toString('base64')}`;
-        response.end(JSON.stringify({ token: isJoe ? 'write' : 'read' }));
-        return true;
-      }
-      const challenge = `Bearer realm="${registry.url}/token",service="reg",scope="repository:private:pull"`;
-      if (authorization === 'Bearer write') return false;
-      if (authorization === 'Bearer read') {
-        if (request.method === 'HEAD') return false;
-        return refuse(response, 401, 'UNAUTHORIZED', 'authentication required', {
-          'www-authenticate': `${challenge},error="insufficient_scope"`,
-        });
-      }
+test.serial('a push requests one token for pull and push with the credentials', async (t) => {
+  const name = await imageFor('private', 'x', 'y');
+  const asked: string[] = [];
+  registry.fault = (request, response) => {
+    const { authorization = '' } = request.headers;
+    if (request.url?.startsWith('/token')) {
+      asked.push(new URL(request.url, registry.url).searchParams.getAll('scope').join(' '));
+      const isJoe = authorization === `Basic ${Buffer.from('joe:secret').toString('base64')}`;
+      response.end(JSON.stringify({ token: isJoe ? 'write' : 'read' }));
+      return true;
+    }
+    const challenge = `Bearer realm="${registry.url}/token",service="reg",scope="repository:private:pull"`;
+    if (authorization === 'Bearer write') return false;
+    if (authorization === 'Bearer read') {
+      if (request.method === 'HEAD') return false;
       return refuse(response, 401, 'UNAUTHORIZED', 'authentication required', {
-        'www-authenticate': challenge,
+        'www-authenticate': `${challenge},error="insufficient_scope"`,
       });
-    };
+    }
+    return refuse(response, 401, 'UNAUTHORIZED', 'authentication required', {
+      'www-authenticate': challenge,
+    });
+  };
+  t.is(
+    await refused(images.push(name, quiet())),
+    'permission-denied: denied: requested access to the resource is denied',
+  );
+  asked.length = 0;
+  const auth = { username: 'joe', password: 'secret', identityToken: '' };
+  await images.push(name, { ...quiet(), auth });
+  t.deepEqual(asked, ['repository:private:pull,push']);
+});
+
+test.serial(
+  "a rejected push reports the registry's message and cancels the other layers",
+  async (t) => {
+    const name = await imageFor('refused', 'small', big());
+    registry.fault = (request, response) =>
+      request.method !== 'HEAD' && refuse(response, 401, 'UNAUTHORIZED', 'authentication required');
     t.is(
       await refused(images.push(name, quiet())),
-      'permission-denied: denied: requested access to the resource is denied',
+      'unauthenticated: unauthorized: authentication required',
     );
-    asked.length = 0;
-    const auth = { username: 'joe', password: 'secret', identityToken: '' };
-    await images.push(name, { ...quiet(), auth });
-    t.deepEqual(asked, ['repository:private:pull,push']);
+    registry.fault = (request, response) =>
+      request.method === 'PATCH' && refuse(response, 413, 'SIZE_INVALID', 'too large');
+    t.is(await refused(images.push(name, quiet())), 'invalid-argument: size invalid: too large');
+    t.is(
+      await refused(images.push(`${registry.host}/refused:2`, quiet())),
+      `not-found: tag does not exist: ${registry.host}/refused:2`,
+    );
   },
 );
 
-test.serial('a refusal is told in the registry’s words, and ends the other layers', async (t) => {
-  const name = await imageFor('refused', 'small', big());
-  registry.fault = (request, response) =>
-    request.method !== 'HEAD' && refuse(response, 401, 'UNAUTHORIZED', 'authentication required');
-  t.is(
-    await refused(images.push(name, quiet())),
-    'unauthenticated: unauthorized: authentication required',
-  );
-  registry.fault = (request, response) =>
-    request.method === 'PATCH' && refuse(response, 413, 'SIZE_INVALID', 'too large');
-  t.is(await refused(images.push(name, quiet())), 'invalid-argument: size invalid: too large');
-  t.is(
-    await refused(images.push(`${registry.host}/refused:2`, quiet())),
-    `not-found: tag does not exist: ${registry.host}/refused:2`,
-  );
-});
-
-test.serial('a push can be given up', async (t) => {
+test.serial('a push can be cancelled', async (t) => {
   const name = await imageFor('slow', big());
   const giveUp = new AbortController();
   registry.fault = (request) => {
@@ -205,26 +202,29 @@ test.serial('a push can be given up', async (t) => {
   t.is(registry.manifests.size, 0);
 });
 
-test.serial('of an index with images that are not here, the one that is here goes', async (t) => {
-  const own = source.image('own', [await layer('p', 'own')]);
-  const arm = source.image('arm', [await layer('p', 'arm64')]);
-  const index = source.index('multi', [
-    { ...own, platform: { os: 'linux', architecture: 'amd64' } },
-    { ...arm, platform: { os: 'linux', architecture: 'arm64' } },
-  ]);
-  const from = `${source.host}/multi:multi`;
-  const target = `${registry.host}/multi:1`;
-  await images.pull(from, { ...quiet(), platform: 'linux/amd64' });
-  await images.tag(from, target);
-  const part = await images.push(target, quiet());
-  t.deepEqual([part.digest, part.partOf?.digest], [own.digest, index.digest]);
-  await images.pull(from, { ...quiet(), platform: 'linux/arm64' });
-  const whole = await images.push(target, quiet());
-  t.deepEqual([whole.digest, whole.partOf], [index.digest, undefined]);
-  t.true(registry.manifests.has(arm.digest));
-});
+test.serial(
+  'pushing an incomplete index pushes only the image that is available locally',
+  async (t) => {
+    const own = source.image('own', [await layer('p', 'own')]);
+    const arm = source.image('arm', [await layer('p', 'arm64')]);
+    const index = source.index('multi', [
+      { ...own, platform: { os: 'linux', architecture: 'amd64' } },
+      { ...arm, platform: { os: 'linux', architecture: 'arm64' } },
+    ]);
+    const from = `${source.host}/multi:multi`;
+    const target = `${registry.host}/multi:1`;
+    await images.pull(from, { ...quiet(), platform: 'linux/amd64' });
+    await images.tag(from, target);
+    const part = await images.push(target, quiet());
+    t.deepEqual([part.digest, part.partOf?.digest], [own.digest, index.digest]);
+    await images.pull(from, { ...quiet(), platform: 'linux/arm64' });
+    const whole = await images.push(target, quiet());
+    t.deepEqual([whole.digest, whole.partOf], [index.digest, undefined]);
+    t.true(registry.manifests.has(arm.digest));
+  },
+);
 
-test.serial('a mirror gets nothing', async (t) => {
+test.serial('a push never goes to a mirror', async (t) => {
   const name = await imageFor('mirrored', 'x');
   const mirror = await new FakeRegistry().start();
   t.teardown(() => mirror.stop());

@@ -51,7 +51,7 @@ const messageFrom = async (t: ExecutionContext, work: Promise<unknown>) =>
   (await t.throwsAsync(work))?.message ?? '';
 const basic = (username: string, password: string) => ({ username, password, identityToken: '' });
 
-test('a registry with TLS is asked through a proxy that wants a password', async (t) => {
+test('a TLS registry is reached through a proxy that requires a password', async (t) => {
   const registry = await registryOf(t, leaf);
   const proxy = await proxyOf(t, registry);
   proxy.credentials = 'joe:p@ss';
@@ -74,7 +74,7 @@ test('a registry with TLS is asked through a proxy that wants a password', async
   t.deepEqual(proxy.log, []);
 });
 
-test('a registry without TLS is asked through a proxy by whole URLs', async (t) => {
+test('a plain HTTP registry is reached through a proxy with absolute URLs', async (t) => {
   const registry = await registryOf(t);
   const proxy = await proxyOf(t, registry);
   proxy.credentials = 'joe:secret';
@@ -83,7 +83,7 @@ test('a registry without TLS is asked through a proxy by whole URLs', async (t) 
   t.deepEqual(proxy.log, [`GET http://${HOST}:5000/v2/web/manifests/1 joe:secret`]);
 });
 
-test('a registry is asked through a SOCKS proxy, with and without TLS', async (t) => {
+test('a registry is reached through a SOCKS proxy, with and without TLS', async (t) => {
   const certificates = [folderOf(t, { [`${HOST}:5000/ca.crt`]: authority.cert })];
   for (const tls of [leaf, undefined]) {
     const registry = await registryOf(t, tls);
@@ -102,7 +102,7 @@ test('a registry is asked through a SOCKS proxy, with and without TLS', async (t
   }
 });
 
-test('a registry gets the certificate that certs.d has for it, and is trusted by its authority', async (t) => {
+test('the client certificate and CA in certs.d are used for their registry', async (t) => {
   const registry = await registryOf(t, {
     ...leaf,
     ca: authority.cert,
@@ -139,7 +139,7 @@ test('a registry gets the certificate that certs.d has for it, and is trusted by
   t.regex(await messageFrom(t, junk), /cannot read .*ca.crt: no PEM certificate or key found/);
 });
 
-test('subnets allow insecure registries, by address', async (t) => {
+test('insecure registries can be allowed by subnet', async (t) => {
   const registry = await registryOf(t);
   const proxy = await proxyOf(t, registry);
   const proxies = { http: proxy.host, https: 'http://127.0.0.1:1', except: '' };
@@ -149,7 +149,7 @@ test('subnets allow insecure registries, by address', async (t) => {
   t.regex(await messageFrom(t, outside), /^Get "https:.*ECONNREFUSED/);
 });
 
-test('a slow answer is waited for, a slow connection is not', async (t) => {
+test('a slow response is awaited, but a slow connection times out', async (t) => {
   const registry = await registryOf(t);
   registry.fault = (_, response) => {
     registry.fault = () => false;
@@ -172,7 +172,7 @@ test('a slow answer is waited for, a slow connection is not', async (t) => {
   t.regex(await through(`http://${proxy}`), /: the proxy did not respond in time$/);
 });
 
-test('a mirror that is down, lacks it, lies or has another page is passed over, once', async (t) => {
+test('a mirror that is down, lacks the image or returns wrong content is tried once and skipped', async (t) => {
   const registry = await registryOf(t);
   const lacking = await registryOf(t);
   lacking.manifests.clear();
@@ -195,7 +195,7 @@ test('a mirror that is down, lacks it, lies or has another page is passed over, 
   t.is(lying.count('/manifests/'), 1);
 });
 
-test('credentials of the host are used where the ones given are refused or missing', async (t) => {
+test("the host's credentials are used if the given ones are rejected or missing", async (t) => {
   const registry = await registryOf(t);
   const good = `Basic ${Buffer.from('AWS:fresh').toString('base64')}`;
   registry.fault = (request, response) =>
@@ -222,7 +222,7 @@ test('credentials of the host are used where the ones given are refused or missi
   );
 });
 
-test('credentials of the host are used where a token server refuses the ones given', async (t) => {
+test("the host's credentials are used if a token server rejects the given ones", async (t) => {
   const registry = await registryOf(t);
   const good = `Basic ${Buffer.from('joe:fresh').toString('base64')}`;
   registry.fault = (request, response) => {
@@ -244,7 +244,7 @@ test('credentials of the host are used where a token server refuses the ones giv
   t.regex(refused?.message ?? '', /docker login': unauthorized: who are you$/);
 });
 
-test('a login is checked where the registry is allowed to be insecure, and by its token server', async (t) => {
+test('a login is verified against an insecure registry and against its token server', async (t) => {
   const registry = await registryOf(t, leaf);
   const proxy = await proxyOf(t, registry);
   const proxies = { http: '', https: proxy.host, except: '' };
@@ -276,7 +276,7 @@ test('all tags of a repository are listed, page by page', async (t) => {
   t.deepEqual(await repository.tags(soon()), ['1', '2', '3', '4', '5']);
 });
 
-test('a registry is searched, and one without a search is told by name', async (t) => {
+test('a registry can be searched, and the error for one without search names it', async (t) => {
   const registry = await new FakeRegistry().start();
   t.teardown(() => registry.stop());
   const search = (term: string) => searchRegistry(term, 7, undefined, {}, soon());
@@ -303,7 +303,7 @@ test('a registry is searched, and one without a search is told by name', async (
   t.regex(await messageFrom(t, search('http://a/b')), /should not have a scheme/);
 });
 
-test('an upload stays with TLS when the registry gives a URL without', async (t) => {
+test('an upload keeps using TLS when the registry returns an HTTP URL', async (t) => {
   const registry = await new FakeRegistry(leaf).start();
   t.teardown(() => registry.stop());
   registry.fault = (request, response) => {

@@ -17,7 +17,7 @@ async function idsInMemory(): Promise<number> {
   return strings.filter((each) => /day\d{8}/.test(each)).length;
 }
 
-test('a data plane does not grow from day to day', async (t) => {
+test("the data plane's memory does not grow over time", async (t) => {
   const clock = new ManualClock();
   const plane = new NetworkController({
     nodeId: 'node1',

@@ -14,12 +14,12 @@ const CASES: readonly (readonly [string[], string])[] = [
   [['start'], "unexpected argument 'start': shoald accepts only flags"],
 ];
 for (const [args, text] of CASES) {
-  test(`${args.join(' ')} is answered in one line`, (t) => {
+  test(`${args.join(' ')} gives a one-line error`, (t) => {
     const error = t.throws(() => parseArgs({ args, options: OPTIONS }));
     t.is(flagErrorText(error, Object.keys(OPTIONS)), text);
   });
 }
 
-test('other errors are left to others', (t) => {
+test('flagErrorText() ignores errors that are not about flags', (t) => {
   t.is(flagErrorText(new Error('disk full'), []), undefined);
 });

@@ -28,7 +28,7 @@ const WRONG: readonly [entries: string[], message: RegExp][] = [
   [['gpu=UUID1', 'gpu=2'], /has a count and other values/],
 ];
 for (const [entries, message] of WRONG) {
-  test(`parseGenericResources() refuses ${JSON.stringify(entries)}`, (t) => {
+  test(`parseGenericResources() rejects ${JSON.stringify(entries)}`, (t) => {
     t.throws(() => parseGenericResources(entries), { message });
   });
 }

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import test from 'ava';
 import { readHostConfig } from '../../../agent/settings/io/host-config-file.ts';
 
-test('a daemon.json is read as editors save it', async (t) => {
+test('a daemon.json is read in the formats that editors save', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'shoal-config-'));
   t.teardown(() => rmSync(folder, { recursive: true, force: true }));
   const path = join(folder, 'daemon.json');

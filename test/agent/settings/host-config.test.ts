@@ -12,7 +12,7 @@ const DEFAULTS = {
   proxies: NO_PROXIES,
 };
 
-test('the keys of a daemon.json that count here are read, the others are named', (t) => {
+test('supported daemon.json keys are read, and the others are listed as ignored', (t) => {
   const json = `{
     "insecure-registries": ["http://registry.example:5000/", "10.0.0.0/8"],
     "registry-mirrors": ["https://mirror.example/"],
@@ -66,7 +66,7 @@ test('the keys of a daemon.json that count here are read, the others are named',
   ]);
 });
 
-test('in our own file places count too, and credential helpers', (t) => {
+test("Shoal's own config file also sets paths, listeners and credential helpers", (t) => {
   const { settings, ignored } = read(
     `{"data-root": "/data/shoal", "hosts": ["fd://", "tcp://0.0.0.0:2376", "unix:///run/s.sock", "unix:///2"],
       "credential-helpers": {
@@ -136,17 +136,17 @@ const BROKEN: readonly [json: string, message: string][] = [
   ['{"log-level": "loud"}', 'line 1: "log-level": expected "debug", "info", "warn" or "error"'],
 ];
 for (const [json, message] of BROKEN) {
-  test(`a broken file is refused: ${message}`, (t) => {
+  test(`an invalid config file is rejected: ${message}`, (t) => {
     t.throws(() => read(json), { message: `/etc/docker/daemon.json, ${message}` });
   });
 }
 
-test('debug counts beside a log level', (t) => {
+test('debug: true overrides log-level', (t) => {
   t.is(read('{"debug": true, "log-level": "warn"}').settings.logLevel, 'debug');
   t.is(read('{"debug": false, "log-level": "warn"}').settings.logLevel, 'warn');
 });
 
-test('images go by themselves only where a size is set, and after a week unless it says another time', (t) => {
+test('image GC is enabled only with a size limit, and its minimum age defaults to a week', (t) => {
   const collecting = (json: string) => agentFlags({}, DEFAULTS, read(json)).imageGarbage;
   t.is(collecting('{}'), undefined);
   const week = 7 * 24 * 3_600_000;
@@ -158,7 +158,7 @@ test('images go by themselves only where a size is set, and after a week unless 
   t.deepEqual(short, { keepBytes: 5, unusedForMs: 60_000 });
 });
 
-test('an image policy is read whole or refused', (t) => {
+test('an image policy is either parsed completely or rejected', (t) => {
   const policy = (json: string) => agentFlags({}, DEFAULTS, read(json)).imagePolicy;
   t.is(policy('{}'), undefined);
   t.deepEqual(
@@ -197,7 +197,7 @@ test('an image policy is read whole or refused', (t) => {
   }
 });
 
-test('images are served at a port of their own, or nowhere', (t) => {
+test('the port for serving images can be configured or disabled', (t) => {
   t.is(agentFlags({}, DEFAULTS).imagePort, 7947);
   t.is(agentFlags({ 'image-port': '0' }, DEFAULTS).imagePort, 0);
   t.throws(() => agentFlags({ 'image-port': '70000' }, DEFAULTS), {
@@ -205,7 +205,7 @@ test('images are served at a port of their own, or nowhere', (t) => {
   });
 });
 
-test('managers speak Raft at a port that can be chosen', (t) => {
+test('the Raft port is configurable', (t) => {
   t.is(agentFlags({}, DEFAULTS).raftPort, 7946);
   t.is(agentFlags({ 'raft-port': '7948' }, DEFAULTS).raftPort, 7948);
   t.throws(() => agentFlags({ 'raft-port': '0' }, DEFAULTS), {
@@ -217,7 +217,7 @@ test('an empty file has no settings', (t) => {
   t.deepEqual(read('\n'), { settings: {}, ignored: [] });
 });
 
-test('a flag wins over its key, lists too; settings win over the environment', (t) => {
+test('flags override config keys, including lists, and settings override the environment', (t) => {
   const config = read(
     '{"insecure-registries": ["a:1"], "labels": ["a=1"], "log-level": "warn", "proxies": {"http-proxy": "file"}}',
   );
@@ -242,7 +242,7 @@ test("Docker's keys for forwarding and direct routing are read", (t) => {
   });
 });
 
-test('the keys of networks come together, options of the bridge too', (t) => {
+test('network keys and bridge options are combined into the network settings', (t) => {
   const { settings, ignored } = read(
     '{"bip": "10.1.0.1/24", "fixed-cidr": "10.1.0.128/25", "mtu": 1400, "icc": false, "default-network-opts": {"bridge": {"a": "b"}, "overlay": {}}, "default-address-pools": [{"base": "10.9.0.0/16", "size": 24}]}',
   );

@@ -15,7 +15,7 @@ function flags(raw: RawFlags, file = '{}') {
   return agentFlags(raw, DEFAULTS, parseHostConfig(file, '/etc/shoal/daemon.json', true));
 }
 
-test('TLS takes the files that dockerd would take', (t) => {
+test('TLS uses the same files as dockerd', (t) => {
   const { tcpHosts } = flags({
     host: ['tcp://0.0.0.0:2376', 'tcp://[::1]:7'],
     tlsverify: true,
@@ -28,7 +28,7 @@ test('TLS takes the files that dockerd would take', (t) => {
   ]);
 });
 
-test('daemon.json has the same settings, and flags win', (t) => {
+test('daemon.json supports the same host settings, and flags override them', (t) => {
   const file = `{"hosts": ["unix:///s", "tcp://0.0.0.0:2376"], "tlsverify": true,
     "tlscacert": "/ca", "tlscert": "/cert", "tlskey": "/key"}`;
   const tls = { ca: '/ca', cert: '/cert', key: '/key' };
@@ -42,7 +42,7 @@ test('daemon.json has the same settings, and flags win', (t) => {
   });
 });
 
-test('a unix host is the socket', (t) => {
+test('a unix:// host sets the API socket', (t) => {
   t.like(flags({ host: ['unix:///a', 'tcp://:1'] }), { socket: '/a' });
   t.like(flags({ host: ['unix:///a'], socket: '/a' }), { socket: '/a', tcpHosts: [] });
 });
@@ -56,7 +56,7 @@ const REFUSED: readonly [raw: RawFlags, message: RegExp][] = [
   [{ host: ['tcp://:1'], tlscert: '/c' }, /--tlscert has no effect without --tlsverify/],
 ];
 for (const [raw, message] of REFUSED) {
-  test(`${JSON.stringify(raw)} is refused`, (t) => {
+  test(`the host settings ${JSON.stringify(raw)} are rejected`, (t) => {
     t.throws(() => flags(raw), { code: 'invalid-argument', message });
   });
 }

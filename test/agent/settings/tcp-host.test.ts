@@ -15,7 +15,7 @@ const HOSTS: readonly [text: string, isTls: boolean, url: string][] = [
   ['tcp://[::1]:2375/', false, 'tcp://[::1]:2375'],
 ];
 for (const [text, isTls, url] of HOSTS) {
-  test(`${text} is ${url} ${isTls ? 'with' : 'without'} TLS`, (t) => {
+  test(`${text} is parsed as ${url} ${isTls ? 'with' : 'without'} TLS`, (t) => {
     t.is(tcpHostUrl(parseTcpHost(text, isTls ? TLS : undefined)), url);
   });
 }
@@ -29,18 +29,18 @@ for (const text of [
   'tcp://10.0.0.1:2376/path',
   'fd://',
 ]) {
-  test(`${text} is refused with the form that is right`, (t) => {
+  test(`the host ${text} is rejected with the expected format`, (t) => {
     t.throws(() => parseTcpHost(text, TLS), { message: /use tcp:\/\/ADDRESS:PORT/ });
   });
 }
 
 for (const text of ['tcp://0.0.0.0:2375', 'tcp://[::]:2375', 'tcp://10.0.0.1', 'tcp://128.0.0.1']) {
-  test(`${text} is refused without TLS`, (t) => {
+  test(`the host ${text} is rejected without TLS`, (t) => {
     t.throws(() => parseTcpHost(text, undefined), { message: /without TLS, .*: add --tlsverify/ });
   });
 }
 
-test('only hosts without TLS are warned about', (t) => {
+test('only hosts without TLS cause a warning', (t) => {
   const hosts = [parseTcpHost('tcp://:1', undefined), parseTcpHost('tcp://:2', TLS)];
   t.deepEqual(plainHostWarnings(hosts), [
     'the API listens on tcp://127.0.0.1:1 without TLS: every user and process on this host can use it to gain root access',

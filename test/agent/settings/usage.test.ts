@@ -8,7 +8,7 @@ import { FLAG_NAMES, FLAG_OPTIONS, USAGE } from '../../../agent/settings/usage.t
 
 const MAIN = fileURLToPath(new URL('../../../agent/main.ts', import.meta.url));
 
-test('the help lists every flag, and each arrives in what shoald reads', (t) => {
+test("the help lists every flag, and each flag reaches shoald's settings", (t) => {
   for (const name of FLAG_NAMES) t.regex(USAGE, new RegExp(`^  --${name} `, 'm'));
   const args = ['--label', 'a=1', '--label=b=2', '--insecure-registry', 'r:5000', '--socket', '/s'];
   const { values } = parseArgs({ args, options: FLAG_OPTIONS });
@@ -26,7 +26,7 @@ test('the help lists every flag, and each arrives in what shoald reads', (t) => 
   });
 });
 
-test('help and mistakes need no root and no containerd, and have no stack', (t) => {
+test('help and usage errors need neither root nor containerd and print no stack trace', (t) => {
   const run = (...args: string[]) => {
     const options = { encoding: 'utf8', env: { PATH: '' } } as const;
     return spawnSync(process.execPath, [MAIN, ...args], options);

@@ -25,7 +25,7 @@ async function flagsOf(text: string | Uint8Array, given = {}) {
   return agentFlags(given, DEFAULTS, config, 'shoald.yaml');
 }
 
-test('a shoald.yaml sets flags and the keys of a daemon.json; the command line wins', async (t) => {
+test('shoald.yaml sets flags and daemon.json keys, and the command line overrides it', async (t) => {
   const text = `
 # this host
 state-dir: /data/shoal
@@ -60,7 +60,7 @@ for (const [text, message] of [
   ['tlsverify: maybe\n', /line 1: "tlsverify": expected true or false/],
   ['- hostname\n', /line 1: expected "key: value"/],
 ] as const) {
-  test(`${JSON.stringify(text)} is refused with its line`, async (t) => {
+  test(`${JSON.stringify(text)} is rejected with its line number`, async (t) => {
     await t.throwsAsync(flagsOf(text), { message });
   });
 }

@@ -4,7 +4,7 @@ import { Positions } from '../../../../manager/logs/positions.ts';
 import { LogMessage } from '../../../../shared/gen/shoal/v1/logs.ts';
 import fc from '../../../support/properties.ts';
 
-test('linesAfter() shows all without a position, and after a step back of the clock all behind the first', (t) => {
+test('linesAfter() accepts all lines without a position, and all lines after it despite clock steps', (t) => {
   t.true(linesAfter(undefined)({ at: '1' }));
   const isUnseen = linesAfter({ taskId: 't', at: '3', messages: 1 });
   t.deepEqual(
@@ -13,7 +13,7 @@ test('linesAfter() shows all without a position, and after a step back of the cl
   );
 });
 
-test('wherever a stream breaks off, the lines before and after it are all of them, once', (t) => {
+test('a log stream that resumes at any point delivers every line exactly once', (t) => {
   fc.assert(
     fc.property(fc.array(fc.nat(3), { maxLength: 30 }), fc.nat(30), (steps, cut) => {
       let time = 0;

@@ -21,7 +21,7 @@ test('a merged stream has every item of every source, and then ends', async (t) 
   t.is(items.filter((item) => item === 7).length, 2);
 });
 
-test('a slow reader holds the sources back', async (t) => {
+test('a slow reader applies backpressure to the merged sources', async (t) => {
   const merged = new MergedStream<number>();
   const taken: number[] = [];
   merged.add(counted(100_000, taken), never);
@@ -33,7 +33,7 @@ test('a slow reader holds the sources back', async (t) => {
   t.true(taken.length < 1_000, `${taken.length} were taken`);
 });
 
-test('a source that breaks is reported, the others go on', async (t) => {
+test('a failed source is reported, and the other sources continue', async (t) => {
   const merged = new MergedStream<number>();
   const errors: unknown[] = [];
   merged.add(
@@ -49,7 +49,7 @@ test('a source that breaks is reported, the others go on', async (t) => {
   t.is(errors.length, 1);
 });
 
-test('a source may be added while the stream is read', async (t) => {
+test('a source can be added while the merged stream is being read', async (t) => {
   const merged = new MergedStream<number>();
   merged.add(counted(2), never);
   const items: number[] = [];

@@ -12,7 +12,7 @@ const line = (text: string, partial: boolean): LogLine => ({
   partial,
 });
 
-test('parts of a long line are published as parts', async (t) => {
+test('the parts of a long line are published as partial messages', async (t) => {
   const published = Promise.withResolvers<readonly LogMessage[]>();
   const publisher = new LogPublisher({
     runtime: {
@@ -44,7 +44,7 @@ test('parts of a long line are published as parts', async (t) => {
   );
 });
 
-test('a subscription that ends lets go of logs whose lines nobody took', async (t) => {
+test('ending a subscription releases logs that have unread lines', async (t) => {
   const read = Promise.withResolvers<void>();
   const left = Promise.withResolvers<void>();
   const publisher = new LogPublisher({

@@ -22,7 +22,7 @@ for (const [text, host, port] of SPLIT) {
   });
 }
 for (const text of ['10.0.0.1:0', '10.0.0.1:70000', 'a:b', '[fd00::1]x']) {
-  test(`splitHostPort() refuses "${text}"`, (t) => {
+  test(`splitHostPort() rejects "${text}"`, (t) => {
     t.throws(() => splitHostPort(text, 2377), { message: /invalid address/ });
   });
 }
@@ -31,13 +31,13 @@ const LO = { name: 'lo', address: '127.0.0.1', internal: true };
 const ETH0 = { name: 'eth0', address: '10.0.0.1', internal: false };
 const ETH1 = { name: 'eth1', address: '10.0.1.1', internal: false };
 
-test('resolveAdvertised() takes the only address, an address, or an interface by name', (t) => {
+test('resolveAdvertised() accepts an address or interface name, and defaults to the only address', (t) => {
   t.is(resolveAdvertised('', [LO, ETH0]), '10.0.0.1');
   t.is(resolveAdvertised('192.0.2.7', [LO, ETH0]), '192.0.2.7');
   t.is(resolveAdvertised('eth1', [LO, ETH0, ETH1]), '10.0.1.1');
 });
 
-test('resolveAdvertised() asks which one when there are several, and refuses what is neither', (t) => {
+test('resolveAdvertised() rejects an ambiguous choice and an unknown address or interface', (t) => {
   t.throws(() => resolveAdvertised('', [LO, ETH0, ETH1]), {
     message: /multiple addresses .*--advertise-addr/,
   });

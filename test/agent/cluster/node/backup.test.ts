@@ -22,7 +22,7 @@ async function* all(...messages: Uint8Array[]): AsyncGenerator<Uint8Array> {
   yield* messages;
 }
 
-test('readBackup() gives header and chunks', async (t) => {
+test('readBackup() returns the header and the chunks', async (t) => {
   const backup = await readBackup(all(header(), chunk, chunk));
   t.deepEqual(backup.header, HEADER);
   t.deepEqual(
@@ -40,13 +40,13 @@ const BAD: readonly [string, Uint8Array[]][] = [
   ['bytes that are no message', [Uint8Array.of(10, 200, 1)]],
 ];
 for (const [title, messages] of BAD) {
-  test(`readBackup() refuses ${title}`, async (t) => {
+  test(`readBackup() rejects ${title}`, async (t) => {
     const error = await t.throwsAsync(readBackup(all(...messages)));
     t.true(isShoalError(error, 'invalid-argument'));
   });
 }
 
-test('readBackup() names the format of a later version', async (t) => {
+test('readBackup() reports the format of a backup from a newer version', async (t) => {
   const error = await t.throwsAsync(readBackup(all(header({ format: 2 }), chunk)));
   t.true(isShoalError(error, 'unimplemented'));
   t.regex(error?.message ?? '', /format 2/);

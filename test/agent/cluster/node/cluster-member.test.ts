@@ -71,21 +71,21 @@ function sideOf(written: Role, certificate: Role) {
   return { member: new ClusterMember(parts as unknown as ClusterMemberDeps), done, manager };
 }
 
-test('a manager goes on as one, by its own manager', async (t) => {
+test('a manager node starts its manager and opens its session with it', async (t) => {
   const { member, done } = sideOf('manager', 'manager');
   await member.start();
   t.deepEqual(done, ['start manager', `session by ${LOCAL}`]);
   await member.close();
 });
 
-test('a demotion that a crash cut short is carried out before the session opens', async (t) => {
+test('a demotion interrupted by a crash is completed before the session opens', async (t) => {
   const { member, done } = sideOf('manager', 'worker');
   await member.start();
   t.deepEqual(done, ['stop manager', 'clear manager', 'remember worker', 'session by n2:1']);
   await member.close();
 });
 
-test('a manager that ends while it starts is reported at once', async (t) => {
+test('a manager that exits during startup is reported immediately', async (t) => {
   const { member, manager } = sideOf('manager', 'manager');
   await member.start();
   manager.end = 'code=1 signal=';

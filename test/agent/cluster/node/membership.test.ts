@@ -89,7 +89,7 @@ const JOIN = {
 const RESTORE = { ...INIT, messages: [] } as unknown as Parameters<NodeMembership['restore']>[0];
 const signal = new AbortController().signal;
 
-test('nothing founds or joins another cluster over a membership that is locked', async (t) => {
+test('a locked node rejects init, join, restore and an unforced leave', async (t) => {
   const { node, done } = lockedNode();
   for (const [words, attempt] of [
     [/already part of a swarm/, () => node.init(INIT, signal)],
@@ -111,7 +111,7 @@ for (const [message, fields] of [
   ['invalid mask length 30', { defaultAddressPools: ['10.0.0.0/8'], subnetSize: 30 }],
   ['Datapath port number', { dataPathPort: 80 }],
 ] as const) {
-  test(`a cluster that cannot begin is refused before anything is made: ${message}`, async (t) => {
+  test(`init rejects invalid options before it creates anything: ${message}`, async (t) => {
     const { node, done } = newNode();
     const error = await t.throwsAsync<Error>(() => node.init({ ...INIT, ...fields }, signal));
     t.true(isShoalError(error, 'invalid-argument'));
@@ -120,14 +120,14 @@ for (const [message, fields] of [
   });
 }
 
-test('a locked node that is made to leave ends its containers, then forgets the cluster', async (t) => {
+test('a forced leave on a locked node stops its containers, then clears the cluster state', async (t) => {
   const { node, done } = lockedNode();
   await node.leave(true, signal);
   t.deepEqual(done, ['end tasks', 'clear']);
   t.is(node.localStatus().localState, 'inactive');
 });
 
-test('a cluster that does not come up on this host in time says where to look, and is undone', async (t) => {
+test('a join that times out points to the log and is rolled back', async (t) => {
   const { node, done, clock } = newNode({
     ready: (by: AbortSignal) =>
       new Promise((_, reject) => by.addEventListener('abort', () => reject(by.reason))),
@@ -163,7 +163,7 @@ for (const [when, quorum] of [
   });
 }
 
-test('a manager without a quorum is refused after a bounded wait, and one with a quorum at once', async (t) => {
+test("a manager's leave is rejected after a bounded wait without quorum, and immediately with it", async (t) => {
   for (const isAnswered of [true, false]) {
     const { node, clock } = newNode({
       record: RECORD,

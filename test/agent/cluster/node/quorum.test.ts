@@ -20,7 +20,7 @@ const TABLE: readonly [reachable: number, unreachable: number, RegExp][] = [
   [3, 2, /leaves 2 managers out of 5\. /],
 ];
 for (const [reachable, unreachable, words] of TABLE) {
-  test(`a manager that leaves ${reachable - 1} reachable of ${reachable + unreachable}`, (t) => {
+  test(`leaveRefusal() explains a leave with ${reachable - 1} of ${reachable + unreachable} managers left reachable`, (t) => {
     const refusal = leaveRefusal({ reachable, unreachable });
     t.regex(refusal, /^You are attempting to leave the swarm on a node that is participating/);
     t.regex(refusal, words);
@@ -28,6 +28,6 @@ for (const [reachable, unreachable, words] of TABLE) {
   });
 }
 
-test('a manager that cannot ask the others is told of --force-new-cluster', (t) => {
+test('leaveRefusal() suggests --force-new-cluster when the other managers cannot be queried', (t) => {
   t.regex(leaveRefusal(undefined), HINT);
 });

@@ -12,7 +12,7 @@ import { ManualClock, settle } from '../../../support/manual-clock.ts';
 const HOUR = 3_600_000;
 const DAY = 24 * HOUR;
 
-test('renewAt() lies between half and four fifths of the life', (t) => {
+test("renewAt() is between 50% and 80% of the certificate's lifetime", (t) => {
   t.is(renewAt(0, 100, 0), 50);
   t.is(renewAt(0, 100, 1), 80);
   t.is(renewAt(1_000, 2_000, 0.5), 1_650);
@@ -34,7 +34,7 @@ for (const [what, wish, expected] of [
   ['a longer life is wanted', { certificateValidityMs: 100 * DAY }, undefined],
   ['a shorter life is wanted', { certificateValidityMs: DAY }, 'life'],
 ] as const) {
-  test(`a certificate of 90 days by the old root, where ${what}: ${expected ?? 'stays'}`, (t) => {
+  test(`renewalReason() for a 90-day certificate when ${what}: ${expected ?? 'stays'}`, (t) => {
     const life = { notBeforeMs: -HOUR, notAfterMs: 90 * DAY };
     t.is(
       renewalReason(life, (root) => root === 'old', requirements(wish)),
@@ -92,7 +92,7 @@ const fail = () => {
   throw new Error('no manager');
 };
 
-test('a certificate is renewed in time, failures are tried again, and the new one is used', async (t) => {
+test('a certificate is renewed before it expires, with retries, and the new one is used', async (t) => {
   const { clock, identity, asked } = setUp(t, [fail, fail, () => 'old-2']);
   const due = (90 * DAY * 0.65) / 1_000;
   await clock.advance(due * 1_000 + 60_000);
@@ -100,7 +100,7 @@ test('a certificate is renewed in time, failures are tried again, and the new on
   t.is(identity.current().certificatePem, 'old-2');
 });
 
-test('a root that rotates is trusted at once, its certificate asked for within the spread, the old root dropped last', async (t) => {
+test('a root rotation trusts the new root, renews with jitter, then drops the old root', async (t) => {
   const { clock, identity, keeper, asked } = setUp(t, [() => 'new-1']);
   await settle();
   keeper.update(requirements({ rootCaPem: 'old+new', signingRootPem: 'new' }));
@@ -117,7 +117,7 @@ test('a root that rotates is trusted at once, its certificate asked for within t
   t.is(asked.length, 1);
 });
 
-test('a node that missed the rotation keeps its root until it has a certificate of the next one', async (t) => {
+test('a node that missed a rotation keeps its root until it has a certificate from the new one', async (t) => {
   const { clock, identity, keeper } = setUp(t, [() => 'new-1']);
   await settle();
   keeper.update(requirements({ rootCaPem: 'new', signingRootPem: 'new' }));
@@ -127,7 +127,7 @@ test('a node that missed the rotation keeps its root until it has a certificate 
   t.like(identity.current(), { certificatePem: 'new-1', rootsPem: 'new' });
 });
 
-test('a certificate that is refused is renewed at once, and not in a loop', async (t) => {
+test('a rejected certificate is renewed immediately, but not in a loop', async (t) => {
   const { clock, identity, keeper, asked } = setUp(t, [() => 'old-2', () => 'old-3']);
   await settle();
   keeper.refused();

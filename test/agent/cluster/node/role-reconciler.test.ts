@@ -74,7 +74,7 @@ test('a promotion renews the certificate, then starts the manager', async (t) =>
   await finish();
 });
 
-test('a demotion waits for the removal, and has the leader confirm it', async (t) => {
+test("a demotion waits for the manager's removal and for the leader's confirmation", async (t) => {
   const { keeper, done, settle, finish } = setUp('manager', ['worker']);
   keeper.update(update('worker', ['m1', 'n1']));
   await settle();
@@ -85,7 +85,7 @@ test('a demotion waits for the removal, and has the leader confirm it', async (t
   await finish();
 });
 
-test('a manager that is behind ends nothing: the leader’s word counts', async (t) => {
+test('a demotion from a stale manager has no effect unless the leader confirms it', async (t) => {
   const { keeper, done, settle, finish } = setUp('manager', ['manager']);
   keeper.update(update('worker', ['m1']));
   await settle();
@@ -93,7 +93,7 @@ test('a manager that is behind ends nothing: the leader’s word counts', async 
   await finish();
 });
 
-test('what fails is tried again', async (t) => {
+test('a failed role change is retried', async (t) => {
   const lost = new ShoalError('unavailable', 'no leader');
   const { keeper, done, settle, finish } = setUp('worker', [lost, lost, 'manager']);
   keeper.update(update('manager', ['m1']));

@@ -32,7 +32,7 @@ for (const [title, wanted, isMember, certificate, runsManager, step] of TABLE) {
   });
 }
 
-test('nextRoleStep() never ends a manager whose certificate says that it is one', (t) => {
+test('nextRoleStep() never stops a manager that has a manager certificate', (t) => {
   for (const wanted of [M, W] as const) {
     for (const isMember of [true, false]) {
       t.not(nextRoleStep({ wanted, isMember, certificate: M, runsManager: true }), 'stop-manager');

@@ -8,7 +8,7 @@ const message = (task: string, knocks: [string, number][] = []) =>
     knocks: knocks.map(([serviceId, connections]) => ({ serviceId, connections })),
   });
 
-test('newest() keeps the later samples, and the tries of both', (t) => {
+test('newest() keeps the later samples and the held connections of both messages', (t) => {
   const both = newest(
     message('old', [['web', 2]]),
     message('new', [
@@ -25,7 +25,7 @@ test('newest() keeps the later samples, and the tries of both', (t) => {
   );
 });
 
-test('newest() of tries alone leaves the samples', (t) => {
+test('newest() keeps the earlier samples if the later message has only held connections', (t) => {
   t.deepEqual(newest(message('old'), message('', [['web', 1]])), message('old', [['web', 1]]));
   t.deepEqual(newest(undefined, message('new')), message('new'));
 });

@@ -135,7 +135,7 @@ const assignments = (fields: Partial<Assignments>, keys: string[] = []) => ({
   value: Assignments.fromPartial({ ...fields, changes: keys.map((key) => ({ key })) }),
 });
 
-test('a session says hello first, and beats at the period it is told', async (t) => {
+test('a session sends a hello first, then heartbeats at the period that the manager sets', async (t) => {
   const { last, clock, seen } = setUp();
   await settle();
   t.deepEqual(last().kinds(), ['hello']);
@@ -150,7 +150,7 @@ test('a session says hello first, and beats at the period it is told', async (t)
   t.deepEqual(last().kinds(), ['hello', 'heartbeat', 'heartbeat', 'heartbeat']);
 });
 
-test('a host knows until when the leader knew of it, also behind a manager that is cut off', async (t) => {
+test('a session tracks its last contact with the leader, also through a partitioned manager', async (t) => {
   const { last, clock, seenAtMs } = setUp();
   await settle();
   last().welcome();
@@ -164,7 +164,7 @@ test('a host knows until when the leader knew of it, also behind a manager that 
   }
 });
 
-test('the manager of this host is asked first, and at the start alone for a while', async (t) => {
+test('a session tries the local manager first, and exclusively for a while after startup', async (t) => {
   const { streams, last, clock } = setUp(['m1:2377', 'm2:2377'], 'unix:///run/manager.sock');
   await settle();
   for (let tries = 0; tries < 20; tries++) {
@@ -176,7 +176,7 @@ test('the manager of this host is asked first, and at the start alone for a whil
   t.is(new Set(streams.map(({ target }) => target)).size, 3);
 });
 
-test('a silent manager is left after two periods, for another one', async (t) => {
+test('a session switches to another manager after two heartbeat periods of silence', async (t) => {
   const { streams, last, clock, seen } = setUp();
   await settle();
   last().welcome();
@@ -191,7 +191,7 @@ test('a silent manager is left after two periods, for another one', async (t) =>
   t.deepEqual(seen, ['up', 'down']);
 });
 
-test('a manager that answers is never left, however long', async (t) => {
+test('a session stays with a responsive manager indefinitely', async (t) => {
   const { streams, last, clock } = setUp();
   await settle();
   last().welcome();
@@ -203,7 +203,7 @@ test('a manager that answers is never left, however long', async (t) => {
   t.is(streams.length, 1);
 });
 
-test('a manager that was lost is the last to be asked again', async (t) => {
+test('a session retries a lost manager last', async (t) => {
   for (let seed = 1; seed <= 10; seed++) {
     const { streams, last, clock } = setUp(['m1:2377', 'm2:2377', 'm3:2377']);
     await settle();
@@ -219,7 +219,7 @@ test('a manager that was lost is the last to be asked again', async (t) => {
   }
 });
 
-test('while no manager answers it tries on, and never pauses longer than two heartbeats', async (t) => {
+test('without a manager, a session keeps retrying at most two heartbeat periods apart', async (t) => {
   const { streams, last, clock, seen } = setUp(['m1:2377']);
   await settle();
   const at: number[] = [];
@@ -240,7 +240,7 @@ test('while no manager answers it tries on, and never pauses longer than two hea
   t.deepEqual(seen, []);
 });
 
-test('this host’s own manager is asked often: it is being started', async (t) => {
+test('a session retries the local manager frequently while it starts', async (t) => {
   const { streams, last, clock } = setUp([], 'unix:///run/manager.sock');
   await settle();
   for (let ms = 0; ms < 10_000; ms += 50) {
@@ -250,7 +250,7 @@ test('this host’s own manager is asked often: it is being started', async (t) 
   t.true(streams.length > 40, `asked ${streams.length} times in ten seconds`);
 });
 
-test('a manager that is being started is missed once in the log, and once more after it was there', async (t) => {
+test('a session logs one warning per outage of a starting manager', async (t) => {
   const { last, clock, warnings } = setUp([], 'unix:///run/manager.sock');
   const start = async () => {
     for (let ms = 0; ms < 3_000; ms += 50) {
@@ -268,7 +268,7 @@ test('a manager that is being started is missed once in the log, and once more a
   t.deepEqual(warnings.slice(1), ['session lost', 'failed to open a session with a manager']);
 });
 
-test('what was applied is told soon, once', async (t) => {
+test('a session reports an applied revision promptly and only once', async (t) => {
   const { session, last, clock } = setUp();
   await settle();
   last().welcome();
@@ -289,7 +289,7 @@ test('what was applied is told soon, once', async (t) => {
   });
 });
 
-test('after a goodbye there is no new session', async (t) => {
+test('no new session opens after a goodbye', async (t) => {
   const { session, streams, last, clock } = setUp();
   await settle();
   last().welcome();
@@ -305,7 +305,7 @@ test('after a goodbye there is no new session', async (t) => {
   t.is(clock.timers, 0, 'no timer is left');
 });
 
-test('a goodbye that nobody takes note of does not hold anything up', async (t) => {
+test('an unacknowledged goodbye times out', async (t) => {
   const { session, last, clock } = setUp();
   await settle();
   last().welcome();
@@ -346,7 +346,7 @@ test('a report is repeated on the next session until it is acknowledged', async 
   t.deepEqual(reported(last()), []);
 });
 
-test('chunks of a complete set arrive as one', async (t) => {
+test('the chunks of a complete assignment set are delivered as one message', async (t) => {
   const { last, seen } = setUp();
   await settle();
   last().welcome();
@@ -359,7 +359,7 @@ test('chunks of a complete set arrive as one', async (t) => {
   t.deepEqual(seen, ['up', 'complete task/a,task/b', 'changes task/c']);
 });
 
-test('a gap in the numbers ends the session and begins another', async (t) => {
+test('a gap in the sequence numbers restarts the session', async (t) => {
   const { streams, last, clock, seen } = setUp();
   await settle();
   last().welcome();
@@ -371,7 +371,7 @@ test('a gap in the numbers ends the session and begins another', async (t) => {
   t.deepEqual(seen, ['up', 'complete ', 'down']);
 });
 
-test('managers that a session names are tried later', async (t) => {
+test('managers that a session announces are used for later connections', async (t) => {
   const { last, managers } = setUp(['old:2377']);
   await settle();
   last().say({
@@ -386,7 +386,7 @@ test('managers that a session names are tried later', async (t) => {
   t.deepEqual(managers.targets(), ['new:2377']);
 });
 
-test('close() ends the loop', async (t) => {
+test('close() stops the session loop', async (t) => {
   const { session, last, streams } = setUp();
   await settle();
   last().welcome();
@@ -422,7 +422,7 @@ test('samples without a session are dropped, and are not sent by the next one', 
   t.deepEqual(samplesSent(last()), ['a']);
 });
 
-test('of samples that a slow stream does not take only the newest are kept', async (t) => {
+test('a slow stream keeps only the newest unsent samples', async (t) => {
   const { session, last } = setUp();
   await settle();
   last().welcome();

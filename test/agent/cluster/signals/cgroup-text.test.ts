@@ -7,13 +7,13 @@ import {
 import { parseKeyed, parseNetDev } from '../../../../agent/containers/runtime/cgroup.ts';
 import fc from '../../../support/properties.ts';
 
-test('wholeNumber() reads a file of one number, and nothing out of others', (t) => {
+test('wholeNumber() parses a file with a single number and nothing else', (t) => {
   t.is(wholeNumber('1234567890123\n'), 1_234_567_890_123);
   t.is(wholeNumber('0\n'), 0);
   for (const text of ['', '\n', 'max\n', '-1\n']) t.is(wholeNumber(text), undefined);
 });
 
-test('keyedNumber() takes whole names only', (t) => {
+test('keyedNumber() matches only whole key names', (t) => {
   const text = 'total_inactive_file 5\ninactive_file_x 6\ninactive_file 7\nlast 8';
   t.is(keyedNumber(text, 'inactive_file'), 7);
   t.is(keyedNumber(text, 'total_inactive_file'), 5);
@@ -22,7 +22,7 @@ test('keyedNumber() takes whole names only', (t) => {
   t.is(keyedNumber('', 'file'), undefined);
 });
 
-test('keyedNumber() finds what a parser of the whole file finds', (t) => {
+test('keyedNumber() agrees with a parser of the whole file', (t) => {
   const name = fc.stringMatching(/^[a-z_]{1,12}$/);
   fc.assert(
     fc.property(fc.uniqueArray(fc.tuple(name, fc.nat()), { selector: ([n]) => n }), (lines) => {
@@ -37,7 +37,7 @@ const HEAD = `Inter-|   Receive                                                |
  face |bytes    packets errs drop fifo frame compressed multicast|bytes    packets errs drop fifo colls carrier compressed
 `;
 
-test('interfaceBytes() adds both ways of all interfaces but lo', (t) => {
+test('interfaceBytes() sums both directions of all interfaces except lo', (t) => {
   const line = (name: string, rx: number, tx: number) =>
     `${name.padStart(6)}:${String(rx).padStart(8)}  5 0 0 0 0 0 0 ${tx} 6 0 0 0 0 0 0\n`;
   const text = `${HEAD}${line('lo', 1_000, 1_000)}${line('eth0', 10, 20)}${line('eth1', 12_345_678_901, 3)}`;

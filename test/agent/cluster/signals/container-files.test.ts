@@ -7,7 +7,7 @@ const NET = `Inter-|   Receive                                                | 
   eth0:    1048      12    0    0    0     0          0         0      952      11    0    0    0     0       0          0
 `;
 
-test('files of cgroups v1 are read', (t) => {
+test('container metrics are read from cgroup v1 files', (t) => {
   t.deepEqual(
     resourcesOf(1, {
       cpu: '2500000000\n',
@@ -21,7 +21,7 @@ test('files of cgroups v1 are read', (t) => {
   );
 });
 
-test('files of cgroups v2 are read', (t) => {
+test('container metrics are read from cgroup v2 files', (t) => {
   t.deepEqual(
     resourcesOf(2, {
       cpu: 'usage_usec 2500000\nuser_usec 2000000\nsystem_usec 500000\nnr_periods 0\n',
@@ -35,7 +35,7 @@ test('files of cgroups v2 are read', (t) => {
 });
 
 for (const version of [1, 2] as const) {
-  test(`v${version}: what is missing or makes no sense is absent, and not 0`, (t) => {
+  test(`cgroup v${version}: a missing or invalid value is absent rather than 0`, (t) => {
     const nothing = {
       cpuNs: undefined,
       memoryBytes: undefined,
@@ -50,7 +50,7 @@ for (const version of [1, 2] as const) {
     t.is(resourcesOf(version, { memory: '4096\n' }).memoryBytes, undefined, 'half of it is not it');
   });
 
-  test(`v${version}: two files that disagree give 0 and not less`, (t) => {
+  test(`cgroup v${version}: inconsistent files give 0 rather than a negative value`, (t) => {
     const memoryStat = 'total_inactive_file 9\ninactive_file 9\n';
     t.is(resourcesOf(version, { memory: '4\n', memoryStat }).memoryBytes, 0);
   });

@@ -14,7 +14,7 @@ const knocking = (key: string, total: number, serviceId = 'web'): HeldConnection
   total,
 });
 
-test('newConnections() adds up the tries of a service since the last look', (t) => {
+test("newConnections() sums a service's connection attempts since the last poll", (t) => {
   const before = new Map([
     ['a', 3],
     ['b', 1],
@@ -29,7 +29,7 @@ test('newConnections() adds up the tries of a service since the last look', (t) 
   t.deepEqual(Object.fromEntries(totals), { a: 5, b: 1, c: 2, d: 0 });
 });
 
-test('newConnections() counts a total that began anew whole', (t) => {
+test('newConnections() counts the full value of a counter that was reset', (t) => {
   t.deepEqual(newConnections(new Map([['a', 9]]), [knocking('a', 2)]).knocks, [
     { serviceId: 'web', connections: 2 },
   ]);
@@ -52,7 +52,7 @@ function setUp() {
   return { clock, sent, meter, watch };
 }
 
-test('nobody looks while nothing is held', async (t) => {
+test('counters are not polled while no connections are held', async (t) => {
   const { clock, meter, watch } = setUp();
   watch.refresh();
   await clock.advance(10_000);
@@ -60,7 +60,7 @@ test('nobody looks while nothing is held', async (t) => {
   t.is(clock.timers, 0);
 });
 
-test('a try is told within 200 ms, once, and the looking ends with the holding', async (t) => {
+test('a held connection is reported once within 200 ms, and polling stops when holding ends', async (t) => {
   const { clock, sent, meter, watch } = setUp();
   meter.isHolding = true;
   watch.refresh();

@@ -66,7 +66,7 @@ const task = (id: string, what: Partial<MeasuredTask> = {}): MeasuredTask => ({
   ...what,
 });
 
-test('nothing is read, counted or timed when nothing is asked for', async (t) => {
+test('the sampler reads nothing and sets no timer when no metrics are requested', async (t) => {
   const { sampler, clock, reader, counted, world } = setUp();
   sampler.refresh();
   await clock.advance(10_000);
@@ -94,7 +94,7 @@ test('a sample of each task is sent once a second, from the second reading on', 
   await sampler.close();
 });
 
-test('one that is not asked for any more is forgotten; then the rounds end', async (t) => {
+test('the sampler drops a task that is no longer requested and then stops', async (t) => {
   const { sampler, clock, reader, counted, sent, world } = setUp();
   world.measured = [task('a', { requests: true }), task('b')];
   sampler.refresh();
@@ -121,7 +121,7 @@ test('one that is not asked for any more is forgotten; then the rounds end', asy
   await sampler.close();
 });
 
-test('a container that does not run, or is not made, has no sample and is no trouble', async (t) => {
+test('a stopped or missing container yields no sample and no error', async (t) => {
   const { sampler, clock, sent, world } = setUp();
   world.measured = [task('a', { containerId: 'dead' }), task('b', { containerId: undefined })];
   sampler.refresh();
@@ -130,7 +130,7 @@ test('a container that does not run, or is not made, has no sample and is no tro
   await sampler.close();
 });
 
-test('requests are only told of tasks of which they are asked', async (t) => {
+test('the sampler reports request counts only for the tasks that need them', async (t) => {
   const { sampler, clock, sent, world } = setUp();
   world.measured = [
     task('a', { resources: false, requests: true }),
@@ -152,7 +152,7 @@ test('requests are only told of tasks of which they are asked', async (t) => {
   await sampler.close();
 });
 
-test('stopping leaves what is counted as it is', async (t) => {
+test('closing the sampler leaves the traffic counters in place', async (t) => {
   const { sampler, clock, counted, world } = setUp();
   world.measured = [task('a', { requests: true })];
   sampler.refresh();
@@ -164,7 +164,7 @@ test('stopping leaves what is counted as it is', async (t) => {
   t.is(clock.timers, 0);
 });
 
-test('a failure of one round does not end the others', async (t) => {
+test('a failed sampling round does not stop later rounds', async (t) => {
   const { sampler, clock, reader, sent, world } = setUp();
   world.measured = [task('a')];
   reader.values.set('box-a', { pids: 1 });

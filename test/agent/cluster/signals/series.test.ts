@@ -12,7 +12,7 @@ const traffic = (requests: number, replies: number, connections = 0) => ({
   connections,
 });
 
-test('rates are over the time between two readings', (t) => {
+test('rates are computed over the time between two readings', (t) => {
   const [first, second] = series(
     {
       atMs: 1_000,
@@ -37,7 +37,7 @@ test('rates are over the time between two readings', (t) => {
   });
 });
 
-test('a part that was not read, now or before, is absent', (t) => {
+test('a metric that is missing from either reading is absent from the sample', (t) => {
   const [, second, third] = series(
     { atMs: 0, resources: { memoryBytes: 1 } },
     { atMs: 1_000, resources: { memoryBytes: 2, cpuNs: 7 } },
@@ -50,7 +50,7 @@ test('a part that was not read, now or before, is absent', (t) => {
   t.is(third?.memoryBytes, undefined);
 });
 
-test('a reading that says nothing is no sample', (t) => {
+test('an empty reading yields no sample', (t) => {
   t.deepEqual(series({ atMs: 0 }, { atMs: 1_000 }, { atMs: 2_000, resources: {} }), [
     undefined,
     undefined,
@@ -58,7 +58,7 @@ test('a reading that says nothing is no sample', (t) => {
   ]);
 });
 
-test('a counter that went back begins a new series', (t) => {
+test('a counter that decreases starts a new series', (t) => {
   const [, second, third] = series(
     { atMs: 0, resources: { cpuNs: 5e9, pids: 1 }, traffic: traffic(100, 100, 9) },
     { atMs: 1_000, resources: { cpuNs: 1e9, pids: 1 }, traffic: traffic(3, 3, 1) },
@@ -72,14 +72,14 @@ test('a counter that went back begins a new series', (t) => {
   t.is(third?.connections, 1);
 });
 
-test('time that stands still gives no sample', (t) => {
+test('two readings at the same time yield no sample', (t) => {
   t.is(
     series({ atMs: 5, resources: { pids: 1 } }, { atMs: 5, resources: { pids: 1 } })[1],
     undefined,
   );
 });
 
-test('a request that is answered in the next window counts there', (t) => {
+test('a request that is answered in the next window is counted in that window', (t) => {
   const [, second, third, fourth] = series(
     { atMs: 0, traffic: traffic(0, 0) },
     { atMs: 1_000, traffic: traffic(100, 97) },
@@ -89,7 +89,7 @@ test('a request that is answered in the next window counts there', (t) => {
   t.deepEqual([second?.requests, third?.requests, fourth?.requests], [97, 103, 100]);
 });
 
-test('an upload and a stream count as the few requests that they are', (t) => {
+test('an upload or a stream is counted by its requests, not by its packets', (t) => {
   const [, upload, stream] = series(
     { atMs: 0, traffic: traffic(0, 0) },
     { atMs: 1_000, traffic: traffic(1_000, 2) },
@@ -99,7 +99,7 @@ test('an upload and a stream count as the few requests that they are', (t) => {
   t.is(stream?.requests, 1);
 });
 
-test('however windows cut a run of questions and answers, no request is lost or made up', (t) => {
+test('no request is lost or invented however windows split requests and replies', (t) => {
   const step = fc.record({ asked: fc.nat(20), late: fc.nat(5) });
   fc.assert(
     fc.property(fc.array(step, { minLength: 1, maxLength: 30 }), (steps) => {
@@ -123,7 +123,7 @@ test('however windows cut a run of questions and answers, no request is lost or 
   t.pass();
 });
 
-test('writes without a counterpart do not pile up', (t) => {
+test('writes without a matching request or reply do not accumulate', (t) => {
   let waiting = { asked: 0, answered: 0 };
   for (let i = 0; i < 1_000; i++) waiting = match(waiting, { asked: 10, answered: 0 }).unmatched;
   t.true(waiting.asked <= 20);

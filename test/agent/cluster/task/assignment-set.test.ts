@@ -14,7 +14,7 @@ const task = (id: string): AssignmentItem => ({
 const message = (complete: boolean, changes: AssignmentChange[], revision = 1): Assignments =>
   Assignments.fromPartial({ complete, revision, changes });
 
-test('apply() tells new, changed and removed tasks of an incremental message', (t) => {
+test('apply() returns the new, changed and removed tasks of an incremental message', (t) => {
   const set = new AssignmentSet();
   set.apply(
     message(true, [
@@ -40,7 +40,7 @@ test('apply() tells new, changed and removed tasks of an incremental message', (
   t.is(set.revision, 2);
 });
 
-test('apply() of a complete message removes what it does not name', (t) => {
+test('apply() removes items that a complete message omits', (t) => {
   const set = new AssignmentSet();
   set.apply(
     message(true, [
@@ -51,7 +51,7 @@ test('apply() of a complete message removes what it does not name', (t) => {
   t.deepEqual(set.apply(message(true, [{ key: 'task/b', item: task('b') }])).removedTasks, ['a']);
 });
 
-test('forDisk() holds neither secrets nor registry credentials', (t) => {
+test('forDisk() omits secrets and registry credentials', (t) => {
   const set = new AssignmentSet();
   const value = taskFixture({
     id: 'a',
@@ -75,7 +75,7 @@ test('forDisk() holds neither secrets nor registry credentials', (t) => {
   t.truthy(restored.view('node', 4789).networks.get('n'));
 });
 
-test('a task is draining as long as its last item says so, and never on disk', (t) => {
+test("a task's draining flag follows its latest assignment and is never saved", (t) => {
   const set = new AssignmentSet();
   set.apply(message(true, [{ key: 'task/a', item: { ...task('a'), draining: true } }]));
   t.is(set.drainWaitsFor('a'), '');
@@ -90,7 +90,7 @@ test('a task is draining as long as its last item says so, and never on disk', (
   t.is(set.drainWaitsFor('a'), undefined);
 });
 
-test('what is to be measured is told by service, is no matter of networks and not for the disk', (t) => {
+test('sampling assignments are tracked per service, change no network and are not saved', (t) => {
   const set = new AssignmentSet();
   const sampling: AssignmentItem = {
     item: { $case: 'sampling', value: { serviceId: 's', resources: true, requests: false } },

@@ -9,7 +9,7 @@ function setUp(fetch: FetchSecret) {
   return { secrets, get };
 }
 
-test('tasks of one version of a service share a value while one of them lives', async (t) => {
+test('tasks of the same service version share a secret value while one of them exists', async (t) => {
   const { secrets, get } = setUp(async ({ taskId }) => ({
     value: Buffer.from(taskId),
     doNotReuse: false,
@@ -42,7 +42,7 @@ test('neither a value with DoNotReuse nor a failure is shared', async (t) => {
   t.is(await get('d'), 'd');
 });
 
-test('a task that is stopped does not wait for the answer to another one', async (t) => {
+test("a stopped task does not wait for another task's secret request", async (t) => {
   const { get } = setUp(() => new Promise(() => undefined));
   void get('a');
   await t.throwsAsync(get('b', {}, AbortSignal.abort(new Error('stopped'))), {

@@ -20,7 +20,7 @@ const taskOn = (options: Record<string, Record<string, string>>) =>
       .map((networkId) => ({ networkId, addresses: networkId === 'lan' ? [] : ['10.0.0.2/24'] })),
   });
 
-test('interfaces without a name take the free ones, in the order of wiring', (t) => {
+test('unnamed interfaces get the free names in attachment order', (t) => {
   t.is(interfaceNames(taskOn({ app: {}, db: {} })), undefined);
   t.deepEqual(interfaceNames(taskOn({ lan: {}, bridge: {}, app: {}, db: { [NAME]: 'eth0' } })), {
     db: 'eth0',

@@ -34,7 +34,7 @@ const TABLES: readonly [what: string, table: string, found: boolean][] = [
 ];
 
 for (const [what, table, found] of TABLES) {
-  test(`who can be reached on port 80: ${what}`, (t) => {
+  test(`openPorts() detects whether port 80 is reachable: ${what}`, (t) => {
     t.is(openPorts(table, 'tcp').includes('80/tcp'), found);
   });
 }
@@ -59,7 +59,7 @@ for (const [what, task, expected] of [
   ['without a network and published ones', {}, undefined],
   ['in the network of the host', { ports: PUBLISHED, spec: HOST }, undefined],
 ] as const) {
-  test(`ports that a task should open: ${what}`, (t) => {
+  test(`the expected ports of a task are determined: ${what}`, (t) => {
     const ports = expectedPorts(taskFixture(task), ['8080', '90/udp'])?.ports;
     t.is(ports && [...ports].join(' '), expected);
   });
@@ -88,7 +88,7 @@ const set = (ports: string) => new Set(ports.split(' ').filter((port) => port !=
 
 for (const [published, exposed, open, seconds] of WAITS) {
   const named = `published "${published}", exposed "${exposed}", open "${open}"`;
-  test(`a task is waited for ${seconds} s: ${named}`, (t) => {
+  test(`readinessDelayMs() is ${seconds} s for ${named}`, (t) => {
     const expected = { ports: set(published || exposed), arePublished: published !== '' };
     t.is(readinessDelayMs(set(open), expected), seconds * 1_000);
   });
@@ -114,7 +114,7 @@ function waiting(t: ExecutionContext, ranMs = 0) {
   return { clock, stop, seen };
 }
 
-test('a process that listens soon is seen at once', async (t) => {
+test('a process that listens quickly is detected without delay', async (t) => {
   const { clock, seen } = waiting(t);
   await clock.advance(50);
   t.deepEqual([seen.over, seen.notYet], ['', 1]);
@@ -123,7 +123,7 @@ test('a process that listens soon is seen at once', async (t) => {
   t.deepEqual([seen.over, seen.notYet], ['listening', 1]);
 });
 
-test('a process that never listens is looked at four times a second, and for a bounded time', async (t) => {
+test('a process that never listens is polled four times a second for a bounded time', async (t) => {
   const { clock, seen } = waiting(t);
   for (let second = 0; second < 29; second++) await clock.advance(1_000);
   t.deepEqual([seen.over, seen.notYet], ['', 1]);
@@ -132,13 +132,13 @@ test('a process that never listens is looked at four times a second, and for a b
   t.is(seen.over, 'silent');
 });
 
-test('a process that has run for long is ready at the first look', async (t) => {
+test('a long-running process is ready at the first poll', async (t) => {
   const { seen } = waiting(t, 60_000);
   await settle();
   t.deepEqual([seen.over, seen.notYet, seen.looks], ['silent', 0, 1]);
 });
 
-test('the wait ends with its signal', async (t) => {
+test('the wait for open ports ends when its signal aborts', async (t) => {
   const { clock, seen, stop } = waiting(t);
   await clock.advance(20);
   stop.abort();
@@ -146,7 +146,7 @@ test('the wait ends with its signal', async (t) => {
   t.is(seen.over, 'stopped');
 });
 
-test('of a real process', async (t) => {
+test('openPortsOf() finds the listening port of a real process', async (t) => {
   const server = createServer();
   await new Promise<void>((resolve) => server.listen(0, '0.0.0.0', resolve));
   t.teardown(() => server.close());
@@ -158,7 +158,7 @@ test('of a real process', async (t) => {
   t.is((await openPortsOf(0x7fffffff)).size, 0);
 });
 
-test('a process has unread input as long as a connection is not accepted, or its data not read', async (t) => {
+test('a process has unread input while a connection is unaccepted or has unread data', async (t) => {
   // A server in this process would accept connections automatically, so use a separate process that the test can stop.
   const code = `const server = require('net').createServer((s) => s.on('data', () => s.end()));
     server.listen(0, '127.0.0.1', () => process.stdout.write(String(server.address().port)));`;

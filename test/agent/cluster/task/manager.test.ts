@@ -59,7 +59,7 @@ function manager(
   });
 }
 
-test('a node that leaves before its managers said a word removes what its tasks left', async (t) => {
+test('a node that leaves before it receives assignments removes its task containers', async (t) => {
   const runtime = new FakeRuntime();
   const config = (id: string, labels: Record<string, string>) =>
     ({ id, labels, mounts: [], network: { mode: 'none' } }) as unknown as Container['config'];
@@ -72,7 +72,7 @@ test('a node that leaves before its managers said a word removes what its tasks 
   t.deepEqual([...runtime.lives.keys()], ['other']);
 });
 
-test('measured() names the tasks of services that are to be measured, and no others', async (t) => {
+test('measured() returns only the tasks of services that are sampled', async (t) => {
   const tasks = manager(new FakeRuntime());
   await tasks.adopt();
   const task = (id: string, serviceId: string): AssignmentChange => ({
@@ -94,7 +94,7 @@ test('measured() names the tasks of services that are to be measured, and no oth
   await tasks.removeAll();
 });
 
-test('removeAll() is the last word: assignments are not saved after it', async (t) => {
+test('assignments are not saved after removeAll()', async (t) => {
   const clock = new ManualClock();
   const written = Promise.withResolvers<void>();
   let saves = 0;
@@ -120,7 +120,7 @@ test('removeAll() is the last word: assignments are not saved after it', async (
   t.is(saves, 1);
 });
 
-test('a container whose task the saved assignments lack keeps its wiring, and gets its ports later', async (t) => {
+test('a container missing from the saved assignments keeps its networks and gets its ports later', async (t) => {
   const runtime = new FakeRuntime();
   const endpoint = (networkId: string, address: string) => ({ networkId, address });
   const config = {
@@ -153,7 +153,7 @@ test('a container whose task the saved assignments lack keeps its wiring, and ge
   await tasks.removeAll();
 });
 
-test('tasks of a host that was lost stop once its own tables lead to others, or do not in time', async (t) => {
+test('a lost host stops its tasks after its data plane catches up, or after a timeout', async (t) => {
   for (const isShown of [true, false]) {
     const runtime = new FakeRuntime();
     const clock = new ManualClock();

@@ -27,7 +27,7 @@ function guarding(...tasks: Task[]) {
   return { clock, guard, stopped };
 }
 
-test('tasks stop when their time without managers is over, each at its own', async (t) => {
+test('each task stops when its own timeout without managers expires', async (t) => {
   const { clock, stopped } = guarding(
     labelled('a', 'stop-after 10s'),
     labelled('b', 'stop-after 30s'),
@@ -42,7 +42,7 @@ test('tasks stop when their time without managers is over, each at its own', asy
   t.deepEqual(stopped, ['a', 'b']);
 });
 
-test('the time counts from when the leader knew of the host last, whatever comes late', async (t) => {
+test('the partition timeout starts at the last contact with the leader, despite late messages', async (t) => {
   const { clock, guard, stopped } = guarding(labelled('a', 'stop-after 10s'));
   const beganMs = clock.monotonicMs();
   for (let i = 0; i < 100; i++) {

@@ -46,7 +46,7 @@ const task = (label: string | undefined) =>
   });
 const never = { containerId: 'c', exit: new Promise<never>(() => undefined) };
 
-test('the command takes its time off the grace period', async (t) => {
+test("the pre-stop command's duration is deducted from the grace period", async (t) => {
   const { clock, deps, ran, warnings } = setUp(3_000);
   const left = runPreStop(deps, task('quit'), never);
   await settle();
@@ -56,7 +56,7 @@ test('the command takes its time off the grace period', async (t) => {
   t.deepEqual(warnings, []);
 });
 
-test('a command that takes longer than the grace period is ended, and that is logged', async (t) => {
+test('a pre-stop command that exceeds the grace period is killed and logged', async (t) => {
   const { clock, deps, killed, warnings } = setUp(3_600_000);
   const left = runPreStop(deps, task('quit'), never);
   for (let second = 0; second < 20; second++) {
@@ -68,7 +68,7 @@ test('a command that takes longer than the grace period is ended, and that is lo
   t.is(warnings.length, 1);
 });
 
-test('a task that ends meanwhile is not waited for, and one without a command has its whole grace period', async (t) => {
+test('pre-stop ends when the task exits, and a task without a command keeps its full grace period', async (t) => {
   const { deps, ran } = setUp(3_600_000);
   const exit = Promise.resolve({ exitCode: 0, oomKilled: false });
   t.like(await runPreStop(deps, task('quit'), { containerId: 'c', exit }), { graceMs: 8_000 });

@@ -95,7 +95,7 @@ test('a task goes through its states to RUNNING, in order', async (t) => {
   t.true(reports.at(-1)?.healthy);
 });
 
-test('steps that keep a task from its start are reported, with the reason', async (t) => {
+test("steps that delay a task's start are reported with the reason", async (t) => {
   const { deps, reports, images, dataPlane, clock } = setUp();
   const pulled = Promise.withResolvers<void>();
   const { ensure } = images;
@@ -121,7 +121,7 @@ test('steps that keep a task from its start are reported, with the reason', asyn
   t.is(reports.at(-1)?.err, '');
 });
 
-test('a task wanted READY waits before its start', async (t) => {
+test('a task with the desired state READY waits before it starts', async (t) => {
   const { deps, states, runtime } = setUp();
   const task = wanted({ desiredState: TaskState.READY });
   const runner = new TaskRunner(deps, task, undefined);
@@ -133,7 +133,7 @@ test('a task wanted READY waits before its start', async (t) => {
   t.is(states().at(-1), 'running');
 });
 
-test('an exit with code 0 is COMPLETE, another one FAILED with the code', async (t) => {
+test('a task is COMPLETE after exit code 0, and FAILED with the code otherwise', async (t) => {
   for (const [code, oom, state, err] of [
     [0, false, 'complete', ''],
     [3, false, 'failed', 'task: non-zero exit (3)'],
@@ -154,7 +154,7 @@ test('an exit with code 0 is COMPLETE, another one FAILED with the code', async 
 
 const PORTS = [{ protocol: 'tcp', targetPort: 80 }] as never;
 
-test('a task runs at once, and is ready when it listens', async (t) => {
+test('a task is RUNNING immediately and becomes ready when it listens', async (t) => {
   const { deps, states, reports, clock, listening } = setUp();
   new TaskRunner(deps, wanted({ ports: PORTS }), undefined);
   await settle();
@@ -171,7 +171,7 @@ test('a task runs at once, and is ready when it listens', async (t) => {
   t.like(reports.at(-1), { healthy: true, message: 'started', silent: undefined });
 });
 
-test('a task on a network that never listens is ready after a short look, and says so', async (t) => {
+test('a task on a network that never listens becomes ready after a short wait, marked as silent', async (t) => {
   const { deps, reports, clock } = setUp();
   const networks = [{ networkId: 'net', addresses: ['10.0.1.2/24'] }] as never;
   new TaskRunner(deps, wanted({ networks }), undefined);
@@ -181,7 +181,7 @@ test('a task on a network that never listens is ready after a short look, and sa
   t.like(reports.at(-1), { state: TaskState.RUNNING, healthy: true, silent: true });
 });
 
-test('without health checks by order, it is not waited for', async (t) => {
+test('a task with the health check NONE is ready without waiting for its ports', async (t) => {
   const { deps, states, reports } = setUp();
   const spec = { container: { image: 'web:1', healthcheck: { test: ['NONE'] } } } as never;
   new TaskRunner(deps, wanted({ ports: PORTS, spec }), undefined);
@@ -190,7 +190,7 @@ test('without health checks by order, it is not waited for', async (t) => {
   t.true(reports.at(-1)?.healthy);
 });
 
-test('a task that ends, or shall stop, before it listens', async (t) => {
+test('a task that exits or is stopped before it listens becomes FAILED or SHUTDOWN', async (t) => {
   const ends = setUp();
   new TaskRunner(ends.deps, wanted({ ports: PORTS }), undefined);
   await settle();
@@ -234,7 +234,7 @@ test('REMOVE stops and removes the container', async (t) => {
   t.is(runtime.lives.size, 0);
 });
 
-test('volumes are offered for removal with their container, and not before', async (t) => {
+test("a task's volumes become removable only when its container is removed", async (t) => {
   const { deps, runtime, offered } = setUp();
   const mount = { type: 'volume', source: 'data', target: '/data' };
   const task = wanted({ spec: { container: { image: 'web:1', mounts: [mount] } } } as never);
@@ -249,7 +249,7 @@ test('volumes are offered for removal with their container, and not before', asy
   t.deepEqual(offered, ['data']);
 });
 
-test('an image that is not there rejects the task; nothing was started', async (t) => {
+test('a missing image rejects the task without starting anything', async (t) => {
   const { deps, states, reports, images, runtime } = setUp();
   images.failure = new ShoalError('not-found', 'No such image: web:1');
   new TaskRunner(deps, wanted(), undefined);
@@ -271,7 +271,7 @@ test('a process that cannot start fails the task with the reason', async (t) => 
   t.regex(reports.at(-1)?.err ?? '', /\/nope/);
 });
 
-test('what is only unavailable now is tried again', async (t) => {
+test('a step that fails as unavailable is retried', async (t) => {
   const { deps, states, dataPlane, clock } = setUp();
   dataPlane.failures = [
     new ShoalError('unavailable', 'network not here yet'),
@@ -283,7 +283,7 @@ test('what is only unavailable now is tried again', async (t) => {
   t.deepEqual(dataPlane.log, ['attach', 'attach', 'attach']);
 });
 
-test('a task that shall stop while it is prepared is SHUTDOWN, not REJECTED', async (t) => {
+test('a task that is stopped while it is being prepared is SHUTDOWN, not REJECTED', async (t) => {
   const { deps, states, dataPlane, clock } = setUp();
   dataPlane.failures = Array.from(
     { length: 50 },
@@ -313,7 +313,7 @@ function existing(status: Container['state']['status'], exitCode = 0): Container
   };
 }
 
-test('a container that outlived the daemon is adopted: no second one is made', async (t) => {
+test('a container that outlived the daemon is adopted instead of created again', async (t) => {
   const { deps, states, runtime } = setUp();
   runtime.put(existing('running'));
   new TaskRunner(deps, wanted(), existing('running'));
@@ -325,7 +325,7 @@ test('a container that outlived the daemon is adopted: no second one is made', a
   t.is(states().at(-1), 'failed');
 });
 
-test('a container that was made and not started is wired again and started', async (t) => {
+test('a container that was created but not started is reattached and started', async (t) => {
   const { deps, states, runtime, dataPlane } = setUp();
   runtime.put(existing('created'));
   new TaskRunner(deps, wanted(), existing('created'));
@@ -335,7 +335,7 @@ test('a container that was made and not started is wired again and started', asy
   t.deepEqual(dataPlane.log, ['attach']);
 });
 
-test('a draining task stops when the managers say that no host uses it any more', async (t) => {
+test('a draining task stops when the managers report that no host routes to it', async (t) => {
   const { deps, runtime, clock, states } = setUp();
   const task = wanted();
   const runner = new TaskRunner(deps, task, undefined);
@@ -349,7 +349,7 @@ test('a draining task stops when the managers say that no host uses it any more'
   t.is(states().at(-1), 'shutdown');
 });
 
-test('a draining task that nobody releases stops by itself, and one that is removed at once', async (t) => {
+test('a draining task stops after a timeout if it is not released, and immediately if removed', async (t) => {
   for (const [what, afterMs] of [
     ['left', 65_000],
     ['removed', 0],
@@ -368,7 +368,7 @@ test('a draining task that nobody releases stops by itself, and one that is remo
   }
 });
 
-test('a task that waits long to stop says which hosts it waits for', async (t) => {
+test('a task that drains for long reports the hosts that it waits for', async (t) => {
   const { deps, runtime, clock, reports } = setUp();
   const task = wanted();
   const runner = new TaskRunner(deps, task, undefined);
@@ -389,7 +389,7 @@ test('a task that waits long to stop says which hosts it waits for', async (t) =
   t.like(reports.at(-1), { state: TaskState.SHUTDOWN, err: '' });
 });
 
-test('a drained process gets its signal when it has taken what came last, 2 s later at most', async (t) => {
+test('a drained process is signaled once it has read its pending input, or after 2 s', async (t) => {
   for (const takesIt of [true, false]) {
     let isUnread = true;
     const { deps, runtime, clock } = setUp();
@@ -407,7 +407,7 @@ test('a drained process gets its signal when it has taken what came last, 2 s la
   }
 });
 
-test('a process that ends while it drains gets no signal', async (t) => {
+test('a process that exits while draining is not signaled', async (t) => {
   const { deps, runtime, states, reports } = setUp();
   const task = wanted();
   const runner = new TaskRunner(deps, task, undefined);
@@ -437,7 +437,7 @@ async function sickTask() {
   return { runner, task, runtime, clock, changes, reports };
 }
 
-test('a task that becomes unhealthy leaves the back-ends before it is stopped', async (t) => {
+test('an unhealthy task is removed from the backends before it is stopped', async (t) => {
   const { runtime, clock, changes, reports } = await sickTask();
   await clock.advance(1_000);
   t.like(reports.at(-1), { state: TaskState.RUNNING, healthy: true });
@@ -455,7 +455,7 @@ test('a task that becomes unhealthy leaves the back-ends before it is stopped', 
   });
 });
 
-test('an unhealthy task is stopped as soon as all hosts know', async (t) => {
+test('an unhealthy task is stopped as soon as all hosts have removed it', async (t) => {
   const { runner, task, runtime, clock } = await sickTask();
   for (let checks = 0; checks < 3; checks++) await clock.advance(1_000);
   runner.update(task, '');
@@ -466,7 +466,7 @@ test('an unhealthy task is stopped as soon as all hosts know', async (t) => {
   t.is(runtime.log.at(-1), 'kill 15');
 });
 
-test('an unhealthy task does not wait for a host that is slow', async (t) => {
+test('stopping an unhealthy task does not wait for a slow host', async (t) => {
   const { runner, task, runtime, clock } = await sickTask();
   for (let checks = 0; checks < 3; checks++) await clock.advance(1_000);
   runner.update(task, '');
@@ -474,7 +474,7 @@ test('an unhealthy task does not wait for a host that is slow', async (t) => {
   t.is(runtime.log.at(-1), 'kill 15');
 });
 
-test('what a health check found is kept with its container, the last five times', async (t) => {
+test('the last five health check results are stored with the container', async (t) => {
   const { deps, runtime, clock, health } = setUp();
   runtime.execs = [1, 1, 1, 0, 0, 0, 1];
   const healthcheck = { test: ['CMD', 'check'], intervalNs: 1e9, retries: 4 };
@@ -500,14 +500,14 @@ test('what a health check found is kept with its container, the last five times'
   t.is(health.get(id), undefined);
 });
 
-test('a container without a health check has no health', async (t) => {
+test('a container without a health check has no health status', async (t) => {
   const { deps, runtime, health } = setUp();
   new TaskRunner(deps, wanted(), undefined);
   await settle();
   t.is(health.get(runtime.onlyId), undefined);
 });
 
-test('the drain delay of the service comes between the last new connection and the signal', async (t) => {
+test("the service's drain delay passes between the last new connection and the stop signal", async (t) => {
   for (const isRemoved of [false, true]) {
     const { deps, runtime, clock } = setUp();
     const task = wanted({ serviceLabels: { 'shoal.drain-delay': '5s' } });
@@ -525,7 +525,7 @@ test('the drain delay of the service comes between the last new connection and t
   }
 });
 
-test('a task that is in no back-end set stops at once, whatever the drain delay', async (t) => {
+test('a task that is not a backend stops immediately, regardless of the drain delay', async (t) => {
   const { deps, runtime } = setUp();
   const task = wanted({ serviceLabels: { 'shoal.drain-delay': '5s' } });
   const runner = new TaskRunner(deps, task, undefined);

@@ -5,7 +5,7 @@ import { Privileges } from '../../../../shared/gen/shoal/v1/objects.ts';
 const of = (fields: Parameters<typeof Privileges.fromPartial>[0]) =>
   securityOf(Privileges.fromPartial(fields));
 
-test('a service’s privileges are those that docker run has by --security-opt', (t) => {
+test("a service's privileges map to the --security-opt options of docker run", (t) => {
   t.deepEqual(of({ seccompMode: 'default', apparmorMode: 'default', selinux: {} }), {});
   t.deepEqual(of({ noNewPrivileges: true, seccompMode: 'unconfined', apparmorMode: 'disabled' }), {
     noNewPrivileges: true,

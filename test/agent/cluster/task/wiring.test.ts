@@ -21,7 +21,7 @@ const containerOn = (...endpoints: object[]) =>
     ports: [{ protocol: 'udp', target: 53, published: 5353 }],
   }) as unknown as ContainerConfig;
 
-test('the data plane and the host each adopt their part of a container', (t) => {
+test('the data plane and the host networks each adopt their own attachments of a container', (t) => {
   const config = containerOn(OVERLAY, BRIDGE, LAN);
   t.false(isOnNodeLocalAlone(config));
   t.like(wiredTask('task', config), { attachments: [OVERLAY], isBridged: true });
@@ -35,7 +35,7 @@ test('the data plane and the host each adopt their part of a container', (t) => 
   t.is(nodeLocalAttachment(containerOn(OVERLAY)), undefined);
 });
 
-test('on node-local networks alone the host has the namespace and the ports', (t) => {
+test('the host networks own the namespace and ports of a task with only node-local networks', (t) => {
   t.true(isOnNodeLocalAlone(containerOn(LAN)));
   t.like(nodeLocalAttachment(containerOn(LAN)), {
     sharedNamespace: undefined,
@@ -43,7 +43,7 @@ test('on node-local networks alone the host has the namespace and the ports', (t
   });
 });
 
-test('interfaces that the service has named keep their names when they are adopted', (t) => {
+test('interfaces that the service names keep their names after adoption', (t) => {
   const config = containerOn(
     { ...OVERLAY, interfaceName: 'app' },
     { ...LAN, interfaceName: 'eth0' },

@@ -22,7 +22,7 @@ const START: HealthState = { healthy: false, failures: 0, startedAtMs: 0 };
 const GOOD = { ok: true, output: 'fine', exitCode: 0 };
 const BAD = { ok: false, output: 'refused', exitCode: 1 };
 
-test('afterProbe() is healthy at the first success, and says so once', (t) => {
+test('afterProbe() reports healthy once, at the first success', (t) => {
   const first = afterProbe(START, GOOD, CHECK, 100);
   t.deepEqual(first.verdict, { healthy: true, output: 'fine' });
   t.is(afterProbe(first.state, GOOD, CHECK, 200).verdict, undefined);
@@ -38,7 +38,7 @@ test('afterProbe() does not count failures in the start period', (t) => {
   t.is(state.failures, 0);
 });
 
-test('afterProbe() is unhealthy after the retries, counted in a row', (t) => {
+test('afterProbe() reports unhealthy after the configured number of consecutive failures', (t) => {
   const one = afterProbe(START, BAD, CHECK, 6_000);
   t.is(one.verdict, undefined);
   const good = afterProbe(one.state, GOOD, CHECK, 7_000);
@@ -59,7 +59,7 @@ test('afterProbe() counts failures in the start period once it was healthy', (t)
   });
 });
 
-test('a check that ended while this program did not run has not exceeded its time', async (t) => {
+test('a health check that finished while the daemon was stalled does not time out', async (t) => {
   const clock = new ManualClock();
   const thread = new StallingClock(clock);
   const exec = async (_id: string, _config: unknown, signal: AbortSignal) => {

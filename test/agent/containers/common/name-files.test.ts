@@ -53,7 +53,7 @@ for (const [title, dns, hasWiring, text] of [
     'nameserver 10.89.0.2\nsearch corp.example\noptions edns0\n',
   ],
 ] as const) {
-  test(`a container has in resolv.conf ${title}`, (t) => {
+  test(`a container's resolv.conf has ${title}`, (t) => {
     t.is(resolvConf(dns, hasWiring ? networking() : undefined, HOST), text);
   });
 }
@@ -119,7 +119,7 @@ test('withEmbeddedServer() replaces the servers and keeps the other settings', (
   t.is(withEmbeddedServer(embedded), embedded);
 });
 
-test('a host name stands for the addresses that peers can reach', (t) => {
+test("a container's hostname resolves to the addresses that peers can reach", (t) => {
   const extra = ['192.0.2.1  db  d'];
   const both = networking(link('10.0.0.9/24', true), link('10.80.1.11/24'), link('10.80.2.11/24'));
   const own = (text: string) => text.split('\n').filter((line) => line.endsWith('\tme'));
@@ -134,7 +134,7 @@ test('a host name stands for the addresses that peers can reach', (t) => {
   t.is(hostsFile(extra, 'me', '', undefined, HOST), `${HOST.hosts}192.0.2.1\tdb d\n`);
 });
 
-test('host-gateway stands for the address of the host', (t) => {
+test('host-gateway resolves to the address of the host', (t) => {
   const hosts = ['host-gateway host.docker.internal gateway', '192.0.2.1 db'];
   const text = hostsFile(hosts, 'me', '10.9.0.1', networking(link('10.80.1.11/24')), undefined);
   t.deepEqual(text.split('\n').slice(-4), [

@@ -18,7 +18,7 @@ const DEFAULTS = {
   init: true,
 };
 
-test('the host’s settings count where the service has none', (t) => {
+test("the host's defaults apply where the service sets nothing", (t) => {
   const task = Task.fromPartial({
     spec: {
       container: {
@@ -47,7 +47,7 @@ test('the host’s settings count where the service has none', (t) => {
   t.is(withTaskDefaults(task, NO_TASK_DEFAULTS), task);
 });
 
-test('the host’s log options are for its log driver only', (t) => {
+test("the host's log options apply only to the host's log driver", (t) => {
   const logDriver = (own: object) => {
     const task = Task.fromPartial({ spec: { container: { image: 'web:1' }, ...own } });
     return withTaskDefaults(task, { ...DEFAULTS, logDriver: 'local' }).spec?.logDriver;

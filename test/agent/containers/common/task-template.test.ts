@@ -50,12 +50,12 @@ const TABLE: readonly [string, string][] = [
   ['{{.Service.Labels.tier}}', 'front'],
 ];
 for (const [text, expected] of TABLE) {
-  test(`a task's template "${text}" is "${expected}"`, (t) => {
+  test(`the task template "${text}" expands to "${expected}"`, (t) => {
     t.is(expand(text, templateData(TASK, HOST)), expected);
   });
 }
 
-test('a global task’s slot is its node, a job’s slots count from 0', (t) => {
+test('.Task.Slot is the node id for a global task, and starts at 0 for a job', (t) => {
   const slot = (fields: Partial<Task>) =>
     expand('{{.Task.Slot}}', templateData({ ...TASK, ...fields }, HOST));
   t.is(slot({ slot: 0, nodeId: 'nid' }), 'nid');
@@ -80,7 +80,7 @@ function filesOf(url: string, app: string, templating = 'golang') {
   ]);
 }
 
-test('secrets and configs are filled on the host; those without a driver stay as they are', (t) => {
+test('templated secrets and configs are expanded on the host, and others are unchanged', (t) => {
   const files = filesOf(
     'db://{{secret "db-password"}}@{{env "WHERE"}}',
     '{{env "MODE"}} {{config "/etc/plain"}}',
@@ -93,7 +93,7 @@ test('secrets and configs are filled on the host; those without a driver stay as
   ]);
 });
 
-test('a config with a secret in it is treated as one', (t) => {
+test('a config that includes a secret is treated as a secret', (t) => {
   t.deepEqual(filesOf('x', 'password={{secret "db-password"}}')[3], ['password=s3c{{ret', true]);
 });
 
@@ -108,7 +108,7 @@ const wrong: [app: string, templating: string, message: RegExp][] = [
   ['x', 'jinja', /unknown template driver jinja/],
 ];
 for (const [app, templating, message] of wrong) {
-  test(`a config is refused on the host: ${app} by ${templating}`, (t) => {
+  test(`the host rejects the config template ${app} with the driver ${templating}`, (t) => {
     const error = t.throws(() => filesOf('x', app, templating));
     t.true(isShoalError(error));
     t.regex(

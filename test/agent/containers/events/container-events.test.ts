@@ -6,7 +6,7 @@ import type { Container } from '../../../../agent/containers/runtime/types.ts';
 import { silentLog } from '../../../../shared/log.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
 
-test('a container that becomes healthy is told in Docker’s words, and found by Docker’s filter', async (t) => {
+test("a container that becomes healthy emits Docker's event, which matches Docker's filter", async (t) => {
   const events = new LocalEventBus(new ManualClock());
   const config = { id: 'c'.repeat(64), name: 'web.1.x', image: 'web:1', labels: { a: 'b' } };
   const runtime = {

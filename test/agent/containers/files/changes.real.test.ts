@@ -33,66 +33,69 @@ async function image(): Promise<{ imageId: string; chainId: string }> {
   return { imageId: made.id, chainId: made.chainId };
 }
 
-test.serial('diff lists what was added, changed and deleted, and export all files', async (t) => {
-  const volume = join(api.folder, 'volume');
-  mkdirSync(volume);
-  writeFileSync(join(volume, 'in-volume'), 'v');
-  const id = await api.host.run(
-    `rm -rf /gone /data/old; mkdir -p /data/old/new; echo x > /data/old/a; echo y > /data/old/new/y
+test.serial(
+  'diff lists added, changed and deleted files, and export contains all files',
+  async (t) => {
+    const volume = join(api.folder, 'volume');
+    mkdirSync(volume);
+    writeFileSync(join(volume, 'in-volume'), 'v');
+    const id = await api.host.run(
+      `rm -rf /gone /data/old; mkdir -p /data/old/new; echo x > /data/old/a; echo y > /data/old/new/y
      echo more >> /etc/e; touch /same/added; chmod 700 /same/added; exec sleep 600`,
-    {
-      ...(await image()),
-      mounts: [
-        {
-          type: 'bind',
-          source: volume,
-          target: '/same/volume',
-          readOnly: false,
-          propagation: '',
-          recursive: true,
-        },
-      ],
-    },
-  );
-  while ((await api.host.exec(id, 'ls /same/added')).code !== 0) await new Promise(setImmediate);
-  const expected = [
-    'C /data',
-    'C /data/old',
-    'D /data/old/deep',
-    'C /data/old/a',
-    'A /data/old/new',
-    'A /data/old/new/y',
-    'C /etc',
-    'C /etc/e',
-    'D /gone',
-    'C /same',
-    'A /same/added',
-    'A /same/volume',
-  ];
-  const diff = async () =>
-    String((await api.docker(['diff', id])).stdout)
-      .trim()
-      .split('\n');
-  t.deepEqual(await diff(), expected);
-  const files = async () => {
-    const { code, stdout, stderr } = await api.docker(['export', id]);
-    t.is(code, 0, stderr);
-    const list = execFileSync('tar', ['-tf', '-'], { input: stdout, maxBuffer: 64 << 20 });
-    return String(list).trim().split('\n');
-  };
-  for (const state of ['running', 'exited']) {
-    const names = await files();
-    t.true(names.includes('data/old/new/y'), state);
-    t.true(names.includes('same/volume/'), state);
-    t.false(names.includes('same/volume/in-volume'), state);
-    t.deepEqual(
-      names.filter((name) => /^(proc|sys)\/./.test(name)),
-      [],
+      {
+        ...(await image()),
+        mounts: [
+          {
+            type: 'bind',
+            source: volume,
+            target: '/same/volume',
+            readOnly: false,
+            propagation: '',
+            recursive: true,
+          },
+        ],
+      },
     );
-    if (state === 'exited') break;
-    await api.host.runtime.kill(id, 9);
-    await api.host.runtime.wait(id, AbortSignal.timeout(100_000));
-  }
-  t.deepEqual(await diff(), expected);
-  await api.host.runtime.remove(id, { force: true });
-});
+    while ((await api.host.exec(id, 'ls /same/added')).code !== 0) await new Promise(setImmediate);
+    const expected = [
+      'C /data',
+      'C /data/old',
+      'D /data/old/deep',
+      'C /data/old/a',
+      'A /data/old/new',
+      'A /data/old/new/y',
+      'C /etc',
+      'C /etc/e',
+      'D /gone',
+      'C /same',
+      'A /same/added',
+      'A /same/volume',
+    ];
+    const diff = async () =>
+      String((await api.docker(['diff', id])).stdout)
+        .trim()
+        .split('\n');
+    t.deepEqual(await diff(), expected);
+    const files = async () => {
+      const { code, stdout, stderr } = await api.docker(['export', id]);
+      t.is(code, 0, stderr);
+      const list = execFileSync('tar', ['-tf', '-'], { input: stdout, maxBuffer: 64 << 20 });
+      return String(list).trim().split('\n');
+    };
+    for (const state of ['running', 'exited']) {
+      const names = await files();
+      t.true(names.includes('data/old/new/y'), state);
+      t.true(names.includes('same/volume/'), state);
+      t.false(names.includes('same/volume/in-volume'), state);
+      t.deepEqual(
+        names.filter((name) => /^(proc|sys)\/./.test(name)),
+        [],
+      );
+      if (state === 'exited') break;
+      await api.host.runtime.kill(id, 9);
+      await api.host.runtime.wait(id, AbortSignal.timeout(100_000));
+    }
+    t.deepEqual(await diff(), expected);
+    await api.host.runtime.remove(id, { force: true });
+  },
+);

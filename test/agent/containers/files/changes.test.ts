@@ -8,7 +8,7 @@ import { sanitized } from '../../../support/c-programs.ts';
 
 const tool = new FileTool(await sanitized('shoal-files'));
 
-test("a file of the same size, rewritten in the second of the image's time, is changed", async (t) => {
+test("diff detects a same-size file that was rewritten within the second of the image's mtime", async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'shoal-changes-'));
   t.teardown(() => rmSync(folder, { recursive: true }));
   const layer = (name: string, seconds: number) => {

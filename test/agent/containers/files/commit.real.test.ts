@@ -11,7 +11,7 @@ test.after.always('nothing is left', async (t) => {
   if (api !== undefined) t.deepEqual(await api.close(), []);
 });
 
-test.serial('a container becomes an image that runs at once, and stays', async (t) => {
+test.serial('a committed image runs immediately and persists', async (t) => {
   const { host } = api;
   const { id: imageId, chainId } = host.image;
   let from = { imageId, chainId };
@@ -63,7 +63,7 @@ test.serial('a container becomes an image that runs at once, and stays', async (
   t.regex(stderr, /No such container: nothing/);
 });
 
-test.serial('a container that ends just before its commit is committed as it lies', async (t) => {
+test.serial('a container that exits just before its commit is still committed', async (t) => {
   const { host } = api;
   const { id: imageId, chainId } = host.image;
   const id = await host.run('exec sleep 600', { imageId, chainId });

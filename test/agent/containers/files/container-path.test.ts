@@ -1,7 +1,7 @@
 import test from 'ava';
 import { absolutePath, baseName } from '../../../../agent/containers/files/container-path.ts';
 
-test('a path begins at the root, and says at its end what is meant', (t) => {
+test('container paths are made absolute and keep a trailing slash or dot', (t) => {
   const paths: [string, string, string][] = [
     ['a', '/a', 'a'],
     ['/a/../../b//c', '/b/c', 'c'],

@@ -47,7 +47,7 @@ async function refused(args: string[], input?: Uint8Array): Promise<string> {
   return code === 0 ? 'it was not refused' : stderr.trim();
 }
 
-test.serial('files go into a container and out of it, whether or not it runs', async (t) => {
+test.serial('files can be copied into and out of running and stopped containers', async (t) => {
   const { runtime } = api.host;
   writeFileSync(here('note'), 'hello\n');
   mkdirSync(here('tree/deep'), { recursive: true });
@@ -78,7 +78,7 @@ test.serial('files go into a container and out of it, whether or not it runs', a
 });
 
 test.serial(
-  'a pipe carries a tar stream, with owners, modes, times, links and holes',
+  'a piped tar stream preserves owners, modes, times, links and sparse files',
   async (t) => {
     const id = await api.host.run(SLEEP);
     const from = here('original');
@@ -105,7 +105,7 @@ test.serial(
   },
 );
 
-test.serial('links never lead out of the container', async (t) => {
+test.serial('a copy never follows symlinks out of the container', async (t) => {
   const id = await api.host.run(
     `ln -s / /root-link; ln -s ../../../../../../.. /up; ln -s /up/etc /etc-link; mkdir /in; ${SLEEP}`,
   );
@@ -141,7 +141,7 @@ test.serial('links never lead out of the container', async (t) => {
 });
 
 test.serial(
-  'what is read-only, missing or of another kind is refused in Docker’s words',
+  "a copy with a read-only, missing or wrong-type path fails with Docker's message",
   async (t) => {
     const { runtime } = api.host;
     writeFileSync(here('plain'), 'x');
@@ -202,37 +202,43 @@ test.serial(
   },
 );
 
-test.serial('a folder bound by a link takes files before the first start', async (t) => {
-  mkdirSync(here('linked'));
-  writeFileSync(here('early'), 'early');
-  symlinkSync('linked', here('by-link'));
-  const bound = {
-    type: 'bind',
-    source: here('by-link'),
-    target: '/data',
-    readOnly: false,
-  } as const;
-  const mounts = [{ ...bound, propagation: '', recursive: true }];
-  const id = await api.host.create(SLEEP, { mounts });
-  await copied(t, ['early', `${id}:/data/`]);
-  t.is(readFileSync(here('linked/early'), 'utf8'), 'early');
-  await api.host.runtime.start(id, AbortSignal.timeout(100_000));
-  t.is((await api.host.exec(id, 'cat /data/early')).stdout, 'early');
-  await api.host.runtime.remove(id, { force: true });
-});
+test.serial(
+  'files can be copied before the first start to a directory bind-mounted through a symlink',
+  async (t) => {
+    mkdirSync(here('linked'));
+    writeFileSync(here('early'), 'early');
+    symlinkSync('linked', here('by-link'));
+    const bound = {
+      type: 'bind',
+      source: here('by-link'),
+      target: '/data',
+      readOnly: false,
+    } as const;
+    const mounts = [{ ...bound, propagation: '', recursive: true }];
+    const id = await api.host.create(SLEEP, { mounts });
+    await copied(t, ['early', `${id}:/data/`]);
+    t.is(readFileSync(here('linked/early'), 'utf8'), 'early');
+    await api.host.runtime.start(id, AbortSignal.timeout(100_000));
+    t.is((await api.host.exec(id, 'cat /data/early')).stdout, 'early');
+    await api.host.runtime.remove(id, { force: true });
+  },
+);
 
-test.serial('with -a files belong to the container’s user, else to whom they did', async (t) => {
-  const id = await api.host.run(`mkdir -m 777 /in; ${SLEEP}`, { user: '12:34' });
-  writeFileSync(here('mine'), 'x');
-  execFileSync('chown', ['77:88', here('mine')]);
-  await copied(t, ['mine', `${id}:/tmp/plain`]);
-  await copied(t, ['-a', 'mine', `${id}:/tmp/archive`]);
-  const { stdout } = await api.host.exec(id, 'stat -c %u:%g /tmp/plain /tmp/archive');
-  t.is(stdout, '77:88\n12:34\n');
-  await api.host.runtime.remove(id, { force: true });
-});
+test.serial(
+  "copied files belong to the container's user with -a, and keep their owner otherwise",
+  async (t) => {
+    const id = await api.host.run(`mkdir -m 777 /in; ${SLEEP}`, { user: '12:34' });
+    writeFileSync(here('mine'), 'x');
+    execFileSync('chown', ['77:88', here('mine')]);
+    await copied(t, ['mine', `${id}:/tmp/plain`]);
+    await copied(t, ['-a', 'mine', `${id}:/tmp/archive`]);
+    const { stdout } = await api.host.exec(id, 'stat -c %u:%g /tmp/plain /tmp/archive');
+    t.is(stdout, '77:88\n12:34\n');
+    await api.host.runtime.remove(id, { force: true });
+  },
+);
 
-test.serial('a client that leaves ends the work', async (t) => {
+test.serial('a client disconnect stops the copy', async (t) => {
   const id = await api.host.run(`truncate -s 100G /endless; ${SLEEP}`);
   const leaving = new AbortController();
   const { tar } = await api.files.pack(id, '/endless', leaving.signal);

@@ -1,7 +1,7 @@
 import test from 'ava';
 import { parsePathStat, pathStatJson } from '../../../../agent/containers/files/path-stat.ts';
 
-test('what the tool says of a path is told with Go’s bits of a mode', (t) => {
+test("a path's stat result is reported with Go's file mode bits", (t) => {
   const stat = parsePathStat('120777 9 1000000000 50000000 /tmp/a\nb');
   t.deepEqual(pathStatJson('link', stat), {
     name: 'link',

@@ -40,7 +40,7 @@ async function copied(
 }
 
 for (let seed = 1; seed <= 10; seed++) {
-  test(`both understand the same patterns, seed ${seed}`, async (t) => {
+  test(`the pattern matcher and the copy tool select the same files, seed ${seed}`, async (t) => {
     const random = new SeededRandom(seed);
     const one = (words: readonly string[]) => words[Math.floor(random.next() * words.length)] ?? '';
     const some = (words: readonly string[]) =>
@@ -57,7 +57,7 @@ for (let seed = 1; seed <= 10; seed++) {
   });
 }
 
-test('no pattern takes long', async (t) => {
+test('no file pattern takes long to match', async (t) => {
   const name = 'a'.repeat(250);
   const patterns = [`${'*a'.repeat(30)}*b`, `${'**/a*/'.repeat(10)}b`];
   t.deepEqual(await copied('long', [name, 'a/'.repeat(100) + name], patterns), [

@@ -34,7 +34,7 @@ const line = (text: string, fields: Partial<LogLine> = {}): LogLine => ({
 const texts = (packets: readonly Uint8Array[]) =>
   packets.map((each) => Buffer.from(each).toString());
 
-test('a log says where it comes from, by its tag, labels and variables', (t) => {
+test("a log's origin includes its tag, labels and environment variables", (t) => {
   t.is(origin.tag, 'web:1/web/abababababab');
   t.deepEqual(origin.extra, { team: 'a', 'com.example.zone': 'z', STAGE: 'prod' });
   t.is(originOf({ ...config, logOptions: {} }, 'h1').tag, ID.slice(0, 12));
@@ -46,7 +46,7 @@ test('a log says where it comes from, by its tag, labels and variables', (t) => 
   t.throws(() => originOf({ ...config, logOptions: { tag: '{{.Nothing}}' } }, 'h1'));
 });
 
-test('syslog has its formats, and ends of messages as the way needs them', (t) => {
+test('the syslog encoder supports each format and frames messages for the transport', (t) => {
   const plain = { ...origin, tag: 'web' };
   const encode = (format: string, framing: 'packet' | 'line' | 'length', stream: 1 | 2 = 1) =>
     texts(
@@ -63,7 +63,7 @@ test('syslog has its formats, and ends of messages as the way needs them', (t) =
   t.is(encode('rfc5424', 'length'), '45 <30>1 2026-12-02T01:02:03Z h1 web 7 web - hi\n');
 });
 
-test('GELF has one JSON object a line, in chunks where a packet is too small', (t) => {
+test('the GELF encoder writes one JSON object per line and chunks oversized packets', (t) => {
   const options = { compress: (data: Uint8Array) => data, random: new SeededRandom(1) };
   const [message = ''] = texts(gelfEncoder(origin, { ...options, transport: 'tcp' })(line('hi')));
   t.is(message.at(-1), '\0');
@@ -97,7 +97,7 @@ test('GELF has one JSON object a line, in chunks where a packet is too small', (
   t.is(JSON.parse(String(whole)).short_message.length, 4_000);
 });
 
-test('Fluentd gets a tag, a time and a record in MessagePack', (t) => {
+test('the Fluentd encoder writes a tag, a time and a record in MessagePack', (t) => {
   const plain = { ...origin, containerId: 'id', name: 'web', tag: 'tag', extra: {} };
   const [packet = new Uint8Array()] = fluentdEncoder(plain, { subSecond: true })(line('hi'));
   const seconds = Date.parse('2026-12-02T01:02:03Z') / 1_000;
@@ -115,7 +115,7 @@ test('Fluentd gets a tag, a time and a record in MessagePack', (t) => {
   t.deepEqual([...long.subarray(-303, -300)], [0xda, 1, 44]);
 });
 
-test('the journal gets fields, with lengths where there are newlines', (t) => {
+test('the journald encoder adds a length prefix to fields that contain newlines', (t) => {
   const text = texts(journaldEncoder(origin)(line('a\nb', { stream: 2 })))[0] ?? '';
   for (const field of [
     'CONTAINER_NAME=web',

@@ -137,7 +137,7 @@ const sentBy = (address: string, fields: Partial<ContainerConfig> = {}) =>
     ...fields,
   });
 
-test('each line arrives once, through rotation and restarts of the daemon', async (t) => {
+test('each log line is forwarded once across rotations and daemon restarts', async (t) => {
   const log = new Written(t);
   const receiver = new Receiver();
   await receiver.listen(t);
@@ -161,7 +161,7 @@ test('each line arrives once, through rotation and restarts of the daemon', asyn
   await all.close();
 });
 
-test('lines wait for a receiver that is away, also those of a container that is removed', async (t) => {
+test('lines are kept for an unavailable receiver, even after their container is removed', async (t) => {
   const log = new Written(t);
   const receiver = new Receiver();
   await receiver.listen();
@@ -179,7 +179,7 @@ test('lines wait for a receiver that is away, also those of a container that is 
   await all.close();
 });
 
-test('a log that cannot be read is sent on once it can', async (t) => {
+test('forwarding resumes when an unreadable log becomes readable', async (t) => {
   const log = new Written(t);
   const receiver = new Receiver();
   await receiver.listen(t);
@@ -199,7 +199,7 @@ test('a log that cannot be read is sent on once it can', async (t) => {
   await all.close();
 });
 
-test('with mode=non-blocking a log loses its oldest lines rather than fall behind', async (t) => {
+test('mode=non-blocking drops the oldest lines instead of falling behind', async (t) => {
   const log = new Written(t);
   const receiver = new Receiver();
   await receiver.listen();
@@ -225,7 +225,7 @@ test('with mode=non-blocking a log loses its oldest lines rather than fall behin
   await all.close();
 });
 
-test('packets go by UDP, and datagrams to sockets of the host', async (t) => {
+test('logs are sent over UDP and Unix datagram sockets', async (t) => {
   const log = new Written(t);
   log.lines(3);
   const udp = createSocket('udp4');
@@ -260,7 +260,7 @@ test('packets go by UDP, and datagrams to sockets of the host', async (t) => {
   transport.close();
 });
 
-test('a connection that stays open keeps nothing of the packets that went by it', async (t) => {
+test('a long-lived TCP connection does not leak a listener for each packet', async (t) => {
   const receiver = new Receiver();
   await receiver.listen(t);
   const warnings: string[] = [];
@@ -274,7 +274,7 @@ test('a connection that stays open keeps nothing of the packets that went by it'
   transport.close();
 });
 
-test('a log is sent on when its place cannot be written down', async (t) => {
+test('forwarding continues when the log position cannot be saved', async (t) => {
   const log = new Written(t);
   const receiver = new Receiver();
   await receiver.listen(t);
@@ -290,7 +290,7 @@ test('a log is sent on when its place cannot be written down', async (t) => {
   await all.close();
 });
 
-test('lines that Fluentd shall confirm are sent until it does', async (t) => {
+test('lines that need a Fluentd acknowledgement are resent until it arrives', async (t) => {
   const log = new Written(t);
   const receiver = new Receiver();
   await receiver.listen(t);
@@ -314,7 +314,7 @@ test('lines that Fluentd shall confirm are sent until it does', async (t) => {
   await all.close();
 });
 
-test('a compressed file is told from a later one with its inode, and is read after its folder is gone', async (t) => {
+test('LogTail handles a reused inode after compression and reads on after the directory is removed', async (t) => {
   const log = new Written(t);
   const folder = join(log.folder, 'logs');
   const next = async (tail: LogTail) => (await tail.next())?.lines.map(({ data }) => data).join('');
@@ -333,7 +333,7 @@ test('a compressed file is told from a later one with its inode, and is read aft
 });
 
 for (const end of ['silence', 'removal', 'stop'] as const) {
-  test(`an event of several lines counts as unsent until it is ended by ${end}`, async (t) => {
+  test(`a multiline event counts as unsent until it is ended by ${end}`, async (t) => {
     const log = new Written(t);
     const sent: string[] = [];
     const all = new LogForwarders({

@@ -7,7 +7,7 @@ import { systemClock, systemRandom } from '../../../../shared/io/system.ts';
 import { silentLog } from '../../../../shared/log.ts';
 import { soon, TestHost } from '../../../support/container-host.ts';
 
-test('all of its lines are sent', async (t) => {
+test('all log lines of a removed container are forwarded', async (t) => {
   let text = '';
   const server = createServer((socket) => {
     socket.on('data', (data) => {

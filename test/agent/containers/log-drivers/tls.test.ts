@@ -7,7 +7,7 @@ import test from 'ava';
 import { tlsTransport } from '../../../../agent/containers/log-drivers/io/transport.ts';
 import { certificatesOf } from '../../../support/certificates.ts';
 
-test('logs go by TLS to a receiver that the authority vouches for, with the client’s certificate', async (t) => {
+test('logs are sent over TLS with a client certificate to a receiver that the CA signed', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'shoal-log-tls-'));
   t.teardown(() => rmSync(folder, { recursive: true }));
   const { authority, leaf } = certificatesOf('localhost');

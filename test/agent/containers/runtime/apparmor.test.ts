@@ -32,7 +32,7 @@ function pathPattern(glob: string): RegExp {
   return new RegExp(`^${source}$`);
 }
 
-test('a container writes to its own part of /proc and /sys only', (t) => {
+test("the AppArmor profile allows writes only to the container's own part of /proc and /sys", (t) => {
   const rows: [string, string][] = [
     ['/proc/1/oom_score_adj', ''],
     ['/proc/4711/attr/current', ''],
@@ -60,7 +60,7 @@ test('a container writes to its own part of /proc and /sys only', (t) => {
   for (const [path, access] of rows) t.is(denied(path), access, path);
 });
 
-test('the daemon may end containers whatever profile it runs under', (t) => {
+test('the AppArmor profile lets the daemon signal containers, whatever its own profile is', (t) => {
   const confined = apparmorProfile('/usr/bin/my daemon', {
     abi: false,
     tunables: false,

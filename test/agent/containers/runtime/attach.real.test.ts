@@ -34,25 +34,28 @@ async function until(chunks: AsyncIterator<{ data: Uint8Array }>, end: string): 
   return text;
 }
 
-test.serial('who attaches before the start misses nothing, however short it runs', async (t) => {
-  const { runtime } = host;
-  const id = await host.create('printf out; printf err >&2');
-  const clients = [
-    await runtime.attach(id, OUTPUT, soon()),
-    await runtime.attach(id, OUTPUT, soon()),
-    await runtime.attach(id, { ...OUTPUT, stderr: false }, soon()),
-  ];
-  const texts = Promise.all(clients.map(textOf));
-  await runtime.start(id, soon());
-  t.deepEqual(await texts, ['out|err', 'out|err', 'out']);
-  const again = textOf(await runtime.attach(id, OUTPUT, soon()));
-  await runtime.wait(id, soon());
-  await runtime.start(id, soon());
-  t.is(await again, 'out|err', 'also of an exited one that is started again');
-  await runtime.remove(id, { force: true });
-});
+test.serial(
+  'a client that attaches before the start receives all output of a short-lived container',
+  async (t) => {
+    const { runtime } = host;
+    const id = await host.create('printf out; printf err >&2');
+    const clients = [
+      await runtime.attach(id, OUTPUT, soon()),
+      await runtime.attach(id, OUTPUT, soon()),
+      await runtime.attach(id, { ...OUTPUT, stderr: false }, soon()),
+    ];
+    const texts = Promise.all(clients.map(textOf));
+    await runtime.start(id, soon());
+    t.deepEqual(await texts, ['out|err', 'out|err', 'out']);
+    const again = textOf(await runtime.attach(id, OUTPUT, soon()));
+    await runtime.wait(id, soon());
+    await runtime.start(id, soon());
+    t.is(await again, 'out|err', 'also of an exited one that is started again');
+    await runtime.remove(id, { force: true });
+  },
+);
 
-test.serial('stdin goes to the process and ends with the client that owns it', async (t) => {
+test.serial('stdin reaches the process and closes with the client that owns it', async (t) => {
   const { runtime } = host;
   const id = await host.create('cat; echo over', { openStdin: true });
   const client = await runtime.attach(id, ONCE, soon());
@@ -72,32 +75,40 @@ test.serial('stdin goes to the process and ends with the client that owns it', a
   await runtime.remove(id, { force: false });
 });
 
-test.serial('several clients share a running process; it outlives them and us', async (t) => {
-  const id = await host.run('while read line; do echo "got $line"; done', { openStdin: true });
-  const [one, two] = await Promise.all([
-    host.runtime.attach(id, ALL, soon()),
-    host.runtime.attach(id, ALL, soon()),
-  ]);
-  const [first, second] = [one.output(), two.output()].map((each) => each[Symbol.asyncIterator]());
-  if (first === undefined || second === undefined) throw new Error('two were attached');
-  await one.writeStdin(Buffer.from('a\n'));
-  t.deepEqual(await Promise.all([until(first, '\n'), until(second, '\n')]), ['got a\n', 'got a\n']);
-  await two.writeStdin(Buffer.from('b\n'));
-  t.is(await until(first, '\n'), 'got b\n');
-  await one.closeStdin();
-  await host.runtime.close();
-  host.runtime = await host.daemon.runtime();
-  const later = await host.runtime.attach(id, ALL, soon());
-  t.true(later.attachedAtMs > 0);
-  const third = later.output()[Symbol.asyncIterator]();
-  await later.writeStdin(Buffer.from('c\n'));
-  t.is(await until(third, '\n'), 'got c\n');
-  t.deepEqual(await host.output(id, { follow: false }), ['1got a', '1got b', '1got c']);
-  await host.runtime.remove(id, { force: true });
-  t.true((await third.next()).done);
-});
+test.serial(
+  'several clients can attach to a process, which outlives them and the daemon',
+  async (t) => {
+    const id = await host.run('while read line; do echo "got $line"; done', { openStdin: true });
+    const [one, two] = await Promise.all([
+      host.runtime.attach(id, ALL, soon()),
+      host.runtime.attach(id, ALL, soon()),
+    ]);
+    const [first, second] = [one.output(), two.output()].map((each) =>
+      each[Symbol.asyncIterator](),
+    );
+    if (first === undefined || second === undefined) throw new Error('two were attached');
+    await one.writeStdin(Buffer.from('a\n'));
+    t.deepEqual(await Promise.all([until(first, '\n'), until(second, '\n')]), [
+      'got a\n',
+      'got a\n',
+    ]);
+    await two.writeStdin(Buffer.from('b\n'));
+    t.is(await until(first, '\n'), 'got b\n');
+    await one.closeStdin();
+    await host.runtime.close();
+    host.runtime = await host.daemon.runtime();
+    const later = await host.runtime.attach(id, ALL, soon());
+    t.true(later.attachedAtMs > 0);
+    const third = later.output()[Symbol.asyncIterator]();
+    await later.writeStdin(Buffer.from('c\n'));
+    t.is(await until(third, '\n'), 'got c\n');
+    t.deepEqual(await host.output(id, { follow: false }), ['1got a', '1got b', '1got c']);
+    await host.runtime.remove(id, { force: true });
+    t.true((await third.next()).done);
+  },
+);
 
-test.serial('a terminal is typed into, and has the size of its client', async (t) => {
+test.serial("an attached terminal accepts input and has the client's size", async (t) => {
   const { runtime } = host;
   const shell = 'printf "# "; while read -r line; do eval "$line"; printf "# "; done';
   const id = await host.create(shell, { tty: true, openStdin: true });
@@ -116,7 +127,7 @@ test.serial('a terminal is typed into, and has the size of its client', async (t
   await runtime.remove(id, { force: false });
 });
 
-test.serial('who reads slowly gets all that a container printed, also after its end', async (t) => {
+test.serial('a slow client receives all output, even after the container exits', async (t) => {
   const { runtime } = host;
   const id = await host.create('head -c 3000000 /dev/zero', { logDriver: 'none' });
   const client = await runtime.attach(id, OUTPUT, soon());
@@ -131,7 +142,7 @@ test.serial('who reads slowly gets all that a container printed, also after its 
   await runtime.remove(id, { force: false });
 });
 
-test.serial('who falls behind a running container does not hold it up', async (t) => {
+test.serial('a client that falls behind does not block a running container', async (t) => {
   const { runtime } = host;
   const id = await host.create(
     'until [ -e /go ]; do sleep 0.05; done; head -c 9000000 /dev/zero; exit 4',
@@ -145,7 +156,7 @@ test.serial('who falls behind a running container does not hold it up', async (t
   await runtime.remove(id, { force: false });
 });
 
-test.serial('a start that fails, and a removal, end those who wait', async (t) => {
+test.serial('a failed start or a removal disconnects waiting clients', async (t) => {
   const { runtime } = host;
   const id = await host.create('', { cmd: ['/nope'] });
   const first = textOf(await runtime.attach(id, OUTPUT, soon()));

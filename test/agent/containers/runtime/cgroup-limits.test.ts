@@ -20,7 +20,7 @@ function look(files: readonly string[], controllers = '') {
   };
 }
 
-test('cgroup v2 has all limits but the switch for the out-of-memory killer, which nobody misses', (t) => {
+test('cgroup v2 supports all limits except OomKillDisable, and gives no warning', (t) => {
   const files = ['/cg/system.slice/memory.swap.max'];
   const limits = cgroupLimits(V2, look(files, 'cpuset cpu io memory hugetlb pids rdma misc'));
   const off = Object.entries(limits).filter(([, supported]) => !supported);
@@ -28,7 +28,7 @@ test('cgroup v2 has all limits but the switch for the out-of-memory killer, whic
   t.deepEqual(limitWarnings(2, limits), []);
 });
 
-test('cgroup v2 without swap accounting, cpu and cpuset: each is warned of', (t) => {
+test('cgroup v2 gives a warning each for missing swap accounting, cpu and cpuset', (t) => {
   const limits = cgroupLimits(V2, look([], 'memory pids'));
   t.deepEqual(limitWarnings(2, limits), [
     'WARNING: No swap limit support',
@@ -39,7 +39,7 @@ test('cgroup v2 without swap accounting, cpu and cpuset: each is warned of', (t)
   ]);
 });
 
-test('cgroup v1: a limit is there where the kernel has its file', (t) => {
+test('cgroup v1 supports a limit if the kernel has its file', (t) => {
   const files = [
     '/cg/memory/memory.limit_in_bytes',
     '/cg/memory/memory.oom_control',
@@ -58,7 +58,7 @@ test('cgroup v1: a limit is there where the kernel has its file', (t) => {
   });
 });
 
-test('each version lacks abilities that the other has', (t) => {
+test('each cgroup version lacks features that the other has', (t) => {
   const lacking = (mounts: CgroupMounts, files: readonly string[], controllers = '') =>
     Object.entries(cgroupSupport(mounts, look(files, controllers)))
       .filter(([, able]) => !able)

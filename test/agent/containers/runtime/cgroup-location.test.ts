@@ -4,7 +4,7 @@ import {
   cgroupPath,
 } from '../../../../agent/containers/runtime/cgroup-location.ts';
 
-test('a container lies with all others, below a group of its own choice, or in a slice', (t) => {
+test('cgroupLocation() uses the default parent, a custom parent or a systemd slice', (t) => {
   const place = (cgroupParent?: string) =>
     cgroupLocation({ id: 'c1', ...(cgroupParent && { cgroupParent }) }, '/shoal');
   t.deepEqual(place(), { path: '/shoal/c1', specified: '/shoal/c1', isScope: false });

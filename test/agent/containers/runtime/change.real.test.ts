@@ -26,38 +26,42 @@ async function restart(): Promise<void> {
 
 const NO_LIMITS = { nanoCpus: 0, memoryBytes: 0, memoryReservationBytes: 0, pids: 0 };
 
+test.serial('a container is assigned to a shim group once, however often it starts', async (t) => {
+  const id = await host.create('exit 3');
+  for (const hosts of ['', '192.0.2.1 one']) {
+    await host.runtime.start(id, soon(), { hosts });
+    t.is((await host.runtime.wait(id, soon())).exitCode, 3);
+  }
+  t.deepEqual(grouped, [id]);
+  await host.runtime.remove(id, { force: true });
+});
+
 test.serial(
-  'a container has one place among those that share a shim, however often it starts',
+  'a paused container stays paused across a daemon restart and resumes for a stop signal',
   async (t) => {
-    const id = await host.create('exit 3');
-    for (const hosts of ['', '192.0.2.1 one']) {
-      await host.runtime.start(id, soon(), { hosts });
-      t.is((await host.runtime.wait(id, soon())).exitCode, 3);
-    }
-    t.deepEqual(grouped, [id]);
-    await host.runtime.remove(id, { force: true });
+    const { runtime } = host;
+    const id = await host.run('trap "exit 7" TERM; while :; do sleep 0.05; done');
+    await t.throwsAsync(runtime.unpause(id), { message: `Container ${id} is not paused` });
+    await runtime.pause(id);
+    t.is((await runtime.get(id))?.state.status, 'paused');
+    await t.throwsAsync(runtime.pause(id), { message: `Container ${id} is already paused` });
+    await t.throwsAsync(host.exec(id, 'true'), { message: /is paused, unpause/ });
+    await runtime.unpause(id);
+    t.is((await host.exec(id, 'echo awake')).stdout, 'awake\n');
+    await runtime.pause(id);
+    await restart();
+    t.is(
+      (await host.runtime.get(id))?.state.status,
+      'paused',
+      'also for a daemon that comes later',
+    );
+    await host.runtime.kill(id, 15);
+    t.is((await host.runtime.wait(id, soon())).exitCode, 7);
+    await host.runtime.remove(id, { force: false });
   },
 );
 
-test.serial('a paused container stands still, and wakes for its last signal', async (t) => {
-  const { runtime } = host;
-  const id = await host.run('trap "exit 7" TERM; while :; do sleep 0.05; done');
-  await t.throwsAsync(runtime.unpause(id), { message: `Container ${id} is not paused` });
-  await runtime.pause(id);
-  t.is((await runtime.get(id))?.state.status, 'paused');
-  await t.throwsAsync(runtime.pause(id), { message: `Container ${id} is already paused` });
-  await t.throwsAsync(host.exec(id, 'true'), { message: /is paused, unpause/ });
-  await runtime.unpause(id);
-  t.is((await host.exec(id, 'echo awake')).stdout, 'awake\n');
-  await runtime.pause(id);
-  await restart();
-  t.is((await host.runtime.get(id))?.state.status, 'paused', 'also for a daemon that comes later');
-  await host.runtime.kill(id, 15);
-  t.is((await host.runtime.wait(id, soon())).exitCode, 7);
-  await host.runtime.remove(id, { force: false });
-});
-
-test.serial('limits change at once, are lifted, and hold after a restart', async (t) => {
+test.serial('limit updates apply immediately, survive a restart and can be removed', async (t) => {
   const { runtime } = host;
   const id = await host.run('exec sleep 600', {
     resources: { ...NO_LIMITS, memoryBytes: 64 << 20, pids: 20 },
@@ -80,7 +84,7 @@ test.serial('limits change at once, are lifted, and hold after a restart', async
   await runtime.remove(id, { force: true });
 });
 
-test.serial('what is configured is there for a daemon that comes later', async (t) => {
+test.serial('a configuration change survives a daemon restart', async (t) => {
   const id = await host.create('exit 3');
   await host.runtime.configure(id, { name: 'new-name' });
   await restart();
@@ -90,7 +94,7 @@ test.serial('what is configured is there for a daemon that comes later', async (
   await host.runtime.remove(id, { force: true });
 });
 
-test.serial('its files are there before, while and after it runs', async (t) => {
+test.serial("a container's files are accessible before, while and after it runs", async (t) => {
   const { runtime } = host;
   const volume = mkdtempSync(join(tmpdir(), 'shoal-volume-'));
   t.teardown(() => rmSync(volume, { recursive: true, force: true }));
@@ -133,7 +137,7 @@ test.serial('its files are there before, while and after it runs', async (t) => 
   await runtime.remove(closed, { force: false });
 });
 
-test.serial('a terminal has the size that was asked for before and after the start', async (t) => {
+test.serial('a terminal can be resized before and after the start', async (t) => {
   const { runtime } = host;
   const id = await host.create('stty size; until [ -e /go ]; do sleep 0.05; done; stty size', {
     tty: true,

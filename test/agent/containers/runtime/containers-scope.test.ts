@@ -22,7 +22,8 @@ for (const [where, cgroups, parent] of [
   ['the root on cgroup v1', '4:memory:/shoal.slice\n1:name=systemd:/x\n0::/\n', '/shoal'],
   ['the root when containerd is gone', '', '/shoal'],
 ] as const) {
-  test(`containers go below ${where}`, (t) => t.is(containersParent(cgroups), parent));
+  test(`the parent cgroup of containers is ${where}`, (t) =>
+    t.is(containersParent(cgroups), parent));
 }
 
 const ARGV = ['printf', '%s|', 'a b', `c'd"`, '$HOME'];

@@ -16,7 +16,7 @@ test.after.always('nothing is left', async (t) => {
 
 const ALL = { stdin: true, stdout: true, stderr: true, stdinOnce: true };
 
-test('they run on, do all that they did, and can be attached to from their next start on', async (t) => {
+test('containers with an older log helper keep working and support attach after a restart', async (t) => {
   await host.runtime.close();
   const loggerPath = join(host.daemon.folder, 'bin/earlier-logger');
   copyFileSync('agent/containers/runtime/logger/logger.sh', loggerPath);

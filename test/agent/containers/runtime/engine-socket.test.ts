@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import test from 'ava';
 import { engineSocketSource } from '../../../../agent/containers/runtime/io/engine-socket.ts';
 
-test('binds of the engine’s socket get the one that is kept, all others their source', (t) => {
+test('only bind mounts of the engine socket are redirected to the persistent socket', (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'shoal-socket-'));
   t.teardown(() => rmSync(folder, { recursive: true }));
   const at = (name: string) => join(folder, name);

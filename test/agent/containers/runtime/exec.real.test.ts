@@ -16,21 +16,24 @@ test.after.always('nothing is left', async (t) => {
   if (host !== undefined) t.deepEqual(await host.daemon.stop(), []);
 });
 
-test.serial('it has its own output, code, user, folder and variables', async (t) => {
-  t.deepEqual(await host.exec(id, 'echo out; echo err >&2; exit 5'), {
-    code: 5,
-    stdout: 'out\n',
-    stderr: 'err\n',
-  });
-  t.is(
-    (await host.exec(id, 'pwd; echo $A $B', { env: ['B=exec'] })).stdout,
-    '/tmp\ncontainer exec\n',
-  );
-  const user = await host.exec(id, 'id; pwd', { user: 'web:log', workingDir: '/etc' });
-  t.is(user.stdout, 'uid=1000(web) gid=1002(log) groups=1002(log)\n/etc\n');
-});
+test.serial(
+  'an exec has its own output, exit code, user, working directory and environment',
+  async (t) => {
+    t.deepEqual(await host.exec(id, 'echo out; echo err >&2; exit 5'), {
+      code: 5,
+      stdout: 'out\n',
+      stderr: 'err\n',
+    });
+    t.is(
+      (await host.exec(id, 'pwd; echo $A $B', { env: ['B=exec'] })).stdout,
+      '/tmp\ncontainer exec\n',
+    );
+    const user = await host.exec(id, 'id; pwd', { user: 'web:log', workingDir: '/etc' });
+    t.is(user.stdout, 'uid=1000(web) gid=1002(log) groups=1002(log)\n/etc\n');
+  },
+);
 
-test.serial('it has the soft limits of the container', async (t) => {
+test.serial('an exec has the soft limits of its container', async (t) => {
   const limits = 'ulimit -Sn; ulimit -St';
   const script = `(${limits}) > /tmp/new; mv /tmp/new /tmp/first; sleep 600`;
   const limitsOf = async (container: string) => {
@@ -47,14 +50,14 @@ test.serial('it has the soft limits of the container', async (t) => {
   t.is(await limitsOf(await host.run(script, { ulimits })), '1000\nunlimited\n');
 });
 
-test.serial('users are those of the container as it is now', async (t) => {
+test.serial("an exec resolves users from the container's current files", async (t) => {
   await host.exec(id, 'echo "late:x:77:78::/:" >> /etc/passwd');
   t.is((await host.exec(id, 'id -u', { user: 'late' })).stdout, '77\n');
   const error = await t.throwsAsync(host.exec(id, 'true', { user: 'never' }));
   t.true(isShoalError(error, 'invalid-argument'));
 });
 
-test.serial('a link in the container to a file of the host is not followed', async (t) => {
+test.serial('an exec does not follow a symlink from the container to a host file', async (t) => {
   await host.exec(
     id,
     'mv /etc/passwd /etc/passwd.kept; ln -s /etc/hostname-of-the-host /etc/passwd',
@@ -65,14 +68,14 @@ test.serial('a link in the container to a file of the host is not followed', asy
   await host.exec(id, 'rm /etc/passwd; mv /etc/passwd.kept /etc/passwd', { user: '0' });
 });
 
-test.serial('stdin arrives whole and its end is seen', async (t) => {
+test.serial('an exec receives all of stdin and its EOF', async (t) => {
   const big = Buffer.alloc(3 << 20, 'x');
   const { stdout, code } = await host.exec(id, 'wc -c; exit 4', {}, big);
   t.is(stdout.trim(), String(big.length));
   t.is(code, 4);
 });
 
-test.serial('a lot of output arrives whole, however slowly it is read', async (t) => {
+test.serial('large exec output arrives intact, however slowly it is read', async (t) => {
   const process = await host.runtime.exec(
     id,
     { ...EXEC, cmd: ['/bin/sh', '-c', 'head -c 3000000 /dev/zero'] },
@@ -87,7 +90,7 @@ test.serial('a lot of output arrives whole, however slowly it is read', async (t
   t.is(await process.wait(), 0);
 });
 
-test.serial('what cannot be started is refused in the words of Docker', async (t) => {
+test.serial("an exec that cannot start fails with Docker's message", async (t) => {
   const refused = async (cmd: string[], workingDir = '') => {
     const error = await t.throwsAsync(host.runtime.exec(id, { ...EXEC, cmd, workingDir }, soon()));
     t.true(isShoalError(error, 'invalid-argument'), String(error));
@@ -101,7 +104,7 @@ test.serial('what cannot be started is refused in the words of Docker', async (t
   t.is(await refused([]), 'No exec command specified');
 });
 
-test.serial('a terminal is one stream with a size', async (t) => {
+test.serial('an exec with a terminal has a single stream and a size', async (t) => {
   const process = await host.runtime.exec(
     id,
     {
@@ -123,7 +126,7 @@ test.serial('a terminal is one stream with a size', async (t) => {
   t.is(await process.wait(), 0);
 });
 
-test.serial('it can be killed, and need not have streams', async (t) => {
+test.serial('an exec can be killed and can run without streams', async (t) => {
   const process = await host.runtime.exec(
     id,
     { ...EXEC, cmd: ['/bin/sleep', '60'], attachStdout: false, attachStderr: false },
@@ -135,7 +138,7 @@ test.serial('it can be killed, and need not have streams', async (t) => {
   await process.kill(9);
 });
 
-test.serial('output that nobody wants does not hold the process up', async (t) => {
+test.serial('unread output does not block an exec', async (t) => {
   const giveUp = new AbortController();
   const process = await host.runtime.exec(
     id,
@@ -154,7 +157,7 @@ test.serial('output that nobody wants does not hold the process up', async (t) =
 });
 
 test.serial(
-  'a child that keeps the streams open does not keep the process from ending',
+  'a child that keeps the streams open does not prevent an exec from finishing',
   async (t) => {
     const { stdout, code } = await host.exec(id, 'sleep 60 & echo done');
     t.is(stdout, 'done\n');
@@ -162,7 +165,7 @@ test.serial(
   },
 );
 
-test.serial('a signal that outlives it keeps nothing of it', async (t) => {
+test.serial('a finished exec removes its listener from the abort signal', async (t) => {
   const { signal } = new AbortController();
   const cmd = ['/bin/sh', '-c', 'echo a; exit 3'];
   const process = await host.runtime.exec(id, { ...EXEC, cmd }, signal);
@@ -172,7 +175,7 @@ test.serial('a signal that outlives it keeps nothing of it', async (t) => {
   t.is(getEventListeners(signal, 'abort').length, 0);
 });
 
-test.serial('many at once keep their streams apart', async (t) => {
+test.serial('concurrent execs keep their streams separate', async (t) => {
   const all = await Promise.all(
     Array.from({ length: 20 }, (_, n) =>
       host.exec(id, `echo ${n}; cat; exit ${n}`, {}, Buffer.from(`${n}`)),
@@ -185,7 +188,7 @@ test.serial('many at once keep their streams apart', async (t) => {
 });
 
 test.serial(
-  'it is made by containerd where that is not ours, and its shims are not known',
+  'an exec goes through containerd when containerd is external and its shims are unknown',
   async (t) => {
     await host.runtime.close();
     host.runtime = await host.daemon.runtime({ containerdState: undefined });

@@ -27,11 +27,11 @@ const OPEN = {
   stopSignal: '',
 };
 
-test('mergeEnv() lets later values win and names alone take away', (t) => {
+test('mergeEnv() prefers later values, and a name without a value unsets the variable', (t) => {
   t.deepEqual(mergeEnv(['A=1', 'B=2', 'C=3'], ['B=x=y', 'C', 'D=']), ['A=1', 'B=x=y', 'D=']);
 });
 
-test('withImageDefaults() fills what is open', (t) => {
+test('withImageDefaults() fills in unset fields from the image', (t) => {
   t.deepEqual(withImageDefaults(OPEN, IMAGE), {
     entrypoint: ['/entry'],
     cmd: ['default'],
@@ -46,14 +46,14 @@ test('withImageDefaults() fills what is open', (t) => {
   t.is(withImageDefaults(OPEN, bare).stopSignal, 'SIGQUIT');
 });
 
-test('an entrypoint of its own drops the command of the image', (t) => {
+test("a custom entrypoint drops the image's command", (t) => {
   const own = withImageDefaults({ ...OPEN, entrypoint: ['/own'] }, IMAGE);
   t.deepEqual([own.entrypoint, own.cmd], [['/own'], []]);
   const command = withImageDefaults({ ...OPEN, cmd: ['x'] }, IMAGE);
   t.deepEqual([command.entrypoint, command.cmd], [['/entry'], ['x']]);
 });
 
-test("a health check takes the image's test and times where it says none", (t) => {
+test('a health check inherits its unset test and timings from the image', (t) => {
   const image = {
     test: ['CMD', 'look'],
     intervalNs: 1,

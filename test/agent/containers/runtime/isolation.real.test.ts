@@ -16,7 +16,7 @@ test.after.always('nothing is left', async (t) => {
 const printed = async (script: string, fields: Partial<ContainerConfig>) =>
   (await host.outputOf(script, fields)).map((line) => line.slice(1));
 
-test.serial('a privileged container has what its host has', async (t) => {
+test.serial('a privileged container has the privileges of its host', async (t) => {
   const [caps, seccomp, sys, kmsg] = await printed(
     'grep CapEff /proc/self/status; grep Seccomp: /proc/self/status; mkdir /sys/fs/cgroup/memory/x 2>&1 && rmdir /sys/fs/cgroup/memory/x && echo made; ls /dev/kmsg',
     { security: { privileged: true } },
@@ -28,23 +28,26 @@ test.serial('a privileged container has what its host has', async (t) => {
   t.is(kmsg, '/dev/kmsg');
 });
 
-test.serial('containers share processes and memory with one that lets them', async (t) => {
-  const donor = await host.run('echo secret >/dev/shm/note; exec sleep 1000', {
-    namespaces: { ipc: 'shareable' },
-    shmBytes: 1 << 20,
-  });
-  const joined = { pid: `container:${donor}`, ipc: `container:${donor}` } as const;
-  const script = 'cat /dev/shm/note; ps | grep -c "[s]leep 1000"; df /dev/shm | tail -1';
-  const [note, processes] = await printed(script, { namespaces: joined });
-  t.is(note, 'secret');
-  t.is(processes, '1');
-  const late = await host.create('true', { namespaces: joined });
-  await host.runtime.remove(donor, { force: true });
-  await t.throwsAsync(host.runtime.start(late, soon()), { message: /No such container/ });
-  await host.runtime.remove(late, { force: true });
-});
+test.serial(
+  'containers can join the PID and IPC namespaces of a container that allows it',
+  async (t) => {
+    const donor = await host.run('echo secret >/dev/shm/note; exec sleep 1000', {
+      namespaces: { ipc: 'shareable' },
+      shmBytes: 1 << 20,
+    });
+    const joined = { pid: `container:${donor}`, ipc: `container:${donor}` } as const;
+    const script = 'cat /dev/shm/note; ps | grep -c "[s]leep 1000"; df /dev/shm | tail -1';
+    const [note, processes] = await printed(script, { namespaces: joined });
+    t.is(note, 'secret');
+    t.is(processes, '1');
+    const late = await host.create('true', { namespaces: joined });
+    await host.runtime.remove(donor, { force: true });
+    await t.throwsAsync(host.runtime.start(late, soon()), { message: /No such container/ });
+    await host.runtime.remove(late, { force: true });
+  },
+);
 
-test.serial('a container sees the processes and the name of its host if it is to', async (t) => {
+test.serial("a container can use the host's PID and UTS namespaces", async (t) => {
   const [first, name] = await printed('echo $$; hostname', {
     namespaces: { pid: 'host', uts: 'host' },
   });
@@ -52,7 +55,7 @@ test.serial('a container sees the processes and the name of its host if it is to
   t.not(name, '');
 });
 
-test.serial('a device can be used as far as it is given', async (t) => {
+test.serial('a container can use a device only with the granted permissions', async (t) => {
   const devices = {
     mappings: [{ source: '/dev/zero', target: '/dev/mine', access: 'r' }],
     rules: ['c 10:229 r'],
@@ -63,7 +66,7 @@ test.serial('a device can be used as far as it is given', async (t) => {
   t.deepEqual(await printed(script, { devices }), ['3', 'read']);
 });
 
-test.serial('a container lies in the cgroup that it names', async (t) => {
+test.serial('a container runs under its configured parent cgroup', async (t) => {
   const cgroupParent = `${host.daemon.cgroupParent}/mine`;
   const id = await host.create('cat /proc/self/cgroup', { cgroupParent });
   await host.runtime.start(id, soon());
@@ -76,7 +79,7 @@ test.serial('a container lies in the cgroup that it names', async (t) => {
   for (const folder of parents) rmdirSync(folder);
 });
 
-test.serial('files of an image can be mounted, and read only', async (t) => {
+test.serial('an image can be mounted, and the mount is read-only', async (t) => {
   const mount = {
     type: 'image',
     image: 'box:1',
@@ -92,16 +95,13 @@ test.serial('files of an image can be mounted, and read only', async (t) => {
   ]);
 });
 
-test.serial(
-  'what the host’s administrator has set is for containers that do not say',
-  async (t) => {
-    const defaults = { noNewPrivileges: true, shmBytes: 2 << 20 };
-    const other = await TestHost.start({ defaults });
-    const script =
-      'grep NoNewPrivs /proc/self/status; df -k /dev/shm | tail -1 | grep -o 2048 | head -1';
-    t.deepEqual(await other.outputOf(script), ['1NoNewPrivs:\t1', '12048']);
-    const own = { security: { noNewPrivileges: false }, shmBytes: 1 << 20 };
-    t.deepEqual(await other.outputOf(script, own), ['1NoNewPrivs:\t0']);
-    t.deepEqual(await other.daemon.stop(), []);
-  },
-);
+test.serial('host defaults apply to containers that do not override them', async (t) => {
+  const defaults = { noNewPrivileges: true, shmBytes: 2 << 20 };
+  const other = await TestHost.start({ defaults });
+  const script =
+    'grep NoNewPrivs /proc/self/status; df -k /dev/shm | tail -1 | grep -o 2048 | head -1';
+  t.deepEqual(await other.outputOf(script), ['1NoNewPrivs:\t1', '12048']);
+  const own = { security: { noNewPrivileges: false }, shmBytes: 1 << 20 };
+  t.deepEqual(await other.outputOf(script, own), ['1NoNewPrivs:\t0']);
+  t.deepEqual(await other.daemon.stop(), []);
+});

@@ -10,7 +10,7 @@ const types = (fields: Partial<ContainerConfig>, host: Partial<HostFacts> = {}) 
 const optionsAt = (path: string, fields: Partial<ContainerConfig>) =>
   specOf(fields).mounts.find(({ destination }) => destination === path)?.options;
 
-test('a privileged container has all devices and capabilities, and nothing hidden', (t) => {
+test('a privileged container has all devices and capabilities, and no masked paths', (t) => {
   const { process, linux, mounts } = specOf(
     { security: { privileged: true }, capabilityDrop: ['KILL'] },
     { apparmorProfile: 'docker-default' },
@@ -29,7 +29,7 @@ test('a privileged container has all devices and capabilities, and nothing hidde
   }
 });
 
-test('each security option changes its own part', (t) => {
+test('each security option changes only its own part of the spec', (t) => {
   const of = (security: NonNullable<ContainerConfig['security']>) =>
     specOf({ security }, { apparmorProfile: 'docker-default' });
   t.true(of({ noNewPrivileges: true }).process.noNewPrivileges);
@@ -45,7 +45,7 @@ test('each security option changes its own part', (t) => {
   t.true(optionsAt('/sys', writable)?.includes('ro'));
 });
 
-test('namespaces are its own, the host’s or another container’s', (t) => {
+test("a container uses private namespaces, the host's or another container's", (t) => {
   t.deepEqual(types({}), ['mount', 'uts', 'pid', 'ipc', 'network']);
   t.deepEqual(types({ namespaces: { pid: 'host', ipc: 'host', uts: 'host' } }), [
     'mount',
@@ -63,7 +63,7 @@ test('namespaces are its own, the host’s or another container’s', (t) => {
   });
 });
 
-test('a cgroup namespace of its own is usual on cgroup v2 only', (t) => {
+test('a private cgroup namespace is the default only on cgroup v2', (t) => {
   const has = (cgroupVersion: 1 | 2, cgroup?: 'host' | 'private') =>
     types(cgroup === undefined ? {} : { namespaces: { cgroup } }, { cgroupVersion }).includes(
       'cgroup',
@@ -72,17 +72,17 @@ test('a cgroup namespace of its own is usual on cgroup v2 only', (t) => {
   t.deepEqual([has(2), has(2, 'private'), has(2, 'host')], [true, true, false]);
 });
 
-test('the host’s name is not set in its own namespace, and a domain is', (t) => {
+test("the spec omits the hostname in the host's UTS namespace, and sets the domain name by sysctl", (t) => {
   t.is(specOf({ namespaces: { uts: 'host' }, hostname: 'h1' }).hostname, '');
   t.is(specOf({ domainname: 'x.org' }).linux.sysctl['kernel.domainname'], 'x.org');
 });
 
-test('init looks after the container’s own processes only', (t) => {
+test("init is not used in the host's PID namespace", (t) => {
   t.is(specOf({ init: true }).process.args[0], '/sbin/docker-init');
   t.not(specOf({ init: true, namespaces: { pid: 'host' } }).process.args[0], '/sbin/docker-init');
 });
 
-test('/dev/shm has a size, is shared, or is not there', (t) => {
+test('/dev/shm can be sized, shared or omitted', (t) => {
   const shm = (fields: Partial<ContainerConfig>, sharedMemory?: string) =>
     specOf(fields, {}, sharedMemory).mounts.find(({ destination }) => destination === '/dev/shm');
   t.true(shm({})?.options.includes('size=67108864'));
@@ -91,13 +91,13 @@ test('/dev/shm has a size, is shared, or is not there', (t) => {
   t.is(shm({ namespaces: { ipc: 'none' } }), undefined);
 });
 
-test('a cgroup lies where it is asked to, and annotations are passed on', (t) => {
+test('the spec has the requested cgroup path and annotations', (t) => {
   const spec = specOf({ annotations: { a: 'b' }, id: 'x' }, { cgroupParent: '/mine' });
   t.is(spec.linux.cgroupsPath, '/mine/x');
   t.deepEqual(spec.annotations, { a: 'b' });
 });
 
-test('devices are given by their numbers, folders with all in them', (t) => {
+test('devices are added by number, and a directory adds all devices in it', (t) => {
   const devices = (mappings: readonly [string, string, string][], rules: string[] = []) =>
     specOf({
       devices: {
@@ -149,7 +149,7 @@ const VENDOR = {
   ],
 };
 
-test('devices that a vendor describes bring their environment, hooks, nodes and mounts', (t) => {
+test('CDI devices add their environment, hooks, device nodes and mounts', (t) => {
   const of = (devices: Partial<NonNullable<ContainerConfig['devices']>>, specs = [VENDOR]) =>
     specOf(
       { devices: { mappings: [], rules: [], cdi: [], gpus: [], ...devices } },
@@ -173,7 +173,7 @@ test('devices that a vendor describes bring their environment, hooks, nodes and 
   });
 });
 
-test('a tmpfs has the last word on each option; a read-only root covers names and addresses', (t) => {
+test('tmpfs options override the defaults, and a read-only root makes /etc/hosts read-only', (t) => {
   const tmpfs = (options: string[]) =>
     optionsAt('/x', {
       mounts: [{ type: 'tmpfs', target: '/x', readOnly: false, sizeBytes: 0, mode: 0, options }],
@@ -191,7 +191,7 @@ test('a tmpfs has the last word on each option; a read-only root covers names an
   t.false(optionsAt('/etc/hosts', {})?.includes('ro'));
 });
 
-test('mounts that others shall see make the root folder pass them on', (t) => {
+test('mounts with propagation set the propagation of the root file system', (t) => {
   const of = (propagation: string) =>
     specOf({
       mounts: [
@@ -213,7 +213,7 @@ test('mounts that others shall see make the root folder pass them on', (t) => {
   t.deepEqual(bound?.options, ['rbind', 'rslave', 'ro', 'rro']);
 });
 
-test('a named resource of a task is the CDI device of its class and name, if there is one', (t) => {
+test("a task's named resource maps to the CDI device of its class and name, if one exists", (t) => {
   const file = (kind: string, ...names: string[]) => ({
     kind,
     devices: names.map((name) => ({ name, containerEdits: { env: [`GOT=${kind} ${name}`] } })),

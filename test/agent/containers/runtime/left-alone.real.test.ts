@@ -25,7 +25,7 @@ async function reopen(): Promise<void> {
   host.runtime = await host.daemon.runtime();
 }
 
-test.serial('a container whose shim does not answer is taken to run', async (t) => {
+test.serial('a container with an unresponsive shim is assumed to be running', async (t) => {
   const id = await host.run('exec sleep 600');
   const { pid = 0 } = (await state(id)) ?? {};
   const shim = Number(
@@ -50,7 +50,7 @@ test.serial('a container whose shim does not answer is taken to run', async (t) 
   await host.runtime.remove(id, { force: false });
 });
 
-test.serial('no shim is ended beside a task that a later containerd might have made', async (t) => {
+test.serial('no shim is killed while a task might belong to a newer containerd', async (t) => {
   const id = await host.run('exec sleep 600');
   const before = await state(id);
   const tasks = join(host.daemon.paths.state, 'io.containerd.runtime.v2.task', host.daemon.name);
@@ -65,7 +65,7 @@ test.serial('no shim is ended beside a task that a later containerd might have m
 });
 
 test.serial(
-  'files of a container that runs stay, also when containerd has no record of it',
+  "a running container's files are kept even if containerd has no record of it",
   async (t) => {
     const id = await host.run('exec sleep 600');
     const folder = mkdtempSync(join(tmpdir(), 'shoal-folders-'));

@@ -11,7 +11,7 @@ const lifted = (after: Partial<typeof BEFORE>, version: 1 | 2) =>
     ({ controller, file, value }) => `${controller}/${file} ${value}`,
   );
 
-test('limits that are gone are lifted, memory with swap before memory', (t) => {
+test('removed limits are lifted, with the swap limit before the memory limit', (t) => {
   t.deepEqual(lifted({}, 1), [
     'memory/memory.memsw.limit_in_bytes -1',
     'memory/memory.limit_in_bytes -1',
@@ -30,7 +30,7 @@ test('limits that are gone are lifted, memory with swap before memory', (t) => {
   ]);
 });
 
-test('a limit that stays or changes is not touched', (t) => {
+test('a limit that is kept or changed is not lifted', (t) => {
   t.deepEqual(lifted(BEFORE, 1), []);
   t.deepEqual(liftedLimits({}, BEFORE, 1), []);
   t.deepEqual(lifted({ ...BEFORE, pids: { limit: 9 } }, 2), []);

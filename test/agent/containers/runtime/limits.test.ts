@@ -8,11 +8,11 @@ const NONE = { nanoCpus: 0, memoryBytes: 0, memoryReservationBytes: 0, pids: 0 }
 const of = (limits: Partial<ContainerResources>, swapLimit = true) =>
   ociLimits({ ...NONE, ...limits }, { ...SPEC_HOST, swapLimit });
 
-test('what is not limited is not named', (t) => {
+test('unset limits are omitted from the spec', (t) => {
   t.deepEqual(of({}), {});
 });
 
-test('swap is as much again as memory, or what is asked for, where it can be limited', (t) => {
+test('swap defaults to the memory limit and can be overridden where swap limits are supported', (t) => {
   const memoryBytes = 64 * MIB;
   t.deepEqual(of({ memoryBytes }).memory, { limit: 64 * MIB, swap: 128 * MIB });
   t.is(of({ memoryBytes, memorySwapBytes: 64 * MIB }).memory?.swap, 64 * MIB);
@@ -24,7 +24,7 @@ test('swap is as much again as memory, or what is asked for, where it can be lim
   });
 });
 
-test('processors are limited by count, by time or by number', (t) => {
+test('CPU is limited by count, by quota or by cpuset', (t) => {
   t.deepEqual(of({ nanoCpus: 1_500_000_000 }).cpu, { quota: 150_000, period: 100_000 });
   t.deepEqual(of({ cpuQuotaUs: 5_000, cpuPeriodUs: 20_000, cpuShares: 512 }).cpu, {
     shares: 512,
@@ -38,7 +38,7 @@ test('processors are limited by count, by time or by number', (t) => {
   });
 });
 
-test('block devices are named by their numbers', (t) => {
+test('block devices are identified by their device numbers', (t) => {
   const { blockIO } = of({
     block: { weight: 300, weights: { '/dev/sda': 10 }, readBytes: { '/dev/sda': 1024 } },
   });

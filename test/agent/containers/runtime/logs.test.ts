@@ -14,7 +14,7 @@ const bytes = (value: string) => new TextEncoder().encode(value);
 const AT = '2026-11-21T01:56:58.885364036Z';
 const QUERY = { stdout: true, stderr: true, follow: false, tail: -1, sinceMs: 0, untilMs: 0 };
 
-test('a line of the log helper is parsed, anything else is not', (t) => {
+test("only lines in the log helper's format are parsed", (t) => {
   const line = parseLogLine(bytes(`${AT} stderr P half a lin`));
   t.deepEqual(line && { ...line, data: text(line.data) }, {
     stream: 2,
@@ -34,11 +34,11 @@ test('a line of the log helper is parsed, anything else is not', (t) => {
   }
 });
 
-test('times keep their fraction of a millisecond', (t) => {
+test('log timestamps keep sub-millisecond precision', (t) => {
   t.is(logTimeMs(AT), Date.parse('2026-11-21T01:56:58Z') + 885.364036);
 });
 
-test('lines are chosen by stream and time', (t) => {
+test('log lines are filtered by stream and time', (t) => {
   const line = { stream: 1 as const, at: AT, data: bytes(''), partial: false };
   const ms = logTimeMs(AT);
   t.is(matchLine(line, QUERY), 'show');
@@ -48,7 +48,7 @@ test('lines are chosen by stream and time', (t) => {
   t.is(matchLine(line, { ...QUERY, untilMs: ms - 1 }), 'after');
 });
 
-test('however a text is cut into chunks, its lines come out whole', (t) => {
+test('log lines are reassembled however the input is chunked', (t) => {
   fc.assert(
     fc.property(fc.array(fc.string({ maxLength: 40 })), fc.array(fc.nat(20)), (parts, cuts) => {
       const whole = parts.map((part) => part.replaceAll('\n', '')).join('\n');
@@ -82,7 +82,7 @@ test('findTail() finds where the last lines begin', (t) => {
   );
 });
 
-test('the oldest log file is known by its number, compressed or not', (t) => {
+test('the oldest log file is identified by its number, compressed or not', (t) => {
   t.is(oldestLogFile(['log', 'log.10.gz', 'log.2', 'lock', 'log.x', 'log.11.part', 'log.1']), 10);
   t.is(oldestLogFile(['log']), 0);
 });

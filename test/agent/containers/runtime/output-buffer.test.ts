@@ -10,7 +10,7 @@ function held() {
   return { output, calls };
 }
 
-test('the source waits while too much is unread, and goes on when there is room', async (t) => {
+test('the output buffer pauses its source while it is full and resumes it afterwards', async (t) => {
   const { output, calls } = held();
   output.push(1, Buffer.alloc(200_000));
   t.deepEqual(calls, []);
@@ -23,7 +23,7 @@ test('the source waits while too much is unread, and goes on when there is room'
   t.true(output.isEmpty);
 });
 
-test('a reader waits for what comes, and reads all that came before the end', async (t) => {
+test('a reader waits for new output and receives all output before the end', async (t) => {
   const { output } = held();
   const reading = Array.fromAsync(output.read(), ({ stream, data }) => `${stream}${data}`);
   await Promise.resolve();
@@ -33,7 +33,7 @@ test('a reader waits for what comes, and reads all that came before the end', as
   t.deepEqual(await reading, ['1a', '2b']);
 });
 
-test('what nobody will read makes nothing wait', (t) => {
+test('output without a reader never blocks the source', (t) => {
   const { output, calls } = held();
   output.push(1, Buffer.alloc(300_000));
   output.discard();

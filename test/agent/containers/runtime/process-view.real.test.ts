@@ -57,7 +57,7 @@ test.serial('an exec as another user keeps the added groups and owns its termina
   );
 });
 
-test.serial('/dev/null stays with root, in the container and on the host', async (t) => {
+test.serial('/dev/null stays owned by root, in the container and on the host', async (t) => {
   const id = await host.run('exec sleep 600', { user: 'web' });
   const { stdout } = await host.exec(id, 'stat -c %u:%g /dev/null; stat -Lc %t:%T /dev/stdin; cat');
   t.is(stdout, '0:0\n1:3\n');

@@ -5,7 +5,7 @@ const MOUNTINFO = `22 1 8:1 / / rw,relatime - ext4 /dev/sda1 rw
 30 22 8:2 / /data rw,relatime shared:7 - ext4 /dev/sda2 rw
 31 22 8:3 / /data/in rw,relatime master:7 - ext4 /dev/sda3 rw`;
 
-test('later mounts reach a container only from where they are passed on', (t) => {
+test('propagationProblem() requires a shared or slave source mount for mount propagation', (t) => {
   const problem = (path: string, mode: string) => propagationProblem(path, mode, MOUNTINFO);
   t.is(problem('/data/x', 'rshared'), undefined);
   t.is(problem('/data/in', 'slave'), undefined);

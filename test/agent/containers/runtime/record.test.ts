@@ -10,7 +10,7 @@ import {
 } from '../../../../agent/containers/runtime/record.ts';
 import { containerConfig } from '../../../support/container-config.ts';
 
-test('a configuration survives being stored; what is not ours is left out', (t) => {
+test('a container configuration round-trips through storage, and foreign records are ignored', (t) => {
   const config = containerConfig('true', { env: ['A=ä'] });
   t.deepEqual(decodeConfig(encodeConfig(config)), config);
   t.is(decodeConfig(undefined), undefined);
@@ -18,7 +18,7 @@ test('a configuration survives being stored; what is not ours is left out', (t) 
   t.is(decodeConfig(new TextEncoder().encode('nonsense')), undefined);
 });
 
-test('a part of a volume that an earlier version noted by its path alone is known', (t) => {
+test('a volume subpath is recovered from an older record that has only the source path', (t) => {
   const volume = { type: 'volume', name: 'v', target: '/x', readOnly: false, driver: '' } as const;
   const mounts = [
     { ...volume, source: '/s/v/_data/a/b' },
@@ -31,7 +31,7 @@ test('a part of a volume that an earlier version noted by its path alone is know
   ]);
 });
 
-test('a container stays in the cgroup that its specification names', (t) => {
+test('a container stays in the cgroup that its spec names', (t) => {
   const spec = {
     annotations: { cgroupsPath: '/of/a/user' },
     process: { env: ['X="cgroupsPath":"/y"'] },
@@ -42,18 +42,18 @@ test('a container stays in the cgroup that its specification names', (t) => {
   t.is(cgroupIn(undefined), undefined);
 });
 
-test('a torn life record is a container of which nothing is known', (t) => {
+test('a truncated lifecycle record is treated as an unknown state', (t) => {
   t.deepEqual(decodeStatus('{"startedAtMs":5,"exi'), INITIAL_STATUS);
   t.deepEqual(decodeStatus(undefined), INITIAL_STATUS);
   t.deepEqual(decodeStatus('{"startedAtMs":5}'), { ...INITIAL_STATUS, startedAtMs: 5 });
 });
 
-test('without a task a container was never started, or has ended', (t) => {
+test('a container without a task is either created or exited', (t) => {
   t.is(stoppedState(INITIAL_STATUS).status, 'created');
   t.is(stoppedState({ ...INITIAL_STATUS, startedAtMs: 1 }).status, 'exited');
 });
 
-test('a start that failed has the code that a shell would give', (t) => {
+test('a failed start has the exit code that a shell would return', (t) => {
   t.is(startFailureCode('exec: "/x": stat /x: no such file or directory'), 127);
   t.is(startFailureCode('exec: "x": executable file not found in $PATH'), 127);
   t.is(startFailureCode('exec: "/x": permission denied'), 126);

@@ -20,7 +20,7 @@ test.after.always('nothing is left', async (t) => {
 
 const state = async (id: string) => (await host.runtime.get(id))?.state;
 
-test.serial('a new process finds running, ended and never started containers', async (t) => {
+test.serial('a restarted daemon finds running, exited and created containers', async (t) => {
   const created = await host.create('true');
   const ended = await host.run('echo early; exit 4');
   await host.runtime.wait(ended, soon());
@@ -57,7 +57,7 @@ test.serial('a new process finds running, ended and never started containers', a
 });
 
 test.serial(
-  'containers outlive containerd; what ended meanwhile is told with its code',
+  'containers outlive containerd, and exits during the outage are reported with their code',
   async (t) => {
     const stop = new AbortController();
     const kinds: string[] = [];
@@ -101,7 +101,7 @@ test.serial(
   },
 );
 
-test.serial('how one ended that is to be removed is known to the next process', async (t) => {
+test.serial('the exit code of an auto-remove container survives a daemon restart', async (t) => {
   const standalone = { autoRemove: true } as unknown as StandaloneRecord;
   const id = await host.run('exit 6', { standalone });
   t.is((await host.runtime.wait(id, soon())).exitCode, 6);
@@ -111,26 +111,29 @@ test.serial('how one ended that is to be removed is known to the next process', 
   await host.runtime.remove(id, { force: false });
 });
 
-test.serial('a container whose shim was killed has ended with 137, and says why', async (t) => {
-  const id = await host.run('exec sleep 600');
-  const shim = host.daemon.processes().find((line) => line.includes(`-id ${id}`));
-  const end = host.runtime.wait(id, soon());
-  process.kill(Number(shim?.split(' ')[0]), 'SIGKILL');
-  const error = 'the container was terminated because its containerd shim exited unexpectedly';
-  t.like(await end, { exitCode: 137, error });
-  t.like(await state(id), { status: 'exited', exitCode: 137, error });
+test.serial(
+  'a container whose shim was killed exits with 137 and reports the reason',
+  async (t) => {
+    const id = await host.run('exec sleep 600');
+    const shim = host.daemon.processes().find((line) => line.includes(`-id ${id}`));
+    const end = host.runtime.wait(id, soon());
+    process.kill(Number(shim?.split(' ')[0]), 'SIGKILL');
+    const error = 'the container was terminated because its containerd shim exited unexpectedly';
+    t.like(await end, { exitCode: 137, error });
+    t.like(await state(id), { status: 'exited', exitCode: 137, error });
 
-  const { pid } = await host.runtime.start(id, soon());
-  const next = host.runtime.wait(id, soon());
-  process.kill(pid, 'SIGKILL');
-  await next;
-  t.like(
-    await state(id),
-    { exitCode: 137, error: '' },
-    'an ordinary kill is not blamed on the shim',
-  );
-  await host.runtime.remove(id, { force: false });
-});
+    const { pid } = await host.runtime.start(id, soon());
+    const next = host.runtime.wait(id, soon());
+    process.kill(pid, 'SIGKILL');
+    await next;
+    t.like(
+      await state(id),
+      { exitCode: 137, error: '' },
+      'an ordinary kill is not blamed on the shim',
+    );
+    await host.runtime.remove(id, { force: false });
+  },
+);
 
 const helperOf = (id: string) =>
   host.daemon
@@ -199,20 +202,23 @@ test.serial('a small file size limit does not affect later containers', async (t
   t.deepEqual(await host.outputOf('grep Seccomp: /proc/self/status'), ['1Seccomp:\t2']);
 });
 
-test.serial('so has one whose shim and containerd died together', async (t) => {
-  const id = await host.run('exec sleep 600');
-  const { pid = 0 } = (await state(id)) ?? {};
-  await host.daemon.killDaemon();
-  for (const line of host.daemon.processes()) {
-    if (line.includes(id)) process.kill(Number(line.split(' ')[0]), 'SIGKILL');
-  }
-  process.kill(pid, 'SIGKILL');
-  await host.runtime.close();
-  await host.daemon.startDaemon();
-  host.runtime = await host.daemon.runtime();
-  t.like(await state(id), { status: 'exited', exitCode: 137 });
-  await host.runtime.remove(id, { force: false });
-});
+test.serial(
+  'a container whose shim and containerd died together is reported as exited',
+  async (t) => {
+    const id = await host.run('exec sleep 600');
+    const { pid = 0 } = (await state(id)) ?? {};
+    await host.daemon.killDaemon();
+    for (const line of host.daemon.processes()) {
+      if (line.includes(id)) process.kill(Number(line.split(' ')[0]), 'SIGKILL');
+    }
+    process.kill(pid, 'SIGKILL');
+    await host.runtime.close();
+    await host.daemon.startDaemon();
+    host.runtime = await host.daemon.runtime();
+    t.like(await state(id), { status: 'exited', exitCode: 137 });
+    await host.runtime.remove(id, { force: false });
+  },
+);
 
 const interruptedStarts = test.macro(async (t, options: Partial<RuntimeOptions>) => {
   const host = await TestHost.start(options);
@@ -261,16 +267,20 @@ const interruptedStarts = test.macro(async (t, options: Partial<RuntimeOptions>)
 });
 
 test.serial(
-  'what was being started when containerd died is no burden to the next',
+  'starts interrupted by a containerd crash do not affect the next containerd',
   interruptedStarts,
   {},
 );
-test.serial('nor is it where containers share their shims', interruptedStarts, {
-  shimGroup: shimGroups(() => 'service', 'nonce'),
-});
+test.serial(
+  'starts interrupted by a containerd crash do not affect the next one with shared shims',
+  interruptedStarts,
+  {
+    shimGroup: shimGroups(() => 'service', 'nonce'),
+  },
+);
 
 test.serial(
-  'a container that was removed behind our back is gone after the next listing',
+  'a container that was removed externally disappears after the next listing',
   async (t) => {
     const id = await host.create('true');
     const gone = host.runtime.wait(id, soon());

@@ -30,49 +30,49 @@ test.after.always('nothing is left', async (t) => {
 
 const NEW_ID = 'd'.repeat(64);
 
-test.serial('a container runs, prints, ends with its code and leaves nothing', async (t) => {
-  const id = await host.run('echo out; echo err >&2; head -c 1000000 /dev/zero > /big; exit 3');
-  const end = await host.runtime.wait(id, soon());
-  const written = await host.runtime.writtenBytes(id);
-  t.true(written >= 1_000_000 && written < 2_000_000, `${written}`);
-  t.is(end.exitCode, 3);
-  t.false(end.oomKilled);
-  t.deepEqual((await host.output(id)).sort(), ['1out', '2err']);
-  const state = (await host.runtime.get(id))?.state;
-  t.like(state, { status: 'exited', exitCode: 3, pid: 0 });
-  t.true((state?.finishedAtMs ?? 0) >= (state?.startedAtMs ?? Infinity));
-  await host.runtime.remove(id, { force: false });
-  await host.runtime.remove(id, { force: false });
-  t.is(await host.runtime.get(id), undefined);
-  t.false(existsSync(join(host.daemon.folder, 'state/containers', id)));
-});
+test.serial(
+  'a container runs, writes output, exits with its code and leaves nothing behind',
+  async (t) => {
+    const id = await host.run('echo out; echo err >&2; head -c 1000000 /dev/zero > /big; exit 3');
+    const end = await host.runtime.wait(id, soon());
+    const written = await host.runtime.writtenBytes(id);
+    t.true(written >= 1_000_000 && written < 2_000_000, `${written}`);
+    t.is(end.exitCode, 3);
+    t.false(end.oomKilled);
+    t.deepEqual((await host.output(id)).sort(), ['1out', '2err']);
+    const state = (await host.runtime.get(id))?.state;
+    t.like(state, { status: 'exited', exitCode: 3, pid: 0 });
+    t.true((state?.finishedAtMs ?? 0) >= (state?.startedAtMs ?? Infinity));
+    await host.runtime.remove(id, { force: false });
+    await host.runtime.remove(id, { force: false });
+    t.is(await host.runtime.get(id), undefined);
+    t.false(existsSync(join(host.daemon.folder, 'state/containers', id)));
+  },
+);
 
-test.serial('the log of a container that has just ended is whole', async (t) => {
+test.serial('the log of a container that has just exited is complete', async (t) => {
   const id = await host.run('echo first; printf last');
   await host.runtime.wait(id, soon());
   t.deepEqual(await host.output(id, { follow: false }), ['1first', '1last']);
   await host.runtime.remove(id, { force: false });
 });
 
-test.serial(
-  'a container without a log runs as others do, and its log cannot be read',
-  async (t) => {
-    for (const tty of [false, true]) {
-      // The output exceeds the buffer of a pipe or terminal, so the container exits only if something drains it.
-      const script = 'head -c 300000 /dev/zero | tr "\\0" x; exit 4';
-      const id = await host.run(script, { logDriver: 'none', tty });
-      t.is((await host.runtime.wait(id, soon())).exitCode, 4);
-      const query = { stdout: true, stderr: true, follow: true, tail: -1, sinceMs: 0, untilMs: 0 };
-      t.throws(() => host.runtime.logs(id, query, soon()), {
-        message: 'configured logging driver does not support reading',
-      });
-      t.deepEqual(readdirSync(join(host.daemon.folder, 'state/containers', id, 'logs')), []);
-      await host.runtime.remove(id, { force: false });
-    }
-  },
-);
+test.serial('a container without a log runs normally, and reading its log fails', async (t) => {
+  for (const tty of [false, true]) {
+    // The output exceeds the buffer of a pipe or terminal, so the container exits only if something drains it.
+    const script = 'head -c 300000 /dev/zero | tr "\\0" x; exit 4';
+    const id = await host.run(script, { logDriver: 'none', tty });
+    t.is((await host.runtime.wait(id, soon())).exitCode, 4);
+    const query = { stdout: true, stderr: true, follow: true, tail: -1, sinceMs: 0, untilMs: 0 };
+    t.throws(() => host.runtime.logs(id, query, soon()), {
+      message: 'configured logging driver does not support reading',
+    });
+    t.deepEqual(readdirSync(join(host.daemon.folder, 'state/containers', id, 'logs')), []);
+    await host.runtime.remove(id, { force: false });
+  }
+});
 
-test.serial('inside it looks as in Docker', async (t) => {
+test.serial("the environment inside a container matches Docker's", async (t) => {
   const lines = await host.outputOf(
     'id; hostname; cat /etc/resolv.conf; echo $A $PATH; pwd; grep -E "Cap(Eff|Bnd)|Seccomp:|NoNewPrivs" /proc/self/status; cat /proc/sys/net/ipv4/ip_unprivileged_port_start; ls /sys/class/net; (echo x > /proc/sys/kernel/domainname) 2>/dev/null || echo ro; ls /sys/firmware | wc -l; stat -c "%a %s" /.dockerenv; wc -c < /proc/interrupts',
     { hostname: 'web-1', env: ['A=1'], workingDir: '/made/up' },
@@ -99,7 +99,7 @@ test.serial('inside it looks as in Docker', async (t) => {
   );
 });
 
-test.serial('system calls are refused to later containers and further processes too', async (t) => {
+test.serial('the seccomp filter also applies to later containers and to execs', async (t) => {
   const script = 'grep Seccomp: /proc/self/status; date -s 2020-01-01 2>&1 | head -n 1';
   for (let turn = 0; turn < 3; turn += 1) {
     const id = await host.run(`${script}; exec sleep 60`);
@@ -118,7 +118,7 @@ test.serial('system calls are refused to later containers and further processes 
   }
 });
 
-test.serial('an empty volume gets what the image has in its place', async (t) => {
+test.serial('an empty volume is populated from the image', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'shoal-volume-'));
   t.teardown(() => rmSync(folder, { recursive: true, force: true }));
   const volume = (name: string, target: string, noCopy = false) => {
@@ -149,39 +149,42 @@ test.serial('an empty volume gets what the image has in its place', async (t) =>
   t.deepEqual(readdirSync(join(folder, 'etc')), ['_data']);
 });
 
-test.serial('a volume is filled without following what a container put into it', async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), 'shoal-volume-'));
-  t.teardown(() => rmSync(folder, { recursive: true, force: true }));
-  const source = join(folder, 'v/_data');
-  const outside = join(folder, 'outside');
-  mkdirSync(source, { recursive: true });
-  writeFileSync(outside, 'of the host', { mode: 0o600 });
-  const mount = {
-    type: 'volume',
-    name: 'v',
-    source,
-    target: '/etc',
-    readOnly: false,
-    driver: 'local',
-  } as const;
-  const fill = () => host.outputOf('ls /etc; stat -c %a /etc', { mounts: [mount] });
-  // Simulate a container that creates a symlink before the copy finishes.
-  mkdirSync(join(folder, 'v/.copying'));
-  symlinkSync(outside, join(source, 'passwd'));
-  t.true((await fill()).includes('1group'));
-  t.is(statSync(outside).mode & 0o777, 0o600);
-  t.is(readFileSync(outside, 'utf8'), 'of the host');
-  rmSync(source, { recursive: true });
-  // Repeat with the volume on a separate file system.
-  mkdirSync(source);
-  execFileSync('mount', ['-t', 'tmpfs', 'shoal-test', source]);
-  t.teardown(() => execFileSync('umount', ['--lazy', source]));
-  t.true((await fill()).includes('1passwd'));
-  t.is(readFileSync(join(source, 'passwd'), 'utf8').split(':')[0], 'root');
-  t.deepEqual(readdirSync(join(folder, 'v')), ['_data']);
-});
+test.serial(
+  'populating a volume does not follow symlinks that a container created in it',
+  async (t) => {
+    const folder = mkdtempSync(join(tmpdir(), 'shoal-volume-'));
+    t.teardown(() => rmSync(folder, { recursive: true, force: true }));
+    const source = join(folder, 'v/_data');
+    const outside = join(folder, 'outside');
+    mkdirSync(source, { recursive: true });
+    writeFileSync(outside, 'of the host', { mode: 0o600 });
+    const mount = {
+      type: 'volume',
+      name: 'v',
+      source,
+      target: '/etc',
+      readOnly: false,
+      driver: 'local',
+    } as const;
+    const fill = () => host.outputOf('ls /etc; stat -c %a /etc', { mounts: [mount] });
+    // Simulate a container that creates a symlink before the copy finishes.
+    mkdirSync(join(folder, 'v/.copying'));
+    symlinkSync(outside, join(source, 'passwd'));
+    t.true((await fill()).includes('1group'));
+    t.is(statSync(outside).mode & 0o777, 0o600);
+    t.is(readFileSync(outside, 'utf8'), 'of the host');
+    rmSync(source, { recursive: true });
+    // Repeat with the volume on a separate file system.
+    mkdirSync(source);
+    execFileSync('mount', ['-t', 'tmpfs', 'shoal-test', source]);
+    t.teardown(() => execFileSync('umount', ['--lazy', source]));
+    t.true((await fill()).includes('1passwd'));
+    t.is(readFileSync(join(source, 'passwd'), 'utf8').split(':')[0], 'root');
+    t.deepEqual(readdirSync(join(folder, 'v')), ['_data']);
+  },
+);
 
-test.serial('a part of a volume or an image is never a part of the host', async (t) => {
+test.serial('a volume or image subpath cannot escape to the host', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'shoal-volume-'));
   t.teardown(() => rmSync(folder, { recursive: true, force: true }));
   const data = join(folder, 'v/_data');
@@ -225,66 +228,73 @@ test.serial('a part of a volume or an image is never a part of the host', async 
   t.deepEqual(readdirSync(join(folder, 'outside')), ['secret']);
 });
 
-test.serial('user, tmpfs, binds, read-only root and limits are as asked', async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), 'shoal-bind-'));
-  t.teardown(() => rmSync(folder, { recursive: true, force: true }));
-  chmodSync(folder, 0o777);
-  writeFileSync(join(folder, 'file'), 'from the host\n');
-  const id = await host.run(
-    'id -u; cat /h/file; echo x > /h/new; echo x > /root-file; echo x > /t/ok && echo tmpfs; sleep 60',
-    {
-      user: 'web',
-      readOnly: true,
-      mounts: [
-        {
-          type: 'bind',
-          source: folder,
-          target: '/h',
-          readOnly: true,
-          propagation: '',
-          recursive: true,
+test.serial(
+  'the user, tmpfs, binds, read-only root and limits are applied as requested',
+  async (t) => {
+    const folder = mkdtempSync(join(tmpdir(), 'shoal-bind-'));
+    t.teardown(() => rmSync(folder, { recursive: true, force: true }));
+    chmodSync(folder, 0o777);
+    writeFileSync(join(folder, 'file'), 'from the host\n');
+    const id = await host.run(
+      'id -u; cat /h/file; echo x > /h/new; echo x > /root-file; echo x > /t/ok && echo tmpfs; sleep 60',
+      {
+        user: 'web',
+        readOnly: true,
+        mounts: [
+          {
+            type: 'bind',
+            source: folder,
+            target: '/h',
+            readOnly: true,
+            propagation: '',
+            recursive: true,
+          },
+          {
+            type: 'bind',
+            source: join(folder, 'made/here'),
+            target: '/made',
+            readOnly: false,
+            propagation: '',
+            recursive: true,
+            createSource: true,
+          },
+          { type: 'tmpfs', target: '/t', readOnly: false, sizeBytes: 1 << 20, mode: 0 },
+        ],
+        resources: {
+          nanoCpus: 500_000_000,
+          memoryBytes: 64 << 20,
+          memoryReservationBytes: 32 << 20,
+          pids: 20,
         },
-        {
-          type: 'bind',
-          source: join(folder, 'made/here'),
-          target: '/made',
-          readOnly: false,
-          propagation: '',
-          recursive: true,
-          createSource: true,
-        },
-        { type: 'tmpfs', target: '/t', readOnly: false, sizeBytes: 1 << 20, mode: 0 },
-      ],
-      resources: {
-        nanoCpus: 500_000_000,
-        memoryBytes: 64 << 20,
-        memoryReservationBytes: 32 << 20,
-        pids: 20,
       },
-    },
-  );
-  await host.until(id, (status) => status === 'running');
-  while ((await host.output(id, { follow: false })).length < 5) await new Promise(setImmediate);
-  t.deepEqual((await host.output(id, { follow: false })).sort(), [
-    '11000',
-    '1from the host',
-    '1tmpfs',
-    "2/bin/sh: can't create /h/new: Read-only file system",
-    "2/bin/sh: can't create /root-file: Read-only file system",
-  ]);
-  const stats = await host.runtime.stats(id);
-  t.like(stats, { memoryLimitBytes: 64 << 20, pidsLimit: 20, onlineCpus: stats?.onlineCpus ?? 0 });
-  t.true((stats?.cpuTotalNs ?? 0) > 1e6 && (stats?.cpuTotalNs ?? 0) < 5e9);
-  t.true((stats?.memoryUsageBytes ?? 0) > 10_000 && (stats?.memoryUsageBytes ?? 0) < 64 << 20);
-  t.true((stats?.systemCpuNs ?? 0) > 1e9);
-  t.true(existsSync(join(folder, 'made/here')));
-  t.is(stats?.pids, (await host.runtime.processes(id)).length);
-  await host.runtime.remove(id, { force: true });
-  t.is(await host.runtime.stats(id).catch((error) => error.code), 'not-found');
-});
+    );
+    await host.until(id, (status) => status === 'running');
+    while ((await host.output(id, { follow: false })).length < 5) await new Promise(setImmediate);
+    t.deepEqual((await host.output(id, { follow: false })).sort(), [
+      '11000',
+      '1from the host',
+      '1tmpfs',
+      "2/bin/sh: can't create /h/new: Read-only file system",
+      "2/bin/sh: can't create /root-file: Read-only file system",
+    ]);
+    const stats = await host.runtime.stats(id);
+    t.like(stats, {
+      memoryLimitBytes: 64 << 20,
+      pidsLimit: 20,
+      onlineCpus: stats?.onlineCpus ?? 0,
+    });
+    t.true((stats?.cpuTotalNs ?? 0) > 1e6 && (stats?.cpuTotalNs ?? 0) < 5e9);
+    t.true((stats?.memoryUsageBytes ?? 0) > 10_000 && (stats?.memoryUsageBytes ?? 0) < 64 << 20);
+    t.true((stats?.systemCpuNs ?? 0) > 1e9);
+    t.true(existsSync(join(folder, 'made/here')));
+    t.is(stats?.pids, (await host.runtime.processes(id)).length);
+    await host.runtime.remove(id, { force: true });
+    t.is(await host.runtime.stats(id).catch((error) => error.code), 'not-found');
+  },
+);
 
 test.serial(
-  'secrets are in memory only, configs are files; both with owner and mode',
+  'secrets are kept in memory and configs in files, both with their owner and mode',
   async (t) => {
     const id = await host.create(
       'cat /run/secrets/s /cfg; stat -c "%u:%g %a" /run/secrets/s /cfg; grep -c shm /proc/mounts',
@@ -330,22 +340,25 @@ const unstartable: [string, string[], RegExp, number][] = [
   ['no program', ['/bin/not-executable'], /not-executable": permission denied: unknown$/, 126],
 ];
 for (const [what, cmd, message, exitCode] of unstartable) {
-  test.serial(`${what} is refused in the OCI runtime's words, and can be removed`, async (t) => {
-    const id = await host.create('', { cmd });
-    const error = await t.throwsAsync(host.runtime.start(id, soon()), { message });
-    t.true(isShoalError(error, 'invalid-argument'));
-    t.regex(
-      error?.message ?? '',
-      /^failed to create task for container: .*OCI runtime create failed/,
-    );
-    const state = (await host.runtime.get(id))?.state;
-    t.like(state, { status: 'created', exitCode, error: error?.message ?? '' });
-    t.true((await host.output(id)).every((line) => line.startsWith('2')));
-    await host.runtime.remove(id, { force: false });
-  });
+  test.serial(
+    `a start with ${what} fails with the OCI runtime's message, and the container can be removed`,
+    async (t) => {
+      const id = await host.create('', { cmd });
+      const error = await t.throwsAsync(host.runtime.start(id, soon()), { message });
+      t.true(isShoalError(error, 'invalid-argument'));
+      t.regex(
+        error?.message ?? '',
+        /^failed to create task for container: .*OCI runtime create failed/,
+      );
+      const state = (await host.runtime.get(id))?.state;
+      t.like(state, { status: 'created', exitCode, error: error?.message ?? '' });
+      t.true((await host.output(id)).every((line) => line.startsWith('2')));
+      await host.runtime.remove(id, { force: false });
+    },
+  );
 }
 
-test.serial('what cannot be made leaves nothing behind', async (t) => {
+test.serial('a failed container creation leaves nothing behind', async (t) => {
   const code = async (fields: Parameters<typeof containerConfig>[1]) => {
     const error = await t.throwsAsync(host.create('true', fields));
     return isShoalError(error) ? `${error.code}: ${error.message}` : String(error);
@@ -370,7 +383,7 @@ test.serial('what cannot be made leaves nothing behind', async (t) => {
 });
 
 test.serial(
-  'its own layer is limited where the file system can do it, and refused elsewhere',
+  'a storage limit is enforced if the file system supports it, and rejected otherwise',
   async (t) => {
     const storageBytes = 5 * 1024 ** 2;
     const script = 'dd if=/dev/zero of=/big bs=64k count=160 2>/dev/null; stat -c %s /big';
@@ -389,7 +402,7 @@ test.serial(
   },
 );
 
-test.serial('unknown ids and wrong states are told apart', async (t) => {
+test.serial('unknown ids and invalid states give different errors', async (t) => {
   const { runtime } = host;
   const code = (run: Promise<unknown>) =>
     run.then(
@@ -414,7 +427,7 @@ test.serial('unknown ids and wrong states are told apart', async (t) => {
   await runtime.remove(id, { force: false });
 });
 
-test.serial('a container can be started again; its log goes on', async (t) => {
+test.serial('a restarted container appends to its log', async (t) => {
   const id = await host.run('echo turn; echo x >> /count; exit $(wc -l < /count)');
   t.is((await host.runtime.wait(id, soon())).exitCode, 1);
   await host.runtime.start(id, soon());
@@ -425,7 +438,7 @@ test.serial('a container can be started again; its log goes on', async (t) => {
   await host.runtime.remove(id, { force: false });
 });
 
-test.serial('a kill for lack of memory is seen, also of a child', async (t) => {
+test.serial('an OOM kill is detected, also for a child process', async (t) => {
   const id = await host.run('dd if=/dev/zero of=/dev/null bs=100M count=1; true', {
     resources: { nanoCpus: 0, memoryBytes: 16 << 20, memoryReservationBytes: 0, pids: 0 },
   });
@@ -436,31 +449,28 @@ test.serial('a kill for lack of memory is seen, also of a child', async (t) => {
   await host.runtime.remove(id, { force: false });
 });
 
-test.serial(
-  'a start and its end are events in that order, and the end reaches those who wait',
-  async (t) => {
-    const stop = new AbortController();
-    const events = host.runtime.events(stop.signal);
-    const id = await host.create('exit 9');
-    const next = host.runtime.wait(id, soon());
-    await host.runtime.start(id, soon());
-    t.is((await next).exitCode, 9);
-    const kinds: string[] = [];
-    for await (const event of events) {
-      if (event.kind === 'resync' || event.id !== id) continue;
-      kinds.push(event.kind);
-      if (event.kind !== 'exit') continue;
-      t.is(event.exitCode, 9);
-      stop.abort();
-    }
-    t.deepEqual(kinds, ['start', 'exit']);
-    const waiting = await host.create('true');
-    const gone = host.runtime.wait(waiting, soon());
-    await host.runtime.remove(waiting, { force: false });
-    await t.throwsAsync(gone, { message: /No such container/ });
-    await host.runtime.remove(id, { force: false });
-  },
-);
+test.serial('start and exit events arrive in order, and waiters receive the exit', async (t) => {
+  const stop = new AbortController();
+  const events = host.runtime.events(stop.signal);
+  const id = await host.create('exit 9');
+  const next = host.runtime.wait(id, soon());
+  await host.runtime.start(id, soon());
+  t.is((await next).exitCode, 9);
+  const kinds: string[] = [];
+  for await (const event of events) {
+    if (event.kind === 'resync' || event.id !== id) continue;
+    kinds.push(event.kind);
+    if (event.kind !== 'exit') continue;
+    t.is(event.exitCode, 9);
+    stop.abort();
+  }
+  t.deepEqual(kinds, ['start', 'exit']);
+  const waiting = await host.create('true');
+  const gone = host.runtime.wait(waiting, soon());
+  await host.runtime.remove(waiting, { force: false });
+  await t.throwsAsync(gone, { message: /No such container/ });
+  await host.runtime.remove(id, { force: false });
+});
 
 test.serial('a terminal has one stream and keeps a shell alive', async (t) => {
   const tty = await host.outputOf('tty; echo err >&2; exit 0', { tty: true });
@@ -473,7 +483,7 @@ test.serial('a terminal has one stream and keeps a shell alive', async (t) => {
   for (const each of [open, closed]) await host.runtime.remove(each, { force: true });
 });
 
-test.serial('an own init reaps and passes signals on', async (t) => {
+test.serial('the init process reaps children and forwards signals', async (t) => {
   const id = await host.run('trap "exit 7" TERM; cat /proc/1/comm; while :; do sleep 0.1; done', {
     init: true,
   });
@@ -485,7 +495,7 @@ test.serial('an own init reaps and passes signals on', async (t) => {
 });
 
 test.serial(
-  'many starts at once all succeed; those given up in line are not started',
+  'concurrent starts all succeed, and starts cancelled in the queue do not run',
   async (t) => {
     const ids = await Promise.all(Array.from({ length: 12 }, () => host.create('exec sleep 60')));
     const giveUp = new AbortController();
@@ -500,7 +510,7 @@ test.serial(
   },
 );
 
-test.serial('a forced removal during a start wins', async (t) => {
+test.serial('a forced removal during a start removes the container', async (t) => {
   const id = await host.create('exec sleep 60');
   const started = host.runtime.start(id, soon()).catch(() => undefined);
   await host.runtime.remove(id, { force: true });

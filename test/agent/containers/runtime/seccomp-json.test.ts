@@ -11,7 +11,7 @@ const namesOf = (syscalls: object[], held: string[] = [], host = HOST) =>
     ({ names }) => names[0],
   );
 
-test('architectures are those that go with this machine’s', (t) => {
+test("a seccomp profile uses the architectures that belong to the host's architecture", (t) => {
   const archMap = [
     { architecture: 'SCMP_ARCH_AARCH64', subArchitectures: ['SCMP_ARCH_ARM'] },
     { architecture: 'SCMP_ARCH_X86_64', subArchitectures: ['SCMP_ARCH_X86'] },
@@ -25,7 +25,7 @@ test('architectures are those that go with this machine’s', (t) => {
   });
 });
 
-test('a rule counts where its conditions hold', (t) => {
+test('a seccomp rule applies only if its conditions hold', (t) => {
   const rules = [
     rule('plain'),
     rule('admin', { includes: { caps: ['CAP_SYS_ADMIN'] } }),
@@ -45,7 +45,7 @@ test('a rule counts where its conditions hold', (t) => {
   ]);
 });
 
-test('a profile without rules filters nothing; a wrong one is refused', (t) => {
+test('a seccomp profile without rules filters nothing, and an invalid one is rejected', (t) => {
   t.is(parse({}), undefined);
   t.deepEqual(namesOf([{ name: 'one', action: 'SCMP_ACT_ALLOW' }]), ['one']);
   const refused = t.throws(() => parseSeccomp('{', HOST, []));

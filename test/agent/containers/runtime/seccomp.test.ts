@@ -11,7 +11,7 @@ const allowed = (add: string[], drop: string[] = []) => {
   );
 };
 
-test('the default profile is that of Docker 28 for its default capabilities', (t) => {
+test('the default seccomp profile matches Docker 28 for the default capabilities', (t) => {
   const profile = seccompProfile(capabilities([], []), 'x64');
   t.is(profile?.defaultAction, 'SCMP_ACT_ERRNO');
   t.deepEqual(profile?.architectures, ['SCMP_ARCH_X86_64', 'SCMP_ARCH_X86', 'SCMP_ARCH_X32']);
@@ -37,7 +37,7 @@ test('the default profile is that of Docker 28 for its default capabilities', (t
   t.is(profile?.syscalls.filter(({ names }) => names[0] === 'personality').length, 5);
 });
 
-test('the profile follows the capabilities that are held', (t) => {
+test("the seccomp profile depends on the container's capabilities", (t) => {
   t.false(allowed([], ['SYS_CHROOT']).has('chroot'));
   t.true(allowed(['SYS_TIME']).has('settimeofday'));
   const admin = allowed(['sys_admin']);
@@ -49,7 +49,7 @@ test('the profile follows the capabilities that are held', (t) => {
   );
 });
 
-test('each architecture has its own names; an unknown one has no filter', (t) => {
+test('the seccomp profile is specific to the architecture, and an unknown one has no filter', (t) => {
   const arm = seccompProfile(capabilities([], []), 'arm64');
   t.deepEqual(arm?.architectures, ['SCMP_ARCH_AARCH64', 'SCMP_ARCH_ARM']);
   t.false(arm?.syscalls.some(({ names }) => names.includes('arch_prctl')));
@@ -57,7 +57,7 @@ test('each architecture has its own names; an unknown one has no filter', (t) =>
   t.deepEqual(seccompProfile([], 'x64', true)?.architectures, ['SCMP_ARCH_X86_64']);
 });
 
-test('capabilities are added, dropped, and named in any form', (t) => {
+test('capabilities can be added and dropped in any spelling', (t) => {
   t.true(capabilities(['cap_net_admin'], []).includes('CAP_NET_ADMIN'));
   t.is(capabilities([], ['all']).length, 0);
   t.deepEqual(capabilities(['KILL'], ['ALL']), ['CAP_KILL']);

@@ -6,7 +6,7 @@ import {
 } from '../../../../agent/containers/runtime/selinux.ts';
 import fc from '../../../support/properties.ts';
 
-test('the contexts are those of the host policy, else those of container-selinux', (t) => {
+test('SELinux contexts come from the host policy, or else from container-selinux', (t) => {
   const text = 'process = "system_u:system_r:my_t:s0"\ncontent = "x"\nfile = "u:r:my_file_t:s0"\n';
   t.deepEqual(selinuxContexts(text), {
     process: 'system_u:system_r:my_t:s0',
@@ -15,7 +15,7 @@ test('the contexts are those of the host policy, else those of container-selinux
   t.is(selinuxContexts('').process, 'system_u:system_r:container_t:s0');
 });
 
-test('each container has two categories of its own, in order', (t) => {
+test('each container has its own ordered pair of SELinux categories', (t) => {
   const id = fc.array(fc.constantFrom(...'0123456789abcdef'), { minLength: 64, maxLength: 64 });
   fc.assert(
     fc.property(id, (digits) => {
@@ -28,7 +28,7 @@ test('each container has two categories of its own, in order', (t) => {
   );
 });
 
-test('parts of the contexts are chosen, or all confinement is left out', (t) => {
+test('label options override parts of the SELinux contexts or disable confinement', (t) => {
   const id = 'c0ffee'.repeat(8);
   const of = (labels: string[], more = {}) =>
     containerContexts(selinuxContexts(''), { id, security: { labels }, ...more });
@@ -42,7 +42,7 @@ test('parts of the contexts are chosen, or all confinement is left out', (t) => 
   t.regex(of(['type:my_t'], { namespaces: { pid: 'host' } })?.process ?? '', /:my_t:/);
 });
 
-test('folders of the system keep their context, and what people put below them may change it', (t) => {
+test('isSystemPath() protects system directories from relabeling, but not their subdirectories', (t) => {
   const paths = ['/', '/usr', '/home', '/home/ann', '/srv/web', '/var/lib/app'];
   t.deepEqual(paths.filter(isSystemPath), ['/', '/usr', '/home']);
 });

@@ -18,7 +18,7 @@ test('shimEndpoint() reads what containerd 1.x and 2.x write', (t) => {
   t.deepEqual(shimEndpoint(adopted, { text: `unix://${PATH}` }), known(2));
 });
 
-test('shimEndpoint() knows a start that was cut short', (t) => {
+test('shimEndpoint() reports no shim after an interrupted start', (t) => {
   t.deepEqual(shimEndpoint('missing', 'missing'), { kind: 'none' });
   t.deepEqual(shimEndpoint('missing', { text: '' }), { kind: 'none' });
   t.deepEqual(shimEndpoint({ text: '\n' }, 'missing'), { kind: 'none' });
@@ -31,13 +31,13 @@ for (const [what, file] of Object.entries<FileText>({
   'an address that is no path': json({ ...bootstrap, address: 'vsock://3:1024' }),
   'half a file': { text: '{"version":3,"addr' },
 })) {
-  test(`shimEndpoint() does not take ${what} for a task without a shim`, (t) => {
+  test(`shimEndpoint() does not mistake ${what} for a task without a shim`, (t) => {
     t.is(shimEndpoint(file, 'missing').kind, 'unknown');
     t.is(shimEndpoint('missing', file).kind, 'unknown');
   });
 }
 
-test('shimIncompatibility() keeps containerd 1.x from hosts with containers of 2.x', (t) => {
+test('shimIncompatibility() rejects containerd 1.x on a host with containers from 2.x', (t) => {
   const shims = [2, 3, 3].map((version) => ({ kind: 'socket', path: PATH, version }) as const);
   const line = (version: string) => `containerd github.com/containerd/containerd ${version} abc`;
   t.regex(

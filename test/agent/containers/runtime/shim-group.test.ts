@@ -4,7 +4,7 @@ import type { ContainerConfig } from '../../../../agent/containers/runtime/types
 
 const of = (service: string) => ({ labels: { service } }) as unknown as ContainerConfig;
 
-test('no shim serves more than sixteen containers, nor those of two services', (t) => {
+test('a shim serves at most 16 containers, all from one service', (t) => {
   const group = shimGroups((config) => config.labels.service || undefined, 'x');
   const members = new Map<string, string[]>();
   for (let i = 0; i < 100; i++) {
@@ -20,13 +20,13 @@ test('no shim serves more than sixteen containers, nor those of two services', (
   t.true(members.size <= 2 * (100 / 16 + 4));
 });
 
-test('containers made one after the other go to different shims, and those of nobody to their own', (t) => {
+test('consecutive containers use different shims, and those without a service are not grouped', (t) => {
   const group = shimGroups((config) => config.labels.service || undefined, 'x');
   t.is(new Set([1, 2, 3, 4].map(() => group(of('a')))).size, 4);
   t.is(group(of('')), undefined);
 });
 
-test('a service that was forgotten, as many came after it, finds none of its shims full', (t) => {
+test('a service that was evicted from the group table does not reuse its old shims', (t) => {
   const group = shimGroups((config) => config.labels.service || undefined, 'x');
   const first = Array.from({ length: 40 }, () => group(of('a')));
   for (let i = 0; i < 2_000; i++) group(of(`other${i}`));

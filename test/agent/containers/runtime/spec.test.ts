@@ -10,7 +10,7 @@ const USERS = {
   group: 'root:x:0:\nweb:x:1001:\nlog:x:5:web\n',
 };
 
-test('a container that asks for nothing has the defaults of Docker', (t) => {
+test("a container without options has Docker's defaults", (t) => {
   const spec = specOf({ id: 'c0ffee'.padEnd(64, '0') });
   const names = `CHOWN DAC_OVERRIDE FSETID FOWNER MKNOD NET_RAW SETGID SETUID SETFCAP SETPCAP
     NET_BIND_SERVICE SYS_CHROOT KILL AUDIT_WRITE`.split(/\s+/);
@@ -33,7 +33,7 @@ test('a container that asks for nothing has the defaults of Docker', (t) => {
   t.true(spec.linux.readonlyPaths.includes('/proc/sys'));
 });
 
-test('SELinux contexts and paths of this machine are added to what Docker masks', (t) => {
+test("the spec has SELinux labels, and masks host-specific paths in addition to Docker's", (t) => {
   const selinux = { process: 'u:r:container_t:s0', files: 'u:o:container_file_t:s0' };
   const thermal = '/sys/devices/system/cpu/cpu0/thermal_throttle';
   const spec = specOf({ id: 'c0ffee'.repeat(8) }, { selinux, thermalPaths: [thermal] });
@@ -43,7 +43,7 @@ test('SELinux contexts and paths of this machine are added to what Docker masks'
   t.true(spec.linux.maskedPaths.includes('/proc/interrupts'));
 });
 
-test('the network is a path, the host or a namespace of its own', (t) => {
+test("the network namespace is a given path, the host's or a new one", (t) => {
   const path = specOf({ network: { mode: 'netns', path: '/run/netns/x', endpoints: [] } });
   t.deepEqual(path.linux.namespaces.at(-1), { type: 'network', path: '/run/netns/x' });
   t.is(path.linux.sysctl['net.ipv4.ip_unprivileged_port_start'], '0');
@@ -52,7 +52,7 @@ test('the network is a path, the host or a namespace of its own', (t) => {
   t.deepEqual(host.linux.sysctl, { 'kernel.shm_rmid_forced': '1' });
 });
 
-test('limits are the same whatever the cgroup version, swap only where it can be limited', (t) => {
+test('limits are the same for both cgroup versions, and swap is set only if supported', (t) => {
   const resources = {
     nanoCpus: 1_500_000_000,
     memoryBytes: 64 << 20,
@@ -71,14 +71,14 @@ test('limits are the same whatever the cgroup version, swap only where it can be
   t.true(v2.linux.namespaces.some(({ type }) => type === 'cgroup'));
 });
 
-test('another user has the same capability sets and gets its groups', (t) => {
+test('a non-root user has the same capability sets and gets its groups', (t) => {
   const { user, capabilities } = specOf({ user: 'web' }).process;
   t.deepEqual(user, { uid: 1000, gid: 1001, additionalGids: [1001, 5] });
   t.deepEqual(capabilities.permitted, capabilities.bounding);
   t.is(capabilities.bounding.length, 14);
 });
 
-test('tini comes before the command and is bound read-only', (t) => {
+test('tini precedes the command and is bind-mounted read-only', (t) => {
   const spec = specOf({ init: true, entrypoint: ['/a'], cmd: ['b'] });
   t.deepEqual(spec.process.args, ['/sbin/docker-init', '--', '/a', 'b']);
   const mount = spec.mounts.find(({ destination }) => destination === '/sbin/docker-init');
@@ -86,7 +86,7 @@ test('tini comes before the command and is bound read-only', (t) => {
   t.true(mount?.options.includes('ro'));
 });
 
-test('mounts come in the order of their depth, and replace the default ones', (t) => {
+test('mounts are ordered by depth and replace the default mounts', (t) => {
   const { mounts } = specOf({
     mounts: [
       {
@@ -125,7 +125,7 @@ test('mounts come in the order of their depth, and replace the default ones', (t
   t.deepEqual(mounts[at('/etc/hosts')]?.options, ['bind', 'slave']);
 });
 
-test('what cannot run is refused with words', (t) => {
+test('a configuration that cannot run is rejected with a message', (t) => {
   const refused = (run: () => unknown) => {
     const error = t.throws(run);
     t.true(isShoalError(error, 'invalid-argument'));
@@ -139,7 +139,7 @@ test('what cannot run is refused with words', (t) => {
   t.regex(refused(() => specOf({ user: 'bob' })) ?? '', /unable to find user bob/);
 });
 
-test('ulimits, oom score and AppArmor are passed on', (t) => {
+test('the spec includes ulimits, the OOM score and the AppArmor profile', (t) => {
   const { process } = specOf(
     { ulimits: [{ name: 'nofile', soft: 1, hard: 2 }], oomScoreAdj: 300 },
     { apparmorProfile: 'docker-default' },
@@ -149,7 +149,7 @@ test('ulimits, oom score and AppArmor are passed on', (t) => {
   t.is(process.apparmorProfile, 'docker-default');
 });
 
-test('a further process takes after the first one', (t) => {
+test('an exec process inherits the settings of the main process', (t) => {
   const config = containerConfig('true', {
     user: 'web',
     env: ['A=1'],

@@ -63,12 +63,12 @@ const cases: [reason: string, program: string, text: string][] = [
   ],
 ];
 for (const [reason, program, text] of cases) {
-  test(`crun's "${reason}" of "${program}" is told in runc's words`, (t) => {
+  test(`crun's "${reason}" for "${program}" is translated to runc's message`, (t) => {
     t.is(startErrorMessage(`${CREATE}${reason}: unknown`, program), `${RUNC}${text}: unknown`);
   });
 }
 
-test('what runc says, and what nobody knows, stays', (t) => {
+test("startErrorMessage() preserves runc's messages and unknown messages", (t) => {
   const own = `${RUNC}exec: "/x": permission denied: unknown`;
   t.is(startErrorMessage(own, '/x'), own);
   t.is(
@@ -77,7 +77,7 @@ test('what runc says, and what nobody knows, stays', (t) => {
   );
 });
 
-test('a further process is refused as such', (t) => {
+test("startErrorMessage() translates exec failures to runc's exec message", (t) => {
   t.is(
     startErrorMessage('OCI runtime exec failed: open executable: Permission denied: unknown', '/x'),
     'OCI runtime exec failed: exec failed: unable to start container process: exec: "/x": permission denied: unknown',

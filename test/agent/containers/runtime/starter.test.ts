@@ -7,7 +7,7 @@ import { silentLog } from '../../../../shared/log.ts';
 import { containerConfig } from '../../../support/container-config.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
 
-test('what a start leaves while containerd is away is not forgotten', async (t) => {
+test('a failed start is still cleaned up if containerd is unavailable at the time', async (t) => {
   let isAway = true;
   const parts = {
     table: { holds: () => true, saveStatus: async () => undefined },

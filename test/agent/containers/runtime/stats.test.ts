@@ -17,7 +17,7 @@ const NET_DEV = `Inter-|   Receive                                              
   eth0: 1234567      11    1    2    0     0          0         0      987       6    3    4    0     0       0          0
 `;
 
-test('v2 files give the same figures as v1 files', (t) => {
+test('cgroup v2 files give the same stats as cgroup v1 files', (t) => {
   const v1 = containerStats(
     1,
     {
@@ -89,7 +89,7 @@ test('v2 files give the same figures as v1 files', (t) => {
   });
 });
 
-test('no limit is the memory of the machine, and no limit of processes is 0', (t) => {
+test("an unlimited container reports the host's memory and a pids limit of 0", (t) => {
   const v1 = containerStats(
     1,
     { memoryLimit: '9223372036854771712\n', pidsLimit: 'max\n' },
@@ -106,13 +106,13 @@ test('no limit is the memory of the machine, and no limit of processes is 0', (t
   t.is(parseSingle(''), 0);
 });
 
-test('kills for lack of memory are counted on both versions', (t) => {
+test('OOM kills are counted on both cgroup versions', (t) => {
   t.is(parseOomKills('oom_kill_disable 0\nunder_oom 0\noom_kill 3\n'), 3);
   t.is(parseOomKills('low 0\nhigh 0\nmax 12\noom 2\noom_kill 1\noom_group_kill 0\n'), 1);
   t.is(parseOomKills(''), 0);
 });
 
-test('a hybrid host is v1; separate and joint mounts of controllers are both found', (t) => {
+test('a hybrid host counts as cgroup v1, with separate or joint controller mounts', (t) => {
   const hybrid = `30 29 0:26 / /sys/fs/cgroup/unified rw - cgroup2 cgroup2 rw
 31 29 0:27 / /sys/fs/cgroup/cpu,cpuacct rw shared:9 - cgroup cgroup rw,cpu,cpuacct
 32 29 0:28 / /sys/fs/cgroup/memory rw - cgroup cgroup rw,memory

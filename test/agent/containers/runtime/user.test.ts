@@ -20,19 +20,19 @@ const cases: [string, string[], [number, number, number[]]][] = [
   ['500', [], [7, 8, [8]]], // A user name that consists of digits takes precedence over the uid.
 ];
 for (const [user, groups, [uid, gid, additionalGids]] of cases) {
-  test(`user "${user}" with groups "${groups}" is ${uid}:${gid}`, (t) => {
+  test(`user "${user}" with groups "${groups}" resolves to ${uid}:${gid}`, (t) => {
     t.deepEqual(resolveUser(user, groups, FILES), { uid, gid, additionalGids });
   });
 }
 
-test('an image without the files knows numbers only', (t) => {
+test('an image without passwd and group files supports only numeric ids', (t) => {
   t.deepEqual(resolveUser('', [], NONE), { uid: 0, gid: 0, additionalGids: [0] });
   t.deepEqual(resolveUser('5:6', [], NONE), { uid: 5, gid: 6, additionalGids: [6] });
   t.throws(() => resolveUser('web', [], NONE), { message: /unable to find user web/ });
   t.throws(() => resolveUser('5:staff', [], NONE), { message: /unable to find group staff/ });
 });
 
-test('any text of the files gives a user or a clear refusal', (t) => {
+test('arbitrary passwd and group files yield a user or a clear error', (t) => {
   fc.assert(
     fc.property(fc.string(), fc.string(), fc.string(), (user, passwd, group) => {
       try {

@@ -45,7 +45,7 @@ async function pidOf(host: TestHost, id: string): Promise<number> {
 }
 
 for (const version of VERSIONS) {
-  test(`containers run on through restarts, containerd ${version || "of the machine's own"}`, async (t) => {
+  test(`containers keep running across restarts, with containerd ${version || "of the machine's own"}`, async (t) => {
     const host = await TestHost.start({}, version);
     let left: string[] = [];
     try {
@@ -73,7 +73,7 @@ for (const version of VERSIONS) {
   });
 }
 
-test('containers run on while containerd is replaced by later versions, and by earlier ones that know them', async (t) => {
+test('containers keep running across containerd upgrades and compatible downgrades', async (t) => {
   const host = await TestHost.start();
   const running = new Map<string, number>();
   let left: string[] = [];

@@ -113,7 +113,7 @@ function host(t: { teardown(fn: () => void): void }) {
 
 const WEB = { Image: 'web:1' };
 
-test('a container has a name of its own, made up where nobody gave one', async (t) => {
+test('a container has a unique name, which is generated if none is given', async (t) => {
   const { standalone, containers } = host(t);
   const { id } = await standalone.create('web', WEB);
   await t.throwsAsync(standalone.create('/web', WEB), {
@@ -135,14 +135,14 @@ test('a container with an invalid log tag is rejected and leaves no volume', asy
   t.is(await volumeCount(), 0);
 });
 
-test('of two that ask for one name at a time, one gets it', async (t) => {
+test('only one of two concurrent creates with the same name succeeds', async (t) => {
   const { standalone } = host(t);
   const asked = [1, 2, 3].map(() => standalone.create('web', WEB));
   const results = await Promise.allSettled(asked);
   t.is(results.filter(({ status }) => status === 'fulfilled').length, 1);
 });
 
-test('volumes that nobody named go with their container when asked, or when it cannot be made', async (t) => {
+test('anonymous volumes are removed with their container on request or if its creation fails', async (t) => {
   const { standalone, runtime, volumeCount, pendingOperations } = host(t);
   const { id } = await standalone.create('web', WEB);
   t.is(await volumeCount(), 1);
@@ -154,7 +154,7 @@ test('volumes that nobody named go with their container when asked, or when it c
   t.deepEqual(pendingOperations.leftovers(), []);
 });
 
-test('what a crash left half made or half removed is gone after the next start', async (t) => {
+test('containers that a crash left partially created or removed are cleaned up at the next start', async (t) => {
   const { standalone, volumes, pendingOperations, containers, volumeCount } = host(t);
   const { id } = await standalone.create('web', WEB);
   const own = await volumes.list();
@@ -166,7 +166,7 @@ test('what a crash left half made or half removed is gone after the next start',
   );
 });
 
-test('one that was started after its removal had failed is in use, and stays', async (t) => {
+test('cleanup keeps a container that was started after its removal failed', async (t) => {
   const { standalone, lifecycle, runtime, pendingOperations, notes, containers, volumeCount } =
     host(t);
   const { id } = await standalone.create('web', WEB);
@@ -197,7 +197,7 @@ test('a container that is starting is not removed without force', async (t) => {
   t.deepEqual(pendingOperations.leftovers(), []);
 });
 
-test('what could not be made as containerd went away is hidden, and taken away when it is back', async (t) => {
+test('a container whose creation failed in a containerd outage is hidden and later removed', async (t) => {
   const { standalone, runtime, volumes, volumeClaims, pendingOperations, containers, volumeCount } =
     host(t);
   const { create } = runtime;
@@ -228,7 +228,7 @@ test('what could not be made as containerd went away is hidden, and taken away w
   t.deepEqual(volumeClaims.usersOf(volume?.name ?? ''), [], 'it is listed now');
 });
 
-test('of two updates at a time none is lost', async (t) => {
+test('neither of two concurrent updates is lost', async (t) => {
   const { standalone, containers } = host(t);
   const { id } = await standalone.create('web', WEB);
   await Promise.all([
@@ -245,7 +245,7 @@ test('of two updates at a time none is lost', async (t) => {
   });
 });
 
-test('a link is removed by the name that it gave; both containers stay', async (t) => {
+test('removing a link by its name keeps both containers', async (t) => {
   const { standalone, containers, unlinked } = host(t);
   await standalone.create('db', WEB);
   const HostConfig = { Links: ['db:store', 'db'] };

@@ -146,7 +146,7 @@ class Host {
 
 const ALWAYS = { restartPolicy: { name: 'always', maximumRetryCount: 0 } } as const;
 
-test('a container that ends is started again after a pause, and says how often', async (t) => {
+test('an exited container is restarted after a delay, and its restart count increases', async (t) => {
   const host = new Host();
   const id = host.add(ALWAYS);
   const lifecycle = await host.boot();
@@ -163,7 +163,7 @@ test('a container that ends is started again after a pause, and says how often',
   t.deepEqual(host.log, ['connect', 'start', 'disconnect', 'connect', 'start']);
 });
 
-test('one that its user stops stays stopped, until the daemon starts or its user starts it', async (t) => {
+test('a manually stopped container with restart=always stays stopped until the daemon restarts', async (t) => {
   const host = new Host();
   const id = host.add(ALWAYS);
   const lifecycle = await host.boot();
@@ -176,7 +176,7 @@ test('one that its user stops stays stopped, until the daemon starts or its user
   t.is(host.status(id), 'running');
 });
 
-test('unless-stopped keeps a stop over a restart of the daemon, and forgets it at a start', async (t) => {
+test('unless-stopped preserves a stop across a daemon restart, and a start clears it', async (t) => {
   const host = new Host();
   const id = host.add({ restartPolicy: { name: 'unless-stopped', maximumRetryCount: 0 } });
   await (await host.boot()).start(id);
@@ -189,7 +189,7 @@ test('unless-stopped keeps a stop over a restart of the daemon, and forgets it a
   t.is(host.status(id), 'running');
 });
 
-test('a stop ends the wait for a restart', async (t) => {
+test('a stop cancels a pending restart', async (t) => {
   const host = new Host();
   const id = host.add(ALWAYS);
   const lifecycle = await host.boot();
@@ -200,7 +200,7 @@ test('a stop ends the wait for a restart', async (t) => {
   t.is(host.status(id), 'exited');
 });
 
-test('what ended while no daemon ran is started again, or removed where its user said --rm', async (t) => {
+test('a container that exited while the daemon was down is restarted, or removed with --rm', async (t) => {
   const host = new Host();
   const again = host.add(ALWAYS, 'exited');
   const gone = host.add({ autoRemove: true }, 'exited');
@@ -211,7 +211,7 @@ test('what ended while no daemon ran is started again, or removed where its user
   t.deepEqual(found, ['running', undefined, 'created', 'exited']);
 });
 
-test('--rm removes a container that has ended, but not in the middle of docker restart', async (t) => {
+test('--rm removes an exited container, but not during docker restart', async (t) => {
   const host = new Host();
   const id = host.add({ autoRemove: true });
   const lifecycle = await host.boot();
@@ -222,7 +222,7 @@ test('--rm removes a container that has ended, but not in the middle of docker r
   t.is(host.status(id), undefined);
 });
 
-test('a restart that fails is tried again, more and more rarely', async (t) => {
+test('a failed restart is retried with backoff', async (t) => {
   const host = new Host();
   const id = host.add(ALWAYS);
   const lifecycle = await host.boot();
@@ -238,7 +238,7 @@ test('a restart that fails is tried again, more and more rarely', async (t) => {
   t.is(host.get(id).config.standalone?.restartCount, 2);
 });
 
-test('a start that fails leaves no network behind, and no container of --rm', async (t) => {
+test('a failed start releases the networks, and removes the container with --rm', async (t) => {
   const host = new Host();
   const id = host.add({ autoRemove: true });
   const lifecycle = await host.boot();
@@ -247,7 +247,7 @@ test('a start that fails leaves no network behind, and no container of --rm', as
   t.deepEqual(host.log, ['connect', 'start', 'disconnect', 'remove']);
 });
 
-test('nothing starts a container that is being removed', async (t) => {
+test('a container that is being removed cannot be started', async (t) => {
   const host = new Host();
   const id = host.add(ALWAYS);
   const lifecycle = await host.boot();
@@ -257,7 +257,7 @@ test('nothing starts a container that is being removed', async (t) => {
   t.deepEqual(host.log, ['connect', 'start', 'kill 9', 'disconnect']);
 });
 
-test('a signal that comes while a container starts is sent to it', async (t) => {
+test('a signal sent while a container is starting is delivered to it', async (t) => {
   const host = new Host();
   const id = host.add({});
   const lifecycle = await host.boot();
@@ -271,7 +271,7 @@ test('a signal that comes while a container starts is sent to it', async (t) => 
   t.false(await lifecycle.kill(id, 15), 'it has ended');
 });
 
-test('what containerd cannot do while it is away is done once it is back', async (t) => {
+test('operations that fail during a containerd outage run after it recovers', async (t) => {
   const host = new Host();
   const [again, gone] = [host.add(ALWAYS), host.add({ autoRemove: true })];
   const lifecycle = await host.boot();
@@ -290,7 +290,7 @@ test('what containerd cannot do while it is away is done once it is back', async
   t.deepEqual([host.status(again), host.status(gone)], ['running', undefined]);
 });
 
-test('a start that containerd did not answer keeps its networks, until it is known not to run', async (t) => {
+test('a start with an unknown outcome keeps its networks until the container is known not to run', async (t) => {
   const host = new Host();
   const id = host.add({});
   const lifecycle = await host.boot();
@@ -301,7 +301,7 @@ test('a start that containerd did not answer keeps its networks, until it is kno
   t.deepEqual(host.log, ['connect', 'start', 'disconnect']);
 });
 
-test('of several changes at a time to what is kept with a container, each sees those before it', async (t) => {
+test("concurrent changes to a container's record are serialized", async (t) => {
   const host = new Host();
   const id = host.add({});
   const lifecycle = await host.boot();

@@ -31,7 +31,7 @@ for (const [title, record, exitCode, again, withDaemon] of [
   });
 }
 
-test('the pause doubles up to a minute, and begins anew after ten seconds of running', (t) => {
+test('the restart delay doubles up to a minute and resets after ten seconds of running', (t) => {
   const pauses: number[] = [];
   let lastPauseMs = 0;
   for (let run = 0; run < 12; run += 1) {

@@ -22,7 +22,7 @@ async function volumesIn(t: ExecutionContext) {
   return { folder, open, volumes: open() };
 }
 
-test('ensure() makes a volume once, however many ask for it at the same time', async (t) => {
+test('ensure() creates a volume once for concurrent callers', async (t) => {
   const { volumes } = await volumesIn(t);
   const made = await Promise.all(
     ['1', '2', '3'].map((owner) => volumes.ensure('data', { labels: { owner } })),
@@ -32,7 +32,7 @@ test('ensure() makes a volume once, however many ask for it at the same time', a
   t.is((await volumes.list()).length, 1);
 });
 
-test('a volume and its files are there after a restart', async (t) => {
+test('a volume and its files survive a restart', async (t) => {
   const { volumes, open } = await volumesIn(t);
   const made = await volumes.ensure('data', { labels: { a: 'b' } });
   await writeFile(join(made.mountpoint, 'file'), '12345');
@@ -40,7 +40,7 @@ test('a volume and its files are there after a restart', async (t) => {
   t.is(await open().sizeBytes('data'), 5);
 });
 
-test('an empty name makes an anonymous volume, each time another', async (t) => {
+test('an empty name creates a new anonymous volume each time', async (t) => {
   const { volumes } = await volumesIn(t);
   const [a, b] = [await volumes.ensure(''), await volumes.ensure('')];
   t.true(a.anonymous);
@@ -48,7 +48,7 @@ test('an empty name makes an anonymous volume, each time another', async (t) => 
   t.not(a.name, b.name);
 });
 
-test('a volume in use is kept, a removed one is gone with its files', async (t) => {
+test('a volume in use cannot be removed, and removing an unused one deletes its files', async (t) => {
   const { volumes } = await volumesIn(t);
   const { mountpoint } = await volumes.ensure('data');
   await writeFile(join(mountpoint, 'file'), 'x');
@@ -62,7 +62,7 @@ test('a volume in use is kept, a removed one is gone with its files', async (t) 
   await t.notThrowsAsync(volumes.remove('data', { force: true, users: [] }));
 });
 
-test('names that leave the folder and drivers that are not here are refused', async (t) => {
+test('volume names that escape the directory and unknown drivers are rejected', async (t) => {
   const { volumes } = await volumesIn(t);
   for (const name of ['..', '../x', 'a/b', '.hidden', 'x'.repeat(300), 'a\0b']) {
     const error = await t.throwsAsync(volumes.ensure(name), undefined, name);
@@ -75,7 +75,7 @@ test('names that leave the folder and drivers that are not here are refused', as
   t.is(error.message, 'plugin "nfs" not found');
 });
 
-test('a folder that is half made or half removed is no volume, and can be made', async (t) => {
+test('a partially created or removed directory is not a volume, and its name can be reused', async (t) => {
   const { volumes, folder } = await volumesIn(t);
   await mkdir(join(folder, 'half', '_data'), { recursive: true });
   await writeFile(join(folder, 'half', 'volume.json.new'), '{');
@@ -85,7 +85,7 @@ test('a folder that is half made or half removed is no volume, and can be made',
   t.is((await volumes.get('half')).name, 'half');
 });
 
-test('removeAnonymous() leaves volumes that somebody named', async (t) => {
+test('removeAnonymous() keeps named volumes', async (t) => {
   const { volumes } = await volumesIn(t);
   const [named, anonymous] = [await volumes.ensure('data'), await volumes.ensure('')];
   await volumes.removeAnonymous([named.name, anonymous.name, 'gone']);
@@ -95,7 +95,7 @@ test('removeAnonymous() leaves volumes that somebody named', async (t) => {
   );
 });
 
-test('a tmpfs and a folder of the host are mounted when asked, and never removed with a volume', async (t) => {
+test("tmpfs and bind volumes are mounted on demand, and removal keeps the host's files", async (t) => {
   const { volumes, open, folder } = await volumesIn(t);
   const device = await mkdtemp(join(tmpdir(), 'shoal device-'));
   t.teardown(() => rm(device, { recursive: true, force: true }));
@@ -120,7 +120,7 @@ test('a tmpfs and a folder of the host are mounted when asked, and never removed
   t.false((await readdir(folder)).includes('bind'));
 });
 
-test('options of a volume never change; without any it is found as it is', async (t) => {
+test("a volume's options never change, and a request without options finds the existing volume", async (t) => {
   const { volumes } = await volumesIn(t);
   const options = { type: 'tmpfs', device: 'tmpfs', o: 'size=1m' };
   await volumes.ensure('data', { options });
@@ -138,7 +138,7 @@ test('options of a volume never change; without any it is found as it is', async
   }
 });
 
-test('a device that is not there is named, with the reason', async (t) => {
+test('the error for a missing device names the device and the reason', async (t) => {
   const { volumes } = await volumesIn(t);
   const options = { type: 'none', device: '/not/here', o: 'bind' };
   await volumes.ensure('data', { options });

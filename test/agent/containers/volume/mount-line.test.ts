@@ -56,7 +56,7 @@ for (const [title, [type, device, o], server, expected] of [
   ],
   ['no options', ['ext4', '/dev/sdb1', ''], undefined, '/dev/sdb1 /v/x/_data ext4 defaults 0 0\n'],
 ] as const) {
-  test(`the kernel is asked for ${title}`, (t) => {
+  test(`the mount line is correct for ${title}`, (t) => {
     t.deepEqual(line(type, device, o), [server, expected]);
   });
 }
@@ -65,7 +65,7 @@ test('a volume without a device is not mounted', (t) => {
   t.is(mountRequest({}), undefined);
 });
 
-test('credentials are shown to nobody, in failures neither', (t) => {
+test('volume credentials are never shown, even in errors', (t) => {
   t.is(
     withoutCredentials('rw,username=joe,password=a=b,vers=3'),
     'rw,username=********,password=********,vers=3',

@@ -64,7 +64,7 @@ test('a volume is mounted for the first container and unmounted after the last',
   t.deepEqual(log, ['mount data', 'unmount data']);
 });
 
-test('a volume stays mounted while a container that had ended is started again', async (t) => {
+test('a volume stays mounted while an exited container is restarted', async (t) => {
   const { volumes, log, add } = setUp();
   const container = add('exited', 'data');
   const release = await volumes.acquire(container.config);
@@ -74,7 +74,7 @@ test('a volume stays mounted while a container that had ended is started again',
   t.deepEqual(log, ['mount data', 'unmount data']);
 });
 
-test('mounts that a crash left are kept for containers that run, others go', async (t) => {
+test('mounts left by a crash are kept only for running containers', async (t) => {
   const { volumes, log, add } = setUp(['used', 'left']);
   add('running', 'used');
   add('exited', 'left');
@@ -88,7 +88,7 @@ test('a volume that cannot be unmounted does not keep others mounted', async (t)
   t.deepEqual(log, ['unmount data']);
 });
 
-test('a device that cannot be mounted fails its container, and holds nothing', async (t) => {
+test('a device that cannot be mounted fails its container and leaves no mount in use', async (t) => {
   const { volumes, log, add, end, fail } = setUp();
   const container = add('created', 'data');
   fail(new Error('no such device'));

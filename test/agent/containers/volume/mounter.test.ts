@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import test from 'ava';
 import { kernelMounter } from '../../../../agent/containers/volume/io/mounter.ts';
 
-test('passwords are in no argument, no file that stays and no message', async (t) => {
+test('mount passwords appear in no argument, persistent file or message', async (t) => {
   const folder = await mkdtemp(join(tmpdir(), 'shoal-mounter-'));
   t.teardown(() => rm(folder, { recursive: true }));
   const seen: string[] = [];

@@ -46,7 +46,7 @@ async function* streamOf(...parts: Uint8Array[]): AsyncGenerator<Uint8Array> {
   yield* parts;
 }
 
-test('a volume comes back with owners, modes, links and holes', async (t) => {
+test('a volume backup and restore preserves owners, modes, links and sparse files', async (t) => {
   const { volumes, archives, directory } = await volumesIn(t);
   const { mountpoint: from } = await volumes.ensure('old');
   await mkdir(join(from, 'private'));
@@ -78,7 +78,7 @@ test('a volume comes back with owners, modes, links and holes', async (t) => {
   t.deepEqual((await readdir(directory)).sort(), ['new', 'old']);
 });
 
-test('extended attributes go into a volume and out of it', async (t) => {
+test('a volume backup and restore preserves extended attributes', async (t) => {
   const { archives } = await volumesIn(t);
   const pax = { 'SCHILY.xattr.user.origin': 'here' };
   const tar = pack();
@@ -110,7 +110,7 @@ function tarOf(...entries: { name: string; type?: 'symlink' | 'link'; linkname?:
   return buffer(tar);
 }
 
-test('an archive that leads out of the volume, or is none, changes nothing', async (t) => {
+test('restoring an invalid archive or one that escapes the volume changes nothing', async (t) => {
   const { volumes, archives, directory } = await volumesIn(t);
   const outside = await mkdtemp(join(tmpdir(), 'shoal-outside-'));
   t.teardown(() => rm(outside, { recursive: true }));
@@ -151,7 +151,7 @@ test('an archive that leads out of the volume, or is none, changes nothing', asy
   await t.throwsAsync(volumes.get('new'), { message: /no such volume/ });
 });
 
-test('a volume that is in use or has files is left alone, and so is one whose restore breaks off', async (t) => {
+test('a restore does not change a volume that is in use or not empty, or if it is interrupted', async (t) => {
   const { volumes, archives, directory } = await volumesIn(t);
   const tar = await tarOf({ name: 'data/file' });
   const { mountpoint } = await volumes.ensure('data');

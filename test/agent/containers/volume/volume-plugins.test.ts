@@ -38,7 +38,7 @@ async function host(t: ExecutionContext) {
   return { at, plugin, open, volumes: open() };
 }
 
-test('a volume of a plugin is made, mounted while it is used, and removed', async (t) => {
+test('a plugin volume is created, mounted while in use, and removed', async (t) => {
   const { at, plugin, open, volumes } = await host(t);
   t.deepEqual(await volumes.drivers(), ['local', 'disks']);
   const made = await volumes.ensure('data', {
@@ -62,7 +62,7 @@ test('a volume of a plugin is made, mounted while it is used, and removed', asyn
   t.deepEqual([plugin.options.size, await next.list()], [0, []]);
 });
 
-test('volumes that others made by the plugin are found by name alone', async (t) => {
+test('plugin volumes that were created externally are found by name', async (t) => {
   const { plugin, volumes } = await host(t);
   await volumes.ensure('own');
   await volumes.ensure('other', { driver: 'disks' });
@@ -77,7 +77,7 @@ test('volumes that others made by the plugin are found by name alone', async (t)
   });
 });
 
-test('a plugin that refuses, is down or missing is named, and leaves no volume', async (t) => {
+test('the error for a failing, stopped or missing plugin names it, and no volume is left', async (t) => {
   const { at, plugin, volumes } = await host(t);
   const make = (driver: string, options = {}) => volumes.ensure('data', { driver, options });
   await t.throwsAsync(make('disks', { size: 'huge' }), {
@@ -106,7 +106,7 @@ test('a plugin that refuses, is down or missing is named, and leaves no volume',
   t.deepEqual(await volumes.list(), []);
 });
 
-test('one that hangs is not waited for without end', async (t) => {
+test('a call to a hanging volume plugin times out', async (t) => {
   const { at, plugin } = await host(t);
   plugin.isHanging = true;
   const client = new PluginClient({ sockets: at('sockets'), files: [] });
@@ -135,7 +135,7 @@ for (const [path, text, expected] of [
   ['a.spec', 'unix://host/x', /"unix:\/\/host\/x" is not a valid address: use unix:\/\/\/PATH/],
   ['a.spec', 'file:///etc/passwd', /is not a valid address/],
 ] as const) {
-  test(`${path} that says ${text.trim()}`, (t) => {
+  test(`readPluginFile() handles ${path} with the content ${text.trim()}`, (t) => {
     if (expected instanceof RegExp) {
       t.throws(() => readPluginFile(path, text), {
         code: 'failed-precondition',

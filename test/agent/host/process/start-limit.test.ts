@@ -5,7 +5,7 @@ import { cpuDemandMs } from '../../../../agent/host/process/io/cpu-demand.ts';
 import { StartLimit } from '../../../../agent/host/process/start-limit.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
 
-test('a process that works is waited for, for ten minutes', async (t) => {
+test('StartLimit waits up to ten minutes for a process that uses CPU', async (t) => {
   const clock = new ManualClock();
   const limit = new StartLimit(clock, () => clock.monotonicMs() / 4);
   await clock.advance(599_000);
@@ -15,7 +15,7 @@ test('a process that works is waited for, for ten minutes', async (t) => {
   t.is(clock.timers, 0);
 });
 
-test('one that wants no CPU for 30 s is given up', async (t) => {
+test('StartLimit aborts after 30 s without CPU activity', async (t) => {
   const clock = new ManualClock();
   const limit = new StartLimit(clock, () => Math.min(clock.monotonicMs(), 50_000));
   await clock.advance(79_000);
@@ -24,7 +24,7 @@ test('one that wants no CPU for 30 s is given up', async (t) => {
   t.is(limit.signal.reason.message, 'not ready after 80 s');
 });
 
-test('nothing is counted after the end', async (t) => {
+test('StartLimit does not abort after end()', async (t) => {
   const clock = new ManualClock();
   const limit = new StartLimit(clock, () => 0);
   limit.end();
@@ -32,7 +32,7 @@ test('nothing is counted after the end', async (t) => {
   t.false(limit.signal.aborted);
 });
 
-test('a process that computes wants CPU time, one that sleeps does not', async (t) => {
+test('CPU demand increases for a busy process but not for a sleeping one', async (t) => {
   const computes = spawn('sh', ['-c', 'while :; do :; done']);
   const sleeps = spawn('sleep', ['60']);
   t.teardown(() => [computes, sleeps].map((child) => child.kill()));

@@ -57,7 +57,7 @@ const TABLE: readonly [template: string, expected: string][] = [
   ['{{.Service.Labels}}', 'map[tier:front with.dot:yes]'],
 ];
 for (const [template, expected] of TABLE) {
-  test(`expand() fills ${JSON.stringify(template)}`, (t) => {
+  test(`expand() renders ${JSON.stringify(template)}`, (t) => {
     t.is(expand(template, data(), FUNCTIONS), expected);
   });
 }
@@ -93,7 +93,7 @@ const WRONG: readonly [template: string, message: RegExp][] = [
   [`{{${'('.repeat(100_000)}}}`, /more than 100 nested parentheses/],
 ];
 for (const [template, message] of WRONG) {
-  test(`expand() refuses ${JSON.stringify(template.slice(0, 60))} (${template.length})`, (t) => {
+  test(`expand() rejects ${JSON.stringify(template.slice(0, 60))} (${template.length})`, (t) => {
     const error = t.throws(() => expand(template, data(), FUNCTIONS), { message });
     t.true(isShoalError(error, 'invalid-argument'));
   });
@@ -113,7 +113,7 @@ test('templates that share their data share one work budget', (t) => {
   t.is(run(data()), '');
 });
 
-test('expand() takes no longer than the text for text that looks like a template', (t) => {
+test('expand() does not stall on long runs of whitespace or template delimiters', (t) => {
   const blanks = ' '.repeat(300_000);
   t.is(
     expand(`${blanks}x{{- 1}}${blanks}x${blanks}{{1 -}}`, data()),

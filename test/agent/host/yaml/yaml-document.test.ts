@@ -14,7 +14,7 @@ for (const [text, value] of [
   ['a: &list [1]\nb: *list', { a: [1], b: [1] }],
   ['a: !x 1\nb: !x [1]\nc: !x {d: 1}', { a: '1', b: [1], c: { d: 1 } }],
 ] as const) {
-  test(`parses ${JSON.stringify(text)}`, (t) => {
+  test(`parseYamlDocument() parses ${JSON.stringify(text)}`, (t) => {
     t.deepEqual(parseYamlDocument(text, 'a.yaml').value, value);
   });
 }
@@ -26,7 +26,7 @@ for (const [text, line] of [
   ['a: 1\nb: *missing\n', 2],
   ['# comment\n---\na: 1\n---\nb: 2\n', 4],
 ] as const) {
-  test(`reports line ${line} of ${JSON.stringify(text)}`, (t) => {
+  test(`parseYamlDocument() reports an error at line ${line} of ${JSON.stringify(text)}`, (t) => {
     t.throws(() => parseYamlDocument(text, 'a.yaml'), {
       message: new RegExp(`^a\\.yaml, line ${line}: not valid YAML: `),
     });

@@ -216,7 +216,7 @@ const mostSent = (host: Host) =>
   Math.max(0, ...LAYERS.map((blob) => host.sent.get(sha256(blob)) ?? 0));
 
 for (let seed = 1; seed <= 15; seed += 1) {
-  test(`an image of one host reaches 12 others, each layer twice from each at most, seed ${seed}`, async (t) => {
+  test(`an image spreads to 12 hosts, and no host sends a layer more than twice, seed ${seed}`, async (t) => {
     const world = new World(seed, 13);
     const [first, ...others] = world.hosts;
     first?.own();
@@ -231,7 +231,7 @@ for (let seed = 1; seed <= 15; seed += 1) {
     t.is(sent, others.length);
   });
 
-  test(`hosts that fail and come back keep no other from the image, seed ${seed}`, async (t) => {
+  test(`hosts that fail and recover do not keep others from getting the image, seed ${seed}`, async (t) => {
     const world = new World(seed, 9);
     const [first, ...others] = world.hosts;
     first?.own();
@@ -251,7 +251,7 @@ for (let seed = 1; seed <= 15; seed += 1) {
     t.true(others.every((host) => host.isWhole));
   });
 
-  test(`of hosts that need an image of a registry one pulls it, seed ${seed}`, async (t) => {
+  test(`only one of the hosts that need a registry image pulls it, seed ${seed}`, async (t) => {
     const world = new World(seed, 8);
     world.registry = new Map([MANIFEST, ...BLOBS].map((blob) => [sha256(blob), blob]));
     const puller = world.hosts[0]?.address ?? '';
@@ -271,7 +271,7 @@ for (let seed = 1; seed <= 15; seed += 1) {
   });
 }
 
-test('hosts whose puller cannot reach the registry ask it themselves', async (t) => {
+test('hosts pull from the registry themselves if the designated puller cannot reach it', async (t) => {
   const world = new World(1, 3);
   world.registry = new Map([MANIFEST, ...BLOBS].map((blob) => [sha256(blob), blob]));
   const [puller, ...others] = world.hosts;
@@ -283,7 +283,7 @@ test('hosts whose puller cannot reach the registry ask it themselves', async (t)
   t.true(others.every((host) => host.isWhole));
 });
 
-test("an image that nobody knows of is found by a managers' host, and one that no node has is told so", async (t) => {
+test('a manager searches for an image without known holders, and reports if no node has it', async (t) => {
   const world = new World(1, 3);
   const [manager, holder, worker] = world.hosts;
   if (manager === undefined || holder === undefined || worker === undefined) return t.fail();

@@ -34,7 +34,7 @@ function start(nodes: Readonly<Record<string, FoundImage | undefined>>) {
   return { clock, state, finder };
 }
 
-test('of several images with the same name the newest is meant, and its nodes are remembered', async (t) => {
+test('the finder picks the newest image of a name and remembers its nodes', async (t) => {
   const { finder } = start({
     'a:1': image('1', '2026-01-01T00:00:00Z'),
     'b:1': image('2', '2026-02-01T00:00:00Z'),
@@ -46,7 +46,7 @@ test('of several images with the same name the newest is meant, and its nodes ar
   t.deepEqual(finder.known(digest('1')), []);
 });
 
-test('all who look for one image at once ask each node once, and again a minute later', async (t) => {
+test('concurrent searches for an image query each node once, and again after a minute', async (t) => {
   const { clock, state, finder } = start({ 'a:1': undefined, 'b:1': undefined });
   const searches = [1, 2, 3].map(() => finder.search(digest('1'), signal));
   t.deepEqual(await Promise.all(searches), [[], [], []]);
@@ -57,7 +57,7 @@ test('all who look for one image at once ask each node once, and again a minute 
   t.deepEqual(await finder.search(digest('1'), signal), ['a:1']);
 });
 
-test('signatures are gathered from all nodes, once for those who start an image together', async (t) => {
+test('signatures are collected from all nodes once for concurrent starts of an image', async (t) => {
   const { clock, state, finder } = start({ 'a:1': undefined, 'b:1': undefined, 'c:1': undefined });
   const searches = [1, 2].map(() => finder.signatures(digest('1'), signal));
   const found = [{ payload: Buffer.from('p'), signature: 's' }];

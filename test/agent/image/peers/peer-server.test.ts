@@ -90,7 +90,7 @@ const asked = (digest: string, offset = 0): PeerRequest => ({
 });
 const { signal } = new AbortController();
 
-test('a node with a ticket reads the image, from any byte on', async (t) => {
+test('a node with a ticket can read the image from any offset', async (t) => {
   const address = await start(t);
   for (const offset of [0, 250_000]) {
     const answer = await as(worker).request(
@@ -110,7 +110,7 @@ test('a node with a ticket reads the image, from any byte on', async (t) => {
   });
 });
 
-test('a node without the right ticket gets nothing', async (t) => {
+test('a node without a valid ticket cannot read the image', async (t) => {
   const address = await start(t);
   const tickets = {
     none: '',
@@ -136,7 +136,7 @@ test('a node without the right ticket gets nothing', async (t) => {
   t.deepEqual(await forOther, { kind: 'none' });
 });
 
-test('who is of no node or of another cluster is refused by TLS or by name', async (t) => {
+test('the peer server rejects clients that are not nodes of this cluster', async (t) => {
   const address = await start(t);
   for (const identity of [stranger, elsewhere]) {
     const refused = as(identity).request(address, ticketBy(manager), asked(LAYER), signal);
@@ -144,7 +144,7 @@ test('who is of no node or of another cluster is refused by TLS or by name', asy
   }
 });
 
-test('only managers learn what a name stands for', async (t) => {
+test('only managers can resolve image names on a peer', async (t) => {
   const address = await start(t);
   t.deepEqual(await as(manager).named(address, 'web:1', signal), FOUND);
   t.is(await as(manager).named(address, 'web:2', signal), undefined);
@@ -152,7 +152,7 @@ test('only managers learn what a name stands for', async (t) => {
   t.is(await as(former).named(address, 'web:1', signal), undefined);
 });
 
-test('a node gets the signatures of the image that it may read', async (t) => {
+test('a node receives the signatures of an image that it is allowed to read', async (t) => {
   const address = await start(t);
   const ask = (identity: TlsIdentity, ticket: string) =>
     as(identity).signatures(address, IMAGE, ticket, signal);
@@ -162,7 +162,7 @@ test('a node gets the signatures of the image that it may read', async (t) => {
   t.deepEqual(await ask(worker, ticketBy(manager, 'worker', SECRET)), []);
 });
 
-test('answers of any form are read, and what is no address goes nowhere', (t) => {
+test('arbitrary peer responses are parsed safely, and invalid addresses are dropped', (t) => {
   fc.assert(
     fc.property(fc.oneof(fc.string(), fc.json()), (body) => {
       const isRight =

@@ -17,7 +17,7 @@ function record(id: string, severity: string, fixed: string) {
   });
 }
 
-test('an image with known vulnerabilities is refused by their names, and read once', async (t) => {
+test('an image with known vulnerabilities is rejected with their names, and scanned once', async (t) => {
   const folder = await mkdtemp(join(tmpdir(), 'shoal-scan-'));
   t.teardown(() => rm(folder, { recursive: true }));
   const db = join(folder, 'osv.json');

@@ -35,7 +35,7 @@ function setUp(policy?: ImagePolicy) {
   return { parts, trust: new ImageTrust(parts) };
 }
 
-test('a signature of an image that no registry has stays on this host', async (t) => {
+test('the signature of an image without a registry is stored on this host', async (t) => {
   const { parts, trust } = setUp();
   const candidate = { image: made, name: NAME };
   const signature = signatureFor(made.targetDigest);
@@ -51,7 +51,7 @@ test('a signature of an image that no registry has stays on this host', async (t
   });
 });
 
-test('a signature that another node keeps counts, and is kept here', async (t) => {
+test('a signature from another node is accepted and stored locally', async (t) => {
   const { trust } = setUp(SIGNED_BY_CI);
   const good = signatureFor(made.targetDigest);
   const wrong = signatureFor(`sha256:${'0'.repeat(64)}`);
@@ -65,7 +65,7 @@ test('a signature that another node keeps counts, and is kept here', async (t) =
   await t.notThrowsAsync(trust.admit(candidate, signal));
 });
 
-test('a signature is pushed beside its image, and found there by another host', async (t) => {
+test('a signature is pushed with its image, and another host finds it in the registry', async (t) => {
   const { parts, trust } = setUp();
   const candidate = { image: pulled, name: NAME };
   const storedAs = await trust.add(candidate, signatureFor(pulled.targetDigest), signal);
@@ -79,7 +79,7 @@ test('a signature is pushed beside its image, and found there by another host', 
   await t.notThrowsAsync(away.trust.admit(candidate, signal), 'it was kept');
 });
 
-test('a pull keeps the signatures for later, where there is a policy', async (t) => {
+test("a pull stores the image's signatures if a policy is set", async (t) => {
   const candidate = { image: pulled, name: NAME };
   const signature = signatureFor(pulled.targetDigest);
   const wrong = signatureFor(`sha256:${'0'.repeat(64)}`);
@@ -94,7 +94,7 @@ test('a pull keeps the signatures for later, where there is a policy', async (t)
   }
 });
 
-test('a signature of another image does not count, and cannot be added', async (t) => {
+test('a signature for another image is ignored and cannot be added', async (t) => {
   const { parts, trust } = setUp(SIGNED_BY_CI);
   const wrong = signatureFor(`sha256:${'0'.repeat(64)}`);
   const candidate = { image: pulled, name: NAME };
@@ -149,7 +149,7 @@ const REFUSALS: readonly [string, Partial<ImagePolicy>, (parts: TrustParts) => v
   ],
 ];
 for (const [what, change, arrange, reason] of REFUSALS) {
-  test(`an image is refused when ${what}`, async (t) => {
+  test(`an image is rejected when ${what}`, async (t) => {
     const { parts, trust } = setUp({ ...SIGNED_BY_CI, ...change });
     arrange(parts);
     const error = await t.throwsAsync(trust.admit({ image: pulled, name: NAME }, signal), {
@@ -162,7 +162,7 @@ for (const [what, change, arrange, reason] of REFUSALS) {
   });
 }
 
-test('a program is asked about the digest that runs', async (t) => {
+test('the policy command receives the name and digest of the image to run', async (t) => {
   const { parts, trust } = setUp({ signedBy: [], for: [], command: ['/may-run', '--strict'] });
   await trust.admit({ image: pulled, name: NAME }, signal);
   t.deepEqual(parts.asked, [['/may-run', '--strict', NAME, pulled.targetDigest]]);

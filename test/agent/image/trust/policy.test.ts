@@ -44,17 +44,17 @@ for (const [patterns, name, others, expected] of CASES) {
   });
 }
 
-test('a name that cannot be read is no way around a policy', (t) => {
+test('an unparsable image name does not bypass a policy', (t) => {
   const policy = { signedBy: ['/k'], for: ['registry.example/*'], command: [] };
   t.throws(() => appliesTo(policy, 'a b', imageFixture()));
 });
 
-test('patterns of many stars are judged at once', (t) => {
+test('patterns with many wildcards are evaluated quickly', (t) => {
   const policy = { signedBy: ['/k'], for: [`${'*a'.repeat(120)}b`], command: [] };
   t.false(appliesTo(policy, `docker.io/${'a'.repeat(200)}`, imageFixture({ tags: [] })));
 });
 
-test('patterns are repositories with stars', (t) => {
+test('policy patterns are repository names with wildcards', (t) => {
   for (const good of ['*', 'registry.example:5000/*', 'a/b_c-d.e']) t.true(isImagePattern(good));
   for (const bad of ['', 'a b', 'web@sha256', '^a$', 'a'.repeat(256)]) t.false(isImagePattern(bad));
 });

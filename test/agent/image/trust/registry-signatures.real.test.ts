@@ -6,7 +6,7 @@ import { soon } from '../../../support/container-host.ts';
 import { PAYLOAD, SIGNATURE, SIGNED_DIGEST } from '../../../support/cosign-vectors.ts';
 import { startDockerRegistry } from '../../../support/docker-registry.ts';
 
-test('signatures are added one to the other, and read back', async (t) => {
+test('signatures are appended in the registry and read back', async (t) => {
   const { host, stop } = await startDockerRegistry();
   t.teardown(stop);
   const remote = new RegistrySignatures({});

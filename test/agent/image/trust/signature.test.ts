@@ -16,20 +16,20 @@ import { SeededRandom } from '../../../support/seeded-random.ts';
 
 const payload = Buffer.from(PAYLOAD);
 
-test('a signature of cosign is read, byte for byte as this program would make it', (t) => {
+test("a cosign signature is parsed and matches Shoal's encoding byte for byte", (t) => {
   t.is(signingPayload('127.0.0.1:5055/web', SIGNED_DIGEST), PAYLOAD);
   t.is(signedDigest(payload), SIGNED_DIGEST);
   t.true(isSignedBy(SIGNER, payload, SIGNATURE));
   t.is(signatureTag(SIGNED_DIGEST), `sha256-${SIGNED_DIGEST.slice(7)}.sig`);
 });
 
-test('only public keys of ECDSA on P-256 are taken', (t) => {
+test('only ECDSA P-256 public keys are accepted', (t) => {
   for (const pem of ['', 'text', SIGNER.replaceAll('PUBLIC', 'PRIVATE'), SIGNER.slice(0, 90)]) {
     t.throws(() => publicKey(pem), { message: /not a PEM-encoded ECDSA P-256 public key/ });
   }
 });
 
-test('a payload of another kind stands for no image', (t) => {
+test('a payload of another type identifies no image', (t) => {
   const wrong = [
     '',
     'null',
@@ -44,7 +44,7 @@ test('a payload of another kind stands for no image', (t) => {
   for (const text of wrong) t.is(signedDigest(Buffer.from(text)), undefined, text);
 });
 
-test('a signature that is added must be one of the image', (t) => {
+test('an added signature must belong to the image', (t) => {
   t.notThrows(() => checkSignature({ payload, signature: SIGNATURE }, SIGNED_DIGEST));
   const other = `sha256:${'0'.repeat(64)}`;
   t.throws(() => checkSignature({ payload, signature: SIGNATURE }, other));
@@ -53,7 +53,7 @@ test('a signature that is added must be one of the image', (t) => {
   }
 });
 
-test('an image of signatures keeps what other tools wrote there', (t) => {
+test('adding a signature preserves what other tools wrote to the signature image', (t) => {
   const first = withSignature(undefined, { payload, signature: SIGNATURE }, sha256);
   const document = JSON.parse(Buffer.from(first.manifest).toString());
   document.layers[0].annotations['dev.sigstore.cosign/bundle'] = '{"a":1}';
@@ -69,7 +69,7 @@ test('an image of signatures keeps what other tools wrote there', (t) => {
   );
 });
 
-test('there is an end to signatures', (t) => {
+test('an image can have at most 64 signatures', (t) => {
   const add = (before: Uint8Array | undefined) =>
     withSignature(before, { payload, signature: SIGNATURE }, sha256).manifest;
   let manifest: Uint8Array | undefined;
@@ -78,7 +78,7 @@ test('there is an end to signatures', (t) => {
 });
 
 for (let seed = 1; seed <= 5; seed += 1) {
-  test(`broken documents are refused or have no signatures, seed ${seed}`, (t) => {
+  test(`corrupt signature documents are rejected or yield no signatures, seed ${seed}`, (t) => {
     const random = new SeededRandom(seed);
     const { manifest } = withSignature(undefined, { payload, signature: SIGNATURE }, sha256);
     for (let round = 0; round < 300; round += 1) {

@@ -45,7 +45,7 @@ async function serve(netns: string, name: string) {
 test.before(() => underlay.up(2));
 test.after.always(() => underlay.down());
 
-test('a host’s own containers and those of the cluster reach each other by published ports', async (t) => {
+test('standalone containers and cluster tasks reach each other through published ports', async (t) => {
   const host = underlay.host(1);
   await host.call('networks.adopt', []);
   const pools = [{ subnet: '10.80.0.0/16', gateway: '', range: '', auxAddresses: {} }];

@@ -55,11 +55,11 @@ const CASES: readonly (readonly [client: string, name: string, type: string, ans
   ['vault-id', 'example.com', 'A', 'no-name'],
 ];
 for (const [client, name, type, answer] of CASES) {
-  test(`${client} asks for ${type} ${name}: ${answer}`, (t) =>
+  test(`a query from ${client} for ${type} ${name} gives ${answer}`, (t) =>
     t.is(ask(client, name, type), answer));
 }
 
-test('only containers are answered, and by name servers of their own', (t) => {
+test('only known containers are served, and external names go to their own DNS servers', (t) => {
   t.true(names.knows('db-id'));
   t.false(names.knows('gone-id'));
   t.deepEqual(names.lookup('web-id', { name: 'example.com', type: 'A' }), {

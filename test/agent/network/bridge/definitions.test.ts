@@ -44,7 +44,7 @@ const define = (spec: Partial<HostNetworkSpec>, used: string[] = []) =>
     },
   );
 
-test('a network that names no subnet gets one that nothing on the host uses', (t) => {
+test('a network without a subnet gets one that is unused on the host', (t) => {
   t.deepEqual(define({}, ['172.18.4.0/24']).pools, [
     pool('172.19.0.0/16', { gateway: '172.19.0.1' }),
   ]);
@@ -52,7 +52,7 @@ test('a network that names no subnet gets one that nothing on the host uses', (t
   t.throws(() => define({}, ['0.0.0.0/1', '128.0.0.0/1']), { message: /fully subnetted/ });
 });
 
-test('IPv6 adds a subnet of the network’s own', (t) => {
+test('enabling IPv6 adds a subnet that is unique to the network', (t) => {
   const subnets = (spec: Partial<HostNetworkSpec>) =>
     define(spec).pools.map(({ subnet }) => subnet);
   t.deepEqual(subnets({ ipv6: true }), ['172.18.0.0/16', 'fdab:cdef:123::/64']);
@@ -84,19 +84,19 @@ const REFUSED: readonly (readonly [AddressPool, string])[] = [
   ],
 ];
 for (const [asked, message] of REFUSED) {
-  test(`refused: ${message}`, (t) => {
+  test(`an invalid network config is rejected: ${message}`, (t) => {
     t.throws(() => define({ pools: [asked] }), { message: `invalid network config:\n${message}` });
   });
 }
 
-test('a subnet that another network has is refused', (t) => {
+test('a subnet that another network uses is rejected', (t) => {
   t.throws(() => define({ pools: [pool('172.17.8.0/24')] }), {
     message: 'invalid pool request: Pool overlaps with other one on this address space',
   });
   t.throws(() => define({ pools: [pool('10.0.0.0/16')] }), { message: /Pool overlaps/ });
 });
 
-test('freeSubnet() never gives what overlaps a used one', (t) => {
+test('freeSubnet() never returns a subnet that overlaps a used one', (t) => {
   const subnet = fc
     .record({ value: fc.nat(0xffff), prefix: fc.integer({ min: 12, max: 28 }) })
     .map(({ value, prefix }) => `172.${16 + (value >> 12)}.${value & 0xff}.0/${prefix}`);
@@ -115,7 +115,7 @@ test('freeSubnet() never gives what overlaps a used one', (t) => {
   t.pass();
 });
 
-test('freeAddress() gives each address of the range once, and none that is kept', (t) => {
+test('freeAddress() returns each address of the range once, except reserved ones', (t) => {
   fc.assert(
     fc.property(fc.integer({ min: 26, max: 30 }), fc.boolean(), (prefix, half) => {
       const subnet = `10.0.0.64/${prefix}`;

@@ -11,7 +11,7 @@ const support = (name: string) => new URL(`../support/${name}`, import.meta.url)
 test.before(() => underlay.up(1));
 test.after.always(() => underlay.down());
 
-test('containers pass filters of iptables that drop all others', async (t) => {
+test('container traffic passes iptables filters that drop everything else', async (t) => {
   const host = underlay.host(1);
   for (const chain of ['FORWARD', 'INPUT']) await host.run('iptables', '-P', chain, 'DROP');
   await host.run('ip6tables', '-P', 'FORWARD', 'DROP');

@@ -59,7 +59,7 @@ test.serial(
 );
 
 test.serial(
-  'a published port is answered from everywhere; the client outside keeps its address',
+  "a published port is reachable from everywhere and preserves an external client's address",
   async (t) => {
     const web = await serve('web', {
       ports: [...published(8080), ...published(8080, { protocol: 'udp' })],
@@ -77,7 +77,7 @@ test.serial(
 );
 
 test.serial(
-  'a taken port is refused in the words that clients know, and nothing of the container stays',
+  "a port in use fails with Docker's message and leaves no container state behind",
   async (t) => {
     const error = await t.throwsAsync(
       host.attachHere({ name: 'late', ports: published(8080) as never }),
@@ -91,7 +91,7 @@ test.serial(
 );
 
 test.serial(
-  'an address that is used again leads to its new owner, however long the old one lives',
+  'a reused address reaches its new container while the old one is still running',
   async (t) => {
     const asker = await host.attachHere({ name: 'asker' });
     const old = await serve('old');
@@ -103,28 +103,31 @@ test.serial(
   },
 );
 
-test.serial('after a crash running containers keep their connections, and others go', async (t) => {
-  const before = await host.run('nft', 'list', 'table', 'inet', 'shoal_bridge');
-  await host.crash();
-  t.is(await ask(underlay.client, 'tcp', HOST, 8080), `web ${CLIENT}`);
-  await host.start();
-  const web = {
-    containerId: containerIdOf('web'),
-    name: 'web',
-    hostname: 'web',
-    endpoints: [{ network: 'bridge' }],
-    ports: published(8080),
-  };
-  await host.call('networks.adopt', [web]);
-  t.is(await ask(underlay.client, 'tcp', HOST, 8080), `web ${CLIENT}`);
-  t.deepEqual((await host.run('ls', '/run/netns')).trim().split('\n'), [
-    `sw-c-${containerIdOf('web').slice(0, 12)}`,
-  ]);
-  t.not(await host.run('nft', 'list', 'table', 'inet', 'shoal_bridge'), before);
-});
+test.serial(
+  'after a crash, running containers keep their connections and others are cleaned up',
+  async (t) => {
+    const before = await host.run('nft', 'list', 'table', 'inet', 'shoal_bridge');
+    await host.crash();
+    t.is(await ask(underlay.client, 'tcp', HOST, 8080), `web ${CLIENT}`);
+    await host.start();
+    const web = {
+      containerId: containerIdOf('web'),
+      name: 'web',
+      hostname: 'web',
+      endpoints: [{ network: 'bridge' }],
+      ports: published(8080),
+    };
+    await host.call('networks.adopt', [web]);
+    t.is(await ask(underlay.client, 'tcp', HOST, 8080), `web ${CLIENT}`);
+    t.deepEqual((await host.run('ls', '/run/netns')).trim().split('\n'), [
+      `sw-c-${containerIdOf('web').slice(0, 12)}`,
+    ]);
+    t.not(await host.run('nft', 'list', 'table', 'inet', 'shoal_bridge'), before);
+  },
+);
 
 test.serial(
-  'connections outlive shoald; a UDP client finds the next container that has the port',
+  'connections outlive shoald, and a UDP client reaches the next container on the port',
   async (t) => {
     const ports = [...published(8100), ...published(8100, { protocol: 'udp' })];
     await serve('first', { ports });
@@ -162,7 +165,7 @@ test.serial(
   },
 );
 
-test.serial('what others break is mended under running containers', async (t) => {
+test.serial('external damage to the network is repaired while containers run', async (t) => {
   await host.run('nft', 'flush', 'ruleset');
   await host.run('ip', 'link', 'del', 'shoal0');
   await host.call('networks.adopt', []);
@@ -173,36 +176,33 @@ test.serial('what others break is mended under running containers', async (t) =>
   t.is(await ask(netns, 'tcp', HOST, 8080), 'web 172.17.0.1', 'itself');
 });
 
-test.serial(
-  'a crash at any point of a start or an end leaves nothing in the way of the next',
-  async (t) => {
-    const web = {
-      containerId: containerIdOf('web'),
-      name: 'web',
-      hostname: 'web',
-      endpoints: [{ network: 'bridge' }],
-      ports: published(8080),
-    };
-    const late = { name: 'late', ports: published(8090) as never };
-    let isWhole = false;
-    for (let calls = 0; !isWhole; calls++) {
-      await host.call('networks.dieAfter', calls);
-      const attached = await host.attachHere(late).catch(() => undefined);
-      const detached =
-        attached &&
-        (await host.call('networks.detach', containerIdOf('late')).then(
-          () => true,
-          () => false,
-        ));
-      isWhole = detached === true;
-      if (isWhole) break;
-      t.is(await ask(underlay.client, 'tcp', HOST, 8080), `web ${CLIENT}`, `dead after ${calls}`);
-      await host.start();
-      await host.call('networks.adopt', [web]);
-      t.is(await ask(underlay.client, 'tcp', HOST, 8080), `web ${CLIENT}`, `back after ${calls}`);
-      const namespaces = (await host.run('ls', '/run/netns')).trim().split('\n');
-      t.deepEqual(namespaces, [`sw-c-${web.containerId.slice(0, 12)}`]);
-      t.false((await host.run('nft', 'list', 'ruleset')).includes('8090'));
-    }
-  },
-);
+test.serial('a crash at any point of a start or stop does not block the next one', async (t) => {
+  const web = {
+    containerId: containerIdOf('web'),
+    name: 'web',
+    hostname: 'web',
+    endpoints: [{ network: 'bridge' }],
+    ports: published(8080),
+  };
+  const late = { name: 'late', ports: published(8090) as never };
+  let isWhole = false;
+  for (let calls = 0; !isWhole; calls++) {
+    await host.call('networks.dieAfter', calls);
+    const attached = await host.attachHere(late).catch(() => undefined);
+    const detached =
+      attached &&
+      (await host.call('networks.detach', containerIdOf('late')).then(
+        () => true,
+        () => false,
+      ));
+    isWhole = detached === true;
+    if (isWhole) break;
+    t.is(await ask(underlay.client, 'tcp', HOST, 8080), `web ${CLIENT}`, `dead after ${calls}`);
+    await host.start();
+    await host.call('networks.adopt', [web]);
+    t.is(await ask(underlay.client, 'tcp', HOST, 8080), `web ${CLIENT}`, `back after ${calls}`);
+    const namespaces = (await host.run('ls', '/run/netns')).trim().split('\n');
+    t.deepEqual(namespaces, [`sw-c-${web.containerId.slice(0, 12)}`]);
+    t.false((await host.run('nft', 'list', 'ruleset')).includes('8090'));
+  }
+});

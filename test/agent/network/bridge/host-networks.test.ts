@@ -34,7 +34,7 @@ function controller(
   return { kernel, networks };
 }
 
-test('a damaged file stops no host; whoever needs a network is told, until it is mended', async (t) => {
+test('a corrupt networks file fails only network requests, until it is repaired', async (t) => {
   let isDamaged = true;
   const { kernel, networks } = controller(async () => {
     if (isDamaged) throw new Error('networks.json is damaged');
@@ -50,7 +50,7 @@ test('a damaged file stops no host; whoever needs a network is told, until it is
   await networks.close();
 });
 
-test('attaching is repeatable, and changes come one after the other', async (t) => {
+test('attaching is idempotent, and changes are serialized', async (t) => {
   const { kernel, networks } = controller();
   await networks.adopt([]);
   const names = ['one', 'two', 'one', 'three'];
@@ -70,7 +70,7 @@ test('attaching is repeatable, and changes come one after the other', async (t) 
   await networks.close();
 });
 
-test('a container forgets the name that a link gave it for another', async (t) => {
+test('unlink() removes a link alias from a container', async (t) => {
   let links: unknown;
   const { networks } = controller(undefined, async (names) => {
     links = names.find(({ name }) => name === 'web')?.endpoints[0]?.links;
@@ -86,7 +86,7 @@ test('a container forgets the name that a link gave it for another', async (t) =
   await networks.close();
 });
 
-test('a start that its client gives up leaves nothing', async (t) => {
+test('a cancelled start leaves no network state', async (t) => {
   const { kernel, networks } = controller();
   await networks.adopt([]);
   const abort = new AbortController();
@@ -97,7 +97,7 @@ test('a start that its client gives up leaves nothing', async (t) => {
   await networks.close();
 });
 
-test('a network that a container cannot join is left, and the first reason is told', async (t) => {
+test('a failed connect is rolled back and reports the original error', async (t) => {
   const { kernel, networks } = controller();
   await networks.adopt([]);
   const one = attachment('one');
@@ -161,7 +161,7 @@ for (const { mode, words, route } of [
   });
 }
 
-test('a VLAN that a network names as its parent is made, and goes with the last one', async (t) => {
+test('a parent VLAN link is created on demand and removed with its last network', async (t) => {
   const { kernel, networks } = controller();
   await networks.adopt([]);
   const { id } = await networks.create(spec('lan', 'macvlan', { parent: 'eth0.10' }));
@@ -190,7 +190,7 @@ test('a VLAN that a network names as its parent is made, and goes with the last 
   await networks.close();
 });
 
-test('a node-local network comes with its first task, and goes with its last', async (t) => {
+test('a node-local network is created with its first task and removed with its last', async (t) => {
   const { kernel, networks } = controller();
   const plain = { labels: {}, options: {}, internal: false, ipv6: false, pools: [] };
   const definition = { ...plain, name: 'lan', driver: 'macvlan', configFrom: 'conf' } as const;

@@ -46,7 +46,7 @@ test('the default bridge gets the first subnet that the host does not use', asyn
   t.is(await gatewayWith({ ...EMPTY, subnets: ['172.17.3.0/24'] }), '172.18.0.1 in 172.18.0.0/16');
 });
 
-test('it keeps the address that its containers know; else that of the settings counts', async (t) => {
+test('the default bridge keeps its address while in use, and otherwise follows the settings', async (t) => {
   const found = bridged('172.20.0.1/16');
   t.is(await gatewayWith(found), '172.20.0.1 in 172.20.0.0/16');
   t.is(await gatewayWith(found, '10.1.0.9/24'), '10.1.0.9 in 10.1.0.0/24');
@@ -54,7 +54,7 @@ test('it keeps the address that its containers know; else that of the settings c
   t.is(await gatewayWith(used, '10.1.0.9/24'), '172.20.0.1 in 172.20.0.0/16');
 });
 
-test('a network is known only once it is on the disk', async (t) => {
+test('a network is visible only after it is saved to disk', async (t) => {
   const saved: HostNetwork[][] = [];
   let isFull = false;
   const store = {

@@ -40,7 +40,7 @@ const published = (port: number, more: Partial<PublishedPort> = {}): PublishedPo
   ...more,
 });
 
-test('of a range the first free port is taken, on all addresses together', async (t) => {
+test('a port range uses the first port that is free on all addresses', async (t) => {
   const holder = new FakeHolder('tcp 0.0.0.0 8000', 'tcp :: 8001');
   const rules = { ...RULES, defaultAddresses: ['0.0.0.0', '::'], taken: [published(8002)] };
   const { ports } = await reservePorts(holder, [publish(8000, 8009)], rules);
@@ -48,7 +48,7 @@ test('of a range the first free port is taken, on all addresses together', async
   t.false(holder.held.has('tcp 0.0.0.0 8001'), 'what was held in vain is free again');
 });
 
-test('a port that one request cannot have frees those of the others', async (t) => {
+test('a failed port request releases the ports of the other requests', async (t) => {
   const holder = new FakeHolder('tcp 0.0.0.0 81');
   await t.throwsAsync(reservePorts(holder, [publish(80), publish(81)], RULES), {
     message: 'failed to bind host port 0.0.0.0:81/tcp: address already in use',
@@ -68,7 +68,7 @@ test('a port that one request cannot have frees those of the others', async (t) 
   );
 });
 
-test('one address of the host does not stand in the way of another', async (t) => {
+test('the same port can be used on different host addresses', async (t) => {
   const rules = { ...RULES, taken: [published(80, { hostAddress: '127.0.0.1' })] };
   const on = (hostAddress: string) =>
     reservePorts(new FakeHolder(), [publish(80, 80, { hostAddress })], rules);
@@ -77,7 +77,7 @@ test('one address of the host does not stand in the way of another', async (t) =
   await t.throwsAsync(on('0.0.0.0'), { message: /already allocated/ });
 });
 
-test('after a restart a container keeps the port that was chosen for it, even one that is taken now', async (t) => {
+test('after a restart, a container keeps its assigned port even if the port is now in use', async (t) => {
   const rules = { ...RULES, known: [published(40_000)] };
   const holder = new FakeHolder('tcp 0.0.0.0 40000');
   const { ports } = await reservePorts(holder, [publish(0)], rules);

@@ -60,7 +60,7 @@ test.before(async () => {
 test.after.always(() => underlay.down());
 
 test.serial(
-  'containers of one network find each other by name; others neither see nor reach them',
+  'containers on a network resolve each other by name and are isolated from others',
   async (t) => {
     const front = await network('front');
     const back = await network('back', {
@@ -119,7 +119,7 @@ test.serial('a running container joins and leaves networks', async (t) => {
   );
 });
 
-test.serial('an internal network leads nowhere, but has names', async (t) => {
+test.serial('an internal network has DNS but no external connectivity', async (t) => {
   await network('vault', { internal: true });
   const one = await serve('one', {
     ...on('vault'),
@@ -134,43 +134,49 @@ test.serial('an internal network leads nowhere, but has names', async (t) => {
   t.is(await ask(underlay.client, 'tcp', HOST, 7000), 'ECONNREFUSED');
 });
 
-test.serial('containers of a macvlan network are on the host’s own, with names', async (t) => {
-  const lan = await network('lan', {
-    driver: 'macvlan',
-    options: { parent: 'eth0' },
-    pools: [
-      {
-        subnet: `${UNDERLAY}.0/24`,
-        gateway: `${UNDERLAY}.254`,
-        range: `${UNDERLAY}.192/26`,
-        auxAddresses: {},
-      },
-    ],
-  });
-  const ports = [{ protocol: 'tcp', target: 8000, hostAddress: '', first: 7002, last: 7002 }];
-  const one = await serve('mac1', { ...on('lan'), ports });
-  const two = await serve('mac2', on('lan'));
-  t.is(one.networking.endpoints.length, 1);
-  t.deepEqual(one.networking.ports, []);
-  const address = `${UNDERLAY}.192`;
-  t.is(await ask(underlay.client, 'tcp', address, 8000), `mac1 ${UNDERLAY}.100`);
-  t.is(await ask(two.netns, 'tcp', `${UNDERLAY}.100`, 9000), `outside ${UNDERLAY}.193`);
-  t.deepEqual(await resolve(two.netns, 'resolve4', 'mac1'), [address]);
-  t.is(await ask(two.netns, 'tcp', address, 8000), `mac1 ${UNDERLAY}.193`);
-  await host.crash();
-  await host.start();
-  const mac1 = { containerId: containerIdOf('mac1'), name: 'mac1', hostname: 'mac1', ports: [] };
-  await host.call('networks.adopt', [{ ...mac1, ...on('lan') }]);
-  const [member] = await host.call<{ endpoint: { address: string } }[]>('networks.members', lan.id);
-  t.is(member?.endpoint.address, `${address}/24`);
-  t.is(await ask(underlay.client, 'tcp', address, 8000), `mac1 ${UNDERLAY}.100`);
-  await host.call('networks.detach', mac1.containerId);
-  t.not(await ask(underlay.client, 'tcp', address, 8000), `mac1 ${UNDERLAY}.100`);
-  await host.call('networks.remove', 'lan');
-});
+test.serial(
+  "macvlan containers are on the host's LAN and resolve each other by name",
+  async (t) => {
+    const lan = await network('lan', {
+      driver: 'macvlan',
+      options: { parent: 'eth0' },
+      pools: [
+        {
+          subnet: `${UNDERLAY}.0/24`,
+          gateway: `${UNDERLAY}.254`,
+          range: `${UNDERLAY}.192/26`,
+          auxAddresses: {},
+        },
+      ],
+    });
+    const ports = [{ protocol: 'tcp', target: 8000, hostAddress: '', first: 7002, last: 7002 }];
+    const one = await serve('mac1', { ...on('lan'), ports });
+    const two = await serve('mac2', on('lan'));
+    t.is(one.networking.endpoints.length, 1);
+    t.deepEqual(one.networking.ports, []);
+    const address = `${UNDERLAY}.192`;
+    t.is(await ask(underlay.client, 'tcp', address, 8000), `mac1 ${UNDERLAY}.100`);
+    t.is(await ask(two.netns, 'tcp', `${UNDERLAY}.100`, 9000), `outside ${UNDERLAY}.193`);
+    t.deepEqual(await resolve(two.netns, 'resolve4', 'mac1'), [address]);
+    t.is(await ask(two.netns, 'tcp', address, 8000), `mac1 ${UNDERLAY}.193`);
+    await host.crash();
+    await host.start();
+    const mac1 = { containerId: containerIdOf('mac1'), name: 'mac1', hostname: 'mac1', ports: [] };
+    await host.call('networks.adopt', [{ ...mac1, ...on('lan') }]);
+    const [member] = await host.call<{ endpoint: { address: string } }[]>(
+      'networks.members',
+      lan.id,
+    );
+    t.is(member?.endpoint.address, `${address}/24`);
+    t.is(await ask(underlay.client, 'tcp', address, 8000), `mac1 ${UNDERLAY}.100`);
+    await host.call('networks.detach', mac1.containerId);
+    t.not(await ask(underlay.client, 'tcp', address, 8000), `mac1 ${UNDERLAY}.100`);
+    await host.call('networks.remove', 'lan');
+  },
+);
 
 test.serial(
-  'a network with IPv6 has addresses, names and published ports of both kinds',
+  'an IPv6 network has addresses, names and published ports in both families',
   async (t) => {
     const dual = await network('dual', {
       ipv6: true,
@@ -210,7 +216,7 @@ test.serial(
   },
 );
 
-test.serial('networks outlive a crash; one in use cannot be removed', async (t) => {
+test.serial('networks survive a crash, and a network in use cannot be removed', async (t) => {
   const before = await host.call<HostNetwork[]>('networks.list');
   await host.crash();
   await host.start();

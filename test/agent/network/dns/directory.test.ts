@@ -124,12 +124,12 @@ for (const [client, name, type, answer] of [
   ['t1', '8.8.8.8.in-addr.arpa', 'PTR', FORWARD],
   ['t1', '12.1.0.10.in-addr.arpa', 'A', NO_DATA],
 ] as const) {
-  test(`${client} asks for ${type} of ${name}`, (t) => {
+  test(`lookup() answers a query from ${client} for ${type} ${name}`, (t) => {
     t.deepEqual(directory.lookup(client, { name, type }) as unknown, answer);
   });
 }
 
-test('names have addresses of both families, each asked for by its type', (t) => {
+test('names resolve to IPv4 or IPv6 addresses according to the query type', (t) => {
   const view = plain();
   const [front] = view.networks;
   const [web] = view.services;
@@ -153,13 +153,13 @@ test('names have addresses of both families, each asked for by its type', (t) =>
   t.deepEqual(asked(name, 'PTR'), { kind: 'name', name: 'web.Front', ttlSeconds: 3 });
 });
 
-test('only the tasks of this host are known', (t) => {
+test('the DNS directory serves only the tasks of this host', (t) => {
   t.true(directory.knows('t1'));
   t.true(directory.knows('alone'));
   t.false(directory.knows('t2')); // A task on another host queries that host.
 });
 
-test('update() is seen by the next question', (t) => {
+test('update() takes effect for the next query', (t) => {
   const changing = new Directory();
   const first = plain();
   changing.update(decodeView(first, 'n1'), TASKS);
@@ -174,7 +174,7 @@ test('update() is seen by the next question', (t) => {
   t.false(changing.knows('t1'));
 });
 
-test('a service name goes before the host name of somebody’s container', (t) => {
+test("a service name takes precedence over a container's hostname", (t) => {
   const other = new Directory();
   other.update(decodeView(plain(), 'n1'), [attached('evil', 'web', ['front', '10.0.1.66'])]);
   t.deepEqual(other.lookup('evil', { name: 'web', type: 'A' }) as unknown, addresses([WEB], 30));

@@ -34,7 +34,7 @@ const facts = (bytes: Uint8Array) => {
   return read;
 };
 
-test('readMessage() finds times to live, but not those of pseudo records', (t) => {
+test('readMessage() finds TTLs, but not those of pseudo records', (t) => {
   const read = facts(answer([300, 20]));
   t.is(read.ttlSeconds, 20);
   t.is(read.ttlOffsets.length, 2);
@@ -42,7 +42,7 @@ test('readMessage() finds times to live, but not those of pseudo records', (t) =
   t.is(read.question, facts(query).question, 'letter case does not matter');
 });
 
-test('readMessage() takes the life of a negative answer from its SOA', (t) => {
+test('readMessage() takes the TTL of a negative answer from its SOA record', (t) => {
   const negative = encode({
     type: 'response',
     id: 1,
@@ -61,7 +61,7 @@ test('readMessage() takes the life of a negative answer from its SOA', (t) => {
   t.is(facts(negative).code, 3);
 });
 
-test('reissue() gives another asker its id and what is left of the times to live', (t) => {
+test("reissue() sets the new client's query id and the remaining TTLs", (t) => {
   const bytes = answer([300, 20]);
   const again = reissue(bytes, facts(bytes), 0xbeef, 15);
   t.deepEqual([again[0], again[1]], [0xbe, 0xef]);
@@ -70,7 +70,7 @@ test('reissue() gives another asker its id and what is left of the times to live
   t.is(facts(bytes).ttlSeconds, 20, 'the original stays');
 });
 
-test('errorMessage() keeps id and question', (t) => {
+test("errorMessage() keeps the query's id and question", (t) => {
   const error = errorMessage(query, 2) ?? new Uint8Array();
   t.is(facts(error).code, 2);
   t.is(facts(error).question, facts(query).question);
@@ -80,7 +80,7 @@ test('errorMessage() keeps id and question', (t) => {
   t.is(errorMessage(query.subarray(0, 14), 1)?.length, 12, 'a cut question is left out');
 });
 
-test('readMessage() of anything ends, and never throws', (t) => {
+test('readMessage() terminates on any input and never throws', (t) => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
       readMessage(bytes);
@@ -97,7 +97,7 @@ test('readMessage() of anything ends, and never throws', (t) => {
   t.pass();
 });
 
-test('MessageCache keeps an answer as long as it says, a minute at most, and no failures', (t) => {
+test('MessageCache keeps answers for their TTL, up to a minute, and never caches failures', (t) => {
   const clock = new ManualClock();
   const cache = new MessageCache(clock);
   const put = (key: string, bytes: Uint8Array) => cache.put(key, { bytes, facts: facts(bytes) });
@@ -119,7 +119,7 @@ test('MessageCache keeps an answer as long as it says, a minute at most, and no 
   });
 });
 
-test('MessageCache forgets the oldest when it is full', (t) => {
+test('MessageCache evicts the oldest entry when it is full', (t) => {
   const cache = new MessageCache(new ManualClock());
   const bytes = answer([60]);
   for (let i = 0; i <= 2_000; i++) cache.put(`k${i}`, { bytes, facts: facts(bytes) });

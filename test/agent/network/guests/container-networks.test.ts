@@ -105,7 +105,7 @@ const container = (name: string, ...on: string[]): HostAttachment => ({
 const namesOf = (networking: TaskNetworking | undefined) =>
   networking?.interfaces.map(({ name, networkId }) => `${name} ${networkId.slice(0, 2)}`);
 
-test('settings of an interface name it as it is called in the container', async (t) => {
+test("interface sysctls use the interface's name in the container", async (t) => {
   const { links, networks } = host(t);
   links.join(new Managers());
   const web = container('web', 'bridge', 'shared');
@@ -125,7 +125,7 @@ test('settings of an interface name it as it is called in the container', async 
   });
 });
 
-test('a container knows another one on a network of the cluster by the name of its link', async (t) => {
+test('a container resolves a link alias for another container on a cluster network', async (t) => {
   const { links, networks } = host(t);
   links.join(new Managers());
   await networks.attach(container('db', 'shared'), never);
@@ -145,7 +145,7 @@ test('a container knows another one on a network of the cluster by the name of i
   );
 });
 
-test('a container has networks of its host and of its cluster, each by one interface', async (t) => {
+test('a container on host and cluster networks has one interface for each', async (t) => {
   const { links, networks, managers, events, own } = host(t);
   links.join(managers);
   const web = container('web', 'bridge', 'shared');
@@ -185,7 +185,7 @@ test('a container has networks of its host and of its cluster, each by one inter
   );
 });
 
-test('only a network that has a way out gives one', async (t) => {
+test('only a network with egress gives a container a gateway', async (t) => {
   const { links, networks, managers } = host(t);
   links.join(managers);
   const rows: [on: string[], gateway: string][] = [
@@ -208,7 +208,7 @@ test('only a network that has a way out gives one', async (t) => {
   t.is((await networks.disconnect(one.containerId, 'shared')).hostAddress, '');
 });
 
-test('an answer that is lost, and a leader that is away, cost time and no place', async (t) => {
+test('a lost response or an unavailable leader delays an attachment but does not leak it', async (t) => {
   const { clock, links, networks, managers, show } = host(t);
   links.expect();
   managers.troubles = ['lost', 'away'];
@@ -228,7 +228,7 @@ test('an answer that is lost, and a leader that is away, cost time and no place'
   t.is(managers.held.size, 0, 'given back once the managers can be asked');
 });
 
-test('refusals are told in the words of Docker, and leave nothing', async (t) => {
+test("rejected attachments fail with Docker's messages and leave nothing behind", async (t) => {
   const { clock, links, networks, managers, own } = host(t);
   const web = container('web', 'shared');
   const prefix = 'failed to set up container networking: ';
@@ -260,7 +260,7 @@ test('refusals are told in the words of Docker, and leave nothing', async (t) =>
  * configurations, some of which are outdated.
  */
 for (let seed = 1; seed <= 10; seed++) {
-  test(`crashes lose no place and leak none, seed ${seed}`, async (t) => {
+  test(`crashes neither lose nor leak network attachments, seed ${seed}`, async (t) => {
     const random = new SeededRandom(seed);
     const managers = new Managers();
     const running = new Map<string, HostAttachment>();

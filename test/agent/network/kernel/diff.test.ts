@@ -178,7 +178,7 @@ for (const [kind, shape] of [
   ['network', [INGRESS_SHAPE, networkTable({ ...INGRESS_KIND, family: IPV6 })]],
   ['host', [HOST_SHAPE, hostTable({ ...SETTINGS, family: IPV6 })]],
 ] as const) {
-  test(`diff() of two plans of a ${kind}, carried out on the first, gives the second`, (t) => {
+  test(`applying diff() of two ${kind} plans to the first gives the second`, (t) => {
     fc.assert(
       fc.property(worlds, worlds, ({ [kind]: a }, { [kind]: b }) => {
         assert.deepEqual(normal(carriedOut(a, b, shape), b), normal(b, b));
@@ -187,7 +187,7 @@ for (const [kind, shape] of [
     t.pass();
   });
 
-  test(`diff() of nothing and a plan of a ${kind} builds all of it`, (t) => {
+  test(`diff() from an empty state builds a whole ${kind} plan`, (t) => {
     fc.assert(
       fc.property(worlds, ({ [kind]: plan }) => {
         assert.deepEqual(
@@ -199,7 +199,7 @@ for (const [kind, shape] of [
     t.pass();
   });
 
-  test(`diff() of a plan of a ${kind} with itself is nothing`, (t) => {
+  test(`diff() of a ${kind} plan with itself is empty`, (t) => {
     fc.assert(
       fc.property(worlds, ({ [kind]: plan }) => {
         const changes = diff(ModelNamespace.from(plan).state(), plan, 'vx');
@@ -256,7 +256,7 @@ const plans = (plain: PlainView) => {
   };
 };
 
-test('diff() cuts the UDP flows of a back-end that left, on the VIP and on the published port', (t) => {
+test('diff() flushes the UDP flows of a removed backend on the VIP and the published port', (t) => {
   const before = plans(base());
   const less = base();
   for (const service of less.services) service.tasks = service.tasks.slice(1);
@@ -268,7 +268,7 @@ test('diff() cuts the UDP flows of a back-end that left, on the VIP and on the p
   t.deepEqual(diff(before.host, after.host, 'vx').cut, []);
 });
 
-test('diff() cuts what the host itself had answered when a UDP port gets its first back-end', (t) => {
+test('diff() flushes flows that the host answered when a UDP port gets its first backend', (t) => {
   const none = base();
   for (const service of none.services) service.tasks = [];
   t.deepEqual(diff(plans(none).host, plans(base()).host, 'vx').cut, [
@@ -279,7 +279,7 @@ test('diff() cuts what the host itself had answered when a UDP port gets its fir
   ]);
 });
 
-test('diff() cuts the UDP flows of a host-mode port that is added, moved or removed', (t) => {
+test('diff() flushes the UDP flows of a host-mode port that is added, moved or removed', (t) => {
   const leadingTo = (...targets: string[]): NamespaceState => {
     const ports = new Map(targets.map((target) => ['udp . 514', target]));
     const table = { fingerprint: 1, sets: new Map([['ports', ports]]), slots: new Map() };
@@ -292,7 +292,7 @@ test('diff() cuts the UDP flows of a host-mode port that is added, moved or remo
   t.deepEqual(diff(first, first, 'vx').cut, []);
 });
 
-test('diff() makes routes before the maps that lead to them, and removes them after', (t) => {
+test('diff() adds routes before the maps that refer to them, and removes them afterwards', (t) => {
   const before = plans(base());
   const moved = base();
   for (const service of moved.services) {
@@ -307,7 +307,7 @@ test('diff() makes routes before the maps that lead to them, and removes them af
   t.is(changes.table.kind, 'update');
 });
 
-test('diff() makes a VXLAN device anew when the underlay address changed, and what hung on it', (t) => {
+test('diff() recreates a VXLAN device and its dependents when the underlay address changes', (t) => {
   const { network } = plans(base());
   const links = new Map(network.links);
   const vx = links.get('vx');
@@ -325,7 +325,7 @@ test('diff() makes a VXLAN device anew when the underlay address changed, and wh
   ]);
 });
 
-test('diff() replaces the whole table when its chains are not ours', (t) => {
+test('diff() replaces the whole table when its chains differ from the expected ones', (t) => {
   const { network } = plans(base());
   const table = network.table === undefined ? undefined : { ...network.table, fingerprint: 1 };
   t.deepEqual(diff({ ...network, table }, network, 'vx').table, { kind: 'replace', isInUse: true });

@@ -31,7 +31,7 @@ const OURS = [
   'oifname "sw-*" counter packets 0 bytes 0 accept # handle 8',
 ];
 
-test('firewallChains() names the base filters that see forwarded and incoming packets, ours left out', (t) => {
+test("firewallChains() lists the forward and input base filter chains, except Shoal's", (t) => {
   const base = (fields: object) => ({
     chain: { family: 'ip', table: 'filter', name: 'x', type: 'filter', prio: 0, ...fields },
   });
@@ -56,7 +56,7 @@ test('firewallChains() names the base filters that see forwarded and incoming pa
   t.deepEqual(firewallChains('{"nftables": [{"metainfo": {}}]}'), []);
 });
 
-test('only chains that can be in the way are listed', (t) => {
+test('only chains that can block traffic are listed', (t) => {
   t.is(listCommand(FORWARD), 'list chain ip filter FORWARD');
   const mine = { ...FORWARD, family: 'inet', table: 'mine', name: 'forwarding' };
   t.is(listCommand(mine), undefined);
@@ -64,7 +64,7 @@ test('only chains that can be in the way are listed', (t) => {
   t.is(listCommand({ ...mine, table: 'firewalld' }), 'list table inet firewalld');
 });
 
-test('a policy of DROP gets our rules at its top, once', (t) => {
+test("a chain with a DROP policy gets Shoal's rules at the top, once", (t) => {
   const drop = { ...FORWARD, policy: 'drop', text: chain('drop') };
   t.deepEqual(allowCommands([drop]), [
     'insert rule ip filter FORWARD iifname "sw-*" counter accept',
@@ -76,7 +76,7 @@ test('a policy of DROP gets our rules at its top, once', (t) => {
   ]);
 });
 
-test('rules of the administrator for Docker come first', (t) => {
+test("Shoal's rules are inserted after an existing jump to DOCKER-USER", (t) => {
   const text = chain(
     'drop',
     'counter packets 0 bytes 0 jump DOCKER-USER # handle 3',
@@ -113,14 +113,14 @@ for (const [what, policy, rules, commands] of [
     ADD_ACCEPTS.map((rule) => rule.replace('insert', 'add').replace('FORWARD', 'FORWARD handle 6')),
   ],
 ] as const) {
-  test(`the chain DOCKER-USER comes before our rules: ${what}`, (t) => {
+  test(`the DOCKER-USER chain precedes Shoal's rules: ${what}`, (t) => {
     const filter = { ...FORWARD, policy, text: chain(policy, ...rules) };
     t.deepEqual(allowCommands([filter], ['ip']), commands);
     t.is(revokeCommands([filter]).length, rules.filter((rule) => rule.includes('sw-')).length);
   });
 }
 
-test('the chain DOCKER-USER is found, also where iptables has no FORWARD yet', (t) => {
+test('the DOCKER-USER chain is found even if iptables has no FORWARD chain yet', (t) => {
   const json = (name: string, table = 'filter') =>
     JSON.stringify({ nftables: [{ chain: { family: 'ip', table, name } }] });
   t.deepEqual(userChains(json('DOCKER-USER')), ['ip']);
@@ -131,7 +131,7 @@ test('the chain DOCKER-USER is found, also where iptables has no FORWARD yet', (
   t.is(commands.length, 3);
 });
 
-test('a chain that accepts is left alone, one that ends in a rejection is not', (t) => {
+test('an accepting chain is left unchanged, but a chain that ends in a reject gets rules', (t) => {
   const lets = chain('accept', 'iifname "lo" counter packets 0 bytes 0 accept # handle 3');
   t.deepEqual(allowCommands([{ ...FORWARD, text: lets }]), []);
   for (const end of ['reject with icmp host-prohibited', 'drop', 'xt target "REJECT"']) {
@@ -147,7 +147,7 @@ test('input chains need no rules, and those of earlier versions are removed', (t
   t.deepEqual(revokeCommands([{ ...INPUT, text }]), ['delete rule ip filter INPUT handle 4']);
 });
 
-test('ip6tables gets rules of its own', (t) => {
+test('ip6tables gets its own rules', (t) => {
   const six = { ...FORWARD, family: 'ip6', policy: 'drop' };
   t.deepEqual(allowCommands([six, { ...six, name: 'INPUT', hook: 'input' }]), [
     'insert rule ip6 filter FORWARD iifname "sw-*" counter accept',
@@ -162,7 +162,7 @@ test('ip6tables gets rules of its own', (t) => {
   t.is(legacyAllowCommands(listing).length, 2);
 });
 
-test('revokeCommands() takes away our rules and no others', (t) => {
+test("revokeCommands() removes only Shoal's rules", (t) => {
   const text = chain('drop', 'iifname "sw-x" accept # handle 3', ...OURS);
   t.deepEqual(revokeCommands([{ ...FORWARD, policy: 'drop', text }]), [
     'delete rule ip filter FORWARD handle 7',
@@ -171,7 +171,7 @@ test('revokeCommands() takes away our rules and no others', (t) => {
   t.deepEqual(revokeCommands([{ ...FORWARD, family: 'inet', text }]), []);
 });
 
-test('native nftables is the administrator’s: what to do is said, until it is done', (t) => {
+test('native nftables chains are not modified, and a warning gives the remedy until it is applied', (t) => {
   const fwd = {
     ...FORWARD,
     family: 'inet',
@@ -187,7 +187,7 @@ test('native nftables is the administrator’s: what to do is said, until it is 
   t.deepEqual(firewallWarnings([{ ...fwd, text: 'iifname "sw-*" accept' }]), []);
 });
 
-test('firewalld gets links that it has in no zone', (t) => {
+test('links that are in no firewalld zone are added to the trusted zone', (t) => {
   const firewalld = { ...FORWARD, family: 'inet', table: 'firewalld' };
   const own = {
     patterns: ['shoal*', 'br-own'],

@@ -101,7 +101,7 @@ test('parseNetwork() reads devices, addresses, routes, neighbours, forwarding an
   t.is(state.table, undefined);
 });
 
-test('parseHost() sees our links and what hangs on them, and nothing of anybody else', (t) => {
+test("parseHost() reads only Shoal's links and their dependent objects", (t) => {
   const state = parseHost(
     {
       ...EMPTY,
@@ -137,7 +137,7 @@ test('parseHost() sees our links and what hangs on them, and nothing of anybody 
   t.is(state.neighbours.size + state.rules.size + state.forwarding.size, 0);
 });
 
-test('a table is read in the words that made it', (t) => {
+test('table elements are parsed into the notation that created them', (t) => {
   const { table } = parseNetwork(
     {
       ...EMPTY,
@@ -185,13 +185,13 @@ test('a table is read in the words that made it', (t) => {
   t.is(table?.slots.get('m64 tcp . 80')?.[63], '10.78.0.11 . 8080');
 });
 
-test('a table with a rule more or less counts as another one', (t) => {
+test('a table with an extra or missing rule counts as a different table', (t) => {
   const dump = { ...EMPTY, table: nft({ map: { name: 'gen', elem: [[0, 77]] } }, { rule: {} }) };
   t.is(parseNetwork(dump, 1).table?.fingerprint, 77);
   t.is(parseNetwork(dump, 2).table?.fingerprint, Number.NaN);
 });
 
-test('parseCounters() reads packets by element, of addresses and of ports', (t) => {
+test('parseCounters() reads packet counts per element, for addresses and ports', (t) => {
   const shown = (elem: unknown) =>
     JSON.stringify({
       nftables: [

@@ -30,7 +30,7 @@ const slice = (allowFrom?: string[]) => {
   return found;
 };
 
-test('a task lets in the tasks of the named services and of its own, ready or not', (t) => {
+test("a task accepts connections from its own and the allowed services' tasks, ready or not", (t) => {
   t.false(isGuarded(slice()));
   const guarded = slice(['web', 'gone']);
   t.true(isGuarded(guarded));

@@ -44,7 +44,7 @@ test('a change of elements is one transaction that also records the revision', (
   t.deepEqual(tableTransactions(shape, table(0), { kind: 'none' }, 9), []);
 });
 
-test('a whole table is one transaction, so that its hooks are never away', (t) => {
+test('a whole table is replaced in one transaction, so its hooks are never missing', (t) => {
   const texts = tableTransactions(shape, table(3), { kind: 'replace' }, 9);
   t.is(texts.length, 1);
   t.true(texts[0]?.startsWith('table ip sw\ndelete table ip sw\ntable ip sw {\n'));
@@ -62,7 +62,7 @@ test('a very large table that is in use is replaced in one transaction', (t) => 
   t.deepEqual(model.state().table?.slots, table(200).slots);
 });
 
-test('a very large table is never without its policies, which would let everybody in', (t) => {
+test('a very large table is never loaded without its policies, which would allow all traffic', (t) => {
   const guarded = networkTable({ internal: false, ingress: false, guarded: true });
   const large = table(200);
   const sets = new Map([...large.sets, ['guarded', new Map([['10.1.0.1', '7']])]]);
@@ -70,7 +70,7 @@ test('a very large table is never without its policies, which would let everybod
   t.true(first.endsWith('\nadd element ip sw guarded { 10.1.0.1 : 7 }'));
 });
 
-test('a very large table comes in parts: slots, then what leads to them, then the mark that it is whole', (t) => {
+test('a very large table is loaded in parts: slots, their references, then the completion marker', (t) => {
   const texts = tableTransactions(shape, table(200), { kind: 'replace' }, 9);
   t.true(texts.length > 2);
   const model = new ModelNamespace();
@@ -83,7 +83,7 @@ test('a very large table comes in parts: slots, then what leads to them, then th
   t.deepEqual(model.state().table?.slots, table(200).slots);
 });
 
-test('tables of another kind have another fingerprint', (t) => {
+test('tables of different kinds have different fingerprints', (t) => {
   const all = [
     shape,
     networkTable({ internal: true, ingress: false }),
@@ -94,7 +94,7 @@ test('tables of another kind have another fingerprint', (t) => {
   t.is(new Set(all.map(({ fingerprint }) => fingerprint)).size, all.length);
 });
 
-test('devices are made in the namespace they are for', (t) => {
+test('devices are created in their target namespace', (t) => {
   t.is(
     createVxlanCommand('vx', 'sw-n-a', {
       kind: 'vxlan',
@@ -121,7 +121,7 @@ for (const [key, backend, args] of [
   ['udp . 53', '', '-p udp --orig-port-dst 53'],
   ['tcp . 80', '10.0.0.11 . 8080', undefined],
 ] as const) {
-  test(`flows of "${key}" to "${backend}" are cut by ${args ?? 'nobody'}`, (t) => {
+  test(`flows from "${key}" to "${backend}" are flushed with ${args ?? 'nobody'}`, (t) => {
     t.is(conntrackArguments({ key, backend })?.join(' '), args);
   });
 }

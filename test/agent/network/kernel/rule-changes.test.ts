@@ -2,7 +2,7 @@ import test from 'ava';
 import { RuleChanges } from '../../../../agent/network/kernel/rule-changes.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
 
-test('transactions of one firewall are one notice, and a steady stream gives few', async (t) => {
+test('a burst of firewall transactions gives one notification, and a steady stream gives few', async (t) => {
   const clock = new ManualClock();
   const changes = new RuleChanges(clock);
   const heard: string[] = [];

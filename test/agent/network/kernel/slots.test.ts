@@ -24,12 +24,12 @@ for (const [count, slots] of [
   [129, 4096],
   [5000, 4096],
 ] as const) {
-  test(`slotCountFor() gives ${count} back-ends ${slots} slots`, (t) => {
+  test(`slotCountFor() returns ${slots} slots for ${count} backends`, (t) => {
     t.is(slotCountFor(count), slots);
   });
 }
 
-test('assignSlots() fills every slot, and shares differ by one at most', (t) => {
+test('assignSlots() fills every slot, and shares differ by at most one', (t) => {
   fc.assert(
     fc.property(backends(60), (list) => {
       const slots = assignSlots('10.0.255.1', list);
@@ -45,7 +45,7 @@ test('assignSlots() fills every slot, and shares differ by one at most', (t) => 
   t.pass();
 });
 
-test('assignSlots() is the same on every host, whatever order the back-ends come in', (t) => {
+test('assignSlots() does not depend on the order of the backends', (t) => {
   fc.assert(
     fc.property(backends(40), fc.infiniteStream(fc.nat()), (list, weights) => {
       const shuffled = list
@@ -57,7 +57,7 @@ test('assignSlots() is the same on every host, whatever order the back-ends come
   );
 });
 
-test('assignSlots() moves few slots of the others when a back-end leaves', (t) => {
+test('assignSlots() moves few other slots when a backend is removed', (t) => {
   let moved = 0;
   let kept = 0;
   for (let n = 4; n <= 32; n++) {
@@ -80,16 +80,16 @@ test('assignSlots() moves few slots of the others when a back-end leaves', (t) =
   t.true(moved / (moved + kept) < 0.15, `${moved} of ${moved + kept}`);
 });
 
-test('assignSlots() of another service puts the same back-ends elsewhere', (t) => {
+test('assignSlots() places the same backends differently for another service', (t) => {
   const list = [1, 2, 3].map((i) => ({ taskId: `task${i}`, address: `a${i}` }));
   t.notDeepEqual(assignSlots('10.0.255.1', list), assignSlots('10.0.255.2', list));
 });
 
-test('assignSlots() of no back-ends has no slots', (t) => {
+test('assignSlots() returns no slots without backends', (t) => {
   t.deepEqual(assignSlots('10.0.255.1', []), []);
 });
 
-test('assignSlots() of a fixed input never changes: hosts of two versions must agree', (t) => {
+test('assignSlots() is stable for a fixed input, because hosts of different versions must agree', (t) => {
   const list = ['aa', 'bb', 'cc'].map((taskId) => ({ taskId, address: taskId }));
   t.is(
     assignSlots('10.0.0.2', list).join(' '),

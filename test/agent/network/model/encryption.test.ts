@@ -25,7 +25,7 @@ const { hosts } = decodeView(
   'a',
 );
 
-test('planTunnel() knows the keys of other hosts, and leaves out those without a good one', (t) => {
+test('planTunnel() uses the keys of other hosts and omits hosts without a valid key', (t) => {
   t.deepEqual(planTunnel(SETTINGS, hosts), {
     address: '192.0.2.1',
     port: 4790,
@@ -38,7 +38,7 @@ test('planTunnel() knows the keys of other hosts, and leaves out those without a
   });
 });
 
-test('wireguardConfig() is the same for the same peers, and begins with those that are new', (t) => {
+test('wireguardConfig() ignores peer order and enables keepalives only for new peers', (t) => {
   const plan = planTunnel(SETTINGS, hosts);
   const turned = { ...plan, peers: new Map([...plan.peers].reverse()) };
   const config = wireguardConfig('OWN', plan);
@@ -58,7 +58,7 @@ test('wireguardConfig() is the same for the same peers, and begins with those th
   ]);
 });
 
-test('a host begins with peers that it has not met, and with all when its own key is new', (t) => {
+test("unmetPeers() returns new peers, or all peers when the host's own key has changed", (t) => {
   const before = { own: 'A', peers: new Set(['B']) };
   t.deepEqual([...unmetPeers(before, { own: 'A', peers: new Set(['B', 'C']) })], ['C']);
   t.deepEqual([...unmetPeers(before, { own: 'D', peers: new Set(['B', 'C']) })], ['B', 'C']);

@@ -14,14 +14,14 @@ for (const [mtus, mtu] of [
   });
 }
 
-test('disjoint() leaves out subnets that lie in others', (t) => {
+test('disjoint() omits subnets that are contained in others', (t) => {
   t.deepEqual(
     disjoint(['10.0.1.0/24', '10.0.0.0/16', '10.1.0.0/24', '10.1.0.0/24', '10.0.1.7/32']),
     ['10.0.0.0/16', '10.1.0.0/24'],
   );
 });
 
-test('addresses of VTEPs follow from the underlay, those of containers do not from the overlay', (t) => {
+test('VTEP MACs derive from the underlay address, and container MACs from the task and network', (t) => {
   t.is(vtepMac('172.30.0.1'), '02:44:ac:1e:00:01');
   t.is(ipv4Number('255.255.255.255'), 2 ** 32 - 1);
   t.throws(() => ipv4Number('fd00::1'), { instanceOf: RangeError });

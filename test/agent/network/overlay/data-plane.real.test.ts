@@ -151,14 +151,17 @@ test.serial(
   },
 );
 
-test.serial('a VIP spreads over all ready tasks on all hosts, and keeps the source', async (t) => {
-  const both = container('both').netns;
-  for (const protocol of ['tcp', 'udp'] as const) {
-    const answers = await ask(both, protocol, WEB_VIP, 8000, 40);
-    t.deepEqual(names(answers), ['web1', 'web2', 'web3']);
-    t.deepEqual(sources(answers), ['10.80.1.20']);
-  }
-});
+test.serial(
+  'a VIP balances over all ready tasks on all hosts and preserves the source address',
+  async (t) => {
+    const both = container('both').netns;
+    for (const protocol of ['tcp', 'udp'] as const) {
+      const answers = await ask(both, protocol, WEB_VIP, 8000, 40);
+      t.deepEqual(names(answers), ['web1', 'web2', 'web3']);
+      t.deepEqual(sources(answers), ['10.80.1.20']);
+    }
+  },
+);
 
 test.serial('a task reaches itself through its own VIP', async (t) => {
   for (const protocol of ['tcp', 'udp'] as const) {
@@ -169,7 +172,7 @@ test.serial('a task reaches itself through its own VIP', async (t) => {
 });
 
 test.serial(
-  'a VIP without back-ends refuses, and an address without a task is unreachable, at once',
+  'a VIP without backends refuses immediately, and an unused address is unreachable',
   async (t) => {
     const { netns } = container('web1');
     t.deepEqual(await ask(netns, 'tcp', EMPTY_VIP, 80), ['ECONNREFUSED']);
@@ -179,7 +182,7 @@ test.serial(
 );
 
 test.serial(
-  'a published port of every host leads to every task and keeps the address of the client',
+  "a published port on any host reaches every task and preserves the client's address",
   async (t) => {
     for (const i of [1, 2, 3]) {
       for (const protocol of ['tcp', 'udp'] as const) {
@@ -191,14 +194,17 @@ test.serial(
   },
 );
 
-test.serial('a client may come from one port by several hosts at once', async (t) => {
-  // To the backend, these flows differ only in the host that the client contacted. This happens in practice, because
-  // Linux reuses a source port for different destinations and every host's local clients have the address 127.0.0.1.
-  const hosts = [1, 2, 3].map((i) => `${UNDERLAY}.${i}`);
-  const arguments_ = [support('same-port.mjs'), '8080', '20000', '12', ...hosts];
-  const failed = await sh('nsenter', `--net=${underlay.client}`, NODE, ...arguments_);
-  t.deepEqual(JSON.parse(failed), []);
-});
+test.serial(
+  'a client can connect from one source port through several hosts at the same time',
+  async (t) => {
+    // To the backend, these flows differ only in the host that the client contacted. This happens in practice, because
+    // Linux reuses a source port for different destinations and every host's local clients have the address 127.0.0.1.
+    const hosts = [1, 2, 3].map((i) => `${UNDERLAY}.${i}`);
+    const arguments_ = [support('same-port.mjs'), '8080', '20000', '12', ...hosts];
+    const failed = await sh('nsenter', `--net=${underlay.client}`, NODE, ...arguments_);
+    t.deepEqual(JSON.parse(failed), []);
+  },
+);
 
 test.serial(
   'a published port works from the host itself, by its address and by 127.0.0.1',
@@ -217,7 +223,7 @@ test.serial(
   },
 );
 
-test.serial('a published port works from containers, also from one behind it', async (t) => {
+test.serial('a published port works from containers, including its own backend', async (t) => {
   for (const name of ['web1', 'both']) {
     for (const i of [1, 2]) {
       for (const protocol of ['tcp', 'udp'] as const) {
@@ -228,7 +234,7 @@ test.serial('a published port works from containers, also from one behind it', a
   }
 });
 
-test.serial('names are answered by the networks of the asker', async (t) => {
+test.serial("names resolve according to the client's networks", async (t) => {
   const { netns } = container('both');
   const all = ['10.80.1.11', '10.80.1.12', '10.80.1.13'];
   t.deepEqual(await resolve(netns, 'resolve4', 'web'), [WEB_VIP]);
@@ -246,7 +252,7 @@ test.serial('names are answered by the networks of the asker', async (t) => {
   t.is(await resolve(container('web1').netns, 'resolve4', 'db'), 'ESERVFAIL');
 });
 
-test.serial('a network may have an MTU that leaves no room for IPv6', async (t) => {
+test.serial('a network can have an MTU that is too small for IPv6', async (t) => {
   const { netns } = container('db');
   t.regex(await sh('nsenter', `--net=${netns}`, 'ip', 'link', 'show', 'eth0'), / mtu 1200 /);
 });
@@ -263,7 +269,7 @@ test.serial('an internal network reaches its own tasks and nothing else', async 
 });
 
 test.serial(
-  'egress leaves with the address of the host, and nothing unpublished comes in',
+  "egress uses the host's address, and unpublished ports are unreachable from outside",
   async (t) => {
     await serve(underlay, underlay.client, 'outside', { port: 9000 });
     for (const name of ['web1', 'both']) {
@@ -285,7 +291,7 @@ test.serial(
   },
 );
 
-test.serial('a container without networks has egress, names and its host ports', async (t) => {
+test.serial('a container without networks has egress, DNS and its host ports', async (t) => {
   const host = underlay.host(3);
   const port = { name: '', protocol: 'tcp', targetPort: 8000, publishMode: 'host' };
   const plain = await host.attach({
@@ -321,7 +327,7 @@ test.serial('a container without networks has egress, names and its host ports',
 });
 
 test.serial(
-  'a removed back-end keeps its open flows and gets no new ones; UDP flows move',
+  'a removed backend keeps its open connections and gets no new ones, and UDP flows move',
   async (t) => {
     const { netns } = container('both');
     const hold = underlay.start(netns, NODE, support('hold.mjs'), WEB_VIP, '8000', '48');
@@ -352,7 +358,7 @@ test.serial(
 );
 
 test.serial(
-  'after a crash the data plane takes over what it finds; traffic goes on meanwhile',
+  'after a crash, the data plane adopts the existing state without interrupting traffic',
   async (t) => {
     const host = underlay.host(1);
     const { netns } = container('web1');
@@ -390,7 +396,7 @@ test.serial(
   },
 );
 
-test.serial('a restart mends damage and removes what nothing uses', async (t) => {
+test.serial('a restart repairs damage and removes unused objects', async (t) => {
   const host = underlay.host(1);
   const ns = `sw-n-${APP.slice(0, 8)}`;
   await host.crash();
@@ -446,7 +452,7 @@ test.serial('a restart mends damage and removes what nothing uses', async (t) =>
 });
 
 test.serial(
-  'packets with another container’s address, and tunnels from strangers, are dropped',
+  'packets with a spoofed container address and tunnels from unknown hosts are dropped',
   async (t) => {
     const { netns } = container('both');
     await sh('nsenter', `--net=${netns}`, 'ip', 'addr', 'add', '10.80.1.66/32', 'dev', 'eth1');
@@ -484,7 +490,7 @@ test.serial(
 );
 
 test.serial(
-  'after a power loss a host is wired anew, whatever its namespace still holds',
+  "after a power loss, a host's networking is rebuilt regardless of leftover state",
   async (t) => {
     const host = underlay.host(3);
     await host.kill();
@@ -503,15 +509,18 @@ test.serial(
   },
 );
 
-test.serial('megabytes pass whole, to another host and by a published port', async (t) => {
-  // The data crosses VXLAN with its smaller MTU, so lost or corrupted packets show up here.
-  t.true(await transfer(container('web1').netns, '10.80.1.12', 8000));
-  for (let i = 0; i < 3; i++) {
-    t.true(await transfer(underlay.client, `${UNDERLAY}.1`, 8080));
-  }
-});
+test.serial(
+  'large transfers arrive intact across hosts and through a published port',
+  async (t) => {
+    // The data crosses VXLAN with its smaller MTU, so lost or corrupted packets show up here.
+    t.true(await transfer(container('web1').netns, '10.80.1.12', 8000));
+    for (let i = 0; i < 3; i++) {
+      t.true(await transfer(underlay.client, `${UNDERLAY}.1`, 8080));
+    }
+  },
+);
 
-test.serial('removeAll() leaves nothing of ours', async (t) => {
+test.serial("removeAll() removes all of Shoal's network objects", async (t) => {
   for (const host of underlay.hosts) {
     await host.call('removeAll');
     const tables = await host.run('nft', 'list', 'tables');

@@ -102,7 +102,7 @@ const attached = async (
   return networking;
 };
 
-test('a view becomes namespaces, and its revision is told when it is applied', async (t) => {
+test('applying a view creates its namespaces and reports its revision', async (t) => {
   const { plane, kernel, run } = await make();
   const revisions: number[] = [];
   plane.onApplied((revision) => revisions.push(revision));
@@ -129,7 +129,7 @@ test('a host whose data path has an IPv6 address rejects tasks with advice', asy
   });
 });
 
-test('a host that cannot encrypt serves its other networks, and says why', async (t) => {
+test('a host that cannot encrypt serves its other networks and reports the reason', async (t) => {
   const world = await make();
   const faults: string[] = [];
   world.plane.onFault((fault) => faults.push(fault));
@@ -145,7 +145,7 @@ test('a host that cannot encrypt serves its other networks, and says why', async
   t.deepEqual([...new Set(faults)], ['nothing was to be encrypted']);
 });
 
-test('who may connect stays as it is while tasks of removed services end', async (t) => {
+test('access policies stay in place while the tasks of removed services stop', async (t) => {
   const world = await make();
   const { plane, kernel, run } = world;
   const guarded = plain();
@@ -173,7 +173,7 @@ test('who may connect stays as it is while tasks of removed services end', async
   t.is(kernel.space(NS).sets?.has('guarded'), false);
 });
 
-test('views that come in a burst are one round, and a view without changes writes nothing', async (t) => {
+test('a burst of views is applied in one round, and an unchanged view writes nothing', async (t) => {
   const { plane, kernel, run } = await make();
   plane.setView(view());
   await run();
@@ -198,7 +198,7 @@ test('views that come in a burst are one round, and a view without changes write
   t.is(plane.appliedRevision, 10);
 });
 
-test('attach() waits for its network, wires, and gives the same wiring again', async (t) => {
+test('attach() waits for its network and is idempotent', async (t) => {
   const world = await make();
   let wired = false;
   const first = world.plane.attach(task('web1', '10.0.1.11'), SIGNAL);
@@ -224,7 +224,7 @@ test('attach() waits for its network, wires, and gives the same wiring again', a
   t.is(world.plane.hostInterface('web1', 'other'), undefined);
 });
 
-test('tasks that come together are wired together', async (t) => {
+test('concurrent attachments are batched', async (t) => {
   const world = await make();
   world.plane.setView(view());
   await world.run();
@@ -237,7 +237,7 @@ test('tasks that come together are wired together', async (t) => {
   t.deepEqual(world.kernel.calls, ['wire 20', `apply ${NS}`]);
 });
 
-test('detach() takes all away, and is no error when it is gone already', async (t) => {
+test('detach() removes the whole attachment and is idempotent', async (t) => {
   const world = await make();
   world.plane.setView(view());
   await attached(world, task('web1', '10.0.1.11', [8080]));
@@ -254,7 +254,7 @@ test('detach() takes all away, and is no error when it is gone already', async (
   await world.plane.detach('web1');
 });
 
-test('attach() says that a port is taken: by a task, by a process, by a published port', async (t) => {
+test('attach() reports a port that a task, a process or a published port already uses', async (t) => {
   const world = await make();
   const ingress = plain();
   ingress.networks.push({
@@ -286,7 +286,7 @@ test('attach() says that a port is taken: by a task, by a process, by a publishe
   t.true((hostPorts[0]?.publishedPort ?? 0) >= 40_000);
 });
 
-test('attach() ends with its signal, and nothing of the task stays', async (t) => {
+test('attach() stops when its signal aborts and leaves nothing of the task', async (t) => {
   const world = await make();
   const stop = new AbortController();
   const networking = world.plane.attach(task('web1', '10.0.1.11'), stop.signal);
@@ -297,7 +297,7 @@ test('attach() ends with its signal, and nothing of the task stays', async (t) =
   t.false(world.kernel.space(NS).links.has('cweb1'));
 });
 
-test('attach() says so after three rounds that failed', async (t) => {
+test('attach() fails after three failed rounds', async (t) => {
   const world = await make();
   world.plane.setView(view());
   await world.run();
@@ -313,7 +313,7 @@ test('attach() says so after three rounds that failed', async (t) => {
   t.true(world.kernel.space(NS).links.has('cweb1'));
 });
 
-test('after a failure the kernel is read again, and mended', async (t) => {
+test('after a failure, the kernel state is read again and repaired', async (t) => {
   const world = await make();
   world.plane.setView(view());
   await world.run();
@@ -333,7 +333,7 @@ test('after a failure the kernel is read again, and mended', async (t) => {
   t.is(world.kernel.space(NS).sets?.get('svc')?.size, 0);
 });
 
-test('once a minute what was done by hand is undone', async (t) => {
+test('manual changes to the kernel state are reverted once a minute', async (t) => {
   const world = await make();
   world.plane.setView(view());
   await attached(world, task('web1', '10.0.1.11'));
@@ -353,7 +353,7 @@ test('once a minute what was done by hand is undone', async (t) => {
   t.false(world.kernel.spaces.has('sw-t-stray'));
 });
 
-test('a host whose networks nobody uses looks at them seldom, and soon after they are used', async (t) => {
+test('a host with only unused networks reconciles rarely, until one is used', async (t) => {
   const world = await make();
   const unused = plain();
   unused.services = [];
@@ -371,7 +371,7 @@ test('a host whose networks nobody uses looks at them seldom, and soon after the
   t.false(world.kernel.spaces.has('sw-t-stray'));
 });
 
-test('a new process keeps what a former one made for tasks that run, and only that', async (t) => {
+test('a restarted data plane keeps only the objects of running tasks', async (t) => {
   const before = await make();
   before.plane.setView(view());
   const running = task('web1', '10.0.1.11', [8080, 0]);
@@ -400,7 +400,7 @@ test('a new process keeps what a former one made for tasks that run, and only th
   t.is(after.kernel.space(undefined).routes.get('main 172.26.0.3'), 'dev sw-gnext scope link');
 });
 
-test('a view from before a container joined its network does not take the network from it', async (t) => {
+test("a view that predates a container's attachment does not remove its network", async (t) => {
   const before = await make();
   before.plane.setView(view());
   await attached(before, task('web1', '10.0.1.11'));
@@ -421,7 +421,7 @@ test('a view from before a container joined its network does not take the networ
   );
 });
 
-test('a guest gets one interface in a namespace that somebody else makes, and keeps', async (t) => {
+test('a guest gets one interface in an external namespace, which detach() does not remove', async (t) => {
   const world = await make();
   const namespace = 'sw-c-own';
   world.kernel.spaces.set(namespace, new ModelNamespace());
@@ -439,7 +439,7 @@ test('a guest gets one interface in a namespace that somebody else makes, and ke
   t.true(world.kernel.spaces.has(namespace));
 });
 
-test('without a view a new process leaves networks and published ports as they are', async (t) => {
+test('without a view, a restarted data plane leaves networks and published ports unchanged', async (t) => {
   const before = await make();
   before.plane.setView(view());
   await attached(before, task('web1', '10.0.1.11', [8080]));
@@ -454,7 +454,7 @@ test('without a view a new process leaves networks and published ports as they a
   t.is(after.kernel.space(undefined).sets?.get('nodes')?.size, 2);
 });
 
-test('without a view a container linked to its host beside networks keeps that link', async (t) => {
+test('without a view, a container with both bridge and overlay networks keeps its bridge link', async (t) => {
   const bridged = { ...task('web1', '10.0.1.11', [8080]), isBridged: true };
   const before = await make();
   before.plane.setView(view());
@@ -482,7 +482,7 @@ test('without a view a container linked to its host beside networks keeps that l
   t.deepEqual(look(), known);
 });
 
-test('a network that left the view stays while a task is on it', async (t) => {
+test('a network removed from the view stays while a task is attached to it', async (t) => {
   const world = await make();
   world.plane.setView(view());
   await attached(world, task('web1', '10.0.1.11'));
@@ -495,7 +495,7 @@ test('a network that left the view stays while a task is on it', async (t) => {
   t.false(world.kernel.space(undefined).links.has('sw-nfront000'));
 });
 
-test('addresses of the pool run out with a clear error', async (t) => {
+test('an exhausted address pool gives a clear error', async (t) => {
   const world = await make();
   for (let i = 0; i < 5; i++) await attached(world, task(`t${i}`));
   await t.throwsAsync(attached(world, task('t5')), {
@@ -508,7 +508,7 @@ test('addresses of the pool run out with a clear error', async (t) => {
   t.is(world.kernel.space(undefined).routes.get('main 172.26.0.5'), 'dev sw-gt5 scope link');
 });
 
-test('removeAll() leaves nothing; close() changes nothing and turns away who waits', async (t) => {
+test('removeAll() removes everything, and close() changes nothing but rejects waiting callers', async (t) => {
   const world = await make();
   world.plane.setView(view());
   await attached(world, task('web1', '10.0.1.11', [8080]));
@@ -529,7 +529,7 @@ test('removeAll() leaves nothing; close() changes nothing and turns away who wai
   await t.throwsAsync(world.plane.attach(task('x'), SIGNAL), { code: 'unavailable' });
 });
 
-test('what stands in the way on the host is looked for at start and once a minute', async (t) => {
+test('conflicts on the host are checked at startup and once a minute', async (t) => {
   const kernel = new ModelKernel();
   kernel.foreign = ['a filter drops it'];
   const { plane, clock, run } = await make(kernel);
@@ -547,7 +547,7 @@ test('what stands in the way on the host is looked for at start and once a minut
   t.is(plane.appliedRevision, 1, 'the rest is done all the same');
 });
 
-test('what other programs change in packet filters is looked at soon', async (t) => {
+test('packet filter changes by other programs trigger a prompt check', async (t) => {
   const { plane, kernel, run } = await make();
   plane.setView(view());
   await run();
@@ -574,7 +574,7 @@ test('what other programs change in packet filters is looked at soon', async (t)
   t.deepEqual(kernel.calls, [], 'a host that has left its cluster stays clean');
 });
 
-test('tasks are counted when it is asked for, and their packets read where they are wired', async (t) => {
+test('task traffic is counted on request and read from the namespace of its attachment', async (t) => {
   const { plane, kernel, run } = await make();
   plane.setView(view());
   await run();
@@ -610,7 +610,7 @@ test('tasks are counted when it is asked for, and their packets read where they 
   await plane.close();
 });
 
-test('clients of a service that asks for it are held while it has no back-end, and told of', async (t) => {
+test('connections to a service without backends are held and reported if it opts in', async (t) => {
   const { plane, kernel, run } = await make();
   const ingress = 'ingress00000000000000000';
   const from = (revision: number, ready: boolean, hold = true): PlainView => {
@@ -676,7 +676,7 @@ test('clients of a service that asks for it are held while it has no back-end, a
   await plane.close();
 });
 
-test('a namespace that cannot be read now is left as it is; a name with nothing behind it is made anew', async (t) => {
+test('an unreadable namespace is left unchanged, and a stale namespace name is recreated', async (t) => {
   const before = await make();
   before.plane.setView(view());
   await attached(before, task('web1', '10.0.1.11'));

@@ -86,7 +86,7 @@ const reaches = async (t: ExecutionContext, network: string, from = 1) => {
   t.deepEqual([...new Set(answers)], [`${name} ${addressOf(network, from)}`]);
 };
 
-test.serial('nothing of an encrypted network is on the wire, also while keys change', async (t) => {
+test.serial('an encrypted network sends no plaintext, even during key rotation', async (t) => {
   const counts = await capture();
   await reaches(t, PLAIN);
   await reaches(t, SECRET);
@@ -112,25 +112,22 @@ test.serial('nothing of an encrypted network is on the wire, also while keys cha
   t.true(after.encrypted > before.encrypted);
 });
 
-test.serial(
-  'a host whose key is not known is not reached, and nothing is sent to it',
-  async (t) => {
-    const counts = await capture();
-    const known = keys;
-    keys = known.slice(0, 1);
-    await underlay.setView(view());
-    const answers = await ask(at(SECRET, 1), 'tcp', addressOf(SECRET, 2), 8000, 1, 1500);
-    t.regex(answers.join(), /TIMEOUT|UNREACH|ENOKEY|EDESTADDRREQ/);
-    await reaches(t, PLAIN);
-    keys = known;
-    await underlay.setView(view());
-    await reaches(t, SECRET);
-    t.is((await counts()).hidden, 0);
-  },
-);
+test.serial('nothing is sent to a host whose key is unknown', async (t) => {
+  const counts = await capture();
+  const known = keys;
+  keys = known.slice(0, 1);
+  await underlay.setView(view());
+  const answers = await ask(at(SECRET, 1), 'tcp', addressOf(SECRET, 2), 8000, 1, 1500);
+  t.regex(answers.join(), /TIMEOUT|UNREACH|ENOKEY|EDESTADDRREQ/);
+  await reaches(t, PLAIN);
+  keys = known;
+  await underlay.setView(view());
+  await reaches(t, SECRET);
+  t.is((await counts()).hidden, 0);
+});
 
 test.serial(
-  'a new process goes on with the key that is in use; the last network takes all away',
+  'a restart keeps the current key, and removing the last network removes the tunnel',
   async (t) => {
     const host = underlay.host(1);
     await host.crash();
@@ -163,7 +160,7 @@ test.serial(
   },
 );
 
-test.serial('what a crash left half made goes, or is made whole', async (t) => {
+test.serial('a tunnel that a crash left partially created is removed or completed', async (t) => {
   const host = underlay.host(1);
   await host.call('removeAll');
   await host.run('touch', '/run/netns/sw-wireguard');

@@ -69,7 +69,7 @@ test.before(async () => {
 });
 test.after.always(() => underlay.down());
 
-test.serial('published ports and names pass the filters of iptables', async (t) => {
+test.serial('published ports and DNS pass iptables filters', async (t) => {
   await Promise.all(underlay.hosts.map((host) => host.call('adopt', [])));
   await underlay.setView(VIEW);
   for (const i of [1, 2]) {
@@ -101,7 +101,7 @@ async function untilAnswered(host: number, names: readonly string[]): Promise<vo
   while (answers.join() !== names.join()) answers = await ask(host, count, SILENCE_MS);
 }
 
-test.serial('published ports are back when a firewall was loaded anew', async (t) => {
+test.serial('published ports recover after a firewall reload', async (t) => {
   const host = underlay.host(1);
   // Like `systemctl reload nftables` and `ufw enable`, flush all rules, including Shoal's, and then add new ones.
   await host.run('/usr/sbin/nft', 'flush ruleset');
@@ -116,20 +116,23 @@ test.serial('published ports are back when a firewall was loaded anew', async (t
   await iptables('-A', 'INPUT', '-i', 'eth0', '-j', 'ACCEPT');
 });
 
-test.serial('a native filter is left alone, and what to do is said', async (t) => {
-  const [warning = '', ...others] = await underlay.host(2).call<string[]>('warnings');
-  t.deepEqual(others, []);
-  t.regex(warning, /^chain forwarding of table inet fw drops traffic of services/);
-  t.deepEqual(await ask(2, 2, SILENCE_MS), ['TIMEOUT']);
-  // Run the commands that the warning suggests.
-  for (const command of warning.slice(warning.indexOf(': ') + 2).split('; ')) {
-    await underlay.host(2).run('/usr/sbin/nft', ...command.split(' ').slice(1));
-  }
-  t.deepEqual(await ask(2, 20), ['web1', 'web2']);
-});
+test.serial(
+  'a native nftables filter is not modified, and a warning gives the remedy',
+  async (t) => {
+    const [warning = '', ...others] = await underlay.host(2).call<string[]>('warnings');
+    t.deepEqual(others, []);
+    t.regex(warning, /^chain forwarding of table inet fw drops traffic of services/);
+    t.deepEqual(await ask(2, 2, SILENCE_MS), ['TIMEOUT']);
+    // Run the commands that the warning suggests.
+    for (const command of warning.slice(warning.indexOf(': ') + 2).split('; ')) {
+      await underlay.host(2).run('/usr/sbin/nft', ...command.split(' ').slice(1));
+    }
+    t.deepEqual(await ask(2, 20), ['web1', 'web2']);
+  },
+);
 
 test.serial(
-  'a filter of iptables-legacy that came later is passed after the next look',
+  'an iptables-legacy filter that is added later is opened at the next check',
   async (t) => {
     const host = underlay.host(2);
     // A firewall check that the previous test triggered can still run after this command and add Shoal's rules early.
@@ -145,23 +148,20 @@ test.serial(
   },
 );
 
-test.serial(
-  'rules in DOCKER-USER hold for published ports, though no Docker evaluates it',
-  async (t) => {
-    const services = VIEW.services.map((web) => ({ ...web, tasks: web.tasks.slice(0, 1) }));
-    await underlay.setView({ ...VIEW, revision: 3, services });
-    await iptables('-D', 'FORWARD', '-j', 'DOCKER-USER');
-    const rule = '-i eth0 -p tcp -m conntrack --ctorigdstport 8080 --ctdir ORIGINAL -j DROP'.split(
-      ' ',
-    );
-    await iptables('-I', 'DOCKER-USER', ...rule);
-    await untilAnswered(1, ['TIMEOUT']); // The chain takes effect only after the next firewall check.
-    await iptables('-D', 'DOCKER-USER', ...rule);
-    t.deepEqual(await ask(1, 2), ['web1']);
-  },
-);
+test.serial('DOCKER-USER rules apply to published ports even without Docker', async (t) => {
+  const services = VIEW.services.map((web) => ({ ...web, tasks: web.tasks.slice(0, 1) }));
+  await underlay.setView({ ...VIEW, revision: 3, services });
+  await iptables('-D', 'FORWARD', '-j', 'DOCKER-USER');
+  const rule = '-i eth0 -p tcp -m conntrack --ctorigdstport 8080 --ctdir ORIGINAL -j DROP'.split(
+    ' ',
+  );
+  await iptables('-I', 'DOCKER-USER', ...rule);
+  await untilAnswered(1, ['TIMEOUT']); // The chain takes effect only after the next firewall check.
+  await iptables('-D', 'DOCKER-USER', ...rule);
+  t.deepEqual(await ask(1, 2), ['web1']);
+});
 
-test.serial('removeAll() leaves the filters as they were', async (t) => {
+test.serial('removeAll() restores the packet filters to their original state', async (t) => {
   await underlay.host(1).call('removeAll');
   t.is(await iptables('-S', 'FORWARD'), '-P FORWARD DROP\n');
   t.notRegex(await iptables('-S', 'INPUT'), /sw-/);

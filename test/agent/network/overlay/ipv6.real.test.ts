@@ -120,7 +120,7 @@ test.serial('tasks reach each other by IPv6 across hosts, with their own address
   }
 });
 
-test.serial('a virtual address of IPv6 spreads over all tasks, and keeps the source', async (t) => {
+test.serial('an IPv6 VIP balances over all tasks and preserves the source address', async (t) => {
   for (const protocol of PROTOCOLS) {
     const answers = await ask(at('client'), protocol, WEB_VIP, 8000, 40);
     t.deepEqual(names(answers), ['web1', 'web2']);
@@ -131,14 +131,14 @@ test.serial('a virtual address of IPv6 spreads over all tasks, and keeps the sou
   }
 });
 
-test.serial('what has no task refuses at once', async (t) => {
+test.serial('an IPv6 VIP or address without a task fails immediately', async (t) => {
   t.deepEqual(await ask(at('client'), 'tcp', EMPTY_VIP, 80), ['ECONNREFUSED']);
   t.deepEqual(await ask(at('client'), 'udp', EMPTY_VIP, 80), ['ECONNREFUSED']);
   const [answer = ''] = await ask(at('client'), 'tcp', 'fd01::99', 80);
   t.regex(answer, /ENETUNREACH|EHOSTUNREACH|EACCES/);
 });
 
-test.serial('names have addresses of both families', async (t) => {
+test.serial('names resolve to both IPv4 and IPv6 addresses', async (t) => {
   t.deepEqual(await resolve(at('client'), 'resolve4', 'web'), ['10.81.1.2']);
   t.deepEqual(await resolve(at('client'), 'resolve6', 'web'), [WEB_VIP]);
   const tasks = await resolve(at('client'), 'resolve6', 'tasks.web');
@@ -147,7 +147,7 @@ test.serial('names have addresses of both families', async (t) => {
 });
 
 test.serial(
-  'a published port answers clients by IPv6 on each host, and keeps their address',
+  'a published port serves IPv6 clients on every host and preserves their address',
   async (t) => {
     for (const i of [1, 2]) {
       for (const protocol of PROTOCOLS) {
@@ -162,18 +162,21 @@ test.serial(
   },
 );
 
-test.serial('a published port works from the host itself and from containers', async (t) => {
-  const host = `/run/netns/${underlay.host(1).netns}`;
-  for (const protocol of PROTOCOLS) {
-    t.deepEqual(names(await ask(host, protocol, `${UNDERLAY6}::1`, 8080, 30)), ['web1', 'web2']);
-    const answers = await ask(at('web1'), protocol, `${UNDERLAY6}::1`, 8080, 30);
-    t.deepEqual(names(answers), ['web1', 'web2']);
-  }
-  // The refusal makes clients of `localhost` fall back to 127.0.0.1.
-  t.deepEqual(await ask(host, 'tcp', '::1', 8080), ['ECONNREFUSED']);
-});
+test.serial(
+  'a published port works over IPv6 from the host itself and from containers',
+  async (t) => {
+    const host = `/run/netns/${underlay.host(1).netns}`;
+    for (const protocol of PROTOCOLS) {
+      t.deepEqual(names(await ask(host, protocol, `${UNDERLAY6}::1`, 8080, 30)), ['web1', 'web2']);
+      const answers = await ask(at('web1'), protocol, `${UNDERLAY6}::1`, 8080, 30);
+      t.deepEqual(names(answers), ['web1', 'web2']);
+    }
+    // The refusal makes clients of `localhost` fall back to 127.0.0.1.
+    t.deepEqual(await ask(host, 'tcp', '::1', 8080), ['ECONNREFUSED']);
+  },
+);
 
-test.serial('containers leave by the address of their host', async (t) => {
+test.serial("IPv6 egress from containers uses the host's address", async (t) => {
   await serve(underlay, underlay.client, 'outside', { port: 9000, address: '::' });
   for (const name of ['web1', 'client']) {
     const answers = await ask(at(name), 'tcp', `${UNDERLAY6}::100`, 9000);
@@ -182,7 +185,7 @@ test.serial('containers leave by the address of their host', async (t) => {
 });
 
 test.serial(
-  'a back-end that leaves gets no new clients; a new process finds all as it was',
+  'a removed backend gets no new clients, and a restart preserves the IPv6 state',
   async (t) => {
     await underlay.setView(view([2]));
     t.deepEqual(names(await ask(at('client'), 'tcp', WEB_VIP, 8000, 20)), ['web2']);

@@ -54,7 +54,7 @@ for (const [on, gateway] of [
   [['inner'], undefined],
   [['inner', 'ingress'], 'ingress'],
 ] as const) {
-  test(`a container on ${on.join(' and ')} reaches the world by ${gateway ?? 'nothing'}`, (t) => {
+  test(`a container on ${on.join(' and ')} has egress through ${gateway ?? 'nothing'}`, (t) => {
     const plan = planContainer(task(...on), networks, 1450, undefined);
     t.is(plan.gateway?.networkId, gateway);
     const defaults = containerCommands(plan, '1').filter((line) =>
@@ -73,7 +73,7 @@ for (const [on, gateway] of [
   [['front', 'inner'], 'bridge'],
   [['front', 'ingress'], 'ingress'],
 ] as const) {
-  test(`a container on ${on.join(' and ')} beside bridge leaves by ${gateway}`, (t) => {
+  test(`a container on bridge and ${on.join(' and ')} has egress through ${gateway}`, (t) => {
     const plan = planContainer({ ...task(...on), isBridged: true }, networks, 1450, '172.26.0.2');
     t.is(plan.gateway?.networkId, gateway);
     const last = plan.interfaces.at(-1);
@@ -83,7 +83,7 @@ for (const [on, gateway] of [
   });
 }
 
-test('planContainer() takes the smaller MTU of cluster and network', (t) => {
+test("planContainer() uses the smaller of the cluster's and the network's MTU", (t) => {
   const plan = planContainer(task('front', 'small'), networks, 1400, undefined);
   t.deepEqual(
     plan.interfaces.map(({ mtu }) => mtu),
@@ -91,7 +91,7 @@ test('planContainer() takes the smaller MTU of cluster and network', (t) => {
   );
 });
 
-test('planContainer() leaves room for encryption, and refuses a network that is not here', (t) => {
+test('planContainer() subtracts the encryption overhead and rejects an unknown network', (t) => {
   const [link] = planContainer(task('secret'), networks, 1450, undefined).interfaces;
   t.is(link?.mtu, 1390);
   const unknown = { ...task(), attachments: [{ networkId: 'gone', address: '10.9.0.5/24' }] };
@@ -100,7 +100,7 @@ test('planContainer() leaves room for encryption, and refuses a network that is 
   });
 });
 
-test('a container on several networks answers by the interface it was asked on', (t) => {
+test('a container on several networks replies on the interface that received the request', (t) => {
   const lines = containerCommands(
     planContainer(task('front', 'inner'), networks, 1450, undefined),
     '1',
@@ -119,7 +119,7 @@ test('a container on several networks answers by the interface it was asked on',
   t.true(lines.includes('route replace 10.0.2.0/24 via 169.254.1.1 dev eth1 onlink src 10.0.2.6'));
 });
 
-test('the commands of a container on one network are these', (t) => {
+test('a container on one network is configured with the expected commands', (t) => {
   const plan = planContainer(task('front'), networks, 1450, undefined);
   const [{ mac = '' } = {}] = plan.interfaces;
   t.deepEqual(containerCommands(plan, '77'), [
@@ -133,7 +133,7 @@ test('the commands of a container on one network are these', (t) => {
   ]);
 });
 
-test('a container without networks is linked to the host, by an address of its pool', (t) => {
+test("a container without networks is linked to the host with an address from the host's pool", (t) => {
   const plan = planContainer(task(), networks, 1450, '172.26.0.2');
   const [line] = containerCommands(plan, '77').filter((text) => text.startsWith('link add'));
   t.regex(line ?? '', /peer name sw-gtask000000 .* netns 77$/);
@@ -144,7 +144,7 @@ test('a container without networks is linked to the host, by an address of its p
   t.is(networking.interfaces[0]?.networkId, 'bridge');
 });
 
-test('names of links fit into 15 characters', (t) => {
+test('link names fit in 15 characters', (t) => {
   for (const plan of [
     planContainer(task('front'), networks, 1450, undefined),
     planContainer(task(), networks, 1450, '172.26.0.2'),
@@ -156,7 +156,7 @@ test('names of links fit into 15 characters', (t) => {
   }
 });
 
-test('freeEgressAddress() gives the first free one, and none when all are taken', (t) => {
+test('freeEgressAddress() returns the first free address, or none if all are in use', (t) => {
   t.is(freeEgressAddress('172.26.0.0/16', new Set()), '172.26.0.2');
   t.is(freeEgressAddress('172.26.0.0/29', new Set(['172.26.0.2', '172.26.0.4'])), '172.26.0.3');
   const all = new Set([2, 3, 4, 5, 6].map((i) => `172.26.0.${i}`));

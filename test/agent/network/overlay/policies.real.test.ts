@@ -64,33 +64,43 @@ test.before(async () => {
 
 test.after.always(() => underlay.down());
 
-test.serial('only the services that are named reach it, by whatever address', async (t) => {
-  for (const address of ['10.84.0.11', VIP, 'fd04::11', VIP6]) {
-    for (const last of [21, 22]) t.regex(await tries(last, address), /^db /, `${last} ${address}`);
-    for (const last of [31, 32])
-      t.is(await tries(last, address), 'ECONNREFUSED', `${last} ${address}`);
-  }
-  t.regex(await tries(22, VIP, 'udp'), /^db /);
-  t.is(await tries(31, VIP, 'udp'), 'ECONNREFUSED');
-  t.notRegex(await tries(32, VIP, 'udp'), /^db /);
-  t.regex(await tries(11, VIP), /^db /, 'its own tasks may');
-});
+test.serial(
+  'only the allowed services can reach a protected service, at any of its addresses',
+  async (t) => {
+    for (const address of ['10.84.0.11', VIP, 'fd04::11', VIP6]) {
+      for (const last of [21, 22])
+        t.regex(await tries(last, address), /^db /, `${last} ${address}`);
+      for (const last of [31, 32])
+        t.is(await tries(last, address), 'ECONNREFUSED', `${last} ${address}`);
+    }
+    t.regex(await tries(22, VIP, 'udp'), /^db /);
+    t.is(await tries(31, VIP, 'udp'), 'ECONNREFUSED');
+    t.notRegex(await tries(32, VIP, 'udp'), /^db /);
+    t.regex(await tries(11, VIP), /^db /, 'its own tasks may');
+  },
+);
 
-test.serial('a client that this host has not heard of yet gets in by its next try', async (t) => {
-  await underlay.host(1).call('setView', view(['api'], [11, 21]));
-  // The return route exists by now, so the client succeeds on its first attempt.
-  const early = tries(21, VIP);
-  t.regex(await early, /^db /);
-  const waiting = ask(containers.get('31') ?? '', 'tcp', '10.84.0.11', 8000, 1, 15_000);
-  await new Promise((resolve) => setTimeout(resolve, 300));
-  await underlay.setView(view(['api', 'other']));
-  t.regex((await waiting).join(), /^db /);
-});
+test.serial(
+  'a client that the host has not learned about yet connects on its next attempt',
+  async (t) => {
+    await underlay.host(1).call('setView', view(['api'], [11, 21]));
+    // The return route exists by now, so the client succeeds on its first attempt.
+    const early = tries(21, VIP);
+    t.regex(await early, /^db /);
+    const waiting = ask(containers.get('31') ?? '', 'tcp', '10.84.0.11', 8000, 1, 15_000);
+    await new Promise((resolve) => setTimeout(resolve, 300));
+    await underlay.setView(view(['api', 'other']));
+    t.regex((await waiting).join(), /^db /);
+  },
+);
 
-test.serial('a policy that changes counts at once, and none lets all in', async (t) => {
-  await underlay.setView(view(['api']));
-  t.is(await tries(32, VIP), 'ECONNREFUSED');
-  await underlay.setView(view());
-  t.regex(await tries(32, VIP), /^db /);
-  t.regex(await tries(31, VIP6), /^db /);
-});
+test.serial(
+  'a policy change applies immediately, and removing the policy allows all clients',
+  async (t) => {
+    await underlay.setView(view(['api']));
+    t.is(await tries(32, VIP), 'ECONNREFUSED');
+    await underlay.setView(view());
+    t.regex(await tries(32, VIP), /^db /);
+    t.regex(await tries(31, VIP6), /^db /);
+  },
+);

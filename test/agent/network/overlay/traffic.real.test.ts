@@ -130,7 +130,7 @@ test.before(async () => {
 
 test.after.always(() => underlay.down());
 
-test.serial('requests and connections are counted once, on the host of the task', async (t) => {
+test.serial("requests and connections are counted once, on the task's host", async (t) => {
   const [first, second] = [underlay.host(1), underlay.host(2)];
   await first.call('count', [CLIENT]);
   await second.call('count', [WEB]);
@@ -154,7 +154,7 @@ test.serial('requests and connections are counted once, on the host of the task'
   );
 });
 
-test.serial('what is not asked for is not counted any more', async (t) => {
+test.serial('traffic counting stops when it is no longer requested', async (t) => {
   await underlay.host(2).call('count', []);
   await underlay.setView(view());
   t.deepEqual(await traffic(underlay.host(2)), {});
@@ -169,7 +169,7 @@ test.serial('what is not asked for is not counted any more', async (t) => {
 });
 
 test.serial(
-  'clients of a service at zero are held, counted, and answered by its task',
+  'connections to a service at zero replicas are held, counted and then served by its task',
   async (t) => {
     const host = `/run/netns/${underlay.host(1).netns}`;
     t.true(await underlay.host(1).call('isHolding'));
@@ -207,7 +207,7 @@ test.serial(
   },
 );
 
-test.serial('going to zero again leaves open connections alone and holds new ones', async (t) => {
+test.serial('scaling back to zero keeps open connections and holds new ones', async (t) => {
   const hold = underlay.start(client.netns, NODE, support('hold.mjs'), ZERO_VIP, '8000', '4');
   const lines: string[] = [];
   hold.stdout?.on('data', (chunk) => lines.push(...String(chunk).trim().split('\n')));
@@ -228,7 +228,7 @@ test.serial('going to zero again leaves open connections alone and holds new one
   t.regex((await late.answered()).answer, /^zero /);
 });
 
-test.serial('a service that is not to be held is refused, as before', async (t) => {
+test.serial('connections to a service that does not hold them are refused', async (t) => {
   const { answer } = await (await knock(client.netns, 'tcp', NONE_VIP, 80)).answered();
   t.is(answer, 'ECONNREFUSED');
 });

@@ -4,7 +4,7 @@ import test from 'ava';
 import { requireFreePorts } from '../../../../../agent/cluster/node/io/free-ports.ts';
 import { systemClock } from '../../../../../shared/io/system.ts';
 
-test('a port that something else holds is named, one that is let go of is waited for', async (t) => {
+test('a port in use is reported by number, and a port that is being released is awaited', async (t) => {
   const server = createServer().listen(0, '127.0.0.1');
   await once(server, 'listening');
   const { port } = server.address() as AddressInfo;

@@ -10,7 +10,7 @@ import { SIGNER } from '../../../../support/cosign-vectors.ts';
 import { damagedVersions } from '../../../../support/damaged-files.ts';
 import { issueIdentity } from '../../../../support/identity.ts';
 
-test('the image policy of the cluster holds from the start of the daemon until the node leaves', async (t) => {
+test("the cluster's image policy applies from daemon start until the node leaves", async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'shoal-node-'));
   t.teardown(() => rmSync(folder, { recursive: true, force: true }));
   const imagePolicy = {

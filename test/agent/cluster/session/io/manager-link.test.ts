@@ -74,7 +74,7 @@ test("a session with this host's manager carries messages both ways", async (t) 
   t.like(await beat(), ACK);
 });
 
-test('a manager of an older version, which has no sessions on links, is reached by gRPC', async (t) => {
+test('an older manager without link sessions is reached over gRPC', async (t) => {
   const { path, beat } = await start(t);
   const old = new LinkServer(silentLog);
   const caller = { nodeId: 'me', role: 'manager', clusterId: 'c', local: true } as const;
@@ -84,7 +84,7 @@ test('a manager of an older version, which has no sessions on links, is reached 
   t.like(await beat(), ACK);
 });
 
-test('networks are asked for by calls of their own; refusals keep their code', async (t) => {
+test('network requests are separate calls on the link, and their errors keep their code', async (t) => {
   const { path, link } = await start(t);
   const target = `unix://${path}`;
   const request = (containerName: string) => AttachNetworkRequest.fromPartial({ containerName });

@@ -82,32 +82,42 @@ async function rates(mounts: CgroupMounts, parent: string, pid: number): Promise
 const testOnV1 = v1.version === 1 ? test.serial : test.serial.skip;
 const testOnHybrid = existsSync(UNIFIED) ? testOnV1 : test.serial.skip;
 
-testOnV1('v1: a fifth of a core is measured as one, beside memory, pids and network', async (t) => {
-  if (v1.version !== 1) throw new Error('this test requires cgroups v1');
-  const { cpu = '', cpuacct = '', memory = '', pids = '' } = v1.roots;
-  await withBusyBox(t, [...new Set([cpu, cpuacct, memory, pids])], async (parent, pid) => {
-    const found = await rates(v1, parent, pid);
-    t.log(found);
-    t.true((found.cpuCores ?? 0) > 0.02 && (found.cpuCores ?? 1) < 0.35, `${found.cpuCores}`);
-    t.is(found.pids, 1);
-    t.is(found.networkBytes, 0, 'a network of its own, where nobody speaks');
-    t.true((found.memoryBytes ?? -1) >= 0 && (found.memoryBytes ?? 1e9) < 64 << 20);
-    t.is((await rates(v1, parent, process.pid)).networkBytes, undefined, 'the host’s own network');
-  });
-});
+testOnV1(
+  'cgroup v1: the reader measures 0.2 cores of CPU, plus memory, pids and network',
+  async (t) => {
+    if (v1.version !== 1) throw new Error('this test requires cgroups v1');
+    const { cpu = '', cpuacct = '', memory = '', pids = '' } = v1.roots;
+    await withBusyBox(t, [...new Set([cpu, cpuacct, memory, pids])], async (parent, pid) => {
+      const found = await rates(v1, parent, pid);
+      t.log(found);
+      t.true((found.cpuCores ?? 0) > 0.02 && (found.cpuCores ?? 1) < 0.35, `${found.cpuCores}`);
+      t.is(found.pids, 1);
+      t.is(found.networkBytes, 0, 'a network of its own, where nobody speaks');
+      t.true((found.memoryBytes ?? -1) >= 0 && (found.memoryBytes ?? 1e9) < 64 << 20);
+      t.is(
+        (await rates(v1, parent, process.pid)).networkBytes,
+        undefined,
+        'the host’s own network',
+      );
+    });
+  },
+);
 
-testOnHybrid('v2: CPU is measured; controllers that the host lacks are absent', async (t) => {
-  if (v1.version !== 1) throw new Error('this test requires cgroups v1');
-  const { cpu = '' } = v1.roots;
-  await withBusyBox(t, [cpu, UNIFIED], async (parent, pid) => {
-    const found = await rates({ version: 2, root: UNIFIED }, parent, pid);
-    t.true((found.cpuCores ?? 0) > 0.02 && (found.cpuCores ?? 1) < 0.35, `${found.cpuCores}`);
-    t.is(found.memoryBytes, undefined);
-    t.is(found.pids, undefined);
-  });
-});
+testOnHybrid(
+  'cgroup v2: the reader measures CPU and omits controllers that the host lacks',
+  async (t) => {
+    if (v1.version !== 1) throw new Error('this test requires cgroups v1');
+    const { cpu = '' } = v1.roots;
+    await withBusyBox(t, [cpu, UNIFIED], async (parent, pid) => {
+      const found = await rates({ version: 2, root: UNIFIED }, parent, pid);
+      t.true((found.cpuCores ?? 0) > 0.02 && (found.cpuCores ?? 1) < 0.35, `${found.cpuCores}`);
+      t.is(found.memoryBytes, undefined);
+      t.is(found.pids, undefined);
+    });
+  },
+);
 
-test.serial('a container that has gone is forgotten', async (t) => {
+test.serial('the reader drops a container that no longer exists', async (t) => {
   const root = v1.version === 1 ? (v1.roots.pids ?? '') : v1.root;
   const parent = `shoal-test-${process.pid}-gone`;
   mkdirSync(join(root, parent));

@@ -88,7 +88,7 @@ async function setUp(t: ExecutionContext, tls?: Certificate) {
   return { cloud, env, clock, warnings, sender, write, last, json: () => JSON.parse(last().body) };
 }
 
-test('splunk sends the three formats of Docker', async (t) => {
+test("splunk supports Docker's three formats", async (t) => {
   const { sender, last, json } = await setUp(t);
   await sender('splunk', {
     labels: 'tier',
@@ -119,7 +119,7 @@ test('splunk sends the three formats of Docker', async (t) => {
   t.regex(String(last().headers['x-splunk-request-channel']), /^\w{8}(-\w{4}){3}-\w{12}$/);
 });
 
-test('splunk checks the certificate by its options before it sends the token', async (t) => {
+test('splunk verifies the certificate as configured before it sends the token', async (t) => {
   const { authority, leaf } = certificatesOf('SplunkServerDefaultCert');
   const { sender, write, cloud } = await setUp(t, leaf);
   const trusted = { 'splunk-capath': write('ca.pem', authority.cert) };
@@ -139,7 +139,7 @@ for (const [driver, rejection] of [
     { error: { details: [{ '@type': 'google.logging.v2.WriteLogEntriesPartialErrors' }] } },
   ],
 ] as const) {
-  test(`${driver} fails without its token in the error, follows no redirect, and drops only rejected lines`, async (t) => {
+  test(`${driver} keeps its token out of errors, follows no redirect and drops only rejected lines`, async (t) => {
     const { sender, cloud, warnings } = await setUp(t);
     const send = sender(driver);
     for (const status of [307, 400, 403, 429, 503]) {
@@ -159,7 +159,7 @@ for (const [driver, rejection] of [
   });
 }
 
-test('awslogs creates group and stream where it may, also after they were deleted', async (t) => {
+test('awslogs creates the group and stream if allowed, also after they were deleted', async (t) => {
   const { sender, cloud, json, last } = await setUp(t);
   await t.throwsAsync(sender('awslogs', { 'awslogs-create-group': 'false' })('a'), {
     message: /CreateLogStream.*NotFound/,
@@ -183,7 +183,7 @@ test('awslogs creates group and stream where it may, also after they were delete
   t.is(last().headers['x-amzn-logs-format'], 'json/emf');
 });
 
-test('awslogs prefers its option to the environment, that to files, those to the instance', async (t) => {
+test('awslogs prefers its option, then the environment, then files, then instance metadata', async (t) => {
   const { sender, cloud, last, env, clock, write } = await setUp(t);
   const signer = async (options = {}) => {
     await sender('awslogs', options)('a');
@@ -208,7 +208,7 @@ test('awslogs prefers its option to the environment, that to files, those to the
   t.is(await signer({ 'awslogs-credentials-endpoint': '/v2/credentials/task' }), 'TASK eu-north-1');
 });
 
-test('awslogs gives up a stored JavaScript pattern that would stop the daemon', async (t) => {
+test('awslogs abandons a stored JavaScript pattern that would block the daemon', async (t) => {
   const { sender, json, warnings } = await setUp(t);
   await sender('awslogs', { 'awslogs-multiline-pattern': '^(?!b)(a+)+$' })(
     `${'a'.repeat(80)}!`,
@@ -219,7 +219,7 @@ test('awslogs gives up a stored JavaScript pattern that would stop the daemon', 
   t.regex(warnings.join(), /multiline pattern is too slow/);
 });
 
-test('gcplogs takes project, instance and token from the machine', async (t) => {
+test('gcplogs reads the project, instance and token from instance metadata', async (t) => {
   const { sender, json, last } = await setUp(t);
   await sender('gcplogs', { labels: 'tier' })('a', 'b');
   t.is(last().headers.authorization, 'Bearer hidden-of-machine');
@@ -237,7 +237,7 @@ test('gcplogs takes project, instance and token from the machine', async (t) => 
   t.true(json().entries[0].insertId < json().entries[1].insertId);
 });
 
-test('gcplogs signs in by a file outside of the cloud', async (t) => {
+test('gcplogs authenticates with a credentials file outside Google Cloud', async (t) => {
   const { sender, cloud, json, last, write, clock } = await setUp(t);
   cloud.intercept = ({ path }) => (path.startsWith('/computeMetadata') ? [404, ''] : undefined);
   const grant = () =>
@@ -280,7 +280,7 @@ test('gcplogs signs in by a file outside of the cloud', async (t) => {
   t.is(grant().get('refresh_token'), 'r');
 });
 
-test('a receiver that stays silent is given up', async (t) => {
+test('a request to an unresponsive log receiver times out', async (t) => {
   const { sender, clock } = await setUp(t);
   const silent = createServer(() => void clock.advance(30_000));
   await once(silent.listen(0, '127.0.0.1'), 'listening');

@@ -15,7 +15,7 @@ const line = (text: string | Buffer, day = 1, partial = false): LogLine => ({
   partial,
 });
 
-test('batches keep the limits of CloudWatch: count, bytes, order and one day', (t) => {
+test("batches respect CloudWatch's limits on count, size, order and a one-day span", (t) => {
   const sizes = (lines: LogLine[]) =>
     awsBatches(lines.flatMap(awsEncoder)).map(({ length }) => length);
   t.deepEqual(sizes(Array(10_001).fill(line('a'))), [10_000, 1]);
@@ -28,7 +28,7 @@ test('batches keep the limits of CloudWatch: count, bytes, order and one day', (
   t.is(texts.join('').length, 200_000);
 });
 
-test('joined events keep every byte and their limit, wherever a read ends', (t) => {
+test('multiline events keep every byte and respect the size limit, wherever a read ends', (t) => {
   const lines = fc.array(fc.tuple(fc.string({ maxLength: 9 }), fc.boolean()), { minLength: 5 });
   fc.assert(
     fc.property(lines, fc.nat(9), (given, cut) => {

@@ -13,7 +13,7 @@ const bind = (submounts: 'read-only' | 'forced') =>
     submounts,
   }) as const;
 
-test('before Linux 5.12 mounts below a read-only bind stay writable, unless that was ruled out', async (t) => {
+test('before Linux 5.12, submounts of a read-only bind stay writable unless that is forbidden', async (t) => {
   const both = [bind('read-only'), bind('forced')];
   t.deepEqual(await prepareBinds(both, undefined, '6.1.0-18-amd64'), both);
   t.like(await prepareBinds([bind('read-only')], undefined, '5.10.0'), [{ submounts: 'writable' }]);

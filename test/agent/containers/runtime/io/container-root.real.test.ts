@@ -56,69 +56,75 @@ function folders(name: string) {
 }
 
 for (const name of Object.keys(TOOLS)) {
-  test.serial(`places are made and mounted inside of the root, on ${name}`, async (t) => {
-    const { root, volume, outside, file, mounts } = folders(`${name} plain`);
-    mkdirSync(join(root, 'real'));
-    symlinkSync('/real', join(root, 'absolute'));
-    symlinkSync('../../../real', join(root, 'up'));
-    symlinkSync(`${outside}/new`, join(root, 'dangling'));
-    writeFileSync(join(root, 'existing'), 'covered');
-    const roots = rootsBy(name);
-    const binds = [
-      bind(volume, '/data'),
-      bind(file, '/data/deep/file'),
-      bind(file, '/absolute/a', 'ro'),
-      bind(file, '/up/b'),
-      bind(file, '/existing'),
-    ];
-    await roots.withMounted(mounts, binds, OPTIONS, async (seen) => {
-      for (const path of ['data/deep/file', 'real/a', 'real/b', 'existing']) {
-        t.is(readFileSync(join(seen, path), 'utf8'), 'bound', path);
-      }
-      t.throws(() => writeFileSync(join(seen, 'real/a'), 'x'), { code: 'EROFS' });
-      writeFileSync(join(seen, 'real/b'), 'bound');
-    });
-    t.deepEqual(readdirSync(join(volume, 'deep')), ['file']);
-    t.is(readFileSync(join(root, 'existing'), 'utf8'), 'covered');
-    await t.throwsAsync(
-      roots.withMounted(mounts, [bind(file, '/dangling')], OPTIONS, async () => undefined),
-      { message: 'invalid mount target: path component dangling is a symbolic link' },
-    );
-    t.deepEqual(readdirSync(outside), []);
-    t.false(readFileSync('/proc/self/mountinfo', 'utf8').includes(here(`${name} roots`)));
-  });
+  test.serial(
+    `mount points are created and mounted inside the container root, on ${name}`,
+    async (t) => {
+      const { root, volume, outside, file, mounts } = folders(`${name} plain`);
+      mkdirSync(join(root, 'real'));
+      symlinkSync('/real', join(root, 'absolute'));
+      symlinkSync('../../../real', join(root, 'up'));
+      symlinkSync(`${outside}/new`, join(root, 'dangling'));
+      writeFileSync(join(root, 'existing'), 'covered');
+      const roots = rootsBy(name);
+      const binds = [
+        bind(volume, '/data'),
+        bind(file, '/data/deep/file'),
+        bind(file, '/absolute/a', 'ro'),
+        bind(file, '/up/b'),
+        bind(file, '/existing'),
+      ];
+      await roots.withMounted(mounts, binds, OPTIONS, async (seen) => {
+        for (const path of ['data/deep/file', 'real/a', 'real/b', 'existing']) {
+          t.is(readFileSync(join(seen, path), 'utf8'), 'bound', path);
+        }
+        t.throws(() => writeFileSync(join(seen, 'real/a'), 'x'), { code: 'EROFS' });
+        writeFileSync(join(seen, 'real/b'), 'bound');
+      });
+      t.deepEqual(readdirSync(join(volume, 'deep')), ['file']);
+      t.is(readFileSync(join(root, 'existing'), 'utf8'), 'covered');
+      await t.throwsAsync(
+        roots.withMounted(mounts, [bind(file, '/dangling')], OPTIONS, async () => undefined),
+        { message: 'invalid mount target: path component dangling is a symbolic link' },
+      );
+      t.deepEqual(readdirSync(outside), []);
+      t.false(readFileSync('/proc/self/mountinfo', 'utf8').includes(here(`${name} roots`)));
+    },
+  );
 
-  test.serial(`a container that swaps links in leads nothing out, on ${name}`, async (t) => {
-    const { volume, outside, file, mounts } = folders(`${name} race`);
-    mkdirSync(join(volume, 'way'));
-    symlinkSync(outside, join(volume, 'link'));
-    writeFileSync(join(outside, 'there'), 'of the host');
-    const swapper = spawn(here('swap'), [join(volume, 'way'), join(volume, 'link')], {
-      stdio: ['pipe', 'ignore', 'inherit'],
-    });
-    const ended = new Promise((resolve) => swapper.once('exit', resolve));
-    const roots = rootsBy(name);
-    let shown = 0;
-    try {
-      for (let round = 0; round < ROUNDS; round += 1) {
-        // Two mount points must be created. The third already exists at the symlink's target.
-        const places = [`new-${round}`, `newer-${round}`, 'there'];
-        const binds = [
-          bind(volume, '/data'),
-          ...places.map((place) => bind(file, `/data/way/${place}`)),
-        ];
-        // The mount is allowed to fail. What matters is that nothing outside the root changes.
-        const work = roots.withMounted(mounts, binds, OPTIONS, async () => {
-          shown += 1;
-          t.is(readFileSync(join(outside, 'there'), 'utf8'), 'of the host');
-        });
-        await work.catch((error: unknown) => t.true(error instanceof Error));
-        t.deepEqual(readdirSync(outside), ['there'], `round ${round}`);
+  test.serial(
+    `a symlink swap race cannot move a mount outside the container root, on ${name}`,
+    async (t) => {
+      const { volume, outside, file, mounts } = folders(`${name} race`);
+      mkdirSync(join(volume, 'way'));
+      symlinkSync(outside, join(volume, 'link'));
+      writeFileSync(join(outside, 'there'), 'of the host');
+      const swapper = spawn(here('swap'), [join(volume, 'way'), join(volume, 'link')], {
+        stdio: ['pipe', 'ignore', 'inherit'],
+      });
+      const ended = new Promise((resolve) => swapper.once('exit', resolve));
+      const roots = rootsBy(name);
+      let shown = 0;
+      try {
+        for (let round = 0; round < ROUNDS; round += 1) {
+          // Two mount points must be created. The third already exists at the symlink's target.
+          const places = [`new-${round}`, `newer-${round}`, 'there'];
+          const binds = [
+            bind(volume, '/data'),
+            ...places.map((place) => bind(file, `/data/way/${place}`)),
+          ];
+          // The mount is allowed to fail. What matters is that nothing outside the root changes.
+          const work = roots.withMounted(mounts, binds, OPTIONS, async () => {
+            shown += 1;
+            t.is(readFileSync(join(outside, 'there'), 'utf8'), 'of the host');
+          });
+          await work.catch((error: unknown) => t.true(error instanceof Error));
+          t.deepEqual(readdirSync(outside), ['there'], `round ${round}`);
+        }
+      } finally {
+        swapper.stdin.end();
+        t.is(await ended, 0);
       }
-    } finally {
-      swapper.stdin.end();
-      t.is(await ended, 0);
-    }
-    t.log(`${shown} of ${ROUNDS} rounds mounted all`);
-  });
+      t.log(`${shown} of ${ROUNDS} rounds mounted all`);
+    },
+  );
 }

@@ -7,7 +7,7 @@ import type { ContainerConfig } from '../../../../../agent/containers/runtime/ty
 import type { ContainerdClient } from '../../../../../agent/host/containerd/io/containerd.ts';
 import type { FileTool } from '../../../../../agent/host/file-tool/io/file-tool.ts';
 
-test('a layer that a crash left without its limit gets it before the container starts, once', async (t) => {
+test('a layer quota that a crash left unset is applied once before the container starts', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'layer-'));
   t.teardown(() => rmSync(folder, { recursive: true }));
   const upper = join(folder, 'snapshots/12/fs');

@@ -8,7 +8,7 @@ import {
   linkLayerRecords,
 } from '../../../../../agent/containers/runtime/io/docker-data-root.ts';
 
-test('binds of Docker’s data get ours on a host without it', (t) => {
+test("bind mounts of Docker's data root map to Shoal's on a host without Docker", (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'shoal-folder-'));
   t.teardown(() => rmSync(folder, { recursive: true }));
   const [own, docker] = [join(folder, 'shoal'), join(folder, 'docker')];
@@ -26,13 +26,13 @@ test('binds of Docker’s data get ours on a host without it', (t) => {
   t.is(bound(docker, true), docker, 'a real Docker');
 });
 
-test('a missing source that only Docker has comes with advice', (t) => {
+test('the error for a missing Docker-only bind source includes advice', (t) => {
   t.regex(dockerDataRootHint('/var/lib/docker/'), /mount this path read-only/);
   t.regex(dockerDataRootHint('/var/lib/docker/containers'), /or set a log driver/);
   t.is(dockerDataRootHint('/srv/containers'), '');
 });
 
-test('the link to the records of layers is relative, and is made once', (t) => {
+test('linkLayerRecords() creates a relative symlink and is idempotent', (t) => {
   const own = mkdtempSync(join(tmpdir(), 'shoal-folder-'));
   t.teardown(() => rmSync(own, { recursive: true }));
   linkLayerRecords(own, `${own}/containers`);

@@ -33,7 +33,7 @@ async function begin(t: ExecutionContext, stdout: boolean) {
   return { shim, started, answer, leave: () => leaving.abort(new Error('gone')) };
 }
 
-test('an exec whose start has no good end is ended and removed, and its error stays the first one', async (t) => {
+test('an exec whose start fails is killed and removed, and reports the original error', async (t) => {
   const { shim, started, answer } = await begin(t, false);
   await answer(0);
   await answer(1, 'too slow');
@@ -46,7 +46,7 @@ test('an exec whose start has no good end is ended and removed, and its error st
   );
 });
 
-test('the output of an exec whose client left during its start does not hold it up', async (t) => {
+test('an exec is not blocked by its output when its client disconnects during the start', async (t) => {
   const { started, answer, leave } = await begin(t, true);
   const { stdout } = ShimExecRequest.decode((await answer(0)).payload);
   leave();

@@ -73,7 +73,7 @@ async function until(folder: string, line: string): Promise<void> {
   }
 }
 
-test('lines get their time and stream; what does not end with a newline is kept too', async (t) => {
+test('log lines have a time and a stream, and output without a final newline is kept', async (t) => {
   const { folder, out, err, end } = await logger(t, 0, 1);
   out.write('one\ntwo\n\nth');
   err.write('bad\n');
@@ -92,7 +92,7 @@ test('lines get their time and stream; what does not end with a newline is kept 
   t.regex(first, /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{9}Z std(out|err) F /);
 });
 
-test('a long line comes in parts of 16 KiB that add up', async (t) => {
+test('a long line is split into 16 KiB parts without loss', async (t) => {
   const { folder, out, end } = await logger(t, 0, 1);
   const long = 'x'.repeat(16384 * 2 + 10);
   out.write(`${long}\nshort\n`);
@@ -109,7 +109,7 @@ test('a long line comes in parts of 16 KiB that add up', async (t) => {
   );
 });
 
-test('files are rotated by size, the oldest go, and tail reads across them', async (t) => {
+test('log files rotate by size, the oldest are deleted, and tail reads across files', async (t) => {
   const { folder, out, end } = await logger(t, 2000, 3);
   for (let n = 0; n < 200; n += 1) {
     out.write(`line ${n}\n`);
@@ -130,7 +130,7 @@ test('files are rotated by size, the oldest go, and tail reads across them', asy
   }
 });
 
-test('rotated files are compressed, and read like others', async (t) => {
+test('rotated log files are compressed and stay readable', async (t) => {
   const { folder, out, end } = await logger(t, 3000, 4, { compress: 1 });
   let over = false;
   const following = read(folder, { follow: true }, () => over);
@@ -155,7 +155,7 @@ test('rotated files are compressed, and read like others', async (t) => {
   t.regex(text, /^\S+ stdout F line \d+\n/);
 });
 
-test('a slow disk stalls the container, or loses what its buffer has no room for', async (t) => {
+test('a slow disk either blocks the container or drops output that overflows the buffer', async (t) => {
   const lines = Array.from({ length: 200_000 }, (_, n) => `line ${n}`);
   const text = `${lines.slice(0, 20_000).join('\n')}\n`;
   const waiting = await logger(t, 0, 1);
@@ -192,7 +192,7 @@ test('a slow disk stalls the container, or loses what its buffer has no room for
   t.true(places.every((place, index) => place > (places[index - 1] ?? -1)));
 });
 
-test('the helper outlives SIGTERM until its streams end', async (t) => {
+test('the log helper survives SIGTERM until its streams close', async (t) => {
   const { folder, out, child, end } = await logger(t, 0, 1);
   child.kill('SIGTERM');
   await new Promise((done) => setTimeout(done, 50));
@@ -201,7 +201,7 @@ test('the helper outlives SIGTERM until its streams end', async (t) => {
   t.deepEqual(await read(folder), ['1Fstill here']);
 });
 
-test('a follower sees lines as they come, through rotations, and ends after the last', async (t) => {
+test('a follower receives new lines across rotations and ends after the last line', async (t) => {
   const { folder, out, end } = await logger(t, 1500, 4);
   let over = false;
   const signal = new AbortController().signal;
@@ -227,7 +227,7 @@ test('a follower sees lines as they come, through rotations, and ends after the 
   t.true(readdirSync(folder).length > 2);
 });
 
-test('a follower ends with its signal, and times choose lines', async (t) => {
+test('a follower stops when its signal aborts, and filters lines by time', async (t) => {
   const { folder, out, end } = await logger(t, 0, 1);
   out.write('early\n');
   await until(folder, '1Fearly');
@@ -247,7 +247,7 @@ test('a follower ends with its signal, and times choose lines', async (t) => {
   t.deepEqual(await read(join(folder, 'missing')), []);
 });
 
-test('a full disk loses lines, never the container and never half a line', async (t) => {
+test('a full disk drops whole log lines and does not stop the container', async (t) => {
   // A file size limit simulates a full disk, because it causes the same short write.
   const folder = mkdtempSync(join(tmpdir(), 'shoal-log-'));
   t.teardown(() => rmSync(folder, { recursive: true, force: true }));
@@ -260,7 +260,7 @@ test('a full disk loses lines, never the container and never half a line', async
   t.true((await read(folder)).every((line, n) => line === `1Fline ${n}`));
 });
 
-test('the shell helper writes the same lines where there is no compiler', async (t) => {
+test('the shell log helper for hosts without a compiler writes the same lines', async (t) => {
   const command = resolve('agent/containers/runtime/logger/logger.sh');
   const { folder, out, err, end } = await logger(t, 3000, 2, { command });
   out.write('one\ntwo');

@@ -36,7 +36,7 @@ function container(id: string, specBytes: number) {
   };
 }
 
-test('a runtime opens with records of 24 MiB, and images come in parts', async (t) => {
+test('the runtime opens with 24 MiB of records and lists images in parts', async (t) => {
   const daemon = await TestContainerd.start();
   try {
     const client = daemon.client();
@@ -67,7 +67,7 @@ test('a runtime opens with records of 24 MiB, and images come in parts', async (
   }
 });
 
-test('a list that containerd refuses for its length is put together from parts', async (t) => {
+test("a list that exceeds containerd's message size is fetched in parts", async (t) => {
   const address = join(tmpdir(), `shoal-lists-${process.pid}.sock`);
   const server = new Server();
   const tooLong = { code: status.RESOURCE_EXHAUSTED, details: 'larger than max' } as ServiceError;

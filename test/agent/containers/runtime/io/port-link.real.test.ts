@@ -19,7 +19,7 @@ async function listen(t: ExecutionContext, host: string, serve: (socket: Socket)
 }
 
 for (const host of ['127.0.0.1', '::1']) {
-  test(`bytes go to ${host} and back, also after the end of the input`, async (t) => {
+  test(`a port link carries bytes to ${host} and back, also after the input ends`, async (t) => {
     const port = await listen(t, host, (socket) => {
       let bytes = 0;
       socket.on('data', (data) => {
@@ -36,7 +36,7 @@ for (const host of ['127.0.0.1', '::1']) {
   });
 }
 
-test('a client that goes away ends the connection, though the server has nothing to say', async (t) => {
+test('a client disconnect closes the connection to a silent server', async (t) => {
   const served = Promise.withResolvers<Socket>();
   const port = await listen(t, '127.0.0.1', served.resolve);
   const link = await linkToPort(PROGRAM, process.pid, port);
@@ -51,7 +51,7 @@ test('a client that goes away ends the connection, though the server has nothing
   t.truthy(error);
 });
 
-test('a client that goes away leaves no process at a server that takes nothing', async (t) => {
+test('a client disconnect leaves no process behind when the server does not read', async (t) => {
   const port = await listen(t, '127.0.0.1', (socket) => {
     socket.pause();
     t.teardown(() => socket.destroy());
@@ -74,7 +74,7 @@ async function commandLines(): Promise<string[]> {
   return Promise.all(pids.map((pid) => readFile(`/proc/${pid}/cmdline`, 'utf8').catch(() => '')));
 }
 
-test('a port without a server is refused with the reason', async (t) => {
+test('a link to a port without a listener fails with the reason', async (t) => {
   const server = createServer().listen(0, '127.0.0.1');
   await once(server, 'listening');
   const { port } = server.address() as AddressInfo;

@@ -18,7 +18,7 @@ const ask = (connection: TtrpcConnection, method: string, more: object = {}) =>
     .call({ service: 'Task', method, payload: new Uint8Array(), timeoutMs: 0, ...more })
     .then((payload) => Buffer.from(payload).toString());
 
-test('answers find their calls, in any order and in any pieces', async (t) => {
+test('ttrpc responses are matched to their calls in any order and with any chunking', async (t) => {
   const { shim, connection } = t.context;
   const answers = Promise.all([ask(connection, 'Wait'), ask(connection, 'Start')]);
   await shim.called(2);
@@ -33,7 +33,7 @@ test('answers find their calls, in any order and in any pieces', async (t) => {
   t.is(shim.connections, 1);
 });
 
-test('a refusal has the code and the words of the shim', async (t) => {
+test("a ttrpc error has the shim's code and message", async (t) => {
   const { shim, connection } = t.context;
   const refused = ask(connection, 'Exec');
   await shim.called(1);
@@ -42,7 +42,7 @@ test('a refusal has the code and the words of the shim', async (t) => {
   await t.throwsAsync(refused, { code: 'not-found', message: 'container not created' });
 });
 
-test('calls fail when the shim hangs up, and the next one connects again', async (t) => {
+test('calls fail when the shim disconnects, and the next call reconnects', async (t) => {
   const { shim, connection } = t.context;
   const lost = ask(connection, 'Wait');
   await shim.called(1);
@@ -55,7 +55,7 @@ test('calls fail when the shim hangs up, and the next one connects again', async
   t.is(await next, 'ended');
 });
 
-test('what is no ttrpc ends the connection', async (t) => {
+test('invalid ttrpc data closes the connection', async (t) => {
   const { shim, connection } = t.context;
   const lost = ask(connection, 'Wait');
   await shim.called(1);
@@ -63,7 +63,7 @@ test('what is no ttrpc ends the connection', async (t) => {
   await t.throwsAsync(lost, { code: 'unavailable', message: /invalid ttrpc response/ });
 });
 
-test('a call ends with its limit, its signal and its connection', async (t) => {
+test('a ttrpc call ends on timeout, on abort and when its connection closes', async (t) => {
   const { shim, connection } = t.context;
   await t.throwsAsync(ask(connection, 'Start', { timeoutMs: 5 }), { code: 'unavailable' });
   const leaving = new AbortController();
@@ -78,7 +78,7 @@ test('a call ends with its limit, its signal and its connection', async (t) => {
   await t.throwsAsync(ask(connection, 'Wait'), { code: 'cancelled' });
 });
 
-test('nobody there is unavailable', async (t) => {
+test('a ttrpc call without a listener fails as unavailable', async (t) => {
   const connection = new TtrpcConnection(`${t.context.shim.path}.none`, 'shoal');
   await t.throwsAsync(ask(connection, 'Wait'), { code: 'unavailable', message: /ENOENT/ });
 });

@@ -2,7 +2,7 @@ import { Writable } from 'node:stream';
 import test from 'ava';
 import { waitForDrain } from '../../../../../agent/containers/runtime/io/writable.ts';
 
-test('a stream that is full again and again keeps no listeners', async (t) => {
+test('waitForDrain() leaks no listeners on a stream that fills repeatedly', async (t) => {
   const stream = new Writable({
     highWaterMark: 1,
     write: (_data, _encoding, done) => setImmediate(done),

@@ -181,7 +181,7 @@ const ROWS: Readonly<Record<string, Partial<ContainerConfig>>> = {
     },
 };
 for (const [flags, expected] of Object.entries(ROWS)) {
-  test(`docker run ${flags}`, async (t) => {
+  test(`docker run ${flags} produces the expected configuration`, async (t) => {
     const { config, warnings } = await planned(flags);
     // The CLI sends volumes in any order.
     const sorted = [...config.mounts].sort((a, b) => (a.target < b.target ? -1 : 1));
@@ -190,12 +190,12 @@ for (const [flags, expected] of Object.entries(ROWS)) {
   });
 }
 
-test('a rule for devices has blanks in it', async (t) => {
+test('a device cgroup rule with spaces is accepted', async (t) => {
   const { config } = await planned('', {}, ['--device-cgroup-rule', 'c 1:3 r']);
   t.deepEqual(config.devices?.rules, ['c 1:3 r']);
 });
 
-test('a container that asks for nothing has no options of its own', async (t) => {
+test('a container without flags has no extra options', async (t) => {
   const { config } = await planned('');
   t.is(config.security, undefined);
   t.is(config.devices, undefined);
@@ -210,12 +210,12 @@ test('a container that asks for nothing has no options of its own', async (t) =>
   t.like(config.standalone?.hostConfig, { ShmSize: 67_108_864, IpcMode: 'private', Binds: null });
 });
 
-test('an empty entrypoint takes the image’s away', async (t) => {
+test("an empty entrypoint clears the image's entrypoint", async (t) => {
   const { config } = await planned('', {}, ['--entrypoint', '']);
   t.deepEqual([config.entrypoint, config.cmd], [[], ['true']]);
 });
 
-test('a variable without a value is taken away, and still shown', async (t) => {
+test('a variable without a value is unset but still shown', async (t) => {
   const body = { Image: 'web:1', Env: ['GONE', 'KEPT='], HostConfig: { NetworkMode: 'none' } };
   const image = imageFixture();
   const plan = planContainer(checkRequest(body), {
@@ -249,7 +249,7 @@ test('a request with keys in any case and 64-bit integers can be stored and read
   t.is(record.largeIntegers.digits['.ulimits.0.hard'], String(most));
 });
 
-test('limits are as asked for', async (t) => {
+test('resource limits are applied as requested', async (t) => {
   const { config, warnings } = await planned(
     `-m 64m --memory-swap -1 --memory-reservation 32m --memory-swappiness 10 --oom-kill-disable --pids-limit 9
      -c 512 --cpu-period 50000 --cpu-quota 10000 --cpuset-cpus 0-1 --cpuset-mems 0 --cpu-rt-runtime 500
@@ -291,7 +291,7 @@ test('a limit that the host cannot enforce is left out with a warning', async (t
   t.is(config.namespaces?.cgroup, 'private');
 });
 
-test('where systemd has the cgroups, a container lies in one of its slices', async (t) => {
+test('with systemd cgroups, a container is placed in a slice', async (t) => {
   const limits = { ...LIMIT_FACTS, cgroupVersion: 2, hasSlices: true } as const;
   const { config } = await planned('--cgroup-parent batch.slice', { limits });
   t.is(config.cgroupParent, 'batch.slice');
@@ -300,7 +300,7 @@ test('where systemd has the cgroups, a container lies in one of its slices', asy
   });
 });
 
-test('what has no effect on this host is said', async (t) => {
+test('options that have no effect on this host give a warning', async (t) => {
   const { warnings } = await planned(
     '--security-opt apparmor=mine --security-opt label=type:t --log-driver fluentd --log-opt fluentd-retry-wait=1s --log-opt tag=x',
     { confinement: { apparmor: false, selinux: false } },
@@ -312,7 +312,7 @@ test('what has no effect on this host is said', async (t) => {
   ]);
 });
 
-test('an option that no network driver knows is kept, and said to have no effect', async (t) => {
+test('an unknown network driver option is kept with a warning', async (t) => {
   const { config, warnings } = await planned('--network name=front,driver-opt=org.example.a=on');
   t.deepEqual(warnings, [
     'The endpoint driver option "org.example.a" has no effect: no network driver supports it.',
@@ -322,14 +322,14 @@ test('an option that no network driver knows is kept, and said to have no effect
   });
 });
 
-test('what has no effect on Linux is said', async (t) => {
+test('options that have no effect on Linux give a warning', async (t) => {
   t.regex(
     (await planned('-v /a:/b:cached')).warnings[0] ?? '',
     /mount consistency "cached" has no effect/,
   );
 });
 
-test('names are found as asked for', async (t) => {
+test('DNS flags and --add-host are written to resolv.conf and hosts', async (t) => {
   const { config } = await planned(
     '--dns 192.0.2.1 --dns-search a.example --dns-option ndots:2 --add-host db:192.0.2.7 --add-host host:host-gateway -h web.example',
     { gateway: '10.9.0.1' },
@@ -338,7 +338,7 @@ test('names are found as asked for', async (t) => {
   t.deepEqual(config.hosts.split('\n').slice(-3), ['192.0.2.7\tdb', '10.9.0.1\thost', '']);
 });
 
-test('what the host’s administrator has set is for those who say nothing else', async (t) => {
+test('host defaults apply to options that a request does not set', async (t) => {
   const defaults = {
     nameservers: ['192.0.2.9'],
     dnsSearch: [],
@@ -356,7 +356,7 @@ test('what the host’s administrator has set is for those who say nothing else'
   t.like(config, { logDriver: 'local', logMaxBytes: 1 << 20 });
 });
 
-test('the networks and ports of a container are those of its flags', async (t) => {
+test("a container's networks and ports follow its flags", async (t) => {
   const attached = async (flags: string) => {
     const { body } = await docker.create(flags.split(' '));
     const container = { id: 'x', name: 'web', hostname: 'web' };
@@ -385,7 +385,7 @@ test('the networks and ports of a container are those of its flags', async (t) =
   });
 });
 
-test('joining a network keeps the one that was only implied; one that was left does not come back', async (t) => {
+test('connecting a network keeps the implicit default network, and a disconnected one stays off', async (t) => {
   const { body } = await docker.create([]);
   const back = { id: 'b'.repeat(64), name: 'back' };
   const networks = (request: ReturnType<typeof checkRequest>) =>
@@ -398,7 +398,7 @@ test('joining a network keeps the one that was only implied; one that was left d
   t.deepEqual(networks(left), ['back']);
 });
 
-test('a request is kept with its container, and read again', async (t) => {
+test('a create request is stored with its container and can be read back', async (t) => {
   const { config } = await planned('-v /src:/a --expose 90 --health-cmd ls --health-interval 1s');
   const record = config.standalone;
   if (record === undefined) throw new Error('no record');

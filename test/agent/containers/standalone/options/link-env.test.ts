@@ -1,7 +1,7 @@
 import test from 'ava';
 import { linkEnv } from '../../../../../agent/containers/standalone/options/link-env.ts';
 
-test('a linked container is described by variables, its lowest port first', (t) => {
+test('link environment variables describe the linked container, lowest port first', (t) => {
   const config = { env: ['PATH=/bin', 'USER=joe'], exposedPorts: ['9000/udp', '80'] };
   t.deepEqual(linkEnv('web', [{ alias: 'my-db', address: '172.17.0.2', config }]), [
     'MY_DB_PORT=tcp://172.17.0.2:80',

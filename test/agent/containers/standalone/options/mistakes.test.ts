@@ -131,13 +131,13 @@ for (const [hostConfig, message] of [
     "can't create 'AutoRemove' container with restart policy",
   ],
 ] as const) {
-  test(`${JSON.stringify(hostConfig)} is refused`, (t) => {
+  test(`the host config ${JSON.stringify(hostConfig)} is rejected`, (t) => {
     if (typeof message === 'string') t.is(refusal(hostConfig), wrong(message));
     else t.regex(refusal(hostConfig), message);
   });
 }
 
-test('what runs is checked, too', (t) => {
+test('an invalid environment, working directory, stop signal or health check is rejected', (t) => {
   t.is(refusal({}, { Env: ['=x'] }), wrong('invalid environment variable: =x'));
   t.is(
     refusal({}, { WorkingDir: 'srv' }),
@@ -151,18 +151,18 @@ test('what runs is checked, too', (t) => {
   t.is(refusal({}), 'accepted');
 });
 
-test('clients may send a command as a text', (t) => {
+test('a command can be sent as a string', (t) => {
   const { config } = checkRequest({ Image: 'web:1', Cmd: 'ls', Entrypoint: ['sh', '-c'] });
   t.deepEqual([config.entrypoint, config.cmd], [['sh', '-c'], ['ls']]);
 });
 
-test('storage has a size, and no other option', (t) => {
+test('size is the only supported storage option', (t) => {
   t.is(refusal({ StorageOpt: { size: '1G' } }), 'accepted');
   t.is(refusal({ StorageOpt: { foo: '1G' } }), wrong('Unknown option foo'));
   t.regex(refusal({ StorageOpt: { size: 'much' } }), /invalid size: 'much'/);
 });
 
-test('what is not there yet is refused by its name', (t) => {
+test('unsupported log and endpoint options are rejected by name', (t) => {
   t.regex(refusal({ LogConfig: { Type: 'splunk' } }), /splunk needs splunk-url/);
   t.regex(
     refusal({ LogConfig: { Config: { 'splunk-index': 'a' } } }),

@@ -7,7 +7,7 @@ import { Supervisor } from '../../../../../agent/host/process/io/supervisor.ts';
 import { systemClock } from '../../../../../shared/io/system.ts';
 import { silentLog } from '../../../../../shared/log.ts';
 
-test('a daemon that must not be started now is started once it may', async (t) => {
+test('the supervisor starts a blocked daemon as soon as starting is allowed', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'shoal-supervisor-'));
   t.teardown(() => rmSync(folder, { recursive: true, force: true }));
   const pidFile = join(folder, 'daemon.pid');

@@ -12,7 +12,7 @@ import { join } from 'node:path';
 import test from 'ava';
 import { trimLog } from '../../../../../agent/host/process/io/trim-log.ts';
 
-test('a log that a daemon goes on writing stays small, and its end is kept', async (t) => {
+test('trimming keeps a growing daemon log small and preserves its end', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'trim-log-'));
   const file = join(folder, 'daemon.log');
   await trimLog(file);

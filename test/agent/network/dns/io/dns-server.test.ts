@@ -180,20 +180,20 @@ function tcp(...queries: Uint8Array[]): Promise<Packet[]> {
   });
 }
 
-test('a service is answered with its VIP', async (t) => {
+test('a service name resolves to its VIP', async (t) => {
   const { packet } = await udp(query('web'));
   t.is(packet.id, 4711);
   t.is(codeOf(packet), 'NOERROR');
   t.deepEqual(data(packet), ['10.0.255.1']);
 });
 
-test('AAAA of a name we know is empty, not "no such name"', async (t) => {
+test('an AAAA query for a known name gets an empty answer, not NXDOMAIN', async (t) => {
   const { packet } = await udp(query('web', 'AAAA'));
   t.is(codeOf(packet), 'NOERROR');
   t.deepEqual(data(packet), []);
 });
 
-test('an answer that is too long is cut to what the client takes, and whole by TCP', async (t) => {
+test("an oversized answer is truncated to the client's limit, and complete over TCP", async (t) => {
   for (const [edns, limit] of [
     [0, 512],
     [1000, 1000],
@@ -212,18 +212,18 @@ test('an answer that is too long is cut to what the client takes, and whole by T
   t.false(isCut(packet ?? {}));
 });
 
-test('addresses come in another order each time', async (t) => {
+test('the order of addresses varies between answers', async (t) => {
   const firsts = new Set<string>();
   for (let i = 0; i < 10; i++) firsts.add(data((await udp(query('tasks.web'))).packet)[0] ?? '');
   t.true(firsts.size > 3);
 });
 
-test('several questions on one connection are answered in order', async (t) => {
+test('several queries on one connection are answered in order', async (t) => {
   const packets = await tcp(query('web'), query('outer.example'), query('web'));
   t.deepEqual(packets.map(data), [['10.0.255.1'], ['192.0.2.1'], ['10.0.255.1']]);
 });
 
-test('other names are asked for outside, once, and handed on with the right id', async (t) => {
+test("external names are forwarded upstream once and returned with the client's query id", async (t) => {
   for (let i = 0; i < 3; i++) {
     const { packet } = await udp(query('cached.example'));
     t.is(packet.id, 4711);
@@ -304,7 +304,7 @@ test('a container can have 1024 pending queries, and does not use up those of ot
   t.is(codeOf(decode((await refused)[0])), 'REFUSED');
 });
 
-test('a container whose networks are not known yet is refused', async (t) => {
+test('queries from a container whose networks are not known yet are refused', async (t) => {
   const { udp: port } = await startServer({ client: 'stranger' });
   t.is(codeOf((await udp(query('web'), port)).packet), 'REFUSED');
 });

@@ -31,7 +31,7 @@ for (const [what, lines, isRemoved] of files) {
   });
 }
 
-test('a history is kept when reading it was cut short', async (t) => {
+test('an nft history is kept if reading it was interrupted', async (t) => {
   const path = join(folder, 'cut');
   writeFileSync(path, `${OURS.join('\n')}\n`);
   await removeOldHistory(AbortSignal.abort(), silentLog, path);

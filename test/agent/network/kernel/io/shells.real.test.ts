@@ -44,35 +44,38 @@ function toolsKiB(): number {
 const ROUNDS = 400;
 const ADDRESSES = Array.from({ length: 250 }, (_, i) => `10.9.0.${i}`).join(', ');
 
-test.serial('tools that run thousands of commands neither grow nor leave a file', async (t) => {
-  const nft = new NftShell(systemClock, namespace);
-  const reader = new NftReader(systemClock, namespace);
-  const ip = new IpShell(systemClock, namespace, 'ip');
-  await nft.apply(`add table ip ${TABLE}\nadd set ip ${TABLE} a { type ipv4_addr; }`);
-  const work = async (count: number) => {
-    for (let i = 0; i < count; i++) {
-      const verb = i % 2 === 0 ? 'add' : 'delete';
-      await nft.apply(`${verb} element ip ${TABLE} a { ${ADDRESSES} }`);
-      const [set = ''] = await reader.sets(`ip ${TABLE}`, ['a']);
-      t.is(set.includes('10.9.0.99'), i % 2 === 0, `command ${i} is in the kernel`);
-      const errors = await ip.run([`route add 10.9.${i % 250}.0/24 dev nowhere`]);
-      t.deepEqual(
-        errors.map(({ index }) => index),
-        [0],
-      );
-    }
-  };
-  await work(70);
-  const beforeKiB = toolsKiB();
-  await work(ROUNDS);
-  const grownKiB = toolsKiB() - beforeKiB;
-  t.true(grownKiB < 1_000, `${grownKiB} KiB more after ${ROUNDS} rounds`);
-  await Promise.all([nft.close(), reader.close(), ip.close()]);
-  const history = '/.nft.history';
-  t.false(existsSync(history) && readFileSync(history, 'latin1').includes(TABLE));
-});
+test.serial(
+  'tool shells that run thousands of commands neither grow nor leave a file',
+  async (t) => {
+    const nft = new NftShell(systemClock, namespace);
+    const reader = new NftReader(systemClock, namespace);
+    const ip = new IpShell(systemClock, namespace, 'ip');
+    await nft.apply(`add table ip ${TABLE}\nadd set ip ${TABLE} a { type ipv4_addr; }`);
+    const work = async (count: number) => {
+      for (let i = 0; i < count; i++) {
+        const verb = i % 2 === 0 ? 'add' : 'delete';
+        await nft.apply(`${verb} element ip ${TABLE} a { ${ADDRESSES} }`);
+        const [set = ''] = await reader.sets(`ip ${TABLE}`, ['a']);
+        t.is(set.includes('10.9.0.99'), i % 2 === 0, `command ${i} is in the kernel`);
+        const errors = await ip.run([`route add 10.9.${i % 250}.0/24 dev nowhere`]);
+        t.deepEqual(
+          errors.map(({ index }) => index),
+          [0],
+        );
+      }
+    };
+    await work(70);
+    const beforeKiB = toolsKiB();
+    await work(ROUNDS);
+    const grownKiB = toolsKiB() - beforeKiB;
+    t.true(grownKiB < 1_000, `${grownKiB} KiB more after ${ROUNDS} rounds`);
+    await Promise.all([nft.close(), reader.close(), ip.close()]);
+    const history = '/.nft.history';
+    t.false(existsSync(history) && readFileSync(history, 'latin1').includes(TABLE));
+  },
+);
 
-test.serial('an nft that was built without a line editor does the same', async (t) => {
+test.serial('an nft built without a line editor neither grows nor leaves a file', async (t) => {
   const tool = join(folder, 'nft');
   writeFileSync(
     tool,
