@@ -30,7 +30,7 @@ const REQUESTS: readonly [string, string | undefined, string | undefined, boolea
 
 for (const [method, origin, site, allowed] of REQUESTS) {
   const from = `Origin ${origin}, Sec-Fetch-Site ${site}`;
-  test(`isSameOrigin() ${allowed ? 'lets in' : 'refuses'} ${method} with ${from}`, (t) => {
+  test(`isSameOrigin() ${allowed ? 'allows' : 'rejects'} ${method} with ${from}`, (t) => {
     t.is(isSameOrigin({ method, host: HOST, origin, site }), allowed);
   });
 }

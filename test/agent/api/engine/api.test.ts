@@ -83,8 +83,15 @@ const BAD: [
   status: number,
   words: string,
 ][] = [
-  ['an unknown page', 'GET', '/nope', {}, 404, 'page not found'],
-  ['a version from the future', 'GET', '/v1.99/info', {}, 400, 'client version 1.99 is too new'],
+  ['an unknown path', 'GET', '/nope', {}, 404, 'page not found'],
+  [
+    'an API version that is too new',
+    'GET',
+    '/v1.99/info',
+    {},
+    400,
+    'client version 1.99 is too new',
+  ],
   [
     'a body that is not JSON',
     'POST',
@@ -94,7 +101,7 @@ const BAD: [
     'invalid JSON: ',
   ],
   [
-    'a body with more behind it',
+    'a body with trailing content',
     'POST',
     '/services/create',
     { body: '{} x', headers: JSON_TYPE },
@@ -111,7 +118,7 @@ const BAD: [
     'unsupported Content-Type header (text/plain)',
   ],
   [
-    'a list for an object',
+    'an array instead of an object',
     'POST',
     '/services/create',
     { body: '[]', headers: JSON_TYPE },
@@ -119,7 +126,7 @@ const BAD: [
     'the body must be an object',
   ],
   [
-    'a wrong type deep inside',
+    'a wrong type in a nested field',
     'POST',
     '/services/create',
     { body: '{"TaskTemplate":{"Resources":{"Limits":{"NanoCPUs":"1"}}}}', headers: JSON_TYPE },
@@ -135,7 +142,7 @@ const BAD: [
     'rpc error: code = InvalidArgument desc = ',
   ],
   [
-    'a field that is not served',
+    'an unsupported field',
     'POST',
     '/services/create',
     {
@@ -146,7 +153,7 @@ const BAD: [
     'ContainerSpec.Privileges.CredentialSpec.File',
   ],
   [
-    'an endpoint that is not served',
+    'an unsupported endpoint',
     'POST',
     '/plugins/pull',
     { body: '{}', headers: JSON_TYPE },
@@ -161,7 +168,7 @@ const BAD: [
     400,
     "invalid filter 'x'",
   ],
-  ['filters that are not JSON', 'GET', '/tasks?filters=%7B', {}, 400, 'invalid filter'],
+  ['a filter that is not JSON', 'GET', '/tasks?filters=%7B', {}, 400, 'invalid filter'],
   ['an unknown service', 'GET', '/services/nope', {}, 404, 'service nope not found'],
   ['an unknown task', 'GET', '/tasks/nope', {}, 404, 'task nope not found'],
   ['an unknown node', 'DELETE', '/nodes/nope', {}, 404, 'node nope not found'],
@@ -185,7 +192,7 @@ const BAD: [
     400,
     'Data must be base64',
   ],
-  ['a predefined network’s removal', 'DELETE', '/networks/host', {}, 403, 'pre-defined network'],
+  ['removing a predefined network', 'DELETE', '/networks/host', {}, 403, 'pre-defined network'],
   [
     'a network of an unknown driver',
     'POST',
@@ -195,7 +202,7 @@ const BAD: [
     'could not find plugin weave',
   ],
   [
-    'a join with a broken token',
+    'a join with an invalid token',
     'POST',
     '/swarm/join',
     { body: '{"RemoteAddrs":["1.2.3.4"],"JoinToken":"x"}', headers: JSON_TYPE },
@@ -211,7 +218,7 @@ const BAD: [
     'already part of a swarm',
   ],
   [
-    'logs of no stream',
+    'a logs request without a stream',
     'GET',
     '/services/nope/logs',
     {},
@@ -219,7 +226,7 @@ const BAD: [
     'you must choose at least one stream',
   ],
   [
-    'events that end before they begin',
+    'an events request with until before since',
     'GET',
     '/events?since=10&until=5',
     {},
@@ -228,7 +235,7 @@ const BAD: [
   ],
   // A 404 would make clients pull the container's own image.
   [
-    'a container with files of an image there is not',
+    'a container that mounts a missing image',
     'POST',
     '/containers/create',
     {
@@ -247,7 +254,7 @@ const BAD: [
     'does not provide the specified platform (linux/arm64)',
   ],
   [
-    'an unlock of what is not locked',
+    'unlocking a swarm that is not locked',
     'POST',
     '/swarm/unlock',
     { body: '{}', headers: JSON_TYPE },

@@ -56,24 +56,54 @@ const MOVES: readonly [
   flag: string,
   now: string,
 ][] = [
-  ['a host that stayed', '10.0.0.9', { asked: '', flag: '' }, '', '10.0.0.9'],
-  ['the only address is another now', '10.0.0.1', { asked: '', flag: '' }, '', '10.0.0.9'],
-  ['an interface that was asked for', '10.0.0.1', { asked: 'eth0', flag: '' }, '', '10.0.0.9'],
-  ['an interface by the flag', '10.0.0.1', { asked: '', flag: 'eth0' }, 'eth0', '10.0.0.9'],
-  ['an address that was asked for', '192.0.2.1', { asked: '192.0.2.1', flag: '' }, '', '192.0.2.1'],
+  ['keeps an unchanged address', '10.0.0.9', { asked: '', flag: '' }, '', '10.0.0.9'],
+  ['follows a change of the only address', '10.0.0.1', { asked: '', flag: '' }, '', '10.0.0.9'],
   [
-    'an address by the flag',
+    'follows the interface from the request',
+    '10.0.0.1',
+    { asked: 'eth0', flag: '' },
+    '',
+    '10.0.0.9',
+  ],
+  [
+    'follows the interface from the flag',
+    '10.0.0.1',
+    { asked: '', flag: 'eth0' },
+    'eth0',
+    '10.0.0.9',
+  ],
+  [
+    'keeps the address from the request',
+    '192.0.2.1',
+    { asked: '192.0.2.1', flag: '' },
+    '',
+    '192.0.2.1',
+  ],
+  [
+    'keeps the address from the flag',
     '192.0.2.1',
     { asked: '', flag: '192.0.2.1' },
     '192.0.2.1',
     '192.0.2.1',
   ],
-  ['another flag', '10.0.0.1', { asked: '10.0.0.1', flag: '10.0.0.1' }, '10.0.0.7', '10.0.0.7'],
-  ['a flag where there was none', '10.0.0.1', { asked: '', flag: '' }, 'eth0', '10.0.0.9'],
-  ['nothing written down', '10.0.0.1', undefined, '10.0.0.7', '10.0.0.1'],
+  [
+    'uses a changed flag',
+    '10.0.0.1',
+    { asked: '10.0.0.1', flag: '10.0.0.1' },
+    '10.0.0.7',
+    '10.0.0.7',
+  ],
+  ['uses a newly set flag', '10.0.0.1', { asked: '', flag: '' }, 'eth0', '10.0.0.9'],
+  [
+    'keeps the saved address if its origin was not recorded',
+    '10.0.0.1',
+    undefined,
+    '10.0.0.7',
+    '10.0.0.1',
+  ],
 ];
 for (const [title, recorded, found, flag, now] of MOVES) {
-  test(`currentAdvertiseAddress(): ${title}`, (t) => {
+  test(`currentAdvertiseAddress() ${title}`, (t) => {
     t.is(currentAdvertiseAddress(recorded, found, flag, HOST), now);
   });
 }

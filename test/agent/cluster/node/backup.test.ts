@@ -32,12 +32,12 @@ test('readBackup() returns the header and the chunks', async (t) => {
 });
 
 const BAD: readonly [string, Uint8Array[]][] = [
-  ['nothing at all', []],
-  ['no header', [chunk]],
-  ['a header alone', [header()]],
+  ['an empty backup', []],
+  ['a backup without a header', [chunk]],
+  ['a backup with only a header', [header()]],
   ['two headers', [header(), header()]],
   ['a header without the key', [header({ rootKeyPem: '' }), chunk]],
-  ['bytes that are no message', [Uint8Array.of(10, 200, 1)]],
+  ['bytes that are not a message', [Uint8Array.of(10, 200, 1)]],
 ];
 for (const [title, messages] of BAD) {
   test(`readBackup() rejects ${title}`, async (t) => {

@@ -27,14 +27,14 @@ const requirements = (some: Partial<CertificateRequirements>): CertificateRequir
 });
 
 for (const [what, wish, expected] of [
-  ['nothing is asked for', {}, undefined],
-  ['the root that issued it signs still', { signingRootPem: 'old' }, undefined],
-  ['another root signs', { signingRootPem: 'new' }, 'root'],
-  ['the same life is wanted', { certificateValidityMs: 90 * DAY }, undefined],
-  ['a longer life is wanted', { certificateValidityMs: 100 * DAY }, undefined],
-  ['a shorter life is wanted', { certificateValidityMs: DAY }, 'life'],
+  ['there are no requirements', {}, undefined],
+  ['its root is still the signing root', { signingRootPem: 'old' }, undefined],
+  ['the signing root has changed', { signingRootPem: 'new' }, 'root'],
+  ['the same lifetime is configured', { certificateValidityMs: 90 * DAY }, undefined],
+  ['a longer lifetime is configured', { certificateValidityMs: 100 * DAY }, undefined],
+  ['a shorter lifetime is configured', { certificateValidityMs: DAY }, 'life'],
 ] as const) {
-  test(`renewalReason() for a 90-day certificate when ${what}: ${expected ?? 'stays'}`, (t) => {
+  test(`renewalReason() for a 90-day certificate when ${what}: ${expected ?? 'no renewal'}`, (t) => {
     const life = { notBeforeMs: -HOUR, notAfterMs: 90 * DAY };
     t.is(
       renewalReason(life, (root) => root === 'old', requirements(wish)),

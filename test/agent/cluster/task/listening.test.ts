@@ -53,13 +53,17 @@ const NETWORKS = [{ networkId: 'net', addresses: ['10.0.1.2/24'] }] as never;
 const HOST = { networks: [{ target: 'host' }] } as never;
 
 for (const [what, task, expected] of [
-  ['published ones go first', { ports: PUBLISHED, networks: NETWORKS }, '80/tcp 53/udp 443/tcp'],
-  ['exposed ones', { networks: NETWORKS }, '8080/tcp 90/udp'],
-  ['without a network only published ones', { ports: PUBLISHED }, '80/tcp 53/udp 443/tcp'],
-  ['without a network and published ones', {}, undefined],
-  ['in the network of the host', { ports: PUBLISHED, spec: HOST }, undefined],
+  [
+    'published ports take precedence',
+    { ports: PUBLISHED, networks: NETWORKS },
+    '80/tcp 53/udp 443/tcp',
+  ],
+  ['exposed ports are the fallback', { networks: NETWORKS }, '8080/tcp 90/udp'],
+  ['only published ports count without a network', { ports: PUBLISHED }, '80/tcp 53/udp 443/tcp'],
+  ['none without a network or published ports', {}, undefined],
+  ['none in the host network', { ports: PUBLISHED, spec: HOST }, undefined],
 ] as const) {
-  test(`the expected ports of a task are determined: ${what}`, (t) => {
+  test(`expectedPorts(): ${what}`, (t) => {
     const ports = expectedPorts(taskFixture(task), ['8080', '90/udp'])?.ports;
     t.is(ports && [...ports].join(' '), expected);
   });

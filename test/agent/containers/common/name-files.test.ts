@@ -28,26 +28,26 @@ const networking = (...interfaces: TaskNetworking['interfaces'][number][]): Task
 
 for (const [title, dns, hasWiring, text] of [
   [
-    'the built-in server and the suffixes of the host',
+    'the embedded server and the search domains of the host',
     {},
     true,
     'nameserver 127.0.0.11\nsearch corp.example\noptions edns0 ndots:0\n',
   ],
   [
-    'the built-in server only, where the service names others',
+    'only the embedded server if the service sets other servers',
     { nameservers: ['10.89.0.2'], search: ['a.example', 'b.example'], options: ['ndots:2'] },
     true,
     'nameserver 127.0.0.11\nsearch a.example b.example\noptions ndots:2\n',
   ],
   [
-    'no search domain, where the service sets the root domain',
+    'no search domain if the service sets the root domain',
     { nameservers: ['10.80.1.53'], search: ['.'] },
     true,
     'nameserver 127.0.0.11\noptions edns0 ndots:0\n',
   ],
-  ['the file of the host, in its network', {}, false, HOST.resolvConf],
+  ['the content of the host file in the host network', {}, false, HOST.resolvConf],
   [
-    'the servers of the service, in the network of the host',
+    'the servers of the service in the host network',
     { nameservers: ['10.89.0.2'] },
     false,
     'nameserver 10.89.0.2\nsearch corp.example\noptions edns0\n',

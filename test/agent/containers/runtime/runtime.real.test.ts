@@ -337,7 +337,12 @@ const unstartable: [string, string[], RegExp, number][] = [
     /exec: "nope": executable file not found in \$PATH: unknown$/,
     127,
   ],
-  ['no program', ['/bin/not-executable'], /not-executable": permission denied: unknown$/, 126],
+  [
+    'a non-executable file',
+    ['/bin/not-executable'],
+    /not-executable": permission denied: unknown$/,
+    126,
+  ],
 ];
 for (const [what, cmd, message, exitCode] of unstartable) {
   test.serial(

@@ -28,8 +28,8 @@ for (const [what, file] of Object.entries<FileText>({
   'a file that cannot be read': { error: 'EACCES: permission denied' },
   'a later version': json({ ...bootstrap, version: 4 }),
   'another protocol': json({ ...bootstrap, protocol: 'grpc' }),
-  'an address that is no path': json({ ...bootstrap, address: 'vsock://3:1024' }),
-  'half a file': { text: '{"version":3,"addr' },
+  'an address that is not a path': json({ ...bootstrap, address: 'vsock://3:1024' }),
+  'a truncated file': { text: '{"version":3,"addr' },
 })) {
   test(`shimEndpoint() does not mistake ${what} for a task without a shim`, (t) => {
     t.is(shimEndpoint(file, 'missing').kind, 'unknown');

@@ -45,7 +45,7 @@ async function pidOf(host: TestHost, id: string): Promise<number> {
 }
 
 for (const version of VERSIONS) {
-  test(`containers keep running across restarts, with containerd ${version || "of the machine's own"}`, async (t) => {
+  test(`containers keep running across restarts, with containerd ${version || 'from the host'}`, async (t) => {
     const host = await TestHost.start({}, version);
     let left: string[] = [];
     try {

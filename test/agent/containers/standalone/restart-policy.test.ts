@@ -24,7 +24,7 @@ for (const [title, record, exitCode, again, withDaemon] of [
   ['on-failure:3, after two restarts', kept('on-failure', false, 2, 3), 1, true, true],
   ['on-failure:3, after three restarts', kept('on-failure', false, 3, 3), 1, false, false],
 ] as const) {
-  test(`${title}: ${again ? 'starts' : 'does not start'} again, ${withDaemon ? 'starts' : 'does not start'} with the daemon`, (t) => {
+  test(`restart policy ${title}: the container ${again ? 'restarts' : 'does not restart'} and ${withDaemon ? 'starts' : 'does not start'} with the daemon`, (t) => {
     const pause = restartDelayMs(record, { exitCode, ranMs: 50, lastPauseMs: 0 });
     t.is(pause !== undefined, again);
     t.is(startsWithDaemon(record, exitCode), withDaemon);

@@ -19,13 +19,13 @@ function line(type: string, device: string, o: string, address = '192.0.2.1') {
 
 for (const [title, [type, device, o], server, expected] of [
   [
-    'NFS as compose files have it',
+    'NFS in the form that Compose files use',
     ['nfs', ':/export/data', 'addr=10.0.0.5,nolock,soft,rw'],
     undefined,
     ':/export/data /v/x/_data nfs addr=10.0.0.5,nolock,soft,rw 0 0\n',
   ],
   [
-    'NFS by a name',
+    'NFS with a server hostname',
     ['nfs', ':/export', 'addr=nas.example,vers=4'],
     'nas.example',
     ':/export /v/x/_data nfs vers=4,addr=192.0.2.1 0 0\n',
@@ -49,7 +49,7 @@ for (const [title, [type, device, o], server, expected] of [
     'tmpfs /v/x/_data tmpfs size=100m,uid=1000 0 0\n',
   ],
   [
-    'a folder with a blank',
+    'a directory name with a space',
     ['none', '/srv/my data', 'bind'],
     undefined,
     '/srv/my\\040data /v/x/_data none bind 0 0\n',

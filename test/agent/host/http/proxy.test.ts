@@ -37,7 +37,7 @@ const CASES: readonly [url: string, except: string, direct: boolean][] = [
 ];
 
 for (const [url, except, direct] of CASES) {
-  test(`${url} with NO_PROXY="${except}" is requested ${direct ? 'directly' : 'by a proxy'}`, (t) => {
+  test(`${url} with NO_PROXY="${except}" is requested ${direct ? 'directly' : 'through a proxy'}`, (t) => {
     const proxy = url.startsWith('https:') ? 'http://proxy:8080' : 'http://plain:3128';
     t.is(proxyFor(new URL(url), { ...PROXIES, except }), direct ? undefined : proxy);
   });

@@ -108,7 +108,7 @@ test('a signature for another image is ignored and cannot be added', async (t) =
 const REFUSALS: readonly [string, Partial<ImagePolicy>, (parts: TrustParts) => void, RegExp][] = [
   ['it is not signed', {}, () => undefined, /no signature found: manifest unknown$/],
   [
-    'its registry is away',
+    'its registry is unavailable',
     {},
     (parts) => {
       parts.registryFailure = new ShoalError('unavailable', 'no route');
@@ -117,7 +117,7 @@ const REFUSALS: readonly [string, Partial<ImagePolicy>, (parts: TrustParts) => v
   ],
   ['the key cannot be read', { signedBy: ['/gone.pub'] }, () => undefined, /no such file/],
   [
-    'the key is none',
+    'the key is invalid',
     {},
     (parts) => {
       parts.keys.set('/ci.pub', 'x');
@@ -126,7 +126,7 @@ const REFUSALS: readonly [string, Partial<ImagePolicy>, (parts: TrustParts) => v
     /not a PEM-encoded ECDSA P-256 public key/,
   ],
   [
-    'the policy names nothing',
+    'the policy specifies no check',
     { signedBy: [] },
     () => undefined,
     /specifies no keys, command or vulnerability scan/,
@@ -140,7 +140,7 @@ const REFUSALS: readonly [string, Partial<ImagePolicy>, (parts: TrustParts) => v
     /: web:1 has known vulnerabilities: CVE-1$/,
   ],
   [
-    'the program refuses',
+    'the policy command fails',
     { signedBy: [], command: ['/may-run'] },
     (parts) => {
       parts.refusal = new Error('too old');

@@ -33,7 +33,7 @@ const CASES: readonly [string, string, string, boolean][] = [
 ];
 
 for (const [patterns, name, others, expected] of CASES) {
-  test(`a policy for "${patterns}" ${expected ? 'holds' : 'does not hold'} for ${name} (${others})`, (t) => {
+  test(`a policy for "${patterns}" ${expected ? 'applies' : 'does not apply'} to ${name} (${others})`, (t) => {
     const names = others.split(',').filter(Boolean);
     const image = imageFixture({
       tags: names.filter((each) => !each.includes('@')),

@@ -101,13 +101,13 @@ const ADD_ACCEPTS = ['iifname', 'oifname'].map(
 );
 
 for (const [what, policy, rules, commands] of [
-  ['nobody evaluates it', 'accept', [], ADD_JUMPS],
-  ['nobody does, and FORWARD drops', 'drop', [], [...ADD_ACCEPTS, ...ADD_JUMPS]],
-  ['Docker does', 'accept', [GENERAL], []],
-  ['Docker does, but after our own rules', 'drop', [...OURS, GENERAL], ADD_JUMPS],
-  ['we do', 'drop', [...JUMPS, ...OURS], []],
+  ['no rule jumps to it', 'accept', [], ADD_JUMPS],
+  ['no rule jumps to it, and FORWARD drops', 'drop', [], [...ADD_ACCEPTS, ...ADD_JUMPS]],
+  ['Docker jumps to it', 'accept', [GENERAL], []],
+  ['Docker jumps to it too late', 'drop', [...OURS, GENERAL], ADD_JUMPS],
+  ['Shoal already jumps to it', 'drop', [...JUMPS, ...OURS], []],
   [
-    'we do, and FORWARD drops since',
+    'Shoal already jumps to it, and FORWARD now drops',
     'drop',
     JUMPS,
     ADD_ACCEPTS.map((rule) => rule.replace('insert', 'add').replace('FORWARD', 'FORWARD handle 6')),

@@ -121,7 +121,7 @@ for (const [key, backend, args] of [
   ['udp . 53', '', '-p udp --orig-port-dst 53'],
   ['tcp . 80', '10.0.0.11 . 8080', undefined],
 ] as const) {
-  test(`flows from "${key}" to "${backend}" are flushed with ${args ?? 'nobody'}`, (t) => {
+  test(`flows from "${key}" to "${backend}" are flushed with ${args ?? 'no command'}`, (t) => {
     t.is(conntrackArguments({ key, backend })?.join(' '), args);
   });
 }

@@ -104,7 +104,14 @@ async function load(netns: string, address: string, port: number, requests: numb
 
 /** Starts a client that retries until it gets a response. */
 async function knock(netns: string, protocol: string, address: string, port: number) {
-  const child = underlay.start(netns, NODE, support('knock.mjs'), protocol, address, String(port));
+  const child = underlay.start(
+    netns,
+    NODE,
+    support('timed-request.mjs'),
+    protocol,
+    address,
+    String(port),
+  );
   let text = '';
   child.stdout?.setEncoding('utf8').on('data', (chunk: string) => {
     text += chunk;

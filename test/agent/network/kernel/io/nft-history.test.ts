@@ -15,10 +15,18 @@ const OURS = [
   'list map ip shoal sync2',
 ];
 const files: [string, readonly string[], boolean][] = [
-  ['of readline, all ours', OURS, true],
-  ['of libedit, all ours', ['_HiStOrY_V2_', ...OURS.map((l) => l.replaceAll(' ', '\\040'))], true],
-  ['with a command typed by somebody', ['list ruleset', ...OURS], false],
-  ['with a line that only begins as ours', [...OURS, 'list set ip sw a; flush ruleset'], false],
+  ['from readline with only Shoal commands', OURS, true],
+  [
+    'from libedit with only Shoal commands',
+    ['_HiStOrY_V2_', ...OURS.map((l) => l.replaceAll(' ', '\\040'))],
+    true,
+  ],
+  ['with a command that a user typed', ['list ruleset', ...OURS], false],
+  [
+    'with a line that only starts like a Shoal command',
+    [...OURS, 'list set ip sw a; flush ruleset'],
+    false,
+  ],
   ['without any marker', ['list set ip sw vips'], false],
   ['that is empty', [], false],
 ];

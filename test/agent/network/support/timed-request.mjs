@@ -1,4 +1,4 @@
-// knock.mjs tcp|udp ADDRESS PORT
+// timed-request.mjs tcp|udp ADDRESS PORT
 // Prints the response and its latency as {answer, afterMs}. TCP relies on the kernel's retransmissions. UDP resends
 // every 300 ms, as typical clients do.
 import dgram from 'node:dgram';
