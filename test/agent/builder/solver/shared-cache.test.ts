@@ -27,7 +27,7 @@ test('shared cache steps are keyed by their inputs and their parent layer', asyn
   t.deepEqual(fetched, [{ name: chainId, parent: 'd1', layer: layers[1], diffId: 'd2' }]);
 });
 
-test('a corrupt cache configuration yields no steps', (t) => {
+test('malformed steps in a cache configuration are ignored, and invalid JSON is rejected', (t) => {
   const read = (text: string) => sharedSteps({ layers: [] }, Buffer.from(text), () => undefined);
   t.deepEqual(read('{"steps": [{"inputs": 1}, null]}'), []);
   t.deepEqual(read('{}'), []);

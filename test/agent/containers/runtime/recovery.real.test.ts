@@ -202,23 +202,20 @@ test.serial('a small file size limit does not affect later containers', async (t
   t.deepEqual(await host.outputOf('grep Seccomp: /proc/self/status'), ['1Seccomp:\t2']);
 });
 
-test.serial(
-  'a container whose shim and containerd died together is reported as exited',
-  async (t) => {
-    const id = await host.run('exec sleep 600');
-    const { pid = 0 } = (await state(id)) ?? {};
-    await host.daemon.killDaemon();
-    for (const line of host.daemon.processes()) {
-      if (line.includes(id)) process.kill(Number(line.split(' ')[0]), 'SIGKILL');
-    }
-    process.kill(pid, 'SIGKILL');
-    await host.runtime.close();
-    await host.daemon.startDaemon();
-    host.runtime = await host.daemon.runtime();
-    t.like(await state(id), { status: 'exited', exitCode: 137 });
-    await host.runtime.remove(id, { force: false });
-  },
-);
+test.serial('a container whose shim and containerd died together has exit code 137', async (t) => {
+  const id = await host.run('exec sleep 600');
+  const { pid = 0 } = (await state(id)) ?? {};
+  await host.daemon.killDaemon();
+  for (const line of host.daemon.processes()) {
+    if (line.includes(id)) process.kill(Number(line.split(' ')[0]), 'SIGKILL');
+  }
+  process.kill(pid, 'SIGKILL');
+  await host.runtime.close();
+  await host.daemon.startDaemon();
+  host.runtime = await host.daemon.runtime();
+  t.like(await state(id), { status: 'exited', exitCode: 137 });
+  await host.runtime.remove(id, { force: false });
+});
 
 const interruptedStarts = test.macro(async (t, options: Partial<RuntimeOptions>) => {
   const host = await TestHost.start(options);

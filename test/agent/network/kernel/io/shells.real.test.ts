@@ -75,28 +75,31 @@ test.serial(
   },
 );
 
-test.serial('an nft built without a line editor neither grows nor leaves a file', async (t) => {
-  const tool = join(folder, 'nft');
-  writeFileSync(
-    tool,
-    `#!/bin/sh
+test.serial(
+  'the nft shell and reader work with an nft that was built without a line editor',
+  async (t) => {
+    const tool = join(folder, 'nft');
+    writeFileSync(
+      tool,
+      `#!/bin/sh
 for word; do
   [ "$word" != -i ] || { echo "nft: interactive CLI not supported in this build" >&2; exit 1; }
 done
 exec nft "$@"
 `,
-  );
-  chmodSync(tool, 0o755);
-  const nft = new NftShell(systemClock, namespace, tool);
-  const reader = new NftReader(systemClock, namespace, tool);
-  await nft.apply('add table ip plain\nadd set ip plain a { type ipv4_addr; }');
-  await nft.apply('add set ip plain b { type ipv4_addr; elements = { 10.0.0.7 }; }');
-  const sets = await reader.sets('ip plain', ['a', 'b']);
-  t.deepEqual(
-    sets.map((text) => text.includes('10.0.0.7')),
-    [false, true],
-  );
-  await t.throwsAsync(nft.apply('delete element ip plain a { 10.0.0.1 }'), { message: /^nft: / });
-  await t.throwsAsync(reader.sets('ip plain', ['a', 'c']), { message: /^nft: / });
-  await Promise.all([nft.close(), reader.close()]);
-});
+    );
+    chmodSync(tool, 0o755);
+    const nft = new NftShell(systemClock, namespace, tool);
+    const reader = new NftReader(systemClock, namespace, tool);
+    await nft.apply('add table ip plain\nadd set ip plain a { type ipv4_addr; }');
+    await nft.apply('add set ip plain b { type ipv4_addr; elements = { 10.0.0.7 }; }');
+    const sets = await reader.sets('ip plain', ['a', 'b']);
+    t.deepEqual(
+      sets.map((text) => text.includes('10.0.0.7')),
+      [false, true],
+    );
+    await t.throwsAsync(nft.apply('delete element ip plain a { 10.0.0.1 }'), { message: /^nft: / });
+    await t.throwsAsync(reader.sets('ip plain', ['a', 'c']), { message: /^nft: / });
+    await Promise.all([nft.close(), reader.close()]);
+  },
+);
