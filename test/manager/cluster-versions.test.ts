@@ -15,7 +15,7 @@ const changed = (store: Store, fill: number) => ({
   unlockKey: Buffer.alloc(32, fill),
 });
 
-test('what this replica holds before it has caught up is not believed', async (t) => {
+test('no cluster version is yielded until the replica has caught up with the leader', async (t) => {
   const store = new Store();
   const clock = new ManualClock();
   let hasLeader = false;

@@ -18,7 +18,7 @@ async function idsInMemory(): Promise<number> {
   return strings.filter((each) => /(^|\W)[0-9a-z]{25}(\W|$)/.test(each)).length;
 }
 
-test('a leader does not grow from day to day', async (t) => {
+test('the memory use of a leader does not grow from day to day', async (t) => {
   const cluster = await SimulatedCluster.start({ historyChanges: 200 });
   const { writer, consensus, store } = cluster.fixture;
   const mode: ServiceSpec['mode'] = { $case: 'replicated', value: { replicas: 4 } };

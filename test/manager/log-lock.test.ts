@@ -100,7 +100,7 @@ async function calm(host: Host): Promise<void> {
   }
 }
 
-test('a lock that is turned on is on the TLS key before it is on the log, turned off the other way', async (t) => {
+test('autolock locks the TLS key before the log, and unlocks them in reverse order', async (t) => {
   const host = new Host();
   await calm(host);
   host.want(1);
@@ -118,7 +118,7 @@ test('a lock that is turned on is on the TLS key before it is on the log, turned
   await host.end();
 });
 
-test('an agent that is away keeps the log open, and is not told keys that are over', async (t) => {
+test('the log stays unlocked while the agent is unavailable, and obsolete keys are not sent to it', async (t) => {
   const host = new Host();
   await calm(host);
   host.want(1);
@@ -133,7 +133,7 @@ test('an agent that is away keeps the log open, and is not told keys that are ov
   await host.end();
 });
 
-test('a key is replaced while the agent is away: the one before opens the log until it is back', async (t) => {
+test('after a key rotation the previous key opens the log until the agent is available again', async (t) => {
   const host = new Host();
   await calm(host);
   host.want(1);
@@ -156,7 +156,7 @@ test('a key is replaced while the agent is away: the one before opens the log un
   await host.end();
 });
 
-test('wherever a crash comes while the lock is turned on and off, the log opens with what opens the TLS key', async (t) => {
+test('after a crash at any point of an autolock change, the key for the TLS key also opens the log', async (t) => {
   for (let seed = 1; seed <= 60; seed++) {
     let state = seed;
     const next = (below: number) => {

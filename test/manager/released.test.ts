@@ -38,7 +38,7 @@ function holdsAll(t: ExecutionContext, store: Store): void {
   t.regex(store.cluster()?.rootCa?.keyPem ?? '', /PRIVATE KEY/);
 }
 
-test('a backup by faa161a is restored whole', async (t) => {
+test('a backup from commit faa161a is fully restored', async (t) => {
   const file = await openBackup(released('faa161a.backup'));
   t.teardown(() => file.close());
   const { header, chunks } = await readBackup(file.messages(['correct horse'], () => undefined));
@@ -48,7 +48,7 @@ test('a backup by faa161a is restored whole', async (t) => {
   holdsAll(t, store);
 });
 
-test('the state of a manager of faa161a opens whole', async (t) => {
+test('the state of a manager from commit faa161a is fully loaded', async (t) => {
   const folder = await mkdtemp(join(tmpdir(), 'shoal-released-'));
   t.teardown(() => rm(folder, { recursive: true }));
   await promisify(execFile)('tar', ['-xzf', released('faa161a-raft.tar.gz'), '-C', folder]);

@@ -59,7 +59,7 @@ async function setUp(features = ['users']) {
 
 const has = (code: ErrorCode) => (error: unknown) => isShoalError(error, code);
 
-test('a token is known by its secret, which is stored nowhere', async (t) => {
+test('a token authenticates by its secret, and the secret is never stored', async (t) => {
   const the = await setUp();
   await the.add('ci', { role: 'operator', limit: { prefixes: ['shop_'], labels: [] } });
   const { secret, id } = await the.token({ user: 'ci', name: 'deploy' });
@@ -89,7 +89,7 @@ test('a token is known by its secret, which is stored nowhere', async (t) => {
   );
 });
 
-test('a token ends in its time, and with its user', async (t) => {
+test('a token stops working when it expires or its user is deleted', async (t) => {
   const the = await setUp();
   await the.add('ci');
   const short = await the.token({ user: 'ci', name: 'short', lifeMs: 1_000 });
@@ -125,7 +125,7 @@ const LESS: readonly [Partial<UserSpec>, object, string, number, boolean][] = [
 ];
 
 for (const [user, token, role, limits, hosts] of LESS) {
-  test(`a token ${JSON.stringify(token)} of a user ${JSON.stringify(user)} is ${role}`, async (t) => {
+  test(`token ${JSON.stringify(token)} of user ${JSON.stringify(user)} has role ${role}`, async (t) => {
     const the = await setUp();
     await the.add('u', user);
     const { secret } = await the.token({ user: 'u', name: 't', ...token });
@@ -135,7 +135,7 @@ for (const [user, token, role, limits, hosts] of LESS) {
   });
 }
 
-test('a certificate is an administrator until there are users, then it is the user of its name', async (t) => {
+test('a client certificate is an administrator until users exist, then maps to the user with its name', async (t) => {
   const the = await setUp();
   t.like(the.of({ name: 'ops' }), { role: 'admin', name: 'ops' });
   await the.add('ann');
@@ -144,7 +144,7 @@ test('a certificate is an administrator until there are users, then it is the us
   t.true(has('unauthenticated')(t.throws(() => the.of({ way: 'token', name: 'ann' }))));
 });
 
-test('a password begins a session, which ends by signing out, in time, and with a new password', async (t) => {
+test('a password session ends on sign-out, on expiry and on a password change', async (t) => {
   const the = await setUp();
   await the.add('ann', {}, 'correct horse');
   const identify = (secret: string) => the.access.identify({ kind: 'session', secret });
@@ -161,7 +161,7 @@ test('a password begins a session, which ends by signing out, in time, and with 
   t.true(has('unauthenticated')(await t.throwsAsync(() => identify(third.secret))));
 });
 
-test('whoever knows the old password sets a new one, which ends all other sessions', async (t) => {
+test('changing a password requires the old one and ends all other sessions', async (t) => {
   const the = await setUp();
   await the.add('ann', {}, 'correct horse');
   const change = (password: string, wanted: string) =>
@@ -181,7 +181,7 @@ test('whoever knows the old password sets a new one, which ends all other sessio
   await t.notThrowsAsync(the.byPassword('ann', 'battery staple'));
 });
 
-test('groups of the provider make users, and say at each sign-in what they may', async (t) => {
+test('identity provider groups create users and set their permissions at each sign-in', async (t) => {
   const the = await setUp();
   const groups = [
     { group: 'platform', role: 'admin' },
@@ -258,13 +258,13 @@ test('the groups of another account do not change a bound user', async (t) => {
   t.is(the.store.byName('user', 'ben')?.providerAccount?.subject, '2');
 });
 
-test('users sign in without being bound while a manager has an earlier version', async (t) => {
+test('users sign in without being bound while a manager runs an earlier version', async (t) => {
   const the = await withProvider(['users']);
   t.is((await the.enter({})).identity?.name, 'ann');
   t.is(the.account(), undefined);
 });
 
-test('a wrong password, an unknown name and a user without password are refused alike', async (t) => {
+test('a wrong password, an unknown name and a user without a password get the same error', async (t) => {
   const the = await setUp();
   await the.add('ann', {}, 'correct horse');
   await the.add('bot');
@@ -281,7 +281,7 @@ test('a wrong password, an unknown name and a user without password are refused 
   t.is(messages.size, 1);
 });
 
-test('guessing gets slower, for one name and for one address, and begins anew after a success', async (t) => {
+test('failed sign-ins are throttled per name and per address, and a success resets the delay', async (t) => {
   const the = await setUp();
   await the.add('ann', {}, 'correct horse');
   await the.add('ben', {}, 'correct horse');
@@ -318,7 +318,7 @@ test('the lockout holds for concurrent attempts, and concurrent correct password
   t.deepEqual(await compared(), ['unauthenticated']);
 });
 
-test('a link signs in once, also when two use it at a time', async (t) => {
+test('a sign-in link works only once, even when used concurrently', async (t) => {
   const the = await setUp();
   await the.add('ann');
   const { secret } = await the.token({ user: 'ann', kind: 'link' });
@@ -333,7 +333,7 @@ test('a link signs in once, also when two use it at a time', async (t) => {
   t.true(isShoalError(error, 'unauthenticated'));
 });
 
-test('the oldest session gives way, so that their number is bounded', async (t) => {
+test('the oldest session is evicted when the session limit is reached', async (t) => {
   const the = await setUp();
   await the.add('ann', {}, 'correct horse');
   const first = await the.byPassword('ann', 'correct horse');
@@ -342,7 +342,7 @@ test('the oldest session gives way, so that their number is bounded', async (t) 
   await t.throwsAsync(() => the.access.identify({ kind: 'session', secret: first.secret }));
 });
 
-test('users need managers that know them', async (t) => {
+test('creating a user requires all managers to support users', async (t) => {
   const the = await setUp();
   await the.writer.write([createAction('node', manager([], 'old'))]);
   const error = await t.throwsAsync(() => the.add('ann'));
@@ -367,7 +367,7 @@ const WRONG: readonly [Partial<UserSpec>, string, RegExp][] = [
 ];
 
 for (const [spec, password, reason] of WRONG) {
-  test(`a user ${JSON.stringify({ ...spec, password })} is refused`, async (t) => {
+  test(`user ${JSON.stringify({ ...spec, password })} is rejected`, async (t) => {
     const the = await setUp();
     const error = await t.throwsAsync(() => the.add('ann', spec, password));
     t.true(isShoalError(error, 'invalid-argument'));
@@ -376,7 +376,7 @@ for (const [spec, password, reason] of WRONG) {
   });
 }
 
-test('a new role does not keep what the old one had', async (t) => {
+test("changing a user's role drops the permissions of the old role", async (t) => {
   const the = await setUp();
   await the.add('ann', { role: 'admin' });
   t.true(the.of({ name: 'ann' }).mayUseHosts);

@@ -26,7 +26,7 @@ async function setUp(issuer: string, more: object = {}) {
   return new ProviderSignIn(store, oidcClient);
 }
 
-test('whoever has proved an identity to the provider is the user with its name, once', async (t) => {
+test('a verified provider identity signs in as the user with that name, and cannot be replayed', async (t) => {
   const provider = await LoopbackProvider.start();
   t.teardown(() => provider.stop());
   const signIn = await setUp(provider.issuer);
@@ -53,7 +53,7 @@ test('whoever has proved an identity to the provider is the user with its name, 
   await refuse(await again(), /no such user/);
 });
 
-test('another claim may name the user', async (t) => {
+test('a different claim can be configured as the user name', async (t) => {
   const provider = await LoopbackProvider.start();
   t.teardown(() => provider.stop());
   provider.account = { name: 'ben@example.org', verified: false };
@@ -115,7 +115,7 @@ test('UserInfo verifies only the address and the subject of the ID token', async
   await t.throwsAsync(enter, { message: /did not confirm/ });
 });
 
-test('without a provider there is no page to go to', async (t) => {
+test('there is no sign-in URL without an identity provider', async (t) => {
   const { store } = await storeFixture();
   t.deepEqual(await new ProviderSignIn(store, oidcClient).begin(REDIRECT_URL), {
     url: '',
@@ -148,14 +148,14 @@ const WRONG: readonly [string, RegExp][] = [
 ];
 
 for (const [text, reason] of WRONG) {
-  test(`parseProvider() refuses ${JSON.stringify(text)}`, (t) => {
+  test(`parseProvider() rejects ${JSON.stringify(text)}`, (t) => {
     const error = t.throws(() => parseProvider(Buffer.from(text)));
     t.true(isShoalError(error, 'invalid-argument'));
     t.regex(error?.message ?? '', reason);
   });
 }
 
-test('parseProvider() reads a file as Notepad saves it', (t) => {
+test('parseProvider() reads a file saved by Notepad', (t) => {
   const text = '\uFEFF{"issuer":"https://login.example",\r\n"client-id":"a"}';
   t.like(parseProvider(Buffer.from(text, 'utf16le')), { clientId: 'a', claim: 'email' });
 });

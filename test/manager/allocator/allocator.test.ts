@@ -62,7 +62,7 @@ function run({ store, writer, clock, random }: StoreFixture) {
   };
 }
 
-test('a network gets the VXLAN number that it asks for, and others go round it', async (t) => {
+test('a network gets the VXLAN ID that it requests, and other networks skip that ID', async (t) => {
   const driverOptions = { 'com.docker.network.driver.overlay.vxlanid_list': '5000' };
   const asked = networkFixture({ spec: { name: 'asked', driverOptions } });
   const [first, second] = ['a', 'b'].map((name) => networkFixture({ spec: { name } })) as [
@@ -76,7 +76,7 @@ test('a network gets the VXLAN number that it asks for, and others go round it',
   await stop();
 });
 
-test('on a network with IPv6 services and tasks have addresses of both families', async (t) => {
+test('services and tasks on an IPv6 network get both IPv4 and IPv6 addresses', async (t) => {
   const dual = networkFixture({
     spec: { name: 'dual', ipv6: true, ipam: [{ subnet: 'fd00:9::/64' }] },
   });
@@ -101,7 +101,7 @@ test('on a network with IPv6 services and tasks have addresses of both families'
   await allocated.stop();
 });
 
-test('networks get numbers from 4096, subnets of the pools and their first address as gateway', async (t) => {
+test('networks get VXLAN IDs from 4096, subnets from the pools and their first address as gateway', async (t) => {
   const [a, b] = [ingress(), networkFixture({ spec: { name: 'b', driver: 'overlay' } })];
   const c = networkFixture({
     spec: {
@@ -136,7 +136,7 @@ test('networks get numbers from 4096, subnets of the pools and their first addre
   await stop();
 });
 
-test('a default subnet never hides an address of a host', async (t) => {
+test('a default subnet never contains the address of a host', async (t) => {
   const node = nodeFixture({ status: { state: 2, address: '10.0.0.17' } });
   const network = ingress();
   const { stop, rest, network: stored } = await allocating({ node: [node], network: [network] });
@@ -162,7 +162,7 @@ for (const [route, expected] of [
   });
 }
 
-test('a subnet that overlaps says with which, and is given when that network goes', async (t) => {
+test('an overlapping subnet reports the conflict and is allocated once the other network is removed', async (t) => {
   const first = small();
   const second = networkFixture({ spec: { name: 'wide', ipam: [{ subnet: '10.5.0.0/16' }] } });
   const { stop, rest, network, writer } = await allocating({ network: [first, second] });
@@ -178,7 +178,7 @@ test('a subnet that overlaps says with which, and is given when that network goe
   await stop();
 });
 
-test('networks, a service on them and its tasks are allocated in one entry', async (t) => {
+test('networks, a service on them and its tasks are allocated in one Raft entry', async (t) => {
   const { stop, rest, writer, consensus, service, task } = await allocating();
   await rest();
   const [net, mesh] = [small(), ingress()];
@@ -215,7 +215,7 @@ test('networks, a service on them and its tasks are allocated in one entry', asy
   await stop();
 });
 
-test('a service that needs neither network nor port is left as it is', async (t) => {
+test('a service without networks or ports is left unchanged', async (t) => {
   const made = serviceFixture();
   const task = taskOf(made);
   const { stop, rest, service, task: stored } = await allocating({ service: [made], task: [task] });
@@ -225,7 +225,7 @@ test('a service that needs neither network nor port is left as it is', async (t)
   await stop();
 });
 
-test('dnsrr services have no virtual address, local networks no attachment', async (t) => {
+test('dnsrr services get no virtual IP, and local networks get no attachment', async (t) => {
   const net = small();
   const made = serviceFixture({
     spec: {
@@ -247,7 +247,7 @@ test('dnsrr services have no virtual address, local networks no attachment', asy
   await stop();
 });
 
-test('a task without an address says in which subnet, and gets one when another task ends', async (t) => {
+test('a task reports the exhausted subnet and gets an address when another task exits', async (t) => {
   const net = small(); // The 6 addresses fit the gateway, the VIP and four tasks.
   const made = onNetwork(net);
   const tasks = [1, 2, 3, 4, 5].map((slot) => taskOf(made, { slot }));
@@ -274,7 +274,7 @@ test('a task without an address says in which subnet, and gets one when another 
   await stop();
 });
 
-test('a port that another service publishes is refused until that service goes', async (t) => {
+test('a port that another service publishes is rejected until that service is removed', async (t) => {
   const spec = { endpoint: { ports: [port(80, 8080)] } };
   const [first, second] = [serviceFixture({ spec }), serviceFixture({ spec })];
   const waiting = taskOf(second, { ports: [port(80, 8080)] });
@@ -296,7 +296,7 @@ test('a port that another service publishes is refused until that service goes',
   await stop();
 });
 
-test('host-mode ports may be equal, but not equal to an ingress port', async (t) => {
+test('host-mode ports can be shared with each other but not with an ingress port', async (t) => {
   const service = (mode: string) =>
     serviceFixture({ spec: { endpoint: { ports: [port(80, 80, mode)] } } });
   const [first, second, third] = [service('host'), service('host'), service('ingress')];
@@ -317,7 +317,7 @@ test('host-mode ports may be equal, but not equal to an ingress port', async (t)
   await stop();
 });
 
-test('publishing without an ingress network says what to do, and works once there is one', async (t) => {
+test('publishing without an ingress network reports the remedy and succeeds once one exists', async (t) => {
   const made = serviceFixture({ spec: { endpoint: { ports: [port(80)] } } });
   const { stop, rest, service, writer } = await allocating({ service: [made] });
   await rest();
@@ -329,7 +329,7 @@ test('publishing without an ingress network says what to do, and works once ther
   await stop();
 });
 
-test('an updated service keeps its addresses and the numbers of ports that stay', async (t) => {
+test('an updated service keeps its addresses and the published numbers of unchanged ports', async (t) => {
   const [net, mesh] = [small(), ingress()];
   const made = onNetwork(net, { endpoint: { ports: [port(80), port(443, 8443)] } });
   const { stop, rest, service, writer } = await allocating({
@@ -351,7 +351,7 @@ test('an updated service keeps its addresses and the numbers of ports that stay'
   await stop();
 });
 
-test('another leader goes on with what objects hold, and hands out nothing twice', async (t) => {
+test('a new leader restores existing allocations and allocates nothing twice', async (t) => {
   const [net, mesh] = [small(), ingress()];
   const made = onNetwork(net, { endpoint: { ports: [port(80)] } });
   const one = taskOf(made);
@@ -376,7 +376,7 @@ test('another leader goes on with what objects hold, and hands out nothing twice
   await second.stop();
 });
 
-test('addresses of a write whose outcome is unknown are not given to others before it is settled', async (t) => {
+test('addresses in a write with an unknown outcome stay reserved until the outcome is known', async (t) => {
   const net = small();
   const made = onNetwork(net);
   const fixture = await storeFixture({

@@ -16,7 +16,7 @@ const value = (text: string) => parseIp(text)?.value ?? 0n;
 const text = (address: bigint | undefined) =>
   address === undefined ? undefined : formatIp({ family: 4, value: address });
 
-test('a pool gives out its addresses in order, without network, broadcast and gateway', (t) => {
+test('a pool allocates addresses in order and skips the network, broadcast and gateway addresses', (t) => {
   const subnet = cidr('10.0.1.0/29');
   const pool = new AddressPool({ subnet, reserved: [defaultGateway(subnet).value] });
   t.is(pool.free, 5);
@@ -24,7 +24,7 @@ test('a pool gives out its addresses in order, without network, broadcast and ga
   t.deepEqual(given, ['10.0.1.2', '10.0.1.3', '10.0.1.4', '10.0.1.5', '10.0.1.6', undefined]);
 });
 
-test('an address just freed is the last to be given out again', (t) => {
+test('a released address is reused last', (t) => {
   const pool = new AddressPool({ subnet: cidr('10.0.1.0/29') });
   const first = pool.take() as bigint;
   pool.release(first);
@@ -32,21 +32,21 @@ test('an address just freed is the last to be given out again', (t) => {
   t.deepEqual(next, ['10.0.1.2', '10.0.1.3', '10.0.1.4', '10.0.1.5', '10.0.1.6', '10.0.1.1']);
 });
 
-test('a range limits what is given out, and addresses outside of it can be claimed by nobody', (t) => {
+test('a pool with an IP range neither allocates nor claims addresses outside the range', (t) => {
   const pool = new AddressPool({ subnet: cidr('10.0.1.0/24'), range: cidr('10.0.1.128/30') });
   t.false(pool.claim(value('10.0.1.5')));
   const given = Array.from({ length: 5 }, () => text(pool.take()));
   t.deepEqual(given, ['10.0.1.128', '10.0.1.129', '10.0.1.130', '10.0.1.131', undefined]);
 });
 
-test('subnets of one and two addresses, and IPv6, have all their addresses to give', (t) => {
+test('every address is allocatable in IPv6 subnets and in subnets of one or two addresses', (t) => {
   t.is(new AddressPool({ subnet: cidr('10.0.0.4/31') }).free, 2);
   t.is(new AddressPool({ subnet: cidr('10.0.0.4/32') }).free, 1);
   const pool = new AddressPool({ subnet: cidr('fd00::/64') });
   t.is(formatIp({ family: 6, value: pool.take() ?? 0n }), 'fd00::1');
 });
 
-test('claiming what objects hold makes the next address follow the highest of them', (t) => {
+test('after existing addresses are claimed, allocation continues after the highest one', (t) => {
   const pool = new AddressPool({ subnet: cidr('10.0.1.0/24') });
   t.true(pool.claim(value('10.0.1.9')));
   t.true(pool.claim(value('10.0.1.4')));
@@ -54,7 +54,7 @@ test('claiming what objects hold makes the next address follow the highest of th
   t.is(text(pool.take()), '10.0.1.10');
 });
 
-test('a pool never gives an address twice, and gives all of them before it refuses', (t) => {
+test('a pool never allocates an address twice and fails only when it is exhausted', (t) => {
   const step = fc.oneof(
     fc.constant({ kind: 'take' as const }),
     fc.record({ kind: fc.constant('release' as const), at: fc.nat() }),
@@ -114,7 +114,7 @@ const chosen = (...args: Parameters<typeof choose>) => {
   return subnet && formatCidr(subnet);
 };
 
-test('subnets are cut from the pools in order, past those in use and those hosts live in', (t) => {
+test('subnets are allocated from the pools in order, skipping used subnets and those that contain hosts', (t) => {
   t.is(chosen([]), '10.0.0.0/24');
   t.is(chosen(['10.0.0.0/24']), '10.0.1.0/24');
   t.is(chosen(['10.0.0.0/16']), '10.1.0.0/24');
@@ -123,7 +123,7 @@ test('subnets are cut from the pools in order, past those in use and those hosts
   t.is(chosen([], { after: '10.0.4.0/24' }), '10.0.5.0/24');
 });
 
-test('after the last subnet of the last pool comes the first one again', (t) => {
+test('subnet allocation wraps around after the last subnet of the last pool', (t) => {
   const pools = ['10.1.0.0/23', '10.9.0.0/24'];
   t.is(chosen([], { pools, after: '10.1.1.0/24' }), '10.9.0.0/24');
   t.is(chosen([], { pools, after: '10.9.0.0/24' }), '10.1.0.0/24');
@@ -132,7 +132,7 @@ test('after the last subnet of the last pool comes the first one again', (t) => 
   t.is(chosen([], { pools: ['10.0.0.0/25'] }), undefined);
 });
 
-test('a chosen subnet lies in a pool, overlaps nothing and hides no host', (t) => {
+test('an allocated subnet is inside a pool, overlaps no other subnet and contains no host', (t) => {
   const subnet = fc
     .tuple(fc.nat({ max: 7 }), fc.nat({ max: 255 }), fc.integer({ min: 20, max: 27 }))
     .map(([third, fourth, prefix]) => `10.0.${third}.${fourth}/${prefix}`);

@@ -14,7 +14,7 @@ import { memoryAudit } from '../../support/memory-audit.ts';
 const query = (fields: Partial<AuditQuery> = {}) => AuditQuery.fromPartial(fields);
 const subject = (name: string) => () => ({ action: 'create', kind: 'service', name, id: '' });
 
-test('read() gives the newest changes, oldest first, of one user or since a time', async (t) => {
+test('read() returns the latest changes, oldest first, filtered by user or time', async (t) => {
   let now = 0;
   const audit = new AuditLog(memoryAudit(), { now: () => ++now }, silentLog);
   for (const name of ['a', 'b', 'c', 'd']) {
@@ -29,14 +29,14 @@ test('read() gives the newest changes, oldest first, of one user or since a time
   t.is(await names({ sinceMs: 3 }), 'cd');
 });
 
-test('a change that another manager carries out is not written down here', async (t) => {
+test('a change that is left to another manager is not audited locally', async (t) => {
   const audit = new AuditLog(memoryAudit(), { now: () => 1 }, silentLog);
   const change = () => Promise.reject(new NotLeaderError('m2'));
   await t.throwsAsync(() => audit.by('h1').follow(SOCKET_CALLER, subject('a'), change));
   t.deepEqual(await audit.read(query()), []);
 });
 
-test('the file is bounded, for root alone, and survives a line that was cut', async (t) => {
+test('the audit file is bounded, is readable only by root and tolerates a truncated line', async (t) => {
   const folder = await mkdtemp(join(tmpdir(), 'shoal-audit-'));
   t.teardown(() => rm(folder, { recursive: true }));
   const path = join(folder, 'audit', 'changes.log');
@@ -56,7 +56,7 @@ test('the file is bounded, for root alone, and survives a line that was cut', as
   t.true((await stat(path)).size < 1_300);
 });
 
-test('mergeLines() puts the lines of all managers into one order', (t) => {
+test('mergeLines() merges the lines of all managers in order', (t) => {
   const line = (atMs: number) => AuditLine.fromPartial({ atMs });
   const merged = mergeLines(
     [
@@ -94,7 +94,7 @@ for (const [flood, action, error] of [
   ['denied requests', 'create', new ShoalError('permission-denied', 'denied')],
   ['invalid requests', 'create', new ShoalError('invalid-argument', 'invalid')],
 ] as const) {
-  test(`a flood of ${flood} displaces no change from the files or from a query`, async (t) => {
+  test(`a flood of ${flood} evicts no change from the files or from a query`, async (t) => {
     const directory = await mkdtemp(join(tmpdir(), 'shoal-audit-'));
     t.teardown(() => rm(directory, { recursive: true }));
     let now = 0;

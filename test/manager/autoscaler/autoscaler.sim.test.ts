@@ -63,7 +63,7 @@ async function clusterOf(seed: number, startMs: number) {
 }
 
 for (let seed = 1; seed <= 8; seed++) {
-  test(`leaders come and go, and the count follows the load, seed ${seed}`, async (t) => {
+  test(`the replica count follows the load across leader changes, seed ${seed}`, async (t) => {
     const it = await clusterOf(seed, 2_000);
     const id = await it.cluster.create(scaledService({ replicas: 1 }));
     const counts = new Set<number>();
@@ -109,7 +109,7 @@ for (let seed = 1; seed <= 8; seed++) {
 }
 
 for (let seed = 1; seed <= 4; seed++) {
-  test(`a service goes to none and comes back for who knocks, seed ${seed}`, async (t) => {
+  test(`a service scales to zero and wakes up on an incoming connection, seed ${seed}`, async (t) => {
     const it = await clusterOf(seed, 500);
     const cooldownToZeroNs = 60e9;
     const metrics = [{ kind: { $case: 'requests' as const, value: { perReplica: 100 } } }];

@@ -460,7 +460,7 @@ const FAST_ROWS: readonly [string, Ask, Answer][] = [
 ];
 
 for (const [title, question, answer] of [...ROWS, ...FAST_ROWS]) {
-  test(`behaviour: ${title}`, (t) => {
+  test(`scaling behavior: ${title}`, (t) => {
     const { record, replicas } = ask(question);
     t.is(record.to, answer.to, record.message);
     if (answer.reason !== undefined) t.is(record.reason, answer.reason, record.message);
@@ -469,7 +469,7 @@ for (const [title, question, answer] of [...ROWS, ...FAST_ROWS]) {
   });
 }
 
-test('a record tells the count after each step', (t) => {
+test('a record includes the replica count after each decision step', (t) => {
   const { record } = ask(
     go(
       20,
@@ -481,13 +481,13 @@ test('a record tells the count after each step', (t) => {
   t.like(record, { from: 20, to: 17, proposed: 2, stabilized: 8, limited: 16 });
 });
 
-test('a change is remembered for the rates, and a recommendation as it was before windows and rates', (t) => {
+test('the memory stores each change for rate limits, and the recommendation before stabilization', (t) => {
   const { memory } = ask(go(10, 100, { up: UP4, downWindow: 300 }));
   t.deepEqual(memory.events, [{ atMs: NOW, change: 4 }]);
   t.deepEqual(memory.recommendations, [{ atMs: NOW, replicas: 100 }]);
 });
 
-test('the fast window is remembered while it is open', (t) => {
+test('the memory stores the fast window while it is open', (t) => {
   const open = ask({ spec: FAST, replicas: 2, tasks: [0.5, 0.5], fast: [1, 1] }).memory;
   t.like(open, { fastSinceMs: NOW });
   const closed = ask({

@@ -104,7 +104,7 @@ const question = fc.record({
   }),
 });
 
-test('no decision is outside of the limits, and each has a reason and a sentence', (t) => {
+test('every decision is within the limits and has a reason and a message', (t) => {
   fc.assert(
     fc.property(question, (asked) => {
       const { record, replicas, memory: next } = ask(asked);
@@ -126,7 +126,7 @@ test('no decision is outside of the limits, and each has a reason and a sentence
   );
 });
 
-test('the same question has the same answer, and does not change', (t) => {
+test('a decision is deterministic and does not modify its input', (t) => {
   fc.assert(
     fc.property(question, (asked) => {
       const before = structuredClone(asked);
@@ -137,7 +137,7 @@ test('the same question has the same answer, and does not change', (t) => {
   );
 });
 
-test('recommend never changes anything', (t) => {
+test('recommend mode never changes the replica count', (t) => {
   fc.assert(
     fc.property(question, (asked) => {
       const { replicas } = ask({ ...asked, spec: { ...asked.spec, mode: 'recommend' } });
@@ -147,7 +147,7 @@ test('recommend never changes anything', (t) => {
   );
 });
 
-test('without any sample nothing is decided, but that what never got ready is given up', (t) => {
+test('without samples the count stays, unless a service that never became ready scales to zero', (t) => {
   const unseen = fc.array(fc.constantFrom('missing' as const, 'starting' as const), {
     maxLength: 9,
   });
@@ -171,7 +171,7 @@ test('without any sample nothing is decided, but that what never got ready is gi
   );
 });
 
-test('more load never gives fewer replicas', (t) => {
+test('more load never results in fewer replicas', (t) => {
   const loads = fc.array(load, { minLength: 1, maxLength: 12 });
   const more = fc.array(fc.double({ min: 0, max: 3, noNaN: true }), {
     minLength: 12,
@@ -193,7 +193,7 @@ test('more load never gives fewer replicas', (t) => {
   );
 });
 
-test('one more metric that fails never makes a count smaller, and never stops a rise', (t) => {
+test('an additional failing metric never lowers the count and never blocks a scale-up', (t) => {
   fc.assert(
     fc.property(question, fc.nat(3), (asked, where) => {
       const own = asked.spec.metrics.length === 0 ? [cpu(0.7)] : asked.spec.metrics;
@@ -258,7 +258,7 @@ class Run {
   }
 }
 
-test('a constant load reaches a count within five minutes and stays at it', (t) => {
+test('a constant load converges to a stable replica count within five minutes', (t) => {
   const total = fc.double({ min: 0, max: 30, noNaN: true });
   fc.assert(
     fc.property(total, fc.integer({ min: 1, max: 40 }), (cores, from) => {
@@ -277,7 +277,7 @@ test('a constant load reaches a count within five minutes and stays at it', (t) 
   );
 });
 
-test('nothing is lowered or raised against what was recommended in a window, whatever leaders come', (t) => {
+test('stabilization windows hold in both directions across leader changes', (t) => {
   const windowMs = 60_000;
   const upWindowMs = 3_000;
   const tuned = plain({
@@ -343,7 +343,7 @@ test('nothing is lowered or raised against what was recommended in a window, wha
   );
 });
 
-test('a window that runs while leaders come and go ends as with one, and what they write is bounded', (t) => {
+test('a stabilization window ends on time across leader changes, with a bounded number of writes', (t) => {
   const windowMs = 90_000;
   const down = { select: '', policies: [], stabilizeNs: 90 * S };
   const tuned = plain({ max: 60, metrics: [list(1)], down });
@@ -376,7 +376,7 @@ test('a window that runs while leaders come and go ends as with one, and what th
   );
 });
 
-test('rates hold over every period that ends with a change', (t) => {
+test('rate limits hold over every period that ends with a change', (t) => {
   const directed = fc.record({
     select: fc.constantFrom('max', 'min'),
     policies: fc.array(policy, { minLength: 1, maxLength: 2 }),
@@ -421,7 +421,7 @@ test('rates hold over every period that ends with a change', (t) => {
   );
 });
 
-test('the memory stays small through hours of change', (t) => {
+test('the autoscaler memory stays small over hours of changes', (t) => {
   const it = new Run(
     plain({
       max: 5000,
@@ -440,7 +440,7 @@ test('the memory stays small through hours of change', (t) => {
   t.true(it.memory.events.length <= 100, String(it.memory.events.length));
 });
 
-test('each record can be decided again from what it keeps, and a changed one shows', (t) => {
+test('each record can be replayed from its stored input, and a modified record is detected', (t) => {
   fc.assert(
     fc.property(question, (asked) => {
       const record = askAndKeep(asked);
@@ -458,7 +458,7 @@ test('each record can be decided again from what it keeps, and a changed one sho
   t.deepEqual([other?.differs.includes('to'), other?.again?.to], [true, 9]);
 });
 
-test('changes are worth a record, reasons that take turns are not each time', (t) => {
+test('every change is recorded, but alternating reasons are not recorded each time', (t) => {
   const at = (seconds: number, over: Partial<ScaleRecord>): ScaleRecord => ({
     ...ask({ replicas: 3, tasks: [0.7, 0.7, 0.7] }).record,
     atMs: NOW + seconds * 1000,
@@ -477,7 +477,7 @@ test('changes are worth a record, reasons that take turns are not each time', (t
   t.true(shouldRecord(held, at(10, { to: 1, held: true, reason: 'updating' })));
 });
 
-test('a resumed memory counts what there is as recommended and as active, and a service at none as neither', (t) => {
+test('resumeMemory() treats the current count as recommended and active, unless it is zero', (t) => {
   t.like(resumeMemory(undefined, 4, NOW), {
     recommendations: [{ atMs: NOW, replicas: 4 }],
     activeAtMs: NOW,

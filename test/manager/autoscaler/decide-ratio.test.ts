@@ -418,7 +418,7 @@ const ROWS: readonly [string, Ask, Answer][] = [
 ];
 
 for (const [title, question, answer] of ROWS) {
-  test(`ratio: ${title}`, (t) => {
+  test(`target ratio: ${title}`, (t) => {
     const { record, replicas } = ask(question);
     t.is(record.to, answer.to, record.message);
     if (answer.reason !== undefined) t.is(record.reason, answer.reason, record.message);
@@ -428,17 +428,17 @@ for (const [title, question, answer] of ROWS) {
   });
 }
 
-test('a sentence tells the numbers of the decision', (t) => {
+test('the message includes the numbers behind the decision', (t) => {
   const { record } = ask(up(0.7, 3, fill(3, 0.93)));
   t.is(record.message, 'cpu at 93 % of a target of 70 % over 3 tasks: 3 -> 4');
 });
 
-test('a steady service says how far it is from its target', (t) => {
+test('a steady service reports its distance from the target', (t) => {
   const { record } = ask(up(0.7, 3, fill(3, 0.68)));
   t.is(record.message, 'steady: cpu at 68 % of 70 %, within 10 %');
 });
 
-test('a record has the reading of each metric', (t) => {
+test('a record includes the reading of each metric', (t) => {
   const { record } = ask({ ...both(4, [1, 0.5, 'missing', 'starting'], broken()) });
   t.like(record.metrics[0], {
     name: 'cpu',
@@ -456,7 +456,7 @@ test('a record has the reading of each metric', (t) => {
   });
 });
 
-test('the rows need no more than the plain spec', (t) => {
+test('the base spec of the table cases disables the fast window', (t) => {
   t.true(plain().fast?.disabled);
 });
 
@@ -464,7 +464,7 @@ function fill<const T>(count: number, value: T): T[] {
   return Array.from({ length: count }, () => value);
 }
 
-test('a clock that steps back makes no task young again', (t) => {
+test('a clock that steps back does not make a task count as newly started', (t) => {
   const task = { id: 'task0', phase: 'ready', readySinceMs: NOW + 60_000 } as const;
   const row = up(0.5, 1, [1]);
   const { replicas, record } = ask({ ...row, input: { tasks: [task] } });
@@ -502,7 +502,7 @@ function fallback(replicas: number, failures: number, to: number): Ask {
   return { spec, replicas, metrics: [broken(failures)] };
 }
 
-test('no load asks for 0 tasks, and not for -0', (t) => {
+test('zero load recommends 0 tasks, not -0', (t) => {
   t.is(ask({ replicas: 2, tasks: [0, 0] }).record.proposed, 0);
   t.is(ask({ spec: { metrics: [list(5)] }, replicas: 2, metrics: [0] }).record.proposed, 0);
 });

@@ -521,7 +521,7 @@ const ROWS: readonly [string, Ask, Answer][] = [
 ];
 
 for (const [title, question, answer] of ROWS) {
-  test(`none, holds, schedules: ${title}`, (t) => {
+  test(`scale to zero, holds and schedules: ${title}`, (t) => {
     const { record, replicas } = ask(question);
     t.is(record.to, answer.to, record.message);
     if (answer.reason !== undefined) t.is(record.reason, answer.reason, record.message);
@@ -531,7 +531,7 @@ for (const [title, question, answer] of ROWS) {
   });
 }
 
-test('the cooldown of a task that never gets ready is over once, seconds without samples do not begin it again', (t) => {
+test('seconds without samples do not restart the cooldown of a task that never becomes ready', (t) => {
   const spec = { ...zero, metrics: [requests(100)] };
   let row: Ask = { spec, replicas: 1, tasks: ['starting'] };
   let seconds = 0;
@@ -543,14 +543,14 @@ test('the cooldown of a task that never gets ready is over once, seconds without
   t.is(seconds, 301);
 });
 
-test('the first task and the last are no events of the rates', (t) => {
+test('scaling from or to zero does not count toward rate limits', (t) => {
   t.deepEqual(ask({ spec: zero, replicas: 0, metrics: [9] }).memory.events, []);
   const asleep = ask({ spec: zero, replicas: 1, metrics: [0], memory: activeAgo(300) });
   t.is(asleep.replicas, 0);
   t.deepEqual(asleep.memory.events, []);
 });
 
-test('a held decision is no event of the rates', (t) => {
+test('a held decision does not count toward rate limits', (t) => {
   const row: Ask = {
     spec: { metrics: [list(5)] },
     replicas: 2,
@@ -560,7 +560,7 @@ test('a held decision is no event of the rates', (t) => {
   t.deepEqual(ask(row).memory.events, []);
 });
 
-test('since when a count is set by hand is remembered, and forgotten when it no longer is', (t) => {
+test('the start time of a manual override is stored, and is cleared when the override ends', (t) => {
   const row: Ask = { spec: { metrics: [list(5)] }, replicas: 8, metrics: [40] };
   const held = ask({ ...row, input: { setReplicas: 3 } }).memory;
   t.like(held, { handSinceMs: NOW, handReplicas: 8 });

@@ -9,7 +9,7 @@ import { fixtureId, networkFixture, serviceFixture, taskOf } from '../../support
 import { storeFixture } from '../../support/store.ts';
 import { lead, PUBLISHED, readyTasks, scaledService } from './leading.ts';
 
-test('load above the target raises the count, and a record says why', async (t) => {
+test('load above the target raises the replica count and records the reason', async (t) => {
   const service = scaledService({ replicas: 2 });
   const tasks = readyTasks(service, 2);
   const it = await lead(t, [service], tasks);
@@ -27,7 +27,7 @@ test('load above the target raises the count, and a record says why', async (t) 
   t.is(it.service(service.id).specVersion, service.specVersion);
 });
 
-test('nothing but the count of a service changes, and that which a rollback would lead to', async (t) => {
+test('scaling changes only the replica count of the current and the previous spec', async (t) => {
   const spec = scaledService().spec;
   const before = spec && { ...spec, labels: { was: 'before' } };
   const service = scaledService({
@@ -47,7 +47,7 @@ test('nothing but the count of a service changes, and that which a rollback woul
   });
 });
 
-test('a rollback to a spec that is not scaled leads to the count it declares', async (t) => {
+test('a rollback to a spec without autoscaling restores its declared replica count', async (t) => {
   const plain = scaledService({ replicas: 3 }).spec;
   const service = scaledService({
     replicas: 12,
@@ -73,7 +73,7 @@ test('all services that change in one round are written in one transaction', asy
   for (const { id } of services) t.is(it.replicas(id), 10);
 });
 
-test('a service that an operator changes in the same moment is decided about anew', async (t) => {
+test('a service that an operator updates concurrently is evaluated again', async (t) => {
   const service = scaledService({ replicas: 12 });
   let isFirst = true;
   const fixture = await storeFixture({ service: [service] });
@@ -102,7 +102,7 @@ test('a service that an operator changes in the same moment is decided about ane
   );
 });
 
-test('a decision counts only once it is written', async (t) => {
+test('a decision takes effect only after it is written', async (t) => {
   const service = scaledService({ replicas: 12 });
   const seen: number[] = [];
   const watching: Decide = (spec, memory, input, nowMs) => {
@@ -123,7 +123,7 @@ test('a decision counts only once it is written', async (t) => {
   t.deepEqual(seen.slice(0, 4), [0, 0, 0, 1]);
 });
 
-test('recommend says what it would do and writes no count', async (t) => {
+test('recommend mode records its recommendation without changing the replica count', async (t) => {
   const service = scaledService({ replicas: 12, autoscale: { mode: 'recommend' } });
   const it = await lead(t, [service], []);
   await it.clock.advance(10_000);
@@ -136,7 +136,7 @@ test('recommend says what it would do and writes no count', async (t) => {
   );
 });
 
-test('a count that is set by hand is held, also before the autoscaler has set any', async (t) => {
+test('a manually set count is held, even before the autoscaler has set one', async (t) => {
   const service = scaledService({ replicas: 1 });
   const tasks = readyTasks(service, 1);
   const it = await lead(t, [service], tasks);
@@ -157,7 +157,7 @@ test('a count that is set by hand is held, also before the autoscaler has set an
   t.is(it.replicas(service.id), 1);
 });
 
-test('a reason that stays the same is recorded once', async (t) => {
+test('an unchanged reason is recorded once', async (t) => {
   const service = scaledService({ replicas: 2 });
   const tasks = readyTasks(service, 2);
   const it = await lead(t, [service], tasks);
@@ -172,7 +172,7 @@ test('a reason that stays the same is recorded once', async (t) => {
   t.is(it.writes.length, 1);
 });
 
-test('reasons that take turns do not flood the log', async (t) => {
+test('alternating reasons do not flood the log', async (t) => {
   const service = scaledService({ replicas: 3 });
   let turn = 0;
   const fickle: Decide = (spec, memory, input, nowMs) => {
@@ -186,7 +186,7 @@ test('reasons that take turns do not flood the log', async (t) => {
   t.true(it.writes.length <= 1);
 });
 
-test('many services that say why nothing changes are written a few at a time', async (t) => {
+test('no-change records of many services are written in small batches', async (t) => {
   const services = Array.from({ length: 200 }, () => scaledService({ replicas: 3 }));
   const it = await lead(t, services, []);
   await it.clock.advance(20_000);
@@ -197,7 +197,7 @@ test('many services that say why nothing changes are written a few at a time', a
   t.is(it.store.count('autoscaling'), 200);
 });
 
-test('a connection that is held is decided about at once', async (t) => {
+test('a held connection triggers an immediate decision', async (t) => {
   const service = scaledService({ replicas: 0, autoscale: { min: 0 }, endpoint: PUBLISHED });
   const it = await lead(t, [service], []);
   await it.clock.advance(1_500);
@@ -209,7 +209,7 @@ test('a connection that is held is decided about at once', async (t) => {
   t.deepEqual(it.stored(service.id)?.records.at(-1)?.to, 1);
 });
 
-test('a node wakes no service that its tasks cannot reach', async (t) => {
+test('a node cannot wake a service that its tasks cannot reach', async (t) => {
   const network = networkFixture();
   const inner = { virtualIps: [{ networkId: network.id, address: '10.1.0.2/24' }], ports: [] };
   const service = scaledService({ replicas: 0, autoscale: { min: 0 }, endpoint: inner });
@@ -230,7 +230,7 @@ test('a node wakes no service that its tasks cannot reach', async (t) => {
   t.is(it.replicas(service.id), 1);
 });
 
-test('connections that are held once a task is on its way wait for the next round', async (t) => {
+test('connections held while a task is already starting wait for the next round', async (t) => {
   const service = scaledService({ replicas: 1, autoscale: { min: 0 }, endpoint: PUBLISHED });
   const knocks: number[] = [];
   const it = await lead(t, [service], [], {
@@ -248,7 +248,7 @@ test('connections that are held once a task is on its way wait for the next roun
   t.deepEqual(knocks, [0, 5, 0]);
 });
 
-test('a new leader takes nothing away until it has looked for as long as the one before it', async (t) => {
+test('a new leader does not scale down until it has observed the load as long as its predecessor', async (t) => {
   const service = scaledService({ replicas: 4 });
   const tasks = readyTasks(service, 4);
   const first = await lead(t, [service], tasks);
@@ -267,7 +267,7 @@ test('a new leader takes nothing away until it has looked for as long as the one
   t.true(seconds < 150, `${seconds} s`);
 });
 
-test('a window runs on while leaders come and go, and the log does not tell of it', async (t) => {
+test('a stabilization window continues across leader changes without extra records', async (t) => {
   const service = scaledService({ replicas: 4 });
   const tasks = readyTasks(service, 4);
   let leader = await lead(t, [service], tasks);
@@ -296,7 +296,7 @@ test('a window runs on while leaders come and go, and the log does not tell of i
   t.deepEqual(leader.stored(service.id)?.records.slice(0, told?.length), told);
 });
 
-test('whoever recommends more than what is vouched for writes that at once', async (t) => {
+test('a recommendation above the stored ceiling is persisted immediately', async (t) => {
   const service = scaledService({ replicas: 4 });
   const tasks = readyTasks(service, 4);
   const it = await lead(t, [service], tasks);
@@ -322,7 +322,7 @@ test('whoever recommends more than what is vouched for writes that at once', asy
   t.is(untold().length, before + 1, 'what stays as it is costs nothing');
 });
 
-test('a new leader without samples leaves every count as it is', async (t) => {
+test('a new leader without samples leaves every replica count unchanged', async (t) => {
   const service = scaledService({ replicas: 4 });
   const first = await lead(t, [service], readyTasks(service, 4));
   await first.end();
@@ -332,7 +332,7 @@ test('a new leader without samples leaves every count as it is', async (t) => {
   t.is(first.outside.closed, 1);
 });
 
-test('what a decision is made from is in the store, the samples and the sources', async (t) => {
+test('decision inputs come from the store, the samples and the external sources', async (t) => {
   const service = scaledService({
     replicas: 3,
     autoscale: {
@@ -412,7 +412,7 @@ test('what a decision is made from is in the store, the samples and the sources'
   });
 });
 
-test('what was measured of a task before it became ready is not about its load', async (t) => {
+test('samples taken before a task became ready do not count as load', async (t) => {
   const service = scaledService();
   const task = taskOf(service, { nodeId: 'n1', status: { state: TaskState.STARTING } });
   let seen: DecisionInput | undefined;
@@ -446,7 +446,7 @@ test('what was measured of a task before it became ready is not about its load',
   t.is(cpuNow(), 0.1);
 });
 
-test('what was kept goes with the service', async (t) => {
+test('the autoscaler state of a service is deleted with the service', async (t) => {
   const [gone, left] = [scaledService({ replicas: 12 }), 'x'];
   const first = await lead(t, [gone], []);
   await first.clock.advance(1_000);
@@ -479,7 +479,7 @@ for (const [how, switchOff] of [
   ],
   ['no scaling at all', (spec) => ({ ...spec, autoscale: undefined })],
 ] satisfies [string, (spec: ServiceSpec) => ServiceSpec][]) {
-  test(`${how} ends the log of a service and keeps it, until the service is removed`, async (t) => {
+  test(`${how} closes the scaling log, which is kept until the service is removed`, async (t) => {
     const service = scaledService({ replicas: 12 });
     const it = await lead(t, [service], []);
     await it.clock.advance(1_000);
@@ -511,7 +511,7 @@ for (const [how, switchOff] of [
   });
 }
 
-test('a leader ends logs of services that were switched off while none led', async (t) => {
+test('a new leader closes the logs of services whose autoscaling was disabled while there was no leader', async (t) => {
   const service = scaledService({ replicas: 12 });
   const first = await lead(t, [service], []);
   await first.clock.advance(1_000);
@@ -522,7 +522,7 @@ test('a leader ends logs of services that were switched off while none led', asy
   t.is(second.stored(service.id)?.records.at(-1)?.reason, 'off');
 });
 
-test('scaling that is switched on again begins anew, with the log there was', async (t) => {
+test('re-enabled autoscaling starts with fresh state and keeps the existing log', async (t) => {
   const service = scaledService({ replicas: 12 });
   const it = await lead(t, [service], []);
   await it.clock.advance(1_000);
@@ -539,7 +539,7 @@ test('scaling that is switched on again begins anew, with the log there was', as
   );
 });
 
-test('a count that an operator set is held and told of', async (t) => {
+test('a count that an operator set is held and recorded', async (t) => {
   const service = scaledService({ replicas: 12 });
   const it = await lead(t, [service], []);
   await it.clock.advance(1_000);
@@ -560,7 +560,7 @@ test('a count that an operator set is held and told of', async (t) => {
   );
 });
 
-test('a decision that breaks keeps no other service from its own', async (t) => {
+test('a failing decision for one service does not block other services', async (t) => {
   const broken = scaledService({ replicas: 12, autoscale: { max: 9 } });
   const sound = scaledService({ replicas: 12 });
   const it = await lead(t, [broken, sound], [], {
@@ -574,7 +574,7 @@ test('a decision that breaks keeps no other service from its own', async (t) => 
   t.is(it.replicas(sound.id), 10);
 });
 
-test('nobody is told anything by a manager that does not lead', async (t) => {
+test('describe() and report() fail on a manager that is not the leader', async (t) => {
   const it = await lead(t, [], []);
   await it.end();
   const request = { services: [], records: false, replay: false };

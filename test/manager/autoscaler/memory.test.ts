@@ -33,7 +33,7 @@ const walk = fc
     return counts;
   });
 
-test('what is remembered holds as long as all recommendations would, and at most a slot longer', (t) => {
+test('the compacted memory holds as long as all recommendations would, and at most one slot longer', (t) => {
   const rules = rulesOf(120, 120);
   fc.assert(
     fc.property(walk, (counts) => {
@@ -61,17 +61,17 @@ test('what is remembered holds as long as all recommendations would, and at most
   );
 });
 
-test('without a window upwards only what can hold a decrease is kept', (t) => {
+test('without a scale-up window, only recommendations that can block a scale-down are kept', (t) => {
   const kept = remember([rec(9, 3), rec(8, 7), rec(7, 5), rec(6, 5)], rec(0, 4), rulesOf(0, 120));
   t.deepEqual(kept, [rec(8, 7), rec(6, 5), rec(0, 4)]);
 });
 
-test('with a window upwards also what can hold an increase is kept', (t) => {
+test('with a scale-up window, recommendations that can block a scale-up are also kept', (t) => {
   const kept = remember([rec(9, 3), rec(8, 7), rec(7, 5), rec(6, 5)], rec(0, 4), rulesOf(60, 120));
   t.deepEqual(kept, [rec(9, 3), rec(8, 7), rec(6, 5), rec(0, 4)]);
 });
 
-test('many events leave no more room in a period than each of them would', (t) => {
+test('merged scale events never allow a larger change than the individual events would', (t) => {
   const rules = rulesOf(0, 120);
   const changes = fc.array(fc.integer({ min: -4, max: 4 }), { minLength: 60, maxLength: 200 });
   fc.assert(
@@ -101,7 +101,7 @@ test('many events leave no more room in a period than each of them would', (t) =
   );
 });
 
-test('nothing is recalled from the future or from before every window', (t) => {
+test('entries from the future or older than every window are ignored', (t) => {
   const known = memory({
     recommendations: [rec(130, 9), rec(100, 5), rec(-60, 4)],
     events: [

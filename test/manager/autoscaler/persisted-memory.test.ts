@@ -35,20 +35,20 @@ const rows: readonly [
 ];
 
 for (const [says, expected, ceiling, ago, recommendations] of rows) {
-  test(`of four tasks: ${says}`, (t) => {
+  test(`shouldPersistMemory() with four tasks: ${says}`, (t) => {
     const stored = memory(ceiling === undefined ? {} : { ceiling });
     const decided = memory({ recommendations });
     t.is(shouldPersistMemory({ memory: stored, atMs: at(ago) }, decided, 4, NOW), expected);
   });
 }
 
-test('what is written vouches for the most of half a minute, where that is less than there is', (t) => {
+test('the persisted ceiling is the highest recommendation of the last 30 s, if below the current count', (t) => {
   t.is(persistedMemory(recommended(rec(31, 9), rec(20, 3), rec(0, 2)), 4, NOW).ceiling, 3);
   t.is(persistedMemory(recommended(rec(20, 4)), 4, NOW).ceiling, undefined);
   t.is(persistedMemory(recommended(rec(31, 3)), 4, NOW).ceiling, undefined);
 });
 
-test('nothing was ever written: less than there is may be vouched for', (t) => {
+test('a first ceiling below the current count is persisted soon', (t) => {
   const stored = { memory: undefined, atMs: 0 };
   t.is(shouldPersistMemory(stored, recommended(rec(0, 3)), 4, NOW), 'soon');
 });

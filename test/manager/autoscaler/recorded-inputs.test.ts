@@ -138,7 +138,7 @@ const BY_TASK = {
   },
 };
 
-test('a record of an earlier version is decided again', (t) => {
+test('a record from an earlier version can be replayed', (t) => {
   const record = ScaleRecord.fromPartial({
     atMs: 1795269600000,
     from: 4,
@@ -154,7 +154,7 @@ test('a record of an earlier version is decided again', (t) => {
   t.deepEqual(replay(undefined, [record])[0]?.differs, []);
 });
 
-test('a task with two metrics takes less than 80 characters of a question', (t) => {
+test('a task with two metrics takes fewer than 80 characters of the recorded input', (t) => {
   const lengthOf = (count: number) => {
     const spec = { metrics: [cpu(0.7), requests(100)] };
     const tasks = Array.from({ length: count }, () => 0.123456);
@@ -171,7 +171,7 @@ for (const text of [
   '{"spec":{"metrics":[]}}',
   '{"input":{"tasks":[],"metrics":[]}}',
 ]) {
-  test(`what is no question is none: ${text}`, (t) => {
+  test(`malformed recorded input is rejected: ${text}`, (t) => {
     t.is(decodeInputs(text), undefined);
   });
 }

@@ -8,19 +8,19 @@ const change = (atMs: number, inputJson = '') =>
 const reason = (atMs: number) =>
   ScaleRecord.fromPartial({ atMs, from: 1, to: 1, reason: 'within-tolerance' });
 
-test('a question that is too long is left out', (t) => {
+test('recorded input that is too long is omitted', (t) => {
   const lengthOf = (characters: number) =>
     truncateRecord(change(1, 'x'.repeat(characters))).inputJson.length;
   t.deepEqual([8_192, 8_193].map(lengthOf), [8_192, 0]);
 });
 
-test('another reason is told once a minute, and though the clock stepped back', (t) => {
+test('a different reason is recorded once a minute, or when the clock has stepped back', (t) => {
   const last = reason(100_000);
   const told = (atMs: number) => shouldRecord(last, { ...reason(atMs), reason: 'at-max' });
   t.deepEqual([159_999, 160_000, 99_000].map(told), [false, true, true]);
 });
 
-test('however much sources say, a log stays below what one object may have', (t) => {
+test('the scaling log stays below the object size limit, however long the source messages are', (t) => {
   const metrics = Array.from({ length: 16 }, (_, i) => ({
     name: `m${i} ${'k'.repeat(250)}`,
     error: 'refused '.repeat(100),

@@ -14,7 +14,7 @@ function ringOf(...samples: (Partial<TaskSample> & { endMs: number })[]): Sample
   return ring;
 }
 
-test('a ring without samples says nothing', (t) => {
+test('a ring without samples returns no value', (t) => {
   const nothing = { stable: undefined, fast: undefined };
   t.deepEqual(ringOf().windowed('cpu', 0, WINDOWS, EVER), nothing);
   const ring = ringOf({ endMs: 1_000, memoryBytes: 5 });
@@ -28,7 +28,7 @@ test('each window has its own mean', (t) => {
   t.deepEqual(ring.windowed('cpu', 10_000, WINDOWS, EVER), { stable: 4.5, fast: 8.5 });
 });
 
-test('a sample that covers more time counts for more', (t) => {
+test('samples are weighted by the time that they cover', (t) => {
   const ring = ringOf(
     { endMs: 9_000, windowMs: 9_000, cpuCores: 1 },
     { endMs: 10_000, windowMs: 1_000, cpuCores: 11 },
@@ -36,7 +36,7 @@ test('a sample that covers more time counts for more', (t) => {
   t.is(ring.windowed('cpu', 10_000, WINDOWS, EVER).stable, 2);
 });
 
-test('of a sample that reaches out of a window the part inside counts', (t) => {
+test('only the part of a sample that is inside the window counts', (t) => {
   const ring = ringOf(
     { endMs: 10_000, windowMs: 10_000, cpuCores: 1 },
     { endMs: 11_000, windowMs: 1_000, cpuCores: 4 },
@@ -45,7 +45,7 @@ test('of a sample that reaches out of a window the part inside counts', (t) => {
   t.is(ring.windowed('cpu', 11_000, WINDOWS, EVER).fast, 2.5);
 });
 
-test('a level is what it was at each sample, however long the window of its sample', (t) => {
+test('a level is a point-in-time value, regardless of the duration of its sample', (t) => {
   const ring = ringOf(
     { endMs: 9_000, windowMs: 9_000, pids: 1 },
     { endMs: 10_000, windowMs: 1_000, pids: 3 },
@@ -53,13 +53,13 @@ test('a level is what it was at each sample, however long the window of its samp
   t.is(ring.windowed('pids', 10_000, WINDOWS, EVER).stable, 2);
 });
 
-test('samples that are older than a window are not in it', (t) => {
+test('samples older than a window are excluded from it', (t) => {
   const ring = ringOf({ endMs: 1_000, cpuCores: 1 });
   t.deepEqual(ring.windowed('cpu', 3_000, WINDOWS, EVER), { stable: 1, fast: undefined });
   t.is(ring.windowed('cpu', 16_000, WINDOWS, EVER).stable, undefined);
 });
 
-test('a rate that began and a level that was read before the task was ready say nothing', (t) => {
+test('rates and levels measured before the task was ready are ignored', (t) => {
   const ring = ringOf(
     { endMs: 5_000, cpuCores: 9, memoryBytes: 90 },
     { endMs: 6_000, cpuCores: 1, memoryBytes: 10 },
@@ -70,7 +70,7 @@ test('a rate that began and a level that was read before the task was ready say 
   t.is(ring.windowed('cpu', 6_000, WINDOWS, Number.POSITIVE_INFINITY).stable, undefined);
 });
 
-test('a sample that came late, twice or with nonsense is no news', (t) => {
+test('late, duplicate and invalid samples are ignored', (t) => {
   const ring = ringOf(
     { endMs: 2_000, cpuCores: 1 },
     { endMs: 2_000, cpuCores: 7 },
@@ -87,7 +87,7 @@ test('a sample that came late, twice or with nonsense is no news', (t) => {
 /** The precision of reported averages. */
 const MILLIONTH = 1e-6;
 
-test('means are within what was measured, and those of a constant load are the load', (t) => {
+test('means stay within the measured range, and equal the load when it is constant', (t) => {
   const samples = fc.array(
     fc.record({
       afterMs: fc.integer({ min: 1, max: 3_000 }),

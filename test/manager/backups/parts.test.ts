@@ -80,7 +80,7 @@ for (const [when, schedule, status, now, expected] of dueRows) {
   });
 }
 
-test('old backups go by number and age, never the newest, nor the files of others', (t) => {
+test('backups expire by count and age, except for the newest backup and unrelated files', (t) => {
   const names = ['01', '02', '03', '04'].map((day) => backupName('c1', at(`${day}T03:00`)));
   t.is(names[0], 'shoal-c1-20260501T030000Z.backup');
   const others = ['shoal-c2-20200101T030000Z.backup', 'shoal-c1-notes.backup', 'photo.jpg'];
@@ -97,7 +97,7 @@ test('old backups go by number and age, never the newest, nor the files of other
 });
 
 const s3 = { target: 's3://my-bucket/a/b/', endpoint: 'https://s3.example:9000' };
-test('backupTarget() knows folders and buckets', (t) => {
+test('backupTarget() parses directories and buckets', (t) => {
   const of = (fields: Partial<BackupSchedule>) => backupTarget(BackupSchedule.fromPartial(fields));
   t.deepEqual(of({ target: '/mnt/backups' }), { kind: 'directory', path: '/mnt/backups' });
   t.like(of(s3), { kind: 's3', region: 'us-east-1', bucket: 'my-bucket', prefix: 'a/b/' });
@@ -118,7 +118,7 @@ test('backupTarget() knows folders and buckets', (t) => {
   for (const [fields, message] of wrong) t.throws(() => of(fields), { message }, `${message}`);
 });
 
-test('keys and passphrase are read as people save them', (t) => {
+test('keys and passphrases are read in common file formats', (t) => {
   const bytes = (text: string, encoding: BufferEncoding = 'utf8') => Buffer.from(text, encoding);
   const keys = { id: 'AKID', secret: 'wJalr/XUtn+FEMI=', sessionToken: '' };
   t.deepEqual(s3Keys(bytes(`${keys.id}:${keys.secret}\r\n`)), keys);

@@ -42,7 +42,7 @@ const DECOYS = [
   'a/shoal-c1-20260230T230000Z.backup',
 ];
 
-test('retention keeps the newest backups, whatever the listing says', async (t) => {
+test('retention keeps the newest backups regardless of the listing', async (t) => {
   const scenarios = fc.uniqueArray(fc.integer({ min: 1, max: 40 })).chain((older) => {
     const ages = [0, ...older].sort((a, b) => a - b);
     const page = fc.record({

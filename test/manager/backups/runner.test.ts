@@ -19,7 +19,7 @@ import { soon } from '../autoscaler/sources/support/servers.ts';
 
 const KEY = secretFixture({ spec: { name: 'key', data: Buffer.from('correct horse\r\n') } });
 
-test('the leader backs up by the schedule, tells of failures, and removes what is old', async (t) => {
+test('the leader backs up on schedule, reports failures and removes old backups', async (t) => {
   const folder = await mkdtemp(join(tmpdir(), 'shoal-backups-'));
   t.teardown(() => rm(folder, { recursive: true }));
   const target = join(folder, 'mounted');

@@ -22,7 +22,7 @@ const KEYS = {
 };
 
 /** The example GET Bucket (List Objects) from "Examples: Signature Calculations" in the AWS documentation. */
-test('signed() gives the signature of the example of AWS', (t) => {
+test('signed() produces the signature in the AWS example', (t) => {
   const request = {
     service: 's3',
     method: 'GET',
@@ -150,7 +150,7 @@ test('an S3 store distinguishes a locked backup from a denied deletion', async (
   await t.throwsAsync(files.remove('denied', never), { message: /403 \(AccessDenied/ });
 });
 
-test('an S3 store takes, lists and removes backups, and says why it does not', async (t) => {
+test('an S3 store uploads, lists and removes backups, and reports the reason for a failure', async (t) => {
   const { objects, folder, open } = await setUp(t);
   const files = open("s3://shoal/of a&b's");
   t.is(await files.put('one', parts('first ', 'part'), never), 10);

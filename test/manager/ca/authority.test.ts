@@ -48,7 +48,7 @@ async function authority(options: { nodeCertExpiryNs?: number; workerSecret?: st
 }
 
 for (const role of ['worker', 'manager'] as const) {
-  test(`a ${role} token makes a node of that role`, async (t) => {
+  test(`a ${role} token creates a node with that role`, async (t) => {
     const the = await authority();
     const { csrPem } = createKeyAndCsr();
     const secret = role === 'worker' ? the.workerSecret : the.managerSecret;
@@ -81,7 +81,7 @@ for (const role of ['worker', 'manager'] as const) {
   });
 }
 
-test('a token grants exactly the labels that an administrator has put into it', async (t) => {
+test('a token grants exactly the labels that an administrator assigned to it', async (t) => {
   const the = await authority();
   const digest = rootDigest(the.root.certificatePem);
   const { csrPem } = createKeyAndCsr();
@@ -124,7 +124,7 @@ const REFUSED: readonly [string, (token: string, other: string) => string, strin
   ],
 ];
 for (const [what, forge, code, message] of REFUSED) {
-  test(`a token ${what} is refused with ${code}, and no node is made`, async (t) => {
+  test(`a token ${what} is rejected with ${code}, and no node is created`, async (t) => {
     const [the, another] = [await authority(), await authority()];
     const good = the.token(the.workerSecret);
     const token = forge(good, another.token(the.workerSecret));
@@ -137,7 +137,7 @@ for (const [what, forge, code, message] of REFUSED) {
   });
 }
 
-test('a rotated token lets nobody in any more, the new one does', async (t) => {
+test('after a token rotation the old token is rejected and the new one is accepted', async (t) => {
   const the = await authority();
   const before = the.store.cluster();
   if (before?.rootCa === undefined) throw new Error('no cluster');
@@ -161,7 +161,7 @@ test('an empty secret in the store matches no token', async (t) => {
   });
 });
 
-test('a request that proves no key is refused, and no node is made', async (t) => {
+test('a request without proof of key possession is rejected, and no node is created', async (t) => {
   const the = await authority();
   const token = the.token(the.workerSecret);
   const error = await t.throwsAsync(() =>
@@ -171,7 +171,7 @@ test('a request that proves no key is refused, and no node is made', async (t) =
   t.is(the.store.count('node'), 1);
 });
 
-test('a certificate lives as long as the cluster says, an hour at least', async (t) => {
+test('a certificate has the validity that the cluster specifies, with a minimum of one hour', async (t) => {
   for (const [hours, lives] of [
     [48, 48],
     [0.01, 1],
@@ -182,7 +182,7 @@ test('a certificate lives as long as the cluster says, an hour at least', async 
   }
 });
 
-test('a renewed certificate has the role that the store holds, and the store learns of it', async (t) => {
+test('a renewed certificate has the stored role, and the store records the renewal', async (t) => {
   const the = await authority();
   const node = the.store.get('node', the.manager.id);
   if (node?.spec === undefined) throw new Error('no node');
@@ -200,14 +200,14 @@ test('a renewed certificate has the role that the store holds, and the store lea
   );
 });
 
-test('a node that was removed gets no certificate', async (t) => {
+test('a removed node cannot get a certificate', async (t) => {
   const the = await authority();
   const error = await t.throwsAsync(() => the.ca.renew('gone', createKeyAndCsr().csrPem));
   t.true(isShoalError(error, 'permission-denied'));
   t.regex(error?.message ?? '', /removed/);
 });
 
-test('a token of the host pool makes one worker, also when its host asks again, and none once that is up', async (t) => {
+test('a host pool token creates one worker despite retries, and expires once the worker is ready', async (t) => {
   const the = await authority();
   const secret = newJoinSecret(new SeededRandom(7));
   const stored = the.store.cluster();

@@ -142,7 +142,7 @@ async function setUp(t: ExecutionContext) {
   };
 }
 
-test('the servers sign in turn, the cluster keeps no key, and they cross-sign the way back', async (t) => {
+test('external CAs sign in turn without a stored key, and cross-sign the rotation back to a local root', async (t) => {
   const { goExternal, finish, renew, update, stored, store, faults, servers, ca } = await setUp(t);
   await goExternal();
   await finish();
@@ -177,7 +177,7 @@ test('the servers sign in turn, the cluster keeps no key, and they cross-sign th
   t.true(isIssuedByAny(await renew(), NEXT.certificatePem));
 });
 
-test('the key takes the place of servers that are lost, also during the rotation', async (t) => {
+test('supplying the root key replaces unreachable external CAs, even during the rotation', async (t) => {
   const { goExternal, renew, update, faults } = await setUp(t);
   await goExternal();
   faults.set('/a', 'down').set('/b', 'down');
@@ -186,7 +186,7 @@ test('the key takes the place of servers that are lost, also during the rotation
   t.true(isIssuedByAny(await renew(), OUTER.certificatePem));
 });
 
-test('a wrong server or setting changes nothing', async (t) => {
+test('an invalid external CA or setting leaves the cluster unchanged', async (t) => {
   const { goExternal, update, faults, servers, store } = await setUp(t);
   const { index } = store;
   for (const [fault, message] of [

@@ -67,14 +67,14 @@ async function setUp() {
   return { ...fixture, ca, node, old, next, issue, keyPem, request, rotate };
 }
 
-test('a node whose certificate expired gets the next one by its key', async (t) => {
+test('a node with an expired certificate recovers by proving that it has the key', async (t) => {
   const { ca, node, old, request } = await setUp();
   const answer = await ca.recover(request());
   t.is(answer.nodeId, node.id);
   t.true(isIssuedByAny(answer.certificatePem, old.certificatePem));
 });
 
-test('a node that was off during a whole rotation comes back with a certificate of the new root', async (t) => {
+test('a node that was offline for a whole rotation recovers with a certificate from the new root', async (t) => {
   const { ca, next, request, rotate } = await setUp();
   await rotate();
   const answer = await ca.recover(request());
@@ -82,7 +82,7 @@ test('a node that was off during a whole rotation comes back with a certificate 
   t.true(isIssuedByAny(answer.certificatePem, next.certificatePem));
 });
 
-test('a node counts by the key it said it uses when the answer with a newer one was lost', async (t) => {
+test('a node recovers with its last reported key when a renewal response was lost', async (t) => {
   const { ca, store, writer, node, request } = await setUp();
   const stored = store.get('node', node.id);
   if (stored?.description === undefined) throw new Error('no node');
@@ -145,7 +145,7 @@ function garbage({ request }: The) {
 }
 
 for (const [what, code, make] of refused) {
-  test(`${what} brings no node back`, async (t) => {
+  test(`${what} cannot recover a node`, async (t) => {
     const the = await setUp();
     const request = (await make(the)) as Parameters<The['ca']['recover']>[0];
     const error = await t.throwsAsync(the.ca.recover(request));

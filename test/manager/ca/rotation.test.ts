@@ -75,7 +75,7 @@ async function handshake(
   return result;
 }
 
-test('before, during and after a rotation nodes of both roots talk to each other; afterwards only new ones', async (t) => {
+test('nodes of both roots can connect during a rotation, and only nodes of the new root afterwards', async (t) => {
   const before = RootCa.fromPartial(createRootCa());
   const during = rotated(before);
   const after = finishRotation(during, nowMs);
@@ -98,7 +98,7 @@ test('before, during and after a rotation nodes of both roots talk to each other
   t.regex(await handshake(old, done), /^client: /);
 });
 
-test('a node that slept through two rotations still believes a manager, and not another cluster', async (t) => {
+test('a node that missed two rotations still trusts its managers, but not another cluster', async (t) => {
   const first = RootCa.fromPartial(createRootCa());
   const third = finishRotation(rotated(finishRotation(rotated(first), nowMs)), nowMs);
   const sleeper = { ...issue(first), ca: trustedRootsPem(first) };
@@ -110,7 +110,7 @@ test('a node that slept through two rotations still believes a manager, and not 
   t.regex(await handshake(stranger, sleeper), /^client: /);
 });
 
-test('former roots are few, the newest first, and forgotten after a year', (t) => {
+test('former roots are limited in number, sorted newest first and dropped after a year', (t) => {
   let root = RootCa.fromPartial(createRootCa());
   const dropped: string[] = [];
   for (let i = 0; i < 6; i++) {
@@ -130,7 +130,7 @@ const tls = (issuer: string, ...roots: string[]) =>
     tls: { issuerDigest: issuer, rootDigests: roots, keyDigest: '' },
   });
 
-test('a rotation waits for the nodes that are up, and for no others', (t) => {
+test('a rotation waits only for nodes that are up', (t) => {
   const up = { state: NodeState.READY };
   const nodes = [
     nodeFixture({ id: 'done', status: up, description: tls('new', 'old', 'new') }),
@@ -142,7 +142,7 @@ test('a rotation waits for the nodes that are up, and for no others', (t) => {
   t.deepEqual(waitingFor(nodes, 'new'), ['old', 'untrusting', 'silent']);
 });
 
-test('the leader drops the old root when the last node has followed, and a moment has passed', async (t) => {
+test('the leader drops the old root shortly after the last node has switched', async (t) => {
   const root = rotated(RootCa.fromPartial({ ...createRootCa(), workerSecret: 'w' }));
   const nextPem = root.rotation?.certificatePem ?? '';
   const digest = rootDigest(nextPem);
@@ -176,7 +176,7 @@ test('the leader drops the old root when the last node has followed, and a momen
 
 const DOWN = { state: NodeState.DOWN, message: '', address: '' };
 
-test('a root that is given must be one, with its key, for a year at least', (t) => {
+test('a supplied root must be a CA certificate with its key, valid for at least a year', (t) => {
   const [one, other] = [createRootCa(), createRootCa()];
   t.notThrows(() => checkRoot(one.certificatePem, one.keyPem, nowMs));
   const leaf = issue(RootCa.fromPartial(one));

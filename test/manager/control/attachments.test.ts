@@ -71,7 +71,7 @@ async function leader() {
 
 const ID = 'a'.repeat(25);
 
-test('a container gets an address and its names; asked again, the same', async (t) => {
+test('attaching a container allocates an address and names, and is idempotent', async (t) => {
   const { attach, nodes, store, shared, held, stop, control } = await leader();
   const answer = await attach(nodes[0], { id: ID, aliases: ['db', 'one'] });
   t.deepEqual(answer.addresses, ['10.5.0.2/29']);
@@ -96,7 +96,7 @@ test('a container gets an address and its names; asked again, the same', async (
   await stop();
 });
 
-test('refusals say why, in the words of Docker, and leave nothing behind', async (t) => {
+test("a rejected attachment returns Docker's error message and leaves no state behind", async (t) => {
   const { attach, nodes, detach, held, stop } = await leader();
   const rows = [
     [{ network: 'closed' }, 'permission-denied', 'network closed not manually attachable'],
@@ -126,7 +126,7 @@ test('refusals say why, in the words of Docker, and leave nothing behind', async
   await stop();
 });
 
-test('a container that asks anew, as its host had no power, has its old address if it wants it', async (t) => {
+test('a container that reattaches after a power loss can request its previous address', async (t) => {
   const { attach, nodes, held, stop } = await leader();
   await attach(nodes[0], { address: '10.5.0.4' });
   t.deepEqual((await attach(nodes[0], { address: '10.5.0.4' })).addresses, ['10.5.0.4/29']);
@@ -134,7 +134,7 @@ test('a container that asks anew, as its host had no power, has its old address 
   await stop();
 });
 
-test('a network stays while a container is on it; attachments go with their host', async (t) => {
+test('an attached container blocks network removal, and attachments are deleted with their host', async (t) => {
   const { attach, nodes, control, writer, clock, store, held, stop, settled } = await leader();
   await attach(nodes[0], { id: ID });
   await attach(nodes[1], { containerId: container('b') });
@@ -162,7 +162,7 @@ test('a network stays while a container is on it; attachments go with their host
  * result is compared with a simple model.
  */
 for (let seed = 1; seed <= 5; seed++) {
-  test(`addresses are given once and come back, seed ${seed}`, async (t) => {
+  test(`attachment addresses are unique and are released again, seed ${seed}`, async (t) => {
     const random = new SeededRandom(seed);
     const { attach, detach, nodes, held, stop } = await leader();
     const has = new Map<string, { node: Node; address: string }>();

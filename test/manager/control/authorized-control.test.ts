@@ -152,7 +152,7 @@ for (const [what, container, task, reason] of REACHING) {
   });
 }
 
-test('an operator changes what is in its scope, and nothing gets in or out by another label', async (t) => {
+test('an operator can change objects in its scope, but cannot relabel objects into or out of it', async (t) => {
   const the = await setUp();
   const byLabel: Caller = { ...operator, scope: [{ prefixes: [], labels: ['team=a'] }] };
   const mine = { labels: { team: 'a' } };
@@ -177,7 +177,7 @@ test('an operator changes what is in its scope, and nothing gets in or out by an
   t.is(the.store.byName('service', 'mine'), undefined);
 });
 
-test('an operator scales a service that an administrator has given a folder of the host, and cannot change its image', async (t) => {
+test("an operator can scale a service with an administrator's bind mount, but cannot change its image", async (t) => {
   const the = await setUp();
   const container = { mounts: [{ type: 'bind', source: '/srv', target: '/s' }] };
   await the.by(SOCKET_CALLER).create({ object: serviceObject('shop_files', container) });
@@ -195,7 +195,7 @@ test('an operator scales a service that an administrator has given a folder of t
   t.true(isDenied(await t.throwsAsync(() => change({}, command))));
 });
 
-test('a caller with a scope sees no services, tasks, secrets and configs of others, and all nodes and networks', async (t) => {
+test('a scoped caller sees all nodes and networks, but no services, tasks, secrets or configs of others', async (t) => {
   const the = await setUp();
   for (const name of ['shop_web', 'blog']) {
     await the.createService({ name });
@@ -235,7 +235,7 @@ test('a caller with a scope sees no services, tasks, secrets and configs of othe
   t.true(isDenied(t.throws(() => the.by(operator).checkLogs(logs))));
 });
 
-test('join tokens are shown to administrators only, and secrets to nobody', async (t) => {
+test('join tokens are shown only to administrators, and secret data is never shown', async (t) => {
   const the = await setUp();
   t.is((await the.by(operator).getCluster()).managerToken, '');
   t.regex((await the.by({ ...viewer, role: 'admin' }).getCluster()).managerToken, /^SWMTKN-1-/);
@@ -247,7 +247,7 @@ test('join tokens are shown to administrators only, and secrets to nobody', asyn
   }
 });
 
-test('an operator cannot send the events of the cluster elsewhere, or change who signs people in', async (t) => {
+test('an operator cannot configure event sinks or the identity provider', async (t) => {
   const the = await setUp();
   for (const label of ['shoal.event-sink', 'shoal.sign-in']) {
     const config = object('config', {
@@ -259,7 +259,7 @@ test('an operator cannot send the events of the cluster elsewhere, or change who
   }
 });
 
-test('each change is written down with its result, refused ones too, and reads are not', async (t) => {
+test('changes are audited with their result, including denied ones, and reads are not', async (t) => {
   const the = await setUp();
   await the.by(operator).create({ object: serviceObject('shop_web') });
   await t.throwsAsync(() => the.by(operator).create({ object: serviceObject('blog') }));
@@ -276,7 +276,7 @@ test('each change is written down with its result, refused ones too, and reads a
   ]);
 });
 
-test('no viewer changes the state, whatever it asks for', async (t) => {
+test('no request from a viewer changes the cluster state', async (t) => {
   const the = await setUp();
   await the.createService({ name: 'web' });
   await the.createFile('secret', 'key');
@@ -325,7 +325,7 @@ test('no viewer changes the state, whatever it asks for', async (t) => {
   t.pass();
 });
 
-test('a plan names no tasks that the caller may not see', async (t) => {
+test('a plan omits tasks that the caller is not allowed to see', async (t) => {
   const { by, control } = await setUp();
   const planned = {
     ...{ serviceName: 'shop_web', tasks: [], moreTasks: 0, kept: 0, note: '' },
@@ -347,14 +347,14 @@ test('a plan names no tasks that the caller may not see', async (t) => {
   t.deepEqual(await namesFor(operator), ['shop_batch.1', 'a task outside your scope']);
 });
 
-test('a secret of a driver needs the right to use hosts', async (t) => {
+test('a driver-backed secret requires the permission to use hosts', async (t) => {
   const the = await setUp();
   const request = { object: object('secret', { name: 'shop_key', driver: { name: 'vault' } }) };
   await t.throwsAsync(() => the.by(operator).create(request), { code: 'permission-denied' });
   t.is(nameOf(await the.by({ ...operator, mayUseHosts: true }).create(request)), 'shop_key');
 });
 
-test('an operator creates overlay networks, but none on links of the hosts', async (t) => {
+test('an operator can create overlay networks, but not networks on host interfaces', async (t) => {
   const the = await setUp();
   const create = (driver: string) =>
     the.by(operator).create({ object: object('network', { name: `shop_${driver}`, driver }) });

@@ -39,7 +39,7 @@ async function collect(messages: AsyncIterable<BackupMessage>) {
   return { header, chunks };
 }
 
-test('a backup is of one index, whatever is written while it is taken', async (t) => {
+test('a backup is consistent at one index despite concurrent writes', async (t) => {
   const the = await setUp();
   const messages = backup(the, new AbortController().signal)[Symbol.asyncIterator]();
   const first = await messages.next();
@@ -63,7 +63,7 @@ test('a backup is of one index, whatever is written while it is taken', async (t
   t.deepEqual(restored.get('service', 's1'), the.store.get('service', 's1'));
 });
 
-test('after a restore the nodes of before are down workers, and one new manager has it all', async (t) => {
+test('after a restore the previous nodes are down workers, and one new manager has the full state', async (t) => {
   const the = await setUp();
   const { header, chunks } = await collect(backup(the, new AbortController().signal));
   const restored = new Store();

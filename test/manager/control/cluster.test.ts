@@ -47,7 +47,7 @@ const CLUSTER = {
   random: new SeededRandom(1),
 };
 
-test('a new cluster begins with itself, its first manager and the ingress network', (t) => {
+test('a new cluster contains the cluster object, its first manager and the ingress network', (t) => {
   const store = new Store();
   applyDirect(store, bootstrapObjects(CLUSTER));
   t.like(store.cluster(), {
@@ -68,7 +68,7 @@ test('a new cluster begins with itself, its first manager and the ingress networ
   t.not(root?.workerSecret, root?.managerSecret);
 });
 
-test('the cluster is shown with its tokens and without its secrets', async (t) => {
+test('the cluster is returned with its tokens and without its secrets', async (t) => {
   const node = [nodeFixture({ spec: { role: NodeRole.MANAGER } }), nodeFixture()];
   const { control, consensus } = await controlFixture({ node });
   const member = { raftId: '1', nodeId: 'n1', address: '', raftAddress: '' };
@@ -87,7 +87,7 @@ test('the cluster is shown with its tokens and without its secrets', async (t) =
   t.is(info.managerToken, `SWMTKN-1-${'d'.repeat(50)}-m`);
 });
 
-test('rotating a token changes that one only', async (t) => {
+test('rotating one join token leaves the other unchanged', async (t) => {
   const { control, updateCluster } = await controlFixture();
   const before = await control.getCluster();
   const version = before.cluster?.meta?.version ?? 0;
@@ -100,7 +100,7 @@ test('rotating a token changes that one only', async (t) => {
   });
 });
 
-test('the cluster spec keeps what is left out and refuses what cannot change', async (t) => {
+test('a cluster update keeps omitted fields and rejects changes to immutable ones', async (t) => {
   const { control, updateCluster, store } = await controlFixture();
   const update = async (spec: Partial<ClusterSpec>) => {
     const { cluster } = await control.getCluster();
@@ -128,7 +128,7 @@ test('the cluster spec keeps what is left out and refuses what cannot change', a
   for (const [spec, message] of refused) await t.throwsAsync(update(spec), { message });
 });
 
-test('watch() tells changes of the kinds asked for, without what must not be shown', async (t) => {
+test('watch() streams changes of the requested kinds with sensitive fields redacted', async (t) => {
   const { control, writer, store } = await controlFixture();
   const stop = new AbortController();
   const chunks: WatchChunk[] = [];
@@ -175,7 +175,7 @@ test('watch() tells changes of the kinds asked for, without what must not be sho
   });
 });
 
-test('watch() without kinds tells all but the cluster object', async (t) => {
+test('watch() without kinds streams everything except the cluster object', async (t) => {
   const { control, writer, updateCluster, store } = await controlFixture();
   const { signal } = new AbortController();
   const reader = control
@@ -188,7 +188,7 @@ test('watch() without kinds tells all but the cluster object', async (t) => {
   t.is(value?.events[0]?.object?.kind?.$case, 'node');
 });
 
-test('watch() with a time tells first what is kept since then, then where the present begins', async (t) => {
+test('watch() with a start time replays retained changes, then marks the start of live changes', async (t) => {
   const { control, writer, clock } = await controlFixture();
   await writer.write([createAction('service', serviceFixture())]);
   await clock.advance(1_000);
@@ -213,7 +213,7 @@ test('watch() with a time tells first what is kept since then, then where the pr
   stop.abort();
 });
 
-test('managers that lock themselves share a key; it can be replaced, and goes with the lock', async (t) => {
+test('autolock uses one shared key, which can be rotated and is deleted when autolock is disabled', async (t) => {
   const { control, store } = await controlFixture();
   const update = (autolockManagers: boolean, rotateUnlockKey = false) => {
     const stored = store.cluster();
@@ -238,7 +238,7 @@ test('managers that lock themselves share a key; it can be replaced, and goes wi
   t.is(key(), '');
 });
 
-test('a new cluster may lock itself from the start', (t) => {
+test('a new cluster can enable autolock from the start', (t) => {
   const store = new Store();
   const spec = { ...DEFAULT_CLUSTER_SPEC, autolockManagers: true };
   const bootstrap = { ...CLUSTER.bootstrap, spec };
@@ -246,7 +246,7 @@ test('a new cluster may lock itself from the start', (t) => {
   t.is(store.cluster()?.unlockKey.length, 32);
 });
 
-test('a root rotates when it is asked for: a new one or one that is given, and one at a time', async (t) => {
+test('the root CA rotates on request to a generated or supplied root, one rotation at a time', async (t) => {
   const root = createRootCa();
   const cluster = clusterFixture({ rootCa: { ...root, workerSecret: 'w', managerSecret: 'm' } });
   const { control, store, updateCluster, writer } = await controlFixture({ cluster: [cluster] });
@@ -281,7 +281,7 @@ test('a root rotates when it is asked for: a new one or one that is given, and o
   t.is(stored().rootCa?.rotation?.certificatePem, given.certificatePem);
 });
 
-test('watch() resumes after an index without a gap, and refuses one that is not there yet', async (t) => {
+test('watch() resumes after an index without a gap and rejects a future index', async (t) => {
   const { control, store, createFile } = await controlFixture();
   const index = store.index;
   const id = await createFile('config', 'one');

@@ -18,7 +18,7 @@ function counting(keptBytes?: number) {
 const configOf = (id: string, bytes = 10) =>
   configFixture({ id, spec: { name: id, data: Buffer.alloc(bytes) } });
 
-test('an object is encoded once, and its next version anew', (t) => {
+test('each version of an object is encoded only once', (t) => {
   const { entryOf, made } = counting();
   const first = configOf('a');
   t.is(entryOf(first), entryOf(first));
@@ -28,7 +28,7 @@ test('an object is encoded once, and its next version anew', (t) => {
   t.is(made(), 2);
 });
 
-test('what is kept stays within its room, and large objects are not kept', (t) => {
+test('the cache stays within its size limit and skips large objects', (t) => {
   const { entryOf, made } = counting(1_000);
   const [a, b] = [configOf('a', 500), configOf('b', 500)];
   entryOf(a);

@@ -9,7 +9,7 @@ import { nodeFixture } from '../../support/objects.ts';
 for (const kind of ['secret', 'config'] as const) {
   const max = { secret: 512_000, config: 1_024_000 }[kind];
 
-  test(`the data of a ${kind} is larger than nothing and less than its limit`, async (t) => {
+  test(`the data of a ${kind} must be non-empty and below the size limit`, async (t) => {
     const { createFile, store } = await controlFixture();
     const message = `${kind} data must be larger than 0 and less than ${max} bytes`;
     await t.throwsAsync(createFile(kind, 'none', ''), { message });
@@ -18,7 +18,7 @@ for (const kind of ['secret', 'config'] as const) {
     t.is(store.get(kind, id)?.spec?.data.length, max - 1);
   });
 
-  test(`the name of a ${kind} is judged, and taken once`, async (t) => {
+  test(`the name of a ${kind} must be valid and unique`, async (t) => {
     const { createFile } = await controlFixture();
     await t.throwsAsync(createFile(kind, 'a b'), { message: /^invalid name, only 64/ });
     await t.throwsAsync(createFile(kind, 'a'.repeat(65)), { message: /^invalid name, only 64/ });
@@ -29,7 +29,7 @@ for (const kind of ['secret', 'config'] as const) {
     t.true(isShoalError(error, 'already-exists'));
   });
 
-  test(`a ${kind} may be a template of Go’s, and of no other language`, async (t) => {
+  test(`a ${kind} supports only Go templates`, async (t) => {
     const { store, writer, random } = await controlFixture();
     const create = (templating: string) =>
       createFile({ store, writer, random }, kind, {
@@ -44,7 +44,7 @@ for (const kind of ['secret', 'config'] as const) {
     t.is(store.get(kind, await create('golang'))?.spec?.templating, 'golang');
   });
 
-  test(`of a ${kind} only labels can change`, async (t) => {
+  test(`only the labels of a ${kind} can be updated`, async (t) => {
     const { createFile, updateObject, store } = await controlFixture();
     const id = await createFile(kind, 'a', 'data');
     const update = (spec: object, version = store.get(kind, id)?.meta?.version ?? 0) =>
@@ -59,7 +59,7 @@ for (const kind of ['secret', 'config'] as const) {
     await t.throwsAsync(update({}, 1), { message: 'update out of sequence' });
   });
 
-  test(`a ${kind} that services use is not removed`, async (t) => {
+  test(`a ${kind} that services use cannot be removed`, async (t) => {
     const { createFile, createService, remove, store } = await controlFixture();
     const id = await createFile(kind, 'a');
     const uses =
@@ -80,7 +80,7 @@ for (const kind of ['secret', 'config'] as const) {
   });
 }
 
-test('the data of a secret is in no answer, that of a config is', async (t) => {
+test('responses include config data but never secret data', async (t) => {
   const { createFile, control, list, updateObject, store } = await controlFixture();
   const secret = await createFile('secret', 'pass', 'hush');
   const config = await createFile('config', 'conf', 'loud');
@@ -99,7 +99,7 @@ test('the data of a secret is in no answer, that of a config is', async (t) => {
   t.is(store.get('secret', secret)?.spec?.data.toString(), 'hush', 'it is still stored');
 });
 
-test('a removal and a new user of a secret cannot slip past each other', async (t) => {
+test('removing a secret cannot race with a service that starts to use it', async (t) => {
   const { createFile, createService, remove, store } = await controlFixture();
   const secretId = await createFile('secret', 'pass');
   const outcomes = await Promise.allSettled([
@@ -113,7 +113,7 @@ test('a removal and a new user of a secret cannot slip past each other', async (
   t.is(store.count('secret'), 1);
 });
 
-test('a secret of a driver has no data, keeps its driver, and waits until all managers know of it', async (t) => {
+test('a driver-backed secret has no data, keeps its driver and requires support from all managers', async (t) => {
   const driver = { name: 'vault', options: {} };
   const spec = SecretSpec.fromPartial({ name: 'a', driver });
   const old = nodeFixture({ spec: { role: NodeRole.MANAGER }, description: { features: [] } });

@@ -63,7 +63,7 @@ test('tasks are listed by service, node, desired state and name', async (t) => {
   t.deepEqual(await ids({ labels: ['tier=front'] }), ['t1', 't2']);
 });
 
-test('ended tasks of a removed service are not listed, so that docker stack rm sees their end', async (t) => {
+test('stopped tasks of a removed service are not listed, so that docker stack rm can finish', async (t) => {
   const status = { state: TaskState.SHUTDOWN };
   const task = [
     taskFixture({ id: 't1', serviceId: 'aa1', status }),
@@ -74,7 +74,7 @@ test('ended tasks of a removed service are not listed, so that docker stack rm s
   t.deepEqual((await list('task', {})).objects.map(idOf), ['t1', 't3']);
 });
 
-test('up-to-date tasks are those of the present spec, or of one that asks for the same', async (t) => {
+test('up-to-date tasks are those with the current spec or an equivalent one', async (t) => {
   const service = serviceFixture({
     specVersion: 3,
     spec: {
@@ -95,7 +95,7 @@ test('up-to-date tasks are those of the present spec, or of one that asks for th
   t.deepEqual(objects.map(idOf), ['t1', 't3', 't4']);
 });
 
-test('nodes are listed by role, hostname, labels of the node and of the engine', async (t) => {
+test('nodes are listed by role, hostname, node labels and engine labels', async (t) => {
   const node = [
     nodeFixture({ id: 'n1', spec: { role: NodeRole.MANAGER, labels: { zone: 'a' } } }),
     nodeFixture({
@@ -112,7 +112,7 @@ test('nodes are listed by role, hostname, labels of the node and of the engine',
   t.deepEqual(await ids({ labels: ['disk'] }), ['n2']);
 });
 
-test('a filter that a kind does not know is refused', async (t) => {
+test('a filter that the kind does not support is rejected', async (t) => {
   const { list } = await controlFixture();
   await t.throwsAsync(list('service', { nodeIds: ['n1'] }), {
     message: "invalid filter 'nodeIds': it applies to task, not to service",
@@ -122,7 +122,7 @@ test('a filter that a kind does not know is refused', async (t) => {
   });
 });
 
-test('service status counts what runs and what shall, and not what a dead host reported', async (t) => {
+test('service status counts running and desired tasks, and ignores reports from a down host', async (t) => {
   const replicated = serviceFixture({
     id: 's1',
     spec: { mode: { $case: 'replicated', value: { replicas: 4 } } },
@@ -150,7 +150,7 @@ test('service status counts what runs and what shall, and not what a dead host r
   t.deepEqual((await list('service')).serviceStatus, []);
 });
 
-test('service status counts only the present run of a job', async (t) => {
+test('service status counts only the current run of a job', async (t) => {
   const value = { maxConcurrent: 2, totalCompletions: 5 };
   const replicated = serviceFixture({
     id: 's1',
@@ -179,7 +179,7 @@ test('service status counts only the present run of a job', async (t) => {
   t.is(await tasks([TaskState.RUNNING]), 0);
 });
 
-test('a list of 1,000 services with their counts is one pass, in chunks below the limit', async (t) => {
+test('listing 1,000 services with their counts takes one pass, in chunks below the size limit', async (t) => {
   const { list, chunks, writer, store } = await controlFixture();
   for (let i = 0; i < 10; i++) {
     const actions = Array.from({ length: 100 }, (_, j) => {
@@ -205,7 +205,7 @@ test('a list of 1,000 services with their counts is one pass, in chunks below th
   );
 });
 
-test('an empty list is one chunk, which tells the index; a large object has its own', async (t) => {
+test('an empty list is one chunk with the index, and a large object gets its own chunk', async (t) => {
   const { chunks } = await controlFixture({
     config: ['c1', 'c2', 'c3'].map((id) =>
       configFixture({ id, spec: { name: id, data: Buffer.alloc(id === 'c2' ? 900_000 : 10) } }),
@@ -222,7 +222,7 @@ test('an empty list is one chunk, which tells the index; a large object has its 
   );
 });
 
-test('a list that was encoded before shows what has changed since, and no secrets', async (t) => {
+test('a cached list reflects later changes and contains no secret data', async (t) => {
   const { chunks, writer, store } = await controlFixture({ service: services });
   const shown = async () =>
     [...(await chunks('service'))].flatMap((bytes) =>

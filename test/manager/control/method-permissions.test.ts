@@ -13,7 +13,7 @@ const PATHS = [ControlService, AccessService].flatMap((service) =>
   Object.values(service).map(({ path }) => path),
 );
 
-test('each method of the services that act for users has a rule', (t) => {
+test('every user-facing RPC method has a permission rule', (t) => {
   t.deepEqual(Object.keys(METHOD_PERMISSIONS).sort(), PATHS.sort());
 });
 
@@ -41,7 +41,7 @@ const ALLOWED: Readonly<Record<string, string>> = {
 for (const path of PATHS) {
   const name = path.replace('/shoal.v1.', '');
   const expected = ALLOWED[name] ?? 'viewer operator admin';
-  test(`${name} may be called by ${expected || 'no user'}, and by hosts for themselves`, (t) => {
+  test(`${name} can be called by ${expected || 'no user'}, and by hosts on their own behalf`, (t) => {
     const isAllowed = (by: Caller) => {
       try {
         checkCall(by, path as AuthorizedPath);

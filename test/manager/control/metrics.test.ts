@@ -8,7 +8,7 @@ import { storeFixture } from '../../support/store.ts';
 
 const lines = (text: string) => text.split('\n').filter((line) => line !== '' && line[0] !== '#');
 
-test('a manager tells of nodes, tasks and services as its replica has them', async (t) => {
+test('a manager exports node, task and service metrics from its replica', async (t) => {
   const web = serviceFixture({
     id: 's1',
     spec: { name: 'web', mode: { $case: 'replicated', value: { replicas: 3 } } },
@@ -54,7 +54,7 @@ test('a manager tells of nodes, tasks and services as its replica has them', asy
   }
 });
 
-test('the leader tells what services are scaled by', (t) => {
+test('the leader exports the metrics that services are scaled by', (t) => {
   const scaled = ServiceAutoscaling.fromPartial({
     serviceId: 's1',
     serviceName: 'web',

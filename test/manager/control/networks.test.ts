@@ -77,7 +77,7 @@ const refused: [MessageInitShape<typeof NetworkSpec>, string, ErrorCode?][] = [
   [{ ingress: true, internal: true }, 'ingress network cannot be internal'],
 ];
 for (const [spec, message, code = 'invalid-argument'] of refused) {
-  test(`a network is refused: ${message}`, (t) => {
+  test(`a network is rejected: ${message}`, (t) => {
     const full = completeNetworkSpec(NetworkSpec.fromPartial({ name: 'backend', ...spec }));
     t.true(
       isShoalError(
@@ -120,13 +120,13 @@ const refusedIpam: [Partial<IpamConfig>[], string][] = [
   ],
 ];
 for (const [ipam, message] of refusedIpam) {
-  test(`a network is refused: ${message}`, (t) => {
+  test(`a network is rejected: ${message}`, (t) => {
     const spec = NetworkSpec.fromPartial({ name: 'backend', ipam });
     t.throws(() => checkNetworkSpec(completeNetworkSpec(spec)), { message });
   });
 }
 
-test('a network with IPv6 waits until all managers know of it', async (t) => {
+test('an IPv6 network requires support from all managers', async (t) => {
   const old = nodeFixture({
     spec: { role: NodeRole.MANAGER },
     description: { hostname: 'h1', features: ['users'] },
@@ -146,7 +146,7 @@ test('a network with IPv6 waits until all managers know of it', async (t) => {
   t.like(store.get('network', await createNetwork(spec)), { spec: { ipv6: true } });
 });
 
-test('a VXLAN number belongs to one network', async (t) => {
+test('a VXLAN ID can be used by only one network', async (t) => {
   const { createNetwork } = await controlFixture();
   const driverOptions = { 'com.docker.network.driver.overlay.vxlanid_list': '5000' };
   await createNetwork({ name: 'one', driverOptions });
@@ -155,7 +155,7 @@ test('a VXLAN number belongs to one network', async (t) => {
   });
 });
 
-test('a network is created as an overlay, for the allocator to fill in', async (t) => {
+test('a network is created as an overlay and left for the allocator to complete', async (t) => {
   const { createNetwork, store } = await controlFixture();
   const id = await createNetwork({
     name: 'backend',
@@ -171,7 +171,7 @@ test('a network is created as an overlay, for the allocator to fill in', async (
   t.like(store.get('network', id), { vni: 0, ipam: [], spec: { driver: 'overlay' } });
 });
 
-test('a name, a subnet and the place of the ingress network are taken once', async (t) => {
+test('network names, subnets and the ingress network are unique', async (t) => {
   const given = networkFixture({
     spec: { name: 'given', driver: 'overlay' },
     ipam: [{ subnet: '10.0.7.0/24' }],
@@ -189,7 +189,7 @@ test('a name, a subnet and the place of the ingress network are taken once', asy
   });
 });
 
-test('a network is not removed while a service asks for it', async (t) => {
+test('a network cannot be removed while a service references it', async (t) => {
   const { createNetwork, createService, remove, store } = await controlFixture();
   await createNetwork({ name: 'backend' });
   const container = { image: 'web' };
@@ -202,7 +202,7 @@ test('a network is not removed while a service asks for it', async (t) => {
   t.is(store.byName('network', 'backend'), undefined);
 });
 
-test('a task holds a network while it runs for a service that dropped it, and no longer', async (t) => {
+test('a network that a service dropped stays in use only while an old task runs on it', async (t) => {
   const { createNetwork, createService, remove, writer, store } = await controlFixture();
   const target = await createNetwork({ name: 'backend' });
   const serviceId = await createService();
@@ -225,7 +225,7 @@ test('a task holds a network while it runs for a service that dropped it, and no
   t.is(store.byName('network', 'backend'), undefined);
 });
 
-test('the ingress network goes only when nothing is published on it', async (t) => {
+test('the ingress network can be removed only when no service publishes a port on it', async (t) => {
   const { createService, remove } = await controlFixture();
   const id = await createService({ endpoint: { ports: [{ targetPort: 80 }] } });
   await t.throwsAsync(remove('network', 'ingress'), {

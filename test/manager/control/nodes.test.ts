@@ -27,7 +27,7 @@ const members = (...ids: [raftId: string, nodeId: string, active: boolean][]) =>
   })) satisfies ConsensusStatus['members'];
 const asNode = ({ kind }: StoreObject) => (kind?.$case === 'node' ? kind.value : undefined);
 
-test('availability and labels of a node change with its version', async (t) => {
+test('updating the availability and labels of a node changes its version', async (t) => {
   const node = nodeFixture();
   const { updateObject, store } = await controlFixture({ node: [node] });
   const version = () => store.get('node', node.id)?.meta?.version ?? 0;
@@ -45,7 +45,7 @@ test('availability and labels of a node change with its version', async (t) => {
   });
 });
 
-test('a host that took the name of another one does not get its labels', async (t) => {
+test('a host that takes the name of another host does not inherit its labels', async (t) => {
   const named = (id: string, state: NodeState) => {
     const node = nodeFixture({ id, status: { state, address: '' } });
     return { ...node, description: node.description && { ...node.description, hostname: 'h2' } };
@@ -66,7 +66,7 @@ test('a host that took the name of another one does not get its labels', async (
   );
 });
 
-test('the last manager is not demoted, also when two demotions come at once', async (t) => {
+test('the last manager cannot be demoted, even by two concurrent demotions', async (t) => {
   const nodes = [manager('1', 'm1'), manager('2', 'm2')];
   const { updateObject, store, consensus } = await controlFixture({ node: nodes });
   consensus.setStatus({ members: members(['1', 'm1', true], ['2', 'm2', true]) });
@@ -82,7 +82,7 @@ test('the last manager is not demoted, also when two demotions come at once', as
   });
 });
 
-test('a demotion that would leave no quorum of managers alive is refused', async (t) => {
+test('a demotion that would lose the quorum of live managers is rejected', async (t) => {
   const nodes = [manager('1', 'm1'), manager('2', 'm2'), manager('3', 'm3')];
   const { updateObject, store, consensus } = await controlFixture({ node: nodes });
   const demote = (id: string) =>
@@ -96,7 +96,7 @@ test('a demotion that would leave no quorum of managers alive is refused', async
   await t.notThrowsAsync(demote('m3'), 'the dead one may go');
 });
 
-test('a manager, or a node that is up, is not removed', async (t) => {
+test('a manager or a node that is up cannot be removed', async (t) => {
   const up = nodeFixture();
   const { remove, store } = await controlFixture({ node: [up, manager('1', 'm1')] });
   await t.throwsAsync(remove('node', 'm1', true), {
@@ -110,7 +110,7 @@ test('a manager, or a node that is up, is not removed', async (t) => {
   t.is(store.get('node', up.id), undefined);
 });
 
-test('the tasks of a removed node are orphaned, those that had ended are left as they were', async (t) => {
+test('removing a node orphans its active tasks and leaves its finished tasks unchanged', async (t) => {
   const node = nodeFixture({ status: { state: NodeState.DOWN } });
   const at = (state: TaskState) => taskFixture({ nodeId: node.id, status: { state } });
   const [running, failed] = [at(TaskState.RUNNING), at(TaskState.FAILED)];
@@ -120,7 +120,7 @@ test('the tasks of a removed node are orphaned, those that had ended are left as
   t.is(store.get('task', failed.id)?.status?.state, TaskState.FAILED);
 });
 
-test('a node removed with more tasks than one transaction holds goes with all of them', async (t) => {
+test('removing a node handles all its tasks, even if they exceed one transaction', async (t) => {
   const node = nodeFixture({ status: { state: NodeState.DOWN } });
   const { remove, store, writer } = await controlFixture({ node: [node] });
   const tasks = Array.from({ length: 1500 }, () => taskFixture({ nodeId: node.id }));
@@ -134,7 +134,7 @@ test('a node removed with more tasks than one transaction holds goes with all of
   t.deepEqual([...states], [TaskState.ORPHANED]);
 });
 
-test('nodes are shown with who leads and who is reachable', async (t) => {
+test('nodes are returned with their leader and reachability status', async (t) => {
   const nodes = ['1', '2', '3'].map((raftId) => manager(raftId, `m${raftId}`));
   const { list, consensus } = await controlFixture({ node: [...nodes, nodeFixture()] });
   const three = members(['1', 'm1', true], ['2', 'm2', true], ['3', 'm3', false]);
@@ -155,7 +155,7 @@ test('nodes are shown with who leads and who is reachable', async (t) => {
   t.deepEqual((await shown())[2], [false, true]);
 });
 
-test('an update of a node is out of sequence only after a change of its spec', async (t) => {
+test('a node update is out of sequence only after a change to its spec', async (t) => {
   const node = nodeFixture();
   const { updateObject, store, writer } = await controlFixture({ node: [node] });
   const stored = () => store.get('node', node.id) ?? node;

@@ -429,7 +429,7 @@ test('an operator cannot change a label that a template of a privileged service 
   await t.throwsAsync(the.update(operator, { container, labels: { site: '../etc' } }), DENIED);
 });
 
-test('an update cannot name a later version than the one that it is authorized against', async (t) => {
+test('an update cannot specify a later version than the one that it is authorized against', async (t) => {
   const the = await setUp();
   await the.create(service());
   the.control.update = () => Promise.reject(new Error('the update was authorized'));
@@ -438,7 +438,7 @@ test('an update cannot name a later version than the one that it is authorized a
   });
 });
 
-test('an operator without a scope sets priorities, but cannot touch what the cluster uses', async (t) => {
+test('an unscoped operator can set priorities, but cannot modify objects that the cluster uses', async (t) => {
   const the = await setUp();
   const control = the.by({ ...operator, scope: [] });
   await control.create({ object: service({ labels: { 'shoal.place-priority': '9' } }) });

@@ -70,7 +70,7 @@ const replicas =
     mode: { $case: 'replicated' as const, value: { replicas: count } },
   });
 
-test('planService() tells where more tasks go, and which stay', async (t) => {
+test('planService() reports where new tasks are placed and which tasks stay', async (t) => {
   const { plan, isUntouched } = await twoTasks();
   const more = await plan(replicas(4));
   t.deepEqual(lines(more), ['web.3 - h3', 'web.4 - h1']);
@@ -78,13 +78,13 @@ test('planService() tells where more tasks go, and which stay', async (t) => {
   t.true(isUntouched());
 });
 
-test('planService() tells which tasks go', async (t) => {
+test('planService() reports which tasks are removed', async (t) => {
   const { plan } = await twoTasks();
   t.deepEqual(lines(await plan(replicas(1))), ['web.2 h2 -']);
   t.deepEqual(lines(await plan(replicas(2))), []);
 });
 
-test('planService() rolls the whole update, also one of very many tasks', async (t) => {
+test('planService() simulates the whole rolling update, even with many tasks', async (t) => {
   const { plan, clock } = await twoTasks();
   const image = (spec: ServiceSpec) => ({
     ...spec,
@@ -106,7 +106,7 @@ test('planService() rolls the whole update, also one of very many tasks', async 
   t.deepEqual([many.tasks.length, many.moreTasks, many.kept, many.note], [1000, 1000, 0, '']);
 });
 
-test('planService() says why a task would wait, and what an update waits for', async (t) => {
+test('planService() reports why a task would be pending and what blocks an update', async (t) => {
   const { plan } = await twoTasks();
   const ssd = (spec: ServiceSpec) => ({
     ...spec,
@@ -117,7 +117,7 @@ test('planService() says why a task would wait, and what an update waits for', a
   t.regex(note, /waits? for.*web\.1|no suitable node/);
 });
 
-test('planService() tells which tasks of other services would make room', async (t) => {
+test('planService() reports which tasks of other services would be preempted', async (t) => {
   const half = taskSpecFixture({ resources: { reservations: { memoryBytes: 5 * GIB } } });
   const batch = serviceFixture({ spec: { name: 'batch', task: half } });
   const fixture = await controlFixture({
@@ -141,7 +141,7 @@ test('planService() tells which tasks of other services would make room', async 
   ]);
 });
 
-test('planService() judges a new service as its creation does', async (t) => {
+test('planService() validates a new service in the same way as creating it', async (t) => {
   const { control, isUntouched } = await twoTasks();
   const create = (spec: object) => {
     const object = { kind: { $case: 'service' as const, value: Service.fromPartial({ spec }) } };
@@ -166,7 +166,7 @@ const where = (tasks: readonly Task[]) =>
   Object.fromEntries(tasks.map(({ slot, nodeId }) => [slot, nodeId]));
 
 for (let seed = 1; seed <= 20; seed++) {
-  test(`what planService() says is what happens, seed ${seed}`, async (t) => {
+  test(`planService() predicts the actual outcome, seed ${seed}`, async (t) => {
     const random = new SeededRandom(seed);
     const one = <T>(...values: readonly T[]) =>
       values[Math.floor(random.next() * values.length)] as T;
@@ -247,7 +247,7 @@ test('explainService() names the rule that each node fails, and the next node', 
   await t.throwsAsync(control.explainService({ service: 'nope' }), { message: /not found/ });
 });
 
-test('explainService() says what the successor of a task on a lost host waits for', async (t) => {
+test('explainService() reports what blocks the replacement of a task on a lost host', async (t) => {
   const labels = { 'shoal.partition': 'stop-after 2m' };
   const service = serviceFixture({ spec: { name: 'db', labels } });
   const lost = host('h1', { status: { state: NodeState.DOWN, address: '' } });
@@ -262,7 +262,7 @@ test('explainService() says what the successor of a task on a lost host waits fo
   );
 });
 
-test('explainService() numbers tasks of jobs as docker does', async (t) => {
+test('explainService() numbers job tasks as Docker does', async (t) => {
   const mode = { $case: 'replicatedJob' as const, value: { maxConcurrent: 1 } };
   const service = serviceFixture({ spec: { name: 'batch', mode } });
   const task = [{ ...runs(service, 1, 'h1'), jobIteration: 0 }];
@@ -270,7 +270,7 @@ test('explainService() numbers tasks of jobs as docker does', async (t) => {
   t.is(explainService(fixture, 'batch').tasks[0]?.name, 'batch.0');
 });
 
-test('explainService() says why a task waits, and what is better now', async (t) => {
+test('explainService() reports why a task is pending and what has improved since', async (t) => {
   const service = serviceFixture({ spec: { name: 'web' } });
   const waits = taskOf(service, {
     slot: 3,

@@ -1,7 +1,7 @@
 import test from 'ava';
 import { ReadWriteLock } from '../../../manager/control/read-write-lock.ts';
 
-test('turns are taken one at a time, in order, also after one that failed', async (t) => {
+test('exclusive holders run one at a time and in order, even after one fails', async (t) => {
   const turns = new ReadWriteLock();
   const log: string[] = [];
   const take = (name: string, fail = false) =>
@@ -20,7 +20,7 @@ test('turns are taken one at a time, in order, also after one that failed', asyn
   );
 });
 
-test('who gave up while waiting does nothing, and the line is bounded', async (t) => {
+test('a canceled waiter never runs, and the queue is bounded', async (t) => {
   const turns = new ReadWriteLock(2);
   const { promise, resolve: open } = Promise.withResolvers<void>();
   const first = turns.exclusive(() => promise);
@@ -43,7 +43,7 @@ test('who gave up while waiting does nothing, and the line is bounded', async (t
   t.is(await third, 'third');
 });
 
-test('those who go together do, and nobody overtakes who goes alone', async (t) => {
+test('shared holders run concurrently and never overtake an exclusive holder', async (t) => {
   const turns = new ReadWriteLock();
   const log: string[] = [];
   const doors = new Map<string, () => void>();

@@ -25,7 +25,7 @@ const created = (): Change => ({
   previous: undefined,
 });
 
-test('the last 256 changes are kept, without tasks and without what came as a snapshot', (t) => {
+test('the last 256 changes are kept, excluding tasks and changes from snapshots', (t) => {
   const store = new Commits();
   const recent = new RecentChanges(store);
   const task: Change = {
@@ -46,7 +46,7 @@ test('the last 256 changes are kept, without tasks and without what came as a sn
   );
 });
 
-test('what a file holds is not kept alive', (t) => {
+test('recent changes do not retain config data', (t) => {
   const store = new Commits();
   const recent = new RecentChanges(store);
   const object = configFixture({ spec: { name: 'conf', data: Buffer.alloc(1 << 20) } });
@@ -57,7 +57,7 @@ test('what a file holds is not kept alive', (t) => {
   t.is(kept?.change.table === 'config' && kept.change.object.spec?.name, 'conf');
 });
 
-test('of decisions those that changed a count are kept, and nothing of the log before', (t) => {
+test('only scaling decisions that changed the count are kept, without earlier records', (t) => {
   const store = new Commits();
   const recent = new RecentChanges(store);
   const decided = (to: number): Change => {

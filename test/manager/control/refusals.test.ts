@@ -27,13 +27,13 @@ async function behind() {
   return { ...fixture, id, seenVersion: store.index + 1 };
 }
 
-test('an update of a version that is not applied here yet is carried out', async (t) => {
+test('an update succeeds when this replica has not yet applied the version that it names', async (t) => {
   const { id, seenVersion, store, updateObject } = await behind();
   await updateObject('config', id, seenVersion, { spec: { name: 'conf', labels: { x: '2' } } });
   t.deepEqual(store.get('config', id)?.spec?.labels, { x: '2' });
 });
 
-test('an update of an old version stays refused', async (t) => {
+test('an update of an outdated version is still rejected', async (t) => {
   const { id, seenVersion, store, updateObject } = await behind();
   const update = updateObject('config', id, seenVersion - 2, { spec: { name: 'conf' } });
   const error = await t.throwsAsync(update, { message: 'update out of sequence' });
@@ -41,7 +41,7 @@ test('an update of an old version stays refused', async (t) => {
   t.deepEqual(store.get('config', id)?.spec?.labels, { x: '1' });
 });
 
-test('what is removed here before it is known here is found', async (t) => {
+test('removing an object succeeds when this replica has not yet applied its creation', async (t) => {
   const { consensus, createFile, remove, store } = await controlFixture();
   let isBehind = true;
   consensus.readBarrier = async () => {
@@ -55,7 +55,7 @@ test('what is removed here before it is known here is found', async (t) => {
   t.is(store.count('config'), 0);
 });
 
-test('a request that is wrong in any state asks nobody', async (t) => {
+test('a request that is invalid in any state is rejected without a read barrier', async (t) => {
   const { consensus, createFile } = await controlFixture();
   await t.throwsAsync(createFile('config', 'a b'), { message: /^invalid name/ });
   t.is(consensus.barriers, 0);

@@ -86,7 +86,7 @@ for (const [before, action, after] of [
   });
 }
 
-test('another count says nothing of an update that is held, and its way back stays', async (t) => {
+test('scaling a service keeps a held update and its rollback target', async (t) => {
   const { put, update, service, id } = await setUp();
   await update({ task: { container: { image: 'web:2' } } });
   await put({ updateStatus: status('paused', 'canary') });
@@ -150,7 +150,7 @@ for (const [what, spec, task, nodes, refusal] of [
   ],
   ['a global service without', startFirst(everywhere), {}, [1], undefined],
 ] as const) {
-  test(`an update that cannot go on is refused at once: ${what}`, async (t) => {
+  test(`an update that cannot make progress is rejected immediately: ${what}`, async (t) => {
     const withImage = (image: string) => ({ ...spec, task: { container: { image }, ...task } });
     const { run, update, service, id } = await setUp(withImage('web:1'));
     await run(...nodes);
@@ -168,7 +168,7 @@ for (const [what, on, budget, moved] of [
   ['all on one node', [1, 1, 1, 1, 1, 1], 10, 4],
   ['within the budget', [1, 1, 1, 1, 1, 1], 3, 3],
 ] as const) {
-  test(`rebalance moves no more than it has to: ${what}`, async (t) => {
+  test(`rebalance moves as few tasks as possible: ${what}`, async (t) => {
     const { run, act, service, id } = await setUp(replicas(on.length));
     await run(...on);
     await act('rebalance', budget);
@@ -176,7 +176,7 @@ for (const [what, on, budget, moved] of [
   });
 }
 
-test('rebalance goes by the room on nodes, and not into an update', async (t) => {
+test('rebalance respects node capacity and is rejected during an update', async (t) => {
   const reservations = { memoryBytes: 3 * 1024 ** 3 };
   const { run, act, put, service, id, updateObject, store } = await setUp({
     ...replicas(4),
@@ -194,7 +194,7 @@ test('rebalance goes by the room on nodes, and not into an update', async (t) =>
   await t.throwsAsync(act('rebalance', 0), { message: /budget 0 is not valid/ });
 });
 
-test('a drained node has a time by which its tasks stop, also for clients that do not know of it', async (t) => {
+test('a drained node gets a drain deadline, even from clients that do not support the field', async (t) => {
   const { updateObject, store, clock } = await setUp();
   const id = NODES[0]?.id ?? '';
   const set = (spec: object) =>

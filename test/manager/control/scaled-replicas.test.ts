@@ -62,7 +62,7 @@ for (const [title, before, given, labels, count, declared] of TABLE) {
   });
 }
 
-test('a rollback is not about the count', (t) => {
+test('a rollback keeps the autoscaled replica count', (t) => {
   const stored = { spec: specOf(7, FROM_2_TO_10), declaredReplicas: 2 };
   const counted = countedSpec(specOf(3, FROM_2_TO_10), stored, false);
   t.is(replicas(counted.spec), 7);
@@ -75,7 +75,7 @@ const AUTOSCALE = {
   metrics: [{ kind: { $case: 'cpu' as const, value: { average: 0.5 } } }],
 };
 
-test('a client that does not know the field keeps it, one that means it takes it away', async (t) => {
+test('an update that omits the autoscale field keeps it, and an explicit removal deletes it', async (t) => {
   const { createService, service, updateService } = await controlFixture();
   const id = await createService({ autoscale: AUTOSCALE });
   const change = async (...[spec, options]: [object, object?]) => {
@@ -89,7 +89,7 @@ test('a client that does not know the field keeps it, one that means it takes it
   t.is(await change(image, { removeAutoscale: true }), undefined);
 });
 
-test('what the autoscaler set survives a deploy of the same file, and a rollback', async (t) => {
+test('the autoscaled count survives a redeploy of the same file and a rollback', async (t) => {
   const { createService, service, updateService, writer, store } = await controlFixture();
   const mode = (count: number) => ({
     mode: { $case: 'replicated' as const, value: { replicas: count } },
@@ -112,7 +112,7 @@ test('what the autoscaler set survives a deploy of the same file, and a rollback
   t.is((await service(id)).declaredReplicas, 40);
 });
 
-test('a file that says no count leaves it to the load, also where one was declared before', async (t) => {
+test('a file without a replica count leaves it to the autoscaler, even if one was declared before', async (t) => {
   const { createService, service, updateService, writer, store } = await controlFixture();
   const mode = (count?: number) => ({
     mode: { $case: 'replicated' as const, value: count === undefined ? {} : { replicas: count } },
@@ -129,7 +129,7 @@ test('a file that says no count leaves it to the load, also where one was declar
   t.is(replicas((await service(id)).spec), 1, 'as in Swarm where nothing scales it');
 });
 
-test('secrets of a source must exist, and cannot be removed while they are named', async (t) => {
+test('the secrets of a metric source must exist and cannot be removed while referenced', async (t) => {
   const { createService, createFile, remove } = await controlFixture();
   const labels = {
     'autoscale.max': '5',

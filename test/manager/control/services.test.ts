@@ -20,7 +20,7 @@ test('a service is created, read by id, name and prefix, and removed', async (t)
   await t.throwsAsync(remove('service', 'web'), { message: 'service web not found' });
 });
 
-test('a service that its hosts have to stop in time waits until all managers know of it', async (t) => {
+test('a stop-after partition policy requires support from all managers', async (t) => {
   const old = nodeFixture({
     spec: { role: NodeRole.MANAGER },
     description: { hostname: 'h1', features: ['users'] },
@@ -34,7 +34,7 @@ test('a service that its hosts have to stop in time waits until all managers kno
   });
 });
 
-test('options of mounts and networks that an earlier manager would drop wait for its update', async (t) => {
+test('mount and network options are rejected while an older manager would drop them', async (t) => {
   const old = nodeFixture({ spec: { role: NodeRole.MANAGER }, description: { hostname: 'h1' } });
   const { createService } = await controlFixture({ node: [old] });
   const mounting = (mount: object) => ({
@@ -54,7 +54,7 @@ test('options of mounts and networks that an earlier manager would drop wait for
   }
 });
 
-test('reads wait for the leader, unless they may be stale', async (t) => {
+test('reads wait for the leader unless stale reads are allowed', async (t) => {
   const { control, createService, consensus } = await controlFixture();
   await createService();
   t.is(consensus.barriers, 0);
@@ -68,7 +68,7 @@ test('reads wait for the leader, unless they may be stale', async (t) => {
   t.is(consensus.barriers, 2);
 });
 
-test('a name that is taken is refused in the words of Swarm, also when two come at once', async (t) => {
+test("a duplicate name is rejected with Swarm's message, even for concurrent requests", async (t) => {
   const { createService, store } = await controlFixture();
   const outcomes = await Promise.allSettled([createService(), createService()]);
   t.deepEqual(outcomes.map(({ status }) => status).sort(), ['fulfilled', 'rejected']);
@@ -79,7 +79,7 @@ test('a name that is taken is refused in the words of Swarm, also when two come 
   t.is(store.count('service'), 1);
 });
 
-test('a policy waits until managers and hosts know of it', async (t) => {
+test('a network policy must be valid and requires support from all managers', async (t) => {
   const old = nodeFixture({ description: { hostname: 'h1' }, spec: { role: NodeRole.MANAGER } });
   const { createService, store } = await controlFixture({ node: [old] });
   const labels = { 'shoal.allow-from': 'web' };
@@ -93,13 +93,13 @@ test('a policy waits until managers and hosts know of it', async (t) => {
   t.is(store.count('service'), 0);
 });
 
-test('a service without a name gets one', async (t) => {
+test('a service without a name gets a generated one', async (t) => {
   const { createService, service } = await controlFixture();
   const id = await createService({ name: '' });
   t.is((await service(id)).spec?.name, `service-${id.slice(-8)}`);
 });
 
-test('of two clients that update the same version one is out of sequence', async (t) => {
+test('when two clients update the same version, one is out of sequence', async (t) => {
   const { createService, service, updateService } = await controlFixture();
   const id = await createService();
   const { meta } = await service(id);
@@ -118,7 +118,7 @@ test('of two clients that update the same version one is out of sequence', async
   t.is((await service(id)).spec?.task?.container?.image, 'web:2');
 });
 
-test('an update that loses against a write inside the cluster is out of sequence', async (t) => {
+test('an update that loses a race with an internal write is out of sequence', async (t) => {
   const { createService, service, updateService, writer, store } = await controlFixture();
   const id = await createService();
   const stored = store.get('service', id) as Service;
@@ -129,7 +129,7 @@ test('an update that loses against a write inside the cluster is out of sequence
   t.is((await service(id)).allocationError, 'x');
 });
 
-test('spec_version counts changes of the task only, and only they begin an update', async (t) => {
+test('only task spec changes increment spec_version and start an update', async (t) => {
   const { createService, service, updateService, clock } = await controlFixture();
   const id = await createService();
   const change = async (spec: Parameters<typeof updateService>[2]) => {
@@ -167,7 +167,7 @@ test('spec_version counts changes of the task only, and only they begin an updat
   t.is(more.updateStatus, undefined);
 });
 
-test('each update of a job runs it again, and none is rolled', async (t) => {
+test('each update of a job reruns it without a rolling update', async (t) => {
   const { createService, service, updateService, clock } = await controlFixture();
   const mode = {
     $case: 'replicatedJob' as const,
@@ -186,7 +186,7 @@ test('each update of a job runs it again, and none is rolled', async (t) => {
   }
 });
 
-test('a job with a schedule runs when it is forced, not when it is created or updated', async (t) => {
+test('a scheduled job runs when forced, but not when created or updated', async (t) => {
   const { createService, service, updateService, clock } = await controlFixture();
   const mode = {
     $case: 'replicatedJob' as const,
@@ -224,7 +224,7 @@ test('a job with a schedule runs when it is forced, not when it is created or up
   });
 });
 
-test('an update that changes nothing keeps the spec that a rollback leads to', async (t) => {
+test('a no-op update keeps the rollback target', async (t) => {
   const { createService, service, updateService } = await controlFixture();
   const id = await createService();
   for (const tag of ['web:2', 'web:2']) {
@@ -233,7 +233,7 @@ test('an update that changes nothing keeps the spec that a rollback leads to', a
   t.is((await service(id)).previousSpec?.task?.container?.image, 'web:1');
 });
 
-test('a rollback takes the previous spec, and rolling back twice toggles', async (t) => {
+test('a rollback restores the previous spec, and a second rollback undoes the first', async (t) => {
   const { createService, service, updateService } = await controlFixture();
   const id = await createService();
   const rollback = async () => {
@@ -248,7 +248,7 @@ test('a rollback takes the previous spec, and rolling back twice toggles', async
   t.deepEqual(await rollback(), ['web:2', 'rollback_started', 4]);
 });
 
-test('name and mode of a service never change', async (t) => {
+test('the name and mode of a service are immutable', async (t) => {
   const { createService, service, updateService } = await controlFixture();
   const id = await createService();
   const { meta } = await service(id);
@@ -260,7 +260,7 @@ test('name and mode of a service never change', async (t) => {
   });
 });
 
-test('registry credentials are never shown, and survive a client that sends back what it read', async (t) => {
+test('registry credentials are never returned, and survive a read-modify-write update', async (t) => {
   const { createService, service, updateService, store, list } = await controlFixture();
   const container = { image: 'web:1', registryAuth: 'SECRET-1' };
   const id = await createService({ task: { container } });
@@ -287,7 +287,7 @@ test('registry credentials are never shown, and survive a client that sends back
   );
 });
 
-test('ports that another service has are refused, by mode and protocol', async (t) => {
+test('ports that conflict with another service are rejected, by mode and protocol', async (t) => {
   const { createService, service, updateService, store, writer } = await controlFixture();
   const port = (publishedPort: number, publishMode = 'ingress', protocol = 'tcp') => ({
     endpoint: { ports: [{ targetPort: 80, publishedPort, publishMode, protocol }] },
@@ -326,7 +326,7 @@ test('ports that another service has are refused, by mode and protocol', async (
   );
 });
 
-test('of two services that want one port at once only one gets it', async (t) => {
+test('only one of two services that request a port concurrently gets it', async (t) => {
   const { createService } = await controlFixture();
   const endpoint = { ports: [{ targetPort: 80, publishedPort: 80 }] };
   const outcomes = await Promise.allSettled(
@@ -382,7 +382,7 @@ test('networks are resolved to ids by id or name, and must exist', async (t) => 
   );
 });
 
-test('secrets and configs are resolved by id or name, with the usual target filled in', async (t) => {
+test('secrets and configs are resolved by id or name and get the default target', async (t) => {
   const { createService, createFile, service } = await controlFixture();
   const secretId = await createFile('secret', 'pass');
   const configId = await createFile('config', 'conf');
@@ -402,7 +402,7 @@ test('secrets and configs are resolved by id or name, with the usual target fill
   t.like(container?.configs[0], { configId, configName: 'conf' });
 });
 
-test('secrets that do not exist, or have one target, are refused', async (t) => {
+test('missing secrets and invalid or conflicting secret targets are rejected', async (t) => {
   const { createService, createFile } = await controlFixture();
   const id = await createFile('secret', 'pass');
   await createFile('secret', 'other');
@@ -426,7 +426,7 @@ test('secrets that do not exist, or have one target, are refused', async (t) => 
   );
 });
 
-test('a follower does nothing: the error says that it is not the leader', async (t) => {
+test('a follower rejects writes with a not-leader error', async (t) => {
   const { createService, consensus, store } = await controlFixture();
   consensus.setStatus({ isLeader: false, leaderRaftId: '2' });
   const error = await t.throwsAsync(createService());
@@ -434,7 +434,7 @@ test('a follower does nothing: the error says that it is not the leader', async 
   t.is(store.count('service'), 0);
 });
 
-test('a request without an object, or with one that clients do not make, is refused', async (t) => {
+test('a request without an object, or for a kind that clients cannot create, is rejected', async (t) => {
   const { control, create, updateObject } = await controlFixture();
   await t.throwsAsync(control.create({ object: undefined }), {
     message: 'the request has no object to create',

@@ -52,7 +52,7 @@ async function fixture() {
   return { find, noted, consensus };
 }
 
-test('a container is found by its id, the beginning of it, and its name', async (t) => {
+test('a container is found by id, id prefix and name', async (t) => {
   const { find, consensus } = await fixture();
   const id = FIRST.status?.container?.containerId ?? '';
   for (const name of [id, id.slice(0, 14), `web.1.${FIRST.id}`, `/web.1.${FIRST.id}`]) {
@@ -62,7 +62,7 @@ test('a container is found by its id, the beginning of it, and its name', async 
   t.like(await find(`web.2.${SECOND.id}`), { nodeName: 'h3', address: '' });
 });
 
-test('what is no container of a task is not found', async (t) => {
+test('a container that does not belong to a task is not found', async (t) => {
   const { find, noted, consensus } = await fixture();
   await t.throwsAsync(() => find('web'));
   t.is(consensus.barriers, 0, 'names of services cost nothing');
@@ -82,7 +82,7 @@ test('what is no container of a task is not found', async (t) => {
   t.deepEqual(noted, []);
 });
 
-test('actions are written down, also refused ones, and reads are not', async (t) => {
+test('container actions are audited, including denied ones, and reads are not', async (t) => {
   const { find, noted } = await fixture();
   const id = FIRST.status?.container?.containerId ?? '';
   await find(id);

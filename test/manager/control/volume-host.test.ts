@@ -13,7 +13,7 @@ const NODE = nodeFixture({
 });
 const VIEWER = { ...SOCKET_CALLER, role: 'viewer', mayUseHosts: false, way: 'token' } as const;
 
-test('a node is found by name, for those who may use hosts; what they change is written down', async (t) => {
+test('volume requests find a node by name, require the permission to use hosts and audit changes', async (t) => {
   const { store } = await storeFixture({ node: [NODE] });
   const noted: Subject[] = [];
   const audit: AuditTrail = {

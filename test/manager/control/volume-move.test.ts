@@ -33,7 +33,7 @@ async function setUp(spec: MessageInitShape<typeof ServiceSpec> = {}) {
   return { ...fixture, id, step, add };
 }
 
-test('tasks stop at the old node alone, and their successors are sent to the new one', async (t) => {
+test('a volume move stops tasks only on the old node and sends their replacements to the new one', async (t) => {
   const { id, step, add, service } = await setUp();
   const running = { status: { state: TaskState.RUNNING } };
   const here = await add({ slot: 1, nodeId: FROM.id, ...running });
@@ -58,7 +58,7 @@ test('tasks stop at the old node alone, and their successors are sent to the new
   await t.throwsAsync(step('renew'), { message: /for moving volume data has expired/ });
 });
 
-test('nothing is placed before the successors are there', async (t) => {
+test('the place step waits until the replacement tasks exist', async (t) => {
   const { step, add, clock } = await setUp();
   await add({ slot: 1, nodeId: FROM.id, status: { state: TaskState.RUNNING } });
   await step('hold');
@@ -70,7 +70,7 @@ test('nothing is placed before the successors are there', async (t) => {
   t.is(next()?.volumeNodeId, TO.id);
 });
 
-test('a move that is given up leaves the tasks where their volume is', async (t) => {
+test('an aborted move leaves the tasks on the node that has their volume', async (t) => {
   const { id, step, add, service } = await setUp();
   await step('release');
   await step('hold');
@@ -90,7 +90,7 @@ for (const [spec, reason] of [
   [{ labels: { 'shoal.place-volume': 'ignore' } }, /label shoal.place-volume/],
   [{ task: container('data', 'logs') }, /also use logs/],
 ] as const) {
-  test(`refused: ${reason.source}`, async (t) => {
+  test(`a volume move is rejected: ${reason.source}`, async (t) => {
     const { step } = await setUp(spec as MessageInitShape<typeof ServiceSpec>);
     await t.throwsAsync(step('hold'), { message: reason });
   });

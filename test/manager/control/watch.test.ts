@@ -24,7 +24,7 @@ const names = ({ events }: WatchChunk) =>
     object?.kind?.$case === 'config' ? object.kind.value.spec?.name : undefined,
   );
 
-test('a watch that was lost before anything happened resumes where it began', async (t) => {
+test('a watch that disconnects before any event resumes from its starting index', async (t) => {
   const fixture = await controlFixture();
   const began = await watch(fixture, { kinds: ['config'] })();
   t.deepEqual(began, { index: fixture.store.index, atMs: 0, events: [] });
@@ -33,7 +33,7 @@ test('a watch that was lost before anything happened resumes where it began', as
   t.deepEqual(names(await resumed()), ['missed']);
 });
 
-test('what is resumed after any chunk of a large entry brings all that came after that chunk', async (t) => {
+test('resuming after any chunk of a large entry delivers all later events', async (t) => {
   const fixture = await controlFixture();
   const data = Buffer.alloc(400 * 1024); // Two of these do not fit in one chunk.
   const next = watch(fixture, { kinds: ['config'] });
@@ -56,7 +56,7 @@ test('what is resumed after any chunk of a large entry brings all that came afte
   t.deepEqual(told, ['one', 'two', 'three']);
 });
 
-test('a watch is told how far it is while only other kinds change, before the history runs out', async (t) => {
+test('a watch receives progress updates while only other kinds change, so that it can resume', async (t) => {
   const fixture = await controlFixture();
   const { store, writer } = fixture;
   const next = watch(fixture, { kinds: ['config'] });

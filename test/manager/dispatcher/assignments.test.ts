@@ -183,7 +183,7 @@ function actionOf(store: Store, step: Step) {
   }
 }
 
-test('what a node is told by changes is what a complete set would say', (t) => {
+test('incremental assignments add up to the complete set', (t) => {
   const rounds = fc.array(fc.array(stepArbitrary, { minLength: 1, maxLength: 4 }), {
     maxLength: 25,
   });
@@ -278,7 +278,7 @@ const READINESS: readonly [string, Partial<Task>, NodeState, boolean | undefined
   ['shall be removed', { desiredState: TaskState.REMOVE }, NodeState.READY, false],
 ];
 for (const [what, fields, state, ready] of READINESS) {
-  test(`an endpoint whose task ${what} has ready ${ready}`, (t) => {
+  test(`an endpoint whose task ${what} has ready=${ready}`, (t) => {
     const { index } = indexOf({
       nodes: [nodeFixture({ id: 'n1', status: { state } })],
       tasks: [running({ id: 't1', nodeId: 'n1', ...fields })],
@@ -308,7 +308,7 @@ for (const state of [TaskState.ASSIGNED, TaskState.STARTING, TaskState.RUNNING])
   });
 }
 
-test('a task that has ended stays known to its node without what it needed; one not assigned yet is nobody’s business', (t) => {
+test('a finished task is sent without its dependencies, and a pending task is not sent', (t) => {
   const { index } = indexOf({
     nodes: [nodeFixture({ id: 'n1' })],
     tasks: [
@@ -324,7 +324,7 @@ test('a task that has ended stays known to its node without what it needed; one 
   t.deepEqual([...whole(index, 'n1').keys()], ['task/t1']);
 });
 
-test('a status that only repeats what the node said is not sent back to it', (t) => {
+test('a status change that the node itself reported is not sent back to it', (t) => {
   const task = running({ id: 't1', nodeId: 'n1' });
   const { store, touches } = indexOf({ nodes: [nodeFixture({ id: 'n1' })], tasks: [task] });
   const stored = store.get('task', 't1');
@@ -338,7 +338,7 @@ test('a status that only repeats what the node said is not sent back to it', (t)
   t.deepEqual(touches, []);
 });
 
-test('a node sees the secrets of its own tasks and of no others', (t) => {
+test('a node receives only the secrets of its own tasks', (t) => {
   const { store, index } = indexOf({
     nodes: [nodeFixture({ id: 'n1' }), nodeFixture({ id: 'n2' })],
     tasks: [
@@ -358,7 +358,7 @@ test('a node sees the secrets of its own tasks and of no others', (t) => {
   t.false([...index.keysOf('n2')].includes('secret/mine'));
 });
 
-test('every node follows the ingress network, and only there a VIP has ports', (t) => {
+test('every node receives the ingress network, and only VIPs on that network have ports', (t) => {
   const ports = [
     { name: '', protocol: 'tcp', targetPort: 80, publishedPort: 30001, publishMode: 'ingress' },
     { name: '', protocol: 'tcp', targetPort: 81, publishedPort: 0, publishMode: 'ingress' },
@@ -391,7 +391,7 @@ test('every node follows the ingress network, and only there a VIP has ports', (
   t.like(plain.index.item('n1', 'vip/net/svc')?.item?.value, { ports: [] });
 });
 
-test('a change of one task touches one key for each node on its network', (t) => {
+test('a change to one task updates one key for each node on its network', (t) => {
   const nodes = ['n1', 'n2', 'n3'].map((id) => nodeFixture({ id }));
   const tasks = Array.from({ length: 60 }, (_, i) =>
     running({ id: `t${i}`, nodeId: `n${(i % 2) + 1}` }),
@@ -403,7 +403,7 @@ test('a change of one task touches one key for each node on its network', (t) =>
   t.deepEqual(touches.sort(), ['n1 endpoint/net/t0', 'n1 task/t0', 'n2 endpoint/net/t0']);
 });
 
-test('followers() names the nodes that are shown a network’s endpoints', (t) => {
+test("followers() returns the nodes that receive a network's endpoints", (t) => {
   const store = new Store();
   const on = (id: string, nodeId: string, networkIds: readonly string[]) =>
     taskFixture({
@@ -428,7 +428,7 @@ test('followers() names the nodes that are shown a network’s endpoints', (t) =
   t.deepEqual([...index.followers(['a', 'ingress'])].sort(), NODES, 'all serve published ports');
 });
 
-test('the nodes of a service that follows its load measure what its metrics need', (t) => {
+test('nodes of an autoscaled service collect the samples that its metrics need', (t) => {
   const service = serviceFixture({ id: 'svc', spec: { name: 'web' } });
   const tasks = [running({ id: 't1', nodeId: 'n1' }), running({ id: 't2', nodeId: 'n2' })];
   const { store, index, touches } = indexOf({ services: [service], tasks });
@@ -457,7 +457,7 @@ test('the nodes of a service that follows its load measure what its metrics need
   t.is(item('n2'), undefined);
 });
 
-test('connections are held for a service that may go to none, as long as it may', (t) => {
+test('connections are held only while a service is allowed to scale to zero', (t) => {
   const service = (autoscale: MessageInitShape<typeof AutoscaleSpec> | undefined) =>
     serviceFixture({
       id: 'svc',

@@ -29,7 +29,7 @@ function setUp(peer: string | undefined) {
   return { acknowledged, session, pass };
 }
 
-test('a silent agent whose host acknowledges what it is sent is busy, for a while', async (t) => {
+test('a silent agent counts as busy for a limited time while its host acknowledges TCP data', async (t) => {
   const { acknowledged, pass } = setUp(PEER);
   t.is(await pass(1_500), undefined, 'nothing was sent yet that could be acknowledged');
   t.is(await pass(500), 0);
@@ -38,13 +38,13 @@ test('a silent agent whose host acknowledges what it is sent is busy, for a whil
   t.is(await pass(2_000), 2_000);
 });
 
-test('an agent that hangs counts as silent in the end', async (t) => {
+test('a hung agent eventually counts as silent', async (t) => {
   const { pass } = setUp(PEER);
   await pass(MAX_BUSY_MS);
   t.is(await pass(5_000), 5_500);
 });
 
-test('on the socket of this host an open session is enough, and a closed one is not', async (t) => {
+test('on the local socket an agent counts as alive only while its session is open', async (t) => {
   const { session, pass } = setUp(undefined);
   t.is(await pass(2_000), 0);
   session.close();

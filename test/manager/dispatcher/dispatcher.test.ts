@@ -182,7 +182,7 @@ const statusOf = (taskId: string, state: TaskState): TaskStatusChange => ({
   status: TaskStatus.fromPartial({ state }),
 });
 
-test('a session begins with a welcome and the whole set, later come changes, gathered', async (t) => {
+test('a session starts with a welcome and the full set, followed by batched changes', async (t) => {
   const { connect, writer, clock } = await setUp([assigned('t1')]);
   const agent = await connect();
   t.deepEqual(agent.take(), ['welcome', 'complete task/t1']);
@@ -195,7 +195,7 @@ test('a session begins with a welcome and the whole set, later come changes, gat
   t.deepEqual(agent.take(), ['changes -task/t1 task/t2 task/t3']);
 });
 
-test('changes that never pause go out all the same', async (t) => {
+test('continuous changes are still flushed', async (t) => {
   const { connect, writer, clock } = await setUp();
   const agent = await connect();
   agent.take();
@@ -206,7 +206,7 @@ test('changes that never pause go out all the same', async (t) => {
   t.is(agent.take().length, 1, '100 ms after the first');
 });
 
-test('no set is sent before the replica is as new as the leader', async (t) => {
+test('assignments are not sent until the replica has caught up with the leader', async (t) => {
   const { connect, consensus, clock, writer } = await setUp();
   const barrier = consensus.readBarrier.bind(consensus);
   consensus.readBarrier = async () => {
@@ -221,7 +221,7 @@ test('no set is sent before the replica is as new as the leader', async (t) => {
   t.deepEqual(agent.take(), ['complete task/t1']);
 });
 
-test('no set is sent as long as the cluster counts the node as down, 3 s at most', async (t) => {
+test('assignments are delayed for up to 3 s while the node is marked down', async (t) => {
   for (const isFound of [true, false]) {
     const { connect, clock, writer, store } = await setUp([assigned('t1')]);
     const stateIs = async (state: NodeState) => {
@@ -242,7 +242,7 @@ test('no set is sent as long as the cluster counts the node as down, 3 s at most
   }
 });
 
-test('an agent that does not read gets one merged change when it reads again', async (t) => {
+test('an agent that stopped reading gets one merged change when it resumes', async (t) => {
   const { connect, writer, clock } = await setUp();
   const agent = await connect();
   agent.take();
@@ -272,7 +272,7 @@ test('each heartbeat is answered', async (t) => {
   t.deepEqual(agent.take(), ['ack 0', 'ack 0']);
 });
 
-test('reports are acknowledged when they are committed, and not before', async (t) => {
+test('status reports are acknowledged only after they are committed', async (t) => {
   const the = await setUp([assigned('t1'), assigned('t2', 'n2')]);
   const agent = await the.connect();
   agent.take();
@@ -287,7 +287,7 @@ test('reports are acknowledged when they are committed, and not before', async (
   t.deepEqual(agent.take(), ['ack 2']);
 });
 
-test('a node speaks for its own tasks only, and reports of several nodes go together', async (t) => {
+test('a node can report only its own tasks, and reports from several nodes are batched', async (t) => {
   const the = await setUp([assigned('t1'), assigned('t2', 'n2')]);
   const [one, two] = [await the.connect('n1'), await the.connect('n2')];
   one.report(1, [statusOf('t1', TaskState.RUNNING), statusOf('t2', TaskState.FAILED)]);
@@ -297,7 +297,7 @@ test('a node speaks for its own tasks only, and reports of several nodes go toge
   t.deepEqual([one.take().at(-1), two.take().at(-1)], ['ack 1', 'ack 7']);
 });
 
-test('a status of a task that this replica does not know yet is not lost', async (t) => {
+test('a status for a task that this replica does not have yet is not lost', async (t) => {
   const the = await setUp();
   const agent = await the.connect();
   the.consensus.readBarrier = async () => {
@@ -309,7 +309,7 @@ test('a status of a task that this replica does not know yet is not lost', async
   t.deepEqual(the.takeBatches(), [[`new ${TaskState.RUNNING}`]]);
 });
 
-test('a new session of a node ends the old one', async (t) => {
+test('a new session of a node closes the old one', async (t) => {
   const { connect, dispatcher, writer, clock } = await setUp();
   const [old, fresh] = [await connect(), await connect()];
   t.true(isShoalError(old.end, 'cancelled'));
@@ -321,7 +321,7 @@ test('a new session of a node ends the old one', async (t) => {
   t.deepEqual(fresh.take(), ['changes task/t1']);
 });
 
-test('a manager that has lost its leader closes its sessions and takes no new ones', async (t) => {
+test('a manager without a leader closes its sessions and rejects new ones', async (t) => {
   const { connect, consensus, clock, dispatcher } = await setUp();
   const agent = await connect();
   await clock.advance(1_000);
@@ -338,7 +338,7 @@ test('a manager that has lost its leader closes its sessions and takes no new on
   t.is((await connect()).end, 'open');
 });
 
-test('a follower that hears its leader keeps its sessions', async (t) => {
+test('a follower that is in contact with its leader keeps its sessions', async (t) => {
   const { connect, consensus, clock } = await setUp();
   const agent = await connect();
   for (let second = 0; second < 10; second++) {
@@ -353,7 +353,7 @@ test('a follower that hears its leader keeps its sessions', async (t) => {
   t.is(agent.end, 'open');
 });
 
-test('a node that is removed is told so', async (t) => {
+test('a removed node is notified of its removal', async (t) => {
   const { connect, writer } = await setUp();
   const agent = await connect();
   await writer.write([removeAction('node', 'n1')]);
@@ -363,7 +363,7 @@ test('a node that is removed is told so', async (t) => {
   t.true(isShoalError(again.end, 'permission-denied'));
 });
 
-test('an agent learns what the operator wants of its node, and not what it said itself', async (t) => {
+test('an agent receives changes to its node spec, but not its own reports', async (t) => {
   const { connect, store, writer } = await setUp();
   const agent = await connect();
   agent.take();
@@ -381,7 +381,7 @@ test('an agent learns what the operator wants of its node, and not what it said 
   t.is(update?.$case === 'update' && update.value.node?.description, undefined);
 });
 
-test('a stream that does not begin with a hello, or never says it, is closed', async (t) => {
+test('a stream is closed if its hello is missing or is not the first message', async (t) => {
   const { dispatcher, clock } = await setUp();
   const rude = new FakeAgent(dispatcher, 'n1');
   rude.beat();
@@ -402,7 +402,7 @@ test('a session without heartbeats is closed some time after its node is down', 
   t.true(isShoalError(agent.end, 'deadline-exceeded'));
 });
 
-test('the leader is told who lives with heartbeats, twice a second at most, and of news at once', async (t) => {
+test('liveness digests go to the leader at most twice a second, and immediately on changes', async (t) => {
   const { connect, clock, digests, writer, store } = await setUp();
   await clock.advance(490);
   digests.length = 0;
@@ -438,7 +438,7 @@ test('the leader is told who lives with heartbeats, twice a second at most, and 
   t.is(agent.end, 'ended');
 });
 
-test('a manager that has only its own host to tell of does so with its heartbeats', async (t) => {
+test('a manager whose only session is its own agent sends a digest with each heartbeat', async (t) => {
   const { connect, clock, digests, writer } = await setUp();
   await writer.write([createAction('node', nodeFixture({ id: 'm1' }))]);
   const agent = await connect('m1');
@@ -454,7 +454,7 @@ test('a manager that has only its own host to tell of does so with its heartbeat
   t.true(digests.length <= 6);
 });
 
-test('a manager vouches for its host while the agent there is started again', async (t) => {
+test('a manager reports its host as alive while the local agent restarts', async (t) => {
   const { connect, clock, digests, writer, host } = await setUp();
   await writer.write([createAction('node', nodeFixture({ id: 'm1' }))]);
   const agent = await connect('m1');
@@ -471,7 +471,7 @@ test('a manager vouches for its host while the agent there is started again', as
   t.false(await isVouched(10_000), 'it does not get anywhere');
 });
 
-test('a new leader is told every description, and a goodbye until it has been heard', async (t) => {
+test('a new leader receives every node description, and a goodbye is resent until delivered', async (t) => {
   const { connect, clock, digests, leader, consensus } = await setUp();
   await connect('n2');
   const agent = await connect('n1');
@@ -493,7 +493,7 @@ test('a new leader is told every description, and a goodbye until it has been he
   t.is(digests[0]?.sessions[0]?.description?.hostname, 'h');
 });
 
-test('a node that has all that concerns it counts as up to date with everything else', async (t) => {
+test('a node that has applied all its assignments counts as up to date with the store', async (t) => {
   const { connect, clock, digests, writer, store } = await setUp([assigned('t1')]);
   const agent = await connect();
   const first = agent.heard.find(({ $case }) => $case === 'assignments');
@@ -506,7 +506,7 @@ test('a node that has all that concerns it counts as up to date with everything 
   t.is(digests.at(-1)?.sessions[0]?.appliedRevision, store.index);
 });
 
-test('the end of the manager ends its sessions', async (t) => {
+test('stopping the manager closes its sessions', async (t) => {
   const { connect, stop, running } = await setUp();
   const agent = await connect();
   stop.abort();
@@ -544,7 +544,7 @@ function lastOf(agent: FakeAgent, taskId: string): string | undefined {
   return undefined;
 }
 
-test('a back-end that shall stop is draining until the leader says that all hosts know', async (t) => {
+test('a stopping backend drains until the leader confirms that all hosts have the change', async (t) => {
   const { connect, writer, clock, asked, store } = await setUp([backEnd('t1', 'n1')]);
   const agent = await connect();
   t.is(lastOf(agent, 't1'), `${TaskState.RUNNING} free`);
@@ -563,7 +563,7 @@ test('a back-end that shall stop is draining until the leader says that all host
   t.is(asked.length, 1);
 });
 
-test('a drain ends after a minute when no leader answers', async (t) => {
+test('a drain ends after a minute when no leader responds', async (t) => {
   const { connect, writer, clock, asked, store } = await setUp([backEnd('t1', 'n1')]);
   const agent = await connect();
   await writer.write([stopping(store, 't1', TaskState.REMOVE)]);
@@ -581,7 +581,7 @@ test('a drain ends after a minute when no leader answers', async (t) => {
   t.is(asked.length, 2);
 });
 
-test('tasks that stop together are asked about once, and other managers’ tasks not at all', async (t) => {
+test("tasks that stop together share one drain request, which omits other managers' tasks", async (t) => {
   const tasks = [backEnd('t1', 'n1'), backEnd('t2', 'n1'), backEnd('t3', 'n2')];
   const { connect, writer, clock, asked, store } = await setUp(tasks);
   const agent = await connect('n1');
@@ -602,7 +602,7 @@ test('tasks that stop together are asked about once, and other managers’ tasks
   t.is(lastOf(agent, 't2'), `${TaskState.SHUTDOWN} free`);
 });
 
-test('a drain says which hosts it waits for, as long as the leader waits for them', async (t) => {
+test('a drain reports the hosts that the leader is still waiting for', async (t) => {
   const { connect, writer, clock, asked, store } = await setUp([backEnd('t1', 'n1')]);
   const agent = await connect();
   await writer.write([stopping(store, 't1')]);
@@ -619,7 +619,7 @@ test('a drain says which hosts it waits for, as long as the leader waits for the
   t.is(lastOf(agent, 't1'), `${TaskState.SHUTDOWN} free`);
 });
 
-test('while tasks drain, what a node has applied is told at once, of that node only', async (t) => {
+test("during a drain a node's applied revision is reported immediately, for that node only", async (t) => {
   const { connect, writer, clock, digests, store } = await setUp([backEnd('t1', 'n1')]);
   const agent = await connect('n1');
   await connect('n2');

@@ -62,7 +62,7 @@ async function restarted() {
   return { store, clock, asked, released, leader, release, end };
 }
 
-test('a manager that restarts goes on with the drains it was in the midst of', async (t) => {
+test('a restarted manager resumes its unfinished drains', async (t) => {
   const { store, asked, released, leader, release, end } = await restarted();
   t.is(release.waitsFor('stops'), '');
   for (const other of ['runs', 'stopped', 'sick']) t.is(release.waitsFor(other), undefined, other);
@@ -77,7 +77,7 @@ test('a manager that restarts goes on with the drains it was in the midst of', a
   await end();
 });
 
-test('a drain of before does not last longer than a new one, whatever the leader says', async (t) => {
+test('a resumed drain times out like a new one, even without a leader', async (t) => {
   const { clock, released, leader, end } = await restarted();
   await clock.advance(DRAIN_WAIT_MS);
   leader.reject(new Error('no leader'));

@@ -34,7 +34,7 @@ const ask = (call: PluginCall, nodeId = 'n1', taskId = 't1', secretId = 'mine') 
   driverSecret(store, call, nodeId, { taskId, secretId });
 const Implements = ['secretprovider'];
 
-test('the plugin learns who asks, and the first name of the secret', async (t) => {
+test("the plugin receives the requester's details and the original name of the secret", async (t) => {
   const { value, doNotReuse } = await ask(async (_name, _method, body) => ({
     Implements,
     Value: btoa(JSON.stringify(body)),
@@ -51,7 +51,7 @@ test('the plugin learns who asks, and the first name of the secret', async (t) =
   });
 });
 
-test('only a node gets a value, and only for a secret of a task that shall run there', async (t) => {
+test('only a node can fetch a secret value, and only for a task that should run on it', async (t) => {
   const never: PluginCall = () => t.fail('the plugin was asked');
   for (const who of [['n2'], ['n1', 'old'], ['n1', 'none'], ['n1', 't1', 'other']]) {
     await t.throwsAsync(ask(never, ...who), { code: 'permission-denied' });
@@ -59,7 +59,7 @@ test('only a node gets a value, and only for a secret of a task that shall run t
   t.throws(() => secretData(store, 'mine'), { message: /serves only tasks/ });
 });
 
-test('a wrong answer is final, a missing plugin is not', async (t) => {
+test('an invalid plugin response is a permanent error, and a missing plugin is retryable', async (t) => {
   for (const [answer, message] of [
     [{ Implements: ['VolumeDriver'] }, /not a secret provider/],
     [{ Implements }, /returned 0 bytes/],

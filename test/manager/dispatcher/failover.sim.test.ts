@@ -21,7 +21,7 @@ async function simulate(seed: number) {
 }
 
 for (let seed = 1; seed <= 25; seed++) {
-  test(`a manager’s host dies and only it is given up, seed ${seed}`, async (t) => {
+  test(`when a manager's host dies, only that host is marked down, seed ${seed}`, async (t) => {
     const { before, after, killedMs } = await simulate(seed);
     const ready = before.filter(({ state }) => state === NodeState.READY);
     t.deepEqual(ready.map(({ nodeId }) => nodeId).sort(), ['m1', 'm2', ...WORKERS]);

@@ -50,7 +50,7 @@ const taskOn = (node: string, id: string, state: TaskState, image = IMAGE) =>
 const sourcesOf = (store: Store, node = 'n2', task = 't2') =>
   imageSources(store, node, task, new SeededRandom(1));
 
-test('nodes that made a container of the image have it, those that prepare one do not', (t) => {
+test('nodes that created a container from the image are sources, and preparing nodes are not', (t) => {
   const store = storeWith(
     taskOn('n2', 't2', TaskState.PREPARING),
     taskOn('n3', 't3', TaskState.SHUTDOWN),
@@ -66,7 +66,7 @@ test('nodes that made a container of the image have it, those that prepare one d
   });
 });
 
-test('of the nodes that prepare the image all name the same one to pull it', (t) => {
+test('all nodes that prepare an image are given the same node to pull it', (t) => {
   const store = storeWith(
     taskOn('n2', 't2', TaskState.PREPARING),
     taskOn('n3', 't1', TaskState.ASSIGNED),
@@ -78,7 +78,7 @@ test('of the nodes that prepare the image all name the same one to pull it', (t)
   t.is(sourcesOf(store, 'n3', 't1').puller, '');
 });
 
-test('a node is told nothing for the task of another, nor for one that is over', (t) => {
+test("a node gets no image sources for another node's task or for a finished task", (t) => {
   const store = storeWith(
     taskOn('n2', 't2', TaskState.PREPARING),
     taskOn('n3', 't3', TaskState.FAILED),
@@ -92,7 +92,7 @@ test('a node is told nothing for the task of another, nor for one that is over',
   }
 });
 
-test('an image without a digest is the business of registries', (t) => {
+test('an image without a digest is left to the registry', (t) => {
   const store = storeWith(
     taskOn('n2', 't2', TaskState.PREPARING, 'web:1'),
     taskOn('n3', 't3', TaskState.RUNNING, 'web:1'),

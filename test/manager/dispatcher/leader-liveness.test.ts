@@ -53,7 +53,7 @@ test('many nodes become ready in one write, and nothing is written while nothing
   t.is(the.liveness.appliedRevision('n1'), 7);
 });
 
-test('labels that a host brings are those of its engine, never those of the node', async (t) => {
+test('labels that a host reports become engine labels, never node labels', async (t) => {
   const the = await setUp(['n1']);
   const description = { hostname: 'h1', engineLabels: { secure: 'true' } };
   const session = { nodeId: 'n1', address: '10.0.0.9', description };
@@ -69,7 +69,7 @@ test('labels that a host brings are those of its engine, never those of the node
   await the.end;
 });
 
-test('a host that joined again is encrypted for by its new key alone', async (t) => {
+test('a host that rejoins is published with only its new encryption key', async (t) => {
   const ids = ['former', 'now', 'other'];
   const the = await setUp(ids);
   const describe = (nodeId: string, dataPathAddress: string, wireguardKey: string) => {
@@ -90,7 +90,7 @@ test('a host that joined again is encrypted for by its new key alone', async (t)
   await the.end;
 });
 
-test('nodes that fall silent together go down at their deadline, in one write', async (t) => {
+test('nodes that go silent together are marked down at their deadline in one write', async (t) => {
   const { READY, DOWN } = NodeState;
   const the = await setUp(['n1', 'n2', 'n3', 'n4'], READY);
   the.liveness.report(digest({ n1: 0, n2: 0, n3: 0, n4: 0 }));
@@ -106,7 +106,7 @@ test('nodes that fall silent together go down at their deadline, in one write', 
   t.is(the.store.index, before + 1);
 });
 
-test('a write that lost against another is decided again, and keeps what the other wrote', async (t) => {
+test('a conflicting write is recomputed and preserves the other write', async (t) => {
   const the = await setUp(['n1']);
   const write = the.writer.write.bind(the.writer);
   let isFirst = true;
@@ -127,7 +127,7 @@ test('a write that lost against another is decided again, and keeps what the oth
   });
 });
 
-test('digests are taken while it runs, and not before or after', async (t) => {
+test('digests are accepted only while the liveness loop runs', async (t) => {
   const the = await setUp(['n1']);
   the.stop.abort();
   await the.end;
@@ -135,7 +135,7 @@ test('digests are taken while it runs, and not before or after', async (t) => {
   t.is(the.clock.timers, 0, 'no timer is left');
 });
 
-test('a node that is made later gets its time from then on', async (t) => {
+test('the deadline of a node that is created later starts at its creation', async (t) => {
   const the = await setUp([]);
   await the.clock.advance(60_000);
   await the.writer.write([
@@ -167,7 +167,7 @@ function awaitAll(the: Awaited<ReturnType<typeof setUp>>, ids: readonly string[]
   return seen;
 }
 
-test('a wait ends when the last of the nodes shows the revision', async (t) => {
+test('a wait ends when the last node reports the revision', async (t) => {
   const the = await setUp(['n1', 'n2', 'n3'], NodeState.READY);
   the.liveness.report(digest({ n1: 0, n2: 0 }, the.store.index));
   const wait = awaitAll(the, ['n1', 'n2', 'n3']);
@@ -184,7 +184,7 @@ test('a wait ends when the last of the nodes shows the revision', async (t) => {
   t.is(next.outcome, 'all', 'what is known needs no wait');
 });
 
-test('nobody waits for a node that is down, or goes down meanwhile', async (t) => {
+test('a wait ignores nodes that are down or go down in the meantime', async (t) => {
   const the = await setUp(['n1', 'n2'], NodeState.READY);
   const report = (silentMs: number) => the.liveness.report(digest({ n1: silentMs }, 1_000));
   for (let ms = 0; ms < 2_500; ms += 500) {
@@ -216,7 +216,7 @@ for (const [what, fault, givenUpAfterMs] of [
   ['that is busy is waited for for long', '', 40_000],
   ['whose data plane fails is given up soon', 'nft: no such table', 1_500],
 ] as const) {
-  test(`a node ${what}, and then no more until it is there`, async (t) => {
+  test(`a node ${what}, and is then skipped until it catches up`, async (t) => {
     const the = await setUp(['n1', 'n2'], NodeState.READY);
     await stillAlive(the, 100, fault);
     const sinceMs = the.clock.monotonicMs();
@@ -244,7 +244,7 @@ for (const [what, fault, givenUpAfterMs] of [
   });
 }
 
-test('a wait for a revision that this replica has not seen begins when it has', async (t) => {
+test('a wait for a revision starts only after this replica has applied it', async (t) => {
   const the = await setUp(['n1'], NodeState.READY);
   the.liveness.report(digest({ n1: 0 }, the.store.index));
   const wait = awaitAll(the, ['n1'], 1);
@@ -256,7 +256,7 @@ test('a wait for a revision that this replica has not seen begins when it has', 
   t.is(wait.outcome, 'all');
 });
 
-test('the end of leadership ends the waits', async (t) => {
+test('losing leadership ends all waits', async (t) => {
   const the = await setUp(['n1'], NodeState.READY);
   const wait = awaitAll(the, ['n1']);
   the.stop.abort();

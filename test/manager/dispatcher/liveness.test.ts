@@ -208,7 +208,7 @@ for (const row of ROWS) {
   });
 }
 
-test('a manager’s own host is down in the plain time: it went silent with its manager', (t) => {
+test('a host that goes silent together with its own manager is marked down without extra time', (t) => {
   const store = storeOf(Object.fromEntries(['m1', 'n1', 'm2', 'n2'].map((id) => [id, READY])));
   const liveness = new Liveness();
   liveness.digest(digest('m1', { m1: 0, n1: 0 }), store, 0);
@@ -218,7 +218,7 @@ test('a manager’s own host is down in the plain time: it went silent with its 
   t.deepEqual(verdict(liveness, store, 4_000).sort(), ['m1 DOWN', 'n1 DOWN']);
 });
 
-test('a node whose signs came late before has more time, and a regular one beside it has not', (t) => {
+test('a node with a history of late heartbeats gets more time, and a punctual node does not', (t) => {
   const store = storeOf({ busy: READY, calm: READY, m1: READY, n1: READY });
   const liveness = new Liveness();
   for (let atMs = 0; atMs <= 20_000; atMs += 500) {
@@ -241,7 +241,7 @@ test('a node whose signs came late before has more time, and a regular one besid
   }
 });
 
-test('a silent node whose host answers by other ways has twice the time', (t) => {
+test('a silent node whose host is otherwise reachable gets twice the time', (t) => {
   const store = storeOf({ n1: READY, m1: READY });
   const liveness = new Liveness();
   liveness.digest(digest('m1', { n1: 0, m1: 0 }), store, 0);
@@ -256,7 +256,7 @@ test('a silent node whose host answers by other ways has twice the time', (t) =>
   t.is(liveness.decide(store, PERIOD_MS, 6_000, answers).changes.length, 1);
 });
 
-test('when most of the cluster vanishes, the leader doubts itself, and then gives up a few at a time', (t) => {
+test('when most nodes go silent, the leader waits and then marks a few down at a time', (t) => {
   const ids = Array.from({ length: 20 }, (_, i) => `n${i}`);
   const store = storeOf(Object.fromEntries(ids.map((id) => [id, READY])));
   const liveness = new Liveness();
@@ -278,7 +278,7 @@ test('when most of the cluster vanishes, the leader doubts itself, and then give
   t.is(times.filter((atMs) => atMs < first + PERIOD_MS).length, 2);
 });
 
-test('a cluster that comes back while the leader doubts loses nobody', (t) => {
+test('no node is marked down if the cluster recovers while the leader waits', (t) => {
   const ids = ['n0', 'n1', 'n2', 'n3', 'n4'];
   const store = storeOf(Object.fromEntries(ids.map((id) => [id, READY])));
   const liveness = new Liveness();
@@ -290,7 +290,7 @@ test('a cluster that comes back while the leader doubts loses nobody', (t) => {
   }
 });
 
-test('a node that was made long after the leader began has the full time from then on', (t) => {
+test('a node created long after the election gets the full timeout from its creation', (t) => {
   const store = storeOf({});
   const liveness = new Liveness();
   liveness.decide(store, PERIOD_MS, 0);
@@ -302,7 +302,7 @@ test('a node that was made long after the leader began has the full time from th
   t.deepEqual(verdict(liveness, store, 63_000), ['n9 DOWN']);
 });
 
-test('decide() says when to look again: at the first deadline', (t) => {
+test('decide() returns the earliest deadline as the time of the next check', (t) => {
   const store = storeOf({ n1: NodeState.READY, n2: NodeState.READY });
   const liveness = new Liveness();
   liveness.digest(digest('m1', { n1: 400, n2: 0 }), store, 1_000);
@@ -311,7 +311,7 @@ test('decide() says when to look again: at the first deadline', (t) => {
   t.is(liveness.decide(store, PERIOD_MS, 2_000).nextCheckMs, 4_600);
 });
 
-test('a description is written when it differs, and only then', (t) => {
+test('a node description is written only when it changes', (t) => {
   const store = storeOf({ n1: NodeState.READY });
   const liveness = new Liveness();
   const same = store.get('node', 'n1')?.description;
@@ -326,7 +326,7 @@ test('a description is written when it differs, and only then', (t) => {
   t.is(liveness.decide(store, PERIOD_MS, 500).changes[0]?.description?.engineVersion, '99');
 });
 
-test('digest() is news only when it can change what is decided', (t) => {
+test('digest() reports a change only when it can affect a decision', (t) => {
   const store = storeOf({ n1: NodeState.READY, n2: NodeState.DOWN });
   const liveness = new Liveness();
   t.false(liveness.digest(digest('m1', { n1: 0 }), store, 0));
@@ -334,7 +334,7 @@ test('digest() is news only when it can change what is decided', (t) => {
   t.true(liveness.digest(digest('m1', {}, ['n1']), store, 0));
 });
 
-test('the down message names the host and its silence', (t) => {
+test('the down message includes the host and how long it has been silent', (t) => {
   const store = storeOf({ n1: NodeState.READY });
   const liveness = new Liveness();
   liveness.digest(digest('m1', { n1: 0 }), store, 0);
@@ -343,7 +343,7 @@ test('the down message names the host and its silence', (t) => {
   t.is(change?.status.message, 'heartbeat failure for node host-n1: no heartbeat for 3000 ms');
 });
 
-test('what a node says by its session is not lost to a manager that vouches for it', (t) => {
+test("a description from a node's session is not overwritten when its own manager reports it alive", (t) => {
   const store = storeOf({ n1: NodeState.READY });
   const liveness = new Liveness();
   const vouch = (atMs: number) =>
@@ -374,7 +374,7 @@ test('what a node says by its session is not lost to a manager that vouches for 
   t.deepEqual(decided(600), ['second']);
 });
 
-test('the only node is not lost while its host answers: nobody could take its tasks', (t) => {
+test('the only node is not marked down while its host is reachable', (t) => {
   const lostAt = (states: Record<string, NodeState>, atMs: number, answers: boolean) => {
     const liveness = new Liveness();
     const store = storeOf(states);

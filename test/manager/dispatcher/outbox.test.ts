@@ -65,7 +65,7 @@ class Reader {
   }
 }
 
-test('encodeAssignments() gives the bytes that the generated code would', (t) => {
+test('encodeAssignments() produces the same bytes as the generated code', (t) => {
   fc.assert(
     fc.property(fc.array(fc.string({ maxLength: 300 }), { maxLength: 80 }), (keys) => {
       const changes = keys.map((key) => AssignmentChange.fromPartial({ key, item: host(key, 1) }));
@@ -84,7 +84,7 @@ test('encodeAssignments() gives the bytes that the generated code would', (t) =>
   );
 });
 
-test('a reader that takes messages whenever it likes ends with the items as they are', (t) => {
+test('a reader converges to the current items regardless of when it reads', (t) => {
   const key = fc.integer({ min: 0, max: 30 }).map((n) => `host/${n}`);
   const step = fc.oneof(
     fc.record({ kind: fc.constant('put' as const), key }),
@@ -127,13 +127,13 @@ test('a reader that takes messages whenever it likes ends with the items as they
   );
 });
 
-test('an empty set is told too: its reader must know that it has nothing to do', (t) => {
+test('an empty assignment set is also sent', (t) => {
   const outbox = new Outbox(new Items(), { chunkMaxBytes: 1000 });
   const value = new Reader().take(t, outbox.next() ?? new Uint8Array());
   t.like(value, { complete: true, more: false, changes: { length: 0 }, revision: 1 });
 });
 
-test('a revision is only claimed when everything up to it was sent', (t) => {
+test('a revision is reported only after everything up to it was sent', (t) => {
   const items = new Items();
   const outbox = new Outbox(items, { chunkMaxBytes: 150 });
   const reader = new Reader();
@@ -150,7 +150,7 @@ test('a revision is only claimed when everything up to it was sent', (t) => {
   t.deepEqual(revisions, [1, 1, 9]);
 });
 
-test('an item larger than a message goes alone', (t) => {
+test('an item that exceeds the message size is sent in its own message', (t) => {
   const items = new Items();
   items.versions.set('host/a', 1);
   items.versions.set('host/b', 1);

@@ -40,7 +40,7 @@ async function relayOf(t: Pick<ExecutionContext, 'teardown'>) {
   return { clock, sent, leader, relay, samples, knock };
 }
 
-test('samples of all nodes go together, at most twice a second', async (t) => {
+test('samples from all nodes are batched and sent at most twice a second', async (t) => {
   const { clock, sent, relay, samples } = await relayOf(t);
   for (let at = 0; at < 3_000; at += 100) {
     relay.add(`n${(at / 100) % 10}`, samples(0.5));
@@ -53,7 +53,7 @@ test('samples of all nodes go together, at most twice a second', async (t) => {
   t.is(sent.flatMap(({ batch }) => batch.nodes).length, 30);
 });
 
-test('a sample says how long it has been waiting', async (t) => {
+test('a relayed sample includes how long it was queued', async (t) => {
   const { clock, sent, relay, samples } = await relayOf(t);
   relay.add('n1', samples(0.1));
   await clock.advance(10);
@@ -65,7 +65,7 @@ test('a sample says how long it has been waiting', async (t) => {
   );
 });
 
-test('a knock goes at once, with those that come with it', async (t) => {
+test('a wake-up is sent immediately, batched with simultaneous ones', async (t) => {
   const { clock, sent, relay, samples, knock } = await relayOf(t);
   relay.add('n1', samples(0.1));
   await clock.advance(10);
@@ -85,7 +85,7 @@ test('a knock goes at once, with those that come with it', async (t) => {
   );
 });
 
-test('while there is no leader the newest samples are kept, knocks are summed up, and old ones forgotten', async (t) => {
+test('without a leader the newest samples are kept, wake-ups are summed and old entries expire', async (t) => {
   const { clock, sent, relay, leader, samples, knock } = await relayOf(t);
   leader.error = new ShoalError('unavailable', 'no leader');
   for (let second = 0; second < 8; second++) {
@@ -112,7 +112,7 @@ test('while there is no leader the newest samples are kept, knocks are summed up
   t.is(sent.length, 1);
 });
 
-test('many samples go in several calls', async (t) => {
+test('many samples are split across several calls', async (t) => {
   const { clock, sent, relay } = await relayOf(t);
   for (let node = 0; node < 12; node++) {
     const all = Array.from({ length: 1_000 }, (_, i) => sampleOf(`t${node}/${i}`, 1));
@@ -125,7 +125,7 @@ test('many samples go in several calls', async (t) => {
   );
 });
 
-test('a node that reports more than it can have is cut', async (t) => {
+test('an oversized report from a node is truncated', async (t) => {
   const { clock, sent, relay } = await relayOf(t);
   const all = Array.from({ length: 10_000 }, (_, i) => sampleOf(`t${i}`, 1));
   const knocks = Array.from({ length: 10_000 }, (_, i) => ({ serviceId: `s${i}`, connections: 1 }));
@@ -136,7 +136,7 @@ test('a node that reports more than it can have is cut', async (t) => {
   t.is(told.flatMap(({ samples }) => samples?.knocks ?? []).length, 1_000);
 });
 
-test('what a node claims of services without end is cut while the leader is away', async (t) => {
+test('wake-ups queued for one node are bounded while there is no leader', async (t) => {
   const { clock, sent, relay, leader, knock } = await relayOf(t);
   leader.error = new ShoalError('unavailable', 'no leader');
   for (let i = 0; i < 5_000; i++) relay.add('n1', knock(`s${i}`, 1));
@@ -148,7 +148,7 @@ test('what a node claims of services without end is cut while the leader is away
   t.is(told.flatMap(({ samples }) => samples?.knocks ?? []).length, 1_000);
 });
 
-test('names that are no ids hold up nobody else: they are left out', async (t) => {
+test('invalid ids are dropped without blocking other samples', async (t) => {
   const { clock, sent, relay, samples } = await relayOf(t);
   const long = 'x'.repeat(1_000_000);
   const broken = { ...sampleOf('t1', 1), serviceId: long };

@@ -21,7 +21,7 @@ const REST_MS = 1_000;
 const FOUND_WITHIN_MS = 8_500;
 
 for (let seed = 1; seed <= 40; seed++) {
-  test(`stalls take nobody down, and the dead are found, seed ${seed}`, async (t) => {
+  test(`stalls mark no node down, and dead nodes are still detected, seed ${seed}`, async (t) => {
     const hosts = await openHosts(seed, WORKERS, (id) =>
       id === LEADER || id > 'w2' ? LEADER : 'm1',
     );

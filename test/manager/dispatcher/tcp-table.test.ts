@@ -3,7 +3,7 @@ import test from 'ava';
 import { tcpConnections } from '../../../manager/dispatcher/io/tcp-connections.ts';
 import { acknowledgedPeers, peerKey } from '../../../manager/dispatcher/tcp-table.ts';
 
-test('acknowledgedPeers() leaves out what waits, is sent again, or is not established', (t) => {
+test('acknowledgedPeers() excludes connections that are backlogged, retransmitting or not established', (t) => {
   const row = (remote: string, state: string, queue: string, retransmits = '00000000') =>
     `   0: 0100007F:0016 ${remote} ${state} ${queue}:00000000 02:000AF0A2 ${retransmits}     0        0 12345 2 0000000000000000 20 4 30 10 -1`;
   const table = [
@@ -24,7 +24,7 @@ test('acknowledgedPeers() leaves out what waits, is sent again, or is not establ
   t.is(peerKey('unknown'), undefined);
 });
 
-test('a process that does not read is acknowledged by its kernel', async (t) => {
+test('the kernel acknowledges data for a process that does not read', async (t) => {
   const accepted = Promise.withResolvers<Socket>();
   const server = createServer({ pauseOnConnect: true }, accepted.resolve);
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));

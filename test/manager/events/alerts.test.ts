@@ -70,7 +70,7 @@ async function watched(settings?: object) {
   return { ...fixture, told, end, changeLeader };
 }
 
-test('a task that pends too long is an alert once, also over changes of the leader, until it is placed', async (t) => {
+test('a long-pending task raises one alert, across leader changes, until it is placed', async (t) => {
   const { writer, clock, told, changeLeader, end } = await watched({ 'pending-seconds': 30 });
   const service = serviceFixture();
   const meta = { createdAtMs: clock.now() };
@@ -93,7 +93,7 @@ test('a task that pends too long is an alert once, also over changes of the lead
   await end();
 });
 
-test('a node that is down is an alert until it is back or removed', async (t) => {
+test('a down node raises an alert until it recovers or is removed', async (t) => {
   const { store, writer, clock, told, end } = await watched();
   const node = nodeFixture();
   await writer.write([createAction('node', node)]);
@@ -115,7 +115,7 @@ test('a node that is down is an alert until it is back or removed', async (t) =>
   await end();
 });
 
-test('a quorum is at risk once that lasts, and without sinks there are no alerts', async (t) => {
+test('a lasting quorum risk raises an alert, and no alerts are raised without sinks', async (t) => {
   const { store, writer, clock, consensus, told, end } = await watched();
   consensus.setStatus({ members: [member(true), member(true), member(false)] });
   await clock.advance(5_000);
@@ -137,7 +137,7 @@ test('a quorum is at risk once that lasts, and without sinks there are no alerts
   await end();
 });
 
-test('a metric that cannot be read is an alert until a decision can use it', async (t) => {
+test('an unreadable metric raises an alert until a decision can use it', async (t) => {
   const { store, writer, clock, told, end } = await watched();
   const service = serviceFixture();
   const record = (error: string) => ({ metrics: [{ name: 'redis-list jobs', error }] });
@@ -157,7 +157,7 @@ test('a metric that cannot be read is an alert until a decision can use it', asy
   await end();
 });
 
-test('crashLoop() wants three failures of one slot in five minutes, of the present version', (t) => {
+test('crashLoop() requires three failures of the current version in one slot within five minutes', (t) => {
   const service = serviceFixture({ specVersion: 2 });
   const failed = (slot: number, atMs: number, specVersion = 2) =>
     taskOf(service, {
@@ -182,7 +182,7 @@ test('crashLoop() wants three failures of one slot in five minutes, of the prese
   });
 });
 
-test('pendingTasks() says when the oldest task is due, and leaves out what is placed or told to stop', (t) => {
+test('pendingTasks() returns when the oldest task is due, and ignores placed and stopping tasks', (t) => {
   const service = serviceFixture();
   const task = (createdAtMs: number, fields = {}) =>
     taskOf(service, { meta: { createdAtMs }, ...fields });
@@ -207,7 +207,7 @@ test('quorumAtRisk() counts voters', (t) => {
   }
 });
 
-test('disk pressure is an alert until it ends', async (t) => {
+test('disk pressure raises an alert until it ends', async (t) => {
   const { store, writer, clock, told, end } = await watched();
   const { id, description } = nodeFixture();
   const reason = 'the disk of /var/lib/shoal is read-only';

@@ -151,7 +151,7 @@ for (let seed = 1; seed <= 20; seed++) {
   });
 }
 
-test('a gap is an event: of a sink that was away for longer than changes are kept', async (t) => {
+test('a sink that was unreachable for longer than changes are retained receives a gap event', async (t) => {
   const world = new World(1, 20);
   await world.writer.write([createAction('cluster', clusterFixture())]);
   world.lead();
@@ -176,7 +176,7 @@ test('a gap is an event: of a sink that was away for longer than changes are kep
   await world.end();
 });
 
-test('without sinks nothing is written and no timer runs; a removed sink leaves nothing', async (t) => {
+test('without sinks there are no writes or timers, and a removed sink leaves no state', async (t) => {
   const world = new World(1);
   await world.writer.write([createAction('cluster', clusterFixture())]);
   world.lead();

@@ -6,7 +6,7 @@ import { controlFixture } from '../../support/control.ts';
 
 const parse = (value: unknown) => parseSink(Buffer.from(JSON.stringify(value)));
 
-test('parseSink() fills in what is not said', (t) => {
+test('parseSink() fills in defaults', (t) => {
   t.deepEqual(parse({ type: 'redis', url: 'redis:6379' }).target, {
     kind: 'redis',
     url: 'redis:6379',
@@ -23,7 +23,7 @@ test('parseSink() fills in what is not said', (t) => {
   t.deepEqual([webhook.events, webhook.pendingSeconds], [['alert'], 60]);
 });
 
-test('parseSink() names the key that is wrong', (t) => {
+test('parseSink() names the invalid key', (t) => {
   const nats = { type: 'nats', url: 'nats://n' };
   const cases: readonly (readonly [unknown, RegExp])[] = [
     [[], /must be a JSON object/],
@@ -47,7 +47,7 @@ test('parseSink() names the key that is wrong', (t) => {
   t.throws(() => parseSink(Buffer.from('type: nats')), { message: /not valid JSON/ });
 });
 
-test('a config that declares a sink is judged when it is made, others are not', async (t) => {
+test('only a config that declares a sink is validated on creation', async (t) => {
   const { create } = await controlFixture();
   const config = (labels: Record<string, string>, data: string) =>
     create(

@@ -41,7 +41,7 @@ function eventsFor(...names: string[]): CloudEvent[] {
   });
 }
 
-test('events go from the store to a webhook, signed, and again until it answers with 2xx', async (t) => {
+test('a webhook receives signed events, which are retried until it responds with 2xx', async (t) => {
   const received: { headers: IncomingHttpHeaders; body: Buffer }[] = [];
   const server = createServer(async (request, response) => {
     received.push({ headers: request.headers, body: await buffer(request) });
@@ -100,7 +100,7 @@ test('JetStream stores each event once, however often it is sent', async (t) => 
   t.deepEqual(stored?.json(), events[1]);
 });
 
-test('a Redis stream gets events in order and stays short; a server that was away is found again', async (t) => {
+test('a Redis stream receives events in order and is trimmed, and the sink reconnects after an outage', async (t) => {
   const server = await TestServer.redis('--requirepass', 'hunter2');
   t.teardown(() => server.remove());
   const url = `127.0.0.1:${server.port}`;
@@ -126,7 +126,7 @@ test('a Redis stream gets events in order and stays short; a server that was awa
   t.true((await redis.xlen('shoal:events')) < 250);
 });
 
-test('a sink that hangs ends with the signal', async (t) => {
+test('a hung sink is aborted by the signal', async (t) => {
   const server = await TestServer.redis();
   t.teardown(() => server.remove());
   const sink = await sinkOf({ type: 'redis', url: `127.0.0.1:${server.port}` });

@@ -128,7 +128,7 @@ for (const [what, given, hosts, note] of CASES) {
   });
 }
 
-test('a service that no host helps is named with what is missing, and no host is made for it', (t) => {
+test('a service that no new host could run is reported with the reason, and no host is provisioned', (t) => {
   const gpu = Resources.fromPartial({
     generic: [{ kind: 'gpu', value: { $case: 'discrete', value: 1 } }],
   });

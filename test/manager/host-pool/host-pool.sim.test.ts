@@ -132,7 +132,7 @@ async function start(
 
 const states = ({ hostPool }: Cluster) => hostPool?.hosts.map(({ state }) => state) ?? [];
 
-test('hosts come for tasks without room and go when they are idle', async (t) => {
+test('hosts are provisioned for tasks that do not fit and are removed when idle', async (t) => {
   const { cloud, cluster, stored, service, scale, run } = await start(t);
   const id = await service(6);
   await run(1);
@@ -150,7 +150,7 @@ test('hosts come for tasks without room and go when they are idle', async (t) =>
   t.is(cluster.fixture.store.count('node'), 1);
 });
 
-test('a host that never joins is given up, taken back and reported, and another one is made later', async (t) => {
+test('a host that never joins is removed and reported, and another is provisioned later', async (t) => {
   const { cloud, cluster, stored, service, run } = await start(t);
   cloud.fate = () => ({ joinMs: Number.POSITIVE_INFINITY });
   const id = await service(3);
@@ -164,7 +164,7 @@ test('a host that never joins is given up, taken back and reported, and another 
   t.is(cloud.made.size, 2);
 });
 
-test('a program that fails is asked again for the same host, with pauses', async (t) => {
+test('a failing provisioning program is retried for the same host with backoff', async (t) => {
   const { cloud, cluster, stored, service, run } = await start(t, {
     settings: { joinWithinNs: 60 * SECOND },
   });
@@ -182,7 +182,7 @@ test('a program that fails is asked again for the same host, with pauses', async
   t.is(cluster.serving(id).length, 3);
 });
 
-test('the least number of hosts is kept, and none beyond the most is made', async (t) => {
+test('the pool stays between its minimum and maximum size', async (t) => {
   const { cloud, stored, set, service, run } = await start(t, { settings: { min: 1, max: 2 } });
   await run(20);
   t.deepEqual(states(stored()), ['joined']);
@@ -195,7 +195,7 @@ test('the least number of hosts is kept, and none beyond the most is made', asyn
   t.is(cloud.machines.size, 2, 'they have something to do');
 });
 
-test('a host that fails is taken back once its tasks are elsewhere', async (t) => {
+test('a failed host is removed once its tasks run elsewhere', async (t) => {
   const { cloud, cluster, stored, service, run } = await start(t);
   const id = await service(3);
   await run(10);
@@ -206,7 +206,7 @@ test('a host that fails is taken back once its tasks are elsewhere', async (t) =
   t.is(cloud.machines.size, 1);
 });
 
-test('an idle host that is being drained is kept when tasks wait again', async (t) => {
+test('an idle host that is draining is kept when tasks become pending again', async (t) => {
   const { cloud, cluster, stored, service, scale, run } = await start(t);
   cluster.behaviour = () => ({ stopMs: 60_000 });
   const everywhere = serviceFixture({ spec: { mode: { $case: 'global', value: {} } } });
@@ -225,7 +225,7 @@ test('an idle host that is being drained is kept when tasks wait again', async (
   t.is(node?.spec?.availability, NodeAvailability.ACTIVE);
 });
 
-test('tasks move to hosts that have room, to free one, where the operator wants that', async (t) => {
+test('tasks are consolidated to free a host when the operator enables it', async (t) => {
   const { cloud, cluster, stored, set, service, scale, run } = await start(t);
   const id = await service(6);
   await run(15);
@@ -243,7 +243,7 @@ test('tasks move to hosts that have room, to free one, where the operator wants 
   t.is(cloud.made.size, 2);
 });
 
-test('without a program nothing is decided, and the reason is said', async (t) => {
+test('without a provisioning program the pool does nothing and reports why', async (t) => {
   const cluster = await SimulatedCluster.start({
     nodes: 1,
     loop: (deps, signal) =>
@@ -259,7 +259,7 @@ test('without a program nothing is decided, and the reason is said', async (t) =
   t.regex(pool?.note ?? '', /host-program is not configured/);
 });
 
-test('a pool whose object was lost is known again by the labels of its nodes', async (t) => {
+test('a pool whose state was lost is rebuilt from the labels of its nodes', async (t) => {
   const { cloud, cluster, stored, service, scale, run } = await start(t);
   const id = await service(3);
   await run(10);
@@ -271,7 +271,7 @@ test('a pool whose object was lost is known again by the labels of its nodes', a
 });
 
 for (let seed = 1; seed <= 12; seed++) {
-  test(`whatever fails, limits hold, and after quiet each host has its use, seed ${seed}`, async (t) => {
+  test(`limits hold under failures, and no unneeded host remains afterwards, seed ${seed}`, async (t) => {
     const random = new SeededRandom(seed);
     const chance = (one: number) => random.next() < one;
     const { cloud, cluster, stored, service, scale, run } = await start(t, {

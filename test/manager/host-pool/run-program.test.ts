@@ -21,7 +21,7 @@ function program(name: string, script: string, withinMs?: number) {
   return { lines, run: hostProgram(path, log, withinMs), path };
 }
 
-test('the action is the only argument, all else comes by standard input', async (t) => {
+test('the action is the only argument, and all other input is passed on stdin', async (t) => {
   const { run, path } = program(
     'args',
     `echo "$#" "$@" >${folder}/args.txt; cat >>${folder}/args.txt`,
@@ -30,14 +30,14 @@ test('the action is the only argument, all else comes by standard input', async 
   t.is(readFileSync(`${path}.txt`, 'utf8'), `1 add\n${INPUT.text}`);
 });
 
-test('output is logged without the secret, and bounded', async (t) => {
+test('logged output is bounded and has the secret redacted', async (t) => {
   const { run, lines } = program('says', 'cat; yes "a long line" | head -n 5000');
   t.is(await run.call('add', INPUT, new AbortController().signal), undefined);
   t.is(lines[0], '{"name":"h","token":"SWMTKN-1-x-***"}');
   t.is(lines.length, 50);
 });
 
-test('a program that fails is told by its last words, else by its exit code', async (t) => {
+test("a failure is reported with the program's last output, or else its exit code", async (t) => {
   const { signal } = new AbortController();
   const words = program('words', 'echo starting >&2; echo "quota exceeded" >&2; exit 3');
   t.is(await words.run.call('add', INPUT, signal), 'quota exceeded');
@@ -46,7 +46,7 @@ test('a program that fails is told by its last words, else by its exit code', as
   t.regex((await absent.call('add', INPUT, signal)) ?? '', /^cannot run .*absent: .*ENOENT/);
 });
 
-test('a program that does not end is ended with its children', async (t) => {
+test('a program that does not exit is killed together with its children', async (t) => {
   const { run } = program('hangs', `sleep 1000 & echo $! >${folder}/child; wait`, 500);
   t.is(await run.call('add', INPUT, new AbortController().signal), 'timed out after 0.5 s');
   const child = readFileSync(`${folder}/child`, 'utf8').trim();
@@ -64,7 +64,7 @@ function gone(): never {
   throw new Error('gone');
 }
 
-test('what a program leaves running does not hold it up', async (t) => {
+test('a run does not wait for background processes that the program leaves behind', async (t) => {
   const { run } = program('leaves', `sleep 1000 & echo $! >${folder}/left`);
   t.is(await run.call('add', INPUT, new AbortController().signal), undefined);
   const pid = Number(readFileSync(`${folder}/left`, 'utf8'));

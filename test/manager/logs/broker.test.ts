@@ -131,7 +131,7 @@ async function* publications(id: string, messages: LogMessage[], end?: Partial<L
   if (end !== undefined) yield LogPublication.fromPartial({ subscriptionId: id, ...end });
 }
 
-test('without follow it ends when every node has told what it has, and says whose logs are missing', async (t) => {
+test('without follow, the stream ends when all nodes finish and reports whose logs are missing', async (t) => {
   const the = await setUp(
     [task('t1', 'n1'), task('t2', 'n1', TaskState.FAILED), task('t3', 'n2'), task('t4', 'far')],
     ['n1', 'n2'],
@@ -152,7 +152,7 @@ test('without follow it ends when every node has told what it has, and says whos
   t.deepEqual(lines, ['n1/t1: a', 'n1/t2: b', 'n2/t3: c']);
 });
 
-test('a node cannot speak for tasks of other nodes, or when it was not asked', async (t) => {
+test('a node cannot publish unrequested logs or logs for tasks of other nodes', async (t) => {
   const the = await setUp([task('t1', 'n1'), task('t3', 'n2')], ['n1', 'n2', 'n3']);
   const { lines, end } = reading(the.broker.subscribe(request(), new AbortController().signal));
   await settle();
@@ -168,14 +168,14 @@ test('a node cannot speak for tasks of other nodes, or when it was not asked', a
   t.deepEqual(lines, ['n1/t1: true']);
 });
 
-test('nothing to ask: it ends at once', async (t) => {
+test('a subscription with no nodes to query ends immediately', async (t) => {
   const the = await setUp([], []);
   const { lines, end } = reading(the.broker.subscribe(request(), new AbortController().signal));
   t.is(await end, '');
   t.deepEqual(lines, []);
 });
 
-test('a node whose session ends, or that never answers, is not waited for', async (t) => {
+test('the broker does not wait for a node that disconnects or never responds', async (t) => {
   const the = await setUp([task('t1', 'n1'), task('t2', 'n2')], ['n1', 'n2']);
   const { end } = reading(the.broker.subscribe(request(), new AbortController().signal));
   await settle();
@@ -191,7 +191,7 @@ test('a node whose session ends, or that never answers, is not waited for', asyn
   t.is(await end, incomplete('node n1 is not available', 'node n2 is not available'));
 });
 
-test('after a stream that broke off a node that lives is asked for what is missing', async (t) => {
+test('after a broken stream a live node is asked for the missing lines', async (t) => {
   const the = await setUp([task('t1', 'n1'), task('t2', 'n1'), task('t3', 'm2')], ['n1', 'm2']);
   await the.writer.write([
     createAction('node', nodeFixture({ id: 'n1', status: { state: NodeState.READY } })),
@@ -221,7 +221,7 @@ test('after a stream that broke off a node that lives is asked for what is missi
   t.deepEqual(lines, ['m2/t3: c', 'n1/t1: a', 'n1/t1: b', 'n1/t2: d']);
 });
 
-test('a node that cannot go on where its stream broke off is reported', async (t) => {
+test('a node that cannot resume a broken stream is reported', async (t) => {
   const the = await setUp([task('t1', 'n1')], ['n1']);
   await the.writer.write([
     createAction('node', nodeFixture({ id: 'n1', status: { state: NodeState.READY } })),
@@ -240,7 +240,7 @@ test('a node that cannot go on where its stream broke off is reported', async (t
   t.is(await end, incomplete('node n1 is not available'));
 });
 
-test('a stream that breaks off counts as the end of a node that is down', async (t) => {
+test('a broken stream from a down node counts as finished', async (t) => {
   const the = await setUp([task('t1', 'n1')], ['n1']);
   const { lines, end } = reading(the.broker.subscribe(request(), new AbortController().signal));
   await settle();
@@ -254,7 +254,7 @@ test('a stream that breaks off counts as the end of a node that is down', async 
   t.deepEqual(lines, ['n1/t1: a']);
 });
 
-test('a slow reader makes the agents wait, and their patience does not run meanwhile', async (t) => {
+test('a slow reader applies backpressure to agents and pauses their timeouts', async (t) => {
   const the = await setUp([task('t1', 'n1')], ['n1']);
   const messages = the.broker.subscribe(request(), new AbortController().signal);
   const first = messages.next();
@@ -278,7 +278,7 @@ test('a slow reader makes the agents wait, and their patience does not run meanw
   t.is(lines.at(-1), 'n1/t1: 4999');
 });
 
-test('while following, tasks that start later are asked for, and a stream that breaks is gone on with', async (t) => {
+test('follow mode includes tasks that start later and resumes broken streams', async (t) => {
   const the = await setUp([task('t1', 'n1'), task('t2', 'n1', TaskState.ASSIGNED)], ['n1', 'n2']);
   const stop = new AbortController();
   const { lines, end } = reading(the.broker.subscribe(request({ follow: true }), stop.signal));
@@ -328,7 +328,7 @@ test('while following, tasks that start later are asked for, and a stream that b
   t.deepEqual(the.sessions.take().sort(), ['n1 close tail 0', 'n2 close tail 0']);
 });
 
-test('the other managers are asked for their agents, with one id', async (t) => {
+test('the subscription is forwarded to the other managers with the same id', async (t) => {
   const the = await setUp([task('t1', 'n1')], []);
   the.peer.answer = async function* () {
     const messages = [{ ...line('t1', 'far'), nodeId: 'n1' }];
@@ -346,7 +346,7 @@ test('the other managers are asked for their agents, with one id', async (t) => 
   t.deepEqual(the.asked[0]?.subscription.selector?.serviceIds, ['svc'], 'names are resolved once');
 });
 
-test('a manager of before batches sends lines, and nobody knows what it lacks', async (t) => {
+test('single lines from an older manager without batching are delivered without an error', async (t) => {
   const the = await setUp([task('t1', 'n1')], []);
   the.peer.answer = async function* () {
     yield { ...line('t1', 'far'), nodeId: 'n1' };
@@ -356,7 +356,7 @@ test('a manager of before batches sends lines, and nobody knows what it lacks', 
   t.deepEqual(lines, ['n1/t1: far']);
 });
 
-test('a manager that cannot be reached does not spoil the rest', async (t) => {
+test('an unreachable manager does not affect the remaining logs', async (t) => {
   const the = await setUp([task('t1', 'n1')], ['n1']);
   // biome-ignore lint/correctness/useYield: it fails before it yields anything
   the.peer.answer = async function* () {
@@ -372,7 +372,7 @@ test('a manager that cannot be reached does not spoil the rest', async (t) => {
   t.deepEqual(lines, ['n1/t1: a']);
 });
 
-test('an unknown service is told, not waited for', async (t) => {
+test('an unknown service is reported immediately', async (t) => {
   const the = await setUp([], []);
   const unknown = LogSubscription.fromPartial({ selector: { serviceIds: ['nope'] }, options: {} });
   const error = await t.throwsAsync(() =>

@@ -53,19 +53,19 @@ function setUp(isLeader: boolean, ownHost: string) {
   return { deps, told };
 }
 
-test('a member under its old address has nothing to tell', async (t) => {
+test('a member with an unchanged address announces nothing', async (t) => {
   const { deps, told } = setUp(false, 'new');
   await announceAddresses(deps, new AbortController().signal);
   t.deepEqual(told, []);
 });
 
-test('a member that moved tells managers until one takes it', async (t) => {
+test('a member with a new address announces it to managers until one accepts it', async (t) => {
   const { deps, told } = setUp(false, 'old');
   await announceAddresses(deps, new AbortController().signal);
   t.deepEqual(told, ['one:2377 raft-m2 new:2377 new:7946', 'three:2377 raft-m2 new:2377 new:7946']);
 });
 
-test('a leader that moved tells itself', async (t) => {
+test('a leader with a new address updates the address itself', async (t) => {
   const { deps, told } = setUp(true, 'old');
   await announceAddresses(deps, new AbortController().signal);
   t.deepEqual(told, ['here raft-m2 new:2377 new:7946']);

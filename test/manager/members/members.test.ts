@@ -66,7 +66,7 @@ const request = (nodeId: string) => ({
   raftAddress: `${nodeId}:7946`,
 });
 
-test('a manager that joins gets a fresh identity and hears who the others are', async (t) => {
+test('a joining manager gets a new Raft identity and the list of members', async (t) => {
   const the = await setUp(['m1', 'm2']);
   const node = nodeFixture({ id: 'm3', spec: { role: NodeRole.MANAGER } });
   await the.writer.write([
@@ -85,14 +85,14 @@ test('a manager that joins gets a fresh identity and hears who the others are', 
   });
 });
 
-test('a manager that asks again loses the identity it had: its log may be gone', async (t) => {
+test('a manager that joins again loses its previous Raft identity, because its log may be lost', async (t) => {
   const the = await setUp(['m1', 'm2']);
   const answer = await the.members.join(request('m2'));
   t.deepEqual(the.done, ['remove raft-m2', 'add m2']);
   t.is(the.store.get('node', 'm2')?.managerStatus?.raftId, answer.raftId);
 });
 
-test('a member that moved keeps its identity and tells its address; no other may speak for it', async (t) => {
+test('a member keeps its identity when its address changes, and only it can update the address', async (t) => {
   const the = await setUp(['m1', 'm2']);
   const moved = { ...request('m2'), raftId: 'raft-m2', address: 'elsewhere:2377' };
   const answer = await the.members.join(moved);
@@ -104,7 +104,7 @@ test('a member that moved keeps its identity and tells its address; no other may
   t.true(isShoalError(refused, 'failed-precondition'));
 });
 
-test('only a node that is meant to be a manager may join, and only at the leader', async (t) => {
+test('only a node with the manager role can join, and only through the leader', async (t) => {
   const the = await setUp(['m1', 'm2']);
   await the.demote('m2');
   const refused = await t.throwsAsync(() => the.members.join(request('m2')));
@@ -118,7 +118,7 @@ test('only a node that is meant to be a manager may join, and only at the leader
   t.deepEqual(the.done, []);
 });
 
-test('a manager that leaves is no member, and its node no manager, any more', async (t) => {
+test("a manager that leaves loses its Raft membership and its node's manager status", async (t) => {
   const the = await setUp(['m1', 'm2']);
   await the.members.leave('m2');
   t.deepEqual(the.done, ['remove raft-m2']);
@@ -127,19 +127,19 @@ test('a manager that leaves is no member, and its node no manager, any more', as
   t.deepEqual(the.done, ['remove raft-m2'], 'twice is once');
 });
 
-test('a leader that leaves hands over first, and leaves the rest to its successor', async (t) => {
+test('a leader that leaves transfers leadership first, and its successor completes the removal', async (t) => {
   const the = await setUp(['m1', 'm2']);
   await t.throwsAsync(() => the.members.leave('m1'), { instanceOf: NotLeaderError });
   t.deepEqual(the.done, ['transfer']);
 });
 
-test('the last manager has nobody to hand over to', async (t) => {
+test('the last manager cannot transfer leadership', async (t) => {
   const the = await setUp(['m1']);
   await the.members.leave('m1');
   t.deepEqual(the.done, ['remove raft-m1']);
 });
 
-test('the leader takes out members whose nodes were demoted or removed, and tries again', async (t) => {
+test('the leader removes members whose nodes were demoted or removed, and retries on failure', async (t) => {
   const the = await setUp(['m1', 'm2', 'm3']);
   const stop = new AbortController();
   const end = runMembers(the, stop.signal);
@@ -159,7 +159,7 @@ test('the leader takes out members whose nodes were demoted or removed, and trie
   t.is(the.clock.timers, 0);
 });
 
-test('a manager that knows no users cannot join a cluster that has some', async (t) => {
+test('a manager without support for users cannot join a cluster that has users', async (t) => {
   const the = await setUp(['m1', 'm2']);
   const old = { ...request('m2'), features: [] };
   await the.members.join(old);

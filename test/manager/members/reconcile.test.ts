@@ -100,7 +100,7 @@ for (const [title, nodes, members, steps] of TABLE) {
   });
 }
 
-test('memberSteps() are done once they are carried out', (t) => {
+test('memberSteps() returns no steps after its steps are applied', (t) => {
   for (const [title, nodes, members] of TABLE) {
     const after = new Map([...nodes].map((node) => [node.id, node]));
     let left = [...members];

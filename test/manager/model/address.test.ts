@@ -16,7 +16,7 @@ const ADDRESSES: readonly [string, string, number][] = [
   ['[fd00::2]', 'fd00::2', 6379],
 ];
 for (const [text, host, port] of ADDRESSES) {
-  test(`the address ${text} is port ${port} of ${host}`, (t) => {
+  test(`address ${text} parses to port ${port} of ${host}`, (t) => {
     t.deepEqual(parseAddress(text, 6379), { host, port });
   });
 }
@@ -32,17 +32,17 @@ for (const text of [
   'a b:1',
   'redis://redis:1',
 ]) {
-  test(`"${text}" is refused as an address, with the form that is expected`, (t) => {
+  test(`"${text}" is rejected as an address, and the error shows the expected format`, (t) => {
     t.throws(() => parseAddress(text, 6379), { code: 'invalid-argument', message: /host:port/ });
   });
 }
 
-test('an address with a password in it is refused without being repeated', (t) => {
+test('an address that contains a password is rejected without echoing it', (t) => {
   const error = t.throws(() => parseAddress('user:hunter2@redis:6379', 6379));
   t.notRegex(error.message, /hunter2/);
 });
 
-test('a URL of http or https leads to its port, or to the one of its scheme', (t) => {
+test('an HTTP or HTTPS URL uses its explicit port or the default port of its scheme', (t) => {
   const at = (url: string) => addressOf(parseHttpUrl(url));
   t.deepEqual(at('http://api/load'), { host: 'api', port: 80 });
   t.deepEqual(at('https://api/load'), { host: 'api', port: 443 });
@@ -50,13 +50,13 @@ test('a URL of http or https leads to its port, or to the one of its scheme', (t
   t.deepEqual(at('http://[::1]:9090'), { host: '::1', port: 9090 });
 });
 
-test('URLs of other schemes, and no URLs, are refused', (t) => {
+test('malformed URLs and URLs with other schemes are rejected', (t) => {
   for (const url of ['ftp://api', 'api:8080', 'api', '', 'file:///etc/passwd']) {
     t.throws(() => parseHttpUrl(url), { code: 'invalid-argument' }, url);
   }
 });
 
-test('a URL with a password is refused: the message names the place for it and does not repeat it', (t) => {
+test('a URL with a password is rejected with advice on where to put it, without echoing it', (t) => {
   for (const parse of [
     () => parseHttpUrl('http://me:hunter2@api/'),
     () => parseNatsUrls('nats://me:hunter2@nats:4222'),
@@ -68,7 +68,7 @@ test('a URL with a password is refused: the message names the place for it and d
   }
 });
 
-test('Redis servers are separated by commas; TLS where the scheme says it', (t) => {
+test('Redis servers are comma-separated, and the scheme selects TLS', (t) => {
   t.deepEqual(parseRedisAddresses('a, redis://b:1,rediss://[::1]', 26_379), [
     { host: 'a', port: 26_379, tls: false },
     { host: 'b', port: 1, tls: false },
@@ -79,7 +79,7 @@ test('Redis servers are separated by commas; TLS where the scheme says it', (t) 
   }
 });
 
-test('NATS servers are separated by commas; tls only where it is said', (t) => {
+test('NATS servers are comma-separated, and use TLS only when it is specified', (t) => {
   t.deepEqual(parseNatsUrls('nats://a:4222, tls://b:4333,c'), [
     { host: 'a', port: 4222, tls: false },
     { host: 'b', port: 4333, tls: true },

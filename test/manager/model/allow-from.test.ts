@@ -10,13 +10,13 @@ for (const [service, network, allowed] of [
   [{}, { [LABEL]: 'api' }, ['api']],
   [{ ...STACK, [LABEL]: 'web' }, {}, ['web', 'shop_web']],
 ] as const) {
-  test(`${JSON.stringify([service, network])} lets in ${allowed?.join() ?? 'all'}`, (t) => {
+  test(`${JSON.stringify([service, network])} allows ${allowed?.join() ?? 'all'}`, (t) => {
     t.deepEqual(allowedServices(service, network), allowed && [...allowed]);
   });
 }
 
 for (const value of ['', 'web,', 'web;api', '-']) {
-  test(`a list of services cannot be ${JSON.stringify(value)}`, (t) => {
+  test(`${JSON.stringify(value)} is rejected as a list of services`, (t) => {
     t.throws(() => checkAllowFrom({ [LABEL]: value }), { message: /is not a valid service name/ });
   });
 }

@@ -33,7 +33,7 @@ const WRONG: readonly [string, RegExp][] = [
   ['a b', /expected "\." or "\[" at position 2, found " "/],
 ];
 for (const [path, message] of WRONG) {
-  test(`path ${JSON.stringify(path)} is refused with the place that is wrong`, (t) => {
+  test(`path ${JSON.stringify(path)} is rejected with the position of the error`, (t) => {
     t.throws(() => parseJsonPath(path), { code: 'invalid-argument', message });
   });
 }
@@ -79,7 +79,7 @@ const NO_NUMBERS: readonly [string, RegExp][] = [
   ['', /^the response is an object, not a number$/],
 ];
 for (const [path, message] of NO_NUMBERS) {
-  test(`there is no number at ${JSON.stringify(path)}, and it is said why`, (t) => {
+  test(`a missing number at ${JSON.stringify(path)} is reported with the reason`, (t) => {
     t.throws(() => numberAt(DOCUMENT, parseJsonPath(path)), {
       code: 'failed-precondition',
       message,
@@ -87,11 +87,11 @@ for (const [path, message] of NO_NUMBERS) {
   });
 }
 
-test('an answer that is a number itself has the empty path', (t) => {
+test('the empty path selects a response that is a bare number', (t) => {
   t.is(numberAt(JSON.parse('42'), parseJsonPath('')), 42);
 });
 
-test('any path parses to steps or is refused by name, and steps that are written out parse back', (t) => {
+test('any path either parses or is rejected with an error that names it, and steps round-trip', (t) => {
   fc.assert(
     fc.property(fc.string(), (path) => {
       try {

@@ -47,7 +47,7 @@ async function looping(next: () => Round) {
   };
 }
 
-test('changes that come while a round is written or paused are handled in one round', async (t) => {
+test('changes that arrive during a write or a pause are handled in one round', async (t) => {
   const loop = await looping(() => ({ units: [] }));
   await loop.clock.advance(100);
   t.is(loop.rounds(), 1);
@@ -57,7 +57,7 @@ test('changes that come while a round is written or paused are handled in one ro
   await loop.stop();
 });
 
-test('a round may ask to be called again by time', async (t) => {
+test('a round can schedule the next round', async (t) => {
   const loop = await looping(() => ({ units: [], wakeInMs: 1000 }));
   await loop.clock.advance(10_500);
   t.is(loop.rounds(), 11);
@@ -65,7 +65,7 @@ test('a round may ask to be called again by time', async (t) => {
   t.is(loop.clock.timers, 0, 'nothing is left behind');
 });
 
-test('a write that was refused is decided again, with growing pauses', async (t) => {
+test('a rejected write is recomputed with increasing backoff', async (t) => {
   const failing = await looping(() => ({ units: [unit()] }));
   failing.consensus.proposeError = new NotLeaderError('other');
   await failing.clock.advance(60_000);
@@ -79,7 +79,7 @@ test('a write that was refused is decided again, with growing pauses', async (t)
   await failing.stop();
 });
 
-test('conflicts are tried again at once, then with smaller transactions', async (t) => {
+test('conflicts are retried immediately, then with smaller transactions', async (t) => {
   let done = false;
   const loop = await looping(() => ({ units: done ? [] : Array.from({ length: 2000 }, unit) }));
   loop.consensus.proposeError = new ShoalError('out-of-sequence', 'update out of sequence');
@@ -95,7 +95,7 @@ test('conflicts are tried again at once, then with smaller transactions', async 
   await loop.stop();
 });
 
-test('a round that throws is logged and tried again, and ends nothing', async (t) => {
+test('a round that throws is logged and retried without stopping the loop', async (t) => {
   let rounds = 0;
   const loop = await looping(() => {
     rounds += 1;
@@ -108,7 +108,7 @@ test('a round that throws is logged and tried again, and ends nothing', async (t
   await loop.stop();
 });
 
-test('the loop ends with its signal, also in the middle of a write', async (t) => {
+test('the loop stops on its signal, even during a write', async (t) => {
   const loop = await looping(() => ({ units: [unit()] }));
   await loop.stop();
   const { rounds } = loop;

@@ -36,7 +36,7 @@ const task = taskFixture({
   networks: [{ networkId: network.id, addresses: ['10.0.1.3/24', 'fd00::3/64'] }],
 });
 
-test('hosts are told both addresses, the key of each other, and who may connect', (t) => {
+test('network items include both address families, the WireGuard key and the allow list', (t) => {
   t.like(vipOf(service, network), {
     address: '10.0.1.2',
     address6: 'fd00::2',
@@ -50,7 +50,7 @@ test('hosts are told both addresses, the key of each other, and who may connect'
   t.is(hostOf(node)?.wireguardKey, 'KEY');
 });
 
-test('a task needs hosts that can do all that its networks and its service ask for', async (t) => {
+test('a task requires hosts that support all features of its networks and service', async (t) => {
   const { store } = await storeFixture({ network: [network], service: [service] });
   const needs = networkNeeds(store, task);
   t.deepEqual(needs, ['ipv6', 'encrypted', 'allow-from']);

@@ -16,13 +16,13 @@ const WRONG: readonly (readonly [Readonly<Record<string, string>>, RegExp])[] = 
   [label('colour', '1'), /shoal.place-colour is unknown/],
 ];
 for (const [labels, message] of WRONG) {
-  test(`placementErrors() names ${JSON.stringify(labels)}`, (t) => {
+  test(`placementErrors() reports ${JSON.stringify(labels)}`, (t) => {
     t.is(placementErrors(labels).length, 1);
     t.regex(placementErrors(labels)[0] ?? '', message);
   });
 }
 
-test('placementOf() reads labels, and is undefined without any', (t) => {
+test('placementOf() parses placement labels and returns undefined without them', (t) => {
   t.is(placementOf({ other: 'label', 'shoal.update-canary': '1' }), undefined);
   const labels = { ...label('near', 'db, web.1 by node.labels.Zone'), ...label('priority', '-5') };
   t.deepEqual(placementErrors(labels), []);

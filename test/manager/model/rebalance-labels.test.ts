@@ -21,7 +21,7 @@ for (const [labels, wrong] of [
   });
 }
 
-test('rebalancePolicyOf() reads what labels say', (t) => {
+test('rebalancePolicyOf() parses the policy from labels', (t) => {
   t.is(rebalancePolicyOf({}), undefined);
   t.deepEqual(rebalancePolicyOf({ [AFTER]: '5m' }), { afterMs: 300_000, budget: 10 });
   t.deepEqual(rebalancePolicyOf({ [AFTER]: '5m', [BUDGET]: '2' }), { afterMs: 300_000, budget: 2 });

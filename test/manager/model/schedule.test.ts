@@ -75,10 +75,10 @@ for (const bad of [
   '-1 * * * *',
   '1.5 * * * *',
 ]) {
-  test(`"${bad}" is no cron expression`, (t) => t.is(parseCron(bad), undefined));
+  test(`"${bad}" is not a valid cron expression`, (t) => t.is(parseCron(bad), undefined));
 }
 
-test('time zones are IANA names, and none is UTC', (t) => {
+test('time zones are IANA names and default to UTC', (t) => {
   t.deepEqual(['', 'UTC', 'Europe/Paris', 'Mars/Olympus'].map(isTimeZone), [
     true,
     true,

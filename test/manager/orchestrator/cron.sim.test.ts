@@ -35,7 +35,7 @@ const runs = (cluster: SimulatedCluster, id: string) => [
   ...new Set(cluster.tasks(id).map((task) => task.jobIteration)),
 ];
 
-test('a job runs at its times and not when it is created; its history is bounded', async (t) => {
+test('a cron job runs on schedule, not on creation, and its history is bounded', async (t) => {
   const cluster = await SimulatedCluster.start({ behaviour: () => ends(200) });
   const id = await cluster.create(cronJob({ schedule: '* * * * *', 'keep-completed': '2' }, 2));
   await cluster.run(59 * SECOND_MS);
@@ -67,7 +67,7 @@ test('a job runs at its times and not when it is created; its history is bounded
 
 const MOST_AT_ONCE = { forbid: 1, replace: 1, allow: 2 };
 for (const [concurrency, most] of Object.entries(MOST_AT_ONCE)) {
-  test(`a run that takes longer than its interval, concurrency ${concurrency}`, async (t) => {
+  test(`a run that outlasts its interval follows concurrency policy ${concurrency}`, async (t) => {
     const cluster = await SimulatedCluster.start({ behaviour: () => ends(90 * SECOND_MS) });
     const id = await cluster.create(cronJob({ schedule: '* * * * *', concurrency }));
     const completed = new Set<number | undefined>();
@@ -89,7 +89,7 @@ for (const [concurrency, most] of Object.entries(MOST_AT_ONCE)) {
   });
 }
 
-test('a run that fails for good is over, and kept as long as keep-failed says', async (t) => {
+test('a permanently failed run ends and is retained according to keep-failed', async (t) => {
   const behaviour = (task: Task) =>
     ends(200, (task.jobIteration ?? 0) % 2 === 0 ? TaskState.COMPLETE : TaskState.FAILED);
   const cluster = await SimulatedCluster.start({ behaviour });
@@ -184,7 +184,7 @@ async function day(seed: number, mostOffMs: number) {
 }
 
 for (let seed = 1; seed <= 20; seed++) {
-  test(`no run is lost or doubled while leaders change, seed ${seed}`, async (t) => {
+  test(`no run is lost or duplicated across leader changes, seed ${seed}`, async (t) => {
     const { ran, led, endMs, runs } = await day(seed, 0);
     const isLed = (atMs: number) => led.some(([from, until]) => from <= atMs && atMs < until);
     const expected: number[] = [];
@@ -198,7 +198,7 @@ for (let seed = 1; seed <= 20; seed++) {
     t.is(runs, ran.length);
   });
 
-  test(`no run is doubled while clocks are off and jump, seed ${seed}`, async (t) => {
+  test(`no run is duplicated when clocks are skewed or jump, seed ${seed}`, async (t) => {
     const { ran, runs } = await day(seed, 20 * MINUTE_MS);
     t.true(ran.length > 50);
     t.is(runs, ran.length);

@@ -73,7 +73,7 @@ for (const [title, from, to, expected] of cases) {
   });
 }
 
-test('a task is replaced when its host-mode ports change, not when other published numbers do', (t) => {
+test('a task is replaced when its host-mode ports change, but not when other published ports do', (t) => {
   t.true(dirtyAfter({}, {}, { ports: [port('host', 81)] }, [port('host', 80)]));
   t.false(dirtyAfter({}, {}, { ports: [port('host', 80)] }, [port('host', 80)]));
   t.false(dirtyAfter({}, {}, { ports: [port('ingress', 81)] }, [port('ingress', 80)]));

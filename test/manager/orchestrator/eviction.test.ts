@@ -12,13 +12,13 @@ test('tasks of a few nodes that go down are replaced at once', (t) => {
   t.is(limiter.downSinceMs('n0'), NOW);
 });
 
-test('two of three hosts are no mass: there is nobody to spare them for', (t) => {
+test('two of three hosts going down does not trigger the eviction rate limit', (t) => {
   const limiter = new EvictionLimiter();
   limiter.wentDown(['n0', 'n1'], NOW, 3);
   t.true(limiter.mayReplaceAtMs('n1') <= NOW);
 });
 
-test('when most nodes go down together, one is given up each ten seconds', (t) => {
+test('when most nodes go down together, one node is evicted every ten seconds', (t) => {
   const limiter = new EvictionLimiter();
   limiter.wentDown(names(6), NOW, 10);
   t.deepEqual(
@@ -29,14 +29,14 @@ test('when most nodes go down together, one is given up each ten seconds', (t) =
   t.is(limiter.mayReplaceAtMs('n6') - NOW, 60_000);
 });
 
-test('nodes that went down long ago do not hold back those that go down now', (t) => {
+test('nodes that went down long ago do not delay the eviction of newly down nodes', (t) => {
   const limiter = new EvictionLimiter();
   limiter.wentDown(names(5), NOW - 300_000, 10);
   limiter.wentDown(['n5'], NOW, 10);
   t.true(limiter.mayReplaceAtMs('n5') <= NOW);
 });
 
-test('when enough are back, the rest waits no longer', (t) => {
+test('the rate limit is lifted when enough nodes recover', (t) => {
   const limiter = new EvictionLimiter();
   limiter.wentDown(names(6), NOW, 10);
   t.deepEqual(limiter.cameBack('n5', NOW + 2000, 10), ['n1', 'n2', 'n3', 'n4']);

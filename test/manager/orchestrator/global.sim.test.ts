@@ -18,7 +18,7 @@ const nodesOf = (cluster: SimulatedCluster, id: string) =>
     .map((task) => task.nodeId)
     .sort();
 
-test('each node gets a task, also one that joins later', async (t) => {
+test('each node gets a task, including a node that joins later', async (t) => {
   const cluster = await SimulatedCluster.start();
   const id = await cluster.create(serviceFixture({ spec: global }));
   await cluster.until(() => cluster.serving(id).length === 3);
@@ -59,7 +59,7 @@ test('tasks leave nodes that are drained or no longer meet the constraints, and 
   await cluster.stopLeading();
 });
 
-test('the task of a node that is down is given up, and there is a new one when it is back', async (t) => {
+test('the task on a down node is shut down, and a new one starts when the node recovers', async (t) => {
   const cluster = await SimulatedCluster.start();
   const id = await cluster.create(serviceFixture({ spec: global }));
   await cluster.until(() => cluster.serving(id).length === 3);
@@ -74,7 +74,7 @@ test('the task of a node that is down is given up, and there is a new one when i
   await cluster.stopLeading();
 });
 
-test('nothing is left of a node that was removed', async (t) => {
+test('no tasks remain for a removed node', async (t) => {
   const cluster = await SimulatedCluster.start();
   const id = await cluster.create(serviceFixture({ spec: global }));
   await cluster.until(() => cluster.serving(id).length === 3);
@@ -87,7 +87,7 @@ test('nothing is left of a node that was removed', async (t) => {
   await cluster.stopLeading();
 });
 
-test('a rolling update goes from node to node', async (t) => {
+test('a rolling update proceeds node by node', async (t) => {
   const cluster = await SimulatedCluster.start();
   const id = await cluster.create(serviceFixture({ spec: global }));
   await cluster.until(() => cluster.serving(id).length === 3);

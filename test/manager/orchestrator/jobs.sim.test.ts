@@ -58,7 +58,7 @@ test('a replicated job completes each slot once, with no more tasks at a time th
   await cluster.stopLeading();
 });
 
-test('another leader does not run again what is done', async (t) => {
+test('a new leader does not rerun completed tasks', async (t) => {
   const cluster = await SimulatedCluster.start({ behaviour: () => completes() });
   const id = await cluster.create(jobOf(3, 3));
   await cluster.until(() => completed(cluster, id).length === 3);
@@ -69,7 +69,7 @@ test('another leader does not run again what is done', async (t) => {
   await cluster.stopLeading();
 });
 
-test('an update stops the present iteration and runs the job again; history is bounded', async (t) => {
+test('an update stops the current iteration and reruns the job, with bounded history', async (t) => {
   const cluster = await SimulatedCluster.start({ behaviour: () => completes(1000) });
   const id = await cluster.create(jobOf(1, 2));
   await cluster.until(
@@ -102,7 +102,7 @@ const policies: [title: string, Partial<RestartPolicy>, tasks: number][] = [
   ['any, which is on-failure for a job', { condition: 'any', maxAttempts: 2, delayNs: 0 }, 3],
 ];
 for (const [title, restart, tasks] of policies) {
-  test(`a failed task under the policy ${title}; other slots complete`, async (t) => {
+  test(`other slots complete when a task fails under the policy ${title}`, async (t) => {
     const behaviour = (task: Task) => (task.slot === 1 ? fails() : completes());
     const cluster = await SimulatedCluster.start({ behaviour });
     const id = await cluster.create(jobOf(1, 3, restart));
@@ -115,7 +115,7 @@ for (const [title, restart, tasks] of policies) {
 }
 
 for (const condition of ['none', 'on-failure']) {
-  test(`unfinished tasks of hosts that are drained or down run elsewhere, with restart ${condition}`, async (t) => {
+  test(`unfinished tasks on drained or down hosts are rescheduled, with restart ${condition}`, async (t) => {
     const cluster = await SimulatedCluster.start({ nodes: 5, behaviour: () => completes(2000) });
     const id = await cluster.create(jobOf(5, 10, { condition }));
     await cluster.until(
@@ -137,7 +137,7 @@ for (const condition of ['none', 'on-failure']) {
   });
 }
 
-test('a task that completed on a host that was cut off counts, and its successor does not start', async (t) => {
+test('a task that completed on a partitioned host counts, and its replacement does not start', async (t) => {
   const cluster = await SimulatedCluster.start({ nodes: 2, behaviour: () => ({}) });
   const id = await cluster.create(jobOf(1, 1));
   await cluster.until(() => cluster.running(id).length === 1);
@@ -154,7 +154,7 @@ test('a task that completed on a host that was cut off counts, and its successor
   await cluster.stopLeading();
 });
 
-test('a global job runs once on each node, also on one that joins later, and again where it was interrupted', async (t) => {
+test('a global job runs once on each node, including new nodes, and reruns where it was interrupted', async (t) => {
   const cluster = await SimulatedCluster.start({ behaviour: () => completes(1000) });
   const id = await cluster.create(globalJob());
   await cluster.until(() => cluster.running(id).length === 3);
@@ -179,7 +179,7 @@ test('a global job runs once on each node, also on one that joins later, and aga
 });
 
 for (let seed = 1; seed <= 20; seed++) {
-  test(`every slot completes while tasks fail, writes are lost and hosts go, seed ${seed}`, async (t) => {
+  test(`every slot completes despite task failures, lost writes and lost hosts, seed ${seed}`, async (t) => {
     const random = new SeededRandom(seed);
     const ends = new Map<string, Partial<Behaviour>>();
     const behaviour = (task: Task) => {

@@ -75,7 +75,7 @@ test('start-first: replacements are ready before the tasks of a drained node sto
   t.true(most <= 8, `${most} tasks at once`);
 });
 
-test('stop-first: no more tasks of a drained node are away at once than the parallelism', async (t) => {
+test('stop-first moves tasks off a drained node within the parallelism limit', async (t) => {
   const { cluster, id, drain, on, first } = await running(t, 9, { parallelism: 1 });
   let fewest = 9;
   cluster.onStep = () => {
@@ -86,7 +86,7 @@ test('stop-first: no more tasks of a drained node are away at once than the para
   t.is(fewest, 8);
 });
 
-test('a service without rules for updates leaves a drained node at once, and so do all without a time', async (t) => {
+test('a drain stops tasks immediately if the service has no update config or the drain has no deadline', async (t) => {
   for (const [update, withinMs] of [
     [undefined, 60_000],
     [{ order: 'start-first' }, undefined],
@@ -99,7 +99,7 @@ test('a service without rules for updates leaves a drained node at once, and so 
   }
 });
 
-test('without room elsewhere a task runs on until the time of its node is over', async (t) => {
+test('without capacity elsewhere, a task runs until the drain deadline', async (t) => {
   const { cluster, id, drain, on, first } = await running(
     t,
     3,
@@ -115,7 +115,7 @@ test('without room elsewhere a task runs on until the time of its node is over',
   t.is(cluster.tasks(id).filter((task) => task.desiredState <= 512).length, 3, 'one waits');
 });
 
-test('a replacement that fails is tried with pauses, and the old task runs on', async (t) => {
+test('a failing replacement is retried with backoff while the old task keeps running', async (t) => {
   const { cluster, id, drain, on, first } = await running(t, 3, { order: 'start-first' });
   const old = new Set(cluster.serving(id).map((task) => task.id));
   cluster.behaviour = (task) => (old.has(task.id) ? {} : { end: { state: 704, afterMs: 0 } });
@@ -128,7 +128,7 @@ test('a replacement that fails is tried with pauses, and the old task runs on', 
   t.is(cluster.serving(id).length, 3);
 });
 
-test('a node that is active again keeps the tasks that have not left', async (t) => {
+test('a reactivated node keeps the tasks that have not moved yet', async (t) => {
   const { cluster, id, drain, on, first } = await running(t, 3, { order: 'start-first' });
   const before = on(first).map((task) => task.id);
   cluster.behaviour = () => ({ startMs: 5_000 });
@@ -146,7 +146,7 @@ test('a node that is active again keeps the tasks that have not left', async (t)
   t.is(cluster.running(id).length, 3);
 });
 
-test('a paused update moves old tasks as they were', async (t) => {
+test('tasks that move during a paused update keep their spec', async (t) => {
   const { cluster, id, drain, on, first } = await running(t, 6, { order: 'start-first' });
   await cluster.update(id, (spec) => ({
     ...spec,
@@ -171,7 +171,7 @@ test('a paused update moves old tasks as they were', async (t) => {
   t.deepEqual(images(), before);
 });
 
-test('tasks that shall move do, one after the other, and are then forgotten', async (t) => {
+test('requested moves run one at a time and are then cleared from the service', async (t) => {
   const { cluster, id, on, first } = await running(t, 6, { order: 'start-first' });
   const taskIds = on(first).map((task) => task.id);
   cluster.onStep = () => {
@@ -185,7 +185,7 @@ test('tasks that shall move do, one after the other, and are then forgotten', as
 });
 
 for (let seed = 1; seed <= 10; seed++) {
-  test(`one drained node after the other, rules hold whoever leads, seed ${seed}`, async (t) => {
+  test(`update limits hold across successive drains and leader changes, seed ${seed}`, async (t) => {
     const random = new SeededRandom(seed);
     const count = randomInt(random, 2, 10);
     const parallelism = randomInt(random, 1, 4);

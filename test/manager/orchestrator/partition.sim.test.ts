@@ -63,7 +63,7 @@ function isUp({ status }: Task): boolean {
   return state >= TaskState.STARTING && state <= TaskState.RUNNING;
 }
 
-test('managers wait for replace-after, and for stop-after with the time that a stop takes', async (t) => {
+test('managers wait for replace-after, or for stop-after plus the time needed to stop', async (t) => {
   for (const [partition, leastMs, mostMs] of [
     ['keep', 0, 1000],
     ['replace-after 20s', 20_000, 21_000],
@@ -82,7 +82,7 @@ test('managers wait for replace-after, and for stop-after with the time that a s
   }
 });
 
-test('a global service leaves its task on a host that is back in time', async (t) => {
+test('a global service keeps its task on a host that reconnects in time', async (t) => {
   const cluster = await SimulatedCluster.start({ nodes: 2 });
   const { spec, ...rest } = single('replace-after 20s');
   const agents = { ...rest, spec: { ...spec, mode: { $case: 'global', value: {} } } } as Service;
@@ -102,7 +102,7 @@ test('a global service leaves its task on a host that is back in time', async (t
   await cluster.stopLeading();
 });
 
-test('a global task that must be alone starts once the one before it has ended', async (t) => {
+test('an exclusive global task starts only after its predecessor has stopped', async (t) => {
   const cluster = await SimulatedCluster.start({
     nodes: 1,
     behaviour: () => ({ stopMs: 5000 }),

@@ -10,7 +10,7 @@ const replicas = (count: number) => ({
   mode: { $case: 'replicated' as const, value: { replicas: count } },
 });
 
-test('a service of five replicas runs on three nodes, two at most on each', async (t) => {
+test('a service with five replicas runs on three nodes, with at most two on each', async (t) => {
   const cluster = await SimulatedCluster.start();
   const id = await cluster.create(serviceFixture({ spec: replicas(5) }));
   await cluster.until(() => cluster.serving(id).length === 5);
@@ -23,7 +23,7 @@ test('a service of five replicas runs on three nodes, two at most on each', asyn
   await cluster.stopLeading();
 });
 
-test('creating and removing 100 tasks takes a handful of entries', async (t) => {
+test('creating and removing 100 tasks takes only a few Raft entries', async (t) => {
   const cluster = await SimulatedCluster.start();
   const { entries } = cluster.fixture.consensus;
   const id = await cluster.create(serviceFixture({ spec: replicas(100) }));
@@ -40,7 +40,7 @@ test('creating and removing 100 tasks takes a handful of entries', async (t) => 
   await cluster.stopLeading();
 });
 
-test('scaling down takes tasks away where most are, scaling up fills the numbers that are free', async (t) => {
+test('scaling down removes tasks from the fullest nodes, and scaling up reuses free slots', async (t) => {
   const cluster = await SimulatedCluster.start();
   const id = await cluster.create(serviceFixture({ spec: replicas(6) }));
   await cluster.until(() => cluster.serving(id).length === 6);
@@ -56,7 +56,7 @@ test('scaling down takes tasks away where most are, scaling up fills the numbers
   await cluster.stopLeading();
 });
 
-test('a node that goes down has its tasks replaced at once, and stops its own when it is back', async (t) => {
+test('tasks on a down node are replaced immediately, and are stopped when the node recovers', async (t) => {
   const cluster = await SimulatedCluster.start();
   const id = await cluster.create(serviceFixture({ spec: replicas(6) }));
   await cluster.until(() => cluster.serving(id).length === 6);
@@ -71,7 +71,7 @@ test('a node that goes down has its tasks replaced at once, and stops its own wh
   await cluster.stopLeading();
 });
 
-test('a drained node is left, a paused one is not', async (t) => {
+test('tasks leave a drained node but stay on a paused node', async (t) => {
   const cluster = await SimulatedCluster.start();
   const id = await cluster.create(serviceFixture({ spec: replicas(6) }));
   await cluster.until(() => cluster.serving(id).length === 6);
@@ -92,7 +92,7 @@ test('a drained node is left, a paused one is not', async (t) => {
   await cluster.stopLeading();
 });
 
-test('tasks that fail come back after growing pauses, and the history stays short', async (t) => {
+test('failed tasks restart with increasing backoff, and the history stays short', async (t) => {
   const cluster = await SimulatedCluster.start({
     behaviour: () => ({ startMs: 20, end: { state: TaskState.FAILED, afterMs: 20 } }),
   });

@@ -36,7 +36,7 @@ const conditions: [Partial<RestartPolicy>, TaskState, boolean][] = [
   [{ condition: 'none' }, FAILED, false],
 ];
 for (const [restart, state, expected] of conditions) {
-  test(`shouldRestart() says ${expected} of ${restart.condition ?? 'no condition'} in state ${state}`, (t) => {
+  test(`shouldRestart() returns ${expected} for ${restart.condition ?? 'no condition'} in state ${state}`, (t) => {
     const { slot, last } = history(restart, [state]);
     t.is(shouldRestart(last, slot), expected);
   });
@@ -102,7 +102,7 @@ for (const [title, hadMs, livedMs, expectedMs] of delays) {
   });
 }
 
-test('restartDelayMs() is what the spec says, however often a task failed', (t) => {
+test('restartDelayMs() returns the delay in the spec regardless of the failure count', (t) => {
   const { last } = history({ delayNs: 5 * SECOND }, [FAILED, FAILED, FAILED]);
   t.is(restartDelayMs(last, restartPolicyOf(last), 30_000), 5000);
   const { last: none } = history({ delayNs: 0 }, [FAILED]);

@@ -49,7 +49,7 @@ async function changeLeader(cluster: SimulatedCluster): Promise<void> {
   cluster.lead();
 }
 
-test('a delay in the spec is waited for each time, also when the leader changes meanwhile', async (t) => {
+test('the restart delay applies to every restart, even across a leader change', async (t) => {
   const { cluster, id } = await service(t, 1, restarting({ delayNs: 5 * SECOND }), {
     behaviour: endsIn(TaskState.FAILED),
   });
@@ -73,7 +73,7 @@ test('a delay in the spec is waited for each time, also when the leader changes 
   );
 });
 
-test('the next task is prepared while the delay passes', async (t) => {
+test('the next task is prepared during the restart delay', async (t) => {
   const { cluster, id } = await service(t, 1, restarting({ delayNs: 5 * SECOND }), {
     behaviour: endsIn(TaskState.FAILED),
   });
@@ -83,7 +83,7 @@ test('the next task is prepared while the delay passes', async (t) => {
   t.is(newest(cluster.tasks(id)).desiredState, TaskState.READY);
 });
 
-test('a task that cannot be prepared is tried once per delay, not faster', async (t) => {
+test('a task that cannot be prepared is retried at most once per delay', async (t) => {
   const { cluster, id } = await service(t, 1, restarting({ delayNs: 2 * SECOND }), {
     behaviour: () => ({ startMs: 20, end: { state: TaskState.REJECTED, afterMs: 0 } }),
   });
@@ -95,7 +95,7 @@ test('a task that cannot be prepared is tried once per delay, not faster', async
   t.true(seen.size >= 8 && seen.size <= 11, `${seen.size} tasks in 20 s`);
 });
 
-test('what shall not be restarted is left, and no new leader thinks otherwise', async (t) => {
+test('a task that must not restart stays stopped, even under a new leader', async (t) => {
   const { cluster, id } = await service(t, 2, restarting({ condition: 'none' }), {
     behaviour: endsIn(TaskState.COMPLETE),
   });
@@ -118,7 +118,7 @@ test('what shall not be restarted is left, and no new leader thinks otherwise', 
   t.pass('an update replaces what ended');
 });
 
-test('attempts are limited, whoever leads and however short the history', async (t) => {
+test('the attempt limit holds across leader changes and with a short task history', async (t) => {
   const { cluster, id } = await service(t, 1, restarting({ delayNs: 0, maxAttempts: 7 }), {
     behaviour: endsIn(TaskState.FAILED),
   });
@@ -131,7 +131,7 @@ test('attempts are limited, whoever leads and however short the history', async 
   t.true(cluster.tasks(id).every((task) => isTerminal(task.status?.state ?? 0)));
 });
 
-test('a history of one keeps no ended task once there is another one', async (t) => {
+test('a history limit of one removes a finished task once it has a replacement', async (t) => {
   const { cluster, id } = await service(t, 1);
   await cluster.until(() => cluster.serving(id).length === 1);
   const stored = cluster.fixture.store.cluster();
@@ -148,7 +148,7 @@ test('a history of one keeps no ended task once there is another one', async (t)
   t.not(cluster.serving(id)[0]?.id, first);
 });
 
-test('a removed host has its tasks replaced at once, and they are orphaned', async (t) => {
+test('tasks on a removed host are orphaned and replaced immediately', async (t) => {
   const { cluster, id } = await service(t, 3);
   await cluster.until(() => cluster.serving(id).length === 3);
   const nodeId = cluster.nodes[0]?.id ?? '';
@@ -162,7 +162,7 @@ test('a removed host has its tasks replaced at once, and they are orphaned', asy
   );
 });
 
-test('the tasks of a host that is down are kept in mind for a day', async (t) => {
+test('tasks on a down host are retained for a day', async (t) => {
   const { cluster, id } = await service(t, 3);
   await cluster.until(() => cluster.serving(id).length === 3);
   const nodeId = cluster.nodes[0]?.id ?? '';
@@ -196,7 +196,7 @@ test('tasks leave a host that no longer meets their constraints', async (t) => {
   t.is(cluster.service(id).updateStatus, undefined, 'no update is made of it');
 });
 
-test('when most hosts vanish together, only one of them is given up at once', async (t) => {
+test('when most hosts go down together, only one is evicted immediately', async (t) => {
   const { cluster, id } = await service(t, 20, {}, { nodes: 10 });
   await cluster.until(() => cluster.serving(id).length === 20);
   const lost = cluster.nodes.slice(0, 7);
@@ -218,7 +218,7 @@ test('when most hosts vanish together, only one of them is given up at once', as
   t.true(replaced() <= 8, 'hosts that are back keep what was not replaced');
 });
 
-test('a task that does not stop holds its successor up for a minute at most', async (t) => {
+test('a task that does not stop delays its replacement by at most a minute', async (t) => {
   const { cluster, id } = await service(t, 1);
   await cluster.until(() => cluster.serving(id).length === 1);
   cluster.behaviour = () => ({ stopMs: 1e9 });
@@ -232,7 +232,7 @@ test('a task that does not stop holds its successor up for a minute at most', as
   t.is(cluster.serving(id).length, 1);
 });
 
-test('a leader whose clock is behind does not wait for the time of another one', async (t) => {
+test('a leader with a slow clock does not wait for a timestamp set by another leader', async (t) => {
   const { cluster, id } = await service(t, 1, restarting({ delayNs: 5 * SECOND }));
   await cluster.until(() => cluster.serving(id).length === 1);
   const failing = cluster.serving(id)[0] as Task;

@@ -50,7 +50,7 @@ async function running(
   return { cluster, id, stateOf };
 }
 
-test('stop-first takes no more tasks away at once than its parallelism', async (t) => {
+test('stop-first stops no more tasks at a time than its parallelism', async (t) => {
   const { cluster, id, stateOf } = await running(t, 8, { parallelism: 2 });
   let fewest = 8;
   let most = 0;
@@ -66,7 +66,7 @@ test('stop-first takes no more tasks away at once than its parallelism', async (
   t.is(cluster.service(id).updateStatus?.message, 'update completed');
 });
 
-test('start-first never has fewer tasks serving than replicas', async (t) => {
+test('start-first never has fewer serving tasks than replicas', async (t) => {
   const { cluster, id, stateOf } = await running(t, 5, { parallelism: 2, order: 'start-first' });
   let most = 0;
   cluster.onStep = () => {
@@ -100,7 +100,7 @@ for (const order of ['stop-first', 'start-first']) {
     t.true(cluster.serving(id).every((task) => imageOf(task) === 'web:2'));
   });
 
-  test(`a port that nobody opens holds up one step, and a service without clients none: ${order}`, async (t) => {
+  test(`a port that never opens delays only one update step, and none in the next update: ${order}`, async (t) => {
     const policy = { order, monitorNs: 100_000_000 };
     const { cluster, id, stateOf } = await running(t, 5, policy);
     cluster.behaviour = () => ({ silentMs: 20_000 });
@@ -119,7 +119,7 @@ for (const order of ['stop-first', 'start-first']) {
   });
 }
 
-test('parallelism 0 updates all at once', async (t) => {
+test('parallelism 0 updates all tasks at once', async (t) => {
   const { cluster, id, stateOf } = await running(t, 6, { parallelism: 0 });
   let fewest = 6;
   cluster.onStep = () => {
@@ -130,7 +130,7 @@ test('parallelism 0 updates all at once', async (t) => {
   t.is(fewest, 0);
 });
 
-test('the delay passes between a slot and the next one', async (t) => {
+test('the update delay applies between consecutive slots', async (t) => {
   const { cluster, id, stateOf } = await running(t, 3, { delayNs: 10_000_000_000 });
   await cluster.update(id, withImage('web:2'));
   const startMs = cluster.nowMs;
@@ -139,7 +139,7 @@ test('the delay passes between a slot and the next one', async (t) => {
   t.true(tookMs > 20_000 && tookMs < 32_000, `${tookMs} ms`);
 });
 
-test('a failing update pauses with the other tasks untouched, and a new one goes on', async (t) => {
+test('a failing update pauses without touching other tasks, and a new update proceeds', async (t) => {
   const { cluster, id, stateOf } = await running(t, 4, { delayNs: 500_000_000 });
   cluster.behaviour = failsWithImage('web:bad');
   await cluster.update(id, withImage('web:bad'));
@@ -164,7 +164,7 @@ for (const order of ['stop-first', 'start-first']) {
       [2, 100],
     ] as const) {
       const what = `${order}, ${failureAction}, parallelism ${parallelism}, tasks end after ${afterMs} ms`;
-      test(`a failing update costs no more than its parallelism: ${what}`, async (t) => {
+      test(`a failing update takes down no more tasks than its parallelism: ${what}`, async (t) => {
         const policy = { order, failureAction, parallelism };
         const { cluster, id, stateOf } = await running(t, 4, policy);
         let fewest = 4;
@@ -183,7 +183,7 @@ for (const order of ['stop-first', 'start-first']) {
   }
 }
 
-test('once new tasks lived through the monitor period, the others follow without it', async (t) => {
+test('once new tasks survive the monitor period, later tasks do not wait for it', async (t) => {
   const { cluster, id, stateOf } = await running(t, 20, {
     parallelism: 2,
     monitorNs: 5_000_000_000,
@@ -198,7 +198,7 @@ test('once new tasks lived through the monitor period, the others follow without
   await cluster.until(() => stateOf() === 'completed');
 });
 
-test('an update that may fail does not wait for the monitor period', async (t) => {
+test('an update that tolerates failures does not wait for the monitor period', async (t) => {
   const policy = { failureAction: 'continue', monitorNs: 60_000_000_000 };
   const { cluster, id } = await running(t, 6, policy);
   await cluster.update(id, withImage('web:2'));
@@ -211,7 +211,7 @@ for (const [failureAction, end] of [
   ['continue', 'rollback_completed'],
   ['rollback', 'rollback_paused'], // A failed rollback is never rolled back.
 ] as const) {
-  test(`a rollback goes by values of its own, failure action ${failureAction}`, async (t) => {
+  test(`a rollback uses its own config, failure action ${failureAction}`, async (t) => {
     const rollback = updateConfig({ parallelism: 3, failureAction, monitorNs: 200_000_000 });
     const update = { parallelism: 0, failureAction: 'rollback', monitorNs: 3_000_000_000 };
     const { cluster, id, stateOf } = await running(t, 6, update, { rollback });
@@ -272,7 +272,7 @@ for (let seed = 1; seed <= 40; seed++) {
   });
 }
 
-test('a failing update rolls back by itself when it may', async (t) => {
+test('a failing update rolls back automatically when configured to', async (t) => {
   const { cluster, id, stateOf } = await running(t, 4, { failureAction: 'rollback' });
   cluster.behaviour = failsWithImage('web:bad');
   await cluster.update(id, withImage('web:bad'));
@@ -283,7 +283,7 @@ test('a failing update rolls back by itself when it may', async (t) => {
   t.is(cluster.service(id).previousSpec, undefined);
 });
 
-test('an update that may fail goes on past failures', async (t) => {
+test('an update that tolerates failures continues past them', async (t) => {
   const { cluster, id, stateOf } = await running(t, 3, { failureAction: 'continue' });
   cluster.behaviour = failsWithImage('web:bad');
   await cluster.update(id, withImage('web:bad'));
@@ -296,7 +296,7 @@ test('an update that may fail goes on past failures', async (t) => {
   );
 });
 
-test('one failure in four is within a ratio of a quarter', async (t) => {
+test('one failure in four is within a maximum failure ratio of 0.25', async (t) => {
   const { cluster, id, stateOf } = await running(t, 4, { maxFailureRatio: 0.25 });
   let failed: string | undefined;
   cluster.behaviour = (task) => {
@@ -310,7 +310,7 @@ test('one failure in four is within a ratio of a quarter', async (t) => {
   t.is(cluster.serving(id).length, 4);
 });
 
-test('a task that failed long after it came up is no failure of the update', async (t) => {
+test('a task that fails long after it started does not count as an update failure', async (t) => {
   const { cluster, id, stateOf } = await running(t, 3, { delayNs: 5_000_000_000 });
   let failed: string | undefined;
   cluster.behaviour = (task) => {
@@ -323,7 +323,7 @@ test('a task that failed long after it came up is no failure of the update', asy
   t.is(stateOf(), 'completed');
 });
 
-test('an update says which task it waits for, and why', async (t) => {
+test('an update reports which task it is waiting for and why', async (t) => {
   const { cluster, id, stateOf } = await running(t, 2, {});
   await cluster.update(id, (spec) => ({
     ...spec,
@@ -368,7 +368,7 @@ test('new constraints keep the tasks whose nodes meet them', async (t) => {
   t.false(after.some((task) => task.nodeId === first?.id));
 });
 
-test('an update that changes no task completes at once and touches none', async (t) => {
+test('an update that changes no task completes immediately without replacing any', async (t) => {
   const { cluster, id } = await running(t, 3, {});
   const before = cluster.tasks(id).map((task) => task.id);
   await cluster.update(id, (spec) => ({ ...spec, labels: { owner: 'me' } }));
@@ -380,7 +380,7 @@ test('an update that changes no task completes at once and touches none', async 
 });
 
 for (let seed = 1; seed <= 6; seed++) {
-  test(`an update goes on under one leader after the other, seed ${seed}`, async (t) => {
+  test(`an update continues across leader changes, seed ${seed}`, async (t) => {
     const order = seed % 2 === 0 ? 'stop-first' : 'start-first';
     const { cluster, id, stateOf } = await running(t, 6, { parallelism: 2, order });
     let fewest = 6;
@@ -402,7 +402,7 @@ for (let seed = 1; seed <= 6; seed++) {
   });
 }
 
-test('an update in the middle of another one takes over', async (t) => {
+test('a new update supersedes an update in progress', async (t) => {
   const { cluster, id, stateOf } = await running(t, 6, { parallelism: 2 });
   let fewest = 6;
   cluster.onStep = () => {
@@ -418,7 +418,7 @@ test('an update in the middle of another one takes over', async (t) => {
   t.true(fewest >= 4, `${fewest} serving`);
 });
 
-test('the last task is watched as well before an update is called complete', async (t) => {
+test('the last task is also monitored before an update completes', async (t) => {
   const { cluster, id, stateOf } = await running(t, 2, { monitorNs: 3_000_000_000 });
   cluster.behaviour = (task) =>
     imageOf(task) === 'web:2' && task.slot === 2
@@ -429,7 +429,7 @@ test('the last task is watched as well before an update is called complete', asy
   t.is(stateOf(), 'paused');
 });
 
-test('a new leader keeps to the delay after a task that came up before it led', async (t) => {
+test('a new leader honors the delay after a task that started before its election', async (t) => {
   const { cluster, id } = await running(t, 3, { delayNs: 10_000_000_000 });
   await cluster.update(id, withImage('web:2'));
   await cluster.until(() => cluster.serving(id).some((task) => imageOf(task) === 'web:2'));
@@ -441,7 +441,7 @@ test('a new leader keeps to the delay after a task that came up before it led', 
   t.is(cluster.serving(id).filter((task) => imageOf(task) === 'web:1').length, 2);
 });
 
-test('an old task that ends while its successor starts is not restarted', async (t) => {
+test('an old task that exits while its replacement starts is not restarted', async (t) => {
   const { cluster, id, stateOf } = await running(t, 1, { order: 'start-first' });
   cluster.behaviour = (task) =>
     imageOf(task) === 'web:1'
@@ -452,7 +452,7 @@ test('an old task that ends while its successor starts is not restarted', async 
   t.is(cluster.tasks(id).length, 2);
 });
 
-test('a new task that fails start-first leaves the old one alone once the update is paused', async (t) => {
+test('with start-first, the old task keeps running when its replacement fails and the update pauses', async (t) => {
   const { cluster, id, stateOf } = await running(t, 1, { order: 'start-first' });
   const [old] = cluster.serving(id);
   cluster.behaviour = (task) =>
@@ -483,7 +483,7 @@ for (const [failureAction, end, message] of [
   ['rollback', 'rollback_completed', /^rollback completed$/],
   ['continue', 'completed', /^update completed$/],
 ] as const) {
-  test(`an update that makes no progress by its deadline: ${failureAction}`, async (t) => {
+  test(`an update that misses its progress deadline takes its failure action: ${failureAction}`, async (t) => {
     const { cluster, id, stateOf } = await running(
       t,
       3,
@@ -499,7 +499,7 @@ for (const [failureAction, end, message] of [
   });
 }
 
-test('a task that is made during an update has the whole deadline', async (t) => {
+test('a task created during an update gets the full progress deadline', async (t) => {
   const deadline = labelled({ 'shoal.update-deadline': '20s' });
   const { cluster, id, stateOf } = await running(t, 3, {}, deadline);
   await cluster.update(id, (spec) => ({ ...withImage('web:2')(spec), ...replicas(4) }));
@@ -507,7 +507,7 @@ test('a task that is made during an update has the whole deadline', async (t) =>
   t.is(stateOf(), 'completed');
 });
 
-test('an update that is resumed has its deadline anew', async (t) => {
+test('resuming an update resets its progress deadline', async (t) => {
   const deadline = labelled({ 'shoal.update-deadline': '2s' });
   const { cluster, id, stateOf } = await running(t, 1, {}, deadline);
   cluster.behaviour = () => ({ startMs: 3_000 });
@@ -526,7 +526,7 @@ test('an update that is resumed has its deadline anew', async (t) => {
   t.is(stateOf(), 'completed');
 });
 
-test('a canary updates its tasks, waits, and the others follow when it is promoted', async (t) => {
+test('a canary update pauses after its tasks and continues when it is promoted', async (t) => {
   const { cluster, id, stateOf } = await running(
     t,
     6,
@@ -555,7 +555,7 @@ test('a canary updates its tasks, waits, and the others follow when it is promot
   t.is(isNew(), 8);
 });
 
-test('a canary that fails does what the update says of failures', async (t) => {
+test('a failed canary triggers the failure action of the update', async (t) => {
   const labels = labelled({ 'shoal.update-canary': '1' });
   const { cluster, id, stateOf } = await running(t, 4, { failureAction: 'rollback' }, labels);
   cluster.behaviour = failsWithImage('web:bad');

@@ -45,7 +45,7 @@ async function withDatabase(replicas: number, rule?: string, driverOptions = {})
   };
 }
 
-test('updates and failures bring tasks back to their volumes', async (t) => {
+test('after updates and failures, tasks return to the node that has their volume', async (t) => {
   const failing = new Set<string>();
   const { cluster, id, where, update } = await withDatabase(2);
   const before = where();
@@ -63,7 +63,7 @@ test('updates and failures bring tasks back to their volumes', async (t) => {
   await cluster.stopLeading();
 });
 
-test('a host that is gone is waited for only where the service asks for it', async (t) => {
+test('a task waits for the lost host of its volume only if the service requests it', async (t) => {
   for (const [rule, expected] of [
     [undefined, 1],
     ['require', 0],
@@ -86,7 +86,7 @@ test('a host that is gone is waited for only where the service asks for it', asy
   }
 });
 
-test('a drained node is left, and volumes that all hosts reach hold nobody', async (t) => {
+test('tasks with a local volume leave a drained node, and remote volumes do not pin tasks', async (t) => {
   const { cluster, id, where } = await withDatabase(1);
   const before = where();
   const nodeId = cluster.serving(id)[0]?.nodeId ?? '';
@@ -109,7 +109,7 @@ test('a drained node is left, and volumes that all hosts reach hold nobody', asy
   await remote.cluster.stopLeading();
 });
 
-test('tasks wait while their volume is copied, and go on at its new place', async (t) => {
+test('tasks wait while their volume is copied, then start on the new node', async (t) => {
   const { cluster, id, where } = await withDatabase(1, 'require');
   const [{ nodeId: from = '', slot = 0 } = {}] = cluster.serving(id);
   const to = cluster.nodes.find((node) => node.id !== from)?.id ?? '';

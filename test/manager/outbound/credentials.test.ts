@@ -16,7 +16,7 @@ const secret = (name: string) => {
   return text === undefined ? undefined : new TextEncoder().encode(text);
 };
 
-test('a source without credentials is given nothing', (t) => {
+test('a source that names no secrets gets no credentials', (t) => {
   t.deepEqual(credentialsOf(undefined, secret), {
     username: '',
     password: '',
@@ -27,7 +27,7 @@ test('a source without credentials is given nothing', (t) => {
   });
 });
 
-test('secrets are read by name, without the line break that an editor leaves', (t) => {
+test('secrets are read by name, without a trailing newline', (t) => {
   const auth = SourceAuth.fromPartial({
     username: 'me',
     passwordSecret: 'db',
@@ -48,12 +48,12 @@ test('secrets are read by name, without the line break that an editor leaves', (
   t.deepEqual(secretsToRedact(credentials), ['hunter2', 'abc', SEED]);
 });
 
-test('a secret that does not exist is an error with its name, and not an empty password', (t) => {
+test('a missing secret is an error that names it, not an empty password', (t) => {
   const auth = SourceAuth.fromPartial({ passwordSecret: 'gone' });
   t.throws(() => credentialsOf(auth, secret), { code: 'not-found', message: /secret gone/ });
 });
 
-test('a message of Redis that repeats the password is told without it', (t) => {
+test('the password is redacted from a Redis error message', (t) => {
   const said = "ERR unknown command 'AUTH', with args beginning with: 'me' 'hunter2'";
   t.is(
     redact(said, ['hunter2']),
@@ -61,7 +61,7 @@ test('a message of Redis that repeats the password is told without it', (t) => {
   );
 });
 
-test('a secret that holds another one disappears whole', (t) => {
+test('a secret that contains another secret is redacted completely', (t) => {
   t.is(redact('x hunter2-extended y hunter2', ['hunter2', 'hunter2-extended']), 'x *** y ***');
 });
 

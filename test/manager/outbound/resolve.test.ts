@@ -156,7 +156,7 @@ for (const { title, services, askedBy = worker, host = 'redis', port = 6379, exp
   });
 }
 
-test('names with dots and addresses are not looked for among the services', (t) => {
+test('dotted names and IP addresses are not resolved as services', (t) => {
   const none: ServiceLookup = {
     byId: () => t.fail() as never,
     byName: () => t.fail() as never,

@@ -133,7 +133,7 @@ function squares(counts: readonly number[], zones: readonly string[]): [number, 
 }
 
 for (let seed = 1; seed <= 150; seed++) {
-  test(`moves end, and none is taken back, seed ${seed}`, async (t) => {
+  test(`rebalancing terminates and never reverses a move, seed ${seed}`, async (t) => {
     const random = new SeededRandom(seed);
     const upTo = (most: number) => randomInt(random, 0, most + 1);
     const count = 2 + upTo(6);

@@ -40,7 +40,7 @@ async function running(t: ExecutionContext, replicas: number, labels: Labels, or
 
 const AFTER = { 'shoal.rebalance-after': '10s' };
 
-test('a node that comes back gets its share once all is quiet, and says why', async (t) => {
+test('a recovered node gets its share of tasks once the cluster is stable, with the reason recorded', async (t) => {
   const { cluster, id, counts, first } = await running(t, 6, AFTER, 'start-first');
   await cluster.down(first);
   await cluster.run(3_000);
@@ -61,7 +61,7 @@ test('a node that comes back gets its share once all is quiet, and says why', as
   t.is(cluster.service(id).moves, undefined);
 });
 
-test('without the label nothing moves, nor while a host comes and goes', async (t) => {
+test('no task moves without the label or while a host is flapping', async (t) => {
   for (const labels of [{}, AFTER]) {
     const { cluster, counts, first, made } = await running(t, 6, labels);
     await cluster.down(first);
@@ -80,7 +80,7 @@ test('without the label nothing moves, nor while a host comes and goes', async (
   }
 });
 
-test('no more tasks move within an hour than the budget', async (t) => {
+test('moves per hour stay within the budget', async (t) => {
   const labels = { ...AFTER, 'shoal.rebalance-budget': '2' };
   const { cluster, counts, first, id } = await running(t, 9, labels);
   await cluster.down(first);
@@ -99,7 +99,7 @@ test('no more tasks move within an hour than the budget', async (t) => {
   t.false(cluster.service(id).rebalanced.some(({ atMs }) => atMs === batch.atMs));
 });
 
-test('a node where the service fails is not tried again and again', async (t) => {
+test('a node where the service fails is not retried repeatedly', async (t) => {
   const { cluster, first, made, id } = await running(t, 4, AFTER);
   await cluster.down(first);
   await cluster.run(1_000);
@@ -113,7 +113,7 @@ test('a node where the service fails is not tried again and again', async (t) =>
   t.is(cluster.serving(id).length, 4);
 });
 
-test('no task moves toward a node whose failures only the scheduler remembers', async (t) => {
+test('no task moves to a node whose failures are recorded only in the scheduler', async (t) => {
   const { cluster, first, id, counts } = await running(t, 15, AFTER);
   const doomed = cluster.serving(id).flatMap((task) => (task.nodeId === first ? task.id : []));
   cluster.behaviour = (task) =>
@@ -128,7 +128,7 @@ test('no task moves toward a node whose failures only the scheduler remembers', 
   await cluster.until(() => counts()[0] === 5);
 });
 
-test('a task that fails while it waits for its move is not called rebalanced', async (t) => {
+test('a task that fails while waiting to move is not reported as rebalanced', async (t) => {
   const { cluster, id, first } = await running(t, 3, {}, 'start-first');
   const old = cluster.serving(id).find(({ nodeId }) => nodeId === first)?.id ?? '';
   cluster.behaviour = (task) =>
@@ -146,7 +146,7 @@ test('a task that fails while it waits for its move is not called rebalanced', a
   });
 });
 
-test('two services do not stop tasks for the same free room', async (t) => {
+test('two services do not stop tasks to claim the same free capacity', async (t) => {
   const cluster = await SimulatedCluster.start({ nodes: 3, loop: runRebalancer });
   t.teardown(() => cluster.stopLeading());
   const [small = '', ...large] = cluster.nodes.map((node) => node.id);
@@ -193,7 +193,7 @@ test('start-first evens out the nodes of a zone that has one task more than anot
 });
 
 for (let seed = 1; seed <= 12; seed++) {
-  test(`whatever happened, tasks get even and then stay, seed ${seed}`, async (t) => {
+  test(`tasks become balanced and stay in place after random events, seed ${seed}`, async (t) => {
     const random = new SeededRandom(seed);
     const replicas = randomInt(random, 2, 9);
     const order = seed % 2 === 0 ? 'start-first' : '';

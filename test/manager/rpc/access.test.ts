@@ -177,7 +177,7 @@ function outcome(
 }
 
 for (const { who, as, certificate, code } of CALLERS) {
-  test(`with ${who} each method is answered as the table says`, async (t) => {
+  test(`with ${who}, each method is authorized according to the table`, async (t) => {
     const { address, socket } = await startManager(t);
     const credentials =
       certificate === undefined
@@ -240,7 +240,7 @@ async function linkOutcome(
 }
 
 for (const { who, as, certificate, code } of CALLERS) {
-  test(`by a link with ${who} each method is answered as the table says`, async (t) => {
+  test(`over a link with ${who}, each method is authorized according to the table`, async (t) => {
     const { address, socket } = await startManager(t);
     const link =
       as === 'local'
@@ -258,7 +258,7 @@ for (const { who, as, certificate, code } of CALLERS) {
 
 for (const { who, as, certificate } of CALLERS) {
   if (certificate === undefined) continue; // A manager's link always has a certificate.
-  test(`a manager’s own link by ${who} carries calls only for a manager`, async (t) => {
+  test(`a cluster link with ${who} accepts calls only from a manager`, async (t) => {
     const { address } = await startManager(t);
     const link = clusterLink(address, identityOf(certificate));
     t.teardown(() => link.close());
@@ -268,7 +268,7 @@ for (const { who, as, certificate } of CALLERS) {
   });
 }
 
-test('a certificate that is foreign or expired reaches nothing, but a node’s last one its recovery', async (t) => {
+test("foreign and expired certificates are rejected, except a node's last one for recovery", async (t) => {
   const { address, writer, store } = await startManager(t);
   const expired = identityOf({ nodeId: WORKER, role: 'worker', validityMs: -60_000 });
   const call = (identity: IdentityHolder) => {
@@ -287,7 +287,7 @@ test('a certificate that is foreign or expired reaches nothing, but a node’s l
   await t.notThrowsAsync(call(expired));
 });
 
-test('a link goes to no server but a manager of the same cluster', async (t) => {
+test('a link connects only to a manager of the same cluster', async (t) => {
   const caller = identityOf({ nodeId: MANAGER, role: 'manager' });
   for (const [what, certificate] of [
     ['a worker', { nodeId: WORKER, role: 'worker' }],
@@ -321,7 +321,7 @@ for (const [how, by, revoke] of [
     },
   ],
 ] as const) {
-  test(`an open link carries no calls any more when ${how}`, async (t) => {
+  test(`an open link stops accepting calls when ${how}`, async (t) => {
     const started = await startManager(t);
     const { address, identity } = started;
     const rootsPem = root.certificatePem + otherRoot.certificatePem;
@@ -345,7 +345,7 @@ async function refusal(t: ExecutionContext, call: () => Promise<unknown>): Promi
   return isShoalError(error) ? `${error.code}: ${error.message}` : messageOf(error);
 }
 
-test('a stale token lets nobody in', async (t) => {
+test('a stale token is rejected', async (t) => {
   const { store, writer, address } = await startManager(t);
   const stored = store.cluster();
   if (stored?.rootCa === undefined) throw new Error('no cluster');
@@ -372,7 +372,7 @@ test('a stale token lets nobody in', async (t) => {
   t.is((await join(digest, 'x'.repeat(25))).role, NodeRole.WORKER);
 });
 
-test('a worker cannot act in the name of another node, by whatever it claims', async (t) => {
+test('a worker cannot impersonate another node with forwarding metadata', async (t) => {
   const { address } = await startManager(t);
   const channel = openChannel(
     address,
@@ -394,7 +394,7 @@ test('a worker cannot act in the name of another node, by whatever it claims', a
   }
 });
 
-test('a manager cannot speak for another one', async (t) => {
+test('a manager cannot impersonate another manager', async (t) => {
   const { address } = await startManager(t);
   const channel = openChannel(
     address,
@@ -428,7 +428,7 @@ for (const [how, revoke] of [
     },
   ],
 ] as const) {
-  test(`the open streams of a manager that is ${how} are cut at once`, async (t) => {
+  test(`the open streams of a manager that is ${how} are closed immediately`, async (t) => {
     const { store, writer, address } = await startManager(t);
     const channel = openChannel(
       address,
@@ -449,7 +449,7 @@ for (const [how, revoke] of [
   });
 }
 
-test('what an agent says after its first certificate expired goes by the next one', async (t) => {
+test("an agent's calls use the renewed certificate after the first one expires", async (t) => {
   const { address } = await startManager(t);
   const identity = identityOf({ nodeId: WORKER, role: 'worker', validityMs: 15_000 });
   const { notAfterMs } = parseCertificate(identity.current().certificatePem);
@@ -471,7 +471,7 @@ test('what an agent says after its first certificate expired goes by the next on
   link.close();
 });
 
-test('an open connection by a root that was dropped carries no calls any more', async (t) => {
+test('an open connection stops accepting calls when its root CA is dropped', async (t) => {
   const { address, identity } = await startManager(t);
   const own = identity.current();
   const both = root.certificatePem + otherRoot.certificatePem;

@@ -94,7 +94,7 @@ function callerOf(kind: CallerKind, clusterId = 'c'): [Caller | undefined, Node 
   }
 }
 
-test('the table names every method of every service, and no other', (t) => {
+test('the authorization table lists exactly the methods of all services', (t) => {
   const services = [
     AccessService,
     ControlService,
@@ -113,7 +113,7 @@ test('the table names every method of every service, and no other', (t) => {
 });
 
 for (const [method, row] of Object.entries(EXPECTED)) {
-  test(`${method} is for: ${row.trim().replaceAll(/\s+/g, ' ')}`, (t) => {
+  test(`${method} is allowed for: ${row.trim().replaceAll(/\s+/g, ' ')}`, (t) => {
     const words = row.trim().split(/\s+/);
     for (const [i, kind] of KINDS.entries()) {
       const [caller, node] = callerOf(kind);
@@ -123,14 +123,14 @@ for (const [method, row] of Object.entries(EXPECTED)) {
   });
 }
 
-test('a method that is not in the table is refused to everybody', (t) => {
+test('a method that is not in the table is denied to all callers', (t) => {
   for (const kind of KINDS) {
     const [caller, node] = callerOf(kind);
     t.is(authorize('/shoal.v1.Control/Explode' as MethodPath, caller, node, 'c').kind, 'refused');
   }
 });
 
-test('refusals say what to do, with the right code', (t) => {
+test('denials include the remedy and the correct status code', (t) => {
   const path = '/shoal.v1.Control/Create';
   const refusal = (...args: Parameters<typeof authorize>) => {
     const verdict = authorize(...args);
@@ -144,7 +144,7 @@ test('refusals say what to do, with the right code', (t) => {
   );
 });
 
-test('a manager’s certificate counts while its node is meant to be one, or is still a member', (t) => {
+test('a manager certificate is accepted while its node has the manager role or is still a member', (t) => {
   const [caller] = callerOf('manager');
   const as = (node: Node) => {
     const verdict = authorize('/shoal.v1.Dispatcher/Session', caller, node, 'c');
@@ -197,7 +197,7 @@ test('a stream is closed when its token expires', async (t) => {
   t.true(isShoalError(signal.reason, 'unauthenticated'));
 });
 
-test('a node that was removed is refused, after the replica was made sure of', async (t) => {
+test('a removed node is rejected after a read barrier', async (t) => {
   const { admit, consensus } = await guardWith([]);
   const error = await t.throwsAsync(() => admit(callerOf('worker')[0]));
   t.true(isShoalError(error, 'permission-denied'));
@@ -205,7 +205,7 @@ test('a node that was removed is refused, after the replica was made sure of', a
   t.is(consensus.barriers, 1);
 });
 
-test('a replica without any state of its cluster tells nobody that it was removed', async (t) => {
+test('a replica without cluster state never reports a node as removed', async (t) => {
   const fixture = await storeFixture({});
   const guard = new Guard({ ...fixture, clusterId: 'c' });
   const origin = { metadata: () => undefined, signal: new AbortController().signal };
@@ -219,7 +219,7 @@ test('a replica without any state of its cluster tells nobody that it was remove
   }
 });
 
-test('a node that joined at the leader a moment ago is let in by a replica that lags', async (t) => {
+test('a lagging replica accepts a node that has just joined through the leader', async (t) => {
   const { admit, consensus, writer } = await guardWith([]);
   consensus.readBarrier = async () => {
     await writer.write([createAction('node', worker)]);
@@ -228,7 +228,7 @@ test('a node that joined at the leader a moment ago is let in by a replica that 
   t.like(await admit(callerOf('worker')[0]), { as: 'worker', nodeId: 'w', isForwarded: false });
 });
 
-test('only managers can call in the name of another node', async (t) => {
+test('only managers can call on behalf of another node', async (t) => {
   const { admit } = await guardWith([worker, manager]);
   const metadata = { [FORWARDED_BY]: 'x', [FORWARDED_FOR]: 'victim' };
   t.like(await admit(callerOf('manager')[0], metadata), { nodeId: 'victim', isForwarded: true });

@@ -32,7 +32,7 @@ import {
 
 const CLUSTER = 'c'.repeat(25);
 
-test('what agents and other managers measured is told with the decision that was made of it', async (t) => {
+test('samples from agents and other managers are returned with the resulting decision', async (t) => {
   const root = createRootCa();
   const managerId = fixtureId('manager');
   const { writer, address, socket } = await startManager(t, {

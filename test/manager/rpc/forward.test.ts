@@ -56,7 +56,7 @@ async function setUp(status: Partial<ConsensusStatus>) {
   return { consensus, clock, tried, start };
 }
 
-test('the leader does it here, a follower sends it to the leader', async (t) => {
+test('the leader handles a call locally, and a follower forwards it to the leader', async (t) => {
   const leader = await setUp({});
   const one = leader.start();
   await one.end;
@@ -67,7 +67,7 @@ test('the leader does it here, a follower sends it to the leader', async (t) => 
   t.is(two.result.value, 'done at 2:2377');
 });
 
-test('a call that was forwarded once is carried out here or not at all', async (t) => {
+test('a forwarded call is never forwarded again', async (t) => {
   const the = await setUp(follower('2'));
   const { result, end } = the.start({ isForwarded: true });
   await end;
@@ -85,7 +85,7 @@ test('a call during an election waits, and succeeds as soon as there is a leader
   t.is(result.value, 'done at 3:2377');
 });
 
-test('without a leader it gives up after a while, or when its caller does', async (t) => {
+test('without a leader, a call fails after a timeout or when the caller cancels it', async (t) => {
   const the = await setUp(follower(undefined));
   const patient = the.start();
   const hasty = the.start({ deadlineAtMs: the.clock.now() + 300 });
@@ -96,7 +96,7 @@ test('without a leader it gives up after a while, or when its caller does', asyn
   t.is(patient.result.code, 'unavailable');
 });
 
-test('a manager whose disk is full says so, and not that there is no leader', async (t) => {
+test('a manager with a full disk reports the full disk, not a missing leader', async (t) => {
   const the = await setUp({ ...follower(undefined), withoutRoom: true });
   const { result } = the.start();
   await the.clock.advance(2_600);
@@ -104,7 +104,7 @@ test('a manager whose disk is full says so, and not that there is no leader', as
   t.regex(result.message ?? '', /no space left on the disk/);
 });
 
-test('a leader that has not begun yet is not asked before it has', async (t) => {
+test('a call waits until the new leader is ready', async (t) => {
   const the = await setUp({ isLeader: false, raftId: '1', leaderRaftId: '1' });
   const { result, end } = the.start();
   await settle();
@@ -118,7 +118,7 @@ for (const [what, error] of [
   ['it is not the leader any more', new NotLeaderError('node-3')],
   ['it could not be reached', new ShoalError('unavailable', 'No connection established')],
 ] as const) {
-  test(`a remote refusal because ${what} is tried again elsewhere: nothing was done`, async (t) => {
+  test(`a remote rejection because ${what} is safely retried elsewhere`, async (t) => {
     const the = await setUp(follower('2'));
     const { result, end } = the.start({
       remote: async (address) => {
@@ -144,7 +144,7 @@ const FINAL: readonly ErrorCode[] = [
   'internal',
 ];
 for (const code of FINAL) {
-  test(`${code} is final: it is never sent again`, async (t) => {
+  test(`a call that fails with ${code} is never retried`, async (t) => {
     const the = await setUp(follower('2'));
     const { result, end } = the.start({
       remote: async (address) => {
@@ -158,7 +158,7 @@ for (const code of FINAL) {
   });
 }
 
-test('what fails here as unavailable is not repeated: it may have been part of the work', async (t) => {
+test('a local unavailable error is not retried, because the call may have partly run', async (t) => {
   const the = await setUp({});
   let times = 0;
   const { result, end } = the.start({
@@ -172,7 +172,7 @@ test('what fails here as unavailable is not repeated: it may have been part of t
   t.is(times, 1);
 });
 
-test('a leader that dies with the request: the outcome is unknown, soon, and nothing is repeated', async (t) => {
+test('when the leader dies during a call, the outcome is promptly reported as unknown, without a retry', async (t) => {
   const the = await setUp(follower('2'));
   const { result } = the.start({
     remote: (address, signal) => {
@@ -194,7 +194,7 @@ test('a leader that dies with the request: the outcome is unknown, soon, and not
   t.is(the.clock.timers, 0, 'no timer is left');
 });
 
-test('routeTo() knows no way to a leader without an address', (t) => {
+test('routeTo() returns no route to a leader without an address', (t) => {
   const status = { isLeader: false, raftId: '1', leaderRaftId: '2', term: 1 };
   t.is(routeTo({ ...status, members: [] } as never).kind, 'unknown');
   t.is(routeTo({ ...status, members: [member('2', '')] } as never).kind, 'unknown');

@@ -99,7 +99,7 @@ function channelOf(t: ExecutionContext, ...args: Parameters<typeof openChannel>)
   return channel;
 }
 
-test('an assignment arrives with its secret, its status is committed, the node is ready', async (t) => {
+test('a node receives an assignment with its secret, commits its status and becomes ready', async (t) => {
   const { store, writer, address } = await startManager(t);
   const nodeId = fixtureId('worker');
   await writer.write([
@@ -145,7 +145,7 @@ test('an assignment arrives with its secret, its status is committed, the node i
   t.pass();
 });
 
-test('a node that is removed loses its session, and gets no other', async (t) => {
+test('a removed node loses its session and cannot open another', async (t) => {
   const { writer, address, services } = await startManager(t);
   const nodeId = fixtureId('worker');
   await writer.write([createAction('node', nodeFixture({ id: nodeId }))]);
@@ -162,7 +162,7 @@ test('a node that is removed loses its session, and gets no other', async (t) =>
   t.regex(messageOf(error), /was removed/);
 });
 
-test('a stranger joins with a token and is then a node; without one it can do nothing', async (t) => {
+test('a new host can join with a token and can do nothing without one', async (t) => {
   const { store, address } = await startManager(t);
   const channel = channelOf(t, address, clusterRootCredentials(root.certificatePem));
   const { certificatePem } = await unary(
@@ -188,7 +188,7 @@ test('a stranger joins with a token and is then a node; without one it can do no
   t.true(isShoalError(error, 'unauthenticated'));
 });
 
-test('a worker cannot command the cluster, the local socket can', async (t) => {
+test('the control API is denied to a worker and allowed on the local socket', async (t) => {
   const { writer, address, socket } = await startManager(t);
   const nodeId = fixtureId('worker');
   await writer.write([createAction('node', nodeFixture({ id: nodeId }))]);
@@ -210,7 +210,7 @@ test('a worker cannot command the cluster, the local socket can', async (t) => {
   t.true(isShoalError(error, 'permission-denied'));
 });
 
-test('logs of a service come from its agent to a client of the local socket', async (t) => {
+test('service logs are streamed from the agent to a client on the local socket', async (t) => {
   const { writer, address, socket } = await startManager(t);
   const nodeId = fixtureId('worker');
   const task = taskFixture({ nodeId, status: { state: TaskState.COMPLETE } });

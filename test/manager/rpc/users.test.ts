@@ -56,7 +56,7 @@ const secretObject = (name: string) =>
     object: { kind: { $case: 'secret', value: { spec: { name, data: Buffer.from('x') } } } },
   });
 
-test('the manager judges by its own copy of the users, whatever the host says of their rights', async (t) => {
+test('the manager authorizes with its own copy of the users, not the permissions that the host claims', async (t) => {
   const the = await setUp(t);
   const viewer = await the.tokenOf('vic', 'viewer');
   t.like(viewer, { name: 'vic', role: 'viewer', way: 'token', from: '10.0.0.7' });
@@ -82,7 +82,7 @@ test('the manager judges by its own copy of the users, whatever the host says of
   );
 });
 
-test('a stream ends when the rights that it was opened with are gone', async (t) => {
+test('a stream closes when the permissions that opened it are revoked', async (t) => {
   const the = await setUp(t);
   const viewer = await the.tokenOf('vic', 'viewer');
   const stop = new AbortController();
@@ -94,7 +94,7 @@ test('a stream ends when the rights that it was opened with are gone', async (t)
   t.true(has('unauthenticated')(await t.throwsAsync(() => next)));
 });
 
-test('a certificate of a worker is worth nothing more in the name of an administrator', async (t) => {
+test('a worker certificate gains no permissions by claiming to act for an administrator', async (t) => {
   const the = await setUp(t);
   const admin = await the.tokenOf('ann', 'admin');
   const worker = new IdentityHolder(issueIdentity(root, SELF, 'worker', CLUSTER));
@@ -107,7 +107,7 @@ test('a certificate of a worker is worth nothing more in the name of an administ
   t.is(the.store.byName('secret', 'a'), undefined);
 });
 
-test('a claim that cannot be read never counts as none', async (t) => {
+test('a malformed claim is rejected, not treated as absent', async (t) => {
   const the = await setUp(t);
   const link = clusterLink(
     the.address,

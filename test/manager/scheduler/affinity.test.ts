@@ -91,7 +91,7 @@ for (const [title, web, where, expected] of TABLE) {
   });
 }
 
-test('a service that wants to be apart is left alone by those that come later', async (t) => {
+test("services that are placed later respect an existing service's anti-affinity", async (t) => {
   const lonely = labelled('lonely', { apart: 'web' });
   t.deepEqual(await place([lonely, labelled('web')], [on(lonely, 'n0')], 4), [
     'n1',
@@ -101,7 +101,7 @@ test('a service that wants to be apart is left alone by those that come later', 
   ]);
 });
 
-test('services of a stack name each other as their file does', async (t) => {
+test('services in a stack refer to each other by their names in the stack file', async (t) => {
   const inStack = (name: string, rules = {}) => {
     const service = labelled(`shop_${name}`, rules);
     const labels = { ...service.spec?.labels, 'com.docker.stack.namespace': 'shop' };
@@ -111,7 +111,7 @@ test('services of a stack name each other as their file does', async (t) => {
   t.deepEqual(await place([db, own, web], [on(db, 'n0'), on(own, 'n3')], 1), ['n3']);
 });
 
-test('whatever neighbours ask for, what is placed keeps to it', async (t) => {
+test('every placement satisfies all affinity rules', async (t) => {
   const value = fc.constantFrom('db', 'web', 'db by node.labels.zone', 'web by node.labels.zone');
   const rules = fc.record({ near: value, apart: value }, { requiredKeys: [] });
   const running = fc.array(fc.constantFrom('n0', 'n1', 'n2', 'n3'), { maxLength: 3 });

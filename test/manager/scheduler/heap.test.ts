@@ -2,7 +2,7 @@ import test from 'ava';
 import { Heap } from '../../../manager/scheduler/heap.ts';
 import fc from '../../support/properties.ts';
 
-test('a heap hands out its items in order', (t) => {
+test('a heap returns its items in order', (t) => {
   fc.assert(
     fc.property(fc.array(fc.integer()), (numbers) => {
       const heap = new Heap([...numbers], (a, b) => a < b);
@@ -14,7 +14,7 @@ test('a heap hands out its items in order', (t) => {
   t.pass();
 });
 
-test('the least item is on top whatever happens to the one on top', (t) => {
+test('the smallest item stays on top after any change to the top item', (t) => {
   const change = fc.option(fc.nat({ max: 50 }));
   fc.assert(
     fc.property(fc.array(fc.nat({ max: 50 })), fc.array(change), (numbers, changes) => {

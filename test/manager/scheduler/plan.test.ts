@@ -62,19 +62,19 @@ function spread(decisions: ReturnType<typeof plan>): Record<string, number> {
 const waiting = (decisions: ReturnType<typeof plan>) =>
   decisions.flatMap((decision) => (decision.kind === 'wait' ? [decision] : []));
 
-test('plan() spreads the tasks of a service evenly, fewest tasks in all first', (t) => {
+test('plan() spreads the tasks of a service evenly, preferring nodes with the fewest total tasks', (t) => {
   t.deepEqual(spread(plan(cluster(nodes(3)), [group(7)])), { n0: 3, n1: 2, n2: 2 });
   const other = taskOf(serviceFixture(), { nodeId: 'n0' });
   t.deepEqual(spread(plan(cluster(nodes(3), [other]), [group(2)])), { n1: 1, n2: 1 });
 });
 
-test('plan() counts what the service has already', (t) => {
+test('plan() counts the existing tasks of the service', (t) => {
   const more = group(3);
   const running = ['n0', 'n0', 'n1'].map((nodeId) => ({ ...(more.tasks[0] as Task), nodeId }));
   t.deepEqual(spread(plan(cluster(nodes(3), running), [more])), { n1: 1, n2: 2 });
 });
 
-test('plan() prefers the node with more room when all else is equal', (t) => {
+test('plan() prefers the node with more free capacity when all else is equal', (t) => {
   const small = nodeFixture({
     id: 'a',
     description: { resources: { nanoCpus: 1e9, memoryBytes: GIB } },
@@ -86,7 +86,7 @@ test('plan() prefers the node with more room when all else is equal', (t) => {
   t.deepEqual(spread(plan(cluster([small, large]), [group(1)])), { b: 1 });
 });
 
-test('plan() makes a task wait when earlier tasks of the round took the room', (t) => {
+test('plan() leaves a task pending when earlier tasks in the round used the capacity', (t) => {
   const decisions = plan(cluster(nodes(1)), [
     group(1, { resources: { reservations: { memoryBytes: 5 * GIB } } }),
     group(2, { resources: { reservations: { memoryBytes: 2 * GIB } } }),
@@ -102,7 +102,7 @@ test('plan() makes a task wait when earlier tasks of the round took the room', (
   );
 });
 
-test('plan() uses a node that fails the service only when there is no other', (t) => {
+test('plan() uses a node where the service fails only as a last resort', (t) => {
   const failing = cluster(nodes(2), [], { n0: 5 });
   t.deepEqual(spread(plan(failing, [group(3)])), { n1: 3 });
   t.deepEqual(spread(plan(cluster(nodes(2), [], { n0: 4 }), [group(2)])), { n0: 1, n1: 1 });
@@ -187,7 +187,7 @@ const refusals: [title: string, Node[], Group, string][] = [
   ],
 ];
 for (const [title, list, tasks, err] of refusals) {
-  test(`plan() explains in Swarm's words: ${title}`, (t) => {
+  test(`plan() explains a pending task with Swarm's message: ${title}`, (t) => {
     t.deepEqual(
       waiting(plan(cluster(list), [tasks])).map((decision) => decision.err),
       [err],
@@ -218,7 +218,7 @@ const withGpus = (...entries: string[]) =>
     description: { resources: { nanoCpus: 4e9, generic: parseGenericResources(entries) } },
   });
 
-test('plan() counts generic resources, and says what is missing', (t) => {
+test('plan() counts generic resources and reports which are missing', (t) => {
   const decisions = plan(cluster([withGpus('gpu=5', 'fpga=1')]), [gpus(3, 2)]);
   t.deepEqual(got(decisions), [[2], [2]]);
   const [refused] = waiting(decisions);
@@ -226,7 +226,7 @@ test('plan() counts generic resources, and says what is missing', (t) => {
   t.is(refused?.message, 'pending task scheduling: 1 node: insufficient gpu (needs 2, 1 free)');
 });
 
-test('plan() gives a resource that is reserved by name to one task, on a node that has it', (t) => {
+test('plan() assigns a resource that is reserved by name to one task, on a node that has it', (t) => {
   const generic = parseGenericResources(['gpu=b']);
   const wanting = group(2, { resources: { reservations: { generic } } });
   const decisions = plan(cluster([withGpus('gpu=a', 'gpu=b', 'gpu=c')]), [wanting]);
@@ -255,13 +255,13 @@ test('plan() gives a host-mode port to one task per node', (t) => {
   t.deepEqual(spread(plan(cluster(nodes(1)), [group(3, {}, host(0))])), { n0: 3 });
 });
 
-test('plan() keeps to the limit of replicas per node', (t) => {
+test('plan() respects the limit on replicas per node', (t) => {
   const decisions = plan(cluster(nodes(2)), [group(5, { placement: { maxReplicasPerNode: 2 } })]);
   t.deepEqual(spread(decisions), { n0: 2, n1: 2 });
   t.is(waiting(decisions)[0]?.err, 'no suitable node (max replicas per node limit exceed)');
 });
 
-test('plan() takes x86_64 for amd64, and no platform for any', (t) => {
+test('plan() treats x86_64 as amd64, and a missing platform as any platform', (t) => {
   const on = (architecture: string, os: string) =>
     plan(cluster(nodes(1)), [group(1, { placement: { platforms: [{ architecture, os }] } })]);
   for (const [architecture, os] of [
@@ -274,7 +274,7 @@ test('plan() takes x86_64 for amd64, and no platform for any', (t) => {
   }
 });
 
-test('plan() gives tasks only to hosts that can wire their networks, and says what to do', (t) => {
+test('plan() assigns tasks only to hosts that can attach their networks, and reports the remedy', (t) => {
   const [old, fit] = nodes(2);
   if (old === undefined || fit === undefined) return t.fail();
   const description = { ...fit.description, networkFeatures: ['ipv6'] } as typeof fit.description;
@@ -286,7 +286,7 @@ test('plan() gives tasks only to hosts that can wire their networks, and says wh
   });
 });
 
-test('plan() gives tasks that their host has to stop only to hosts that know of it', (t) => {
+test('plan() assigns tasks with a stop-after policy only to hosts that support it', (t) => {
   const [old, fit] = nodes(2);
   if (old === undefined || fit === undefined) return t.fail();
   const description = { ...fit.description, features: [...FEATURES] } as typeof fit.description;
@@ -298,14 +298,14 @@ test('plan() gives tasks that their host has to stop only to hosts that know of 
   });
 });
 
-test('plan() gives no task with options of a network to a host that would drop them', (t) => {
+test('plan() skips hosts that would drop the network options of a task', (t) => {
   const networks = [{ target: 'bridge', driverOptions: { a: 'b' } }];
   t.like(plan(cluster(nodes(1)), [group(1, { networks })])[0], {
     err: 'no suitable node (Shoal is older than 0.2.0 on 1 node)',
   });
 });
 
-test('plan() gives no task with a secret of a driver to a host that would mount it empty', (t) => {
+test('plan() skips hosts that would mount a driver-backed secret empty', (t) => {
   t.like(plan(cluster(nodes(1)), [{ ...group(1), hasDriverSecrets: true }])[0], {
     err: 'no suitable node (Shoal is older than 0.2.0 on 1 node)',
   });
@@ -321,14 +321,14 @@ test('plan() skips nodes that would ignore the image policy of the cluster', (t)
   t.deepEqual(spread(plan(cluster([old, fit]), withPolicy([]))), { [old.id]: 1, [fit.id]: 1 });
 });
 
-test('plan() does not ask nodes for plugins of a type that they say nothing about', (t) => {
+test('plan() does not filter by a plugin type that a node does not report', (t) => {
   t.deepEqual(
     spread(plan(cluster(nodes(1)), [{ ...group(1), plugins: ['Network/overlay', 'Authz/x'] }])),
     { n0: 1 },
   );
 });
 
-test('plan() assigns a bound task to its node, or says why not', (t) => {
+test('plan() assigns a bound task to its node or reports why it cannot', (t) => {
   const list = [...nodes(2), nodeFixture({ id: 'gone', ...down })];
   const bound = (nodeId: string) => ({ ...group(1), nodeId });
   t.deepEqual(spread(plan(cluster(list), [bound('n1')])), { n1: 1 });
@@ -338,7 +338,7 @@ test('plan() assigns a bound task to its node, or says why not', (t) => {
   );
 });
 
-test('plan() levels tasks over the values of a label, then over those of the next', (t) => {
+test('plan() spreads tasks over the values of one label, then over those of the next', (t) => {
   const list = [
     labelled('a1', { zone: 'a', rack: '1' }),
     labelled('a2', { zone: 'a', rack: '1' }),
@@ -350,7 +350,7 @@ test('plan() levels tasks over the values of a label, then over those of the nex
   t.deepEqual(counts, { a1: 1, a2: 1, a3: 2, b1: 4 });
 });
 
-test('plan() levels over labels of engines and of nodes together, however they are called', (t) => {
+test('plan() spreads over engine and node labels together, regardless of their names', (t) => {
   const engine = (node: Node, engineLabels: Record<string, string>): Node => ({
     ...node,
     description: node.description && { ...node.description, engineLabels },
@@ -365,7 +365,7 @@ test('plan() levels over labels of engines and of nodes together, however they a
   t.deepEqual(counts, { a1: 2, a2: 2, b1: 4 });
 });
 
-test('plan() goes on with the other branches when one is full, and counts what runs on full nodes', (t) => {
+test('plan() continues with other branches when one is full, and counts tasks on full nodes', (t) => {
   const list = [
     labelled('a', { zone: 'a' }),
     labelled('b', { zone: 'b' }),
@@ -395,7 +395,7 @@ const anyService = fc.record({
   spreadOver: fc.subarray(['node.labels.zone', 'node.labels.none', 'nonsense']),
 });
 
-test('plan() decides every task once, breaks no limit, and leaves none waiting that would fit', (t) => {
+test('plan() handles each task once, violates no limit and leaves no task pending that would fit', (t) => {
   fc.assert(
     fc.property(
       fc.array(anyNode, { maxLength: 8 }),
@@ -480,7 +480,7 @@ test('plan() decides every task once, breaks no limit, and leaves none waiting t
   t.pass();
 });
 
-test('plan() leaves no two nodes further apart than one task of a service without limits', (t) => {
+test('plan() keeps per-node task counts of an unconstrained service within one of each other', (t) => {
   fc.assert(
     fc.property(
       fc.integer({ min: 1, max: 12 }),
@@ -500,7 +500,7 @@ test('plan() leaves no two nodes further apart than one task of a service withou
   t.pass();
 });
 
-test('plan() spreads within one task wherever constraints and room allow', (t) => {
+test('plan() spreads to within one task wherever constraints and capacity allow', (t) => {
   fc.assert(
     fc.property(
       fc.array(anyNode, { maxLength: 10 }),

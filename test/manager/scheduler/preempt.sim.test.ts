@@ -39,7 +39,7 @@ const shrink = (gib: number) => (node: Node) => ({
   },
 });
 
-test('a task of higher priority displaces as few as it needs, and the displaced one says by whom', async (t) => {
+test('a higher-priority task preempts as few tasks as needed, and each victim names its preemptor', async (t) => {
   const cluster = await SimulatedCluster.start({ nodes: 2 });
   const [small, large] = [service('small', 6, 1, 0, 0), service('large', 2, 5, 0, 0)];
   await cluster.create(large);
@@ -62,7 +62,7 @@ test('a task of higher priority displaces as few as it needs, and the displaced 
   await cluster.stopLeading();
 });
 
-test('a service without labels takes the room of one that is less important than most', async (t) => {
+test('a service with the default priority preempts a service with a negative priority', async (t) => {
   const cluster = await SimulatedCluster.start({ nodes: 1 });
   const batch = service('batch', 2, 4, -10, 0);
   await cluster.create(batch);
@@ -91,7 +91,7 @@ test('a global service loses no more tasks at a time than its updates stop', asy
   await cluster.stopLeading();
 });
 
-test('equal priorities displace nothing, and neither does a service that says so', async (t) => {
+test('no task is preempted at equal priority or by a service that disables preemption', async (t) => {
   const cluster = await SimulatedCluster.start({ nodes: 1 });
   const first = service('first', 2, 4, 5, 0);
   await cluster.create(first);
@@ -107,7 +107,7 @@ test('equal priorities displace nothing, and neither does a service that says so
   await cluster.stopLeading();
 });
 
-test('a node that shrinks is relieved task by task, as far as others find room', async (t) => {
+test('tasks leave a node that lost capacity one at a time, as other nodes can take them', async (t) => {
   const cluster = await SimulatedCluster.start({ nodes: 3 });
   const web = service('web', 6, 2);
   await cluster.create(web);
@@ -126,7 +126,7 @@ test('a node that shrinks is relieved task by task, as far as others find room',
 });
 
 for (let seed = 1; seed <= 40; seed++) {
-  test(`whoever displaces whom, promises hold and the urgent ones run, seed ${seed}`, async (t) => {
+  test(`preemption respects service guarantees, and high-priority tasks run, seed ${seed}`, async (t) => {
     const random = new SeededRandom(seed);
     const from = (least: number, most: number) =>
       least + Math.floor(random.next() * (most - least + 1));

@@ -60,7 +60,7 @@ function fewestFor(needed: number, sizes: readonly number[]): number {
 
 const sizes = fc.array(fc.integer({ min: 1, max: 6 }), { maxLength: 6 });
 
-test('displace() stops as few tasks as any choice could, and none where that is not enough', (t) => {
+test('preempt() stops as few tasks as possible, and none if that would not be enough', (t) => {
   fc.assert(
     fc.property(
       fc.array(sizes, { minLength: 1, maxLength: 3 }),
@@ -97,7 +97,7 @@ test('displace() stops as few tasks as any choice could, and none where that is 
   );
 });
 
-test('relieve() stops as few as the node has too many, and no more than services can spare', (t) => {
+test("victimsOfOverbooking() stops only the excess tasks, within each service's limit", (t) => {
   const { view, tasks } = cluster([{ gib: 5, tasks: [1, 2, 4] }]);
   const occupancy = (spare: number): Occupancy => ({
     on: (id) => tasks.get(id) ?? [],
@@ -140,7 +140,7 @@ const gpus = (value: number) => [{ kind: 'gpu', value: { $case: 'discrete' as co
 const reserving = (reservations: object) =>
   serviceFixture({ spec: { task: taskSpecFixture({ resources: { reservations } }) } });
 
-test('relieve() leaves tasks alone that have nothing of what the node lost', (t) => {
+test('victimsOfOverbooking() ignores tasks that do not reserve the resource that the node lost', (t) => {
   const [gpu, memory] = [reserving({ generic: gpus(1) }), reserving({ memoryBytes: 4 * GIB })];
   const resources = { nanoCpus: 4e9, memoryBytes: 8 * GIB };
   const { node, view, occupancy } = oneNode(resources, [gpu, memory]);
@@ -148,7 +148,7 @@ test('relieve() leaves tasks alone that have nothing of what the node lost', (t)
   t.deepEqual(victimsOfOverbooking(view, spare, node), []);
 });
 
-test('displace() stops those that have what is needed, not those that are large otherwise', (t) => {
+test('preempt() stops tasks that hold the needed resource, not tasks that are large in another', (t) => {
   const [small, large] = [{ generic: gpus(1), memoryBytes: GIB }, { memoryBytes: 3 * GIB }];
   const urgent = reserving({ generic: gpus(2) });
   const services = [small, small, large, large, large].map(reserving);
@@ -166,7 +166,7 @@ test('displace() stops those that have what is needed, not those that are large 
   t.deepEqual(new Set(ids), new Set(services.slice(0, 2).map(({ id }) => id)));
 });
 
-test('displace() looks at no tasks for those that can displace nobody', (t) => {
+test('preempt() scans no tasks for a group that cannot preempt any', (t) => {
   const resources = { nanoCpus: 4e9, memoryBytes: 4 * GIB };
   const { view, occupancy } = oneNode(resources, [sized(4)]);
   const task = taskOf(sized(4));
@@ -183,7 +183,7 @@ test('displace() looks at no tasks for those that can displace nobody', (t) => {
   t.is(looks, 0);
 });
 
-test('spareTasks() counts a global task that was just told to stop as missing', (t) => {
+test('spareTasks() counts a global task that was just marked for shutdown as missing', (t) => {
   const service = serviceFixture({ spec: { mode: { $case: 'global', value: {} } } });
   const status = { state: TaskState.RUNNING, healthy: true };
   const tasks = ['n0', 'n1', 'n2'].map((nodeId) => taskOf(service, { nodeId, status, slot: 0 }));

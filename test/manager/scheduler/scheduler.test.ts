@@ -51,7 +51,7 @@ async function scheduling(objects: Parameters<typeof storeFixture>[0]) {
   };
 }
 
-test('pending tasks are assigned in one entry, others are left alone', async (t) => {
+test('pending tasks are assigned in one Raft entry, and other tasks are left unchanged', async (t) => {
   const service = serviceFixture();
   const waiting = [1, 2, 3].map((slot) => pending(service, { slot }));
   const fresh = taskOf(service, { slot: 4 });
@@ -74,7 +74,7 @@ test('pending tasks are assigned in one entry, others are left alone', async (t)
   await stop();
 });
 
-test('tasks that come later see what earlier ones took, until those end', async (t) => {
+test('resources of earlier tasks stay reserved until those tasks exit', async (t) => {
   const spec = {
     task: taskSpecFixture({ resources: { reservations: { memoryBytes: 5 * 1024 ** 3 } } }),
   };
@@ -95,7 +95,7 @@ test('tasks that come later see what earlier ones took, until those end', async 
   await stop();
 });
 
-test('why a task waits is written once, and again only when the reason changed', async (t) => {
+test('the reason that a task is pending is written only when it changes', async (t) => {
   const service = serviceFixture();
   const one = pending(service);
   const down = nodeFixture({ id: 'a', status: { state: NodeState.DOWN, address: '' } });
@@ -140,7 +140,7 @@ test('tasks bound to a node wait for that node', async (t) => {
   await stop();
 });
 
-test('a node where tasks of a version failed five times gets them last', async (t) => {
+test('a node where a service version failed five times is chosen last', async (t) => {
   const service = serviceFixture();
   const failed = Array.from({ length: 5 }, () =>
     taskOf(service, {
@@ -166,7 +166,7 @@ test('a node where tasks of a version failed five times gets them last', async (
   await stop();
 });
 
-test('a round is a slice: thousands of tasks of one service are all assigned, evenly', async (t) => {
+test('thousands of tasks of one service are assigned evenly over several rounds', async (t) => {
   const service = serviceFixture();
   const tasks = Array.from({ length: 6000 }, (_, i) => pending(service, { slot: i + 1 }));
   const fixture = await scheduling({ node: nodes(4) });
@@ -183,7 +183,7 @@ test('a round is a slice: thousands of tasks of one service are all assigned, ev
   await fixture.stop();
 });
 
-test('tasks that nobody can place are all told why, also beyond a slice', async (t) => {
+test('every unschedulable task gets a reason, even beyond the size of one round', async (t) => {
   const service = serviceFixture({
     spec: { task: taskSpecFixture({ placement: { constraints: ['node.labels.zone==b'] } }) },
   });

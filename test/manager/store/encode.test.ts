@@ -3,7 +3,7 @@ import { encodeWith } from '../../../manager/store/encode.ts';
 import { Meta } from '../../../shared/gen/shoal/v1/objects.ts';
 import fc from '../../support/properties.ts';
 
-test('numbers are written as the library writes them', (t) => {
+test('numbers are encoded in the same way as by the library', (t) => {
   const edges = Array.from({ length: 54 }, (_, bits) => 2 ** bits);
   const number = fc.oneof(
     fc.maxSafeInteger(),

@@ -125,7 +125,7 @@ const contents = (store: Store) =>
   );
 const ids = (list: Iterable<{ id: string }>) => [...list].map((one) => one.id).sort();
 
-test('replicas, snapshots, indexes and followers of the changes all agree', (t) => {
+test('replicas, snapshots, indexes and watchers all agree', (t) => {
   let [applied, refused] = [0, 0];
   fc.assert(
     fc.property(history, fc.nat(), (transactions, cut) => {

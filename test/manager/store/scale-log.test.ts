@@ -11,7 +11,7 @@ function all(records: readonly ScaleRecord[]): ScaleRecord[] {
   return records.reduce<ScaleRecord[]>((list, record) => withRecord(list, record), []);
 }
 
-test('at most 50 records are kept, the newest, oldest first', (t) => {
+test('the newest 50 records are kept, oldest first', (t) => {
   const kept = all(Array.from({ length: 120 }, (_, i) => change(i)));
   t.deepEqual(
     kept.map(({ atMs }) => atMs),
@@ -19,7 +19,7 @@ test('at most 50 records are kept, the newest, oldest first', (t) => {
   );
 });
 
-test('reasons for no change drive out no change', (t) => {
+test('no-change records do not evict records of changes', (t) => {
   const changes = Array.from({ length: 20 }, (_, i) => change(i));
   const reasons = Array.from({ length: 500 }, (_, i) => reason(100 + i));
   const kept = all([...changes, ...reasons]);
@@ -30,12 +30,12 @@ test('reasons for no change drive out no change', (t) => {
   );
 });
 
-test('what was recommended and not done is no change', (t) => {
+test('a recommendation that was not applied does not count as a change', (t) => {
   const held = Array.from({ length: 40 }, (_, i) => ({ ...change(i), held: true }));
   t.is(all(held).length, 25);
 });
 
-test('the newest records keep their questions, as far as there is room', (t) => {
+test('the newest records keep their inputs, up to the size limit', (t) => {
   const question = 'x'.repeat(5_000);
   const kept = all(Array.from({ length: 10 }, (_, i) => change(i, question)));
   t.deepEqual(

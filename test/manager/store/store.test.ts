@@ -57,7 +57,7 @@ test('the version of an object is the index of the entry that wrote it last', as
   t.deepEqual(meta, { version: 3, createdAtMs, updatedAtMs: createdAtMs + 50 });
 });
 
-test('an update that names another version is out of sequence, and nothing is done', async (t) => {
+test('an update with the wrong version is out of sequence and changes nothing', async (t) => {
   const service = named('web');
   const { store, writer } = await storeFixture({ service: [service] });
   const read = store.get('service', service.id) ?? service;
@@ -72,7 +72,7 @@ test('an update that names another version is out of sequence, and nothing is do
   t.is(store.byName('service', 'beside'), undefined);
 });
 
-test('a name that is taken refuses the second object, and is free again after a removal', async (t) => {
+test('a duplicate name is rejected, and the name is available again after a removal', async (t) => {
   const first = named('web');
   const { store, writer } = await storeFixture({ service: [first] });
   const error = await t.throwsAsync(writer.write([createAction('service', named('web'))]), {
@@ -104,7 +104,7 @@ test('a rename in one transaction frees the old name for another object', async 
   t.is(store.byName('service', 'b'), undefined);
 });
 
-test('there is one cluster object', async (t) => {
+test('only one cluster object can exist', async (t) => {
   const { writer, store } = await storeFixture({ cluster: [clusterFixture()] });
   await t.throwsAsync(writer.write([createAction('cluster', clusterFixture())]), {
     message: 'the cluster object already exists',
@@ -112,7 +112,7 @@ test('there is one cluster object', async (t) => {
   t.truthy(store.cluster());
 });
 
-test('tasks are indexed by service and node, also when they are assigned and removed', async (t) => {
+test('the task indexes by service and node follow assignments and removals', async (t) => {
   const service = named('web');
   const tasks = [taskOf(service), taskOf(service), taskFixture()];
   const { store, writer } = await storeFixture({ service: [service], task: tasks });
@@ -127,7 +127,7 @@ test('tasks are indexed by service and node, also when they are assigned and rem
   t.is([...store.tasksOfService(service.id)].length, 1);
 });
 
-test('of nodes with the same hostname the one with the smallest id is found', async (t) => {
+test('a lookup by a duplicate hostname returns the node with the smallest id', async (t) => {
   const nodes = ['b', 'a', 'c'].map((id) => nodeFixture({ id, description: { hostname: 'h' } }));
   const { store, writer } = await storeFixture({ node: nodes });
   t.is(store.byName('node', 'h')?.id, 'a');
@@ -157,7 +157,7 @@ test('status reports move a task forward only, and never conflict', async (t) =>
   await t.notThrowsAsync(writer.write([taskStatusAction('gone', status(TaskState.RUNNING))]));
 });
 
-test('the desired state of a task moves toward stop only', async (t) => {
+test('the desired state of a task only advances toward shutdown', async (t) => {
   const task = taskFixture({ desiredState: TaskState.READY });
   const { store, writer } = await storeFixture({ task: [task] });
   const want = async (state: TaskState) => {
@@ -170,7 +170,7 @@ test('the desired state of a task moves toward stop only', async (t) => {
   t.is(await want(TaskState.REMOVE), TaskState.REMOVE);
 });
 
-test('a whole task cannot be written backwards or moved to another node', async (t) => {
+test('a task update cannot regress its state or move it to another node', async (t) => {
   const task = taskFixture({
     nodeId: 'n1',
     status: { state: TaskState.RUNNING },
@@ -188,7 +188,7 @@ test('a whole task cannot be written backwards or moved to another node', async 
   t.deepEqual(store.get('task', task.id), read);
 });
 
-test('a batch tells the net change of each object, with what it was before', (t) => {
+test('a batch contains the net change of each object and its previous value', (t) => {
   const store = new Store();
   const batches: ChangeBatch[] = [];
   const stop = store.onCommit((batch) => batches.push(batch));
@@ -234,7 +234,7 @@ test('many reports about a task keep one copy of its spec, shared with its servi
   t.is(replica.get('task', task.id)?.spec, replica.get('service', service.id)?.spec?.task);
 });
 
-test('a decision is put to the end of the log of its service, which keeps one copy of each', (t) => {
+test('a decision is appended to the scaling log of its service, without duplicate copies', (t) => {
   const store = new Store();
   const web = named('web');
   const decide = (atMs: number, setReplicas?: number) =>
@@ -278,7 +278,7 @@ test('a decision is put to the end of the log of its service, which keeps one co
   t.deepEqual(log()?.records, told, 'what is remembered can change alone');
 });
 
-test('a decision about a service that is gone is dropped', async (t) => {
+test('a decision for a removed service is dropped', async (t) => {
   const { store, writer } = await storeFixture();
   const record = ScaleRecord.fromPartial({ atMs: 1 });
   const decision = ScaleDecision.fromPartial({ serviceId: 'gone', record });
@@ -286,7 +286,7 @@ test('a decision about a service that is gone is dropped', async (t) => {
   t.is(store.count('autoscaling'), 0);
 });
 
-test('watch() gives batches from an index on, waits for more, and ends with its signal', async (t) => {
+test('watch() yields batches from an index, waits for more and stops on its signal', async (t) => {
   const { store, writer } = await storeFixture({ service: [named('a'), named('b')] });
   const controller = new AbortController();
   const seen: number[] = [];
@@ -304,7 +304,7 @@ test('watch() gives batches from an index on, waits for more, and ends with its 
   await reading;
 });
 
-test('watch() from an index that this replica has not reached yet gives nothing before that', async (t) => {
+test('watch() from a future index yields nothing before that index', async (t) => {
   const { store, writer } = await storeFixture({ service: [named('a')] });
   const { signal } = new AbortController();
   const ahead = store.watch({ from: 3, signal })[Symbol.asyncIterator]();
@@ -321,7 +321,7 @@ test('watch() begins at the call, not at the first read', async (t) => {
   t.is((await iterator.next()).value?.index, 1);
 });
 
-test('watch() refuses an index whose changes are gone, and cuts a reader that falls behind', async (t) => {
+test('watch() rejects a compacted index and disconnects a reader that falls behind', async (t) => {
   const { store, writer } = await storeFixture({}, { historyChanges: 3 });
   const { signal } = new AbortController();
   const slow = store.watch({ signal })[Symbol.asyncIterator]();
@@ -332,7 +332,7 @@ test('watch() refuses an index whose changes are gone, and cuts a reader that fa
   await t.throwsAsync(slow.next(), { code: 'resource-exhausted' });
 });
 
-test('a restored snapshot reaches watchers and listeners as one difference', async (t) => {
+test('a restored snapshot reaches watchers and listeners as a single diff', async (t) => {
   const leader = new Store();
   const follower = new Store();
   const [kept, changed, removed, added] = ['kept', 'changed', 'removed', 'added'].map(named);
@@ -369,7 +369,7 @@ test('a restored snapshot reaches watchers and listeners as one difference', asy
   t.notThrows(() => follower.watch({ from: leader.index, signal }));
 });
 
-test('a snapshot does not see what is committed after it was taken', (t) => {
+test('a snapshot excludes changes committed after it was taken', (t) => {
   const store = new Store();
   for (let i = 0; i < 5; i++) {
     const data = Buffer.alloc(300_000, i + 1);
@@ -391,7 +391,7 @@ test('a snapshot does not see what is committed after it was taken', (t) => {
   t.deepEqual(replica.get('secret', victim.id), victim);
 });
 
-test('snapshots have all objects in order of table and id, whatever their sizes', (t) => {
+test('snapshots contain all objects ordered by table and id, regardless of size', (t) => {
   const store = new Store();
   for (let i = 0; i < 200; i++) {
     const data = Buffer.alloc(i % 50 === 0 ? 200_000 : 300, i + 1);
@@ -404,7 +404,7 @@ test('snapshots have all objects in order of table and id, whatever their sizes'
   t.deepEqual(ids, [...store.all('secret')].map(({ id }) => id).sort());
 });
 
-test('the snapshot of an empty store is a chunk, and restores to an empty store', (t) => {
+test('the snapshot of an empty store is one chunk and restores to an empty store', (t) => {
   const chunks = [...new Store().snapshot()];
   t.is(chunks.length, 1);
   const store = new Store();
@@ -412,7 +412,7 @@ test('the snapshot of an empty store is a chunk, and restores to an empty store'
   t.is(store.index, 0);
 });
 
-test('a snapshot counts for its log index, also when the last entries were none of the store', (t) => {
+test('a snapshot keeps its log index, even when the last entries were not store entries', (t) => {
   const store = new Store();
   applyDirect(store, [createAction('service', named('web'))]);
   const copy = new Store();
@@ -421,7 +421,7 @@ test('a snapshot counts for its log index, also when the last entries were none 
   t.deepEqual([...copy.all('service')], [...store.all('service')]);
 });
 
-test('a snapshot with a chunk of another snapshot, or of a later index, is refused whole', (t) => {
+test('a snapshot with a chunk from another snapshot or a later index is rejected entirely', (t) => {
   const store = new Store();
   applyDirect(store, [createAction('service', named('web'))]);
   const before = [...store.snapshot()];
@@ -431,7 +431,7 @@ test('a snapshot with a chunk of another snapshot, or of a later index, is refus
   t.throws(() => new Store().restore(1, after), { code: 'internal' });
 });
 
-test('entries that were applied before, or that this version does not know, end the program', (t) => {
+test('an entry that was already applied, or that this version does not support, is fatal', (t) => {
   const store = new Store();
   applyDirect(store, [createAction('service', named('web'))]);
   t.throws(() => applyDirect(store, [], { index: 1 }), { instanceOf: RangeError });

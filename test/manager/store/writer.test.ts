@@ -14,7 +14,7 @@ import { configFixture, serviceFixture, taskFixture } from '../../support/object
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { storeFixture } from '../../support/store.ts';
 
-test('writes that are pipelined each hear of their own outcome', async (t) => {
+test('each pipelined write gets its own outcome', async (t) => {
   const { writer, store } = await storeFixture();
   const names = ['a', 'b', 'a', 'c'];
   const outcomes = await Promise.allSettled(
@@ -29,13 +29,13 @@ test('writes that are pipelined each hear of their own outcome', async (t) => {
   t.is(store.count('service'), 3);
 });
 
-test('a write of nothing is no entry', async (t) => {
+test('an empty write creates no Raft entry', async (t) => {
   const { writer, consensus, store } = await storeFixture({ service: [serviceFixture()] });
   t.is(await writer.write([]), store.index);
   t.is(consensus.entries.length, 1);
 });
 
-test('an error of consensus is passed on as it is', async (t) => {
+test('a consensus error is passed through unchanged', async (t) => {
   const { writer, consensus } = await storeFixture();
   consensus.proposeError = new NotLeaderError('n2');
   const write = () => writer.write([createAction('service', serviceFixture())]);
@@ -44,7 +44,7 @@ test('an error of consensus is passed on as it is', async (t) => {
   t.is(await t.throwsAsync(write()), consensus.proposeError);
 });
 
-test('an outcome that consensus does not know, but that was applied here, is known', async (t) => {
+test('a write with an unknown outcome returns its real result if it was applied locally', async (t) => {
   const store = new Store();
   const deps = { store, clock: new ManualClock(), random: new SeededRandom(1) };
   const lost = (applied: boolean) => ({
@@ -63,7 +63,7 @@ test('an outcome that consensus does not know, but that was applied here, is kno
   });
 });
 
-test('a consensus that commits without applying here is a broken promise', async (t) => {
+test('a write that consensus commits without applying it locally is an internal error', async (t) => {
   const deps = { store: new Store(), clock: new ManualClock(), random: new SeededRandom(1) };
   const writer = new StoreWriter({ ...deps, consensus: { propose: async () => 1 } });
   await t.throwsAsync(writer.write([createAction('service', serviceFixture())]), {
@@ -71,7 +71,7 @@ test('a consensus that commits without applying here is a broken promise', async
   });
 });
 
-test('what is too large, or no action at all, never reaches the log', async (t) => {
+test('oversized writes and invalid actions never reach the log', async (t) => {
   const { writer, consensus } = await storeFixture();
   const config = (bytes: number) => {
     const object = configFixture();
@@ -91,7 +91,7 @@ test('what is too large, or no action at all, never reaches the log', async (t) 
   await t.notThrowsAsync(writer.write([config(1_023_999)]), 'the largest config there is');
 });
 
-test('actions are cut into transactions by number and size, in order', async (t) => {
+test('actions are split into transactions by count and size, in order', async (t) => {
   const actions = Array.from({ length: 2500 }, () => createAction('task', taskFixture()));
   const batches = splitActions(actions);
   t.deepEqual(
@@ -109,7 +109,7 @@ test('actions are cut into transactions by number and size, in order', async (t)
   t.is(store.index, 3);
 });
 
-test('what was measured is written as it is', async (t) => {
+test('actions are written intact after their size was measured', async (t) => {
   const { store, writer } = await storeFixture();
   const actions = ['a', 'b'].map((name) =>
     createAction('service', serviceFixture({ spec: { name } })),
@@ -122,7 +122,7 @@ test('what was measured is written as it is', async (t) => {
   );
 });
 
-test('a status report between read and write is no conflict for another task', async (t) => {
+test('a status report conflicts only with a concurrent update of the same task', async (t) => {
   const [a, b] = [taskFixture(), taskFixture()];
   const { writer, store } = await storeFixture({ task: [a, b] });
   const read = store.get('task', a.id) ?? a;

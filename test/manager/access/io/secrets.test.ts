@@ -1,7 +1,7 @@
 import test from 'ava';
 import { systemSecrets } from '../../../../manager/access/io/secrets.ts';
 
-test('a password fits its hash alone, however its letters are encoded, and each hash is another one', async (t) => {
+test('a password matches only its own salted hash, in any Unicode normalization form', async (t) => {
   const secrets = systemSecrets();
   const hash = await secrets.hashPassword('pässword 1');
   t.regex(hash, /^scrypt\$32768\$8\$3\$/);
@@ -10,7 +10,7 @@ test('a password fits its hash alone, however its letters are encoded, and each 
   t.not(await secrets.hashPassword('pässword 1'), hash);
 });
 
-test('without a hash no password fits, not even an empty one', async (t) => {
+test('no password matches a missing hash, not even an empty password', async (t) => {
   const secrets = systemSecrets();
   t.false(await secrets.isPassword('', undefined));
   t.false(await secrets.isPassword('', ''));

@@ -22,7 +22,7 @@ function opener() {
   return { opened, open };
 }
 
-test('all who ask for a server share one connection, also while it is being opened', async (t) => {
+test('all leases for a server share one connection, even while it is opening', async (t) => {
   const connections = new Connections<FakeConnection>();
   const { opened, open } = opener();
   const [a, b, c] = [connections.lease(), connections.lease(), connections.lease()];
@@ -32,7 +32,7 @@ test('all who ask for a server share one connection, also while it is being open
   t.is(opened.length, 1);
 });
 
-test('a connection is closed when the last one lets go of it', async (t) => {
+test('a connection is closed when its last lease is released', async (t) => {
   const connections = new Connections<FakeConnection>();
   const { open } = opener();
   const [a, b] = [connections.lease(), connections.lease()];
@@ -45,7 +45,7 @@ test('a connection is closed when the last one lets go of it', async (t) => {
   t.is(connections.size, 0);
 });
 
-test('asking for another server lets go of the one before', async (t) => {
+test('requesting another server releases the previous connection', async (t) => {
   const connections = new Connections<FakeConnection>();
   const { open } = opener();
   const lease = connections.lease();
@@ -56,7 +56,7 @@ test('asking for another server lets go of the one before', async (t) => {
   t.is(connections.size, 1);
 });
 
-test('a connection that was lost is opened anew, once for all', async (t) => {
+test('a lost connection is reopened once for all leases', async (t) => {
   const connections = new Connections<FakeConnection>();
   const { opened, open } = opener();
   const [a, b] = [connections.lease(), connections.lease()];
@@ -66,7 +66,7 @@ test('a connection that was lost is opened anew, once for all', async (t) => {
   t.is(opened.length, 2);
 });
 
-test('a connection that could not be opened is tried again, and holds nothing', async (t) => {
+test('a connection that failed to open is retried and holds no resources', async (t) => {
   const connections = new Connections<FakeConnection>();
   const { open } = opener();
   const lease = connections.lease();
@@ -78,7 +78,7 @@ test('a connection that could not be opened is tried again, and holds nothing', 
   t.is(connections.size, 0);
 });
 
-test('a connection that nobody wants any more when it is open is closed', async (t) => {
+test('a connection that is released while opening is closed once it opens', async (t) => {
   const connections = new Connections<FakeConnection>();
   const { promise, resolve } = Promise.withResolvers<FakeConnection>();
   const lease = connections.lease();
@@ -90,7 +90,7 @@ test('a connection that nobody wants any more when it is open is closed', async 
   t.is(connections.size, 0);
 });
 
-test('a lease that was closed opens nothing', async (t) => {
+test('a closed lease opens no connection', async (t) => {
   const connections = new Connections<FakeConnection>();
   const { opened, open } = opener();
   const lease = connections.lease();

@@ -43,7 +43,7 @@ const errorOf = (reader: ExternalReader, key: string) => {
   return reading?.kind === 'error' ? reading.error : '';
 };
 
-test('sources of a store: one dies and comes back, a secret is rotated, and the other one goes on', async (t) => {
+test('one source recovers from an outage and a secret rotation without affecting the other', async (t) => {
   const [redis, nats] = await Promise.all([
     TestServer.redis('--requirepass', 'hunter2'),
     TestServer.nats(),
@@ -110,7 +110,7 @@ test('sources of a store: one dies and comes back, a secret is rotated, and the 
   );
 });
 
-test('a manager without such metrics does not load the clients', (t) => {
+test('a manager without external metrics does not load the client libraries', (t) => {
   const file = fileURLToPath(
     new URL('../../../../manager/autoscaler/sources/io/external-reader.ts', import.meta.url),
   );

@@ -73,7 +73,7 @@ const answer =
     response.writeHead(status, { 'content-type': 'application/json' }).end(body);
   };
 
-test('a number is read out of a page of JSON', async (t) => {
+test('a number is read from a JSON response', async (t) => {
   const page = await new Page(answer('{"depth":7,"items":[{"count":3}]}')).listen();
   t.teardown(() => page.kill());
   t.is(await read(page.http()), 7);
@@ -84,7 +84,7 @@ test('a number is read out of a page of JSON', async (t) => {
   t.regex(await failure(page.http({ url })), /does not use TLS on this port/);
 });
 
-test('path, query, host and credentials of a request are those of the metric', async (t) => {
+test('the request uses the path, query, host and credentials of the metric', async (t) => {
   let seen: IncomingMessage | undefined;
   const page = await new Page((request, response) => {
     seen = request;
@@ -135,7 +135,7 @@ function endless(response: ServerResponse): void {
   more();
 }
 
-test('a page that does not answer is given up with the reading, and its socket is closed', async (t) => {
+test('an unanswered request is aborted with its reading, and its socket is closed', async (t) => {
   const page = await new Page(() => undefined).listen();
   t.teardown(() => page.kill());
   const limit = new AbortController();
@@ -146,7 +146,7 @@ test('a page that does not answer is given up with the reading, and its socket i
   await soon(() => page.sockets.size === 0);
 });
 
-test('a server that is killed fails its readings, and is read again when it is back', async (t) => {
+test('readings fail while the server is down and resume when it restarts', async (t) => {
   const first = await new Page(answer('{"depth":5}')).listen();
   const source = first.http();
   t.is(await read(source), 5);
@@ -161,7 +161,7 @@ test('a server that is killed fails its readings, and is read again when it is b
   t.is(await read(source), 6);
 });
 
-test('readings share sockets that are kept, also one that the server closed just then', async (t) => {
+test('readings reuse keep-alive sockets and tolerate one that the server has just closed', async (t) => {
   const page = await new Page(answer('{"depth":5}')).listen();
   t.teardown(() => page.kill());
   const [a, b] = [page.http(), page.http({ path: '["depth"]' })];
@@ -177,7 +177,7 @@ test('readings share sockets that are kept, also one that the server closed just
   t.is(page.connections.size, 0);
 });
 
-test('a query is asked of Prometheus below its prefix', async (t) => {
+test('a Prometheus query is sent under the path prefix of the server', async (t) => {
   let asked: string | undefined;
   const page = await new Page((request, response) => {
     asked = request.url;
@@ -189,7 +189,7 @@ test('a query is asked of Prometheus below its prefix', async (t) => {
   t.is(asked, '/prom/api/v1/query?query=sum%28rate%28x%5B1m%5D%29%29&timeout=2000ms');
 });
 
-test('what Prometheus says about a wrong query is told', async (t) => {
+test('the Prometheus error message for an invalid query is reported', async (t) => {
   const said = { status: 'error', errorType: 'bad_data', error: 'parse error: no closing' };
   const page = await new Page(answer(JSON.stringify(said), 400)).listen();
   t.teardown(() => page.kill());
@@ -200,7 +200,7 @@ test('what Prometheus says about a wrong query is told', async (t) => {
   t.regex(await failure(page.prometheus('up')), /not valid JSON \(status 503\)/);
 });
 
-test('with https the name in the certificate counts, whichever address is dialled', async (t) => {
+test('HTTPS verifies the host name in the certificate, regardless of the dialed address', async (t) => {
   const files = testCertificate('api');
   const tls = { cert: readFileSync(files.cert, 'utf8'), key: readFileSync(files.key, 'utf8') };
   const page = await new Page(answer('{"depth":5}'), tls).listen();

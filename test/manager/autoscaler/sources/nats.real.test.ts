@@ -100,7 +100,7 @@ class Bench {
   }
 }
 
-test('the backlog of a consumer is what it did not get and what it did not acknowledge', async (t) => {
+test('the backlog of a consumer is its undelivered plus its unacknowledged messages', async (t) => {
   const bench = await Bench.start();
   t.teardown(() => bench.stop());
   await bench.fill(7);
@@ -120,7 +120,7 @@ test('the backlog of a consumer is what it did not get and what it did not ackno
   source.close();
 });
 
-test('a stream or consumer that is missing is an error with its name, and not 0', async (t) => {
+test('a missing stream or consumer is an error that names it, not 0', async (t) => {
   const bench = await Bench.start();
   t.teardown(() => bench.stop());
   await bench.fill(1);
@@ -130,7 +130,7 @@ test('a stream or consumer that is missing is an error with its name, and not 0'
   t.is(bench.connections.size, 1, 'they share a connection');
 });
 
-test('a wrong password is an error without the password; a changed secret is used from then on', async (t) => {
+test('the error for a wrong password omits the password, and an updated secret takes effect', async (t) => {
   const bench = await Bench.start('--user', 'me', '--pass', 'hunter2');
   t.teardown(() => bench.stop());
   bench.store.secrets.set('nats', 'hunter3');
@@ -143,7 +143,7 @@ test('a wrong password is an error without the password; a changed secret is use
   t.regex(await failure(source), /stream not found/, 'it was let in');
 });
 
-test('a token is sent where a secret of one is named', async (t) => {
+test('a token is sent when the metric names a token secret', async (t) => {
   const bench = await Bench.start('--auth', 'the-token');
   t.teardown(() => bench.stop());
   bench.store.secrets.set('nats', 'the-token\n');
@@ -165,7 +165,7 @@ test('a server without JetStream is an error', async (t) => {
   source.close();
 });
 
-test('a server that is killed under a question fails it, and is read again when it is back', async (t) => {
+test('a request fails when the server is killed, and readings resume when it restarts', async (t) => {
   const bench = await Bench.start();
   t.teardown(() => bench.stop());
   await bench.fill(4);
@@ -187,7 +187,7 @@ test('a server that is killed under a question fails it, and is read again when 
   source.close();
 });
 
-test('a server that hangs fails the question in time; the connection is used again when it goes on', async (t) => {
+test('a request to a hung server times out, and the connection is reused when the server resumes', async (t) => {
   const bench = await Bench.start();
   t.teardown(() => bench.stop());
   await bench.fill(2);
@@ -206,7 +206,7 @@ for (const [title, greet, message] of [
   ['speaks another protocol', (socket) => socket.write('220 smtp\r\n'), /not a NATS server/],
   ['says no end', (socket) => socket.write('x'.repeat(300_000)), /not a NATS server/],
 ] as const satisfies readonly (readonly [string, (socket: Socket) => unknown, RegExp])[]) {
-  test(`a server that ${title} is an error, and keeps no socket`, async (t) => {
+  test(`a server that ${title} causes an error and leaks no socket`, async (t) => {
     const sockets = new Set<Socket>();
     const server = createServer((socket) => {
       sockets.add(socket);
@@ -229,7 +229,7 @@ for (const [title, greet, message] of [
   });
 }
 
-test('of several servers the next one is tried after a failure', async (t) => {
+test('the next server in the list is tried after a failure', async (t) => {
   const bench = await Bench.start();
   t.teardown(() => bench.stop());
   await bench.fill(3);
@@ -240,7 +240,7 @@ test('of several servers the next one is tried after a failure', async (t) => {
   source.close();
 });
 
-test('with tls:// the name in the certificate counts; a server that has no TLS is refused', async (t) => {
+test('tls:// verifies the host name in the certificate and rejects a server without TLS', async (t) => {
   const files = testCertificate('nats');
   const server = await TestServer.nats('--tls', '--tlscert', files.cert, '--tlskey', files.key);
   const bench = await Bench.start();
@@ -259,7 +259,7 @@ test('with tls:// the name in the certificate counts; a server that has no TLS i
   t.regex(await at(bench.url.replace('nats://', 'tls://'), 'ca'), /does not support 'tls'/);
 });
 
-test('a credentials file, or the seed of an nkey alone, is signed with', async (t) => {
+test('the client authenticates with a credentials file or a bare nkey seed', async (t) => {
   const user = createUser();
   const seed = new TextDecoder().decode(user.getSeed());
   const config = `authorization { users = [ { nkey: ${user.getPublicKey()} } ] }`;
@@ -275,7 +275,7 @@ test('a credentials file, or the seed of an nkey alone, is signed with', async (
   t.regex(await failure(bench.source()), /authorization violation/i);
 });
 
-test('a credentials file of a user whom an account of an operator signed is let in', async (t) => {
+test("the credentials file of a user signed by an operator's account is accepted", async (t) => {
   const [operator, system, account, user] = [
     createOperator(),
     createAccount(),
@@ -328,7 +328,7 @@ ${seedOf(user)}
   t.regex(await failure(source('forged')), /authorization violation/i);
 });
 
-test('a certificate of this side is shown where the server asks for one', async (t) => {
+test('the client certificate is presented when the server requests one', async (t) => {
   const files = testCertificate('nats');
   const tls = ['--tlsverify', '--tlscert', files.cert, '--tlskey', files.key];
   const server = await TestServer.nats(...tls, '--tlscacert', files.ca);

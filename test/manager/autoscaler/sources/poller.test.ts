@@ -70,7 +70,7 @@ function setUp(seed = 1) {
   return { clock, follower, follow };
 }
 
-test('what is followed is read soon, then again and again at an even pace', async (t) => {
+test('a new metric is read promptly and then at a regular interval', async (t) => {
   const { clock, follower, follow } = setUp();
   const [source] = follow(list('s/a'));
   t.is(follower.latest('s/a'), undefined);
@@ -81,7 +81,7 @@ test('what is followed is read soon, then again and again at an even pace', asyn
   await follower.close();
 });
 
-test('pauses grow while a source fails and end with the first answer', async (t) => {
+test('the backoff grows while a source fails and resets on the first success', async (t) => {
   for (let seed = 1; seed <= 20; seed++) {
     const { clock, follower, follow } = setUp(seed);
     const [source] = follow(list('s/a'));
@@ -110,7 +110,7 @@ test('pauses grow while a source fails and end with the first answer', async (t)
   }
 });
 
-test('sources that fail together are not tried together', async (t) => {
+test('sources that fail together are not retried at the same time', async (t) => {
   const { clock, follower, follow } = setUp();
   const sources = follow(...Array.from({ length: 50 }, (_, i) => list(`s/${i}`)));
   for (const source of sources) source.answer = down;
@@ -120,7 +120,7 @@ test('sources that fail together are not tried together', async (t) => {
   await follower.close();
 });
 
-test('a source that never answers fails in time, and holds up no other one', async (t) => {
+test('a source that never responds times out without blocking other sources', async (t) => {
   const { clock, follower, follow } = setUp();
   const [stuck, well] = follow(list('s/stuck'), list('s/well'));
   if (stuck === undefined || well === undefined) return t.fail();
@@ -135,7 +135,7 @@ test('a source that never answers fails in time, and holds up no other one', asy
   await follower.close();
 });
 
-test('a value that came before a failure is not told again', async (t) => {
+test('a value read before a failure is not reported again', async (t) => {
   const { clock, follower, follow } = setUp();
   const [source] = follow(list('s/a'));
   if (source === undefined) return t.fail();
@@ -147,7 +147,7 @@ test('a value that came before a failure is not told again', async (t) => {
 });
 
 for (const value of [Number.NaN, -1, Number.POSITIVE_INFINITY]) {
-  test(`${value} is no load`, async (t) => {
+  test(`${value} is not a valid load`, async (t) => {
     const { clock, follower, follow } = setUp();
     const [source] = follow(list('s/a'));
     if (source === undefined) return t.fail();
@@ -158,7 +158,7 @@ for (const value of [Number.NaN, -1, Number.POSITIVE_INFINITY]) {
   });
 }
 
-test('a source that throws at once is one that fails', async (t) => {
+test('a source that throws synchronously counts as failed', async (t) => {
   const { clock, follower, follow } = setUp();
   const [source] = follow(list('s/a'));
   if (source === undefined) return t.fail();
@@ -170,7 +170,7 @@ test('a source that throws at once is one that fails', async (t) => {
   await follower.close();
 });
 
-test('the same metric of a newer version of its service goes on, with another target too', async (t) => {
+test('polling continues when a service update keeps the metric, even with a new target', async (t) => {
   const { clock, follower, follow } = setUp();
   follow(list('s/a', 'jobs', 5));
   await clock.advance(1_000);
@@ -180,7 +180,7 @@ test('the same metric of a newer version of its service goes on, with another ta
   await follower.close();
 });
 
-test('another metric under the same key begins anew: nothing of the former one is told', async (t) => {
+test('a different metric under the same key starts without the previous readings', async (t) => {
   const { clock, follower, follow } = setUp();
   const [former] = follow(list('s/a', 'jobs'));
   await clock.advance(1_000);
@@ -193,7 +193,7 @@ test('another metric under the same key begins anew: nothing of the former one i
   await follower.close();
 });
 
-test('what is no longer followed is not read, not told, and lets go of its source', async (t) => {
+test('a removed metric is no longer read or reported, and its source is released', async (t) => {
   const { clock, follower, follow } = setUp();
   const [a, b] = follow(list('s/a'), list('s/b'));
   await clock.advance(1_000);
@@ -207,7 +207,7 @@ test('what is no longer followed is not read, not told, and lets go of its sourc
   await follower.close();
 });
 
-test('closing gives up what is under way and leaves no timer', async (t) => {
+test('closing the poller aborts pending reads and leaves no timer', async (t) => {
   const { clock, follower, follow } = setUp();
   const [stuck, well] = follow(list('s/stuck'), list('s/well'));
   if (stuck === undefined || well === undefined) return t.fail();

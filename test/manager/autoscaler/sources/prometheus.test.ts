@@ -53,12 +53,12 @@ const REFUSED: readonly [string, unknown, RegExp][] = [
   ],
 ];
 for (const [title, answer, message] of REFUSED) {
-  test(`an answer with ${title} has no value, and it is said why`, (t) => {
+  test(`a response with ${title} has no value and reports why`, (t) => {
     t.throws(() => valueOfResponse(answer), { code: 'failed-precondition', message });
   });
 }
 
-test('the path of a query goes below the path that the server is under, and is escaped', (t) => {
+test('the query path is appended to the base path of the server and escaped', (t) => {
   const query = 'sum(rate(a{b="c d"}[1m]))&x';
   for (const [base, prefix] of [
     ['/', ''],

@@ -9,18 +9,18 @@ import { Readings, STALE_AFTER_MS } from '../../../../manager/autoscaler/sources
 import { METRIC_WINDOW_MS } from '../../../../shared/model/autoscale/autoscale.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
 
-test('nothing is told before the first reading', (t) => {
+test('no value is reported before the first reading', (t) => {
   t.is(new Readings('queue').latest(0), undefined);
 });
 
-test('a queue is what it was at the last reading, in both windows', (t) => {
+test('a queue reports its last reading in both windows', (t) => {
   const readings = new Readings('queue');
   readings.add(100, 0);
   readings.add(4, 2_000);
   t.deepEqual(readings.latest(3_000), { kind: 'value', value: { stable: 4, fast: 4 } });
 });
 
-test('a gauge is its mean over the stable window, and its last reading in the fast one', (t) => {
+test('a gauge reports its mean in the stable window and its last reading in the fast window', (t) => {
   const readings = new Readings('gauge');
   readings.add(1_000, 0); // This reading is outside the window at the end of the test.
   readings.add(10, METRIC_WINDOW_MS);
@@ -31,7 +31,7 @@ test('a gauge is its mean over the stable window, and its last reading in the fa
   });
 });
 
-test('a reading that is too old is an error, and neither its value nor 0', (t) => {
+test('a stale reading is an error, not its old value or 0', (t) => {
   const readings = new Readings('queue');
   readings.add(0, 0);
   t.is(readings.latest(STALE_AFTER_MS)?.kind, 'value');
@@ -42,7 +42,7 @@ test('a reading that is too old is an error, and neither its value nor 0', (t) =
   });
 });
 
-test('a failure hides the values before it, is counted, and is forgotten with the next value', (t) => {
+test('a failure hides earlier values, is counted and is cleared by the next value', (t) => {
   const readings = new Readings('queue');
   readings.add(7, 0);
   readings.fail('down');
@@ -53,11 +53,11 @@ test('a failure hides the values before it, is counted, and is forgotten with th
   t.is(readings.failures, 0);
 });
 
-test('a source that answers is asked at an even pace', (t) => {
+test('a healthy source is polled at a regular interval', (t) => {
   t.is(pauseAfter(0, new SeededRandom(1)), POLL_INTERVAL_MS);
 });
 
-test('pauses after failures double up to their limit, and are between half of it and all', (t) => {
+test('the backoff doubles up to its limit, with jitter between half and the full delay', (t) => {
   const random = new SeededRandom(1);
   for (let failures = 1; failures < 2_000; failures = Math.ceil(failures * 1.3)) {
     const spanMs = Math.min(MAX_RETRY_MS, POLL_INTERVAL_MS * 2 ** (failures - 1));
@@ -68,7 +68,7 @@ test('pauses after failures double up to their limit, and are between half of it
   }
 });
 
-test('first readings of many metrics are spread, and none waits long', (t) => {
+test('the first readings of many metrics are spread over a short period', (t) => {
   const random = new SeededRandom(1);
   const pauses = new Set(Array.from({ length: 1_000 }, () => firstPause(random)));
   t.true(pauses.size > 200);

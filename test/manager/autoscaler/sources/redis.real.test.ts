@@ -64,7 +64,7 @@ class Bench {
   }
 }
 
-test('lists, sets, sorted sets and hashes have lengths, a missing key has 0, a text is an error', async (t) => {
+test('lists, sets, sorted sets and hashes report their length, a missing key 0 and a string an error', async (t) => {
   const bench = await Bench.start();
   t.teardown(() => bench.stop());
   await bench.client.rpush('list', 'a', 'b', 'c');
@@ -83,7 +83,7 @@ test('lists, sets, sorted sets and hashes have lengths, a missing key has 0, a t
   t.is(await length('list'), 0, 'Redis removes a list with its last element');
 });
 
-test('a wrong password, none, and a database that does not exist are errors', async (t) => {
+test('a wrong password, a missing password and an unknown database are errors', async (t) => {
   const bench = await Bench.start('hunter2');
   t.teardown(() => bench.stop());
   await bench.client.rpush('jobs', 'a');
@@ -99,7 +99,7 @@ test('a wrong password, none, and a database that does not exist are errors', as
   t.regex(await failure(bench.list({ database: 99, auth })), /DB index is out of range/);
 });
 
-test('a secret that is changed is used from the next reading on, and the old connection ends', async (t) => {
+test('an updated secret is used from the next reading, and the old connection is closed', async (t) => {
   const bench = await Bench.start('first');
   t.teardown(() => bench.stop());
   await bench.client.rpush('jobs', 'a');
@@ -117,7 +117,7 @@ test('a secret that is changed is used from the next reading on, and the old con
   await soon(async () => (await bench.clients()) === 0);
 });
 
-test('users with a name and few rights can read', async (t) => {
+test('an ACL user with minimal permissions can read metrics', async (t) => {
   const bench = await Bench.start();
   t.teardown(() => bench.stop());
   const rights = ['on', '>pass', '~jobs', '+type', '+llen'];
@@ -128,7 +128,7 @@ test('users with a name and few rights can read', async (t) => {
   t.regex(await failure(bench.list({ key: 'other', auth })), /NOPERM/);
 });
 
-test('all metrics of a server share one connection, which ends with the last of them', async (t) => {
+test('all metrics of a server share one connection, which closes with the last metric', async (t) => {
   const bench = await Bench.start();
   t.teardown(() => bench.stop());
   const sources = Array.from({ length: 20 }, (_, i) => bench.list({ key: `jobs-${i}` }));
@@ -142,7 +142,7 @@ test('all metrics of a server share one connection, which ends with the last of 
   t.is(bench.connections.size, 0);
 });
 
-test('a server that is killed fails its readings, and is read again when it is back', async (t) => {
+test('readings fail while the server is down and resume when it restarts', async (t) => {
   const bench = await Bench.start();
   t.teardown(() => bench.stop());
   await bench.client.rpush('jobs', 'a', 'b');
@@ -158,7 +158,7 @@ test('a server that is killed fails its readings, and is read again when it is b
   t.is(await read(source), 2, 'and not 0');
 });
 
-test('a server that does not answer in time is asked on another connection', async (t) => {
+test('a new connection is opened after a request times out', async (t) => {
   const bench = await Bench.start();
   t.teardown(() => bench.stop());
   await bench.client.rpush('jobs', 'a');
@@ -175,7 +175,7 @@ test('a server that does not answer in time is asked on another connection', asy
   await soon(async () => (await bench.clients()) === 1);
 });
 
-test('a metric that is no longer wanted leaves the connection to those that share it', async (t) => {
+test('removing a metric keeps the shared connection open for other metrics', async (t) => {
   const bench = await Bench.start();
   t.teardown(() => bench.stop());
   const [ends, stays] = [bench.list(), bench.list({ key: 'other' })];
@@ -191,7 +191,7 @@ test('a metric that is no longer wanted leaves the connection to those that shar
   t.is(await other, 0);
 });
 
-test('a stream has to be done what its group did not get and what it did not acknowledge', async (t) => {
+test('the backlog of a stream is the undelivered plus the unacknowledged entries of its group', async (t) => {
   const bench = await Bench.start();
   t.teardown(() => bench.stop());
   const { client } = bench;
@@ -212,7 +212,7 @@ test('a stream has to be done what its group did not get and what it did not ack
   t.is(await read(bench.stream('events', '')), 10, 'the stream is as long as before');
 });
 
-test('a lag that Redis does not know any more is counted', async (t) => {
+test('entries are counted when Redis can no longer report the lag', async (t) => {
   const bench = await Bench.start();
   t.teardown(() => bench.stop());
   const { client } = bench;
@@ -227,7 +227,7 @@ test('a lag that Redis does not know any more is counted', async (t) => {
   t.is(await read(bench.stream('events', 'workers')), 2 + 5);
 });
 
-test('with TLS the name in the certificate counts, whichever address is dialled', async (t) => {
+test('TLS verifies the host name in the certificate, regardless of the dialed address', async (t) => {
   const files = testCertificate('redis');
   const tls = ['--tls-cert-file', files.cert, '--tls-key-file', files.key];
   const server = await TestServer.redis(
@@ -254,7 +254,7 @@ test('with TLS the name in the certificate counts, whichever address is dialled'
   t.regex(await failure(at('redis:6379', 'no-ca')), /must name a secret with a PEM certificate/);
 });
 
-test('rediss:// is TLS; a certificate of this side is shown where the server asks for one', async (t) => {
+test('rediss:// uses TLS and presents the client certificate when the server requests one', async (t) => {
   const files = testCertificate('redis');
   const tls = ['--tls-cert-file', files.cert, '--tls-key-file', files.key];
   const server = await TestServer.redis(
@@ -284,7 +284,7 @@ test('rediss:// is TLS; a certificate of this side is shown where the server ask
   t.notRegex(await failure(at('rediss://redis', '')), /it answered/);
 });
 
-test('of several addresses the next one is tried after a failure', async (t) => {
+test('the next address in the list is tried after a failure', async (t) => {
   const bench = await Bench.start();
   t.teardown(() => bench.stop());
   const source = bench.list({
@@ -294,7 +294,7 @@ test('of several addresses the next one is tried after a failure', async (t) => 
   t.is(await read(source), 0);
 });
 
-test('in a cluster the node that has the key is asked, whichever is named', async (t) => {
+test('in a Redis cluster the node that owns the key is queried, whichever node is configured', async (t) => {
   const nodes = await Promise.all([TestServer.clusterNode(), TestServer.clusterNode()]);
   t.teardown(async () => {
     await Promise.all(nodes.map((node) => node.remove()));
@@ -336,7 +336,7 @@ test('in a cluster the node that has the key is asked, whichever is named', asyn
   await soon(async () => (await failure(source)) === 'it answered 3');
 });
 
-test('a Sentinel tells where the master is, and is asked again when that one is lost', async (t) => {
+test('the master is discovered through Sentinel, and rediscovered when it is lost', async (t) => {
   const [master, other] = await Promise.all([
     TestServer.redis('--requirepass', 'pw'),
     TestServer.redis('--requirepass', 'pw'),
@@ -368,7 +368,7 @@ test('a Sentinel tells where the master is, and is asked again when that one is 
   t.regex(await failure(at({ address: both, sentinel: 'none' })), /has no master named none/);
 });
 
-test('a service that publishes its port is reached through this host; one that does not, is said to', async (t) => {
+test('a service is reached through its published port, and an unpublished port is reported', async (t) => {
   const bench = await Bench.start();
   t.teardown(() => bench.stop());
   await bench.client.rpush('jobs', 'a');
@@ -379,7 +379,7 @@ test('a service that publishes its port is reached through this host; one that d
   t.regex(message, /service shoal-test-queue does not publish port 6380 in ingress mode/);
 });
 
-test('a server that is none of Redis is an error', async (t) => {
+test('a server that does not speak the Redis protocol is an error', async (t) => {
   const server = await TestServer.nats();
   t.teardown(() => server.remove());
   const store = new FakeStore();

@@ -33,12 +33,12 @@ for (const [type, command] of [
   });
 }
 
-test('a key that is missing has no elements', async (t) => {
+test('a missing key has no elements', async (t) => {
   t.is(await elementsOf(server({ TYPE: 'none' }).call, 'jobs'), 0);
 });
 
 for (const type of ['string', 'stream', 'ReJSON-RL']) {
-  test(`a ${type} has no length, and that is an error`, async (t) => {
+  test(`reading the length of a ${type} is an error`, async (t) => {
     await t.throwsAsync(() => elementsOf(server({ TYPE: type }).call, 'jobs'), {
       code: 'failed-precondition',
       message: new RegExp(`key jobs is a ${type}`),
@@ -46,11 +46,11 @@ for (const type of ['string', 'stream', 'ReJSON-RL']) {
   });
 }
 
-test('a stream without a group is as long as it is', async (t) => {
+test('the backlog of a stream without a group is its length', async (t) => {
   t.is(await backlogOf(server({ TYPE: 'stream', XLEN: 9 }).call, 's', ''), 9);
 });
 
-test('a stream that is missing has no backlog; a key of another type is an error', async (t) => {
+test('a missing stream has no backlog, and a key of another type is an error', async (t) => {
   t.is(await backlogOf(server({ TYPE: 'none' }).call, 's', 'g'), 0);
   await t.throwsAsync(() => backlogOf(server({ TYPE: 'list' }).call, 's', 'g'), {
     message: /key s is a list, not a stream/,
@@ -62,7 +62,7 @@ const group = (name: string, fields: Readonly<Record<string, unknown>>) => [
   ...Object.entries(fields).flat(),
 ];
 
-test('the backlog of a group is its lag and what it did not acknowledge', async (t) => {
+test('the backlog of a group is its lag plus its unacknowledged entries', async (t) => {
   const { call } = server({
     TYPE: 'stream',
     XINFO: [
@@ -73,7 +73,7 @@ test('the backlog of a group is its lag and what it did not acknowledge', async 
   t.is(await backlogOf(call, 's', 'g'), 7);
 });
 
-test('while the group does not exist, the whole stream waits for it', async (t) => {
+test('the whole stream is the backlog while the group does not exist', async (t) => {
   t.is(await backlogOf(server({ TYPE: 'stream', XINFO: [], XLEN: 8 }).call, 's', 'g'), 8);
 });
 
@@ -107,14 +107,14 @@ for (const [title, replies] of [
   ['a group without pending entries', { TYPE: 'stream', XINFO: [group('g', {})] }],
   ['a length that is no number', { TYPE: 'list', LLEN: 'many', XINFO: 1 }],
 ] as const) {
-  test(`an answer with ${title} is an error, and not 0`, async (t) => {
+  test(`a reply with ${title} is an error, not 0`, async (t) => {
     const { call } = server(replies);
     const ask = replies.TYPE === 'list' ? elementsOf(call, 's') : backlogOf(call, 's', 'g');
     await t.throwsAsync(ask, { message: /unexpected response to Redis command/ });
   });
 }
 
-test('a node of a cluster says where a key is; other errors say nothing of it', (t) => {
+test('the location of a key is parsed from a cluster redirect, but not from other errors', (t) => {
   t.deepEqual(movedTo('MOVED 3999 127.0.0.1:6381'), { host: '127.0.0.1', port: 6381 });
   t.deepEqual(movedTo('MOVED 3999 ::1:6381'), { host: '::1', port: 6381 });
   t.deepEqual(movedTo('MOVED 3999 :6381'), { host: '', port: 6381 }, 'it does not know its own');
@@ -122,7 +122,7 @@ test('a node of a cluster says where a key is; other errors say nothing of it', 
   t.is(movedTo('CLUSTERDOWN Hash slot not served'), undefined);
 });
 
-test('a Sentinel that knows no such master, or is none, is an error', async (t) => {
+test('an unknown master name or a server that is not a Sentinel is an error', async (t) => {
   const { call } = server({ SENTINEL: ['10.0.0.1', '6379'] });
   t.deepEqual(await masterOf(call, 'db'), { host: '10.0.0.1', port: 6379 });
   await t.throwsAsync(masterOf(server({ SENTINEL: null }).call, 'db'), {

@@ -54,7 +54,7 @@ const ACCEPTED: [string, Autoscale, Spec?][] = [
   ['anything where it is off', { mode: 'off', min: -3 }],
 ];
 for (const [title, autoscale, fields] of ACCEPTED) {
-  test(`a service may be scaled by ${title}`, (t) => {
+  test(`a service can be scaled by ${title}`, (t) => {
     t.notThrows(() => judge({ ...fields, autoscale }));
   });
 }
@@ -189,7 +189,7 @@ const REFUSED: [Autoscale, RegExp, Spec?][] = [
   [{ max: 5, schedules: [{ ...office, min: 0 }] }, /\.Schedules\[0\]\.Min 0 requires a metric/],
 ];
 for (const [autoscale, message, fields] of REFUSED) {
-  test(`refused: ${JSON.stringify(autoscale)} ${JSON.stringify(fields ?? {})}`, (t) => {
+  test(`autoscale settings are rejected: ${JSON.stringify(autoscale)} ${JSON.stringify(fields ?? {})}`, (t) => {
     t.throws(() => judge({ ...fields, autoscale }), { message, code: 'invalid-argument' });
   });
 }
@@ -223,7 +223,7 @@ const BY_LABEL: [Record<string, string>, RegExp, Spec?][] = [
   ],
 ];
 for (const [settings, message, fields] of BY_LABEL) {
-  test(`refused by the label: ${JSON.stringify(settings)}`, (t) => {
+  test(`autoscale labels are rejected: ${JSON.stringify(settings)}`, (t) => {
     const labels = Object.fromEntries(
       Object.entries(settings).map(([key, value]) => [`autoscale.${key}`, value]),
     );
@@ -231,7 +231,7 @@ for (const [settings, message, fields] of BY_LABEL) {
   });
 }
 
-test('labels are judged also where the field says something else', (t) => {
+test('autoscale labels are validated even when the field overrides them', (t) => {
   t.throws(() => judge({ autoscale: { max: 5 }, labels: { 'autoscale.maxx': '5' } }), {
     message: /did you mean autoscale\.max/,
   });

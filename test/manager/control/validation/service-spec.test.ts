@@ -400,7 +400,7 @@ const refused: [ServiceSpec, string, ErrorCode?][] = [
 ];
 
 for (const [bad, message, code = 'invalid-argument'] of refused) {
-  test(`a service is refused: ${message} [${JSON.stringify(bad).length}]`, (t) => {
+  test(`a service is rejected: ${message} [${JSON.stringify(bad).length}]`, (t) => {
     const error = t.throws(() => checkServiceSpec(bad), { message });
     t.true(isShoalError(error, code), `${isShoalError(error) ? error.code : ''}, not ${code}`);
   });
@@ -475,7 +475,7 @@ for (const image of IMAGES) {
   });
 }
 
-test('a completed spec says what Docker leaves open, so that equal specs are equal', (t) => {
+test('defaults are filled in so that equivalent specs compare equal', (t) => {
   const sparse = spec({ mode: undefined as never, endpoint: { ports: [{ targetPort: 80 }] } });
   t.deepEqual(sparse.mode, { $case: 'replicated', value: { replicas: 1 } });
   t.is(sparse.endpoint?.ports[0]?.protocol, 'tcp');
@@ -483,7 +483,7 @@ test('a completed spec says what Docker leaves open, so that equal specs are equ
   t.deepEqual(completeServiceSpec(sparse), sparse);
 });
 
-test('a completed job says how many tasks run and complete', (t) => {
+test('a job spec gets defaults for concurrency and total completions', (t) => {
   const complete = (value: { maxConcurrent?: number; totalCompletions?: number }) =>
     spec({ mode: { $case: 'replicatedJob', value } }).mode?.value;
   t.deepEqual(complete({}), { maxConcurrent: 1, totalCompletions: 1 });
@@ -491,7 +491,7 @@ test('a completed job says how many tasks run and complete', (t) => {
   t.deepEqual(complete({ totalCompletions: 3 }), { maxConcurrent: 1, totalCompletions: 3 });
 });
 
-test('a long image or name is refused quickly', (t) => {
+test('a long image reference or name is rejected quickly', (t) => {
   const hostile = 'a-'.repeat(50_000);
   t.throws(() => checkServiceSpec(spec({ name: hostile })));
   t.throws(() => checkServiceSpec(withContainer({ image: `${'a.'.repeat(50_000)}/` })));
