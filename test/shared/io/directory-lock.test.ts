@@ -30,8 +30,8 @@ test('a folder is locked once, until it is unlocked', async (t) => {
 
 test('a process that was killed, and a copy of the folder, hold no lock', async (t) => {
   const { folder } = t.context;
-  const script = `import { lockFolder } from ${JSON.stringify(LOCK_MODULE)};
-    lockFolder(${JSON.stringify(folder)}, 'in use');
+  const script = `import { lockDirectory } from ${JSON.stringify(LOCK_MODULE)};
+    lockDirectory(${JSON.stringify(folder)}, 'in use');
     console.log('locked');
     setInterval(() => {}, 1e6);`;
   const child = spawn(process.execPath, ['--input-type=module-typescript', '-e', script], {
