@@ -40,7 +40,7 @@ const MAX_WAIT_MS = 10_000;
  */
 export class LeaderLiveness {
   readonly #deps: LeaderLivenessDeps;
-  readonly #ownTime: Clock;
+  readonly #stallAwareClock: Clock;
   readonly #wakeup = new WakeSignal();
   #liveness: Liveness | undefined;
   #waits = new AppliedWaits();
@@ -50,7 +50,7 @@ export class LeaderLiveness {
 
   constructor(deps: LeaderLivenessDeps) {
     this.#deps = deps;
-    this.#ownTime = stallAwareClock(deps.clock);
+    this.#stallAwareClock = stallAwareClock(deps.clock);
   }
 
   /** Processes a digest. Throws NotLeaderError, and ignores the digest, if `run` is not active. */
@@ -59,7 +59,7 @@ export class LeaderLiveness {
     if (liveness === undefined) throw new NotLeaderError(undefined);
     const { store } = this.#deps;
     this.#noteStall(liveness);
-    if (liveness.digest(digest, store, this.#ownTime.monotonicMs())) this.#wakeup.notify();
+    if (liveness.digest(digest, store, this.#stallAwareClock.monotonicMs())) this.#wakeup.notify();
     for (const { nodeId } of digest.sessions) {
       this.#waits.reached(nodeId, liveness.appliedRevision(nodeId) ?? 0);
     }
@@ -116,7 +116,7 @@ export class LeaderLiveness {
   /** Runs the liveness loop for as long as this manager is the leader. */
   async run(signal: AbortSignal): Promise<void> {
     const { store, log } = this.#deps;
-    const clock = this.#ownTime;
+    const clock = this.#stallAwareClock;
     const liveness = new Liveness();
     this.#liveness = liveness;
     this.#waits = new AppliedWaits();
@@ -157,7 +157,7 @@ export class LeaderLiveness {
   }
 
   #noteStall(liveness: Liveness): void {
-    const nowMs = this.#ownTime.monotonicMs();
+    const nowMs = this.#stallAwareClock.monotonicMs();
     const lostMs = this.#deps.clock.monotonicMs() - nowMs;
     if (lostMs - this.#lostMs >= STALL_MS) liveness.returned(nowMs);
     this.#lostMs = lostMs;

@@ -178,12 +178,12 @@ export class LivenessReport {
       if (session.hello === undefined || session.isClosed || session.isDeparting) continue;
       const { address, description } = session.hello;
       const known = this.#described.get(session);
-      const isNews = known?.leader !== leader || known.description !== description;
-      if (isNews) descriptions.push([session, { leader, description }]);
+      const hasChanged = known?.leader !== leader || known.description !== description;
+      if (hasChanged) descriptions.push([session, { leader, description }]);
       sessions.push({
         nodeId: session.nodeId,
         address,
-        description: isNews ? description : undefined,
+        description: hasChanged ? description : undefined,
         silentMs: Math.round(
           Math.min(
             this.#silentMs(session),

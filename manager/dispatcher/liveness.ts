@@ -79,17 +79,17 @@ export class Liveness {
   /** Records a digest. Returns true if `decide` could now return new changes. */
   digest(digest: LivenessDigest, view: ReadView, nowMs: number): boolean {
     this.#digestAtMs.set(digest.managerId, nowMs);
-    let isNews = false;
+    let hasChanged = false;
     for (const session of digest.sessions) {
       if (this.#named(session, digest.managerId, view.get('node', session.nodeId), nowMs)) {
-        isNews = true;
+        hasChanged = true;
       }
     }
     for (const nodeId of digest.departed) {
       this.#seen(nodeId, nowMs).departedAtMs = nowMs;
-      isNews = true;
+      hasChanged = true;
     }
-    return isNews;
+    return hasChanged;
   }
 
   /**
@@ -121,10 +121,10 @@ export class Liveness {
     for (const node of view.all('node')) {
       const seen = this.#seen(node.id, nowMs);
       const deadlineMs = this.#deadlineMs(node.id, seen, periodMs, nowMs);
-      const isJudged = node.status?.state !== NodeState.DOWN && seen.departedAtMs === undefined;
-      if (isJudged) upCount++;
-      if (isJudged && nowMs - lastSignMs(seen) >= MISSING_PERIODS * periodMs) missingCount++;
-      if (isJudged && deadlineMs <= nowMs) {
+      const isMonitored = node.status?.state !== NodeState.DOWN && seen.departedAtMs === undefined;
+      if (isMonitored) upCount++;
+      if (isMonitored && nowMs - lastSignMs(seen) >= MISSING_PERIODS * periodMs) missingCount++;
+      if (isMonitored && deadlineMs <= nowMs) {
         overdue.push({ node, deadlineMs, answers: answers(node.id) });
         continue;
       }
@@ -243,9 +243,10 @@ function evaluateNode(
   if (isDown && at.nowMs - seen.heard.atMs >= MISSED_HEARTBEATS * at.periodMs) return undefined;
   const address = seen.heard.session.address;
   const status: NodeStatus = { state: NodeState.READY, message: '', address };
-  const isNews = seen.description !== undefined && !sameValue(seen.description, node.description);
-  if (!isNews && sameValue(status, node.status)) return undefined;
-  return { nodeId: node.id, status, description: isNews ? seen.description : undefined };
+  const hasChanged =
+    seen.description !== undefined && !sameValue(seen.description, node.description);
+  if (!hasChanged && sameValue(status, node.status)) return undefined;
+  return { nodeId: node.id, status, description: hasChanged ? seen.description : undefined };
 }
 
 /** Returns the time from which the node's silence is measured. */

@@ -98,14 +98,15 @@ export class DispatcherSession {
    * if the applied revision advanced or the network fault changed.
    */
   beat({ appliedRevision, networkFault, load, roundTripMs }: Heartbeat): boolean {
-    const isNews = appliedRevision > this.#appliedRevision || networkFault !== this.#networkFault;
+    const hasChanged =
+      appliedRevision > this.#appliedRevision || networkFault !== this.#networkFault;
     this.#appliedRevision = Math.max(appliedRevision, this.#appliedRevision);
     this.#networkFault = networkFault;
     this.load = load;
     this.roundTripMs = roundTripMs;
     this.#isAckPending = true;
     this.#wakeup.notify();
-    return isNews;
+    return hasChanged;
   }
 
   /** Sends a redundant ack as a probe, which the agent's kernel must acknowledge at the TCP level. */

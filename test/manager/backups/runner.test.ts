@@ -68,7 +68,7 @@ test('the leader backs up on schedule, reports failures and removes old backups'
   await set(schedule);
   await clock.advance(3600_000);
   await soon(() => told.length === 1, 90_000);
-  t.regex(told[0] ?? '', /backup-failed folder .*mounted: does not exist/);
+  t.regex(told[0] ?? '', /backup-failed directory .*mounted: does not exist/);
   t.is(metric('shoal_backup_failed'), 1);
 
   await mkdir(target);

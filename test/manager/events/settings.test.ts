@@ -38,7 +38,7 @@ test('parseSink() names the invalid key', (t) => {
     [{ ...nats, subject: 'a.>' }, /subject: must be dot-separated words/],
     [{ ...nats, events: ['task'] }, /events: must be a list of service/],
     [{ ...nats, events: 'alert' }, /events: must be a list of service/],
-    [{ ...nats, 'pending-seconds': 0 }, /pending-seconds: use a whole number/],
+    [{ ...nats, 'pending-seconds': 0 }, /pending-seconds: must be a positive integer/],
     [{ ...nats, username: 5 }, /username: use a text/],
     [{ type: 'redis', url: 'r', 'max-length': 1.5 }, /max-length: use a whole number/],
   ];

@@ -25,18 +25,18 @@ const script = new URL('./member-process.ts', import.meta.url);
 class Process {
   readonly member: RaftMember;
   readonly #identity: TlsIdentity;
-  readonly #folder: string;
+  readonly #directory: string;
   #child: ChildProcess | undefined;
   #nextId = 1;
   readonly #waiting = new Map<number, (answer: Answer) => void>();
   constructor(member: RaftMember, identity: TlsIdentity, directory: string) {
     this.member = member;
     this.#identity = identity;
-    this.#folder = directory;
+    this.#directory = directory;
   }
   start(how: MemberInput['start'], members: readonly RaftMember[] = []): Promise<void> {
     const input: MemberInput = {
-      directory: this.#folder,
+      directory: this.#directory,
       identity: this.#identity,
       member: this.member,
       members,
