@@ -38,7 +38,7 @@ test('people sign in, change their password, and sign out', async (t) => {
   await change('vera', 'new one', 'mew one');
   await form.getByRole('alert').getByText('do not match').waitFor();
   await change('guess', 'new one', 'new one');
-  await form.getByRole('alert').getByText('incorrect user name or password').waitFor();
+  await form.getByRole('alert').getByText('current password is wrong').waitFor();
   await change('vera', 'new one', 'new one');
   await form.waitFor({ state: 'detached' });
 
