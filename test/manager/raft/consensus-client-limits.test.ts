@@ -47,7 +47,7 @@ function leading(leaderFromIndex = 1) {
   return { client, status, applies, refusal };
 }
 
-test('a write has 1 byte to 1.5 MiB', async (t) => {
+test('a write must be between 1 byte and 1.5 MiB', async (t) => {
   const { client, refusal } = leading();
   t.is(await refusal(0), 'resource-exhausted');
   t.is(await refusal(LARGEST_BYTES + 1), 'resource-exhausted');
@@ -56,7 +56,7 @@ test('a write has 1 byte to 1.5 MiB', async (t) => {
   client.ended();
 });
 
-test('writes that wait are bounded in number', async (t) => {
+test('the number of pending writes is bounded', async (t) => {
   const { client, refusal } = leading();
   const waiting = Array.from({ length: 8_192 }, () => client.propose(new Uint8Array(1)));
   for (const one of waiting) one.catch(() => undefined);
@@ -73,7 +73,7 @@ test('writes that wait are bounded in number', async (t) => {
   client.ended();
 });
 
-test('writes that wait are bounded in bytes', async (t) => {
+test('the total size of pending writes is bounded', async (t) => {
   const { client, refusal } = leading();
   for (let i = 0; i < 10; i++) t.is(await refusal(LARGEST_BYTES), undefined);
   t.is(await refusal(LARGEST_BYTES), 'resource-exhausted', '16 MiB');
@@ -81,7 +81,7 @@ test('writes that wait are bounded in bytes', async (t) => {
   client.ended();
 });
 
-test('a leader leads for its own manager once the first entry of its term is applied', (t) => {
+test('a leader reports leadership only after the first entry of its term is applied', (t) => {
   const { client, applies } = leading(7);
   const heard: boolean[] = [];
   client.onStatus(({ isLeader }) => heard.push(isLeader));

@@ -38,7 +38,7 @@ function isProposal(message: Message): message is ProposeRequest {
   return message.type === 'propose';
 }
 
-test('a batch forwarded is committed, and its member is told where', (t) => {
+test('a forwarded batch is committed, and its sender receives the index', (t) => {
   const { group, b } = led();
   const requestId = forward(b, 'x', 'y');
   group.pass(2);
@@ -46,7 +46,7 @@ test('a batch forwarded is committed, and its member is told where', (t) => {
   t.deepEqual(group.get('c').appliedTexts(), ['x', 'y']);
 });
 
-test('a learner may forward, a stranger may not', (t) => {
+test('a learner can forward proposals, and a non-member cannot', (t) => {
   const { group, a } = led();
   const n = group.add(new NewMember('n', {}));
   a.core.proposeConfChange(change('add-learner', 'n'));
@@ -68,7 +68,7 @@ test('a learner may forward, a stranger may not', (t) => {
   });
 });
 
-test('without a leader, at the leader and beyond the limit nothing is sent', (t) => {
+test('nothing is forwarded without a leader, from the leader or beyond the limit', (t) => {
   t.like(Group.of(3).get('b').core.forwardProposal([]), { reason: 'no-leader' });
   const { a, b } = led();
   t.like(a.core.forwardProposal([]), { reason: 'is-leader' });
@@ -76,7 +76,7 @@ test('without a leader, at the leader and beyond the limit nothing is sent', (t)
   t.like(b.core.forwardProposal([]), { kind: 'dropped', reason: 'too-many' });
 });
 
-test('a batch beyond the size of a message is not sent, a single payload always is', (t) => {
+test('a batch above the message size limit is not sent, unless it is a single payload', (t) => {
   const group = Group.of(3, { maxMessageBytes: 10 });
   group.elect('a');
   const b = group.get('b');
@@ -85,7 +85,7 @@ test('a batch beyond the size of a message is not sent, a single payload always 
   t.is(b.core.forwardProposal([large]).kind, 'sent');
 });
 
-test('what the leader refuses is refused', (t) => {
+test('a rejection by the leader is reported to the sender', (t) => {
   const { group, a, b } = led();
   group.isolate('c');
   a.core.transferLeadership(raftId('c'));
@@ -96,7 +96,7 @@ test('what the leader refuses is refused', (t) => {
   t.deepEqual(b.appliedTexts(), []);
 });
 
-test('one that is lost on its way, or whose answer is, has an unknown outcome in time', (t) => {
+test('a lost request or response times out with an unknown outcome', (t) => {
   const { group, b } = led();
   const lost = forward(b, 'lost');
   group.settle(isProposal);
@@ -110,7 +110,7 @@ test('one that is lost on its way, or whose answer is, has an unknown outcome in
   t.deepEqual(b.appliedTexts(), ['applied'], 'unknown is the truth about both');
 });
 
-test('a change of leader makes unknown what had no answer, and nothing else', (t) => {
+test('a leader change makes the outcome unknown only for unanswered requests', (t) => {
   const { group, a, b } = led();
   const answered = forward(b, 'answered');
   b.run().forEach((message) => {
@@ -127,7 +127,7 @@ test('a change of leader makes unknown what had no answer, and nothing else', (t
   t.like(b.forwarded[1], { requestId: answered, outcome: 'committed' });
 });
 
-test('an entry that another leader replaced was refused, for certain', (t) => {
+test('an entry that another leader overwrote is reported as definitely rejected', (t) => {
   const { group, a, b } = led();
   const requestId = forward(b, 'x');
   b.run().forEach((message) => {
@@ -145,7 +145,7 @@ test('an entry that another leader replaced was refused, for certain', (t) => {
   t.deepEqual(a.appliedTexts(), ['y']);
 });
 
-test('a request that comes twice is appended once, whatever the first copy was told', (t) => {
+test('a duplicate request is appended only once, regardless of the first response', (t) => {
   const { group, a, b } = led();
   forward(b, 'x');
   const [request] = b.run().filter(isProposal);
@@ -166,7 +166,7 @@ test('a request that comes twice is appended once, whatever the first copy was t
   t.deepEqual(b.appliedTexts(), ['x']);
 });
 
-test('a request of an earlier term reaches no later leader', (t) => {
+test('a leader ignores a request from an earlier term', (t) => {
   const { group, a, b } = led();
   forward(b, 'late');
   const [request] = b.run().filter(isProposal);
@@ -180,7 +180,7 @@ test('a request of an earlier term reaches no later leader', (t) => {
   t.deepEqual(a.appliedTexts(), []);
 });
 
-test('a retry under the same session and sequence counts once, across a change of leader', (t) => {
+test('a retry with the same session and sequence is applied once across a leader change', (t) => {
   const { group, a, b } = led();
   const command = (seq: number) =>
     encodeSessionCommand({ kind: 'write', session: 3, seq, floor: 1, data: bytes(`w${seq}`) });
@@ -203,7 +203,7 @@ test('a retry under the same session and sequence counts once, across a change o
   }
 });
 
-test('a copy of what was refused is not taken when the cause of the refusal has gone', (t) => {
+test('a duplicate of a rejected request is not accepted after the cause of the rejection is gone', (t) => {
   const { group, a } = led();
   const order = {
     type: 'propose',
@@ -223,7 +223,7 @@ test('a copy of what was refused is not taken when the cause of the refusal has 
   t.deepEqual(a.appliedTexts(), []);
 });
 
-test('a leader that stepped down in its term does not refuse a copy of what it has appended', (t) => {
+test('a leader that stepped down in its term does not reject a duplicate of an appended request', (t) => {
   const { group, a, b } = led();
   const requestId = forward(b, 'x');
   const [order] = b.run().filter(isProposal);
@@ -244,7 +244,7 @@ test('a leader that stepped down in its term does not refuse a copy of what it h
   );
 });
 
-test('a leader knows the first copy of a request in the term that it leads, and in no other', (t) => {
+test('a leader treats a request as new only in the term that it currently leads', (t) => {
   const seen = new SeenRequests(3);
   const b = raftId('b');
   t.false(seen.isNew(3, b, 1), 'it may have led in that term before a restart');
@@ -258,7 +258,7 @@ test('a leader knows the first copy of a request in the term that it leads, and 
   t.true(seen.isNew(4, b, 1));
 });
 
-test('a member has no more requests on their way than its leader can remember', (t) => {
+test('a member has no more requests in flight than the leader can deduplicate', (t) => {
   const asked = new ForwardedProposals(1, { maxPendingReads: 3, electionTicks: 10 } as RaftOptions);
   const refused: ProposeResult = { kind: 'dropped', reason: 'transferring' };
   const answer = (requestId: number) => {

@@ -86,7 +86,7 @@ const table: [what: string, before: ConfState, EnterJoint, during: ConfState, af
     ],
   ];
 for (const [what, before, made, during, after] of table) {
-  test(`into a joint configuration and out: ${what}`, (t) => {
+  test(`a joint configuration is entered and left: ${what}`, (t) => {
     const joint = changeConf(before, made);
     t.deepEqual(joint, during);
     t.deepEqual(changeConf(joint, LEAVE), after);
@@ -109,12 +109,12 @@ const refused: [what: string, ConfState, ConfTransition][] = [
   ['joint changes before there is any voter', EMPTY_CONF, enter(change('add-voter', 'a'))],
 ];
 for (const [what, before, made] of refused) {
-  test(`the configuration stays as it is for ${what}`, (t) => {
+  test(`the configuration is unchanged by ${what}`, (t) => {
     t.is(changeConf(before, made), before);
   });
 }
 
-test('any walk keeps voters, keeps voters and learners apart, and joint parts within joint', (t) => {
+test('any sequence of changes keeps voters, keeps roles disjoint and keeps the joint state consistent', (t) => {
   fc.assert(
     fc.property(fc.array(anyTransition, { maxLength: 40 }), (walk) => {
       let current = conf('a');
@@ -142,7 +142,7 @@ test('any walk keeps voters, keeps voters and learners apart, and joint parts wi
   );
 });
 
-test('entering and leaving ends where the changes made one after another would', (t) => {
+test('entering and leaving a joint configuration equals applying its changes one by one', (t) => {
   fc.assert(
     fc.property(
       fc.subarray(IDS, { minLength: 1 }),
@@ -188,7 +188,7 @@ function* subsets(all: readonly RaftId[]): Generator<Set<RaftId>> {
   }
 }
 
-test('along any walk, a quorum of one configuration meets every quorum of the next', (t) => {
+test('quorums of consecutive configurations always intersect', (t) => {
   fc.assert(
     fc.property(fc.array(anyTransition, { maxLength: 8 }), (walk) => {
       let current = conf('abc');

@@ -34,7 +34,7 @@ function electAmong(group: Group, names: string): Member {
 }
 
 // etcd 14370
-test('a single voter answers a write only after its own disk has it, crash where it may', (t) => {
+test('a single voter acknowledges a write only after it is durable, at any crash point', (t) => {
   const steps = ['proposed', 'ready', 'persisted', 'advanced', 'applied'] as const;
   for (const crashAfter of steps) {
     const group = Group.of(1);
@@ -69,7 +69,7 @@ test('a single voter answers a write only after its own disk has it, crash where
 });
 
 // etcd 5664, 3504
-test('a commit index beyond the log is a lost log: such a member does not start', (t) => {
+test('a member refuses to start when its commit index is beyond its log', (t) => {
   const hardState = { term: 1, vote: undefined, commit: 4 };
   const confState = { ...EMPTY_CONF, voters: ['a', 'b'].map(raftId) };
   t.throws(() => new Member('a', { entries: logOf(1, 1, 1), hardState, confState }), {
@@ -78,7 +78,7 @@ test('a commit index beyond the log is a lost log: such a member does not start'
 });
 
 // etcd 2676, 13509, 16220, 20269
-test('a wiped member under its old id stops by itself and hurts neither leader nor commits', (t) => {
+test('a wiped member with its old id stops itself without affecting the leader or commits', (t) => {
   const { group, a } = led();
   a.propose('x');
   group.pass(2);
@@ -94,7 +94,7 @@ test('a wiped member under its old id stops by itself and hurts neither leader n
 });
 
 // etcd 18055
-test('snapshots in any order, twice, while an older one is being applied, end at the newest', (t) => {
+test('reordered, duplicate and overlapping snapshots result in the newest one', (t) => {
   const { a, group } = led();
   const { confState } = a.status;
   const c = group.get('c');
@@ -123,7 +123,7 @@ test('snapshots in any order, twice, while an older one is being applied, end at
 });
 
 // RedisLabs/raft, pull request 2
-test('a log that is nothing but a snapshot has the term of the snapshot', (t) => {
+test('a log that contains only a snapshot has the term of the snapshot', (t) => {
   const snapshot = {
     index: 9,
     term: 3,
@@ -135,7 +135,7 @@ test('a log that is nothing but a snapshot has the term of the snapshot', (t) =>
 });
 
 // hashicorp/raft 212
-test('a member below the log while compaction goes on: snapshots fail, then one works, then entries', (t) => {
+test('a lagging member catches up despite failed snapshots and ongoing compaction', (t) => {
   const { group, a } = led();
   const c = group.get('c');
   group.isolate('c');
@@ -159,7 +159,7 @@ test('a member below the log while compaction goes on: snapshots fail, then one 
 });
 
 // camunda 14509
-test('nothing at or below the commit index is ever cut off, by append or snapshot', (t) => {
+test('appends and snapshots never truncate entries at or below the commit index', (t) => {
   const { group, a } = led();
   a.propose('x', 'y');
   group.pass(2);
@@ -184,7 +184,7 @@ test('nothing at or below the commit index is ever cut off, by append or snapsho
 });
 
 // nebula, pull request 2419
-test('a voter whose answer was lost gives the same candidate its vote again, and no other', (t) => {
+test('a voter whose response was lost votes again for the same candidate and no other', (t) => {
   const group = Group.of(3, BARE);
   const a = group.get('a');
   a.core.campaign();
@@ -201,7 +201,7 @@ test('a voter whose answer was lost gives the same candidate its vote again, and
 });
 
 // nebula, pull request 1769
-test('a candidate that is sent a snapshot of its own term follows its sender and takes it', (t) => {
+test('a candidate that receives a snapshot from its own term becomes a follower and installs it', (t) => {
   const { group, a } = led();
   const c = group.get('c');
   group.isolate('c');
@@ -226,7 +226,7 @@ test('a candidate that is sent a snapshot of its own term follows its sender and
 });
 
 // etcd 20418, redisraft 19
-test('a leader that stood still across an election serves no stale read when it goes on', (t) => {
+test('a leader that was paused across an election serves no stale read when it resumes', (t) => {
   const { group, a } = led();
   group.isolate('a'); // The leader is paused, so it gets no ticks or messages.
   a.core.readIndex(1); // This read arrived before the pause.
@@ -254,7 +254,7 @@ test('a leader that stood still across an election serves no stale read when it 
 });
 
 // etcd 20418, with leases
-test('a leased leader whose process stood still asks a quorum before it answers again', (t) => {
+test('a leaseholder whose process was paused confirms with a quorum before it serves reads', (t) => {
   const group = Group.of(3, { readMode: 'lease' });
   group.pass(10);
   const a = group.elect('a');
@@ -275,7 +275,7 @@ test('a leased leader whose process stood still asks a quorum before it answers 
 });
 
 // etcd 3879
-test('a restarted member answers no read from what it happens to have', (t) => {
+test('a restarted member serves no read from its unconfirmed local state', (t) => {
   const { group, a } = led();
   group.isolate('c');
   a.propose('x', 'y');
@@ -293,7 +293,7 @@ test('a restarted member answers no read from what it happens to have', (t) => {
 });
 
 // redisraft 52
-test('what was applied anywhere is in the log of every later leader', (t) => {
+test('an entry applied on any member is in the log of every later leader', (t) => {
   const { group, a } = led(5);
   group.split('a', 'de');
   a.propose('seen'); // a, b and c get the entry, but only a learns that it is committed.
@@ -311,7 +311,7 @@ test('what was applied anywhere is in the log of every later leader', (t) => {
 });
 
 // RethinkDB 2.1.5: a member returns without its data under an id that the others still count.
-test('a host that is removed and added again has a new id, and its old one counts for nothing', (t) => {
+test('a host that is removed and added again gets a new id, and its old id is ignored', (t) => {
   const { group, a } = led();
   group.isolate('c');
   a.core.proposeConfChange(change('remove', 'c'));
@@ -345,7 +345,7 @@ for (const [what, founders, first, second] of [
   ['add and remove', 4, change('add-voter', 'x'), change('remove', 'a')],
   ['remove and remove', 5, change('remove', 'e'), change('remove', 'a')],
 ] as const) {
-  test(`single changes of two leaders cannot both hold: ${what}`, (t) => {
+  test(`single-member changes by two leaders cannot both commit: ${what}`, (t) => {
     const group = Group.of(founders);
     for (const name of 'xy') group.add(new Member(name, {}));
     const a = group.elect('a');
@@ -374,7 +374,7 @@ for (const [what, founders, first, second] of [
       t.is(group.get(nameOf(id)).conf(), after, nameOf(id));
     }
   });
-  test(`the new leader changes nothing before its no-op is committed: ${what}`, (t) => {
+  test(`a new leader makes no configuration change before its no-op is committed: ${what}`, (t) => {
     const group = Group.of(founders);
     const a = group.elect('a');
     group.pass(2);
@@ -391,7 +391,7 @@ for (const [what, founders, first, second] of [
 }
 
 // etcd 14633: a full window of appends is lost, and the log is compacted before the loss is detected.
-test('a window lost whole and compacted away does not leave its member behind', (t) => {
+test('a member catches up after its whole in-flight window is lost and compacted', (t) => {
   const { group, a } = led(3, { maxInflightBytes: 150, maxMessageBytes: 1 });
   const c = group.get('c');
   const toC = ({ to, type }: Message) => to === c.id && type === 'append';
@@ -406,7 +406,7 @@ test('a window lost whole and compacted away does not leave its member behind', 
 });
 
 // etcd 10308
-test('a snapshot at the very last index leaves its member replicating, not probed for ever', (t) => {
+test('after a snapshot at the last index, the member returns to the replicate state', (t) => {
   const { group, a } = led();
   group.isolate('c');
   a.propose('1', '2');
@@ -418,7 +418,7 @@ test('a snapshot at the very last index leaves its member replicating, not probe
 });
 
 // hashicorp/raft 1.6.1
-test('writes that keep coming do not keep a transfer from ending', (t) => {
+test('continuous writes do not prevent a transfer from completing', (t) => {
   const { group, a } = led();
   group.isolate('b');
   a.propose('1', '2', '3');
@@ -433,7 +433,7 @@ test('writes that keep coming do not keep a transfer from ending', (t) => {
 });
 
 // hashicorp/raft 384
-test('of several changes of role in one turn the last one is always told', (t) => {
+test('the last of several role changes in one turn is always reported', (t) => {
   const group = Group.of(3, BARE);
   const told: SoftState[] = [];
   const a = group.get('a');
@@ -467,7 +467,7 @@ test('of several changes of role in one turn the last one is always told', (t) =
 });
 
 // camunda 1068
-test('two who stand in the same term: one wins, and nobody votes for both', (t) => {
+test('one of two candidates in the same term wins, and no member votes for both', (t) => {
   const group = Group.of(3, BARE);
   const [a, b] = [group.get('a'), group.get('b')];
   a.core.campaign();
@@ -481,7 +481,7 @@ test('two who stand in the same term: one wins, and nobody votes for both', (t) 
 });
 
 // etcd raft: confchange_v1_remove_leader
-test('a leader that was removed sends no heartbeats and takes no writes', (t) => {
+test('a removed leader sends no heartbeats and accepts no writes', (t) => {
   const { group, a } = led();
   a.core.proposeConfChange(change('remove', 'a'));
   group.settle();

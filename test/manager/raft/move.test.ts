@@ -8,7 +8,7 @@ const move = (kind: ConfChange['kind'], name: string): ConfChange => ({
   context: bytes('an address'),
 });
 
-test('a member may be named again with another address; its place and the others stay', (t) => {
+test('adding a member again with a new address keeps its role and the other members', (t) => {
   const group = Group.of(3);
   const leader = group.elect('a');
   for (const name of ['b', 'a']) {
@@ -24,7 +24,7 @@ test('a member may be named again with another address; its place and the others
   t.deepEqual(group.get('b').appliedTexts(), ['after']);
 });
 
-test('isMove() is one of a member in its own place, with something to say', (t) => {
+test('isMove() matches only a change that gives a member an address without changing its role', (t) => {
   const conf = { ...EMPTY_CONF, voters: [raftId('a')], learners: [raftId('b')] };
   t.true(isMove(conf, move('add-voter', 'a')));
   t.true(isMove(conf, move('add-learner', 'b')));

@@ -5,7 +5,7 @@ import { pack } from '../../../manager/raft/node/protocol.ts';
 import { id, member } from './letters.ts';
 import { alone, append, entry, follower, World } from './node-world.ts';
 
-test('the state is asked for when a snapshot is due, and the log is cut behind it', async (t) => {
+test('the state is requested when a snapshot is due, and the log is then compacted', async (t) => {
   const world = alone();
   for (let i = 0; i < 20; i++) world.propose(i + 1, 'x');
   world.node.take([{ kind: 'applied', index: 22 }]);
@@ -25,7 +25,7 @@ test('the state is asked for when a snapshot is due, and the log is cut behind i
   t.deepEqual(again.links.peers, ['a'], 'who is where comes from the snapshot');
 });
 
-test('a member that cannot keep a snapshot is not sent one with each heartbeat', (t) => {
+test('a member that cannot store a snapshot is not sent one on every heartbeat', (t) => {
   const world = alone();
   world.node.take([{ kind: 'add-member', id: 1, member: member('b') }]);
   world.run();
@@ -54,7 +54,7 @@ test('a member that cannot keep a snapshot is not sent one with each heartbeat',
   t.true(sent() >= 5 && sent() <= 7, `${sent()} in 15 s`);
 });
 
-test('a snapshot that cannot be read any more is taken anew for who needs it', async (t) => {
+test('an unreadable snapshot is recreated for a member that needs it', async (t) => {
   const world = alone();
   world.node.take([{ kind: 'add-member', id: 1, member: member('b') }]);
   world.run();
@@ -83,7 +83,7 @@ test('a snapshot that cannot be read any more is taken anew for who needs it', a
   t.deepEqual([...again].at(-1), Uint8Array.of(7));
 });
 
-test('the log is not cut before a member that is being sent a snapshot has what follows it', async (t) => {
+test('the entries after a snapshot are not compacted until its receiver has them', async (t) => {
   const world = alone();
   world.node.take([{ kind: 'add-member', id: 1, member: member('b') }]);
   world.run();
@@ -127,7 +127,7 @@ test('the log is not cut before a member that is being sent a snapshot has what 
   t.true(fourth > third);
 });
 
-test('a leader without room stands still, says that it does not lead, and goes on when there is room', (t) => {
+test('a leader with a full disk pauses, reports that it is not leading and resumes when space is freed', (t) => {
   const world = alone();
   world.propose(1, 'kept');
   const last = () => world.of('status').at(-1)?.status;
@@ -155,7 +155,7 @@ test('a leader without room stands still, says that it does not lead, and goes o
   t.deepEqual(applied(), [9, 5], 'the one of unknown outcome was the fourth');
 });
 
-test('a follower without room acknowledges nothing until it has kept it', (t) => {
+test('a follower with a full disk acknowledges no entry until it is stored', (t) => {
   const world = follower();
   world.disk.full = true;
   world.hear(append(0, [entry(1)]));
@@ -171,7 +171,7 @@ test('a follower without room acknowledges nothing until it has kept it', (t) =>
   );
 });
 
-test('a snapshot for which there is no room is given up, and taken later', (t) => {
+test('a snapshot that does not fit on disk is aborted and retried later', (t) => {
   const world = alone();
   const words = Array.from({ length: 30 }, (_, i) => `${i}`);
   world.propose(1, ...words);
@@ -193,7 +193,7 @@ test('a snapshot for which there is no room is given up, and taken later', (t) =
   t.is(world.of('take-snapshot').length, 2);
 });
 
-test('when the log begins to lock itself, a snapshot at once replaces all that lay open', async (t) => {
+test('enabling autolock triggers an immediate snapshot that replaces all unlocked data', async (t) => {
   const world = alone();
   world.propose(1, 'a', 'b', 'c');
   world.node.take([{ kind: 'applied', index: 5 }]);
@@ -213,7 +213,7 @@ test('when the log begins to lock itself, a snapshot at once replaces all that l
   t.is(world.disk.view.firstIndex(), 6, 'no entries are kept for slow members');
 });
 
-test('the order to replace all that lay open outlives a snapshot that comes to nothing', async (t) => {
+test('the request to replace unlocked data survives an aborted snapshot', async (t) => {
   const world = alone();
   world.propose(1, 'a', 'b', 'c');
   world.node.take([{ kind: 'applied', index: 5 }]);
@@ -239,7 +239,7 @@ test('the order to replace all that lay open outlives a snapshot that comes to n
   t.is(world.disk.view.firstIndex(), 1_006, 'and it is one that replaces all');
 });
 
-test('a change of keys that had to wait for room is followed by a snapshot as well', (t) => {
+test('a key change that waited for disk space is also followed by a snapshot', (t) => {
   const world = alone();
   world.propose(1, 'a', 'b', 'c');
   world.node.take([{ kind: 'applied', index: 5 }]);
@@ -250,7 +250,7 @@ test('a change of keys that had to wait for room is followed by a snapshot as we
   t.is(world.of('take-snapshot').length, 1);
 });
 
-test('a member that stands still takes no writes, whatever its disk says of itself', (t) => {
+test('a paused member accepts no writes, regardless of the status that its disk reports', (t) => {
   const world = alone();
   world.disk.hidesFull = true;
   world.propose(7, 'lost');

@@ -36,13 +36,13 @@ test('a read is answered with the commit index once a quorum has confirmed the l
   t.deepEqual(a.readStates, [{ context: 7, index: 2 }]);
 });
 
-test('reads of one turn share one round', (t) => {
+test('reads in one turn share one heartbeat round', (t) => {
   const { a } = led();
   for (let i = 0; i < 20; i++) a.core.readIndex(i);
   t.is(a.run().length, 2);
 });
 
-test('an answer to an earlier heartbeat confirms no later read', (t) => {
+test('a response to an earlier heartbeat does not confirm a later read', (t) => {
   const { a } = led();
   a.core.readIndex(1);
   const [old] = a.run();
@@ -61,7 +61,7 @@ test('an answer to an earlier heartbeat confirms no later read', (t) => {
   t.is(a.readStates.length, 1, 'the first try alone');
 });
 
-test('a leader that was deposed without knowing answers nothing', (t) => {
+test('a deposed leader that has not yet stepped down serves no reads', (t) => {
   const { group, a } = led();
   group.isolate('a');
   group.get('b').core.campaign();
@@ -98,7 +98,7 @@ test('a new leader answers no read before it has committed an entry of its term'
   t.deepEqual(a.readStates, [{ context: 1, index: 2 }]);
 });
 
-test('a single voter answers its own reads at once', (t) => {
+test('a single voter serves its own reads immediately', (t) => {
   const group = Group.of(1);
   const a = group.elect('a');
   a.core.readIndex(3);
@@ -106,7 +106,7 @@ test('a single voter answers its own reads at once', (t) => {
   t.deepEqual(a.readStates, [{ context: 3, index: 2 }]);
 });
 
-test("a follower's read goes to the leader and comes back", (t) => {
+test("a follower's read is forwarded to the leader and answered", (t) => {
   const { group } = led();
   const b = group.get('b');
   b.core.readIndex(9);
@@ -114,7 +114,7 @@ test("a follower's read goes to the leader and comes back", (t) => {
   t.deepEqual(b.readStates, [{ context: 9, index: 2 }]);
 });
 
-test('a read without a leader is dropped at once, one without an answer in time', (t) => {
+test('a read is dropped immediately without a leader, and after a timeout without a response', (t) => {
   const b = Group.of(3).get('b');
   b.core.readIndex(1);
   b.run();
@@ -148,7 +148,7 @@ test('reads beyond the limit are dropped, at the leader and at a follower', (t) 
   }
 });
 
-test('a leased leader answers at once, and no longer when its heartbeats go unanswered', (t) => {
+test('a leaseholder serves reads immediately until its heartbeats go unanswered', (t) => {
   const { group, a } = ledByLease();
   a.core.readIndex(1);
   t.deepEqual(a.run(), []);
@@ -162,7 +162,7 @@ test('a leased leader answers at once, and no longer when its heartbeats go unan
   t.is(a.readStates.length, 1, 'the lease is over before any other can be elected');
 });
 
-test('a lease counts from when a heartbeat was sent, not from when its answer came', (t) => {
+test('a lease starts when the heartbeat is sent, not when its response arrives', (t) => {
   const { group, a } = ledByLease();
   group.isolate('a');
   group.tick('a');
@@ -178,7 +178,7 @@ test('a lease counts from when a heartbeat was sent, not from when its answer ca
   t.deepEqual(a.readStates, []);
 });
 
-test('a leader that told another to stand gives its lease up for good', (t) => {
+test('a leader that sent timeout-now gives up its lease permanently', (t) => {
   const { group, a } = ledByLease();
   group.cut.add(`${a.id}>${raftId('b')}`);
   a.core.transferLeadership(raftId('b'));
@@ -192,7 +192,7 @@ test('a leader that told another to stand gives its lease up for good', (t) => {
   );
 });
 
-test('with leases, a voter that has just started votes for nobody: it may have promised', (t) => {
+test('with leases, a voter that has just started grants no votes, because a lease may be active', (t) => {
   const { group } = ledByLease();
   const b = group.get('b').restarted();
   t.is(b.status.role, 'follower');
@@ -212,7 +212,7 @@ test('with leases, a voter that has just started votes for nobody: it may have p
   t.is(leased.status.role, 'pre-candidate');
 });
 
-test('ReadQueue binds each batch to a position of its own', (t) => {
+test('ReadQueue assigns each batch its own position', (t) => {
   const queue = new ReadQueue(10);
   queue.add({ from: raftId('a'), key: 1 });
   queue.startRound(5);
@@ -243,7 +243,7 @@ test('ForwardedReads gives each request a fresh id, and expires them in order', 
   t.deepEqual(reads.drain(), []);
 });
 
-test('a learner reads through the leader, and counts for no confirmation', (t) => {
+test('a learner reads through the leader and does not count toward the read quorum', (t) => {
   const { group, a } = led();
   const d = group.add(new Member('d', {}));
   a.core.proposeConfChange(change('add-learner', 'd'));
@@ -257,7 +257,7 @@ test('a learner reads through the leader, and counts for no confirmation', (t) =
   t.is(d.readStates.length, 1, 'a and d are no quorum');
 });
 
-test('a retry gets a position and a request id of its own, above all before', (t) => {
+test('a retried read gets a new position and request id, higher than all earlier ones', (t) => {
   const { group } = led();
   const b = group.get('b');
   const ids: number[] = [];

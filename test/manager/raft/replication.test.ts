@@ -24,7 +24,7 @@ test('a proposal is committed by a majority and applied everywhere in order', (t
   for (const member of group.members.values()) t.deepEqual(member.appliedTexts(), ['x', 'y', 'z']);
 });
 
-test('all proposals of one turn travel in one append for each member, and in one write', (t) => {
+test('all proposals in one turn share one append per member and one disk write', (t) => {
   const { a } = steady();
   for (let i = 0; i < 50; i++) a.propose(`w${i}`);
   const ready = a.core.ready();
@@ -38,7 +38,7 @@ test('all proposals of one turn travel in one append for each member, and in one
   );
 });
 
-test("a leader's appends leave before its own sync, its own copy counts only after", (t) => {
+test('a leader sends appends before its own sync, but counts its own copy only afterwards', (t) => {
   const group = Group.of(2);
   const a = group.elect('a');
   group.pass(2);
@@ -53,7 +53,7 @@ test("a leader's appends leave before its own sync, its own copy counts only aft
   t.is(a.status.commit, 3);
 });
 
-test('a follower acknowledges only what is on its disk', (t) => {
+test('a follower acknowledges only entries that are on its disk', (t) => {
   const { group, a } = steady();
   a.propose('x');
   const [append] = appendsTo('b', a.run());
@@ -65,7 +65,7 @@ test('a follower acknowledges only what is on its disk', (t) => {
   t.like(ready.messagesAfterSync[0], { type: 'append-reply', rejected: false, index: 3 });
 });
 
-test('proposals elsewhere than at the leader are dropped', (t) => {
+test('proposals at a member that is not the leader are dropped', (t) => {
   const { group } = steady();
   t.deepEqual(group.get('b').propose('x'), { kind: 'dropped', reason: 'not-leader' });
 });
@@ -155,7 +155,7 @@ test('figure 8: entries of an older term are not committed by counting copies', 
   t.is(a.status.commit, 3, 'with an entry of its own term, all before it is');
 });
 
-test('a commit index beyond an append does not commit what the append did not touch', (t) => {
+test('an append does not commit entries beyond its last entry, whatever its commit index', (t) => {
   const group = Group.withLogs({ a: [1], b: [1, 1, 1] }, BARE);
   const b = group.get('b');
   b.core.step({
@@ -172,7 +172,7 @@ test('a commit index beyond an append does not commit what the append did not to
   t.is(b.status.commit, 2, 'its third entry may be another one than the committed');
 });
 
-test('an append that is overtaken is answered with the commit index', (t) => {
+test('a stale append is answered with the commit index', (t) => {
   const { group, a } = steady();
   a.propose('x', 'y', 'z');
   const [old] = appendsTo('b', a.run());
@@ -184,7 +184,7 @@ test('an append that is overtaken is answered with the commit index', (t) => {
   t.like(b.run()[0], { rejected: false, index: b.status.commit });
 });
 
-test('a probed member gets one append at a time, until it answers or a heartbeat comes back', (t) => {
+test('a probed member gets one append at a time until it responds to an append or a heartbeat', (t) => {
   const { group, a } = steady();
   a.core.reportUnreachable(raftId('b'));
   a.propose('1');
@@ -201,7 +201,7 @@ test('a probed member gets one append at a time, until it answers or a heartbeat
   t.is(a.status.progress.find(({ id }) => id === raftId('b'))?.state, 'replicate');
 });
 
-test('the window is limited in appends', (t) => {
+test('the in-flight window is limited by the number of appends', (t) => {
   const { group, a } = steady({ maxInflightMessages: 3, maxMessageBytes: 1 });
   a.propose('1', '2', '3', '4', '5', '6', '7');
   t.is(appendsTo('b', a.run()).length, 3);
@@ -211,7 +211,7 @@ test('the window is limited in appends', (t) => {
   t.is(group.get('b').appliedTexts().length, 7);
 });
 
-test('the window is limited in bytes, but one append always goes', (t) => {
+test('the in-flight window is limited in bytes, but always allows one append', (t) => {
   const { group, a } = steady({ maxInflightBytes: 100, maxMessageBytes: 1 });
   a.propose('x'.repeat(500), 'y'.repeat(60), 'z'.repeat(60));
   t.is(appendsTo('b', a.run()).length, 1);
@@ -219,7 +219,7 @@ test('the window is limited in bytes, but one append always goes', (t) => {
   t.is(group.get('b').appliedTexts().length, 3);
 });
 
-test('a window that was lost whole is noticed by the next heartbeat', (t) => {
+test('the next heartbeat detects the loss of a whole in-flight window', (t) => {
   const { group, a } = steady({ maxInflightMessages: 4, maxMessageBytes: 1 });
   a.propose('1', '2', '3', '4', '5', '6');
   group.run();
@@ -242,7 +242,7 @@ test('an append is limited in bytes, with at least one entry', (t) => {
   );
 });
 
-test('payload that no quorum has yet is limited; empty entries and a first big one pass', (t) => {
+test('the uncommitted size is limited, except for empty entries and a first large entry', (t) => {
   const { group, a } = steady({ maxUncommittedBytes: 100 });
   group.isolate('a');
   t.is(a.core.propose([bytes('x'.repeat(400))]).kind, 'accepted');
@@ -253,7 +253,7 @@ test('payload that no quorum has yet is limited; empty entries and a first big o
   t.is(a.propose('y').kind, 'accepted', 'room again once it is committed');
 });
 
-test('a leader with an uncommitted tail of older terms starts counting from nothing', (t) => {
+test('a new leader does not count entries from older terms toward its uncommitted size', (t) => {
   const group = Group.withLogs(
     { a: [1, 1], b: [1, 1], c: [1, 1] },
     { ...BARE, maxUncommittedBytes: 10 },
@@ -265,7 +265,7 @@ test('a leader with an uncommitted tail of older terms starts counting from noth
   t.is(a.propose('x'.repeat(9)).kind, 'accepted');
 });
 
-test('what is handed out for applying is limited until it is reported', (t) => {
+test('entries delivered for applying are limited until they are reported as applied', (t) => {
   const { group, a } = steady({ maxApplyingBytes: 50 });
   const b = group.get('b');
   b.applies = false;
@@ -277,7 +277,7 @@ test('what is handed out for applying is limited until it is reported', (t) => {
   t.is(b.toApply.length, 2);
 });
 
-test('a follower whose disk was wiped stops itself, and harms nobody', (t) => {
+test('a follower whose disk was wiped stops itself without affecting other members', (t) => {
   const { group, a } = steady();
   a.propose('x');
   group.pass(2);
@@ -327,7 +327,7 @@ test('appends and heartbeats of an old leader are answered with the new term', (
   t.is(a.status.role, 'follower');
 });
 
-test('ready() and advance() take turns', (t) => {
+test('ready() and advance() must alternate', (t) => {
   const { a } = steady();
   t.throws(() => a.core.advance(), { message: /without an outstanding/ });
   a.propose('x');
@@ -338,7 +338,7 @@ test('ready() and advance() take turns', (t) => {
   t.notThrows(() => a.run());
 });
 
-test('a moved commit index alone needs no sync', (t) => {
+test('a change to only the commit index needs no sync', (t) => {
   const { group, a } = steady();
   a.propose('x');
   group.run();
@@ -350,7 +350,7 @@ test('a moved commit index alone needs no sync', (t) => {
   t.is(ready.committedEntries.length, 1);
 });
 
-test('messages meant for somebody else are not taken in', (t) => {
+test('messages addressed to another member are not processed', (t) => {
   const { a } = steady();
   a.core.step({ type: 'timeout-now', from: raftId('b'), to: raftId('c'), term: 99 });
   t.is(a.status.term, 2);

@@ -57,7 +57,7 @@ test('an installed snapshot is acknowledged only once it is on disk', (t) => {
   t.like(ready.messagesAfterSync[0], { type: 'append-reply', index: 8 });
 });
 
-test('no second snapshot and no appends go out while one is on its way', (t) => {
+test('no appends and no second snapshot are sent while a snapshot is in flight', (t) => {
   const { group, a } = compacted();
   group.pass(3, isSnapshot);
   t.is(group.sent.filter(isSnapshot).length, 1);
@@ -67,7 +67,7 @@ test('no second snapshot and no appends go out while one is on its way', (t) => 
   t.deepEqual(sent, []);
 });
 
-test('a failed snapshot is sent again after the next heartbeat, and that one works', (t) => {
+test('a failed snapshot is resent successfully after the next heartbeat', (t) => {
   const { group, a, c } = compacted();
   for (let failures = 1; failures <= 3; failures++) {
     group.pass(2, isSnapshot);
@@ -80,7 +80,7 @@ test('a failed snapshot is sent again after the next heartbeat, and that one wor
   t.is(c.status.commit, a.status.commit);
 });
 
-test('a snapshot reported as arrived is followed by the log, even if its answer was lost', (t) => {
+test('replication resumes after a snapshot is reported delivered, even if its response was lost', (t) => {
   const { group, a, c } = compacted();
   group.pass(2, (m) => m.type === 'append-reply' && m.from === c.id && m.index === 8);
   t.is(c.installed.length, 1);
@@ -92,7 +92,7 @@ test('a snapshot reported as arrived is followed by the log, even if its answer 
   t.is(c.status.commit, a.status.commit);
 });
 
-test('a snapshot older than the one being sent also lets replication go on', (t) => {
+test('replication also resumes after a snapshot older than the one being sent', (t) => {
   const { group, a, c } = compacted();
   takeSnapshot(a, 10, 4); // The log still starts at 9, because of the earlier compaction.
   group.pass(1, isSnapshot);
@@ -122,7 +122,7 @@ test('a snapshot at the very end of the log leaves its receiver replicating', (t
   t.deepEqual(c.appliedTexts(), ['9']);
 });
 
-test('no snapshot is sent to a member that has not been heard from', (t) => {
+test('no snapshot is sent to an inactive member', (t) => {
   const { group, a } = compacted();
   group.isolate('c');
   for (let i = 0; i < 25; i++) group.pass(1);
@@ -132,7 +132,7 @@ test('no snapshot is sent to a member that has not been heard from', (t) => {
   t.is(group.sent.filter(isSnapshot).length, 0);
 });
 
-test('a follower whose log reaches the snapshot commits instead of starting over', (t) => {
+test('a follower whose log already covers a snapshot commits instead of installing it', (t) => {
   const confState = { ...EMPTY_CONF, voters: ['a', 'b'].map(raftId) };
   const b = new Member('b', { confState, entries: logOf(1, 1, 1, 1) });
   b.core.step({
@@ -163,7 +163,7 @@ test('an old, repeated or foreign snapshot changes nothing', (t) => {
   t.is(c.installed.length, 1);
 });
 
-test('two snapshots in a row, the newer before the first is on disk, end at the newer', (t) => {
+test('a newer snapshot supersedes one that is not yet on disk', (t) => {
   const { a, c } = compacted();
   const { confState } = a.status;
   const step = (index: number) =>
@@ -184,14 +184,14 @@ test('two snapshots in a row, the newer before the first is on disk, end at the 
   t.is(c.log.lastIndex(), 8);
 });
 
-test('a node with nothing but a snapshot reports its term and can be elected', (t) => {
+test('a node with only a snapshot reports its term and can be elected', (t) => {
   const confState = { ...EMPTY_CONF, voters: ['a', 'b'].map(raftId) };
   const snapshot = { index: 9, term: 3, confState };
   const group = new Group([new Member('a', { snapshot }), new Member('b', { snapshot })]);
   t.like(group.elect('a').status, { term: 4, commit: 10, firstIndex: 10 });
 });
 
-test('a newcomer is given the configuration by a snapshot that does not name it yet', (t) => {
+test('a new member accepts a snapshot whose configuration does not include it yet', (t) => {
   const group = Group.of(1);
   const a = group.elect('a');
   const fresh = group.add(new Member('n', {}));
@@ -202,7 +202,7 @@ test('a newcomer is given the configuration by a snapshot that does not name it 
   t.is(fresh.status.commit, a.status.commit);
 });
 
-test('a node does not stand between a snapshot and its sync', (t) => {
+test('a node does not campaign until an installed snapshot is synced', (t) => {
   const { group, c } = compacted();
   group.pass(1, isSnapshot);
   c.core.step(group.sent.filter(isSnapshot).at(-1) as Message);
@@ -210,7 +210,7 @@ test('a node does not stand between a snapshot and its sync', (t) => {
   t.is(c.status.role, 'follower');
 });
 
-test('after a restart from snapshot and log everything after the snapshot is applied again', (t) => {
+test('a restart reapplies every log entry after the snapshot', (t) => {
   const { group, a } = compacted();
   group.pass(3);
   const again = a.restarted();
@@ -220,7 +220,7 @@ test('after a restart from snapshot and log everything after the snapshot is app
   t.deepEqual(again.status.confState, a.status.confState);
 });
 
-test('a snapshot stands for the changes of members that were on their way to be applied', (t) => {
+test('a snapshot supersedes unapplied configuration changes', (t) => {
   const group = Group.of(3, { preVote: false, checkQuorum: false });
   const a = group.elect('a');
   const c = group.get('c');

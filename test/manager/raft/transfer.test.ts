@@ -9,7 +9,7 @@ function led(voters = 3): { group: Group; a: Member } {
   return { group, a };
 }
 
-test('leadership goes to an up-to-date member at once, in spite of pre-vote and lease', (t) => {
+test('leadership transfers to an up-to-date member immediately, despite pre-vote and leases', (t) => {
   const { group, a } = led();
   t.deepEqual(a.core.transferLeadership(raftId('b')), { kind: 'started' });
   group.settle();
@@ -22,7 +22,7 @@ test('leadership goes to an up-to-date member at once, in spite of pre-vote and 
   );
 });
 
-test('a member behind is brought up to date first', (t) => {
+test('a lagging transfer target is brought up to date first', (t) => {
   const { group, a } = led();
   group.isolate('b');
   a.propose('1', '2');
@@ -35,7 +35,7 @@ test('a member behind is brought up to date first', (t) => {
   t.deepEqual(group.get('b').appliedTexts(), ['1', '2']);
 });
 
-test('an order to stand that was lost is given again', (t) => {
+test('a lost timeout-now message is resent', (t) => {
   const { group, a } = led();
   a.core.transferLeadership(raftId('b'));
   group.settle(({ type }) => type === 'timeout-now');
@@ -44,7 +44,7 @@ test('an order to stand that was lost is given again', (t) => {
   t.is(group.get('b').status.role, 'leader');
 });
 
-test('proposals are dropped during a transfer, and taken again when it was given up', (t) => {
+test('proposals are dropped during a transfer and accepted again after it is aborted', (t) => {
   const { group, a } = led();
   group.isolate('b');
   a.core.transferLeadership(raftId('b'));
@@ -58,7 +58,7 @@ test('proposals are dropped during a transfer, and taken again when it was given
   t.is(a.propose('x').kind, 'accepted');
 });
 
-test('a second transfer replaces the first; the same again is refused', (t) => {
+test('a transfer to another target replaces the first, and a duplicate transfer is rejected', (t) => {
   const { group, a } = led();
   group.isolate('b');
   a.core.transferLeadership(raftId('b'));
@@ -68,7 +68,7 @@ test('a second transfer replaces the first; the same again is refused', (t) => {
   t.is(group.get('c').status.role, 'leader');
 });
 
-test('a transfer that replaces another has a whole election timeout of its own', (t) => {
+test('a transfer that replaces another gets a full election timeout', (t) => {
   const { group, a } = led();
   group.isolate('b');
   group.isolate('c');
@@ -85,7 +85,7 @@ test('a transfer that replaces another has a whole election timeout of its own',
   t.is(a.status.transferringTo, undefined);
 });
 
-test('leadership does not go to oneself, to learners or strangers, nor from followers', (t) => {
+test('a transfer to the leader itself, a learner or a non-member, or from a follower, is rejected', (t) => {
   const { group, a } = led();
   group.add(new Member('n', {}));
   a.core.proposeConfChange(change('add-learner', 'n'));
@@ -107,7 +107,7 @@ test('removing the target ends the transfer', (t) => {
   t.is(a.propose('x').kind, 'accepted');
 });
 
-test('an order to stand from anyone but the leader is ignored', (t) => {
+test('a timeout-now message from a member other than the leader is ignored', (t) => {
   const { group, a } = led();
   const order: Message = { type: 'timeout-now', from: raftId('c'), to: raftId('b'), term: 2 };
   group.get('b').core.step(order);
@@ -117,7 +117,7 @@ test('an order to stand from anyone but the leader is ignored', (t) => {
   t.is(a.status.role, 'leader');
 });
 
-test('an order to stand that arrives a term late is ignored', (t) => {
+test('a timeout-now message from the previous term is ignored', (t) => {
   const { group, a } = led();
   a.core.transferLeadership(raftId('b'));
   group.settle();
@@ -128,7 +128,7 @@ test('an order to stand that arrives a term late is ignored', (t) => {
   t.is(group.get('b').status.term, term);
 });
 
-test('ordering the same transfer again does not give it more time', (t) => {
+test('repeating a transfer does not extend its timeout', (t) => {
   const { group, a } = led();
   group.isolate('b');
   a.core.transferLeadership(raftId('b'));
@@ -138,7 +138,7 @@ test('ordering the same transfer again does not give it more time', (t) => {
   t.is(a.status.transferringTo, undefined);
 });
 
-test('a target that needs a snapshot first takes over after it', (t) => {
+test('a target that needs a snapshot takes over after installing it', (t) => {
   const { group, a } = led();
   group.isolate('b');
   a.propose('1', '2', '3');
@@ -161,7 +161,7 @@ test('demoting the target ends the transfer', (t) => {
   t.is(a.propose('x').kind, 'accepted');
 });
 
-test('a leader deposed in the midst of a transfer forgets it', (t) => {
+test('a leader that is deposed during a transfer cancels the transfer', (t) => {
   const { group, a } = led();
   group.isolate('b');
   a.core.transferLeadership(raftId('b'));
@@ -182,7 +182,7 @@ test('a leader deposed in the midst of a transfer forgets it', (t) => {
   t.is(group.leader().propose('x').kind, 'accepted');
 });
 
-test('a target that was told twice to stand leads one term', (t) => {
+test('a target that receives timeout-now twice leads only one term', (t) => {
   const { group, a } = led();
   const b = group.get('b');
   a.core.transferLeadership(b.id);

@@ -33,7 +33,7 @@ function world() {
   return { client, clock, posted, applied, turn, entries };
 }
 
-test('what is applied is told with the next batch, before what else is in it', async (t) => {
+test('the applied index is sent at the start of the next batch', async (t) => {
   const { client, posted, applied, turn, entries } = world();
   entries(1);
   entries(2);
@@ -51,7 +51,7 @@ test('what is applied is told with the next batch, before what else is in it', a
   client.ended();
 });
 
-test('what is applied is told by itself after a moment, and at once when it is much', async (t) => {
+test('the applied index is sent on its own after a short delay, or immediately after many entries', async (t) => {
   const { client, clock, posted, turn, entries } = world();
   entries(1);
   await clock.advance(100);
@@ -67,7 +67,7 @@ test('what is applied is told by itself after a moment, and at once when it is m
   client.ended();
 });
 
-test('a long batch and a long restore report their progress while they go on', (t) => {
+test('long batches and long restores report progress while they run', (t) => {
   let nowMs = 0;
   const posted: ToNode[] = [];
   const clock = {
@@ -107,7 +107,7 @@ test('a long batch and a long restore report their progress while they go on', (
   client.ended();
 });
 
-test('large buffers are handed over, small ones copied', (t) => {
+test('large buffers are transferred and small ones are copied', (t) => {
   const batch = (bytes: number): ToNode[] => [
     { kind: 'propose', firstId: 1, ...pack([new Uint8Array(bytes)]) },
   ];
@@ -115,7 +115,7 @@ test('large buffers are handed over, small ones copied', (t) => {
   t.is(buffersOf(batch(100_000)).length, 1);
 });
 
-test('a state that cannot be restored is a start that failed, and nothing is answered from it', async (t) => {
+test('a failed state restore fails the start, and no request is served from that state', async (t) => {
   const fatal: string[] = [];
   const client = new ConsensusClient(
     { post: () => undefined },

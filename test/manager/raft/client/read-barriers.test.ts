@@ -48,7 +48,7 @@ async function settled(promise: Promise<number>): Promise<number | string | unde
   }
 }
 
-test('reads of one turn share a question, and nobody joins one that has left', (t) => {
+test('reads in one turn share a request, and later reads do not join a request already sent', (t) => {
   const { asked, reads } = begin();
   void reads.wait(undefined);
   void reads.wait(undefined);
@@ -69,7 +69,7 @@ test('a read waits until its index is applied', async (t) => {
   t.is(await settled(read), 9);
 });
 
-test('a dropped read is asked again under a new context, and the old answer counts for nothing', async (t) => {
+test('a dropped read is retried with a new context, and the old response is ignored', async (t) => {
   const { clock, asked, reads } = begin();
   const read = reads.wait(undefined);
   reads.sent();
@@ -82,7 +82,7 @@ test('a dropped read is asked again under a new context, and the old answer coun
   t.is(await settled(read), 100);
 });
 
-test('a read that nobody answers ends as unavailable, and one that is aborted as cancelled', async (t) => {
+test('an unanswered read fails as unavailable, and an aborted read as cancelled', async (t) => {
   const { clock, reads } = begin();
   const abort = new AbortController();
   const [slow, cancelled] = [reads.wait(undefined), reads.wait(abort.signal)];
@@ -95,7 +95,7 @@ test('a read that nobody answers ends as unavailable, and one that is aborted as
   t.deepEqual(clock.timers, [], 'no timer is left behind');
 });
 
-test('the end fails every read that waits', async (t) => {
+test('shutdown fails every pending read', async (t) => {
   const { reads } = begin();
   const first = reads.wait(undefined);
   reads.sent();

@@ -36,7 +36,7 @@ function world({ count = 3, chunkMs = 2, breaksAt = -1 } = {}) {
   return { writer, clock, sent, pauses, errors };
 }
 
-test('after each chunk of the state seven times as long is left for other work', async (t) => {
+test('after each chunk the state writer yields for seven times as long as the chunk took', async (t) => {
   const { writer, clock, sent, pauses } = world();
   writer.begin(7);
   t.deepEqual(sent, ['snapshot-begin', 'snapshot-chunk']);
@@ -45,13 +45,13 @@ test('after each chunk of the state seven times as long is left for other work',
   t.deepEqual(sent.slice(2), ['snapshot-chunk', 'snapshot-chunk', 'snapshot-end']);
 });
 
-test('a thread that was not let on its core does not stretch a snapshot without bound', (t) => {
+test('a descheduled thread does not delay a snapshot without bound', (t) => {
   const { writer, pauses } = world({ chunkMs: 5_000 });
   writer.begin(7);
   t.deepEqual(pauses, [50]);
 });
 
-test('a state that cannot be written out ends its snapshot and the program', async (t) => {
+test('a failure to serialize the state aborts the snapshot and is fatal', async (t) => {
   const { writer, clock, sent, errors } = world({ breaksAt: 1 });
   writer.begin(7);
   await clock.advance(1_000);
@@ -59,7 +59,7 @@ test('a state that cannot be written out ends its snapshot and the program', asy
   t.is(errors[0]?.message, 'no such object');
 });
 
-test('nothing more is written out once the end is near', async (t) => {
+test('no more chunks are written after stop()', async (t) => {
   const { writer, clock, sent } = world();
   writer.begin(7);
   writer.stop();

@@ -139,7 +139,7 @@ const message: fc.Arbitrary<Message> = fc.oneof(
   }),
 );
 
-test('every message comes back as it went', (t) => {
+test('every message round-trips', (t) => {
   fc.assert(
     fc.property(message, (sent) => {
       t.deepEqual(decodeMessage(encodeMessage(sent)), sent);
@@ -148,7 +148,7 @@ test('every message comes back as it went', (t) => {
   );
 });
 
-test('stored values come back as they went', (t) => {
+test('stored values round-trip', (t) => {
   fc.assert(
     fc.property(
       body,
@@ -167,7 +167,7 @@ test('stored values come back as they went', (t) => {
   );
 });
 
-test('a message cut short anywhere, or with more after it, is refused as such', (t) => {
+test('a truncated message or a message with trailing bytes is rejected', (t) => {
   fc.assert(
     fc.property(message, fc.nat(), (sent, cut) => {
       const whole = encodeMessage(sent);
@@ -179,7 +179,7 @@ test('a message cut short anywhere, or with more after it, is refused as such', 
   );
 });
 
-test('any bytes are decoded or refused, never anything else', (t) => {
+test('arbitrary bytes are either decoded or rejected', (t) => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 120 }), fc.boolean(), (bytes, versioned) => {
       if (versioned) bytes[0] = 1;
@@ -194,7 +194,7 @@ test('any bytes are decoded or refused, never anything else', (t) => {
   );
 });
 
-test('a count that promises more entries than there are bytes allocates nothing', (t) => {
+test('an entry count that exceeds the remaining bytes allocates no memory', (t) => {
   const empty = encodeMessage({
     type: 'append',
     from: raftId('a'),
@@ -209,7 +209,7 @@ test('a count that promises more entries than there are bytes allocates nothing'
   t.throws(() => decodeMessage(promised), { message: /unexpected end of data/ });
 });
 
-test('an append of 256-byte entries costs less than 8 bytes an entry on top', (t) => {
+test('an append of 256-byte entries has less than 8 bytes of overhead per entry', (t) => {
   const entries = Array.from(
     { length: 64 },
     (_, i): Entry => ({

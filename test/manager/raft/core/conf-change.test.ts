@@ -46,7 +46,7 @@ for (const [before, made] of refused) {
   });
 }
 
-test('any walk keeps a voter, keeps groups apart, and moves one voter at a time', (t) => {
+test('any sequence of changes keeps a voter, keeps roles disjoint and changes one voter at a time', (t) => {
   fc.assert(
     fc.property(fc.array(anyChange, { maxLength: 40 }), (changes) => {
       let current = conf('a');

@@ -18,7 +18,7 @@ function voteRequest(from: string, to: string, over: Partial<VoteRequest> = {}):
   };
 }
 
-test('a single voter leads once its vote is on disk, and commits once its entry is', (t) => {
+test('a single voter leads once its vote is durable, and commits once its entry is durable', (t) => {
   const a = Group.of(1).get('a');
   a.core.campaign();
   const candidacy = a.core.ready();
@@ -46,7 +46,7 @@ test('a timeout elects one leader, whose no-op is committed everywhere', (t) => 
   }
 });
 
-test('timeouts are drawn from [T, 2T-1] and differ from draw to draw', (t) => {
+test('election timeouts are randomized within [T, 2T-1]', (t) => {
   const member = Group.of(3, BARE).get('a');
   const seen = new Set<number>();
   for (let campaign = 0; campaign < 200; campaign++) {
@@ -65,7 +65,7 @@ test('timeouts are drawn from [T, 2T-1] and differ from draw to draw', (t) => {
   );
 });
 
-test('a vote and its answer leave only after the vote is on disk', (t) => {
+test('vote requests and responses are sent only after the vote is on disk', (t) => {
   const b = Group.of(3, BARE).get('b');
   b.core.step(voteRequest('a', 'b'));
   const ready = b.core.ready();
@@ -85,7 +85,7 @@ test('a vote survives a restart', (t) => {
   t.like(again.run()[0], { granted: true });
 });
 
-test('a vote granted restarts the timer, a vote refused does not', (t) => {
+test('granting a vote resets the election timer, and rejecting one does not', (t) => {
   for (const [lastTerm, granted] of [
     [4, true],
     [0, false],
@@ -98,7 +98,7 @@ test('a vote granted restarts the timer, a vote refused does not', (t) => {
   }
 });
 
-test('a member that was cut off comes back without unseating anyone', (t) => {
+test('a partitioned member rejoins without disrupting the leader', (t) => {
   const group = Group.of(3);
   const a = group.elect('a');
   const { term } = a.status;
@@ -111,7 +111,7 @@ test('a member that was cut off comes back without unseating anyone', (t) => {
   t.is(a.status.term, term);
 });
 
-test('without pre-vote, a candidate of a higher term is ignored while the leader is heard', (t) => {
+test('without pre-vote, a higher-term candidate is ignored while the leader is active', (t) => {
   const group = Group.of(3, { preVote: false });
   const a = group.elect('a');
   const b = group.get('b');
@@ -123,7 +123,7 @@ test('without pre-vote, a candidate of a higher term is ignored while the leader
   t.like(b.run().at(-1), { type: 'vote-reply', granted: true });
 });
 
-test('a candidate of a higher term that is stuck pulls the leader up, and the group goes on', (t) => {
+test("a stuck higher-term candidate advances the leader's term, and the group recovers", (t) => {
   const group = Group.of(3, { preVote: false });
   group.elect('a');
   group.isolate('c');
@@ -137,7 +137,7 @@ test('a candidate of a higher term that is stuck pulls the leader up, and the gr
   t.is(group.get('c').status.leader, leader?.id);
 });
 
-test('a pre-candidate behind gets no pre-votes, one up to date does', (t) => {
+test('a pre-candidate gets pre-votes only if its log is up to date', (t) => {
   const group = Group.withLogs({ a: [1, 1, 1], b: [1, 1, 1], c: [1, 1] });
   group.get('c').core.campaign();
   group.settle();
@@ -174,7 +174,7 @@ test('a leader without a quorum steps down within two election timeouts', (t) =>
   t.is(a.status.leader, undefined);
 });
 
-test('a leader that hears a quorum stays, though one member is gone', (t) => {
+test('a leader in contact with a quorum stays leader when one member is down', (t) => {
   const group = Group.of(3);
   group.elect('a');
   group.isolate('c');
@@ -182,7 +182,7 @@ test('a leader that hears a quorum stays, though one member is gone', (t) => {
   t.is(group.get('a').status.role, 'leader');
 });
 
-test('learners do not stand, but vote when asked: they may be voters and not know it yet', (t) => {
+test('learners do not campaign, but vote on request because they may have been promoted', (t) => {
   const confState = { ...EMPTY_CONF, voters: [raftId('a')], learners: [raftId('b')] };
   const learner = new Member('b', { confState, entries: logOf(1) });
   for (let i = 0; i < 50; i++) learner.core.tick();
@@ -192,7 +192,7 @@ test('learners do not stand, but vote when asked: they may be voters and not kno
   t.like(learner.run()[0], { type: 'vote-reply', granted: true });
 });
 
-test('a learner that lost its leader does not go on refusing others in its name', (t) => {
+test("a learner that lost its leader stops rejecting votes on that leader's behalf", (t) => {
   const confState = { ...EMPTY_CONF, voters: [raftId('a')], learners: [raftId('b')] };
   const learner = new Member('b', { confState, entries: logOf(1) });
   learner.core.step({
@@ -214,7 +214,7 @@ test('a learner that lost its leader does not go on refusing others in its name'
   t.is(learner.status.leader, undefined);
 });
 
-test('a node without any state waits, however long', (t) => {
+test('a node without any state never campaigns', (t) => {
   const fresh = new Member('x', {});
   for (let i = 0; i < 100; i++) fresh.core.tick();
   fresh.core.campaign();
@@ -222,7 +222,7 @@ test('a node without any state waits, however long', (t) => {
   t.is(fresh.status.role, 'follower');
 });
 
-test('nobody stands with a committed change of members unapplied', (t) => {
+test('a member does not campaign while a committed configuration change is unapplied', (t) => {
   const group = Group.of(3);
   group.elect('a');
   const b = group.get('b');
@@ -237,7 +237,7 @@ test('nobody stands with a committed change of members unapplied', (t) => {
   t.is(b.status.role, 'pre-candidate');
 });
 
-test('two leaders in one term end the node that sees them', (t) => {
+test('a node that detects two leaders in one term stops', (t) => {
   const group = Group.of(3);
   const a = group.elect('a');
   const heartbeat: Message = {
@@ -253,7 +253,7 @@ test('two leaders in one term end the node that sees them', (t) => {
   t.throws(() => b.core.step({ ...heartbeat, to: b.id }), { message: /two leaders in term/ });
 });
 
-test('votes tell what is committed: a removed member with the longer log blocks nobody', (t) => {
+test('votes carry the commit index, so a removed member with a longer log cannot block elections', (t) => {
   // Leader a removes itself with b's acknowledgement and has one more entry than b. b never learns of the commit.
   const group = Group.of(2, BARE);
   const a = group.elect('a');
@@ -279,21 +279,21 @@ test('votes tell what is committed: a removed member with the longer log blocks 
   t.is(b.status.role, 'leader');
 });
 
-test('options that cannot work are refused', (t) => {
+test('invalid options are rejected', (t) => {
   t.throws(() => Group.of(1, { electionTicks: 1 }), { instanceOf: RangeError });
   t.throws(() => Group.of(1, { readMode: 'lease', checkQuorum: false }), {
     instanceOf: RangeError,
   });
 });
 
-test('a stored term below that of the log is a loss, not a start', (t) => {
+test('a node refuses to start when its stored term is below the last term of its log', (t) => {
   const hardState = { term: 1, vote: undefined, commit: 0 };
   t.throws(() => new Member('a', { entries: logOf(1, 2), hardState }), {
     message: /after the stored term/,
   });
 });
 
-test('what a voter of an older term knows to be committed is learnt from its refusal', (t) => {
+test('a member takes the commit index from a pre-vote rejection of an older term', (t) => {
   const group = Group.of(3);
   const a = group.elect('a');
   group.pass(2);

@@ -2,7 +2,7 @@ import test from 'ava';
 import { Inflights } from '../../../../manager/raft/core/inflights.ts';
 import fc from '../../../support/properties.ts';
 
-test('Inflights is full at its count, and room comes back in order', (t) => {
+test('Inflights is full at its count limit and frees slots in order', (t) => {
   const inflights = new Inflights(3, 1_000);
   for (const index of [5, 7, 9]) inflights.add(index, 10);
   t.true(inflights.full());
@@ -13,7 +13,7 @@ test('Inflights is full at its count, and room comes back in order', (t) => {
   t.is(inflights.count, 0);
 });
 
-test('Inflights is full at its bytes, also by one append larger than all of them', (t) => {
+test('Inflights is full at its byte limit, even from one oversized append', (t) => {
   const inflights = new Inflights(100, 50);
   inflights.add(1, 49);
   t.false(inflights.full());
@@ -26,7 +26,7 @@ test('Inflights is full at its bytes, also by one append larger than all of them
   t.false(inflights.full());
 });
 
-test('Inflights behaves as a plain list of (index, bytes) would', (t) => {
+test('Inflights behaves like a plain list of (index, bytes)', (t) => {
   const action = fc.oneof(
     fc.record({ add: fc.nat(30) }),
     fc.record({ free: fc.nat(60) }),

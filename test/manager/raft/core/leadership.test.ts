@@ -37,7 +37,7 @@ function removing(): { group: Group; a: Member } {
   return { group, a };
 }
 
-test('what half of the members have is committed the moment that one is removed', (t) => {
+test('an entry on two of four members commits as soon as another member is removed', (t) => {
   const { group, a } = removing();
   group.split('ab', 'cd');
   a.propose('x');
@@ -47,7 +47,7 @@ test('what half of the members have is committed the moment that one is removed'
   t.is(a.status.commit, a.status.lastIndex, 'two of three');
 });
 
-test('what half of the members confirmed is read the moment that one is removed', (t) => {
+test('a read confirmed by two of four members completes as soon as another member is removed', (t) => {
   const { a } = removing();
   a.core.readIndex(5);
   const seq = seqOf(a.run());
@@ -59,7 +59,7 @@ test('what half of the members confirmed is read the moment that one is removed'
   t.deepEqual(a.readStates, [{ context: 5, index: a.status.commit }]);
 });
 
-test('all members are told what is committed, also those whose answers did not count', (t) => {
+test('the commit index is sent to all members, including those outside the acknowledging quorum', (t) => {
   const { group, a } = led(3);
   a.propose('x');
   group.run(); // The appends to both followers are in flight.
@@ -71,7 +71,7 @@ test('all members are told what is committed, also those whose answers did not c
   ]);
 });
 
-test('a leader that ends drops its own reads: those of others are theirs to drop', (t) => {
+test('a leader that steps down drops its own reads, but not reads forwarded by others', (t) => {
   const { group, a } = led(3);
   a.core.readIndex(1);
   a.core.step({ type: 'read-index', ...between('b', 'a'), requestId: 2 });
@@ -81,7 +81,7 @@ test('a leader that ends drops its own reads: those of others are theirs to drop
   t.deepEqual(a.droppedReads, [{ context: 1, reason: 'leader-changed' }]);
 });
 
-test('an acknowledgement that comes late does not take back a later one', (t) => {
+test('a delayed acknowledgement does not undo a newer one', (t) => {
   const { a } = led(5);
   a.core.readIndex(1);
   const first = seqOf(a.run());
@@ -97,7 +97,7 @@ test('an acknowledgement that comes late does not take back a later one', (t) =>
   );
 });
 
-test('a snapshot that failed is followed by a probe of what was there before it, after a heartbeat', (t) => {
+test('after a failed snapshot the leader waits for a heartbeat and probes the earlier position', (t) => {
   const { group, a } = led(3);
   group.isolate('c');
   for (const text of ['x', 'y', 'z']) a.propose(text);
@@ -121,7 +121,7 @@ test('a snapshot that failed is followed by a probe of what was there before it,
   );
 });
 
-test('a transfer asks a member whose acknowledgements were lost where it is, at once', (t) => {
+test('a transfer immediately probes a target whose acknowledgements were lost', (t) => {
   const { group, a } = led(3);
   a.propose('x');
   group.settle(({ type, from }) => type === 'append-reply' && from === raftId('b'));
@@ -131,7 +131,7 @@ test('a transfer asks a member whose acknowledgements were lost where it is, at 
   t.is(group.get('b').status.role, 'leader');
 });
 
-test('appends that overtake each other are sent ahead again after the next heartbeat', (t) => {
+test('pipelining resumes after the next heartbeat when appends were reordered', (t) => {
   const { group, a } = led(3);
   const refused = (index: number): Message => ({
     type: 'append-reply',
@@ -159,7 +159,7 @@ test('appends that overtake each other are sent ahead again after the next heart
   t.is(a.progress('c').state, 'replicate');
 });
 
-test('entries of earlier terms, which a new leader could not count, are not taken off its count', (t) => {
+test("committing entries from earlier terms does not reduce a new leader's uncommitted size", (t) => {
   const limit = 100;
   const group = Group.withLogs({ a: [1, 2, 2], b: [1, 2, 2] }, { maxUncommittedBytes: limit });
   const a = group.elect('a'); // The election commits the three existing entries.
@@ -168,7 +168,7 @@ test('entries of earlier terms, which a new leader could not count, are not take
   t.is(a.propose('y').kind, 'dropped');
 });
 
-test('an idle leader has nothing to do between two heartbeats, whose quorum it checks as well', (t) => {
+test('an idle leader needs no ticks between heartbeats, and checks its quorum at a heartbeat', (t) => {
   const { group, a } = led(3);
   group.settle();
   for (let beat = 0; beat < 20; beat++) {

@@ -69,7 +69,7 @@ const appends: [
   ['after a gap', [1], [2, 1], [1], undefined, [1]],
 ];
 for (const [what, own, [prevIndex, prevTerm], sent, result, after] of appends) {
-  test(`tryAppend() of ${what}`, (t) => {
+  test(`tryAppend() handles ${what}`, (t) => {
     const entries = sent.map((term, i) => entry(prevIndex + 1 + i, term));
     const { log } = stored(own);
     t.is(log.tryAppend(prevIndex, prevTerm, entries), result);
@@ -77,7 +77,7 @@ for (const [what, own, [prevIndex, prevTerm], sent, result, after] of appends) {
   });
 }
 
-test('tryAppend() never replaces what is committed', (t) => {
+test('tryAppend() never replaces committed entries', (t) => {
   const { log } = stored([1, 1, 1], 2);
   t.throws(() => log.tryAppend(1, 1, [entry(2, 2)]), { message: /committed up to 2/ });
   t.is(log.tryAppend(2, 1, [entry(3, 2)]), 3);
@@ -107,7 +107,7 @@ const conflicts: [own: number[], at: [number, number], found: [number, number]][
   [[], [0, 4], [0, 0]],
 ];
 for (const [own, [index, term], [foundIndex, foundTerm]] of conflicts) {
-  test(`in ${JSON.stringify(own)} the last place for term ${term} up to ${index} is ${foundIndex}`, (t) => {
+  test(`in ${JSON.stringify(own)} the last possible match for term ${term} up to ${index} is ${foundIndex}`, (t) => {
     t.deepEqual(stored(own).log.findConflict(index, term), { index: foundIndex, term: foundTerm });
   });
 }
@@ -120,11 +120,11 @@ test('isUpToDate() compares the last term first, then the length', (t) => {
   t.false(log.isUpToDate(9, 1));
 });
 
-test('a log that ends before what was committed refuses to start', (t) => {
+test('a log that ends before the commit index is rejected at startup', (t) => {
   t.throws(() => stored([1, 1], 3), { message: /the tail of the log is lost/ });
 });
 
-test('a state machine that is behind the log, or ahead of what is committed, is refused', (t) => {
+test('a state machine that is behind the start of the log or ahead of the commit index is rejected', (t) => {
   const view = new MemoryLog({
     snapshot: undefined,
     entries: [entry(6, 1), entry(7, 1)],
@@ -136,11 +136,11 @@ test('a state machine that is behind the log, or ahead of what is committed, is 
   t.is(new RaftLog(view, 0, 5).commit, 5, 'what is applied is committed, whatever the hint says');
 });
 
-test('a commit beyond the end is refused: acknowledged entries were lost', (t) => {
+test('a commit index beyond the end of the log is rejected as data loss', (t) => {
   t.throws(() => stored([1]).log.commitTo(2), { message: /acknowledged entries are lost/ });
 });
 
-test('entries replaced while they were being written stay unstable (the ABA of async writes)', (t) => {
+test('entries replaced during an asynchronous write stay unstable (the ABA problem)', (t) => {
   const { log, view } = stored([1]);
   log.tryAppend(1, 1, [entry(2, 2), entry(3, 2)]);
   const inFlight = log.unstableEntries();
@@ -159,13 +159,13 @@ test('entries replaced while they were being written stay unstable (the ABA of a
   t.is(view.lastIndex(), 2);
 });
 
-test('advancing before the view has the entries is an error of the owner', (t) => {
+test('advancing before the log view contains the entries is a caller error', (t) => {
   const { log } = stored([]);
   log.append([entry(1, 1)]);
   t.throws(() => log.stableTo(1, 1), { message: /before entry 1 of term 1 was added to/ });
 });
 
-test('only entries that are committed and durable here are handed out, each once', (t) => {
+test('only committed and locally durable entries are delivered, each once', (t) => {
   const { log, view } = stored([1, 1]);
   log.append([entry(3, 1), entry(4, 1)]);
   log.commitTo(3);
@@ -181,7 +181,7 @@ test('only entries that are committed and durable here are handed out, each once
   );
 });
 
-test('what waits to be applied is bounded in bytes over several batches', (t) => {
+test('the size of unapplied entries is bounded across batches', (t) => {
   const size = ENTRY_OVERHEAD_BYTES + 3;
   const { log } = stored([1, 1, 1, 1, 1]);
   log.commitTo(5);
@@ -196,7 +196,7 @@ test('what waits to be applied is bounded in bytes over several batches', (t) =>
   t.throws(() => log.appliedTo(5), { message: /returned for applying \(4\)/ });
 });
 
-test('a snapshot replaces the whole log and everything on its way to be applied', (t) => {
+test('a snapshot replaces the whole log and all entries waiting to be applied', (t) => {
   const { log, view } = stored([1, 1, 1]);
   log.append([entry(4, 1)]);
   log.commitTo(2);
@@ -224,7 +224,7 @@ test('a snapshot replaces the whole log and everything on its way to be applied'
   t.throws(() => log.restore(snapshotAt(10, 3)), { message: /decrease the commit index/ });
 });
 
-test('slice() is cut by bytes across the durable and the unstable part, at least one entry', (t) => {
+test('slice() limits bytes across durable and unstable entries, and returns at least one entry', (t) => {
   const size = ENTRY_OVERHEAD_BYTES + 3;
   const { log } = stored([1, 1]);
   log.append([entry(3, 1), entry(4, 1)]);
@@ -234,7 +234,7 @@ test('slice() is cut by bytes across the durable and the unstable part, at least
   t.deepEqual(lengths, [1, 1, 2, 2, 3, 4]);
 });
 
-test('any sequence of appends by leaders of rising terms leaves the log that a plain list would have', (t) => {
+test('the log matches a plain list after any sequence of appends with increasing terms', (t) => {
   const step = fc.record({
     back: fc.nat(6),
     count: fc.nat(4),

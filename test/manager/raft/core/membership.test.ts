@@ -9,7 +9,7 @@ function led(voters = 3, options: Partial<RaftOptions> = {}) {
   return { group, a };
 }
 
-test('a learner catches up, counts for nothing, and is promoted by the caller', (t) => {
+test('a learner catches up without counting toward the quorum, and is promoted by the caller', (t) => {
   const { group, a } = led(1);
   a.propose('1', '2', '3');
   group.settle();
@@ -38,7 +38,7 @@ test('a learner catches up, counts for nothing, and is promoted by the caller', 
   t.true(a.status.commit < a.status.lastIndex, 'now it counts');
 });
 
-test('a change takes effect when it is applied, on each member by itself', (t) => {
+test('a configuration change takes effect on each member when that member applies it', (t) => {
   const { group, a } = led();
   const b = group.get('b');
   b.applies = false;
@@ -50,7 +50,7 @@ test('a change takes effect when it is applied, on each member by itself', (t) =
   t.deepEqual(b.status.confState.learners, [raftId('d')]);
 });
 
-test('one change at a time: the next waits until the first is applied', (t) => {
+test('a second configuration change must wait until the first is applied', (t) => {
   const { group, a } = led();
   a.applies = false;
   t.is(a.core.proposeConfChange(change('add-learner', 'd')).kind, 'accepted');
@@ -62,7 +62,7 @@ test('one change at a time: the next waits until the first is applied', (t) => {
   t.is(a.core.proposeConfChange(second).kind, 'accepted');
 });
 
-test('a new leader changes nothing before it has committed in its term (Ongaro, 2015)', (t) => {
+test('a new leader makes no configuration change before it commits in its term (Ongaro, 2015)', (t) => {
   const group = Group.of(3);
   const a = group.get('a');
   a.core.campaign();
@@ -93,20 +93,20 @@ test('a new leader waits for changes that its predecessor left in the log', (t) 
   t.is(b.core.proposeConfChange(change('add-learner', 'e')).kind, 'accepted');
 });
 
-test('changes that change nothing or leave no voter are refused', (t) => {
+test('no-op changes and changes that leave no voter are rejected', (t) => {
   const { a } = led(1);
   for (const made of [change('add-voter', 'a'), change('remove', 'a'), change('remove', 'z')]) {
     t.deepEqual(a.core.proposeConfChange(made), { kind: 'dropped', reason: 'invalid-conf-change' });
   }
 });
 
-test('only the leader takes changes', (t) => {
+test('only the leader accepts configuration changes', (t) => {
   const { group } = led();
   t.like(group.get('b').core.proposeConfChange(change('remove', 'c')), { reason: 'not-leader' });
 });
 
 for (const kind of ['remove', 'add-learner'] as const) {
-  test(`a leader steps down after "${kind}" of itself is applied, and the others elect one`, (t) => {
+  test(`a leader steps down after applying "${kind}" to itself, and the others elect a new one`, (t) => {
     const { group, a } = led();
     a.propose('x');
     a.core.proposeConfChange(change(kind, 'a'));
@@ -124,7 +124,7 @@ for (const kind of ['remove', 'add-learner'] as const) {
   });
 }
 
-test('a removed member cannot disturb the others', (t) => {
+test('a removed member cannot disrupt the others', (t) => {
   const { group, a } = led();
   group.isolate('c');
   a.core.proposeConfChange(change('remove', 'c'));
@@ -135,7 +135,7 @@ test('a removed member cannot disturb the others', (t) => {
   t.is(a.status.term, 2);
 });
 
-test('a member just added is not counted as silent by the next check of the quorum', (t) => {
+test('a newly added member does not count as inactive in the next quorum check', (t) => {
   const group = Group.of(1);
   const a = group.elect('a');
   group.add(new Member('n', {}));
@@ -151,7 +151,7 @@ test('a member just added is not counted as silent by the next check of the quor
   t.is(a.status.role, 'follower', 'it has had its time');
 });
 
-test('whoever is removed is no business of the leader any more', (t) => {
+test('the leader stops tracking a removed member', (t) => {
   const { group, a } = led();
   a.core.proposeConfChange(change('remove', 'c'));
   group.settle();
@@ -166,7 +166,7 @@ test('whoever is removed is no business of the leader any more', (t) => {
   t.false(group.sent.slice(before).some(({ to }) => to === raftId('c')));
 });
 
-test('applying is refused out of order, twice it changes nothing', (t) => {
+test('applying a change out of order is rejected, and applying it twice has no effect', (t) => {
   const { group, a } = led();
   a.applies = false;
   a.core.proposeConfChange(change('add-learner', 'd'));
@@ -182,7 +182,7 @@ test('applying is refused out of order, twice it changes nothing', (t) => {
 });
 
 // Two leaders each propose their own change. See figure 4.5 of Ongaro's dissertation and his 2015 bug report.
-test('add/add by two leaders that do not know of each other cannot both take effect', (t) => {
+test('concurrent additions by two partitioned leaders cannot both take effect', (t) => {
   const group = Group.of(4);
   const a = group.elect('a');
   group.pass(2);

@@ -22,19 +22,19 @@ function filled(count: number): MemoryLog {
   return log;
 }
 
-test('an empty log knows the term before its first index', (t) => {
+test('an empty log returns the term before its first index', (t) => {
   const log = new MemoryLog();
   t.deepEqual([log.firstIndex(), log.lastIndex(), log.term(0), log.term(1)], [1, 0, 0, undefined]);
 });
 
-test('append() replaces from the first index given and refuses a gap', (t) => {
+test('append() overwrites from the first given index and rejects a gap', (t) => {
   const log = filled(4);
   log.append([entry(3, 2)]);
   t.deepEqual([log.lastIndex(), log.term(2), log.term(3)], [3, 1, 2]);
   t.throws(() => log.append([entry(5, 2)]), { message: /gap/ });
 });
 
-test('compaction keeps the term of the last entry dropped, over and over', (t) => {
+test('repeated compactions keep the term of the last dropped entry', (t) => {
   const log = filled(2_000);
   log.setSnapshot(at(1_900, 1));
   for (let to = 100; to <= 1_900; to += 100) {
@@ -49,7 +49,7 @@ test('compaction keeps the term of the last entry dropped, over and over', (t) =
   t.throws(() => log.entries(1_900, 1_901, ALL), { message: /the log has 1901 to 2000/ });
 });
 
-test('what was compacted takes no memory, however few entries it were', async (t) => {
+test('compaction frees the memory of dropped entries, however few they are', async (t) => {
   setFlagsFromString('--expose-gc');
   const collect = runInNewContext('gc') as () => void;
   const log = new MemoryLog();
@@ -69,7 +69,7 @@ function withLargeEntry(log: MemoryLog): WeakRef<Uint8Array> {
   return new WeakRef(data);
 }
 
-test('an installed snapshot is the whole log; an older one of its own is not taken', (t) => {
+test('an installed snapshot replaces the whole log, and an older local snapshot is ignored', (t) => {
   const log = filled(5);
   log.install(at(9, 4));
   t.deepEqual([log.firstIndex(), log.lastIndex(), log.term(9)], [10, 9, 4]);
@@ -79,14 +79,14 @@ test('an installed snapshot is the whole log; an older one of its own is not tak
   t.is(log.snapshot()?.index, 10);
 });
 
-test('snapshots are due by entries applied, and leave a tail for slow members', (t) => {
+test('a snapshot is due after enough applied entries, and leaves a log tail for slow members', (t) => {
   t.false(snapshotDue(DEFAULT_COMPACTION, 10_099, 100));
   t.true(snapshotDue(DEFAULT_COMPACTION, 10_100, 100));
   t.is(compactTo(DEFAULT_COMPACTION, 10_100), 9_600);
   t.is(compactTo(DEFAULT_COMPACTION, 300), 0);
 });
 
-test('a large state is written out again only when the log is as large', (t) => {
+test('a large state is snapshotted again only when the log has grown equally large', (t) => {
   const due = (logBytes: number, snapshotBytes: number, policy = DEFAULT_COMPACTION) =>
     snapshotDue(policy, 10_000, 0, { logBytes, snapshotBytes });
   t.false(due(50 << 20, 60 << 20));
@@ -96,7 +96,7 @@ test('a large state is written out again only when the log is as large', (t) => 
   t.false(snapshotDue(DEFAULT_COMPACTION, 9_999, 0, { logBytes: 60 << 20, snapshotBytes: 0 }));
 });
 
-test('what a member needs next is kept, unless it is gone already or the member is not heard', (t) => {
+test('entries that a member needs are kept, unless already compacted or the member is inactive', (t) => {
   const of = (
     letter: string,
     state: 'probe' | 'replicate' | 'snapshot',

@@ -4,7 +4,7 @@ import type { RaftOptions } from '../../../../manager/raft/core/types.ts';
 
 const OPTIONS = { maxInflightMessages: 100, maxInflightBytes: 1_000_000 } as RaftOptions;
 
-test('a member whose appends overtake each other is fed one by one until the next heartbeat', (t) => {
+test('a member with reordered appends gets one append at a time until the next heartbeat', (t) => {
   const progress = new Progress(1, OPTIONS);
   progress.update(10);
   let windows = 0;
@@ -29,7 +29,7 @@ const replicating = (match: number, next: number): Progress => {
   return progress;
 };
 
-test('a refusal of what was acknowledged since, or never sent, is an old one', (t) => {
+test('a rejection of an index that was since acknowledged or never sent is stale', (t) => {
   const progress = replicating(10, 20);
   for (const rejected of [5, 10, 20, 25]) {
     t.false(progress.decrease(rejected, 3), `${rejected}`);
@@ -39,7 +39,7 @@ test('a refusal of what was acknowledged since, or never sent, is an old one', (
   t.is(progress.next, 11);
 });
 
-test('a probe is refused by the answer to it alone, and never steps back below what is known', (t) => {
+test('only the response to a probe can reject it, and next never drops below the match index', (t) => {
   const progress = replicating(10, 20);
   progress.becomeProbe();
   progress.next = 18;
@@ -49,7 +49,7 @@ test('a probe is refused by the answer to it alone, and never steps back below w
   t.is(progress.next, 11);
 });
 
-test('what was told of the commit index counts as lost with the appends that told it', (t) => {
+test('the sent commit index is rolled back when the appends that carried it are lost', (t) => {
   const refused = replicating(10, 20);
   t.is(refused.sentCommit, 19);
   refused.decrease(15, 12);

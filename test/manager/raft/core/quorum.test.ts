@@ -29,7 +29,7 @@ function reachedByDefinition(voters: readonly RaftId[], at: (id: RaftId) => numb
   return -1;
 }
 
-test('majorityReached() is the highest value that more than half have reached', (t) => {
+test('majorityReached() returns the highest value that a majority has reached', (t) => {
   fc.assert(
     fc.property(group, indexes, (voters, values) => {
       const at = (id: RaftId) => values[IDS.indexOf(id)] ?? 0;
@@ -38,7 +38,7 @@ test('majorityReached() is the highest value that more than half have reached', 
   );
 });
 
-test('quorumReached() asks both halves of a joint configuration', (t) => {
+test('quorumReached() requires both halves of a joint configuration', (t) => {
   fc.assert(
     fc.property(conf, indexes, (joint, values) => {
       const at = (id: RaftId) => values[IDS.indexOf(id)] ?? 0;
@@ -86,7 +86,7 @@ test('voteResult() is won or lost only when no missing vote can change it', (t) 
   );
 });
 
-test('votes and indexes of learners and strangers count for nothing', (t) => {
+test('votes and indexes of learners and non-members are ignored', (t) => {
   const [a, b, c, d] = IDS as [RaftId, RaftId, RaftId, RaftId];
   const three: ConfState = { ...EMPTY_CONF, voters: [a, b, c], learners: [d] };
   t.is(

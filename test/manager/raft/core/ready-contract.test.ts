@@ -70,7 +70,7 @@ const sound: [what: string, Partial<Ready>, unstable?: readonly Entry[]][] = [
   ['committed entries', { committedEntries: [entry(2, 1)] }],
 ];
 for (const [what, ready, unstable] of sound) {
-  test(`a Ready with ${what} passes`, (t) => {
+  test(`a Ready with ${what} is valid`, (t) => {
     t.notThrows(() => contract(unstable).check({ ...NOTHING, ...ready }));
   });
 }
@@ -119,7 +119,7 @@ const broken: [rule: RegExp, Partial<Ready>, unstable?: readonly Entry[]][] = [
   ],
 ];
 for (const [i, [rule, ready, unstable]] of broken.entries()) {
-  test(`broken Ready ${i + 1} is stopped: ${rule.source}`, (t) => {
+  test(`invalid Ready ${i + 1} is rejected: ${rule.source}`, (t) => {
     t.throws(() => contract(unstable).check({ ...NOTHING, ...ready }), { message: rule });
   });
 }

@@ -10,7 +10,7 @@ const between = (from: string, to: string, term: number) => ({
   term,
 });
 
-test('the first answer of a voter stands, whatever comes after it in the same term', (t) => {
+test('only the first response of a voter counts within a term', (t) => {
   const a = Group.of(5, BARE).get('a');
   a.core.campaign();
   a.run();
@@ -25,7 +25,7 @@ test('the first answer of a voter stands, whatever comes after it in the same te
   t.is(a.status.role, 'leader');
 });
 
-test('a leader that steps down waits a whole timeout before it stands again', (t) => {
+test('a leader that steps down waits a full election timeout before it campaigns again', (t) => {
   const group = Group.of(3, BARE);
   const a = group.get('a');
   a.core.campaign();
@@ -41,7 +41,7 @@ test('a leader that steps down waits a whole timeout before it stands again', (t
   t.is(a.status.role, 'candidate');
 });
 
-test('with leases nobody is made to stand while another may be reading on its promise', (t) => {
+test('with leases, campaign() has no effect while a leader may still hold its lease', (t) => {
   const group = Group.of(3, LEASE);
   const b = group.get('b');
   b.core.campaign();
@@ -60,7 +60,7 @@ test('with leases nobody is made to stand while another may be reading on its pr
   t.is(follower.status.role, 'follower');
 });
 
-test('an order to stand makes no candidate of a member that may not stand', (t) => {
+test('a timeout-now message does not make an ineligible member a candidate', (t) => {
   const group = Group.of(3, BARE);
   const a = group.elect('a');
   a.core.proposeConfChange(change('add-learner', 'c'));
@@ -79,7 +79,7 @@ test('an order to stand makes no candidate of a member that may not stand', (t) 
   t.is(b.status.role, 'candidate');
 });
 
-test('a vote is of one term: a newer term begins without one, on disk as well', (t) => {
+test('a new term clears the vote, in memory and on disk', (t) => {
   const group = Group.of(3, BARE);
   group.elect('a');
   const b = group.get('b');
@@ -90,7 +90,7 @@ test('a vote is of one term: a newer term begins without one, on disk as well', 
   t.like(b.hardState, { term: 7, vote: undefined });
 });
 
-test('what was asked of a leader is over with its term, though the same member leads the next', (t) => {
+test('pending reads are dropped on a term change, even if the same member stays leader', (t) => {
   const group = Group.of(3, BARE);
   group.elect('a');
   const b = group.get('b');
@@ -101,7 +101,7 @@ test('what was asked of a leader is over with its term, though the same member l
   t.deepEqual(b.droppedReads, [{ context: 7, reason: 'leader-changed' }]);
 });
 
-test('who learns from a vote that a change of members is committed does not go on counting votes', (t) => {
+test('a candidate stops counting votes when a vote reveals a committed configuration change', (t) => {
   const group = Group.of(3, BARE);
   const a = group.elect('a');
   const [b, c] = [group.get('b'), group.get('c')];
@@ -120,7 +120,7 @@ test('who learns from a vote that a change of members is committed does not go o
   t.is(c.conf(), 'abcd');
 });
 
-test('a leader commits by counting alone, whatever a late vote tells of older terms', (t) => {
+test('a leader ignores the commit index in a late vote response', (t) => {
   const group = Group.withLogs({ a: [1, 2], b: [1], c: [1, 2] }, BARE);
   const a = group.get('a');
   a.core.campaign();
@@ -133,7 +133,7 @@ test('a leader commits by counting alone, whatever a late vote tells of older te
   t.like(a.status, { role: 'leader', commit: 0 });
 });
 
-test('a leader that was elected late keeps its lease from the first moment', (t) => {
+test('a leader that was elected slowly holds its lease from the start of its leadership', (t) => {
   const group = Group.of(3, { preVote: false });
   const late = group.get('c');
   late.core.campaign();
@@ -148,7 +148,7 @@ test('a leader that was elected late keeps its lease from the first moment', (t)
   t.like(late.status, { role: 'leader', term });
 });
 
-test('a transfer ends with the acknowledgement that was missing, not with the next heartbeat', (t) => {
+test('a transfer proceeds on the missing acknowledgement, without waiting for a heartbeat', (t) => {
   const group = Group.of(3);
   const a = group.elect('a');
   group.isolate('b');
@@ -160,7 +160,7 @@ test('a transfer ends with the acknowledgement that was missing, not with the ne
   t.deepEqual(group.roles(), { a: 'follower', b: 'leader', c: 'follower' });
 });
 
-test('changes of members count against the limit of what is not committed, and are taken off again', (t) => {
+test('configuration changes count toward the uncommitted size limit until they commit', (t) => {
   const limit = 100;
   const group = Group.of(3, { maxUncommittedBytes: limit });
   const a = group.elect('a');
@@ -182,7 +182,7 @@ test('changes of members count against the limit of what is not committed, and a
   t.true(isFullAfter(limit));
 });
 
-test('a term is on disk before anybody is told that this member is in it', (t) => {
+test('a new term is persisted before any message of that term is sent', (t) => {
   const b = Group.of(3, BARE).get('b');
   b.core.step({ type: 'heartbeat', ...between('c', 'b', 7), commit: 0, readSeq: 1 });
   const ready = b.core.ready();

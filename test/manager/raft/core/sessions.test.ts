@@ -16,14 +16,14 @@ function write(session: number, seq: number, floor = 1): SessionCommand {
   return { kind: 'write', session, seq, floor, data: bytes(`${session}.${seq}`) };
 }
 
-test('a session is named by the entry that opened it, and each of its writes counts once', (t) => {
+test('a session is identified by the entry that opened it, and each write is applied once', (t) => {
   const sessions = new Sessions(LIMITS);
   t.deepEqual(sessions.take(5, OPEN), { kind: 'opened', session: 5 });
   t.deepEqual(sessions.take(6, write(5, 1)), { kind: 'apply', data: bytes('5.1') });
   t.deepEqual(sessions.take(7, write(5, 1)), { kind: 'repeat', index: 6 });
 });
 
-test('writes that overtook each other count all, each once', (t) => {
+test('reordered writes are each applied exactly once', (t) => {
   const sessions = new Sessions(LIMITS);
   sessions.take(1, OPEN);
   t.is(sessions.take(2, write(1, 3)).kind, 'apply');
@@ -31,7 +31,7 @@ test('writes that overtook each other count all, each once', (t) => {
   t.deepEqual(sessions.take(4, write(1, 3)), { kind: 'repeat', index: 2 });
 });
 
-test('below its floor a session remembers nothing, and takes nothing', (t) => {
+test('a session neither stores nor accepts writes below its floor', (t) => {
   const sessions = new Sessions(LIMITS);
   sessions.take(1, OPEN);
   sessions.take(2, write(1, 1));
@@ -40,12 +40,12 @@ test('below its floor a session remembers nothing, and takes nothing', (t) => {
   t.deepEqual(sessions.take(5, write(1, 2)), { kind: 'repeat', index: 3 });
 });
 
-test('a session that is not known applies nothing: whether it did before cannot be told', (t) => {
+test('writes of an unknown session are not applied, because they could be duplicates', (t) => {
   const sessions = new Sessions(LIMITS);
   t.deepEqual(sessions.take(1, write(9, 1)), { kind: 'refused', reason: 'no-session' });
 });
 
-test('the session that wrote least recently makes room, and cannot come back', (t) => {
+test('the least recently used session is evicted and cannot be resumed', (t) => {
   const sessions = new Sessions(LIMITS);
   sessions.take(1, OPEN);
   sessions.take(2, OPEN);
@@ -55,7 +55,7 @@ test('the session that wrote least recently makes room, and cannot come back', (
   t.deepEqual(sessions.take(6, write(2, 1)), { kind: 'refused', reason: 'no-session' });
 });
 
-test('a session is bounded by how far it may run ahead of its floor', (t) => {
+test('a session can run only a bounded distance ahead of its floor', (t) => {
   const sessions = new Sessions(LIMITS);
   sessions.take(1, OPEN);
   t.is(sessions.take(2, write(1, 4)).kind, 'apply');
@@ -63,7 +63,7 @@ test('a session is bounded by how far it may run ahead of its floor', (t) => {
   t.is(sessions.take(4, write(1, 5, 2)).kind, 'apply');
 });
 
-test('an entry taken twice is an error of the owner', (t) => {
+test('processing an entry twice is a caller error', (t) => {
   const sessions = new Sessions(LIMITS);
   sessions.take(3, OPEN);
   t.throws(() => sessions.take(3, OPEN), { message: /applied to the client sessions twice/ });
@@ -74,7 +74,7 @@ const seqs = fc.array(
   { maxLength: 40 },
 );
 
-test('after a snapshot in the midst of it, everything goes on as without', (t) => {
+test('sessions behave the same with and without a snapshot and restore in between', (t) => {
   fc.assert(
     fc.property(seqs, fc.nat(40), (steps, cut) => {
       const plain = new Sessions(LIMITS);
@@ -94,7 +94,7 @@ test('after a snapshot in the midst of it, everything goes on as without', (t) =
   );
 });
 
-test('commands come back as they went; anything else is refused as malformed', (t) => {
+test('commands round-trip, and other input is rejected as malformed', (t) => {
   for (const command of [OPEN, write(2 ** 40, 7, 3)]) {
     const encoded = encodeSessionCommand(command);
     t.deepEqual(decodeSessionCommand(encoded), command);

@@ -24,7 +24,7 @@ async function codeOf(promise: Promise<unknown>): Promise<string> {
   }
 }
 
-test('one member leads at once, and has its words again after a restart', async (t) => {
+test('a single member leads immediately and keeps its data after a restart', async (t) => {
   const cluster = await TestCluster.create();
   t.context = { cluster };
   const [first] = await cluster.grow(1);
@@ -45,7 +45,7 @@ test('one member leads at once, and has its words again after a restart', async 
   t.is(typeof (await again.consensus.propose(word('d'))), 'number');
 });
 
-test('three members: writes at the leader reach all, others name the leader', async (t) => {
+test('writes at the leader reach all three members, and followers name the leader', async (t) => {
   const cluster = await TestCluster.create();
   t.context = { cluster };
   await cluster.grow(3);
@@ -62,7 +62,7 @@ test('three members: writes at the leader reach all, others name the leader', as
   t.true(members.every(({ learner, active }) => !learner && active));
 });
 
-test('the leader dies: another is elected, nothing acknowledged is lost, the dead one catches up', async (t) => {
+test('when the leader dies, a new one is elected, no acknowledged write is lost and the old one catches up', async (t) => {
   const cluster = await TestCluster.create();
   t.context = { cluster };
   await cluster.grow(3);
@@ -80,7 +80,7 @@ test('the leader dies: another is elected, nothing acknowledged is lost, the dea
   t.is(back.words.text(), 'before after');
 });
 
-test('without a majority there are no writes and no reads, and both come back with it', async (t) => {
+test('reads and writes fail without a majority and resume when it returns', async (t) => {
   const cluster = await TestCluster.create();
   t.context = { cluster };
   await cluster.grow(3);
@@ -134,7 +134,7 @@ test('a member far behind is sent a snapshot, and the log stays short', async (t
   t.is(next.words.words.length, 500);
 });
 
-test('leadership is handed over while writes go on', async (t) => {
+test('leadership is transferred during ongoing writes', async (t) => {
   const cluster = await TestCluster.create();
   t.context = { cluster };
   await cluster.grow(3);
@@ -154,7 +154,7 @@ test('leadership is handed over while writes go on', async (t) => {
   t.is(await codeOf(old.consensus.transferLeadership()), 'unavailable', 'only the leader can');
 });
 
-test('a removed member learns it, may not come back, and a new one takes its place', async (t) => {
+test('a removed member is notified and cannot rejoin, and a new member replaces it', async (t) => {
   const cluster = await TestCluster.create();
   t.context = { cluster };
   await cluster.grow(3);
@@ -195,7 +195,7 @@ test('a removed member learns it, may not come back, and a new one takes its pla
   );
 });
 
-test('a member that was down when it was removed learns it when it comes back', async (t) => {
+test('a member that was removed while down is notified when it restarts', async (t) => {
   const cluster = await TestCluster.create();
   t.context = { cluster };
   await cluster.grow(3);
@@ -209,7 +209,7 @@ test('a member that was down when it was removed learns it when it comes back', 
   t.pass();
 });
 
-test('certificates are renewed while members talk', async (t) => {
+test('certificates are renewed while members communicate', async (t) => {
   const cluster = await TestCluster.create();
   t.context = { cluster };
   await cluster.grow(2);
@@ -221,7 +221,7 @@ test('certificates are renewed while members talk', async (t) => {
   t.is(typeof (await leader.consensus.propose(word('still here'))), 'number');
 });
 
-test('status listeners hear the last state first and every change of leadership', async (t) => {
+test('status listeners receive the latest state first, then every leadership change', async (t) => {
   const cluster = await TestCluster.create();
   t.context = { cluster };
   await cluster.grow(2);

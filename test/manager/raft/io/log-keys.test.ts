@@ -11,7 +11,7 @@ const openWith = (disk: SimDisk, key: Uint8Array | undefined) =>
 const keyIds = (disk: SimDisk): string[] =>
   JSON.parse(Buffer.from(disk.bytesOf('keys')).toString()).keys.map(({ id }: { id: string }) => id);
 
-test('a log that locks itself opens with its key only, and nothing on its disk is that key', (t) => {
+test('an autolocked log opens only with its key, which is never stored on its disk', (t) => {
   const disk = new SimDisk();
   const log = begin(disk);
   log.append({ hardState: hard(1, 0), entries: range(1, 3) });
@@ -30,7 +30,7 @@ test('a log that locks itself opens with its key only, and nothing on its disk i
   t.is(openWith(after, kek(1)).load().entries.length, 4);
 });
 
-test('what lay open is gone from the disk once a snapshot has replaced it', (t) => {
+test('data written before autolock is deleted from disk once a snapshot replaces it', (t) => {
   const disk = new SimDisk();
   const log = begin(disk);
   const [open = ''] = keyIds(disk);
@@ -44,7 +44,7 @@ test('what lay open is gone from the disk once a snapshot has replaced it', (t) 
   t.is(openWith(disk.kill(), kek(1)).load().snapshot?.index, 3);
 });
 
-test('another key takes over without new data keys, and the old one opens nothing any more', (t) => {
+test('a new unlock key keeps the data keys, and the old unlock key stops working', (t) => {
   const disk = new SimDisk();
   const log = openWith(disk, kek(1));
   log.load();
@@ -66,7 +66,7 @@ test('another key takes over without new data keys, and the old one opens nothin
   t.is(openWith(after, kek(2)).load().entries.length, 3);
 });
 
-test('a log that does not lock itself any more opens by itself', (t) => {
+test('a log opens without a key after autolock is disabled', (t) => {
   const disk = new SimDisk();
   const log = openWith(disk, kek(1));
   log.load();
@@ -75,7 +75,7 @@ test('a log that does not lock itself any more opens by itself', (t) => {
   t.is(load(disk.kill()).entries.length, 3);
 });
 
-test('a crash at any moment of a change of keys leaves a log that the one or the other opens', (t) => {
+test('after a crash at any point of a key change, the old or the new key opens the log', (t) => {
   const changes: (readonly [Uint8Array | undefined, Uint8Array | undefined])[] = [
     [undefined, kek(1)],
     [kek(1), kek(2)],
@@ -110,7 +110,7 @@ test('a crash at any moment of a change of keys leaves a log that the one or the
   }
 });
 
-test('a key that is over opens nothing once there is room to say so', (t) => {
+test('a retired key stops working once there is disk space to record the change', (t) => {
   const disk = new SimDisk();
   const log = openWith(disk, kek(1));
   log.load();
@@ -125,7 +125,7 @@ test('a key that is over opens nothing once there is room to say so', (t) => {
   t.is(openWith(disk.kill(), kek(2)).load().entries.length, 3);
 });
 
-test('a change of keys on a full disk is made when there is room', (t) => {
+test('a key change on a full disk completes when space is available', (t) => {
   const disk = new SimDisk();
   const log = begin(disk);
   log.append({ entries: range(1, 3) });
@@ -139,7 +139,7 @@ test('a change of keys on a full disk is made when there is room', (t) => {
   t.is(openWith(disk.kill(), kek(1)).load().entries.length, 3);
 });
 
-test('a disk that fills up at any point of a change of keys does not end the log', (t) => {
+test('the log survives a disk that fills up at any point of a key change', (t) => {
   // Vary the free space from zero to a whole segment.
   for (let room = 0; room <= 400_000; room = Math.ceil((room + 40) * 1.15)) {
     const disk = new SimDisk();
@@ -175,7 +175,7 @@ test('a disk that fills up at any point of a change of keys does not end the log
   }
 });
 
-test('data keys that no file needs any more are let go of when there is room to say so', (t) => {
+test('unused data keys are deleted once there is disk space to record the change', (t) => {
   const disk = new SimDisk();
   const log = begin(disk);
   log.append({ hardState: hard(1, 3), entries: range(1, 3) });
@@ -191,7 +191,7 @@ test('data keys that no file needs any more are let go of when there is room to 
   t.is(openWith(disk.kill(), kek(1)).load().entries.length, 1);
 });
 
-test('a log whose key was changed opens on a disk without room', (t) => {
+test('a log whose key was changed opens on a full disk', (t) => {
   const disk = new SimDisk();
   const log = openWith(disk, kek(1));
   log.load();

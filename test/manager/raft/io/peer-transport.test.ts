@@ -127,7 +127,7 @@ function tell(from: End, to: End, commit: number): void {
 const commits = (ear: Ear) =>
   ear.messages.map((message) => (message.type === 'heartbeat' ? message.commit : -1));
 
-test('messages arrive in order, in both directions, also those sent before the link was up', async (t) => {
+test('messages arrive in order in both directions, including those sent before the link was up', async (t) => {
   const [a, b] = [await end(t.context), await end(t.context)];
   introduce(a, b);
   for (let i = 0; i < 20; i++) tell(a, b, i);
@@ -138,7 +138,7 @@ test('messages arrive in order, in both directions, also those sent before the l
   t.deepEqual(commits(b.ear), [...Array(2_000).keys()]);
 });
 
-test('whoever calls can be answered, also by a member that has not heard of it yet', async (t) => {
+test('a member can reply to an incoming peer that is not yet in its member list', async (t) => {
   const [leader, away] = [await end(t.context), await end(t.context)];
   const [knowsAll, knowsItself] = [
     new Map([leader, away].map(({ id, member }) => [id, member])),
@@ -159,7 +159,7 @@ test('whoever calls can be answered, also by a member that has not heard of it y
   t.deepEqual(commits(leader.ear).slice(0, 1), [3]);
 });
 
-test('a large append passes and keeps its bytes', async (t) => {
+test('a large append is delivered intact', async (t) => {
   const [a, b] = [await end(t.context), await end(t.context)];
   introduce(a, b);
   tell(a, b, 1);
@@ -182,7 +182,7 @@ test('a large append passes and keeps its bytes', async (t) => {
   t.is(Buffer.compare(got ?? new Uint8Array(0), data), 0);
 });
 
-test('only managers of the same cluster and root are let in', async (t) => {
+test('only managers of the same cluster and root CA are accepted', async (t) => {
   const strangers: ((nodeId: string) => TlsIdentity)[] = [
     (nodeId) => issueIdentity(ca, nodeId, 'worker'),
     (nodeId) => issueIdentity(ca, nodeId, 'manager', 'cluster2'),
@@ -203,7 +203,7 @@ test('only managers of the same cluster and root are let in', async (t) => {
   }
 });
 
-test('a member made anew under the old address is not taken for the old one', async (t) => {
+test('a new member at an old address is not mistaken for the previous member', async (t) => {
   const [a, b] = [await end(t.context), await end(t.context)];
   const old: RaftMember = { ...b.member, raftId: raftId() };
   a.transport.setPeers(new Map([[old.raftId as RaftId, old]]));
@@ -221,7 +221,7 @@ test('a member made anew under the old address is not taken for the old one', as
   t.deepEqual(b.ear.messages, []);
 });
 
-test('one manager cannot speak in the name of another', async (t) => {
+test('a manager cannot impersonate another manager', async (t) => {
   const [a, b, c] = [await end(t.context), await end(t.context), await end(t.context)];
   introduce(a, b, c);
   // Spoof the sender field of a message on b's own link.
@@ -237,7 +237,7 @@ test('one manager cannot speak in the name of another', async (t) => {
   t.false(commits(a.ear).includes(66));
 });
 
-test('a removed member is told at its hello and by a frame', async (t) => {
+test('a removed member is notified during the handshake and by a frame', async (t) => {
   const [a, b] = [await end(t.context), await end(t.context)];
   a.ear.removedIds.push(b.id);
   introduce(a, b);
@@ -251,7 +251,7 @@ test('a removed member is told at its hello and by a frame', async (t) => {
   t.pass();
 });
 
-test('the link of a member that is removed is cut, and nothing more is heard by it', async (t) => {
+test('the link of a removed member is closed and delivers no more messages', async (t) => {
   const [a, b] = [await end(t.context), await end(t.context)];
   introduce(a, b);
   tell(b, a, 1);
@@ -262,7 +262,7 @@ test('the link of a member that is removed is cut, and nothing more is heard by 
   t.false(commits(a.ear).includes(66));
 });
 
-test('links come back when the other side does', async (t) => {
+test('links reconnect when the peer restarts', async (t) => {
   const [a, b] = [await end(t.context), await end(t.context)];
   introduce(a, b);
   tell(a, b, 1);
@@ -281,7 +281,7 @@ test('links come back when the other side does', async (t) => {
   t.pass();
 });
 
-test('a host that takes connections and says nothing is given up, again and again', async (t) => {
+test('each connection attempt to a host that accepts but never responds times out', async (t) => {
   const silent: Server = createServer(() => undefined);
   await new Promise<void>((resolve) => silent.listen(0, '127.0.0.1', resolve));
   t.context.close.push(async () => silent.close());
@@ -323,7 +323,7 @@ async function apart(context: Context) {
   return { a, b, pipes, answers };
 }
 
-test('a link that goes silent without an end is given up, so that a healed network is used at once', async (t) => {
+test('a half-open link is dropped, so that a healed network is used immediately', async (t) => {
   const { a, b, pipes } = await apart(t.context);
   tell(a, b, 1);
   await until('they talk', () => b.ear.messages.length === 1);
@@ -340,7 +340,7 @@ test('a link that goes silent without an end is given up, so that a healed netwo
   t.pass();
 });
 
-test('a member that answers by its own link is not asked whether it lives', async (t) => {
+test('a member that responds over its own link is not probed for liveness', async (t) => {
   const { a, b, answers } = await apart(t.context);
   b.transport.setPeers(new Map([[a.id, a.member]]));
   const talk = async () => {
@@ -361,7 +361,7 @@ test('a member that answers by its own link is not asked whether it lives', asyn
   t.is(answers.count, before);
 });
 
-test('a transport that closes waits for no handshake', async (t) => {
+test('closing a transport does not wait for pending handshakes', async (t) => {
   const a = await end(t.context);
   introduce(a);
   const { port } = parseAddress(a.member.raftAddress);
@@ -375,7 +375,7 @@ test('a transport that closes waits for no handshake', async (t) => {
   t.pass();
 });
 
-test('a root that is dropped ends the links of its certificates, and a new certificate brings them back', async (t) => {
+test('dropping a root CA closes the links that use it, and a new certificate restores them', async (t) => {
   const next = createRootCa();
   const [a, b] = [await end(t.context), await end(t.context)];
   introduce(a, b);
@@ -400,7 +400,7 @@ test('a root that is dropped ends the links of its certificates, and a new certi
   t.false([...commits(a.ear), ...commits(b.ear)].includes(2));
 });
 
-test('roots that are dropped while links are ending do no harm', async (t) => {
+test('dropping a root CA while links are closing is safe', async (t) => {
   const [first, second] = [createRootCa(), createRootCa()];
   const withRoots = (identity: TlsIdentity, ...roots: { certificatePem: string }[]) => ({
     ...identity,
@@ -421,7 +421,7 @@ test('roots that are dropped while links are ending do no harm', async (t) => {
   }
 });
 
-test('a member that moved says where it is, and is reached there before its group knows', async (t) => {
+test('a member that announces a new address is reached there before the group commits it', async (t) => {
   const [a, b] = [await end(t.context), await end(t.context)];
   introduce(a, b);
   tell(a, b, 1);
@@ -460,7 +460,7 @@ test('a member that moved says where it is, and is reached there before its grou
   t.pass();
 });
 
-test('nonsense on the port closes that connection and nothing else', async (t) => {
+test('garbage on the port closes only that connection', async (t) => {
   const [a, b] = [await end(t.context), await end(t.context)];
   introduce(a, b);
   const port = Number(a.member.raftAddress.split(':')[1]);
@@ -491,7 +491,7 @@ test('nonsense on the port closes that connection and nothing else', async (t) =
   t.pass();
 });
 
-test('those who connect and begin no handshake keep a member out for a moment at most', async (t) => {
+test('connections that never start a handshake block a member only briefly', async (t) => {
   const [a, b] = [await end(t.context), await end(t.context)];
   const { port } = parseAddress(b.member.raftAddress);
   // Fill all slots for concurrent handshakes.
@@ -508,7 +508,7 @@ test('those who connect and begin no handshake keep a member out for a moment at
   t.pass();
 });
 
-test('what waits for a link to come up is bounded, and what is dropped is told', async (t) => {
+test('the queue for a connecting link is bounded, and dropped messages are reported', async (t) => {
   const silent = createServer();
   await new Promise<void>((resolve) => silent.listen(0, '127.0.0.1', resolve));
   t.context.close.push(async () => silent.close());
@@ -523,7 +523,7 @@ test('what waits for a link to come up is bounded, and what is dropped is told',
   t.is(a.ear.unreachables.filter((id) => id === b.id).length, 36);
 });
 
-test('a snapshot goes by a link of its own while messages pass it', async (t) => {
+test('a snapshot uses a separate link and does not block other messages', async (t) => {
   const [a, b] = [await end(t.context), await end(t.context)];
   introduce(a, b);
   const snapshot: SnapshotMeta = {
@@ -556,7 +556,7 @@ test('a snapshot goes by a link of its own while messages pass it', async (t) =>
   t.deepEqual([...types].sort(), ['heartbeat', 'snapshot']);
 });
 
-test('a snapshot that cannot be delivered is reported, and one without a body is not believed', async (t) => {
+test('an undeliverable snapshot is reported, and a snapshot without a body is rejected', async (t) => {
   const [a, b] = [await end(t.context), await end(t.context)];
   introduce(a, b);
   const confState = {
@@ -588,7 +588,7 @@ test('a snapshot that cannot be delivered is reported, and one without a body is
   t.deepEqual(a.ear.sent, [{ to: b.id, ok: false }]);
 });
 
-test('who asks for another member than this one is not answered as if it were', async (t) => {
+test('a connection addressed to a different member is rejected', async (t) => {
   const [a, b] = [await end(t.context), await end(t.context)];
   introduce(a, b);
   t.is(await hello(a.identity.current(), { ...b, id: raftId() }, a.id), 'wrong-member');

@@ -45,7 +45,7 @@ function changed(disk: SimDisk, name: string, change: (content: Uint8Array) => v
   return copy;
 }
 
-test('a last record torn at any byte is cut off, and the log goes on', (t) => {
+test('a last record torn at any byte is truncated, and the log remains usable', (t) => {
   const { disk, name, from, to } = logWithLastBatch('short');
   for (let at = from; at < to; at++) {
     const torn = changed(disk, name, (content) => content.fill(0, at, to));
@@ -60,7 +60,7 @@ test('a last record torn at any byte is cut off, and the log goes on', (t) => {
   }
 });
 
-test('a last record that lacks any sectors is cut off', (t) => {
+test('a last record with missing sectors is truncated', (t) => {
   const { disk, name, from, to } = logWithLastBatch();
   const first = Math.floor(from / 512);
   const count = Math.floor((to - 1) / 512) - first + 1;
@@ -77,7 +77,7 @@ test('a last record that lacks any sectors is cut off', (t) => {
   }
 });
 
-test('any changed bit in any record is refused: the last one may have been acknowledged, too', (t) => {
+test('a flipped bit is rejected in any record, including the last, which may be acknowledged', (t) => {
   const { disk, name, to } = logWithLastBatch('short');
   for (let at = 0; at < to; at++) {
     const rotten = changed(disk, name, (content) => {
@@ -90,7 +90,7 @@ test('any changed bit in any record is refused: the last one may have been ackno
   }
 });
 
-test('a record that vanished from the middle, wholly or in part, is refused', (t) => {
+test('a record that is wholly or partly missing from the middle of the log is rejected', (t) => {
   const { disk, name, from } = logWithLastBatch('short');
   for (const start of [from - 8, from - 40, from - recordBytes(80), SEGMENT_HEADER_BYTES]) {
     const holed = changed(disk, name, (content) => content.fill(0, start, from));
@@ -98,7 +98,7 @@ test('a record that vanished from the middle, wholly or in part, is refused', (t
   }
 });
 
-test('a torn record in the place of an acknowledged one, that others follow, is refused', (t) => {
+test('a torn record that is followed by other records is rejected', (t) => {
   const { disk, name, from, to } = logWithLastBatch('short');
   const log = begin(disk.crash(none));
   t.truthy(log);
@@ -110,7 +110,7 @@ test('a torn record in the place of an acknowledged one, that others follow, is 
   t.regex(refusal(copy), /more data follows it/);
 });
 
-test('records that were exchanged, or come from another log, are refused', (t) => {
+test('records that are swapped or come from another log are rejected', (t) => {
   const { disk, name, from, to } = logWithLastBatch('short');
   const replayed = changed(disk, name, (content) => content.set(content.slice(from, to), to));
   t.regex(refusal(replayed), /does not chain to the previous record/);
@@ -120,7 +120,7 @@ test('records that were exchanged, or come from another log, are refused', (t) =
   t.regex(refusal(foreign), /another log/);
 });
 
-test('a file that was cut short is refused, wherever it was cut', (t) => {
+test('a file truncated at any position is rejected', (t) => {
   const { disk, name, from, to } = logWithLastBatch();
   for (const size of [0, 50, SEGMENT_HEADER_BYTES, from - 4, from, to - 1, to, to + 100]) {
     const cut = disk.crash(none);
@@ -129,7 +129,7 @@ test('a file that was cut short is refused, wherever it was cut', (t) => {
   }
 });
 
-test('a segment that is gone is missed', (t) => {
+test('a missing segment is detected', (t) => {
   let disk = new SimDisk();
   for (let i = 1; i <= 3; i++) {
     const log = begin(disk);
@@ -153,7 +153,7 @@ test('a segment that is gone is missed', (t) => {
   t.regex(refusal(keyless), /another log/);
 });
 
-test('damage at the end of an older segment is refused, but for its end record', (t) => {
+test('damage at the end of an older segment is rejected, except in its end record', (t) => {
   const disk = new SimDisk();
   const first = begin(disk);
   first.append({ hardState: hard(1, 0), entries: range(1, 3) });
@@ -173,7 +173,7 @@ test('damage at the end of an older segment is refused, but for its end record',
   t.regex(refusal(torn), /the segment is truncated/);
 });
 
-test('a hard state that knows of more than the log has is refused', (t) => {
+test('a hard state whose commit index is beyond the log is rejected', (t) => {
   const disk = new SimDisk();
   const log = begin(disk);
   log.append({ hardState: hard(1, 0), entries: range(1, 3) });
@@ -181,13 +181,13 @@ test('a hard state that knows of more than the log has is refused', (t) => {
   t.regex(refusal(disk.crash(none)), /ends at entry 3, but is committed up to 7/);
 });
 
-test('a segment that cannot be read is refused, and not taken for an empty one', (t) => {
+test('an unreadable segment is rejected, not treated as empty', (t) => {
   const { disk, name } = logWithLastBatch();
   disk.fails = (what, file) => (what === 'read' && file === name ? errno('EIO') : undefined);
   t.regex(refusal(disk), /cannot be read: EIO/);
 });
 
-test('after a torn write no place of a file is sealed twice', (t) => {
+test('after a torn write, no file offset is encrypted twice', (t) => {
   const { disk, name, from, to } = logWithLastBatch();
   const torn = changed(disk, name, (content) => content.fill(0, to - 600, to));
   begin(torn).append({ entries: [entry(4, 2)] });
@@ -196,7 +196,7 @@ test('after a torn write no place of a file is sealed twice', (t) => {
   t.is(endOf(left), recordBytes(0), 'only the end, which nothing is sealed in');
 });
 
-test('a snapshot with any bit changed, or cut anywhere, is never restored from', (t) => {
+test('a snapshot with a flipped bit or a truncation is never restored', (t) => {
   const disk = new SimDisk();
   const log = begin(disk);
   log.append({ hardState: hard(1, 3), entries: range(1, 3) });
@@ -215,7 +215,7 @@ test('a snapshot with any bit changed, or cut anywhere, is never restored from',
   }
 });
 
-test('zeros are no damage, and a stray bit behind the end is none that matters', (t) => {
+test('zeros and a stray bit after the end of the log are not treated as damage', (t) => {
   const zeros = new Uint8Array(4_096);
   t.deepEqual(classifyDamage(zeros, 96), { kind: 'none' });
   zeros[2_000] = 1;

@@ -33,7 +33,7 @@ test('a new log is empty', (t) => {
   });
 });
 
-test('what was appended survives a power loss, with the hard state of the same batch', (t) => {
+test('appended entries and the hard state of the same batch survive a power loss', (t) => {
   const disk = new SimDisk();
   const log = begin(disk);
   log.append({ hardState: hard(1, 0), entries: range(1, 3) });
@@ -49,7 +49,7 @@ test('what was appended survives a power loss, with the hard state of the same b
   t.deepEqual(state.entries[3]?.data, bytes('entry 4'));
 });
 
-test('each start begins a new segment, and the state goes on through all of them', (t) => {
+test('each start opens a new segment, and the state carries across all segments', (t) => {
   let disk = new SimDisk();
   for (let i = 1; i <= 5; i++) {
     const log = begin(disk);
@@ -74,7 +74,7 @@ test('a shorter log that replaces a longer one leaves nothing of its tail', (t) 
   );
 });
 
-test('nothing below what is committed is ever replaced', (t) => {
+test('committed entries are never replaced', (t) => {
   const log = begin(new SimDisk());
   log.append({ hardState: hard(1, 5), entries: range(1, 9) });
   t.throws(() => log.append({ entries: [entry(5, 2)] }), { message: /committed up to 5/ });
@@ -82,7 +82,7 @@ test('nothing below what is committed is ever replaced', (t) => {
   t.notThrows(() => log.append({ entries: [entry(6, 2)] }));
 });
 
-test('a lazy batch is not lost by a close, and by a crash only its hint is', (t) => {
+test('a lazy batch survives a close, and a crash loses only its commit hint', (t) => {
   const disk = new SimDisk();
   const log = begin(disk);
   log.append({ hardState: hard(1, 0), entries: range(1, 3) });
@@ -99,7 +99,7 @@ test('a lazy batch is not lost by a close, and by a crash only its hint is', (t)
   t.is(load(disk.crash(none)).hardState.commit, 2);
 });
 
-test('a hint of the commit index is on disk at the latest with the entries after it', (t) => {
+test('a commit index hint is durable no later than the entries that follow it', (t) => {
   const disk = new SimDisk();
   const log = begin(disk);
   log.append({ hardState: hard(1, 0), entries: range(1, 3) });
@@ -109,7 +109,7 @@ test('a hint of the commit index is on disk at the latest with the entries after
   t.deepEqual([entries.length, hardState.commit], [4, 3]);
 });
 
-test('a snapshot that a leader sends survives what happens to the log until it is handed over', (t) => {
+test('an outgoing snapshot survives changes to the log until it is handed over', (t) => {
   const disk = new SimDisk();
   const log = begin(disk);
   log.append({ hardState: hard(1, 10), entries: range(1, 10) });
@@ -137,7 +137,7 @@ test('one batch is one write and one sync', (t) => {
   t.is(disk.operations - operations, 2);
 });
 
-test('a snapshot and what follows it survive; the log before it can go', (t) => {
+test('a snapshot and later entries survive a restart, and earlier entries can be deleted', (t) => {
   const disk = new SimDisk();
   const log = begin(disk);
   log.append({ hardState: hard(1, 10), entries: range(1, 10) });
@@ -155,7 +155,7 @@ test('a snapshot and what follows it survive; the log before it can go', (t) => 
   t.deepEqual(bodyOf(log), ['one', 'two'], 'chunks keep their borders');
 });
 
-test('an installed snapshot replaces the whole log, and its term is that of the empty log', async (t) => {
+test('an installed snapshot replaces the whole log and sets the term of the empty log', async (t) => {
   const disk = new SimDisk();
   const log = begin(disk);
   log.append({ hardState: hard(1, 3), entries: range(1, 10) });
@@ -172,7 +172,7 @@ test('an installed snapshot replaces the whole log, and its term is that of the 
   t.deepEqual(bodyOf(log), ['state']);
 });
 
-test('a snapshot that is sent twice, or an older one after it, changes nothing', (t) => {
+test('a duplicate or older snapshot changes nothing', (t) => {
   const disk = new SimDisk();
   const log = begin(disk);
   log.append({ hardState: hard(1, 20), entries: range(1, 20) });
@@ -183,7 +183,7 @@ test('a snapshot that is sent twice, or an older one after it, changes nothing',
   t.deepEqual(bodyOf(again), ['at 15']);
 });
 
-test('two snapshots are kept, and the older one serves while the log reaches back to it', (t) => {
+test('two snapshots are kept, and the older one is usable while the log reaches back to it', (t) => {
   const disk = new SimDisk();
   const log = begin(disk);
   log.append({ hardState: hard(1, 30), entries: range(1, 30) });
@@ -202,7 +202,7 @@ test('two snapshots are kept, and the older one serves while the log reaches bac
   t.regex(refusal(spoilNewest()), /snapshot 20.*checksum/);
 });
 
-test('unfinished and unrecorded snapshots are swept away at the next start', (t) => {
+test('unfinished and unrecorded snapshots are deleted at the next start', (t) => {
   const disk = new SimDisk();
   const log = begin(disk);
   log.append({ hardState: hard(1, 3), entries: range(1, 3) });
@@ -215,7 +215,7 @@ test('unfinished and unrecorded snapshots are swept away at the next start', (t)
   t.deepEqual(snapshots(after), ['snap-0000000000000002-0000000000000001']);
 });
 
-test('an aborted snapshot leaves nothing', (t) => {
+test('an aborted snapshot leaves no files', (t) => {
   const disk = new SimDisk();
   const log = begin(disk);
   const sink = log.beginSnapshot(meta(3));
@@ -225,7 +225,7 @@ test('an aborted snapshot leaves nothing', (t) => {
   t.deepEqual(snapshots(disk), []);
 });
 
-test('segments grow from small to large, and go when all their entries are compacted', (t) => {
+test('segments grow in size and are deleted when all their entries are compacted', (t) => {
   const disk = new SimDisk();
   const log = begin(disk);
   const data = new Uint8Array(8_000).fill(7);
@@ -250,7 +250,7 @@ test('segments grow from small to large, and go when all their entries are compa
   t.deepEqual(state.entries[0]?.data, data);
 });
 
-test('a batch that is larger than a segment gets one that holds it', (t) => {
+test('a batch larger than a segment gets a segment that fits it', (t) => {
   const disk = new SimDisk();
   const log = begin(disk);
   const data = new Uint8Array(9 << 20).fill(3);
@@ -260,7 +260,7 @@ test('a batch that is larger than a segment gets one that holds it', (t) => {
   t.is(state.entries.length, 2);
 });
 
-test('notes are durable and checked', (t) => {
+test('notes are durable and checked for corruption', (t) => {
   const disk = new SimDisk();
   const log = openOn(disk);
   log.putNote('who', bytes('me'));
@@ -275,7 +275,7 @@ test('notes are durable and checked', (t) => {
   t.regex(refusal(spoilt), /"notes".*rejoin the node/s);
 });
 
-test('nothing of an entry, a snapshot or a key can be read on the disk', (t) => {
+test('entries, snapshots and keys are never stored in plaintext', (t) => {
   const disk = new SimDisk();
   const log = begin(disk);
   log.append({ hardState: hard(1, 1), entries: [entry(1, 1, 'a very secret word')] });
@@ -285,7 +285,7 @@ test('nothing of an entry, a snapshot or a key can be read on the disk', (t) => 
   }
 });
 
-test('after a change of the data key nothing is left that the old one opens', (t) => {
+test('after a data key rotation, no remaining data can be decrypted with the old key', (t) => {
   const disk = new SimDisk();
   const log = begin(disk);
   const keysNow = () =>
@@ -308,7 +308,7 @@ test('after a change of the data key nothing is left that the old one opens', (t
   t.is(state.snapshot?.index, 10);
 });
 
-test('a failed sync or write is not survived', (t) => {
+test('a failed sync or write is fatal', (t) => {
   for (const operation of ['write', 'sync']) {
     const disk = new SimDisk();
     const log = begin(disk);
@@ -319,7 +319,7 @@ test('a failed sync or write is not survived', (t) => {
   }
 });
 
-test('a full disk refuses entries, keeps votes, and takes up again when there is room', async (t) => {
+test('a full disk rejects entries but stores votes, and appends resume when space is available', async (t) => {
   const disk = new SimDisk();
   const log = begin(disk);
   log.append({ hardState: hard(1, 0), entries: [entry(1)] });
@@ -357,7 +357,7 @@ test('a full disk refuses entries, keeps votes, and takes up again when there is
   t.is(load(disk.crash(none)).entries.length, last);
 });
 
-test('a log is loaded on a full disk, too, and waits for room', (t) => {
+test('a log is loaded on a full disk, and waits for space', (t) => {
   const disk = new SimDisk();
   begin(disk).append({ hardState: hard(1, 0), entries: range(1, 5) });
   const after = disk.crash(none);
@@ -447,7 +447,7 @@ function stateOf(disk: SimDisk) {
   };
 }
 
-test('any sequence of batches, snapshots, compactions, keys and crashes is there in the end', (t) => {
+test('the log is intact after any sequence of batches, snapshots, compactions, key changes and crashes', (t) => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 30 }), (steps) => {
       const one = new Modelled();
@@ -468,7 +468,7 @@ const BETWEEN_FILES_AND_KEYS: Step[] = [
   { action: 'restart', back: 0, count: 0 },
 ];
 
-test('a power loss at any operation leaves the state before it or after it', (t) => {
+test('every operation is atomic across a power loss', (t) => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 12 }), fc.nat(300), fc.nat(), (steps, at, seed) => {
       const random = new SeededRandom(seed);

@@ -25,7 +25,7 @@ async function refusal(promise: Promise<unknown>): Promise<string> {
   }
 }
 
-test('three threads agree, survive the leader, and end when they are closed', async (t) => {
+test('three worker threads reach consensus, survive losing the leader and exit when closed', async (t) => {
   const { cluster } = t.context;
   await cluster.grow(3);
   const leader = await cluster.leader();
@@ -48,7 +48,7 @@ test('three threads agree, survive the leader, and end when they are closed', as
   t.is(back.words.words.length, 500);
 });
 
-test('snapshots are taken beside the writes and restored at the next start', async (t) => {
+test('snapshots are taken concurrently with writes and restored at the next start', async (t) => {
   const cluster = await TestCluster.create({
     starter: startWorkerConsensus,
     compaction: { snapshotEveryEntries: 200, trailingEntries: 20 },
@@ -69,7 +69,7 @@ test('snapshots are taken beside the writes and restored at the next start', asy
   t.is(firstApplied, 1_000);
 });
 
-test('a log is known by its owner, and is not started as another', async (t) => {
+test('a log records its owner and cannot be started as another member', async (t) => {
   const { cluster } = t.context;
   const [only] = await cluster.grow(1);
   if (only === undefined) return t.fail();
@@ -94,7 +94,7 @@ test('a log is known by its owner, and is not started as another', async (t) => 
   t.regex(await refusal(asOther), /belongs to member/);
 });
 
-test('a start fails with the reason: no log, a damaged log, an address that is taken', async (t) => {
+test('a failed start reports a missing log, a damaged log or an address in use', async (t) => {
   const { cluster } = t.context;
   const member = await cluster.newMember();
   t.regex(await refusal(cluster.start(member, { kind: 'restart' })), /no Raft log/);

@@ -87,7 +87,7 @@ const STARTS: readonly [string, ConfState, entries: readonly Entry[], commit: nu
 ];
 
 for (const [title, confState, entries, commit] of STARTS) {
-  test(`forcedBatch() leaves one voter, whoever there was: ${title}`, (t) => {
+  test(`forcedBatch() leaves one voter from any configuration: ${title}`, (t) => {
     const state = loaded(confState, entries, commit);
     const { batch, conf: after, registry } = apply(state, confState);
     t.deepEqual(after, conf('a'));
@@ -99,7 +99,7 @@ for (const [title, confState, entries, commit] of STARTS) {
   });
 }
 
-test('forcedBatch() keeps the end of the log, acknowledged as it may be, and begins a term of its own', (t) => {
+test('forcedBatch() keeps the possibly acknowledged log tail and starts a new term', (t) => {
   const tail = [2, 3, 4, 5].map((index) => entry(index, 3));
   const { batch, kept } = apply(loaded(conf('abc'), tail, 3), conf('abc'));
   t.deepEqual(
@@ -119,7 +119,7 @@ test('forcedBatch() keeps the end of the log, acknowledged as it may be, and beg
 
 const none = new Uint8Array(0);
 
-test('forcedBatch() begins with the members that the end of the log leaves, committed or not', (t) => {
+test('forcedBatch() starts from the membership at the end of the log, committed or not', (t) => {
   const added = changed(2, 3, { kind: 'add-learner', id: raftId('d'), context: none });
   const changes: ConfChange[] = [
     { kind: 'remove', id: raftId('c'), context: none },
@@ -147,7 +147,7 @@ for (const [title, change] of [
     },
   ],
 ] as const) {
-  test(`forcedBatch() lets nobody be taken out by a ${title} change that was not agreed to`, (t) => {
+  test(`forcedBatch() discards an uncommitted ${title} change that would remove a member`, (t) => {
     const tail = [entry(2, 3), changed(3, 3, change), entry(4, 3)];
     const { kept, conf: after, registry } = apply(loaded(conf('abc'), tail, 2), conf('abc'));
     t.deepEqual(
@@ -159,7 +159,7 @@ for (const [title, change] of [
   });
 }
 
-test('forcedBatch() follows a log that is nothing but its snapshot', (t) => {
+test('forcedBatch() handles a log that contains only a snapshot', (t) => {
   const { batch } = apply(loaded(conf('a'), [], 0), conf('a'));
   t.is(batch.entries[0]?.index, 2);
 });

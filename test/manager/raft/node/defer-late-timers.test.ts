@@ -13,14 +13,14 @@ function world() {
   return { clock, thread, deferred, fired, timer };
 }
 
-test('a timer fires in its time while the thread runs', async (t) => {
+test('a timer fires on time while the thread is running', async (t) => {
   const { clock, deferred, fired } = world();
   await clock.advance(1_000);
   t.deepEqual(fired, [1_000]);
   t.is(deferred.length, 0);
 });
 
-test('after a pause a timer waits until what arrived has been read', async (t) => {
+test('after a pause, a timer waits until pending input has been read', async (t) => {
   const { clock, thread, deferred, fired } = world();
   thread.stall(3_000);
   await clock.advance(3_000);
@@ -29,7 +29,7 @@ test('after a pause a timer waits until what arrived has been read', async (t) =
   t.deepEqual(fired, [3_000]);
 });
 
-test('a message that came in the pause may cancel the timer', async (t) => {
+test('a message that arrived during the pause can cancel the timer', async (t) => {
   const { clock, thread, deferred, fired, timer } = world();
   thread.stall(3_000);
   await clock.advance(3_000);

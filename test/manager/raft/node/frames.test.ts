@@ -17,7 +17,7 @@ import {
 import { isShoalError } from '../../../../shared/errors.ts';
 import fc from '../../../support/properties.ts';
 
-test('frames come out of a stream as they went in, wherever it is cut', (t) => {
+test('frames round-trip regardless of where the stream is split', (t) => {
   const frame = fc.record({
     kind: fc.integer({ min: 0, max: 255 }),
     payload: fc.uint8Array({ maxLength: 40 }),
@@ -37,7 +37,7 @@ test('frames come out of a stream as they went in, wherever it is cut', (t) => {
   );
 });
 
-test('a message encoded in its frame is what it would be put into one, small or large', (t) => {
+test('encoding a message directly into a frame equals framing the encoded message, at any size', (t) => {
   for (const size of [0, 10, 5_000, 100_000]) {
     const entry = {
       term: 2,
@@ -63,7 +63,7 @@ test('a message encoded in its frame is what it would be put into one, small or 
   }
 });
 
-test('what is delivered does not share memory with the stream', (t) => {
+test('delivered frames do not share memory with the stream', (t) => {
   const bytes = encodeFrames([{ kind: 4, payload: Uint8Array.of(1, 2, 3) }]);
   let payload = new Uint8Array(0);
   new FrameReader().push(bytes, (frame) => {
@@ -73,14 +73,14 @@ test('what is delivered does not share memory with the stream', (t) => {
   t.deepEqual([...payload], [1, 2, 3]);
 });
 
-test('a frame above the limit is refused before its memory is taken', (t) => {
+test('a frame above the size limit is rejected before its memory is allocated', (t) => {
   const reader = new FrameReader(10);
   const error = t.throws(() => reader.push(Uint8Array.of(0, 0, 0, 11, 1), () => undefined));
   t.true(isShoalError(error, 'invalid-argument'));
   t.throws(() => new FrameReader().push(Uint8Array.of(0, 0, 0, 0, 1), () => undefined));
 });
 
-test('a hello goes there and back, and anything else is refused', (t) => {
+test('a hello round-trips, and other input is rejected', (t) => {
   const hello: Hello = { version: 1, clusterId: 'c', from: 'a', to: 'b', channel: 'snapshot' };
   t.deepEqual(decodeHello(encodeHello(hello)), hello);
   for (const text of ['', '{', 'null', '{"version":2}', '{"version":1,"clusterId":"c"}']) {

@@ -3,7 +3,7 @@ import { LeaderHealthCheck } from '../../../../manager/raft/node/leader-health.t
 
 const well = { leads: true, diskFull: false, handedOut: 5, applied: 5 };
 
-test('a leader whose state machine takes nothing for 15 s had better hand over', (t) => {
+test('a leader whose state machine applies nothing for 15 s should transfer leadership', (t) => {
   const fitness = new LeaderHealthCheck(10);
   const stuck = { ...well, handedOut: 6 };
   for (let i = 1; i < 150; i++) t.is(fitness.tick(stuck), undefined);
@@ -11,7 +11,7 @@ test('a leader whose state machine takes nothing for 15 s had better hand over',
   t.is(fitness.tick(stuck), undefined, 'said once, and then again after as long');
 });
 
-test('who is in step in between, or leads nobody, is not stuck', (t) => {
+test('a leader that catches up in between, or a follower, is not stuck', (t) => {
   const fitness = new LeaderHealthCheck(10);
   for (let i = 1; i < 150; i++) fitness.tick({ ...well, handedOut: 6 });
   t.is(fitness.tick(well), undefined);
@@ -21,7 +21,7 @@ test('who is in step in between, or leads nobody, is not stuck', (t) => {
   }
 });
 
-test('a busy leader is not stuck: entries always wait, and are always applied', (t) => {
+test('a busy leader that keeps applying entries is not stuck', (t) => {
   const fitness = new LeaderHealthCheck(10);
   for (let tick = 1; tick <= 1_000; tick++) {
     // Each large batch takes 14 s to apply and is followed by another.
@@ -30,7 +30,7 @@ test('a busy leader is not stuck: entries always wait, and are always applied', 
   }
 });
 
-test('a leader that restores a large snapshot is not stuck while parts of it get done', (t) => {
+test('a leader that restores a large snapshot is not stuck while the restore makes progress', (t) => {
   const fitness = new LeaderHealthCheck(10);
   const restoring = { ...well, handedOut: 6 };
   for (let tick = 1; tick <= 1_000; tick++) {
@@ -41,7 +41,7 @@ test('a leader that restores a large snapshot is not stuck while parts of it get
   t.regex(fitness.tick({ ...restoring, restored: 10 }) ?? '', /state machine/);
 });
 
-test('a leader whose disk is full is asked to hand over once in an election timeout', (t) => {
+test('a leader with a full disk is asked to transfer leadership once per election timeout', (t) => {
   const fitness = new LeaderHealthCheck(10);
   const told = Array.from({ length: 30 }, () => fitness.tick({ ...well, diskFull: true }));
   t.is(told.filter((why) => why === 'the disk is full').length, 3);

@@ -57,14 +57,14 @@ const entries = [...parts].map(([index, [kind, letter]]) =>
   change(index, kind as ConfChange['kind'], letter),
 );
 
-test('members and directories go there and back', (t) => {
+test('members and directories round-trip', (t) => {
   t.deepEqual(decodeMember(encodeMember(member('a'))), member('a'));
   t.is(decodeMember(new Uint8Array(0)), undefined);
   const directory = { members: [member('a'), member('b')], removed: [id('c')] };
   t.deepEqual(decodeDirectory(encodeDirectory(directory)), directory);
 });
 
-test('the book knows the members as of an index behind the last change', (t) => {
+test('the registry returns the membership as of any index', (t) => {
   const { registry, add } = begin();
   for (const entry of entries) add(entry);
   const names = (index: number) => {
@@ -84,7 +84,7 @@ test('the book knows the members as of an index behind the last change', (t) => 
   t.false(registry.wasRemoved(id('c')));
 });
 
-test('a member whose address is not known is still listed', (t) => {
+test('a member with an unknown address is still listed', (t) => {
   const { registry } = begin();
   const listed = registry.of({ ...EMPTY_CONF, voters: [id('a'), id('z')] });
   t.deepEqual(
@@ -96,7 +96,7 @@ test('a member whose address is not known is still listed', (t) => {
   );
 });
 
-test('links go also to those that the end of the log is about to add', (t) => {
+test('members that the log tail is about to add are also reachable', (t) => {
   const { registry } = begin();
   const known = reachable(registry, entries);
   t.deepEqual([...known.keys()], [id('a'), id('b'), id('c')]);
@@ -110,7 +110,7 @@ test('a learner is promoted when it is near the end of the log', (t) => {
   t.false(hasCaughtUp(98_000, 100_000), 'nine tenths of a long log is too far away');
 });
 
-test('a voter that a joint change takes out is removed when that is left, and not before', (t) => {
+test('a voter dropped by a joint change is removed only when the joint configuration is left', (t) => {
   const { registry } = begin();
   const none = new Uint8Array(0);
   const changes: ConfChange[] = [

@@ -99,7 +99,7 @@ class World {
   }
 }
 
-test('a new member is added as a learner, and the order is done when that is applied', (t) => {
+test('a new member is added as a learner, and the request completes when the change is applied', (t) => {
   const world = new World();
   world.admin.add(1, member('d'));
   t.deepEqual(world.core.asked, ['add-learner d']);
@@ -109,7 +109,7 @@ test('a new member is added as a learner, and the order is done when that is app
   t.deepEqual(world.told, ['done 1']);
 });
 
-test('one that is a member already, at the same address, needs no change; at another it is named anew', (t) => {
+test('adding an existing member is a no-op at the same address and updates a different address', (t) => {
   const world = new World();
   world.admin.add(1, member('b'));
   t.deepEqual([world.core.asked, world.told], [[], ['done 1']]);
@@ -117,7 +117,7 @@ test('one that is a member already, at the same address, needs no change; at ano
   t.deepEqual(world.core.asked, ['add-voter b']);
 });
 
-test('an id that was removed is never added again, nor a member without an address', (t) => {
+test('a removed id or a member without an address cannot be added', (t) => {
   const world = new World();
   world.admin.add(1, member('x'));
   t.regex(world.why, /was removed: the manager must rejoin with a new ID/);
@@ -137,7 +137,7 @@ for (const [voters, active, removed, allowed] of [
   ['ab', 'a', 'b', true], // The leader continues alone.
 ] as const) {
   const what = `of ${voters}, heard ${active}, ${removed} ${allowed ? 'may' : 'may not'} go`;
-  test(`removal is refused where those left would be no quorum: ${what}`, (t) => {
+  test(`a removal is rejected if the remaining members would have no quorum: ${what}`, (t) => {
     const world = new World();
     world.core.voters = voters;
     world.active = active.replace('a', ''); // A member does not list itself as active.
@@ -148,7 +148,7 @@ for (const [voters, active, removed, allowed] of [
   });
 }
 
-test('a learner may always go, and one that is no member is gone already', (t) => {
+test('removing a learner or a non-member always succeeds', (t) => {
   const world = new World();
   world.core.learners = 'd';
   world.active = '';
@@ -159,7 +159,7 @@ test('a learner may always go, and one that is no member is gone already', (t) =
   t.deepEqual(world.told, ['done 1', 'done 2']);
 });
 
-test('a leader is not removed before it has handed over, and the last one never', (t) => {
+test('a leader cannot be removed before it transfers leadership, and the last member never can', (t) => {
   const world = new World();
   world.admin.remove(1, id('a'));
   t.regex(world.why, /transfer leadership first/);
@@ -169,7 +169,7 @@ test('a leader is not removed before it has handed over, and the last one never'
   t.deepEqual(world.core.asked, []);
 });
 
-test('orders go one after another, wait for what is in the way, and not for ever', (t) => {
+test('admin requests run one at a time and wait a bounded time for pending changes', (t) => {
   const world = new World();
   world.admin.add(1, member('d'));
   world.admin.remove(2, id('c'));
@@ -186,7 +186,7 @@ test('orders go one after another, wait for what is in the way, and not for ever
   t.deepEqual(world.told, ['done 1', 'done 2', 'unavailable 3']);
 });
 
-test('when leadership is lost, what was proposed is of unknown outcome and what waited was not done', (t) => {
+test('on losing leadership, proposed changes have an unknown outcome and queued ones fail', (t) => {
   const world = new World();
   world.admin.add(1, member('d'));
   world.admin.remove(2, id('c'));
@@ -201,7 +201,7 @@ test('when leadership is lost, what was proposed is of unknown outcome and what 
   t.deepEqual(world.told.slice(2), ['not-leader 3', 'not-leader 4']);
 });
 
-test('leading in a later term says as little of what was proposed in the one before', (t) => {
+test('a change proposed in an earlier term has an unknown outcome, even if the node leads again', (t) => {
   const world = new World();
   world.admin.add(1, member('d'));
   world.admin.roleChanged();
@@ -211,7 +211,7 @@ test('leading in a later term says as little of what was proposed in the one bef
   t.deepEqual(world.told, ['unknown-outcome 1']);
 });
 
-test('a learner is promoted when it is fed, heard and near the end, and nothing else is under way', (t) => {
+test('a learner is promoted when it is replicating, active and caught up, and no change is pending', (t) => {
   const world = new World();
   const { core } = world;
   core.learners = 'd';
@@ -239,7 +239,7 @@ test('a learner is promoted when it is fed, heard and near the end, and nothing 
   t.deepEqual(core.asked, ['add-voter d']);
 });
 
-test('leadership goes to the voter that is heard and has most of the log', (t) => {
+test('leadership goes to the active voter with the longest log', (t) => {
   const world = new World();
   const to = (active: string, progress: Core['progress'] = {}) => {
     world.active = active;
@@ -255,7 +255,7 @@ test('leadership goes to the voter that is heard and has most of the log', (t) =
   t.regex(world.why, /no other voting member can be reached/);
 });
 
-test('a transfer is done when another leads, and is over when nobody has taken over in time', (t) => {
+test('a transfer succeeds when another member leads, and fails on a timeout', (t) => {
   const world = new World();
   world.admin.transfer(1, id('b'));
   world.core.role = 'follower';

@@ -36,7 +36,7 @@ class World {
   }
 }
 
-test('a proposal is known by index and term: another leader may have put something else there', (t) => {
+test('a proposal is matched by index and term, because another leader can overwrite the index', (t) => {
   const world = new World();
   world.propose(7, 3);
   t.is(world.proposals.take(entry(1, 2)), 7);
@@ -46,7 +46,7 @@ test('a proposal is known by index and term: another leader may have put somethi
   t.is(world.proposals.take(entry(4, 2)), undefined);
 });
 
-test('what is refused was not proposed, and says why', (t) => {
+test('a rejected write is not proposed and reports the reason', (t) => {
   const world = new World();
   world.refuses = 'uncommitted-limit';
   world.propose(1, 2);
@@ -58,7 +58,7 @@ test('what is refused was not proposed, and says why', (t) => {
   ]);
 });
 
-test('with leadership goes the knowledge of what is not committed yet, each told once', (t) => {
+test('losing leadership reports each uncommitted proposal once with an unknown outcome', (t) => {
   const world = new World();
   world.propose(1, 2);
   world.proposals.take(entry(1, 2));
@@ -71,7 +71,7 @@ test('with leadership goes the knowledge of what is not committed yet, each told
   t.deepEqual(world.told, [[2, 1, 'unknown-outcome']]);
 });
 
-test('who leads again in a later term drops what is of the earlier one, and keeps the rest', (t) => {
+test('a re-elected leader drops only the proposals from its earlier term', (t) => {
   const world = new World();
   world.propose(1, 1);
   world.term = 4;

@@ -34,13 +34,13 @@ const REPLY: HeartbeatReply = {
   readSeq: 7,
 };
 
-test('a leader that idles has every second heartbeat answered', async (t) => {
+test('only every second heartbeat of an idle leader is answered', async (t) => {
   const { sent, answer } = world();
   for (let beat = 0; beat < 10; beat++) await answer();
   t.is(sent.length, 5);
 });
 
-test('an answer that a read waits for, or another leader, always leaves', async (t) => {
+test('a heartbeat response is always sent for a pending read or to a new leader', async (t) => {
   const { sent, answer } = world();
   for (let readSeq = 1; readSeq <= 4; readSeq++) await answer({ readSeq });
   await answer({ term: 4 });

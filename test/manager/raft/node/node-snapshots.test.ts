@@ -74,7 +74,7 @@ class World {
   }
 }
 
-test('a state offered for a snapshot is not taken when a later one came from the leader', async (t) => {
+test('a local snapshot is skipped when a newer one has arrived from the leader', async (t) => {
   const world = new World();
   world.entries(10);
   t.is(world.asked, 1);
@@ -86,7 +86,7 @@ test('a state offered for a snapshot is not taken when a later one came from the
   t.deepEqual([world.adopted, world.aborted, world.fatal], [[], [], []]);
 });
 
-test('a snapshot whose sync ends after a later one came from the leader is left alone', async (t) => {
+test('a local snapshot is ignored if a newer one arrives from the leader during its sync', async (t) => {
   const world = new World();
   world.entries(10);
   world.write(10);
@@ -98,7 +98,7 @@ test('a snapshot whose sync ends after a later one came from the leader is left 
   t.is(world.asked, 2, 'and the next one is asked for as ever');
 });
 
-test('one snapshot at a time: none is asked for while one is written or synced', async (t) => {
+test('no snapshot is requested while another is being written or synced', async (t) => {
   const world = new World();
   world.entries(10);
   world.entries(10);
@@ -112,7 +112,7 @@ test('one snapshot at a time: none is asked for while one is written or synced',
   t.is(world.asked, 2);
 });
 
-test('a snapshot is due after so many bytes, however few the entries', (t) => {
+test('a snapshot is due at the byte threshold, regardless of the entry count', (t) => {
   const world = new World(1_000_000);
   world.entries(31, MIB);
   t.is(world.asked, 0);
@@ -128,7 +128,7 @@ test('entries kept for slow members are bounded in bytes', async (t) => {
   t.is(20 - world.view.firstIndex() + 1, 7, 'MiB, but for what comes on top of an entry');
 });
 
-test('a member that is catching up holds the log, up to a bound in bytes', async (t) => {
+test('a member that is catching up delays compaction, up to a byte limit', async (t) => {
   const near = new World(20, 0);
   near.entries(20, MIB);
   near.needed = 3;

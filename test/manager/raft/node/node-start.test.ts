@@ -25,7 +25,7 @@ const bootstrap: NodeStart = { kind: 'bootstrap', member: member('a'), state };
 const restart: NodeStart = { kind: 'restart' };
 const forceNew: NodeStart = { kind: 'force-new', member: member('a') };
 
-test('whoever goes on alone has all of its log, again after a power loss at any moment of it', (t) => {
+test('forcing a new cluster keeps the whole log, even after a power loss at any point', (t) => {
   for (let operation = 0; ; operation++) {
     const disk = new SimDisk();
     const log = open(disk);
@@ -53,7 +53,7 @@ test('whoever goes on alone has all of its log, again after a power loss at any 
   }
 });
 
-test('a log is started as whose it is, by the cluster whose it is, and by none once it was removed', (t) => {
+test('a log starts only as its own member and cluster, and never after the member was removed', (t) => {
   const disk = new SimDisk();
   t.throws(() => prepare(config(restart), open(disk)), { message: /no Raft log to start from/ });
   t.throws(() => prepare(config(forceNew), open(new SimDisk())), { message: /no Raft log/ });
@@ -75,7 +75,7 @@ test('a log is started as whose it is, by the cluster whose it is, and by none o
   t.true(ownerOf(open(disk.kill()))?.removed);
 });
 
-test('a start that is tried again after a crash does not begin the log anew', (t) => {
+test('a start that is retried after a crash does not reinitialize the log', (t) => {
   const disk = new SimDisk();
   const log = open(disk);
   prepare(config(bootstrap), log);

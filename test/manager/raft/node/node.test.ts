@@ -7,7 +7,7 @@ import { pack } from '../../../../manager/raft/node/protocol.ts';
 import { id, member } from '../letters.ts';
 import { alone, append, Disk, entry, follower, World } from '../node-world.ts';
 
-test('a single member leads at once and answers a write after it is synced', (t) => {
+test('a single member leads immediately and acknowledges a write after it is synced', (t) => {
   const world = alone();
   t.is(world.of('status').at(-1)?.status.role, 'leader');
   world.events.length = 0;
@@ -29,7 +29,7 @@ test('writes of one turn share a batch and a sync', (t) => {
   t.is(world.of('entries').at(-1)?.done.length, 20);
 });
 
-test('an acknowledgement leaves after the sync and never before', (t) => {
+test('an acknowledgement is sent only after the sync', (t) => {
   const world = follower();
   world.events.length = 0;
   world.hear(append(0, [entry(1), entry(2)]));
@@ -38,7 +38,7 @@ test('an acknowledgement leaves after the sync and never before', (t) => {
   t.true(sync >= 0 && reply > sync, world.events.join(', '));
 });
 
-test('a disk that fails ends the node: nothing is acknowledged and nothing goes on', (t) => {
+test('a disk failure stops the node without acknowledging anything', (t) => {
   const world = follower();
   world.disk.broken = true;
   world.events.length = 0;
@@ -53,7 +53,7 @@ test('a disk that fails ends the node: nothing is acknowledged and nothing goes 
   t.is(world.of('fatal').length, 1);
 });
 
-test('what is committed is handed out before the sync of what came with the news, and once', (t) => {
+test('committed entries are delivered once, before new entries in the same append are synced', (t) => {
   const world = follower();
   world.hear(append(0, [entry(1)]));
   world.disk.broken = true;
@@ -75,13 +75,13 @@ test('what is committed is handed out before the sync of what came with the news
   );
 });
 
-test('a peer that proves loss of data ends the node as well', (t) => {
+test("the node stops when a peer's message proves data loss", (t) => {
   const world = follower();
   world.hear({ type: 'heartbeat', from: id('b'), to: id('a'), term: 2, commit: 99, readSeq: 0 });
   t.regex(world.of('fatal')[0]?.error.message ?? '', /99 is committed/);
 });
 
-test('a write at a member that does not lead names the leader', (t) => {
+test('a write at a follower fails with the identity of the leader', (t) => {
   const world = follower();
   world.hear(append(0, []));
   world.propose(5, 'x');
@@ -92,7 +92,7 @@ test('a write at a member that does not lead names the leader', (t) => {
   );
 });
 
-test('a write whose leadership is lost has an unknown outcome', (t) => {
+test('a write has an unknown outcome when leadership is lost', (t) => {
   const world = alone();
   const two = member('b');
   world.node.take([{ kind: 'applied', index: 2 }]);
@@ -125,7 +125,7 @@ test('a write whose leadership is lost has an unknown outcome', (t) => {
   t.not(world.of('status').at(-1)?.status.role, 'leader');
 });
 
-test('what is committed is told with the next message, or after a moment', (t) => {
+test('the commit index is sent with the next message or after a short delay', (t) => {
   const world = alone();
   world.node.take([{ kind: 'add-member', id: 1, member: member('b') }]);
   world.run();
@@ -166,7 +166,7 @@ test('what is committed is told with the next message, or after a moment', (t) =
   t.deepEqual(appends().slice(1), [[0, 6]], 'or it leaves by itself');
 });
 
-test('by a lease a leader answers reads at once, but not after it stood still', (t) => {
+test('a leaseholder serves reads immediately, except after a process pause', (t) => {
   const lease = { ...DEFAULT_TIMING, readMode: 'lease' } as const;
   const world = new World({ kind: 'bootstrap', member: member('a'), state: [] }, undefined, lease);
   world.ticks(30);
@@ -224,7 +224,7 @@ test('by a lease a leader answers reads at once, but not after it stood still', 
   t.false(read(4), 'nor after it waited for room on its disk');
 });
 
-test('a newcomer reaches those whom the leader named, though its first snapshot is older than they are', (t) => {
+test('a new member reaches the peers that the leader named, even if its snapshot predates them', (t) => {
   const world = follower();
   const meta: SnapshotMeta = {
     index: 5,
@@ -239,7 +239,7 @@ test('a newcomer reaches those whom the leader named, though its first snapshot 
   t.true(world.links.peers.includes('c'), 'by whom it was sent');
 });
 
-test('a removed member says so, and its log is not started again', (t) => {
+test('a removed member reports its removal, and its log cannot be started again', (t) => {
   const world = follower();
   world.links.events?.removed();
   world.run();
@@ -247,7 +247,7 @@ test('a removed member says so, and its log is not started again', (t) => {
   t.throws(() => new World({ kind: 'restart' }, world.disk), { message: /was removed/ });
 });
 
-test('a log is not started as another member or in another cluster', (t) => {
+test('a log cannot be started as another member or in another cluster', (t) => {
   const { disk } = alone();
   t.throws(() => new World({ kind: 'bootstrap', member: member('b'), state: [] }, disk), {
     message: /belongs to member a+/,
@@ -260,7 +260,7 @@ test('a log is not started as another member or in another cluster', (t) => {
   t.notThrows(() => new World({ kind: 'bootstrap', member: member('a'), state: [] }, disk));
 });
 
-test('a leader whose state machine is stuck hands over', (t) => {
+test('a leader whose state machine is stuck transfers leadership', (t) => {
   const world = alone();
   world.node.take([{ kind: 'applied', index: 2 }]);
   world.node.take([{ kind: 'add-member', id: 1, member: member('b') }]);

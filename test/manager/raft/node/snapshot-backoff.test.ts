@@ -14,7 +14,7 @@ function paced() {
   return { clock, told, pace };
 }
 
-test('a member that cannot keep a snapshot is sent the next one after longer and longer', async (t) => {
+test('snapshots to a member that cannot store them are retried with increasing backoff', async (t) => {
   const { clock, told, pace } = paced();
   for (let i = 0; i < 6; i++) {
     const before = told.length;
@@ -28,7 +28,7 @@ test('a member that cannot keep a snapshot is sent the next one after longer and
   );
 });
 
-test('one that arrives is told at once, and ends the pauses', async (t) => {
+test('a delivered snapshot is reported immediately and resets the backoff', async (t) => {
   const { clock, told, pace } = paced();
   pace.ended(id('b'), false);
   pace.ended(id('b'), false);
@@ -42,7 +42,7 @@ test('one that arrives is told at once, and ends the pauses', async (t) => {
   ]);
 });
 
-test('each member has a pace of its own', (t) => {
+test('each member has its own backoff', (t) => {
   const { told, pace } = paced();
   for (const to of ['b', 'b', 'c']) pace.ended(id(to), false);
   t.deepEqual(told, [
@@ -51,7 +51,7 @@ test('each member has a pace of its own', (t) => {
   ]);
 });
 
-test('what became of one is not told of another that is on its way, nor by whoever does not lead', async (t) => {
+test('a delayed failure report is canceled by a new snapshot or by losing leadership', async (t) => {
   const { clock, told, pace } = paced();
   pace.ended(id('b'), false);
   pace.ended(id('b'), false);

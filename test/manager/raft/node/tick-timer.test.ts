@@ -43,14 +43,14 @@ class World {
   }
 }
 
-test('ticks lie on a grid: one that is a little late does not delay those after it', (t) => {
+test('ticks follow a fixed schedule, so a late tick does not delay later ones', (t) => {
   const world = new World();
   world.timer.start();
   for (const ms of [100, 110, 90, 100]) world.pass(ms);
   t.deepEqual(world.events, ['tick 100', 'tick 210', 'tick 300', 'tick 400']);
 });
 
-test('ticks that were missed are not made up for, and the process that stood still is told so first', (t) => {
+test('missed ticks are not replayed, and the stall is reported first', (t) => {
   const world = new World();
   world.timer.start();
   world.pass(100);
@@ -62,7 +62,7 @@ test('ticks that were missed are not made up for, and the process that stood sti
   t.is(world.events.at(-1), 'tick 1250');
 });
 
-test('what comes in after a pause hears of it before the next tick does', (t) => {
+test('input that arrives after a pause triggers the stall report before the next tick', (t) => {
   const world = new World();
   world.timer.start();
   world.nowMs = 120;
@@ -73,7 +73,7 @@ test('what comes in after a pause hears of it before the next tick does', (t) =>
   t.deepEqual(world.events, ['stalled 130']);
 });
 
-test('after its end nothing ticks', (t) => {
+test('a stopped timer does not tick', (t) => {
   const world = new World();
   world.timer.start();
   world.timer.stop();
@@ -81,7 +81,7 @@ test('after its end nothing ticks', (t) => {
   t.deepEqual(world.events, []);
 });
 
-test('the thread sleeps until a tick is due, and gives those before it together', (t) => {
+test('the thread sleeps until a tick is due, then delivers the skipped ticks together', (t) => {
   const world = new World();
   world.dueTick = 3;
   world.timer.start();
@@ -91,7 +91,7 @@ test('the thread sleeps until a tick is due, and gives those before it together'
   t.deepEqual(world.events, ['tick 300', 'tick 300', 'tick 300']);
 });
 
-test('what comes in meets the ticks that went by, but not the one that waits for it', (t) => {
+test('catchUp() delivers elapsed ticks, but leaves the due tick to the timer', (t) => {
   const world = new World();
   world.dueTick = 3;
   world.timer.start();
@@ -106,7 +106,7 @@ test('what comes in meets the ticks that went by, but not the one that waits for
   t.deepEqual(world.events.slice(2), ['tick 310']);
 });
 
-test('a tick that became due earlier than it was is not slept through', (t) => {
+test('the timer wakes up earlier when a tick becomes due earlier', (t) => {
   const world = new World();
   world.dueTick = 15;
   world.timer.start();
@@ -120,7 +120,7 @@ test('a tick that became due earlier than it was is not slept through', (t) => {
   t.deepEqual(world.events.slice(2), ['tick 300']);
 });
 
-test('a long sleep that ends late counts as no more than the pause between two heartbeats', (t) => {
+test('an overrun sleep delivers at most one heartbeat interval of ticks', (t) => {
   const world = new World();
   world.dueTick = 15;
   world.timer.start();
@@ -132,7 +132,7 @@ test('a long sleep that ends late counts as no more than the pause between two h
   t.is(world.events.at(-1), 'tick 1800');
 });
 
-test('a thread that hears its leader is not woken to count ticks', (t) => {
+test('a follower in contact with its leader is not woken to count ticks', (t) => {
   const world = new World();
   world.dueTick = 10;
   world.timer.start();

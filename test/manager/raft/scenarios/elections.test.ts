@@ -14,7 +14,7 @@ function count(group: Group, type: MessageType): number {
   return group.sent.filter((message) => message.type === type).length;
 }
 
-test('a single voter: campaign, own vote on disk, no-op on disk, commit, without one message', (t) => {
+test('a single voter campaigns, persists its vote and no-op, and commits without sending a message', (t) => {
   const group = Group.of(1, BARE);
   const a = group.get('a');
   a.core.campaign();
@@ -23,7 +23,7 @@ test('a single voter: campaign, own vote on disk, no-op on disk, commit, without
   t.deepEqual(a.terms(), [2], 'after the snapshot at 1, the no-op');
 });
 
-test('a first election of three: votes, no-op, and the news that it is committed', (t) => {
+test('a first election among three exchanges votes, a no-op and the new commit index', (t) => {
   const group = Group.of(3, BARE);
   const [a, b] = [group.get('a'), group.get('b')];
   a.core.campaign();
@@ -54,7 +54,7 @@ test('a first election of three: votes, no-op, and the news that it is committed
   });
 });
 
-test('a learner that is a voter already and does not know it keeps the group available', (t) => {
+test('a learner that has not yet applied its promotion keeps the group available', (t) => {
   // a and b apply the promotion of c. c has the entry, but does not learn that it is committed.
   const confState = { ...EMPTY_CONF, voters: ['a', 'b'].map(raftId), learners: [raftId('c')] };
   const snapshot = { index: 1, term: 1, confState };
@@ -77,7 +77,7 @@ test('a learner that is a voter already and does not know it keeps the group ava
   t.is(c.conf(), 'abc');
 });
 
-test('pre-votes: one that is behind gets none and keeps its term, one up to date wins', (t) => {
+test('a lagging pre-candidate gets no pre-votes and keeps its term, and an up-to-date one wins', (t) => {
   const group = Group.of(3, { preVote: true, checkQuorum: false });
   const a = group.elect('a');
   group.isolate('c');
@@ -104,7 +104,7 @@ test('pre-votes: one that is behind gets none and keeps its term, one up to date
   t.deepEqual(group.roles(), { a: 'follower', b: 'leader', c: 'follower' });
 });
 
-test('with check-quorum no pre-vote is granted while a leader is heard, unless a quorum gave it up', (t) => {
+test('with check-quorum, pre-votes are denied while a leader is active, unless a quorum has lost it', (t) => {
   const group = Group.of(3);
   group.elect('a');
   const [b, c] = [group.get('b'), group.get('c')];
@@ -120,7 +120,7 @@ test('with check-quorum no pre-vote is granted while a leader is heard, unless a
   t.is(group.get('a').status.role, 'follower');
 });
 
-test('check-quorum: votes are withheld within the lease, and a leader alone steps down', (t) => {
+test('with check-quorum, votes are withheld during the lease, and an isolated leader steps down', (t) => {
   const group = Group.of(3, { preVote: false });
   const a = group.elect('a');
   const b = group.get('b');
@@ -144,7 +144,7 @@ test('check-quorum: votes are withheld within the lease, and a leader alone step
   t.is(b.status.leader, raftId('c'));
 });
 
-test('forgetting a leader: nothing on leader and candidate, all but the timer on the others', (t) => {
+test('forgetLeader() affects only followers and learners, and keeps their election timer', (t) => {
   const group = Group.of(3, BARE);
   const a = group.elect('a');
   group.add(new Member('d', { options: BARE }));
@@ -169,7 +169,7 @@ test('forgetting a leader: nothing on leader and candidate, all but the timer on
   t.like(b.status, { role: 'candidate', term: 3 });
 });
 
-test('forgetting a leader frees pre-votes, for an up-to-date log alone', (t) => {
+test('forgetLeader() allows pre-votes, but only for an up-to-date log', (t) => {
   const group = Group.of(3);
   const a = group.elect('a');
   const [b, c] = [group.get('b'), group.get('c')];
@@ -195,7 +195,7 @@ test('forgetting a leader frees pre-votes, for an up-to-date log alone', (t) => 
   t.is(a.status.role, 'follower');
 });
 
-test('with leases a leader cannot be forgotten: somebody may be reading on that promise', (t) => {
+test('with leases a leader cannot be forgotten, because it may be serving reads on its lease', (t) => {
   const group = Group.of(3, { readMode: 'lease' });
   group.pass(10);
   const a = group.elect('a');

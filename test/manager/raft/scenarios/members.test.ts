@@ -49,7 +49,7 @@ function transitions(member: Member): string[] {
     .map(({ data }) => decodeConfChange(data).kind);
 }
 
-test('one voter added to a single one: it is sent the snapshot first, then counts', (t) => {
+test('a voter added to a single-voter group receives a snapshot, then counts toward the quorum', (t) => {
   const { group, a } = led(1, 'b');
   t.is(a.core.proposeConfChange(change('add-voter', 'b')).kind, 'accepted');
   a.run(); // As the only voter, a commits and applies immediately.
@@ -66,7 +66,7 @@ test('one voter added to a single one: it is sent the snapshot first, then count
   t.deepEqual(b.appliedTexts(), ['x']);
 });
 
-test('one voter added by way of a joint configuration, left when told to', (t) => {
+test('a voter is added through a joint configuration that is left explicitly', (t) => {
   const { group, a } = led(1, 'b');
   a.core.proposeConfChange(enter(false, change('add-voter', 'b')));
   group.pass(4);
@@ -81,7 +81,7 @@ test('one voter added by way of a joint configuration, left when told to', (t) =
   t.like(a.core.proposeConfChange({ kind: 'leave-joint' }), { reason: 'invalid-conf-change' });
 });
 
-test('while joint, both halves are asked for every commit', (t) => {
+test('in a joint configuration, every commit requires both halves', (t) => {
   const { group, a } = halfway(BARE);
   const committedWithout = (cut: string) => {
     group.mend();
@@ -100,7 +100,7 @@ test('while joint, both halves are asked for every commit', (t) => {
   t.is(a.status.commit, a.status.lastIndex);
 });
 
-test('while joint, both halves are asked for every election', (t) => {
+test('in a joint configuration, every election requires both halves', (t) => {
   const { group } = halfway(BARE);
   group.isolate('a');
   const [b, d] = [group.get('b'), group.get('d')];
@@ -119,7 +119,7 @@ for (const [heard, lost] of [
   ['the old', 'de'],
   ['the new', 'bc'],
 ]) {
-  test(`while joint, a leader that hears ${heard} half alone steps down, and confirms no read`, (t) => {
+  test(`in a joint configuration, a leader that reaches only ${heard} half steps down and confirms no read`, (t) => {
     const { group, a } = halfway({});
     group.split(lost ?? '', 'abcde'.replaceAll(new RegExp(`[${lost}]`, 'g'), ''));
     a.core.readIndex(1);
@@ -131,7 +131,7 @@ for (const [heard, lost] of [
   });
 }
 
-test('while joint, a leader that hears one member of each half stays and serves reads', (t) => {
+test('in a joint configuration, a leader that reaches one member of each half stays and serves reads', (t) => {
   const { group, a } = halfway({});
   group.split('ce', 'abd');
   group.pass(30);
@@ -141,7 +141,7 @@ test('while joint, a leader that hears one member of each half stays and serves 
   t.is(a.readStates.length, 1);
 });
 
-test('a new leader commits its no-op before it leaves the configuration that it found', (t) => {
+test('a new leader commits its no-op before it leaves an inherited joint configuration', (t) => {
   const { group, a } = led(3, 'd');
   a.core.proposeConfChange(enter(true, change('remove', 'c'), change('add-voter', 'd')));
   const leaves = (message: Message) =>
@@ -166,7 +166,7 @@ test('a new leader commits its no-op before it leaves the configuration that it 
   for (const name of 'abd') t.is(group.get(name).conf(), 'abd');
 });
 
-test('two voters added at once: joint, and left by itself', (t) => {
+test('adding two voters at once enters a joint configuration and leaves it automatically', (t) => {
   const { group, a } = led(1, 'bc');
   a.core.proposeConfChange(enter(true, change('add-voter', 'b'), change('add-voter', 'c')));
   a.run();
@@ -178,7 +178,7 @@ test('two voters added at once: joint, and left by itself', (t) => {
   t.deepEqual(transitions(a), ['enter-joint', 'leave-joint']);
 });
 
-test('a joint configuration is left once, whatever is asked meanwhile', (t) => {
+test('a joint configuration is left only once, regardless of other requests', (t) => {
   const { group, a } = led(1, 'bcd');
   a.core.proposeConfChange(enter(true, change('add-voter', 'b'), change('add-voter', 'c')));
   a.run();
@@ -201,7 +201,7 @@ test('a joint configuration is left once, whatever is asked meanwhile', (t) => {
   t.deepEqual(transitions(a), ['enter-joint', 'leave-joint', 'enter-joint', 'leave-joint']);
 });
 
-test('a change while joint is refused, even when nothing is pending', (t) => {
+test('a change is rejected in a joint configuration, even when none is pending', (t) => {
   const { group, a } = led(1, 'bc');
   a.core.proposeConfChange(enter(false, change('add-voter', 'b')));
   group.pass(4);
@@ -210,7 +210,7 @@ test('a change while joint is refused, even when nothing is pending', (t) => {
   t.is(a.conf(), 'ab&a');
 });
 
-test('a leader that falls while joint: its successor leaves the configuration, once', (t) => {
+test('when the leader fails in a joint configuration, its successor leaves the configuration once', (t) => {
   const { group, a } = led(3, 'd');
   a.core.proposeConfChange(enter(true, change('remove', 'c'), change('add-voter', 'd')));
   const leaves = () => a.status.lastIndex;
@@ -234,7 +234,7 @@ test('a leader that falls while joint: its successor leaves the configuration, o
   t.deepEqual(transitions(b).filter((kind) => kind === 'leave-joint').length, 1);
 });
 
-test('leaving waits for a transfer to end, and then happens', (t) => {
+test('leaving a joint configuration is deferred until a transfer ends', (t) => {
   const { group, a } = led(1, 'bc');
   group.isolate('c');
   a.core.proposeConfChange(enter(true, change('add-voter', 'b'), change('add-learner', 'c')));
@@ -280,7 +280,7 @@ test('a leader removed by a simple change commits without itself and steps down'
   t.is(leader.conf(), 'bc');
 });
 
-test('a leader replaced in one change leads until the configuration is left', (t) => {
+test('a leader replaced in one change leads until the joint configuration is left', (t) => {
   const { group, a } = led(3, 'd');
   a.core.proposeConfChange(enter(false, change('remove', 'a'), change('add-voter', 'd')));
   group.pass(5);
@@ -297,7 +297,7 @@ test('a leader replaced in one change leads until the configuration is left', (t
   t.true(['b', 'c', 'd'].includes(group.leader().id.slice(-1)));
 });
 
-test('leadership handed to a newcomer while joint, which then leaves it', (t) => {
+test('a new member that receives leadership in a joint configuration leaves that configuration', (t) => {
   const { group, a } = led(3, 'd');
   a.core.proposeConfChange(enter(false, change('remove', 'a'), change('add-voter', 'd')));
   group.pass(5);
@@ -335,7 +335,7 @@ test('a demoted voter becomes a learner only when the joint configuration is lef
   t.true(a.progress('c').learner);
 });
 
-test('a second change in flight, from a log that a faulty leader wrote, changes nothing', (t) => {
+test('a second pending change, written by a faulty leader, has no effect', (t) => {
   const { group, a } = led(3, 'd');
   a.core.proposeConfChange(enter(false, change('add-voter', 'd')));
   group.pass(2);
@@ -360,7 +360,7 @@ test('a second change in flight, from a log that a faulty leader wrote, changes 
   }
 });
 
-test('a learner far behind is not promoted, neither alone nor in a joint change', (t) => {
+test('a lagging learner is not promoted by a simple or a joint change', (t) => {
   const { group, a } = led(1, 'b');
   a.core.proposeConfChange(change('add-learner', 'b'));
   group.pass(4);
@@ -377,7 +377,7 @@ test('a learner far behind is not promoted, neither alone nor in a joint change'
   t.is(a.conf(), 'ab');
 });
 
-test('nobody stands with the change into or out of a joint configuration unapplied', (t) => {
+test('a member does not campaign while a change into or out of a joint configuration is unapplied', (t) => {
   const { group, a } = led(3, 'd');
   const b = group.get('b');
   b.applies = false;

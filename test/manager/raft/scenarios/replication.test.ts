@@ -18,7 +18,7 @@ function appends(messages: readonly Message[], to: string): AppendRequest[] {
 
 const toC = ({ to }: Message) => to === raftId('c');
 
-test('figure 7 in one group: a leader of term 8 probes six other logs and rewrites them all', (t) => {
+test('figure 7: a leader in term 8 probes six divergent logs and repairs them all', (t) => {
   const logs = {
     a: [1, 1, 1, 4, 4, 5, 5, 6, 6, 6],
     b: [1, 1, 1, 4, 4, 5, 5, 6, 6],
@@ -59,7 +59,7 @@ test('figure 7 in one group: a leader of term 8 probes six other logs and rewrit
     t.like(a.progress(name), { state: 'replicate', match: 11, next: 12 });
 });
 
-test('a full window stops appends to one member alone, and heartbeats find out what was lost', (t) => {
+test('a full window pauses appends to only that member, and heartbeats detect lost appends', (t) => {
   const { group, a } = led({ maxInflightMessages: 3, maxMessageBytes: 1 });
   group.split('c', 'ab');
   for (let i = 0; i < 5; i++) {
@@ -83,7 +83,7 @@ test('a full window stops appends to one member alone, and heartbeats find out w
   t.like(a.progress('c'), { state: 'replicate', match: a.status.lastIndex, inflight: 0 });
 });
 
-test('a member that lost a full window and whose log was compacted away is sent a snapshot', (t) => {
+test('a member that lost a full window of since-compacted entries is sent a snapshot', (t) => {
   const { group, a } = led({ maxInflightMessages: 2, maxMessageBytes: 1 });
   const c = group.get('c');
   a.propose('1', '2', '3', '4');
@@ -100,7 +100,7 @@ test('a member that lost a full window and whose log was compacted away is sent 
   t.is(c.status.commit, a.status.commit);
 });
 
-test('after a report that it cannot be reached, a member is probed and comes back by itself', (t) => {
+test('a member reported as unreachable is probed and recovers automatically', (t) => {
   const { group, a } = led();
   a.core.reportUnreachable(raftId('b'));
   t.like(a.progress('b'), { state: 'probe', match: 2, next: 3 });
@@ -118,7 +118,7 @@ test('after a report that it cannot be reached, a member is probed and comes bac
   t.like(a.progress('b'), { state: 'replicate', match: 2 });
 });
 
-test('the commit index follows: at once with an append, by heartbeat when that was lost', (t) => {
+test('the commit index is sent immediately in an append, and by heartbeat if the append is lost', (t) => {
   const { group, a } = led();
   const [b, c] = [group.get('b'), group.get('c')];
   a.propose('x');
@@ -143,7 +143,7 @@ test('the commit index follows: at once with an append, by heartbeat when that w
   t.is(c.status.commit, 3, 'a heartbeat carries as much of it as c is known to hold');
 });
 
-test('a heartbeat commits no further than its member is known to hold', (t) => {
+test('a heartbeat never commits beyond the match index of its recipient', (t) => {
   const { group, a } = led();
   const c = group.get('c');
   a.propose('x', 'y');
@@ -172,7 +172,7 @@ function snapshotting() {
   return { group, a, c };
 }
 
-test('an acknowledgement alone ends the snapshot state: the report may come late or never', (t) => {
+test('an acknowledgement ends the snapshot state even without a delivery report', (t) => {
   const { group, a, c } = snapshotting();
   t.like(a.progress('c'), { state: 'snapshot', match: 2, next: 9 });
   const sent = group.sent.filter(({ type }) => type === 'snapshot').at(-1);
@@ -183,7 +183,7 @@ test('an acknowledgement alone ends the snapshot state: the report may come late
   t.like(a.progress('c'), { state: 'replicate', match: 10 });
 });
 
-test('an acknowledgement below where the log begins does not end the snapshot state', (t) => {
+test('an acknowledgement below the start of the log does not end the snapshot state', (t) => {
   const { group, a, c } = snapshotting();
   const { confState } = a.status;
   a.core.step({
@@ -208,7 +208,7 @@ test('an acknowledgement below where the log begins does not end the snapshot st
   t.like(a.progress('c'), { state: 'replicate', match: 10 });
 });
 
-test('a follower is served from the log when its snapshot arrives behind the pending one', (t) => {
+test('a follower that installs an older snapshot than the pending one catches up from the log', (t) => {
   const { group, a } = led({ checkQuorum: true });
   const c = group.get('c');
   group.split('c', 'ab');

@@ -11,7 +11,7 @@ function append(to: Member, term: number, prev: [number, number], entries: Entry
   return { type: 'append', from, to: to.id, term, prevIndex, prevTerm, commit, entries } as const;
 }
 
-test('a leader goes on while its disk writes: followers commit, it counts itself later', (t) => {
+test("followers can commit an entry while the leader's own disk write is pending", (t) => {
   const group = Group.of(3, BARE);
   const a = group.elect('a');
   group.pass(2);
@@ -31,7 +31,7 @@ test('a leader goes on while its disk writes: followers commit, it counts itself
   a.carryOut(next);
 });
 
-test('what is committed elsewhere is not applied here before it is on this disk', (t) => {
+test('a committed entry is not applied until it is on the local disk', (t) => {
   const group = Group.of(3, BARE);
   const a = group.elect('a');
   group.pass(2);
@@ -47,7 +47,7 @@ test('what is committed elsewhere is not applied here before it is on this disk'
   t.like(b.core.ready().committedEntries, [{ index: 3 }]);
 });
 
-test('three terms write one index while the first write is under way: only the last one counts', (t) => {
+test('when three terms write one index during a pending disk write, only the last one counts', (t) => {
   const b = new Member('b', {
     options: BARE,
     confState: {
@@ -82,7 +82,7 @@ test('three terms write one index while the first write is under way: only the l
   t.is(b.status.commit, 1);
 });
 
-test('entries replaced in the turn that they came in: the old answer leaves, for the old term', (t) => {
+test('entries replaced within one turn are still acknowledged, but with the old term', (t) => {
   const group = Group.withLogs({ b: [1], x: [1], y: [1], z: [1], w: [1] }, BARE);
   const b = group.get('b');
   b.core.step(append(b, 1, [1, 1], [entry(2, 1), entry(3, 1)]));
@@ -97,7 +97,7 @@ test('entries replaced in the turn that they came in: the old answer leaves, for
   t.deepEqual(b.terms(), [1, 2]);
 });
 
-test('an acknowledgement of an older leader is not taken for one of the new leader', (t) => {
+test('an acknowledgement meant for an older leader does not count for the new leader', (t) => {
   const group = Group.of(3, BARE);
   const a = group.elect('a');
   group.pass(2);
@@ -118,7 +118,7 @@ test('an acknowledgement of an older leader is not taken for one of the new lead
   t.like(b.run(), [{ type: 'vote-reply', granted: false, term: 3 }], 'c lacks the entry');
 });
 
-test('a vote of one term on its way to the disk does not count in the next', (t) => {
+test('a vote whose disk write is pending does not count in the next term', (t) => {
   const a = Group.of(3, BARE).get('a');
   a.core.campaign();
   const first = a.core.ready();

@@ -234,7 +234,7 @@ let joint = 0;
 let forwards = 0;
 for (let block = 0; block < 10; block++) {
   test.serial(
-    `any walk keeps one leader a term and one truth an index, seeds from ${block * 30 + 1}`,
+    `random walks keep one leader per term and one entry per index, seeds from ${block * 30 + 1}`,
     (t) => {
       for (let seed = block * 30 + 1; seed <= block * 30 + 30; seed++) {
         const walk = new Walk(seed);
@@ -253,7 +253,7 @@ for (let block = 0; block < 10; block++) {
   );
 }
 
-test.serial('the walks went through joint configurations and forwarded proposals', (t) => {
+test.serial('the random walks covered joint configurations and forwarded proposals', (t) => {
   t.true(joint > 1_000, `${joint}`);
   t.true(forwards > 100, `${forwards}`);
 });
