@@ -10,7 +10,7 @@ const OBJECT = { ID: 'abc', Version: { Index: 12 }, Spec: { Labels: { key: '17',
 
 const answer = (status: number, text = '') => ({ kind: 'answer', status, text }) as const;
 
-test('a read gives the label, and 0 for what does not exist', (t) => {
+test("a read returns the label's value, or 0 if the object does not exist", (t) => {
   const seen = { id: 'abc', version: 12, value: 7 };
   t.deepEqual(outcomeOf(READ, answer(200, JSON.stringify(OBJECT))), {
     kind: 'done',
@@ -21,7 +21,7 @@ test('a read gives the label, and 0 for what does not exist', (t) => {
   t.deepEqual([...seenInList(JSON.stringify([OBJECT]))], [[17, seen]]);
 });
 
-test('a swap is won, or lost to another value', (t) => {
+test('a compare-and-swap either succeeds or fails because of another value', (t) => {
   t.deepEqual(outcomeOf(CREATE, answer(201, '{}')), { kind: 'done', output: 1 });
   t.deepEqual(outcomeOf(CREATE, answer(409)), { kind: 'done', output: 0 });
   t.deepEqual(outcomeOf(UPDATE, answer(200)), { kind: 'done', output: 1 });
@@ -29,23 +29,23 @@ test('a swap is won, or lost to another value', (t) => {
   t.deepEqual(outcomeOf(UPDATE, late), { kind: 'done', output: 0 });
 });
 
-test('nothing was done when the server says so, or never heard of it', (t) => {
+test('an operation counts as refused if the server rejects it or it was never sent', (t) => {
   t.is(outcomeOf(UPDATE, { kind: 'unsent', why: 'ECONNREFUSED' }).kind, 'refused');
   t.is(outcomeOf(UPDATE, answer(503, 'rpc error: code = Unavailable')).kind, 'refused');
   t.is(outcomeOf(UPDATE, answer(500, 'rpc error: code = ResourceExhausted')).kind, 'refused');
 });
 
-test('the outcome is open after a lost answer and after errors that do not tell', (t) => {
+test('the outcome is unknown after a lost response or an ambiguous error', (t) => {
   t.is(outcomeOf(UPDATE, { kind: 'lost', why: 'ECONNRESET' }).kind, 'unknown');
   t.is(outcomeOf(CREATE, answer(500, 'rpc error: code = Unknown')).kind, 'unknown');
 });
 
-test('an object that was seen cannot be missing, nor can a good request be wrong', (t) => {
+test('"not found" for a known object and rejection of a valid request are unexpected outcomes', (t) => {
   t.is(outcomeOf(UPDATE, answer(404)).kind, 'absurd');
   t.is(outcomeOf(CREATE, answer(400)).kind, 'absurd');
 });
 
-test('services tell nothing by losing: others change them, too', (t) => {
+test('a failed swap on a service reveals nothing, because other writers also change services', (t) => {
   t.false(tellsByLosing(hotKey(0, 7)));
   t.true(tellsByLosing(hotKey(3, 0)));
   t.true(tellsByLosing(rareKey(7)));

@@ -26,42 +26,42 @@ const GOOD = [
   read(12, 4),
 ];
 
-test('a good history is found good', (t) => {
+test('the verdict accepts a valid history', (t) => {
   t.deepEqual(faultsOf(GOOD), []);
 });
 
-test('a stale read is found', (t) => {
+test('the verdict reports a stale read', (t) => {
   const [found] = faultsOf(withStaleRead(GOOD) ?? []);
   t.regex(found ?? '', /^key 1 is not linearizable/);
 });
 
-test('a lost acknowledged swap is found', (t) => {
+test('the verdict reports a lost acknowledged swap', (t) => {
   const [found] = faultsOf(withLostWrite(GOOD) ?? []);
   t.regex(found ?? '', /^key 1 is not linearizable/);
 });
 
-test('a lost acknowledged create is found', (t) => {
+test('the verdict reports a lost acknowledged create', (t) => {
   const bad = withLostWrite([swap(0, 0, 1, 1), read(2, 1)]) ?? [];
   t.is(bad.at(-1)?.output, 0);
   t.is(faultsOf(bad).length, 1);
 });
 
-test('a write that was refused, and happened, is found', (t) => {
+test('the verdict reports a refused write that took effect', (t) => {
   t.is(faultsOf(GOOD.filter(({ input }) => input.kind === 'get' || input.value !== 2)).length, 1);
 });
 
-test('a swap that lost against what it expected is found', (t) => {
+test('the verdict reports a swap that failed although the expected value was current', (t) => {
   t.is(faultsOf([...GOOD, swap(14, 4, 5, 0)]).length, 1);
 });
 
-test('a version with two contents is found', (t) => {
+test('the verdict reports one version with two different contents', (t) => {
   // Both swaps have unknown outcomes, so a valid order exists. However, one version cannot have two values.
   const calls = [swap(0, 0, 1, undefined), swap(0, 1, 2, undefined)];
   const reads = [read(2, 1), { ...read(4, 2), version: 101 }];
   t.deepEqual(faultsOf([...calls, ...reads]), ['key 1, version 101: seen with 1 and with 2']);
 });
 
-test('a history without acknowledged writes has nothing to lose', (t) => {
+test('no lost write or stale read can be injected into a history without acknowledged writes', (t) => {
   t.is(withLostWrite([read(1, 0)]), undefined);
   t.is(withStaleRead([read(1, 0)]), undefined);
 });

@@ -7,7 +7,7 @@ import test from 'ava';
 
 const MAIN = fileURLToPath(new URL('../../cli/main.ts', import.meta.url));
 
-test('Ctrl-C leaves a task without a complaint, and the task runs on', async (t) => {
+test('Ctrl-C detaches from a task without an error, and the task keeps running', async (t) => {
   const container = {
     Config: { Tty: false, OpenStdin: false },
     State: { Running: true, ExitCode: 0 },

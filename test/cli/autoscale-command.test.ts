@@ -55,49 +55,57 @@ test.after.always(async (t) => {
   await rm(t.context.folder, { recursive: true, force: true });
 });
 
-test.serial('flags, one after the other, and then all of it from a file', async (t) => {
-  const { engine, folder } = t.context;
-  const warnings: string[] = [];
-  const run = (options: Parameters<typeof serviceAutoscale>[2]) =>
-    serviceAutoscale(engine, 'web', options, (text) => warnings.push(text));
-  t.regex((await run({})).text, /^web is not autoscaled/);
-  t.regex((await run({ max: '9', cpu: '0.5' })).text, /^cpu +0\.5 cores$/m);
-  const { text } = await run({ min: '2', requests: '50/s' });
-  t.regex(text, /between 2 and 9/);
-  t.regex(text, /^requests +50\/s$/m);
-  t.regex(text, /^warmup +\S+ +default$/m);
-  await t.throwsAsync(run({ max: '1' }), { message: /Autoscale\.Min 2 is greater than max \(1\)/ });
-  const file = join(folder, 'x.yaml');
-  await writeFile(file, 'x-autoscale:\n  max: 4\n  metrics:\n    - pids: {perReplica: 10}\n');
-  await t.throwsAsync(run({ file, max: '3' }), { message: /--file replaces all settings/ });
-  const { json } = await run({ file });
-  t.deepEqual((json as { Settings: object }).Settings, { max: '4', pids: '10' });
-  t.regex(
-    (await serviceExplain(engine, 'web')).text,
-    /^web: 1 replica \(1 ready\), between 1 and 4/,
-  );
-  t.regex((await top(engine, false))?.text ?? '', /^web +1\/1 +1-4 /m);
-  t.regex((await run({ off: true })).text, /^web is not autoscaled/);
-  t.deepEqual(warnings, [], 'no count was asked for');
-});
+test.serial(
+  'service autoscale applies flags incrementally, or reads all settings from a file',
+  async (t) => {
+    const { engine, folder } = t.context;
+    const warnings: string[] = [];
+    const run = (options: Parameters<typeof serviceAutoscale>[2]) =>
+      serviceAutoscale(engine, 'web', options, (text) => warnings.push(text));
+    t.regex((await run({})).text, /^web is not autoscaled/);
+    t.regex((await run({ max: '9', cpu: '0.5' })).text, /^cpu +0\.5 cores$/m);
+    const { text } = await run({ min: '2', requests: '50/s' });
+    t.regex(text, /between 2 and 9/);
+    t.regex(text, /^requests +50\/s$/m);
+    t.regex(text, /^warmup +\S+ +default$/m);
+    await t.throwsAsync(run({ max: '1' }), {
+      message: /Autoscale\.Min 2 is greater than max \(1\)/,
+    });
+    const file = join(folder, 'x.yaml');
+    await writeFile(file, 'x-autoscale:\n  max: 4\n  metrics:\n    - pids: {perReplica: 10}\n');
+    await t.throwsAsync(run({ file, max: '3' }), { message: /--file replaces all settings/ });
+    const { json } = await run({ file });
+    t.deepEqual((json as { Settings: object }).Settings, { max: '4', pids: '10' });
+    t.regex(
+      (await serviceExplain(engine, 'web')).text,
+      /^web: 1 replica \(1 ready\), between 1 and 4/,
+    );
+    t.regex((await top(engine, false))?.text ?? '', /^web +1\/1 +1-4 /m);
+    t.regex((await run({ off: true })).text, /^web is not autoscaled/);
+    t.deepEqual(warnings, [], 'no count was asked for');
+  },
+);
 
-test.serial('a compose file’s trees become labels, and one that has none is told', async (t) => {
-  const file = join(t.context.folder, 'compose.yaml');
-  await writeFile(
-    file,
-    'x-scale: &s {max: 5, cpu: 70%}\nservices:\n  db: {image: db}\n  web: {image: web, deploy: {x-autoscale: {<<: *s, min: 2}}}\n',
-  );
-  t.deepEqual((await composeAutoscale(file)).json, {
-    services: {
-      web: {
-        deploy: {
-          labels: { 'autoscale.max': '5', 'autoscale.cpu': '70%', 'autoscale.min': '2' },
+test.serial(
+  'x-autoscale keys in a Compose file become labels, and a file without any is rejected',
+  async (t) => {
+    const file = join(t.context.folder, 'compose.yaml');
+    await writeFile(
+      file,
+      'x-scale: &s {max: 5, cpu: 70%}\nservices:\n  db: {image: db}\n  web: {image: web, deploy: {x-autoscale: {<<: *s, min: 2}}}\n',
+    );
+    t.deepEqual((await composeAutoscale(file)).json, {
+      services: {
+        web: {
+          deploy: {
+            labels: { 'autoscale.max': '5', 'autoscale.cpu': '70%', 'autoscale.min': '2' },
+          },
         },
       },
-    },
-  });
-  await writeFile(file, 'services: {db: {image: db}}\n');
-  await t.throwsAsync(composeAutoscale(file), { message: /no service has an x-autoscale key/ });
-  await writeFile(file, 'services: [\n');
-  await t.throwsAsync(composeAutoscale(file), { message: /compose\.yaml:2: not valid YAML/ });
-});
+    });
+    await writeFile(file, 'services: {db: {image: db}}\n');
+    await t.throwsAsync(composeAutoscale(file), { message: /no service has an x-autoscale key/ });
+    await writeFile(file, 'services: [\n');
+    await t.throwsAsync(composeAutoscale(file), { message: /compose\.yaml:2: not valid YAML/ });
+  },
+);

@@ -24,7 +24,7 @@ const FLAGS: ServiceFlags = {
   limitCpu: '0.5',
 };
 
-test('table() pads columns and ends no line with blanks', (t) => {
+test('table() pads columns without trailing whitespace', (t) => {
   t.is(
     table(
       ['ID', 'NAME'],
@@ -37,11 +37,11 @@ test('table() pads columns and ends no line with blanks', (t) => {
   );
 });
 
-test('table() gives each row one line, and lets no cell steer the terminal', (t) => {
+test('table() prints one line per row and replaces terminal control characters in cells', (t) => {
   t.is(table(['CHANGE'], [['exec sh -c a\n\x1b[2Jb\x9b1m']]), 'CHANGE\nexec sh -c a??[2Jb?1m\n');
 });
 
-test('ageText() gives the largest whole unit', (t) => {
+test('ageText() uses the largest whole unit', (t) => {
   t.deepEqual([999, 1_000, 59_999, 60_000, 7_200_000, 90_000_000].map(ageText), [
     'less than a second',
     '1 second',
@@ -52,7 +52,7 @@ test('ageText() gives the largest whole unit', (t) => {
   ]);
 });
 
-test('serviceSpec() makes the body of a create', (t) => {
+test('serviceSpec() builds the body of a create request', (t) => {
   t.like(serviceSpec('img', ['sh'], FLAGS), {
     Name: 'web',
     Labels: { x: 'y=z' },
@@ -79,12 +79,12 @@ for (const [flag, value, message] of [
   ['mode', 'daemon', /--mode/],
   ['maxConcurrent', '2', /--max-concurrent/],
 ] as const) {
-  test(`serviceSpec() names the flag that is wrong: ${flag}`, (t) => {
+  test(`serviceSpec() names the invalid flag: ${flag}`, (t) => {
     t.throws(() => serviceSpec('img', [], { ...FLAGS, [flag]: value }), { message });
   });
 }
 
-test('jobs are made, scaled and shown as Docker does', (t) => {
+test('jobs are created, scaled and displayed as in Docker', (t) => {
   const job = { ...FLAGS, mode: 'replicated-job', replicas: '5' };
   const mode = (flags: ServiceFlags) => (serviceSpec('img', [], flags) as ServiceSpecJson).Mode;
   t.deepEqual(mode(job), { ReplicatedJob: { MaxConcurrent: 5, TotalCompletions: 5 } });
@@ -102,7 +102,7 @@ test('jobs are made, scaled and shown as Docker does', (t) => {
   t.deepEqual(rows[0]?.slice(2, 4), ['replicated job', '2/2 (3/5 completed)']);
 });
 
-test('a job with a schedule shows its last and its next run', (t) => {
+test('a scheduled job shows its last and next run', (t) => {
   const spec = { ...FLAGS, mode: 'replicated-job', replicas: '1', label: ['cron.schedule=@daily'] };
   const job = {
     ID: 'id',
@@ -129,13 +129,13 @@ Next run: 2026-01-02T00:00:00Z, in 22 hours
   t.is(withForceUpdate(withForceUpdate(job.Spec)).TaskTemplate.ForceUpdate, 2);
 });
 
-test('scalePair() reads SERVICE=N and refuses the rest', (t) => {
+test('scalePair() parses SERVICE=N and rejects other input', (t) => {
   t.deepEqual(scalePair('web=5'), { service: 'web', replicas: 5 });
   for (const text of ['web', 'web=', 'web=-1', '=3'])
     t.throws(() => scalePair(text), { message: /SERVICE=REPLICAS/ });
 });
 
-test('rows show the leader, the replicas, and a slot with its history', (t) => {
+test('list rows show the leader, the replica counts and the task history of a slot', (t) => {
   const node = (id: string, hostname: string, leader: boolean) => ({
     ID: id,
     Version: { Index: 1 },

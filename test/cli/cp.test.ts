@@ -7,7 +7,7 @@ import test from 'ava';
 
 const MAIN = fileURLToPath(new URL('../../cli/main.ts', import.meta.url));
 
-test('cp ends when its files are refused, however many are left', async (t) => {
+test('cp exits when the destination rejects its files, however many remain', async (t) => {
   const task = {
     ...{ ID: 't', Slot: 1, NodeID: 'n' },
     Status: { State: 'running', Timestamp: '', ContainerStatus: { ContainerID: 'c' } },

@@ -10,7 +10,7 @@ import { EngineHost } from '../support/engine-host.ts';
 
 const SHOAL = fileURLToPath(new URL('../../deploy/shoal', import.meta.url));
 
-test('shoal dashboard prints its address, serves the page and ends by Ctrl-C', async (t) => {
+test('shoal dashboard prints its address, serves the page and exits on Ctrl-C', async (t) => {
   const host = await EngineHost.start();
   t.teardown(() => host.close());
   const address = `unix://${host.socketPath}`;
@@ -51,13 +51,13 @@ test('shoal dashboard prints its address, serves the page and ends by Ctrl-C', a
   await events.text().catch(() => undefined); // The server aborted the stream.
 });
 
-test('shoal dashboard refuses a port that is none', async (t) => {
+test('shoal dashboard rejects an invalid port', async (t) => {
   const child = spawn(SHOAL, ['dashboard', '--port', '0'], { stdio: 'ignore' });
   const [code] = await once(child, 'exit');
   t.is(code, 2);
 });
 
-test('browsers that leave while they are refused do not end the dashboard', async (t) => {
+test('the dashboard keeps running when browsers disconnect while being rejected', async (t) => {
   const dashboard = await DashboardServer.open(new Engine('unix:///missing.sock'));
   t.teardown(() => dashboard.close());
   const port = Number(new URL(dashboard.url).port);

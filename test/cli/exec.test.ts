@@ -55,13 +55,13 @@ async function run(host: EngineHost, args: readonly string[], input?: Uint8Array
   return { code, stdout: Buffer.concat(output), stderr };
 }
 
-test('output, errors and the exit code are those of the command', async (t) => {
+test("exec passes through the command's stdout, stderr and exit code", async (t) => {
   const { host, far } = t.context;
   const ran = await run(host, [far, 'sh', '-c', 'echo out; echo err >&2; exit 7']);
   t.deepEqual({ ...ran, stdout: `${ran.stdout}` }, { code: 7, stdout: 'out\n', stderr: 'err\n' });
 });
 
-test('binary input arrives whole, and its end is seen', async (t) => {
+test('exec delivers binary input intact, followed by EOF', async (t) => {
   const { host, far } = t.context;
   const bytes = randomBytes(2_000_000);
   const { code, stdout } = await run(host, ['-i', far, 'cat'], bytes);
@@ -69,7 +69,7 @@ test('binary input arrives whole, and its end is seen', async (t) => {
   t.true(stdout.equals(bytes));
 });
 
-test('a command that takes only the beginning of its input ends as it does here', async (t) => {
+test('exec returns the output and exit code of a command that reads only part of its input', async (t) => {
   const { host, far } = t.context;
   const near = far === 'web.1' ? 'web.2' : 'web.1';
   for (const task of [far, near]) {
@@ -83,7 +83,7 @@ test('a command that takes only the beginning of its input ends as it does here'
   }
 });
 
-test('Ctrl-C reaches the command', async (t) => {
+test('exec forwards Ctrl-C to the command', async (t) => {
   const { host, far } = t.context;
   const child = start(
     host,
@@ -102,7 +102,7 @@ test('Ctrl-C reaches the command', async (t) => {
   t.is(said, 'ready\ncaught\n');
 });
 
-test('what is no task, or no terminal, is refused in a line', async (t) => {
+test('exec rejects an unknown task or a missing terminal with a one-line error', async (t) => {
   const { host, far } = t.context;
   t.like(await run(host, ['web.9', 'true']), {
     code: 1,
@@ -114,7 +114,7 @@ test('what is no task, or no terminal, is refused in a line', async (t) => {
   });
 });
 
-test('tasks are found without a leader, and what is not found is no fault of its name', async (t) => {
+test('exec finds tasks without a leader, and reports the missing leader if a lookup fails', async (t) => {
   const host = await EngineHost.start();
   t.teardown(() => host.close());
   const args = ['service', 'create', '-d', '--no-resolve-image', '--name', 'db', 'db:1'];
@@ -128,7 +128,7 @@ test('tasks are found without a leader, and what is not found is no fault of its
   t.regex((await run(host, ['other', 'true'])).stderr, /no leader/);
 });
 
-test('a reader that leaves, as head does, ends the command without a word', async (t) => {
+test('exec exits silently when the reader of its output closes the pipe, as head does', async (t) => {
   const child = start(t.context.host, t.context.far, 'head', '-c', '50000000', '/dev/zero');
   let stderr = '';
   child.stderr.on('data', (data: Buffer) => {

@@ -62,7 +62,7 @@ const DATABASE = [
   },
 ];
 
-test('image scan finds what a database names, and exits with 1', async (t) => {
+test('image scan reports the vulnerabilities that a database lists, and exits with code 1', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'shoal-scan-'));
   t.teardown(() => rmSync(folder, { recursive: true }));
   const file = join(folder, 'all.json');

@@ -7,7 +7,7 @@ import { EngineHost } from '../support/engine-host.ts';
 
 const MAIN = fileURLToPath(new URL('../../cli/main.ts', import.meta.url));
 
-test('service logs that lack some lines end with an error', async (t) => {
+test('service logs exits with an error if the logs are incomplete', async (t) => {
   const host = await EngineHost.start();
   t.teardown(() => host.close());
   const shoal = (...args: string[]) =>

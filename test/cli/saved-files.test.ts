@@ -11,7 +11,7 @@ import { EngineHost } from '../support/engine-host.ts';
 
 const MAIN = fileURLToPath(new URL('../../cli/main.ts', import.meta.url));
 
-test('env files, compose files and JSON bodies are read whatever saved them', async (t) => {
+test('env files, Compose files and JSON bodies are read regardless of how an editor encoded them', async (t) => {
   const host = await EngineHost.start();
   const folder = await mkdtemp(join(tmpdir(), 'shoal-saved-'));
   t.teardown(async () => {

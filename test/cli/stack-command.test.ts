@@ -44,33 +44,36 @@ networks: {back: {internal: true}}
 secrets: {key: {file: ./key}}
 `;
 
-test.serial('each client goes on with the stack of the other, and replaces no task', async (t) => {
-  await writeFile(join(folder, 'key'), 'one');
-  await writeFile(join(folder, 'compose.yaml'), `${FILE}x-nothing: 1\n`);
-  const first = await shoal('stack', 'deploy', '--resolve-image', 'never', 'shop');
-  t.regex(first, /Creating service shop_db\nCreating service shop_web\n$/);
-  await writeFile(join(folder, 'compose.yaml'), FILE);
-  const tasks = () =>
-    docker('stack', 'ps', '--format', '{{.ID}} {{.Name}} {{.DesiredState}}', 'shop');
-  const before = await tasks();
-  t.is(before.trim().split('\n').length, 3);
-  const own = ['--resolve-image', 'never', '--prune', '-c', 'compose.yaml', 'shop'];
-  await docker('stack', 'deploy', '--detach=true', ...own);
-  t.is(await tasks(), before);
-  t.is(await shoal('stack', 'diff', ...own), 'No changes.\n');
-  await shoal('stack', 'deploy', ...own);
-  t.is(await tasks(), before);
+test.serial(
+  "docker and shoal can each redeploy the other's stack without replacing tasks",
+  async (t) => {
+    await writeFile(join(folder, 'key'), 'one');
+    await writeFile(join(folder, 'compose.yaml'), `${FILE}x-nothing: 1\n`);
+    const first = await shoal('stack', 'deploy', '--resolve-image', 'never', 'shop');
+    t.regex(first, /Creating service shop_db\nCreating service shop_web\n$/);
+    await writeFile(join(folder, 'compose.yaml'), FILE);
+    const tasks = () =>
+      docker('stack', 'ps', '--format', '{{.ID}} {{.Name}} {{.DesiredState}}', 'shop');
+    const before = await tasks();
+    t.is(before.trim().split('\n').length, 3);
+    const own = ['--resolve-image', 'never', '--prune', '-c', 'compose.yaml', 'shop'];
+    await docker('stack', 'deploy', '--detach=true', ...own);
+    t.is(await tasks(), before);
+    t.is(await shoal('stack', 'diff', ...own), 'No changes.\n');
+    await shoal('stack', 'deploy', ...own);
+    t.is(await tasks(), before);
 
-  await writeFile(
-    join(folder, 'compose.yaml'),
-    FILE.replace('\n  db: {image: db, restart: always}', '').replace('depends_on: [db]', ''),
-  );
-  t.regex(await shoal('stack', 'diff', ...own), /remove service shop_db/);
-  t.true((await tasks()).includes('shop_db'), 'a difference changes nothing');
-});
+    await writeFile(
+      join(folder, 'compose.yaml'),
+      FILE.replace('\n  db: {image: db, restart: always}', '').replace('depends_on: [db]', ''),
+    );
+    t.regex(await shoal('stack', 'diff', ...own), /remove service shop_db/);
+    t.true((await tasks()).includes('shop_db'), 'a difference changes nothing');
+  },
+);
 
 test.serial(
-  'a deployment removes earlier content of its own secrets, and not those made by hand',
+  'a deployment removes old versions of its own secrets, but not manually created secrets',
   async (t) => {
     const [file, own] = [join(folder, 'token.yaml'), join(folder, 'token')];
     await writeFile(own, 'by hand');
@@ -98,7 +101,7 @@ test.serial(
   },
 );
 
-test.serial('a file that is wrong is refused before anything is built', async (t) => {
+test.serial('an invalid stack file is rejected before anything is built', async (t) => {
   const services = '{a: {build: ./nowhere, depends_on: [b]}, b: {image: b, depends_on: [a]}}';
   await writeFile(join(folder, 'wrong.yaml'), `services: ${services}`);
   await t.throwsAsync(shoal('stack', 'deploy', '-c', 'wrong.yaml', 'wrong'), {
@@ -106,24 +109,27 @@ test.serial('a file that is wrong is refused before anything is built', async (t
   });
 });
 
-test.serial('a wrong x-cron or x-autoscale is refused before anything is deployed', async (t) => {
-  for (const [key, message] of [
-    ['x-cron: "99 3 * * *"', /wrong.yaml:3: services.b: cron.schedule/],
-    ['x-autoscale: {mux: 4}', /wrong.yaml:3: services.b: autoscale.mux is unknown/],
-  ] as const) {
-    await writeFile(
-      join(folder, 'wrong.yaml'),
-      `services:\n  a: {image: a}\n  b: {image: b, ${key}}`,
-    );
-    await t.throwsAsync(
-      shoal('stack', 'deploy', '--resolve-image', 'never', '-c', 'wrong.yaml', 'wrong'),
-      { message },
-    );
-    t.notRegex(await docker('service', 'ls'), /wrong_/);
-  }
-});
+test.serial(
+  'an invalid x-cron or x-autoscale is rejected before anything is deployed',
+  async (t) => {
+    for (const [key, message] of [
+      ['x-cron: "99 3 * * *"', /wrong.yaml:3: services.b: cron.schedule/],
+      ['x-autoscale: {mux: 4}', /wrong.yaml:3: services.b: autoscale.mux is unknown/],
+    ] as const) {
+      await writeFile(
+        join(folder, 'wrong.yaml'),
+        `services:\n  a: {image: a}\n  b: {image: b, ${key}}`,
+      );
+      await t.throwsAsync(
+        shoal('stack', 'deploy', '--resolve-image', 'never', '-c', 'wrong.yaml', 'wrong'),
+        { message },
+      );
+      t.notRegex(await docker('service', 'ls'), /wrong_/);
+    }
+  },
+);
 
-test.serial('a config that no service uses is there once after a rotation', async (t) => {
+test.serial('rotating an unused config leaves exactly one copy', async (t) => {
   const file = join(folder, 'settings');
   await writeFile(file, 'one');
   // The managers can select a config by its labels, so a duplicate would be used twice.
@@ -136,7 +142,7 @@ test.serial('a config that no service uses is there once after a rotation', asyn
   t.is(Buffer.from(JSON.parse(data), 'base64').toString(), 'two');
 });
 
-test.serial('a secret gets new content in all services, also after an interruption', async (t) => {
+test.serial('rotating a secret updates all services, even after an interruption', async (t) => {
   const [first, second] = [join(folder, 'first'), join(folder, 'second')];
   await writeFile(first, 'one');
   await writeFile(second, 'two');

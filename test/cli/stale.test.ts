@@ -7,7 +7,7 @@ import { EngineHost } from '../support/engine-host.ts';
 
 const MAIN = fileURLToPath(new URL('../../cli/main.ts', import.meta.url));
 
-test('--stale shows what there is without a leader, on lists and nowhere else', async (t) => {
+test('--stale reads state without a leader, and only list commands accept it', async (t) => {
   const host = await EngineHost.start();
   t.teardown(() => host.close());
   host.consensus.barrierError = new ShoalError('unavailable', 'no leader');

@@ -11,7 +11,7 @@ import { httpJson } from '../support/engine-http.ts';
 
 const quiet = () => undefined;
 
-test('a volume goes to a file and back, its containers paused meanwhile', async (t) => {
+test('a volume is saved to a file and restored while its containers are paused', async (t) => {
   const host = await EngineHost.start();
   const folder = await mkdtemp(join(tmpdir(), 'shoal-volume-files-'));
   t.teardown(async () => {

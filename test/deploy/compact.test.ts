@@ -8,7 +8,7 @@ import { compact } from '../../deploy/compact.ts';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 
-test('comments and spaces at the end go, the rest stays where it was', (t) => {
+test('compact() removes comments and trailing spaces, and keeps the position of all other code', (t) => {
   const source = `/** What it is.
  * And \`more.
  */
@@ -35,7 +35,7 @@ for (const [what, source] of [
   ['a comment that begins behind code', 'one(); /* here\n/* there */ two();'],
   ['code behind a comment', '/* why\n */ one();'],
 ] as const) {
-  test(`${what}: the source is left as it is`, (t) => {
+  test(`compact() leaves the source unchanged: ${what}`, (t) => {
     t.is(compact(source), source);
   });
 }
@@ -53,7 +53,7 @@ function printed(source: string): string {
   }).code;
 }
 
-test("each of the daemons' sources is the same program, and a tenth shorter at least", (t) => {
+test('compact() preserves the meaning of every daemon source and cuts the total size by 10% or more', (t) => {
   let before = 0;
   let after = 0;
   for (const name of globSync('{agent,manager,shared}/**/*.ts', { cwd: ROOT })) {

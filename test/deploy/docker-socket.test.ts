@@ -43,7 +43,7 @@ function host(t: ExecutionContext) {
   };
 }
 
-test('the set-up links /run/docker.sock to shoald, also after a boot, until Docker is installed', (t) => {
+test('setup links /run/docker.sock to shoald, also after a reboot, until Docker is installed', (t) => {
   const { link, rule, setUp, installDocker } = host(t);
   setUp();
   setUp();
@@ -55,7 +55,7 @@ test('the set-up links /run/docker.sock to shoald, also after a boot, until Dock
   t.false(existsSync(rule));
 });
 
-test('the set-up leaves the socket of another daemon alone', (t) => {
+test('setup does not touch the socket of another daemon', (t) => {
   const { link, setUp, installDocker } = host(t);
   writeFileSync(link, 'theirs');
   setUp();
@@ -65,7 +65,7 @@ test('the set-up leaves the socket of another daemon alone', (t) => {
   t.true(existsSync(link));
 });
 
-test('the set-up links the socket only when both units of an installed Docker are disabled and stopped', (t) => {
+test('setup links the socket only if both units of an installed Docker are disabled and stopped', (t) => {
   const { link, rule, setUp, installDocker, setUnits } = host(t);
   installDocker();
   for (const verb of ['is-enabled', 'is-active']) {
@@ -82,7 +82,7 @@ test('the set-up links the socket only when both units of an installed Docker ar
   }
 });
 
-test('the set-up replaces the socket file of a stopped Docker, but not that of a running one', async (t) => {
+test('setup replaces the socket file of a stopped Docker, but not that of a running one', async (t) => {
   const { link, rule, setUpAsync, installDocker, setUnits } = host(t);
   installDocker();
   setUnits();

@@ -26,7 +26,7 @@ test('shoal local prints help for --help in any position, and creates nothing', 
   });
 });
 
-test('shoal setup prints help for --help after other words', async (t) => {
+test('shoal setup prints help for --help after other arguments', async (t) => {
   const { stdout } = await run(SHOAL, ['setup', 'now', '--help']);
   t.regex(stdout, /^Usage: shoal setup/);
 });

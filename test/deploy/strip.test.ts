@@ -26,7 +26,7 @@ function checkout(t: ExecutionContext, sources: Readonly<Record<string, string>>
   return { copy, strip, run };
 }
 
-test('a program and its worker run from the copy, and neither strips types itself', (t) => {
+test('a program and its worker run from the stripped copy without stripping types at run time', (t) => {
   const { strip, run } = checkout(t, {
     'shared/name.ts': 'export const name = (of: string): string => of.concat(`  \n`);\n',
     'agent/worker.ts': `import { name } from '../shared/name.ts';
@@ -40,7 +40,7 @@ new Worker(new URL('./worker.ts', import.meta.url));\n`,
   t.is(stdout, 'false  \nfalse  \n', stderr);
 });
 
-test('an error in the copy is told at the line and column of its source', (t) => {
+test('an error in the stripped copy reports the line and column of the original source', (t) => {
   const { strip, run } = checkout(t, {
     'agent/main.ts': `type Unused = Readonly<{
   a: number;
@@ -52,7 +52,7 @@ fail('here');\n`,
   t.regex(run('agent/main.js').stderr, /agent\/main\.js:4:46/);
 });
 
-test('a source that is no TypeScript fails the making of the copy', (t) => {
+test('creating the stripped copy fails on invalid TypeScript', (t) => {
   const { strip, copy } = checkout(t, { 'agent/main.ts': 'const const: = 1;\n' });
   t.throws(strip);
   t.false(existsSync(join(copy, 'agent/main.js')));

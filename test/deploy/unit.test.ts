@@ -8,7 +8,7 @@ const unitFor = (root: string) =>
   execFileSync('sh', [`${SYSTEMD}unit.sh`, root], { encoding: 'utf8' });
 const entryOf = (unit: string, key: string) => new RegExp(`^${key}=(.*)$`, 'm').exec(unit)?.[1];
 
-test('the unit of a host starts the shoald of its folder, with the flags of the template', (t) => {
+test("the systemd unit starts shoald from its installation directory with the template's flags", (t) => {
   const template = readFileSync(`${SYSTEMD}shoald.service`, 'utf8');
   const unit = unitFor('/usr/lib/node_modules/shoal');
   const flags = entryOf(template, 'ExecStart')?.replace(/^\S+/, '');
@@ -19,7 +19,7 @@ test('the unit of a host starts the shoald of its folder, with the flags of the 
   }
 });
 
-test('a folder may have a blank and a percent sign in its name', (t) => {
+test('the installation directory can contain a space and a percent sign', (t) => {
   const unit = unitFor('/opt/my 5% & more/shoal');
   t.regex(entryOf(unit, 'ExecStart') ?? '', /^"\/opt\/my 5%% & more\/shoal\/deploy\/shoald" --/);
   t.is(entryOf(unit, 'RequiresMountsFor'), '"/opt/my 5%% & more/shoal"');

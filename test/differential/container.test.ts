@@ -8,17 +8,22 @@ const FOREVER = 'exec sleep 1000';
 /** The invalid requests for which Shoal has a message of its own. */
 const OWN_MESSAGES = /"Image":""|CapAdd|"Name":"x"/;
 
-compare('a container of a minimal request, in each API version', async (engine) => {
-  await engine.observe('create', 'POST /containers/create?name=plain', { body: { Image: IMAGE } });
-  await observeContainer(engine, 'plain', 'created');
-  await engine.observe('start', 'POST /containers/plain/start');
-  for (const version of ['1.51', '1.44', '1.41', '1.24']) {
-    await observeContainer(engine, 'plain', `API ${version}`, { version });
-  }
-  await remove(engine, 'plain');
-});
+compare(
+  'a container created from a minimal request matches Docker in each API version',
+  async (engine) => {
+    await engine.observe('create', 'POST /containers/create?name=plain', {
+      body: { Image: IMAGE },
+    });
+    await observeContainer(engine, 'plain', 'created');
+    await engine.observe('start', 'POST /containers/plain/start');
+    for (const version of ['1.51', '1.44', '1.41', '1.24']) {
+      await observeContainer(engine, 'plain', `API ${version}`, { version });
+    }
+    await remove(engine, 'plain');
+  },
+);
 
-compare('requests as SDKs send them', async (engine) => {
+compare('container requests in the form that SDKs send match Docker', async (engine) => {
   const bodies = [
     '"cmd":["true"],"hostConfig":{"memory":67108864,"readonlyRootfs":true,"mounts":[{"type":"tmpfs","target":"/t"}]},"networkingconfig":{"endpointsconfig":{"bridge":{"gwpriority":3}}}',
     '"HostConfig":{"Ulimits":[{"Name":"memlock","Soft":9223372036854775807,"Hard":9223372036854775807}],"PidsLimit":-1}',
@@ -38,7 +43,7 @@ compare('requests as SDKs send them', async (engine) => {
   }
 });
 
-compare('the life cycle of a container, with its events', async (engine) => {
+compare('the container lifecycle and its events match Docker', async (engine) => {
   await observeEvents(engine, 'life cycle', async () => {
     const HostConfig = { Binds: ['life:/data'] };
     await run(engine, 'life', FOREVER, { Labels: { team: 'shop' }, HostConfig });
@@ -71,7 +76,7 @@ compare('the life cycle of a container, with its events', async (engine) => {
   });
 });
 
-compare('exec', async (engine) => {
+compare('exec matches Docker', async (engine) => {
   await run(engine, 'box', FOREVER);
   const exec = async (body: object) => {
     const label = JSON.stringify(body);
@@ -121,7 +126,7 @@ compare('exec', async (engine) => {
   await long.inspect('after the removal');
 });
 
-compare('logs', async (engine) => {
+compare('container logs match Docker', async (engine) => {
   const script = 'echo one; usleep 50000; echo two >&2; usleep 50000; echo three; printf open';
   for (const Tty of [false, true]) {
     await run(engine, 'talk', script, { Tty });
@@ -167,7 +172,7 @@ compare('logs', async (engine) => {
   }
 });
 
-compare('stats, top, changes and archives', async (engine) => {
+compare('stats, top, changes and archives match Docker', async (engine) => {
   const HostConfig = { Memory: 2 ** 26, PidsLimit: 20 };
   await run(engine, 'busy', `echo x >/tmp/file; rm /etc/group; echo ready; ${FOREVER}`, {
     HostConfig,
@@ -211,7 +216,7 @@ compare('stats, top, changes and archives', async (engine) => {
   await remove(engine, 'busy');
 });
 
-compare('health checks and restart policies', async (engine) => {
+compare('health checks and restart policies match Docker', async (engine) => {
   const Test = ['CMD-SHELL', 'echo sick; exit 1'];
   const Healthcheck = { Test, Retries: 1, Interval: 3600e9, StartPeriod: 1e6, StartInterval: 1e6 };
   await run(engine, 'sick', FOREVER, { Healthcheck: { ...Healthcheck, Interval: 2e8 } });
@@ -242,7 +247,7 @@ compare('health checks and restart policies', async (engine) => {
   await remove(engine, 'sick', 'again');
 });
 
-compare('filters of the list, and prune', async (engine) => {
+compare('container list filters and prune match Docker', async (engine) => {
   await create(engine, 'first', { Labels: { a: '1' } });
   await run(engine, 'second', 'exit 2', { Labels: { a: '2' } });
   await engine.request('POST /containers/second/wait');
@@ -297,7 +302,7 @@ compare('filters of the list, and prune', async (engine) => {
   await remove(engine, 'first', 'third');
 });
 
-compare('invalid requests', async (engine) => {
+compare('responses to invalid container requests match Docker', async (engine) => {
   for (const line of [
     'GET /containers/x/json',
     'POST /containers/x/start',
@@ -352,7 +357,7 @@ compare('invalid requests', async (engine) => {
   await remove(engine, 'taken');
 });
 
-compare('the container of a task', async (engine) => {
+compare('the container of a task matches Docker', async (engine) => {
   await engine.ok('network create -d overlay back');
   const flags = `--network back --mount src=kept,dst=/data --mount type=tmpfs,dst=/fast --limit-memory 64m --env A=1
     --publish mode=host,published=8081,target=80 --dns 192.0.2.53 --host db:192.0.2.7 --stop-grace-period 0s`;

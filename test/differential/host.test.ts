@@ -5,7 +5,7 @@ import { differentialSuite } from './support/suite.ts';
 const compare = differentialSuite({ name: 'dh', section: 'Networks, volumes and the host' });
 const FOREVER = 'exec sleep 1000';
 
-compare('version, info and ping', async (engine) => {
+compare('version, info and ping match Docker', async (engine) => {
   for (const version of ['1.51', '1.48', '1.41']) {
     await engine.observe('version', 'GET /version', { version });
     await engine.observe('info', 'GET /info', {
@@ -20,7 +20,7 @@ compare('version, info and ping', async (engine) => {
   await engine.observe('old-version', 'GET /info', { version: '1.12' });
 });
 
-compare('networks', async (engine) => {
+compare('networks match Docker', async (engine) => {
   await engine.observe('builtin-network', 'GET /networks', { unordered: { '': 'Name' } });
   const config = (...Config: object[]) => ({ IPAM: { Config } });
   const bodies = [
@@ -74,7 +74,7 @@ compare('networks', async (engine) => {
   }
 });
 
-compare('containers on networks, with events', async (engine) => {
+compare('network attachments of containers and their events match Docker', async (engine) => {
   await observeEvents(engine, 'networks', async () => {
     await engine.ok('network create --subnet 10.201.0.0/24 front');
     await engine.observe('refusal', 'POST /networks/create', { body: { Name: 'front' } });
@@ -104,7 +104,7 @@ compare('containers on networks, with events', async (engine) => {
   });
 });
 
-compare('volumes and disk usage, with events', async (engine) => {
+compare('volumes, disk usage and their events match Docker', async (engine) => {
   const unordered = { '*.Volumes': 'Name', '*.VolumesDeleted': '' };
   await engine.observe('volume', 'GET /volumes');
   await observeEvents(engine, 'volumes', async () => {

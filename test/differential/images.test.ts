@@ -37,7 +37,7 @@ function importImage(engine: Engine, name: string, query = '') {
   return engine.observe('image-import', line, { body: EMPTY_TAR });
 }
 
-compare('import, inspect, list and history', async (engine) => {
+compare('image import, inspect, list and history match Docker', async (engine) => {
   await importImage(engine, 'one', '&message=note&changes=CMD%20["a"]');
   for (const version of [engine.running.apiVersion, '1.44']) {
     const options = { version, measured, label: version };
@@ -60,7 +60,7 @@ compare('import, inspect, list and history', async (engine) => {
   await engine.observe('image-platform', 'GET /images/one/history?platform=linux');
 });
 
-compare('tag, save, delete, load and prune, with their events', async (engine) => {
+compare('image tag, save, delete, load, prune and their events match Docker', async (engine) => {
   const since = Date.now() / 1000;
   await importImage(engine, 'two');
   await engine.observe('image-tag', 'POST /images/two/tag?repo=copy&tag=1');
@@ -81,7 +81,7 @@ compare('tag, save, delete, load and prune, with their events', async (engine) =
   }
 });
 
-compare('the configuration and history of a build with buildx', async (engine) => {
+compare('the configuration and history of a buildx build match Docker', async (engine) => {
   await engine.ok('build -q -t built -', { input: DOCKERFILE });
   const { body: image } = await engine.request('GET /images/built/json');
   engine.record('build-config', image.Config);
@@ -97,18 +97,21 @@ compare('the configuration and history of a build with buildx', async (engine) =
   await engine.ok('rmi built');
 });
 
-compare('the configuration of a classic build and of a commit', async (engine) => {
-  await engine.ok('build -q -t classic -', { input: DOCKERFILE, env: { DOCKER_BUILDKIT: '0' } });
-  engine.record('build-config', (await engine.request('GET /images/classic/json')).body.Config);
-  await engine.ok('create --name source -e B=2 classic');
-  const query = 'container=source&repo=committed&author=me&comment=note&changes=EXPOSE%2081';
-  await engine.observe('commit', `POST /commit?${query}`);
-  const { Config, Author, Comment } = (await engine.request('GET /images/committed/json')).body;
-  engine.record('commit-image', { Config, Author, Comment });
-  await engine.observe('image-error', 'DELETE /images/classic');
-});
+compare(
+  'the image configuration after a classic build or a commit matches Docker',
+  async (engine) => {
+    await engine.ok('build -q -t classic -', { input: DOCKERFILE, env: { DOCKER_BUILDKIT: '0' } });
+    engine.record('build-config', (await engine.request('GET /images/classic/json')).body.Config);
+    await engine.ok('create --name source -e B=2 classic');
+    const query = 'container=source&repo=committed&author=me&comment=note&changes=EXPOSE%2081';
+    await engine.observe('commit', `POST /commit?${query}`);
+    const { Config, Author, Comment } = (await engine.request('GET /images/committed/json')).body;
+    engine.record('commit-image', { Config, Author, Comment });
+    await engine.observe('image-error', 'DELETE /images/classic');
+  },
+);
 
-compare('push, pull and distribution inspect', async (engine) => {
+compare('push, pull and distribution inspect match Docker', async (engine) => {
   const config = `${engine.running.directory}/registry`;
   await engine.onHost(`printf 'version: 0.1\\nstorage: {inmemory: {}}\\nhttp: {addr: "${REGISTRY}"}\\n' > ${config}
     setsid docker-registry serve ${config} >/dev/null 2>&1 </dev/null &`);

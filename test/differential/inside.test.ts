@@ -81,23 +81,32 @@ async function probeContainer(engine: Engine, flags: readonly string[], mayFail:
 const withUsers = (modes: readonly string[]) =>
   USERS.flatMap((user) => modes.map((mode) => words(`-u ${user} ${mode}`)));
 
-compare('docker run, by user and mode', async (engine) => {
-  const modes = ['', '-t', '-i', '--init', '--privileged', '--security-opt no-new-privileges'];
-  for (const flags of sample(withUsers(modes), 3)) {
-    await probe(engine, 'run', ['run', '--rm', '--network', 'none', ...flags, PROBE, '/probe']);
-  }
-});
+compare(
+  'the process environment of docker run matches Docker for each user and mode',
+  async (engine) => {
+    const modes = ['', '-t', '-i', '--init', '--privileged', '--security-opt no-new-privileges'];
+    for (const flags of sample(withUsers(modes), 3)) {
+      await probe(engine, 'run', ['run', '--rm', '--network', 'none', ...flags, PROBE, '/probe']);
+    }
+  },
+);
 
-compare('docker exec, by user and mode', async (engine) => {
-  const flags = '--name execs --network none -t -u www --group-add 4242 --ulimit nofile=100:200';
-  await engine.ok(`run -d ${flags} ${PROBE} sleep 600`);
-  for (const flags of sample(withUsers(['', '-t', '-i', '--privileged', '-e HOME= -w /tmp']), 3)) {
-    await probe(engine, 'run', ['exec', ...flags, 'execs', '/probe']);
-  }
-  await engine.ok('rm -f execs');
-});
+compare(
+  'the process environment of docker exec matches Docker for each user and mode',
+  async (engine) => {
+    const flags = '--name execs --network none -t -u www --group-add 4242 --ulimit nofile=100:200';
+    await engine.ok(`run -d ${flags} ${PROBE} sleep 600`);
+    for (const flags of sample(
+      withUsers(['', '-t', '-i', '--privileged', '-e HOME= -w /tmp']),
+      3,
+    )) {
+      await probe(engine, 'run', ['exec', ...flags, 'execs', '/probe']);
+    }
+    await engine.ok('rm -f execs');
+  },
+);
 
-compare('health checks', async (engine) => {
+compare('the process environment of health checks matches Docker', async (engine) => {
   for (const user of sample(USERS, 1)) {
     const check = ['--health-cmd', '/probe /tmp/view', '--health-interval', '500ms'];
     const id = await engine.ok([
@@ -117,7 +126,7 @@ function readWhenReady(path: string): string {
   return `for _ in $(seq 600); do [ -e ${path} ] || sleep 0.1; done; cat ${path}`;
 }
 
-compare('service tasks', async (engine) => {
+compare('the process environment of service tasks matches Docker', async (engine) => {
   await engine.ok('secret create token -', { input: 'value' });
   const rows = [
     '--secret token',
@@ -144,17 +153,20 @@ compare('service tasks', async (engine) => {
 });
 
 for (const [builder, options] of Object.entries({ classic: CLASSIC, buildkit: {} })) {
-  compare(`RUN steps of the ${builder} builder`, async (engine) => {
-    for (const user of sample(USERS, 1)) {
-      const input = `FROM ${PROBE}\nUSER ${user}\nRUN ["/probe", "/tmp/view"]\n`;
-      await engine.ok('build -q --no-cache -t step -', { ...options, input });
-      const view = await engine.ok('run --rm --network none step cat /tmp/view');
-      recordView(engine, `${builder}-step`, user, view);
-    }
-  });
+  compare(
+    `the process environment of RUN steps in the ${builder} builder matches Docker`,
+    async (engine) => {
+      for (const user of sample(USERS, 1)) {
+        const input = `FROM ${PROBE}\nUSER ${user}\nRUN ["/probe", "/tmp/view"]\n`;
+        await engine.ok('build -q --no-cache -t step -', { ...options, input });
+        const view = await engine.ok('run --rm --network none step cat /tmp/view');
+        recordView(engine, `${builder}-step`, user, view);
+      }
+    },
+  );
 }
 
-compare('commands that cannot start', async (engine) => {
+compare('commands that cannot start fail as in Docker', async (engine) => {
   await engine.ok(`run -d --name failures --network none ${PROBE} sleep 600`);
   const commands = words('nosuch /nosuch ./nosuch /etc/passwd /etc /etc/passwd/x /crlf /text');
   const limiter = new Limiter(2);
@@ -187,12 +199,12 @@ const tableFlags = (group: (typeof GROUPS)[string]) =>
   );
 
 for (const [title, group] of sample(Object.entries(GROUPS), 2)) {
-  compare(`flag table: ${title}`, (engine) =>
+  compare(`the process environment matches Docker for the flag table: ${title}`, (engine) =>
     probeContainer(engine, tableFlags(group).flat(), false),
   );
 }
 
-compare('seeded combinations of flags', async (engine) => {
+compare('seeded combinations of flags match Docker', async (engine) => {
   const random = new SeededRandom(SEED);
   // These flags depend on another flag of their row.
   const dependent = /^--(network|ip6?|link.*|mac-address|publish.*|memory-swap|cpu-(period|quota))/;

@@ -67,7 +67,7 @@ for (const [title, flags] of rows) {
   });
 }
 
-compare('docker run: flags that are refused', async (engine) => {
+compare('docker run: flags that Shoal rejects are compared with Docker', async (engine) => {
   for (const [flag, [value]] of Object.entries(REFUSED)) {
     await lifeWith(engine, ['--network', 'none', `--${flag}`, value]);
   }

@@ -53,7 +53,7 @@ async function observeRows(engine: Engine, rows: readonly (readonly [string, Reg
   }
 }
 
-compare('a new cluster and its node', async (engine) => {
+compare('a new cluster and its node match Docker', async (engine) => {
   await observeCluster(engine, 'new');
   await engine.observe('swarm-unlock-key', 'GET /swarm/unlockkey');
   await updateByCli(engine, wordsOf('swarm update --cert-expiry 8760h --task-history-limit 2'));
@@ -78,7 +78,7 @@ compare('a new cluster and its node', async (engine) => {
 });
 
 for (const kind of ['secret', 'config']) {
-  compare(`a ${kind} from creation to removal`, async (engine) => {
+  compare(`a ${kind} matches Docker from creation to removal`, async (engine) => {
     const since = (Date.now() / 1000).toFixed(3);
     const [path, Data] = [`/${kind}s`, 'dGV4dA=='];
     for (const body of [
@@ -116,7 +116,7 @@ for (const kind of ['secret', 'config']) {
   });
 }
 
-compare('overlay networks', async (engine) => {
+compare('overlay networks match Docker', async (engine) => {
   const subnet = { Subnet: '10.130.0.0/24', IPRange: '10.130.0.128/25', Gateway: '10.130.0.1' };
   for (const [label, fields] of Object.entries({
     minimal: {},
@@ -147,7 +147,7 @@ compare('overlay networks', async (engine) => {
   await engine.observe('overlay-ingress', 'GET /networks/ingress');
 });
 
-compare('a stack with each compose key, and each filter', async (engine) => {
+compare('a stack with every Compose key, and every list filter, match Docker', async (engine) => {
   await engine.ok(`stack deploy --detach --resolve-image never -c ${FILES}/keys.yaml k`);
   const task = await taskIn(engine, 'k_all', 'running');
   await observeService(engine, 'k_all', 'stack');
@@ -170,7 +170,7 @@ compare('a stack with each compose key, and each filter', async (engine) => {
 });
 
 if (IS_FULL_RUN) {
-  compare('each row of the flag tables succeeds or fails alike', async (engine) => {
+  compare('each row of the flag tables succeeds or fails as in Docker', async (engine) => {
     // Shoal lacks cluster volumes, and the other rows of volumes belong to the host.
     await observeRows(
       engine,

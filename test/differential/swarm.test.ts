@@ -64,51 +64,48 @@ async function observeFlags(engine: Engine, flags: string): Promise<void> {
   await engine.request('DELETE /services/row');
 }
 
-compare('each flag of docker service create', async (engine) => {
+compare('each flag of docker service create matches Docker', async (engine) => {
   for (const flags of sample(ROWS, 12)) await observeFlags(engine, flags);
 });
 
-compare('seeded combinations of flags', async (engine) => {
+compare('seeded combinations of flags match Docker', async (engine) => {
   const random = new SeededRandom(SEED);
   for (let round = 0; round < (IS_FULL_RUN ? 20 : 3); round++) {
     await observeFlags(engine, pick(FLAGS, 8, random).join(' '));
   }
 });
 
-compare(
-  'each flag of docker service update, and an update that changes nothing',
-  async (engine) => {
-    await engine.ok([...`${CREATE_IDLE} --name all`.split(' '), ...ALL_FLAGS, ...CREATE_ARGS]);
-    await observeService(engine, 'all', 'created');
-    const rows = Object.entries({ ...ADDED, ...REMOVED }).map(([flag, [value]]) => [
-      `--${flag}`,
-      value,
+compare('each flag of docker service update, and a no-op update, match Docker', async (engine) => {
+  await engine.ok([...`${CREATE_IDLE} --name all`.split(' '), ...ALL_FLAGS, ...CREATE_ARGS]);
+  await observeService(engine, 'all', 'created');
+  const rows = Object.entries({ ...ADDED, ...REMOVED }).map(([flag, [value]]) => [
+    `--${flag}`,
+    value,
+  ]);
+  const others = [['--force'], ['--image', 'other:2'], ['--generic-resource-add', 'GPU=1']];
+  for (const [index, flags] of sample([...rows, ...others], 5).entries()) {
+    const { code } = await updateByCli(engine, [
+      'service',
+      'update',
+      '-d',
+      '--no-resolve-image',
+      ...flags,
+      // A sample can remove what it never added. The label makes each update a change.
+      `--label-add=step=${index}`,
+      'all',
     ]);
-    const others = [['--force'], ['--image', 'other:2'], ['--generic-resource-add', 'GPU=1']];
-    for (const [index, flags] of sample([...rows, ...others], 5).entries()) {
-      const { code } = await updateByCli(engine, [
-        'service',
-        'update',
-        '-d',
-        '--no-resolve-image',
-        ...flags,
-        // A sample can remove what it never added. The label makes each update a change.
-        `--label-add=step=${index}`,
-        'all',
-      ]);
-      engine.record('service-update', code, { label: flags.join(' ') });
-      await observeService(engine, 'all', flags.join(' '), 'service-idle');
-    }
-    await updateByCli(engine, ['service', 'update', '-d', '--no-resolve-image', 'all']);
-    const { Spec, PreviousSpec } = (await engine.request('GET /services/all')).body;
-    engine.record('service-unchanged', {
-      canRollBack: Spec.Labels.step !== PreviousSpec.Labels.step,
-    });
-    await engine.request('DELETE /services/all');
-  },
-);
+    engine.record('service-update', code, { label: flags.join(' ') });
+    await observeService(engine, 'all', flags.join(' '), 'service-idle');
+  }
+  await updateByCli(engine, ['service', 'update', '-d', '--no-resolve-image', 'all']);
+  const { Spec, PreviousSpec } = (await engine.request('GET /services/all')).body;
+  engine.record('service-unchanged', {
+    canRollBack: Spec.Labels.step !== PreviousSpec.Labels.step,
+  });
+  await engine.request('DELETE /services/all');
+});
 
-compare('flags that Shoal rejects', async (engine) => {
+compare('service flags that Shoal rejects are compared with Docker', async (engine) => {
   for (const [flags] of sample(REFUSED, 3)) {
     const { code } = await engine.docker(
       `${CREATE_IDLE} --name row --replicas 0 ${flags} ${IMAGE}`,
@@ -118,7 +115,7 @@ compare('flags that Shoal rejects', async (engine) => {
   }
 });
 
-compare('bodies that SDKs send, and the inspected spec sent back', async (engine) => {
+compare('service specs from SDKs and resubmitted inspect output match Docker', async (engine) => {
   for (const [kind, bodies] of [
     ['service-create', ACCEPTED],
     ['service-warning', WITHOUT_EFFECT],
@@ -141,7 +138,7 @@ compare('bodies that SDKs send, and the inspected spec sent back', async (engine
   }
 });
 
-compare('invalid bodies and requests', async (engine) => {
+compare('responses to invalid bodies and requests match Docker', async (engine) => {
   for (const [label, fields] of Object.entries(INVALID)) {
     const body = { Name: 'raw', ...fields };
     await engine.observe(`service-error ${label}`, 'POST /services/create', { body, label });
@@ -173,7 +170,7 @@ compare('invalid bodies and requests', async (engine) => {
   }
 });
 
-compare('a running service through an update and a rollback', async (engine) => {
+compare('a running service matches Docker during an update and a rollback', async (engine) => {
   const since = (Date.now() / 1000).toFixed(3);
   const quick = '--stop-signal KILL --update-monitor 1ms --rollback-monitor 1ms';
   const flags = `--name live --label a=b --network flags-net --publish 7300:80 --publish mode=host,target=81,published=7301 ${quick}`;
@@ -243,7 +240,7 @@ compare('a running service through an update and a rollback', async (engine) => 
   });
 });
 
-compare('tasks that complete, fail, are rejected or stay pending', async (engine) => {
+compare('completed, failed, rejected and pending tasks match Docker', async (engine) => {
   const rows = [
     ['complete', '--mode replicated-job', 'true'],
     ['failed', '--restart-condition none', 'false'],

@@ -62,7 +62,7 @@ function docker(args: readonly string[]): Promise<Output> {
   });
 }
 
-test('users have their rights by their certificates, on managers and workers', async (t) => {
+test('client certificates determine user permissions on both managers and workers', async (t) => {
   const [h1, h2] = [cluster.host(1), cluster.host(2)];
   const argumentsOf = (name: string, host: Host, command: string) => {
     const keys = `--tls --tlscacert ${FOLDER}/ca.pem --tlscert ${FOLDER}/${name}.pem --tlskey ${FOLDER}/${name}.key`;

@@ -12,7 +12,7 @@ test.after.always(() => cluster.down());
 const asks = async (host: Host, container: string, name: string) =>
   cluster.ok(host, `exec ${container} timeout 5 wget -qO- http://${name}${PAGE}`);
 
-test.serial('containers and services of all hosts find each other by name', async (t) => {
+test.serial('containers and services on all hosts resolve each other by name', async (t) => {
   const [manager, left, right] = [1, 2, 3].map((index) => cluster.host(index)) as [
     Host,
     Host,
@@ -64,30 +64,33 @@ test.serial('containers and services of all hosts find each other by name', asyn
   t.regex(await asks(host, id, 'store'), /^Hello from first /);
 });
 
-test.serial('they keep their network through the end of daemons and of a host', async (t) => {
-  const [manager, left, right] = [1, 2, 3].map((index) => cluster.host(index)) as [
-    Host,
-    Host,
-    Host,
-  ];
-  await Promise.all([
-    cluster.local('kill', '--host', left.name),
-    cluster.local('kill', '--host', right.name, '--only', 'agent'),
-    cluster.local('kill', '--host', manager.name, '--only', 'manager'),
-  ]);
-  await cluster.local('start', '--host', left.name);
-  await until('the container of the host without power', () => asks(right, 'app', 'store'));
-  t.regex(await until('the other way', () => asks(left, 'db', 'app')), /^Hello from app /);
-  await until('the manager to answer', () => cluster.nodes(manager));
-  const refused = await cluster.docker(manager, 'network rm shared');
-  t.regex(refused.stderr, /network shared is in use by service web/);
-  await cluster.ok(manager, 'service rm web');
-  t.regex((await cluster.docker(manager, 'network rm shared')).stderr, /is in use by task/);
-  await Promise.all([cluster.ok(left, 'rm -f db'), cluster.ok(right, 'rm -f app')]);
-  // The network can be removed only if no attachment was leaked or duplicated.
-  await until('the network to be unused', async () => {
-    const { code, stderr } = await cluster.docker(manager, 'network rm shared');
-    if (code !== 0) throw new Error(stderr);
-    return true;
-  });
-});
+test.serial(
+  'containers and services keep their network after daemon and host failures',
+  async (t) => {
+    const [manager, left, right] = [1, 2, 3].map((index) => cluster.host(index)) as [
+      Host,
+      Host,
+      Host,
+    ];
+    await Promise.all([
+      cluster.local('kill', '--host', left.name),
+      cluster.local('kill', '--host', right.name, '--only', 'agent'),
+      cluster.local('kill', '--host', manager.name, '--only', 'manager'),
+    ]);
+    await cluster.local('start', '--host', left.name);
+    await until('the container of the host without power', () => asks(right, 'app', 'store'));
+    t.regex(await until('the other way', () => asks(left, 'db', 'app')), /^Hello from app /);
+    await until('the manager to answer', () => cluster.nodes(manager));
+    const refused = await cluster.docker(manager, 'network rm shared');
+    t.regex(refused.stderr, /network shared is in use by service web/);
+    await cluster.ok(manager, 'service rm web');
+    t.regex((await cluster.docker(manager, 'network rm shared')).stderr, /is in use by task/);
+    await Promise.all([cluster.ok(left, 'rm -f db'), cluster.ok(right, 'rm -f app')]);
+    // The network can be removed only if no attachment was leaked or duplicated.
+    await until('the network to be unused', async () => {
+      const { code, stderr } = await cluster.docker(manager, 'network rm shared');
+      if (code !== 0) throw new Error(stderr);
+      return true;
+    });
+  },
+);

@@ -69,80 +69,83 @@ function filesOf(folder: string): Promise<Buffer[]> {
   });
 }
 
-test.serial('managers lock themselves, are unlocked, change keys and stop doing so', async (t) => {
-  const [first, second, third] = [cluster.host(1), cluster.host(2), cluster.host(3)];
-  const { stdout } = await cluster.docker(first, 'swarm unlock-key');
-  t.is(stdout.trim(), '');
-  t.regex(await cluster.ok(first, 'swarm update --autolock=true'), /SWMKEY-1-/);
-  const key = await keyAt(second);
-  for (const host of cluster.hosts) await isLockedOnDisk(host);
-
-  await restart(third);
-  t.is(await stateOf(third), 'locked');
-  const refused = await cluster.docker(third, 'node ls');
-  t.true(refused.stderr.includes('Swarm is encrypted and needs to be unlocked'), refused.stderr);
-  const wrong = await unlock(third, `SWMKEY-1-${'A'.repeat(43)}`);
-  t.true(wrong.stderr.includes('swarm could not be unlocked: invalid key provided'), wrong.stderr);
-  t.is((await unlock(third, key)).code, 0);
-  await isMember(third, third);
-  t.true((await unlock(third, key)).stderr.includes('swarm is not locked'));
-
-  await cluster.local('kill', '--host', second.name, '--only', 'manager');
-  await isMember(second, second);
-
-  await cluster.local('stop', '--host', third.name);
-  await cluster.ok(first, 'swarm unlock-key --rotate');
-  const fresh = await keyAt(first);
-  t.not(fresh, key);
-  await cluster.local('start', '--host', third.name);
-  await until('it is locked', async () => (await stateOf(third)) === 'locked');
-  t.not((await unlock(third, fresh)).code, 0, 'it was away when the key changed');
-  const before = await pemOf(third);
-  t.is((await unlock(third, key)).code, 0);
-  await until('it follows the new key', async () => (await pemOf(third)) !== before);
-  await isMember(third, first);
-
-  const raw = Buffer.from(fresh.slice('SWMKEY-1-'.length), 'base64');
-  for (const host of cluster.hosts) {
-    for (const part of ['manager', 'certificates']) {
-      for (const content of await filesOf(join(host.socket, '../state', part))) {
-        t.false(content.includes(raw) || content.includes(raw.toString('base64')));
-      }
-    }
-  }
-
-  await restart(third);
-  t.not((await unlock(third, key)).code, 0);
-  t.is((await unlock(third, fresh)).code, 0);
-  await isMember(third, third);
-  await cluster.ok(first, 'swarm update --autolock=false');
-  for (const host of cluster.hosts) {
-    await until('its TLS key is open', async () => {
-      return (await tlsKey(host)) === '-----BEGIN PRIVATE KEY-----';
-    });
-  }
-  await restart(third);
-  await isMember(third, third);
-});
-
 test.serial(
-  'a manager of a promotion has all its state after it was locked and unlocked',
+  'managers support enabling autolock, unlocking, rotating the key and disabling autolock',
   async (t) => {
-    const [first, , third] = [cluster.host(1), cluster.host(2), cluster.host(3)];
-    await cluster.ok(first, 'swarm update --autolock=true');
-    const key = await keyAt(first);
-    const { name } = third;
-    await cluster.giveRole(first, 'demote', name);
-    await cluster.worker(third);
-    const id = await cluster.ok(third, 'info --format', '{{.Swarm.NodeID}}');
-    await cluster.giveRole(first, 'promote', name);
-    await isMember(third, first);
-    await isLockedOnDisk(third);
-    // The log ends with a membership change, so the snapshot that the new key triggers is taken at that entry.
+    const [first, second, third] = [cluster.host(1), cluster.host(2), cluster.host(3)];
+    const { stdout } = await cluster.docker(first, 'swarm unlock-key');
+    t.is(stdout.trim(), '');
+    t.regex(await cluster.ok(first, 'swarm update --autolock=true'), /SWMKEY-1-/);
+    const key = await keyAt(second);
+    for (const host of cluster.hosts) await isLockedOnDisk(host);
+
     await restart(third);
+    t.is(await stateOf(third), 'locked');
+    const refused = await cluster.docker(third, 'node ls');
+    t.true(refused.stderr.includes('Swarm is encrypted and needs to be unlocked'), refused.stderr);
+    const wrong = await unlock(third, `SWMKEY-1-${'A'.repeat(43)}`);
+    t.true(
+      wrong.stderr.includes('swarm could not be unlocked: invalid key provided'),
+      wrong.stderr,
+    );
     t.is((await unlock(third, key)).code, 0);
     await isMember(third, third);
-    t.is(await cluster.ok(third, 'info --format', '{{.Swarm.NodeID}}'), id);
+    t.true((await unlock(third, key)).stderr.includes('swarm is not locked'));
+
+    await cluster.local('kill', '--host', second.name, '--only', 'manager');
+    await isMember(second, second);
+
+    await cluster.local('stop', '--host', third.name);
+    await cluster.ok(first, 'swarm unlock-key --rotate');
+    const fresh = await keyAt(first);
+    t.not(fresh, key);
+    await cluster.local('start', '--host', third.name);
+    await until('it is locked', async () => (await stateOf(third)) === 'locked');
+    t.not((await unlock(third, fresh)).code, 0, 'it was away when the key changed');
+    const before = await pemOf(third);
+    t.is((await unlock(third, key)).code, 0);
+    await until('it follows the new key', async () => (await pemOf(third)) !== before);
+    await isMember(third, first);
+
+    const raw = Buffer.from(fresh.slice('SWMKEY-1-'.length), 'base64');
+    for (const host of cluster.hosts) {
+      for (const part of ['manager', 'certificates']) {
+        for (const content of await filesOf(join(host.socket, '../state', part))) {
+          t.false(content.includes(raw) || content.includes(raw.toString('base64')));
+        }
+      }
+    }
+
+    await restart(third);
+    t.not((await unlock(third, key)).code, 0);
+    t.is((await unlock(third, fresh)).code, 0);
+    await isMember(third, third);
     await cluster.ok(first, 'swarm update --autolock=false');
+    for (const host of cluster.hosts) {
+      await until('its TLS key is open', async () => {
+        return (await tlsKey(host)) === '-----BEGIN PRIVATE KEY-----';
+      });
+    }
+    await restart(third);
+    await isMember(third, third);
   },
 );
+
+test.serial('a promoted manager keeps its state after it is locked and unlocked', async (t) => {
+  const [first, , third] = [cluster.host(1), cluster.host(2), cluster.host(3)];
+  await cluster.ok(first, 'swarm update --autolock=true');
+  const key = await keyAt(first);
+  const { name } = third;
+  await cluster.giveRole(first, 'demote', name);
+  await cluster.worker(third);
+  const id = await cluster.ok(third, 'info --format', '{{.Swarm.NodeID}}');
+  await cluster.giveRole(first, 'promote', name);
+  await isMember(third, first);
+  await isLockedOnDisk(third);
+  // The log ends with a membership change, so the snapshot that the new key triggers is taken at that entry.
+  await restart(third);
+  t.is((await unlock(third, key)).code, 0);
+  await isMember(third, third);
+  t.is(await cluster.ok(third, 'info --format', '{{.Swarm.NodeID}}'), id);
+  await cluster.ok(first, 'swarm update --autolock=false');
+});

@@ -83,13 +83,15 @@ async function push(kind: 'redis' | 'nats', address: string, jobs: number): Prom
   if (code !== 0) throw new Error(stderr);
 }
 
-test.serial('a compose file with five labels scales under load, and comes back down', async (t) => {
-  const h1 = cluster.host(1);
-  const file = join(folder, 'stack.yml');
-  // Keep the CPU limit low enough that four tasks can reach it even on a busy machine.
-  await writeFile(
-    file,
-    `services:
+test.serial(
+  'a Compose service with five autoscale labels scales up under load and back down',
+  async (t) => {
+    const h1 = cluster.host(1);
+    const file = join(folder, 'stack.yml');
+    // Keep the CPU limit low enough that four tasks can reach it even on a busy machine.
+    await writeFile(
+      file,
+      `services:
   web:
     image: ${IMAGE}
     ports: ["8081:80"]
@@ -104,68 +106,72 @@ test.serial('a compose file with five labels scales under load, and comes back d
         autoscale.down.stabilize: "8s"
         autoscale.enable: "true"
 `,
-  );
-  const deploy = `stack deploy --resolve-image never -c ${file} app`;
-  await cluster.ok(h1, deploy);
-  await cluster.running(h1, 'app_web', 1);
-  const url = `http://${h1.address}:8081/cgi-bin/burn?2000`;
-  await until('an answer', () => cluster.fetchFrom(h1, url));
-  const stop = run('wrk', '-t', '1', '-c', '8', '-d', '200s', '--timeout', '5s', url);
-  await until('three tasks or more', async () => (await replicasOf('app_web')) >= 3);
-  const { Records } = await state('app_web');
-  t.true(Records?.some(({ From, To, Message }) => To > From && /cpu/.test(Message)));
-  // Redeploying the same file must keep the autoscaler's replica count, even while it is still scaling up.
-  await cluster.okOnceLet(h1, [OVERTAKEN], deploy);
-  t.true((await replicasOf('app_web')) >= 3);
-  const said = new Set<string>();
-  await until('answers by three tasks', async () => {
-    const answer = await cluster.fetchFrom(h1, url);
-    if (answer !== undefined) said.add(answer);
-    return said.size >= 3;
-  });
-  await stop();
-  await until('one task again', async () => (await replicasOf('app_web')) === 1);
-  await cluster.ok(h1, 'stack rm app');
-});
+    );
+    const deploy = `stack deploy --resolve-image never -c ${file} app`;
+    await cluster.ok(h1, deploy);
+    await cluster.running(h1, 'app_web', 1);
+    const url = `http://${h1.address}:8081/cgi-bin/burn?2000`;
+    await until('an answer', () => cluster.fetchFrom(h1, url));
+    const stop = run('wrk', '-t', '1', '-c', '8', '-d', '200s', '--timeout', '5s', url);
+    await until('three tasks or more', async () => (await replicasOf('app_web')) >= 3);
+    const { Records } = await state('app_web');
+    t.true(Records?.some(({ From, To, Message }) => To > From && /cpu/.test(Message)));
+    // Redeploying the same file must keep the autoscaler's replica count, even while it is still scaling up.
+    await cluster.okOnceLet(h1, [OVERTAKEN], deploy);
+    t.true((await replicasOf('app_web')) >= 3);
+    const said = new Set<string>();
+    await until('answers by three tasks', async () => {
+      const answer = await cluster.fetchFrom(h1, url);
+      if (answer !== undefined) said.add(answer);
+      return said.size >= 3;
+    });
+    await stop();
+    await until('one task again', async () => (await replicasOf('app_web')) === 1);
+    await cluster.ok(h1, 'stack rm app');
+  },
+);
 
-test.serial('workers follow a Redis list from none and back, and outlive its server', async (t) => {
-  const h1 = cluster.host(1);
-  const address = `${h1.address}:6390`;
-  const server = ['redis-server', '--port', '6390', '--bind', h1.address, '--save', ''];
-  const stop = run(...server, '--protected-mode', 'no');
-  await until('Redis', async () => {
-    await push('redis', address, 1);
-    return true;
-  });
-  const labels = `--label autoscale.enable=true --label autoscale.min=0 --label autoscale.max=3
+test.serial(
+  'workers scale from and to zero with a Redis list, and survive a Redis outage',
+  async (t) => {
+    const h1 = cluster.host(1);
+    const address = `${h1.address}:6390`;
+    const server = ['redis-server', '--port', '6390', '--bind', h1.address, '--save', ''];
+    const stop = run(...server, '--protected-mode', 'no');
+    await until('Redis', async () => {
+      await push('redis', address, 1);
+      return true;
+    });
+    const labels = `--label autoscale.enable=true --label autoscale.min=0 --label autoscale.max=3
     --label autoscale.redis-list.address=${address} --label autoscale.redis-list.key=jobs
     --label autoscale.redis-list.per-replica=10 --label autoscale.cooldown-to-zero=3s
     --label autoscale.down.stabilize=2s`;
-  const take = `while :; do printf 'BLPOP jobs 1\\r\\n' | timeout 2 nc ${h1.address} 6390; sleep 0.3; done`;
-  await cluster.create(h1, 'jobs', `-d --replicas 0 ${labels}`, 'sh', '-c', take);
-  await until('the one job to be done, and none left', async () => {
-    const { Replicas, Records } = await state('jobs');
-    return Replicas === 0 && Records?.some(({ From, To }) => From === 0 && To > 0);
-  });
+    const take = `while :; do printf 'BLPOP jobs 1\\r\\n' | timeout 2 nc ${h1.address} 6390; sleep 0.3; done`;
+    await cluster.create(h1, 'jobs', `-d --replicas 0 ${labels}`, 'sh', '-c', take);
+    await until('the one job to be done, and none left', async () => {
+      const { Replicas, Records } = await state('jobs');
+      return Replicas === 0 && Records?.some(({ From, To }) => From === 0 && To > 0);
+    });
 
-  // Push more jobs than the workers can finish during this test.
-  await push('redis', address, 5_000);
-  await until('three workers', async () => (await replicasOf('jobs')) === 3);
-  await stop();
-  await until('the source to be told as broken', async () =>
-    (await state('jobs')).Last?.Metrics?.some(
-      ({ Error: said }) => said !== undefined && said !== '',
-    ),
-  );
-  t.is(await replicasOf('jobs'), 3, 'a source that is gone is no sign of idleness');
-  run(...server, '--protected-mode', 'no', '--loglevel', 'warning');
-  await until('no workers, since the list went with the server', async () => {
-    return (await replicasOf('jobs')) === 0;
-  });
-  await cluster.ok(h1, 'service rm jobs');
-});
+    // Push more jobs than the workers can finish during this test.
+    await push('redis', address, 5_000);
+    await until('three workers', async () => (await replicasOf('jobs')) === 3);
+    await stop();
+    await until('the source to be told as broken', async () =>
+      (await state('jobs')).Last?.Metrics?.some(
+        ({ Error: said }) => said !== undefined && said !== '',
+      ),
+    );
+    t.is(await replicasOf('jobs'), 3, 'a source that is gone is no sign of idleness');
+    run(...server, '--protected-mode', 'no', '--loglevel', 'warning');
+    await until('no workers, since the list went with the server', async () => {
+      return (await replicasOf('jobs')) === 0;
+    });
+    await cluster.ok(h1, 'service rm jobs');
+  },
+);
 
-test.serial('workers follow a NATS consumer from none and back', async (t) => {
+test.serial('workers scale from and to zero with a NATS consumer', async (t) => {
   const h1 = cluster.host(1);
   const address = `${h1.address}:4333`;
   run('nats-server', '-a', h1.address, '-p', '4333', '-js', '-sd', join(folder, 'nats'));
@@ -196,36 +202,39 @@ test.serial('workers follow a NATS consumer from none and back', async (t) => {
   await cluster.ok(h1, 'service rm mails');
 });
 
-test.serial('the first connection to a service with no task is held, and answered', async (t) => {
-  const [h1, h2] = [cluster.host(1), cluster.host(2)];
-  const labels = `--label autoscale.enable=true --label autoscale.min=0 --label autoscale.max=2
+test.serial(
+  'the first connection to a service with no tasks is held and then served',
+  async (t) => {
+    const [h1, h2] = [cluster.host(1), cluster.host(2)];
+    const labels = `--label autoscale.enable=true --label autoscale.min=0 --label autoscale.max=2
     --label autoscale.requests=50/s --label autoscale.cooldown-to-zero=3s
     --label autoscale.down.stabilize=2s`;
-  await cluster.ok(h1, 'network create -d overlay held-net');
-  await cluster.create(
-    h1,
-    'held',
-    `-d --replicas 0 --publish 8082:80 --network held-net ${labels}`,
-    // Start listening only after the client's first retransmission, so that the retransmission must be held too.
-    ...['sh', '-c', 'sleep 2; exec serve'],
-  );
-  await cluster.create(h1, 'asker', '-d --network held-net', 'sleep', '100000');
-  const [asker] = await cluster.running(h1, 'asker', 1);
-  if (asker === undefined) throw new Error('no asker');
-  t.is(await replicasOf('held'), 0);
-  await until('the port to be known to h2', async () => {
-    return (await cluster.exec(h2, '/usr/sbin/nft', 'list', 'ruleset')).stdout.includes(
-      'tcp . 8082',
+    await cluster.ok(h1, 'network create -d overlay held-net');
+    await cluster.create(
+      h1,
+      'held',
+      `-d --replicas 0 --publish 8082:80 --network held-net ${labels}`,
+      // Start listening only after the client's first retransmission, so that the retransmission must be held too.
+      ...['sh', '-c', 'sleep 2; exec serve'],
     );
-  });
+    await cluster.create(h1, 'asker', '-d --network held-net', 'sleep', '100000');
+    const [asker] = await cluster.running(h1, 'asker', 1);
+    if (asker === undefined) throw new Error('no asker');
+    t.is(await replicasOf('held'), 0);
+    await until('the port to be known to h2', async () => {
+      return (await cluster.exec(h2, '/usr/sbin/nft', 'list', 'ruleset')).stdout.includes(
+        'tcp . 8082',
+      );
+    });
 
-  const url = `http://${h2.address}:8082/cgi-bin/index.cgi`;
-  const byPort = await cluster.exec(h1, 'curl', '-sS', '--max-time', '60', url);
-  t.regex(byPort.stdout, /^Hello from/);
-  await until('none again', async () => (await replicasOf('held')) === 0);
-  await cluster.running(h1, 'held', 0);
+    const url = `http://${h2.address}:8082/cgi-bin/index.cgi`;
+    const byPort = await cluster.exec(h1, 'curl', '-sS', '--max-time', '60', url);
+    t.regex(byPort.stdout, /^Hello from/);
+    await until('none again', async () => (await replicasOf('held')) === 0);
+    await cluster.running(h1, 'held', 0);
 
-  const byName = await cluster.execIn(asker, 'wget -q -O- http://held/cgi-bin/index.cgi');
-  t.regex(byName.stdout, /^Hello from/);
-  await cluster.ok(h1, 'service rm held asker');
-});
+    const byName = await cluster.execIn(asker, 'wget -q -O- http://held/cgi-bin/index.cgi');
+    t.regex(byName.stdout, /^Hello from/);
+    await cluster.ok(h1, 'service rm held asker');
+  },
+);

@@ -18,7 +18,7 @@ test.after.always(async () => {
   await rm(folder, { recursive: true });
 });
 
-test.serial('a scheduled backup brings the cluster back on a new host', async (t) => {
+test.serial('a scheduled backup restores the cluster on a new host', async (t) => {
   const first = cluster.host(1);
   const passphrase = join(folder, 'passphrase.txt');
   await writeFile(passphrase, 'correct horse battery\r\n');
@@ -62,7 +62,7 @@ test.serial('a scheduled backup brings the cluster back on a new host', async (t
   t.is(await cluster.ok(second, 'secret ls --format', '{{.Name}}'), 'backup-key');
 });
 
-test.serial('a volume goes to another host by its archive', async (t) => {
+test.serial('a volume can be transferred to another host as an archive', async (t) => {
   const host = await cluster.add('h3');
   const inVolume = (volume: string, script: string) =>
     cluster.ok(host, `run --rm --pull never -v ${volume}:/data ${IMAGE} sh -c`, script);

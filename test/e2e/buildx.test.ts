@@ -97,7 +97,7 @@ function session(t: ExecutionContext, text: string): Promise<void> {
 
 const FLAGS = '--secret id=token,src=token --build-context extra=lib';
 
-test.serial('docker build has secrets, caches, named contexts, and files as its result', (t) =>
+test.serial('docker build supports secrets, caches, named contexts and file output', (t) =>
   session(
     t,
     `
@@ -129,7 +129,7 @@ test.serial('docker build has secrets, caches, named contexts, and files as its 
   ),
 );
 
-test.serial('one build makes an image for several platforms', (t) =>
+test.serial('one build produces an image for several platforms', (t) =>
   session(
     t,
     `
@@ -149,7 +149,7 @@ test.serial('one build makes an image for several platforms', (t) =>
   ),
 );
 
-test.serial('buildx lists the arguments of a Dockerfile without a build', (t) =>
+test.serial('buildx lists the arguments of a Dockerfile without building it', (t) =>
   session(
     t,
     `
@@ -159,7 +159,7 @@ test.serial('buildx lists the arguments of a Dockerfile without a build', (t) =>
   ),
 );
 
-test.serial('a build that fails shows the lines to blame', (t) =>
+test.serial('a failed build shows the Dockerfile lines that caused the failure', (t) =>
   session(
     t,
     `
@@ -178,7 +178,7 @@ test.serial('a build that fails shows the lines to blame', (t) =>
   ),
 );
 
-test.serial('bake links its targets, and compose runs what it has built', (t) =>
+test.serial('bake links its targets, and Compose runs the images that it built', (t) =>
   session(
     t,
     `
@@ -198,7 +198,7 @@ test.serial('bake links its targets, and compose runs what it has built', (t) =>
 );
 
 test.serial(
-  'docker build has an ssh agent, the host’s network, folders as images, caches, and pushes',
+  'docker build supports an SSH agent, host networking, directories as images, caches and push',
   async (t) => {
     const registry = `version: 0.1
 storage: {filesystem: {rootdirectory: ${folder}/registry}}
@@ -266,7 +266,7 @@ async function traces(): Promise<string> {
 }
 
 test.serial(
-  'a daemon that is killed in a build has nothing left of it after its start',
+  'a daemon that is killed during a build cleans up the build when it restarts',
   async (t) => {
     await session(t, '$ docker build -q --target files slow\nsha256:<id>');
     const before = await until('the end of what follows a build', async () => {

@@ -9,7 +9,7 @@ import { faultsOf, withLostWrite, withStaleRead } from '../chaos/verdict.ts';
 const SEED = 7;
 const CHAOS_MS = 45_000;
 
-test('what was acknowledged stays, and reads are linearizable, whatever fails', async (t) => {
+test('acknowledged writes persist and reads are linearizable under injected faults', async (t) => {
   const historyFile = join(tmpdir(), `shoal-chaos-e2e-${SEED}.jsonl`);
   const again = `npm run chaos -- --seed ${SEED}, history in ${historyFile}`;
   const result = await runChaos({

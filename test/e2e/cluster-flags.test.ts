@@ -51,7 +51,7 @@ for (const [title, host, rows] of [
   ['swarm and node', () => first, () => CLUSTER(first)],
   ['networks, secrets, configs, services and stacks', () => first, () => OBJECTS],
 ] as const) {
-  test.serial(`flags of ${title}`, async (t) => {
+  test.serial(`the flags of ${title} take effect`, async (t) => {
     for (const [command, says] of rows()) {
       const text = ASKED_AGAIN.test(command)
         ? await until(`docker ${command} to say ${says}`, async () => {
@@ -65,14 +65,14 @@ for (const [title, host, rows] of [
   });
 }
 
-test.serial('keys of compose files', async (t) => {
+test.serial('Compose file keys take effect', async (t) => {
   await cluster.ok(first, `stack deploy --detach --resolve-image never -c ${FILES}/keys.yaml k`);
   await cluster.running(first, 'k_all', 1);
   const spec = await said(first, 'service inspect --format {{json .Spec}} k_all');
   for (const [key, says] of COMPOSE_KEYS) t.regex(spec, says, key);
 });
 
-test.serial('keys of compose files that docker drops', async (t) => {
+test.serial('Compose keys that docker drops take effect with shoal stack deploy', async (t) => {
   const keys = DROPPED_KEYS.map(([key]) => key).join(', ');
   const file = `${FILES}/dropped.yaml`;
   writeFileSync(
@@ -88,21 +88,24 @@ test.serial('keys of compose files that docker drops', async (t) => {
   await cluster.ok(first, 'stack rm --detach=false d');
 });
 
-test.serial('keys of compose files that this cluster cannot meet', async (t) => {
-  for (const [ofService, ofFile, says] of UNMET_KEYS) {
-    const file = `${FILES}/unmet.yaml`;
-    writeFileSync(file, `services: {a: {image: "${IMAGE}", ${ofService}}}\n${ofFile}`);
-    const { code, stderr } = await cluster.docker(
-      first,
-      `stack deploy --detach --resolve-image never -c ${file} u`,
-    );
-    const reason = async () => (await cluster.tasks(first, 'u_a'))[0]?.Status.Err;
-    t.regex(code === 0 ? await until('a reason', reason) : stderr, says, ofService);
-    await cluster.ok(first, 'stack rm --detach=false u');
-  }
-});
+test.serial(
+  'Compose keys that the cluster cannot satisfy are reported with a reason',
+  async (t) => {
+    for (const [ofService, ofFile, says] of UNMET_KEYS) {
+      const file = `${FILES}/unmet.yaml`;
+      writeFileSync(file, `services: {a: {image: "${IMAGE}", ${ofService}}}\n${ofFile}`);
+      const { code, stderr } = await cluster.docker(
+        first,
+        `stack deploy --detach --resolve-image never -c ${file} u`,
+      );
+      const reason = async () => (await cluster.tasks(first, 'u_a'))[0]?.Status.Err;
+      t.regex(code === 0 ? await until('a reason', reason) : stderr, says, ofService);
+      await cluster.ok(first, 'stack rm --detach=false u');
+    }
+  },
+);
 
-test.serial('keys of filters', async (t) => {
+test.serial('each filter key selects the expected objects', async (t) => {
   for (const [list, ...filters] of FILTERS) {
     const ids = async (filter = '') =>
       (await cluster.ok(first, `${list} --quiet --filter ${filter}`)).split('\n');
@@ -119,14 +122,14 @@ test.serial('keys of filters', async (t) => {
   await cluster.ok(first, 'service rm k_all');
 });
 
-test.serial('flags of joining and leaving', async (t) => {
+test.serial('the flags for joining and leaving a swarm take effect', async (t) => {
   const token = await cluster.ok(first, 'swarm join-token --quiet worker');
   for (const [command, says] of JOINING(token, first, second))
     t.regex(await said(second, command), says, command);
   for (const [command, says] of LEAVING) t.regex(await said(first, command), says, command);
 });
 
-test.serial('the tables have each flag of these commands', async (t) => {
+test.serial('the flag tables cover every flag of the cluster commands', async (t) => {
   const rows = [...CLUSTER(first), ...OBJECTS, ...JOINING('token', first, second), ...LEAVING].map(
     ([command]) => command,
   );

@@ -18,7 +18,7 @@ test.before(() =>
 );
 test.after.always(() => cluster.down());
 
-test('a service keeps its containers through the end of each daemon, and through an upgrade', async (t) => {
+test('a service keeps its containers when each daemon exits, and during an upgrade', async (t) => {
   const manager = cluster.host(1);
   await cluster.ready(manager, 3);
   await cluster.ok(manager, 'service create --name steady --mode global --publish 8081:80', IMAGE);

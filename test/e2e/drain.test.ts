@@ -45,7 +45,7 @@ const updated = (manager: Host, service = 'web') =>
     return state === 'completed';
   });
 
-test.serial('updates, scaling and draining a node lose no request', async (t) => {
+test.serial('no request is lost during updates, scaling or a node drain', async (t) => {
   const manager = cluster.host(1);
   await cluster.ok(manager, 'network create -d overlay drain-net');
   await cluster.create(
@@ -115,7 +115,7 @@ test.serial('updates, scaling and draining a node lose no request', async (t) =>
 });
 
 test.serial(
-  'a server that needs a second to listen is updated start-first unseen, without published ports',
+  'a start-first update of a slow-starting server without published ports loses no request',
   async (t) => {
     const manager = cluster.host(1);
     const [client] = await cluster.running(manager, 'client', 1);

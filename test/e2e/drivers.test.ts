@@ -81,7 +81,7 @@ test.after.always(async () => {
   rmSync(FILES, { recursive: true, force: true });
 });
 
-test.serial('each task gets the GPU that is reserved for it, and no other', async (t) => {
+test.serial('each task gets only the GPU that is reserved for it', async (t) => {
   const devices = ['GPU-a', 'GPU-b'].map((name) => ({
     name,
     containerEdits: { deviceNodes: [{ path: `/dev/${name}`, hostPath: '/dev/zero' }] },
@@ -105,7 +105,7 @@ test.serial('each task gets the GPU that is reserved for it, and no other', asyn
 });
 
 test.serial(
-  'seccomp, no-new-privileges, AppArmor, SELinux and swap of a stack reach its tasks',
+  "a stack's seccomp, no-new-privileges, AppArmor, SELinux and swap settings apply to its tasks",
   async (t) => {
     write('profile.json', {
       defaultAction: 'SCMP_ACT_ALLOW',
@@ -161,7 +161,7 @@ fork or drain(IO::Socket::UNIX->new(Type => SOCK_DGRAM, Local => '/run/systemd/j
 $server = IO::Socket::INET->new(LocalAddr => '127.0.0.1:${TCP_PORT}', Listen => 9);
 while ($client = $server->accept) { fork or drain($client) }`;
 
-test.serial('lines of tasks arrive by each log driver, and in docker service logs', async (t) => {
+test.serial('task output reaches each log driver and docker service logs', async (t) => {
   const received = `${FILES}/received`;
   for (const host of cluster.hosts) {
     await serve(
@@ -210,7 +210,7 @@ test.serial('lines of tasks arrive by each log driver, and in docker service log
 });
 
 test.serial(
-  'tasks wait for the driver of their secrets, and one manager with it is enough',
+  'tasks wait for their secret driver, which needs to run on only one manager',
   async (t) => {
     for (const mode of ['same', 'each', 'deny', 'torn'])
       await cluster.ok(manager, `secret create --driver vault --label mode=${mode} ${mode}`);
@@ -246,26 +246,29 @@ test.serial(
   },
 );
 
-test.serial('a stack has a secret of a driver, and follows its labels', async (t) => {
-  const file = (path: string) => ({
-    services: {
-      db: {
-        image: IMAGE,
-        stop_grace_period: '0s',
-        secrets: ['key'],
-        deploy: { update_config: { monitor: '100ms' } },
+test.serial(
+  "a stack can use a secret from a driver, and changing the secret's labels updates the service",
+  async (t) => {
+    const file = (path: string) => ({
+      services: {
+        db: {
+          image: IMAGE,
+          stop_grace_period: '0s',
+          secrets: ['key'],
+          deploy: { update_config: { monitor: '100ms' } },
+        },
       },
-    },
-    secrets: { key: { driver: 'vault', labels: { path } } },
-  });
-  await deploy('shop', file('a'));
-  t.notRegex(await deploy('shop', file('a')), /Updating|Creating/);
-  t.regex(await deploy('shop', file('b')), /Updating service shop_db/);
-  const [found] = await printed('shop_db', 1, 'cat /run/secrets/key');
-  t.is(found?.text, `hidden-shop_key-${found?.task.ID}`);
-});
+      secrets: { key: { driver: 'vault', labels: { path } } },
+    });
+    await deploy('shop', file('a'));
+    t.notRegex(await deploy('shop', file('a')), /Updating|Creating/);
+    t.regex(await deploy('shop', file('b')), /Updating service shop_db/);
+    const [found] = await printed('shop_db', 1, 'cat /run/secrets/key');
+    t.is(found?.text, `hidden-shop_key-${found?.task.ID}`);
+  },
+);
 
-test.serial('no token and no value is in the log of a daemon', (t) => {
+test.serial('daemon logs contain no tokens or secret values', (t) => {
   for (const { name } of cluster.hosts)
     t.notRegex(readFileSync(`${FOLDER}/${name}/shoald.log`, 'utf8'), /hidden[-/]|aGlkZGVu/);
 });

@@ -53,42 +53,38 @@ test.serial(
   },
 );
 
-test.serial(
-  'the leader loses power during a scale-up: the service gets there all the same',
-  async (t) => {
-    const leader = await cluster.leader(cluster.host(1));
-    const other = cluster.hosts.find(({ name }) => name !== leader.name) ?? cluster.host(2);
-    await cluster.ok(other, 'service create --name grow --replicas 2', IMAGE);
-    await cluster.ok(other, 'service scale -d grow=14');
-    await cluster.local('kill', '--host', leader.name);
-    // The remaining managers still accept writes.
-    await cluster.writeConfig(other, 'after-death');
-    const dead = (await cluster.nodes(other)).find(
-      ({ Description }) => Description.Hostname === leader.name,
-    )?.ID;
-    await until('14 tasks on the hosts left', async () => {
-      const tasks = await cluster.tasks(other, 'grow');
-      return (
-        tasks.filter(({ NodeID, Status }) => NodeID !== dead && Status.State === 'running')
-          .length === 14
-      );
-    });
-    const live = (await cluster.tasks(other, 'grow')).filter(
-      ({ NodeID, Status }) => NodeID !== dead && LIVE.includes(Status.State),
+test.serial('a scale-up completes even if the leader loses power', async (t) => {
+  const leader = await cluster.leader(cluster.host(1));
+  const other = cluster.hosts.find(({ name }) => name !== leader.name) ?? cluster.host(2);
+  await cluster.ok(other, 'service create --name grow --replicas 2', IMAGE);
+  await cluster.ok(other, 'service scale -d grow=14');
+  await cluster.local('kill', '--host', leader.name);
+  // The remaining managers still accept writes.
+  await cluster.writeConfig(other, 'after-death');
+  const dead = (await cluster.nodes(other)).find(
+    ({ Description }) => Description.Hostname === leader.name,
+  )?.ID;
+  await until('14 tasks on the hosts left', async () => {
+    const tasks = await cluster.tasks(other, 'grow');
+    return (
+      tasks.filter(({ NodeID, Status }) => NodeID !== dead && Status.State === 'running').length ===
+      14
     );
-    t.is(live.length, 14);
-    await cluster.local('start', '--host', leader.name);
-    await cluster.ready(other, 3);
-    t.is(
-      (await cluster.tasks(other, 'grow')).filter(({ Status }) => Status.State === 'running')
-        .length,
-      14,
-    );
-    await cluster.ok(other, 'service rm grow');
-  },
-);
+  });
+  const live = (await cluster.tasks(other, 'grow')).filter(
+    ({ NodeID, Status }) => NodeID !== dead && LIVE.includes(Status.State),
+  );
+  t.is(live.length, 14);
+  await cluster.local('start', '--host', leader.name);
+  await cluster.ready(other, 3);
+  t.is(
+    (await cluster.tasks(other, 'grow')).filter(({ Status }) => Status.State === 'running').length,
+    14,
+  );
+  await cluster.ok(other, 'service rm grow');
+});
 
-test.serial('a host that lost power comes back, and is used again', async (t) => {
+test.serial('a host rejoins after a power loss and receives tasks again', async (t) => {
   const manager = await cluster.leader(cluster.host(1));
   const victim = cluster.hosts.find(({ name }) => name !== manager.name) ?? cluster.host(2);
   const id = (await cluster.nodes(manager)).find(
@@ -126,7 +122,7 @@ test.serial('a host that lost power comes back, and is used again', async (t) =>
 });
 
 test.serial(
-  'a host cut off from the others is replaced, and keeps to what they decided when it is back',
+  'the tasks of a partitioned host are replaced, and the host converges when it reconnects',
   async (t) => {
     const manager = await cluster.leader(cluster.host(1));
     const victim = cluster.hosts.find(({ name }) => name !== manager.name) ?? cluster.host(2);
@@ -155,7 +151,7 @@ test.serial(
   },
 );
 
-test.serial('all hosts lose power and come back with their state', async (t) => {
+test.serial('the cluster recovers its state after all hosts lose power', async (t) => {
   const before = await cluster.ok(
     cluster.host(1),
     'service inspect steady --format',

@@ -38,7 +38,7 @@ function archive(): string {
 }
 
 test.serial(
-  'an image of one worker runs on all hosts, though that one restarts while it sends',
+  'an image from one worker runs on all hosts, even if that worker restarts during the transfer',
   async (t) => {
     const [manager, sender] = [cluster.host(1), cluster.host(3)];
     await cluster.ok(sender, 'import -c', 'CMD ["sleep","600"]', archive(), IMAGE);

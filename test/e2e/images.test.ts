@@ -27,7 +27,7 @@ test.before(async () => {
 });
 test.after.always(() => cluster.down());
 
-test('a service whose credentials are old is pulled with those of the host, and gets its defaults', async (t) => {
+test("a service with expired credentials pulls with the host's credentials and gets image defaults", async (t) => {
   const h1 = cluster.host(1);
   // Listen on the test machine's address in the hosts' network.
   const registry = await new FakeRegistry().start(h1.address.replace(/\d+$/, '254'));

@@ -17,7 +17,7 @@ const list = (name: string) =>
 const stateOf = ({ Status }: TaskView) => Status.State;
 
 test.serial(
-  'a replicated job completes, shows how far it is, and runs again when forced',
+  'a replicated job completes, reports its progress, and runs again when forced',
   async (t) => {
     const manager = cluster.host(1);
     // Run without --detach, so that the CLI's progress display must complete.
@@ -47,7 +47,7 @@ test.serial(
   },
 );
 
-test.serial('a job with a schedule waits for its time, or for run-now', async (t) => {
+test.serial('a scheduled job waits for its scheduled time or for run-now', async (t) => {
   const manager = cluster.host(1);
   const shoal = (...args: string[]) => cluster.shoal(manager, ...args);
   const labels = ['--label', 'cron.time-zone=Europe/Berlin', '--label'];
@@ -85,7 +85,7 @@ test.serial('a job with a schedule waits for its time, or for run-now', async (t
   await cluster.ok(manager, 'service rm yearly');
 });
 
-test.serial('a schedule from the field Cron outlives an update by the docker client', async (t) => {
+test.serial('a schedule in the Cron field survives an update from the docker client', async (t) => {
   const manager = cluster.host(1);
   const inspect = async () => {
     const { text } = await cluster.api(manager, 'GET', '/services/field');
@@ -110,7 +110,7 @@ test.serial('a schedule from the field Cron outlives an update by the docker cli
   await cluster.ok(manager, 'service rm field');
 });
 
-test.serial('a failed task is tried again as often as the policy says', async (t) => {
+test.serial('a failed job task is retried as often as its restart policy allows', async (t) => {
   const manager = cluster.host(1);
   const policy = '--restart-condition on-failure --restart-max-attempts 1 --restart-delay 0s';
   await cluster.create(manager, 'bad', `-d --mode replicated-job ${policy}`, 'sh', '-c', 'exit 3');
@@ -123,7 +123,7 @@ test.serial('a failed task is tried again as often as the policy says', async (t
   await cluster.ok(manager, 'service rm bad');
 });
 
-test.serial('what is refused of jobs is refused in the words of Docker', async (t) => {
+test.serial("invalid job requests are rejected with Docker's error messages", async (t) => {
   const manager = cluster.host(1);
   await cluster.create(manager, 'each', '-d --mode global-job', 'true');
   await until('each host to be done', async () => (await list('each')).includes('(3/3 completed)'));
@@ -135,7 +135,7 @@ test.serial('what is refused of jobs is refused in the words of Docker', async (
 });
 
 test.serial(
-  'unfinished tasks of a host that dies run elsewhere; completed ones stay completed',
+  'unfinished job tasks of a failed host are rescheduled, and completed tasks stay completed',
   async (t) => {
     const manager = cluster.host(1);
     // The first three tasks exit immediately. The others wait for the gate file.

@@ -25,21 +25,25 @@ function flood(host: Host): () => void {
   return () => socket.destroy();
 }
 
-test.serial('clients that send requests and take no answer cost the host nothing', async (t) => {
-  const [host, other] = [cluster.host(1), cluster.host(2)];
-  await cluster.create(other, 'steady', '-d --replicas 6', 'sleep', '100000');
-  const idsOf = async () => (await cluster.running(other, 'steady', 6)).map(({ ID }) => ID).sort();
-  const before = await idsOf();
-  const floods = Array.from({ length: 20 }, () => flood(host));
-  for (let i = 0; i < 40; i++) {
-    t.is((await cluster.api(host, 'GET', '/_ping')).text, 'OK');
-    const states = (await cluster.nodes(other)).map(({ Status }) => Status.State);
-    t.deepEqual(states, ['ready', 'ready', 'ready']);
-    await new Promise((resolve) => setTimeout(resolve, 200));
-  }
-  for (const stop of floods) stop();
-  t.deepEqual(await idsOf(), before);
-});
+test.serial(
+  'a host stays healthy when clients send requests without reading the responses',
+  async (t) => {
+    const [host, other] = [cluster.host(1), cluster.host(2)];
+    await cluster.create(other, 'steady', '-d --replicas 6', 'sleep', '100000');
+    const idsOf = async () =>
+      (await cluster.running(other, 'steady', 6)).map(({ ID }) => ID).sort();
+    const before = await idsOf();
+    const floods = Array.from({ length: 20 }, () => flood(host));
+    for (let i = 0; i < 40; i++) {
+      t.is((await cluster.api(host, 'GET', '/_ping')).text, 'OK');
+      const states = (await cluster.nodes(other)).map(({ Status }) => Status.State);
+      t.deepEqual(states, ['ready', 'ready', 'ready']);
+      await new Promise((resolve) => setTimeout(resolve, 200));
+    }
+    for (const stop of floods) stop();
+    t.deepEqual(await idsOf(), before);
+  },
+);
 
 /** Runs `docker service logs` to completion and counts its lines. */
 async function readLogs(host: Host, service: string) {
@@ -56,7 +60,7 @@ async function readLogs(host: Host, service: string) {
   return { code, lines, stderr };
 }
 
-test.serial('service logs have every line, also on a busy machine', async (t) => {
+test.serial('service logs contain every line, even on a busy machine', async (t) => {
   const manager = cluster.host(1);
   const script =
     'yes "a line about as long as those of programs, and some more" | head -n 100000; touch /done; sleep 100000';
@@ -96,7 +100,7 @@ async function stall(host: Host, whileStalled: () => Promise<void>): Promise<voi
 }
 
 test.serial(
-  'a host whose daemon is busy keeps its tasks, with a manager and without',
+  'a host with a busy daemon keeps its tasks, whether or not it runs a manager',
   async (t) => {
     const [manager, host] = [cluster.host(1), cluster.host(3)];
     const isReady = async () => {

@@ -59,65 +59,71 @@ async function joinAs(role: 'manager' | 'worker', host: Host, by: Host): Promise
   );
 }
 
-test.serial('promotion and demotion, of the leader too, leave the tasks alone', async (t) => {
-  const [h1, h2] = [cluster.host(1), cluster.host(2)];
-  await cluster.ready(h1, 3);
-  await cluster.ok(h1, 'network', 'create', '-d', 'overlay', 'net');
-  await cluster.ok(
-    h1,
-    ...['service', 'create', '-d', '--name', 'web', '--replicas', '6', '--network', 'net'],
-    ...['--publish', '8080:80', IMAGE],
-  );
-  await cluster.running(h1, 'web', 6);
-  const before = await Promise.all(cluster.hosts.map(containers));
-  t.true(before.every((list) => list.length > 0));
+test.serial(
+  'promoting and demoting nodes, including the leader, does not affect tasks',
+  async (t) => {
+    const [h1, h2] = [cluster.host(1), cluster.host(2)];
+    await cluster.ready(h1, 3);
+    await cluster.ok(h1, 'network', 'create', '-d', 'overlay', 'net');
+    await cluster.ok(
+      h1,
+      ...['service', 'create', '-d', '--name', 'web', '--replicas', '6', '--network', 'net'],
+      ...['--publish', '8080:80', IMAGE],
+    );
+    await cluster.running(h1, 'web', 6);
+    const before = await Promise.all(cluster.hosts.map(containers));
+    t.true(before.every((list) => list.length > 0));
 
-  await cluster.giveRole(h1, 'promote', 'h2', 'h3');
-  await managers(h1, ['h1', 'h2', 'h3']);
-  await until(
-    'a cluster call on h2',
-    async () => (await cluster.docker(h2, 'node', 'ls')).code === 0,
-  );
+    await cluster.giveRole(h1, 'promote', 'h2', 'h3');
+    await managers(h1, ['h1', 'h2', 'h3']);
+    await until(
+      'a cluster call on h2',
+      async () => (await cluster.docker(h2, 'node', 'ls')).code === 0,
+    );
 
-  await cluster.giveRole(h2, 'demote', 'h1');
-  await managers(h2, ['h2', 'h3']);
-  await until('no manager on h1', async () => !existsSync(state(h1, 'manager')));
-  await cluster.worker(h1);
-  t.is((await cluster.local('pids', '--host', 'h1')).match(/^shoal-manager /gm), null);
+    await cluster.giveRole(h2, 'demote', 'h1');
+    await managers(h2, ['h2', 'h3']);
+    await until('no manager on h1', async () => !existsSync(state(h1, 'manager')));
+    await cluster.worker(h1);
+    t.is((await cluster.local('pids', '--host', 'h1')).match(/^shoal-manager /gm), null);
 
-  await cluster.giveRole(h2, 'demote', 'h3');
-  await managers(h2, ['h2']);
-  const last = await cluster.docker(h2, 'node', 'demote', 'h2');
-  t.regex(last.stderr, /attempting to demote the last manager of the swarm/);
-  const leave = await cluster.docker(h2, 'swarm', 'leave');
-  t.regex(leave.stderr, /Removing the last manager erases all current state of the swarm/);
+    await cluster.giveRole(h2, 'demote', 'h3');
+    await managers(h2, ['h2']);
+    const last = await cluster.docker(h2, 'node', 'demote', 'h2');
+    t.regex(last.stderr, /attempting to demote the last manager of the swarm/);
+    const leave = await cluster.docker(h2, 'swarm', 'leave');
+    t.regex(leave.stderr, /Removing the last manager erases all current state of the swarm/);
 
-  await cluster.giveRole(h2, 'promote', 'h1', 'h3');
-  await managers(h2, ['h1', 'h2', 'h3']);
-  t.deepEqual(await Promise.all(cluster.hosts.map(containers)), before, 'no task was touched');
-});
+    await cluster.giveRole(h2, 'promote', 'h1', 'h3');
+    await managers(h2, ['h1', 'h2', 'h3']);
+    t.deepEqual(await Promise.all(cluster.hosts.map(containers)), before, 'no task was touched');
+  },
+);
 
-test.serial('nobody is taken out whom the others need', async (t) => {
-  const [h1, h2] = [cluster.host(1), cluster.host(2)];
-  const rmManager = await cluster.docker(h1, 'node', 'rm', '--force', 'h2');
-  t.regex(rmManager.stderr, /is a cluster manager and is a member of the raft cluster/);
-  await cluster.local('kill', '--host', 'h3');
-  await until('h3 to be missed', async () => {
-    const h3 = (await nodesAt(h1)).find(({ Description }) => Description.Hostname === 'h3');
-    return h3?.ManagerStatus?.Reachability === 'unreachable';
-  });
-  const demote = await cluster.docker(h1, 'node', 'demote', 'h2');
-  t.regex(
-    demote.stderr,
-    /can't remove member from the raft: this would result in a loss of quorum/,
-  );
-  const leave = await cluster.docker(h2, 'swarm', 'leave');
-  t.regex(leave.stderr, /leaves 1 managers out of 3\. Without a Raft quorum your swarm/);
-  await cluster.local('start', '--host', 'h3');
-  await managers(h1, ['h1', 'h2', 'h3']);
-});
+test.serial(
+  'a manager that is needed for quorum cannot be removed, be demoted or leave',
+  async (t) => {
+    const [h1, h2] = [cluster.host(1), cluster.host(2)];
+    const rmManager = await cluster.docker(h1, 'node', 'rm', '--force', 'h2');
+    t.regex(rmManager.stderr, /is a cluster manager and is a member of the raft cluster/);
+    await cluster.local('kill', '--host', 'h3');
+    await until('h3 to be missed', async () => {
+      const h3 = (await nodesAt(h1)).find(({ Description }) => Description.Hostname === 'h3');
+      return h3?.ManagerStatus?.Reachability === 'unreachable';
+    });
+    const demote = await cluster.docker(h1, 'node', 'demote', 'h2');
+    t.regex(
+      demote.stderr,
+      /can't remove member from the raft: this would result in a loss of quorum/,
+    );
+    const leave = await cluster.docker(h2, 'swarm', 'leave');
+    t.regex(leave.stderr, /leaves 1 managers out of 3\. Without a Raft quorum your swarm/);
+    await cluster.local('start', '--host', 'h3');
+    await managers(h1, ['h1', 'h2', 'h3']);
+  },
+);
 
-test.serial('a manager leaves in order, is removed, and comes back as another node', async (t) => {
+test.serial('a manager leaves gracefully, is removed, and rejoins as a new node', async (t) => {
   const [h1, h3] = [cluster.host(1), cluster.host(3)];
   const { NodeID } = await selfOf(h3);
   t.regex((await cluster.docker(h3, 'swarm', 'leave')).stderr, /participating as a manager/);
@@ -132,33 +138,30 @@ test.serial('a manager leaves in order, is removed, and comes back as another no
   await cluster.running(h1, 'web', 6);
 });
 
-test.serial(
-  'a node that was removed while it ran stops its tasks, and may join again',
-  async (t) => {
-    const [h1, h3] = [cluster.host(1), cluster.host(3)];
-    const { NodeID } = await selfOf(h3);
-    await cluster.ok(h1, 'service', 'update', '-d', '--force', 'web');
-    await until('tasks on h3', async () => (await containers(h3)).length > 0);
-    await cluster.giveRole(h1, 'demote', NodeID);
-    await managers(h1, ['h1', 'h2']);
-    await cluster.worker(h3);
-    await until('h3 to be ready as a worker', async () =>
-      (await nodesAt(h1)).some(({ ID, Status }) => ID === NodeID && Status.State === 'ready'),
-    );
-    t.regex(
-      (await cluster.docker(h1, 'node', 'rm', NodeID)).stderr,
-      /is not down and can't be removed/,
-    );
-    await cluster.ok(h1, 'node', 'rm', '--force', NodeID);
-    await until('h3 to give up', async () => (await selfOf(h3)).LocalNodeState === 'inactive');
-    t.deepEqual(await containers(h3), []);
-    await joinAs('manager', h3, h1);
-    await managers(h1, ['h1', 'h2', 'h3']);
-    t.not((await selfOf(h3)).NodeID, NodeID);
-  },
-);
+test.serial('a node that is removed while running stops its tasks and can rejoin', async (t) => {
+  const [h1, h3] = [cluster.host(1), cluster.host(3)];
+  const { NodeID } = await selfOf(h3);
+  await cluster.ok(h1, 'service', 'update', '-d', '--force', 'web');
+  await until('tasks on h3', async () => (await containers(h3)).length > 0);
+  await cluster.giveRole(h1, 'demote', NodeID);
+  await managers(h1, ['h1', 'h2']);
+  await cluster.worker(h3);
+  await until('h3 to be ready as a worker', async () =>
+    (await nodesAt(h1)).some(({ ID, Status }) => ID === NodeID && Status.State === 'ready'),
+  );
+  t.regex(
+    (await cluster.docker(h1, 'node', 'rm', NodeID)).stderr,
+    /is not down and can't be removed/,
+  );
+  await cluster.ok(h1, 'node', 'rm', '--force', NodeID);
+  await until('h3 to give up', async () => (await selfOf(h3)).LocalNodeState === 'inactive');
+  t.deepEqual(await containers(h3), []);
+  await joinAs('manager', h3, h1);
+  await managers(h1, ['h1', 'h2', 'h3']);
+  t.not((await selfOf(h3)).NodeID, NodeID);
+});
 
-test.serial('a manager that lost its log joins again by itself', async (t) => {
+test.serial('a manager that lost its Raft log rejoins automatically', async (t) => {
   const [h1, h3] = [cluster.host(1), cluster.host(3)];
   const { NodeID } = await selfOf(h3);
   await cluster.local('kill', '--host', 'h3');
@@ -172,7 +175,7 @@ test.serial('a manager that lost its log joins again by itself', async (t) => {
   );
 });
 
-test.serial('a manager comes back under another address, and counts', async (t) => {
+test.serial('a manager that restarts with a new address counts toward quorum', async (t) => {
   const h1 = cluster.host(1);
   await cluster.local('kill', '--host', 'h3');
   await cluster.local('move', '--host', 'h3', '--to', '33');
@@ -198,7 +201,7 @@ test.serial('a manager comes back under another address, and counts', async (t) 
 });
 
 test.serial(
-  'one manager goes on alone with all the state, and the others join it anew',
+  'one manager forces a new cluster with all the state, and the other nodes rejoin it',
   async (t) => {
     const [h1, h2] = [cluster.host(1), cluster.host(2)];
     const { stdout: secret } = await cluster.docker(h1, 'secret', 'create', 'key', '/etc/hostname');
@@ -228,7 +231,7 @@ test.serial(
   },
 );
 
-test.serial('a backup brings the cluster back on new hosts', async (t) => {
+test.serial('a backup restores the cluster on new hosts', async (t) => {
   const h1 = cluster.host(1);
   const folder = await mkdtemp(join(tmpdir(), 'e2e-mem-'));
   t.teardown(() => rm(folder, { recursive: true }));

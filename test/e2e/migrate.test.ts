@@ -26,36 +26,39 @@ test.before(async () => {
 });
 test.after.always(() => cluster.down());
 
-test.serial('containers of one host move with their volumes, and back', async (t) => {
-  await cluster.ok(docker, 'network create shop');
-  await cluster.ok(
-    docker,
-    'run -d --name db --network shop --restart always --stop-timeout 1 -v data:/data -p 8081:80 --pull never',
-    IMAGE,
-  );
-  await cluster.ok(docker, 'exec db sh -c', 'echo kept >/data/file; chown 1000:1000 /data/file');
-  const plan = await migrate('--plan');
-  t.regex(plan, /network +shop +migrate +gets a different subnet/);
-  t.regex(plan, /volume +data +deferred +in use by container db: use --stop-old/);
+test.serial(
+  'the containers of one host migrate with their volumes, and can be rolled back',
+  async (t) => {
+    await cluster.ok(docker, 'network create shop');
+    await cluster.ok(
+      docker,
+      'run -d --name db --network shop --restart always --stop-timeout 1 -v data:/data -p 8081:80 --pull never',
+      IMAGE,
+    );
+    await cluster.ok(docker, 'exec db sh -c', 'echo kept >/data/file; chown 1000:1000 /data/file');
+    const plan = await migrate('--plan');
+    t.regex(plan, /network +shop +migrate +gets a different subnet/);
+    t.regex(plan, /volume +data +deferred +in use by container db: use --stop-old/);
 
-  await migrate('--stop-old', '--yes');
-  const read = ['exec db', 'stat', '-c', '%u %n', '/data/file'] as const;
-  t.is(await cluster.ok(here, ...read), '1000 /data/file');
-  t.is(await cluster.ok(here, 'exec db cat /data/file'), 'kept');
-  t.is(await cluster.ok(docker, 'ps -q'), '');
-  t.regex((await cluster.fetchFrom(here, `http://${here.address}:8081${PAGE}`)) ?? '', /^Hello/);
-  t.notRegex(await migrate('--stop-old', '--plan'), /^\S+ +\S+ +migrate\b/m);
+    await migrate('--stop-old', '--yes');
+    const read = ['exec db', 'stat', '-c', '%u %n', '/data/file'] as const;
+    t.is(await cluster.ok(here, ...read), '1000 /data/file');
+    t.is(await cluster.ok(here, 'exec db cat /data/file'), 'kept');
+    t.is(await cluster.ok(docker, 'ps -q'), '');
+    t.regex((await cluster.fetchFrom(here, `http://${here.address}:8081${PAGE}`)) ?? '', /^Hello/);
+    t.notRegex(await migrate('--stop-old', '--plan'), /^\S+ +\S+ +migrate\b/m);
 
-  await migrate('--rollback', '--yes');
-  t.is(await cluster.ok(docker, 'inspect -f {{.HostConfig.RestartPolicy.Name}} db'), 'always');
-  t.is(await cluster.ok(here, 'ps -aq'), '');
-  await cluster.ok(docker, 'exec db sh -c', 'echo newer >/data/file');
-  await migrate('--stop-old', '--yes');
-  t.is(await cluster.ok(here, 'exec db cat /data/file'), 'newer');
-  await cluster.ok(here, 'rm -f db');
-});
+    await migrate('--rollback', '--yes');
+    t.is(await cluster.ok(docker, 'inspect -f {{.HostConfig.RestartPolicy.Name}} db'), 'always');
+    t.is(await cluster.ok(here, 'ps -aq'), '');
+    await cluster.ok(docker, 'exec db sh -c', 'echo newer >/data/file');
+    await migrate('--stop-old', '--yes');
+    t.is(await cluster.ok(here, 'exec db cat /data/file'), 'newer');
+    await cluster.ok(here, 'rm -f db');
+  },
+);
 
-test.serial('a container that does not run comes with its flags', async (t) => {
+test.serial('a stopped container migrates with its flags', async (t) => {
   const flags =
     '--init --memory 64m --cpus 0.5 --cap-add NET_ADMIN --cap-drop CHOWN --ulimit nofile=100 --tmpfs /scratch --log-opt max-size=1m --health-cmd true --add-host a:192.0.2.1 --hostname store --user 1000 --workdir /tmp --env A=b --label c=d --restart on-failure:3 --sysctl net.ipv4.ip_unprivileged_port_start=0 --shm-size 32m --security-opt no-new-privileges --stop-timeout 3 -v /anonymous -p 8082:80 --pull never';
   await cluster.ok(docker, `create --name flags ${flags}`, IMAGE, 'sleep', '99');
@@ -79,7 +82,7 @@ test.serial('a container that does not run comes with its flags', async (t) => {
 });
 
 test.serial(
-  'containers keep anonymous and inherited volumes, links and their command',
+  'migrated containers keep their anonymous and inherited volumes, links and command',
   async (t) => {
     const start = (name: string, flags: string, script: string) =>
       cluster.ok(docker, `run -d --name ${name} --pull never ${flags}`, IMAGE, 'sh', '-c', script);
@@ -108,69 +111,75 @@ test.serial(
   },
 );
 
-test.serial('a container whose image name means another image here stays in Docker', async (t) => {
-  await cluster.ok(here, `tag ${IMAGE} taken:1`);
-  await cluster.ok(docker, 'run -d --name other', IMAGE);
-  await cluster.ok(docker, 'exec other touch /changed');
-  await cluster.ok(docker, 'commit other taken:1');
-  await cluster.ok(docker, 'rm -fv other');
-  await cluster.ok(docker, 'run -d --name other --stop-timeout 0 -v /data taken:1');
-  await t.throwsAsync(migrate('--service', 'other', '--stop-old', '--yes'), {
-    message: /differs from the original in the image/,
-  });
-  t.is(await cluster.ok(docker, 'inspect -f {{.State.Status}} other'), 'running');
-  t.is(await cluster.ok(here, 'ps -aq'), '');
-  await cluster.ok(docker, 'rm -fv other');
-  await cluster.ok(docker, 'rmi taken:1');
-});
+test.serial(
+  'a container stays in Docker if its image name refers to a different image in Shoal',
+  async (t) => {
+    await cluster.ok(here, `tag ${IMAGE} taken:1`);
+    await cluster.ok(docker, 'run -d --name other', IMAGE);
+    await cluster.ok(docker, 'exec other touch /changed');
+    await cluster.ok(docker, 'commit other taken:1');
+    await cluster.ok(docker, 'rm -fv other');
+    await cluster.ok(docker, 'run -d --name other --stop-timeout 0 -v /data taken:1');
+    await t.throwsAsync(migrate('--service', 'other', '--stop-old', '--yes'), {
+      message: /differs from the original in the image/,
+    });
+    t.is(await cluster.ok(docker, 'inspect -f {{.State.Status}} other'), 'running');
+    t.is(await cluster.ok(here, 'ps -aq'), '');
+    await cluster.ok(docker, 'rm -fv other');
+    await cluster.ok(docker, 'rmi taken:1');
+  },
+);
 
-test.serial('a Swarm moves with all that its services need, and back', async (t) => {
-  await cluster.ok(docker, `swarm init --advertise-addr ${here.address}`);
-  await shoal(
-    ...['swarm', 'init', '--advertise-addr', here.address],
-    ...['--listen-addr', '0.0.0.0:3377', '--data-path-port', '4790'],
-  );
-  const key = `${FOLDER}/key`;
-  writeFileSync(key, Buffer.from([0, 1, 2, 255, 10]));
-  await cluster.ok(docker, 'secret create key', key);
-  await cluster.ok(docker, 'config create page /etc/hostname');
-  await cluster.ok(docker, 'network create -d overlay --attachable front');
-  await cluster.ok(docker, `node update --label-add disk=ssd ${here.name}`);
-  await cluster.ok(
-    docker,
-    'service create -d --no-resolve-image --stop-signal KILL --name web --publish mode=host,published=8080,target=80 --network front --secret key --config page --constraint node.labels.disk==ssd --env A=b --limit-memory 64m --reserve-cpu 0.01 --cap-add NET_ADMIN --ulimit nofile=100 --host a:192.0.2.1 --dns-search example.test --update-delay 1s --rollback-order start-first --restart-max-attempts 3 --stop-grace-period 2s --log-driver json-file --log-opt max-size=1m --mount type=tmpfs,target=/scratch,tmpfs-size=1m --mount type=volume,source=files,target=/files',
-    IMAGE,
-  );
-  const answer = () => cluster.fetchFrom(here, `http://${here.address}:8080${PAGE}`);
-  await until('the old service to answer', answer);
-  const [old] = await cluster.running(docker, 'web', 1);
-  const container = old?.Status.ContainerStatus?.ContainerID ?? '';
-  await cluster.ok(docker, `exec ${container} sh -c`, 'echo kept >/files/file');
+test.serial(
+  'a Swarm migrates with all the dependencies of its services, and can be rolled back',
+  async (t) => {
+    await cluster.ok(docker, `swarm init --advertise-addr ${here.address}`);
+    await shoal(
+      ...['swarm', 'init', '--advertise-addr', here.address],
+      ...['--listen-addr', '0.0.0.0:3377', '--data-path-port', '4790'],
+    );
+    const key = `${FOLDER}/key`;
+    writeFileSync(key, Buffer.from([0, 1, 2, 255, 10]));
+    await cluster.ok(docker, 'secret create key', key);
+    await cluster.ok(docker, 'config create page /etc/hostname');
+    await cluster.ok(docker, 'network create -d overlay --attachable front');
+    await cluster.ok(docker, `node update --label-add disk=ssd ${here.name}`);
+    await cluster.ok(
+      docker,
+      'service create -d --no-resolve-image --stop-signal KILL --name web --publish mode=host,published=8080,target=80 --network front --secret key --config page --constraint node.labels.disk==ssd --env A=b --limit-memory 64m --reserve-cpu 0.01 --cap-add NET_ADMIN --ulimit nofile=100 --host a:192.0.2.1 --dns-search example.test --update-delay 1s --rollback-order start-first --restart-max-attempts 3 --stop-grace-period 2s --log-driver json-file --log-opt max-size=1m --mount type=tmpfs,target=/scratch,tmpfs-size=1m --mount type=volume,source=files,target=/files',
+      IMAGE,
+    );
+    const answer = () => cluster.fetchFrom(here, `http://${here.address}:8080${PAGE}`);
+    await until('the old service to answer', answer);
+    const [old] = await cluster.running(docker, 'web', 1);
+    const container = old?.Status.ContainerStatus?.ContainerID ?? '';
+    await cluster.ok(docker, `exec ${container} sh -c`, 'echo kept >/files/file');
 
-  t.regex(await migrate('--plan'), /service +web +deferred +uses port 8080\/tcp in Docker/);
-  await migrate('--service', 'web', '--stop-old', '--yes');
-  const [task] = await cluster.running(here, 'web', 1);
-  t.truthy(task);
-  const bytesOf = async (path: string) => {
-    const id = task?.Status.ContainerStatus?.ContainerID ?? '';
-    const text = await cluster.ok(here, `exec ${id} od -An -tu1 ${path}`);
-    return text.trim().split(/\s+/).map(Number);
-  };
-  t.deepEqual(await bytesOf('/run/secrets/key'), [0, 1, 2, 255, 10]);
-  t.deepEqual(await bytesOf('/files/file'), [...Buffer.from('kept\n')]);
-  t.regex(await until('the new service to answer', answer), /^Hello/);
-  t.is(await cluster.ok(docker, 'service ls --format {{.Name}}={{.Replicas}}'), 'web=0/0');
-  t.is(await cluster.ok(docker, 'images -q shoal-migrate'), '');
+    t.regex(await migrate('--plan'), /service +web +deferred +uses port 8080\/tcp in Docker/);
+    await migrate('--service', 'web', '--stop-old', '--yes');
+    const [task] = await cluster.running(here, 'web', 1);
+    t.truthy(task);
+    const bytesOf = async (path: string) => {
+      const id = task?.Status.ContainerStatus?.ContainerID ?? '';
+      const text = await cluster.ok(here, `exec ${id} od -An -tu1 ${path}`);
+      return text.trim().split(/\s+/).map(Number);
+    };
+    t.deepEqual(await bytesOf('/run/secrets/key'), [0, 1, 2, 255, 10]);
+    t.deepEqual(await bytesOf('/files/file'), [...Buffer.from('kept\n')]);
+    t.regex(await until('the new service to answer', answer), /^Hello/);
+    t.is(await cluster.ok(docker, 'service ls --format {{.Name}}={{.Replicas}}'), 'web=0/0');
+    t.is(await cluster.ok(docker, 'images -q shoal-migrate'), '');
 
-  await migrate('--yes');
-  t.notRegex(await migrate('--plan'), /^\S+ +\S+ +migrate\b/m);
-  await migrate('--rollback', '--yes');
-  await cluster.running(docker, 'web', 1);
-  t.is(await cluster.ok(here, 'service ls -q'), '');
-  t.regex(await until('the old service to answer again', answer), /^Hello/);
-});
+    await migrate('--yes');
+    t.notRegex(await migrate('--plan'), /^\S+ +\S+ +migrate\b/m);
+    await migrate('--rollback', '--yes');
+    await cluster.running(docker, 'web', 1);
+    t.is(await cluster.ok(here, 'service ls -q'), '');
+    t.regex(await until('the old service to answer again', answer), /^Hello/);
+  },
+);
 
-test.serial('a Swarm of three hosts moves, with a volume on a worker', async (t) => {
+test.serial('a three-host Swarm migrates, including a volume on a worker', async (t) => {
   const join = async (host: Host, manager: Host, port: number) => {
     const token = await cluster.ok(manager, 'swarm join-token -q worker');
     await cluster.ok(

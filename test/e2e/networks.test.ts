@@ -30,7 +30,7 @@ async function allAnswer(host: Host, container: string, name: string): Promise<v
   );
 }
 
-test.serial('services and containers have addresses of IPv6 beside those of IPv4', async (t) => {
+test.serial('services and containers get both IPv6 and IPv4 addresses', async (t) => {
   const [manager, worker] = hosts();
   const options = '-d overlay --attachable --ipv6 --subnet fd00:77::/64';
   await cluster.ok(manager, `network create ${options} six`);
@@ -61,28 +61,31 @@ test.serial('services and containers have addresses of IPv6 beside those of IPv4
   t.regex(refused.stderr, /Could not attach to network six: Address already in use/);
 });
 
-test.serial('published ports answer by IPv6 once the ingress network has it', async (t) => {
-  const [manager, worker] = hosts();
-  // Use the API, because the docker CLI would prompt for confirmation.
-  t.is((await cluster.api(manager, 'DELETE', '/networks/ingress')).status, 204);
-  await until('the ingress network to be gone', () =>
-    cluster.ok(manager, 'network create -d overlay --ingress --ipv6 ingress'),
-  );
-  await cluster.ok(manager, 'service update -d --publish-add 8080:80 web');
-  for (const [index, host] of [manager, worker].entries()) {
-    const address = `fd00:99::${index + 1}`;
-    await cluster.exec(host, 'ip', 'addr', 'add', `${address}/64`, 'dev', 'eth0', 'nodad');
-  }
-  const url = `http://[fd00:99::2]:8080${PAGE}`;
-  const answer = await until('the published port', async () => {
-    const { code, stdout, stderr } = await cluster.exec(manager, 'curl', '-gsSm5', url);
-    if (code !== 0) throw new Error(stderr);
-    return stdout;
-  });
-  t.regex(answer, /fd00:99::1/);
-});
+test.serial(
+  'published ports are reachable over IPv6 when the ingress network has IPv6 enabled',
+  async (t) => {
+    const [manager, worker] = hosts();
+    // Use the API, because the docker CLI would prompt for confirmation.
+    t.is((await cluster.api(manager, 'DELETE', '/networks/ingress')).status, 204);
+    await until('the ingress network to be gone', () =>
+      cluster.ok(manager, 'network create -d overlay --ingress --ipv6 ingress'),
+    );
+    await cluster.ok(manager, 'service update -d --publish-add 8080:80 web');
+    for (const [index, host] of [manager, worker].entries()) {
+      const address = `fd00:99::${index + 1}`;
+      await cluster.exec(host, 'ip', 'addr', 'add', `${address}/64`, 'dev', 'eth0', 'nodad');
+    }
+    const url = `http://[fd00:99::2]:8080${PAGE}`;
+    const answer = await until('the published port', async () => {
+      const { code, stdout, stderr } = await cluster.exec(manager, 'curl', '-gsSm5', url);
+      if (code !== 0) throw new Error(stderr);
+      return stdout;
+    });
+    t.regex(answer, /fd00:99::1/);
+  },
+);
 
-test.serial('an encrypted network carries tasks of all hosts', async (t) => {
+test.serial('an encrypted network connects tasks on all hosts', async (t) => {
   const [manager, worker] = hosts();
   await cluster.ok(manager, 'network create -d overlay --attachable --opt encrypted secret');
   const service = '-d --no-resolve-image --mode global --network secret --name hidden';
@@ -93,7 +96,7 @@ test.serial('an encrypted network carries tasks of all hosts', async (t) => {
   t.regex(stdout, / wg-shoal: /);
 });
 
-test.serial('a label keeps all but the named services away', async (t) => {
+test.serial('a label restricts incoming connections to the listed services', async (t) => {
   const [manager, worker] = hosts();
   await cluster.ok(manager, 'network create -d overlay app');
   const service = 'service create -d --no-resolve-image --network app';
@@ -113,7 +116,7 @@ test.serial('a label keeps all but the named services away', async (t) => {
   await until('the database to answer all', () => asks(worker, other, 'db'));
 });
 
-test.serial('the network bridge leads tasks of an internal network outside', async (t) => {
+test.serial('the "bridge" network provides egress for tasks on an internal network', async (t) => {
   const [manager, worker] = hosts();
   await cluster.ok(manager, 'network create -d overlay --internal inner');
   const service = 'service create -d --no-resolve-image --mode global --network inner';
@@ -129,63 +132,66 @@ test.serial('the network bridge leads tasks of an internal network outside', asy
   t.not((await reaches(shut)).code, 0);
 });
 
-test.serial('services are on macvlan and bridge networks that each host makes', async (t) => {
-  const [manager, worker] = hosts();
-  await cluster.ok(
-    manager,
-    'network create -d macvlan --scope swarm --attachable --config-from range lan',
-  );
-  await cluster.ok(manager, 'network create -d bridge --scope swarm near');
-  const flags = '-d --no-resolve-image --mode global --stop-signal KILL';
-  for (const [index, host] of cluster.hosts.entries()) {
-    const addresses = `--subnet 10.88.0.0/16 --ip-range 10.88.${index + 1}.0/24`;
-    await cluster.ok(host, `network create --config-only ${addresses} -o parent=eth0 range`);
-  }
-  await cluster.create(manager, 'alone', `${flags} --network lan`);
-  await cluster.create(manager, 'mixed', `${flags} --network lan --network near --network inner`);
-  await cluster.create(
-    manager,
-    'bridged',
-    `${flags} --network near -p mode=host,published=8081,target=80`,
-  );
-  const far = await inspect(
-    cluster.host(3),
-    `inspect ${await inside('mixed', cluster.host(3))}`,
-    '.NetworkSettings.Networks.lan.IPAddress',
-  );
-  t.regex(far, /^10\.88\.3\./);
-  const allIsReached = async () => {
-    for (const [from, to] of [
-      ['alone', far],
-      ['bridged', 'mixed'],
-      ['mixed', 'shut'],
-    ]) {
-      await until(`${to} to answer ${from}`, async () => asks(worker, await inside(from), to));
-    }
-    await until('the host port', () =>
-      cluster.fetchFrom(manager, `http://${worker.address}:8081${PAGE}`),
+test.serial(
+  'services attach to macvlan and bridge networks that each host creates locally',
+  async (t) => {
+    const [manager, worker] = hosts();
+    await cluster.ok(
+      manager,
+      'network create -d macvlan --scope swarm --attachable --config-from range lan',
     );
-  };
-  await allIsReached();
-  await cluster.local('kill', '--host', worker.name, '--only', 'agent');
-  await allIsReached();
+    await cluster.ok(manager, 'network create -d bridge --scope swarm near');
+    const flags = '-d --no-resolve-image --mode global --stop-signal KILL';
+    for (const [index, host] of cluster.hosts.entries()) {
+      const addresses = `--subnet 10.88.0.0/16 --ip-range 10.88.${index + 1}.0/24`;
+      await cluster.ok(host, `network create --config-only ${addresses} -o parent=eth0 range`);
+    }
+    await cluster.create(manager, 'alone', `${flags} --network lan`);
+    await cluster.create(manager, 'mixed', `${flags} --network lan --network near --network inner`);
+    await cluster.create(
+      manager,
+      'bridged',
+      `${flags} --network near -p mode=host,published=8081,target=80`,
+    );
+    const far = await inspect(
+      cluster.host(3),
+      `inspect ${await inside('mixed', cluster.host(3))}`,
+      '.NetworkSettings.Networks.lan.IPAddress',
+    );
+    t.regex(far, /^10\.88\.3\./);
+    const allIsReached = async () => {
+      for (const [from, to] of [
+        ['alone', far],
+        ['bridged', 'mixed'],
+        ['mixed', 'shut'],
+      ]) {
+        await until(`${to} to answer ${from}`, async () => asks(worker, await inside(from), to));
+      }
+      await until('the host port', () =>
+        cluster.fetchFrom(manager, `http://${worker.address}:8081${PAGE}`),
+      );
+    };
+    await allIsReached();
+    await cluster.local('kill', '--host', worker.name, '--only', 'agent');
+    await allIsReached();
 
-  for (const [command, says] of [
-    ['network rm lan', /is in use by service/],
-    ['network create --config-only --internal x', /can only have addresses, options and labels/],
-    ['network create -d macvlan --scope swarm x', /option parent/],
-    [`run --rm --pull never --network range ${IMAGE} true`, /is a config-only network/],
-    [`run --rm --pull never --network lan ${IMAGE} true`, /is for services only/],
-    [
-      'service update -d --no-resolve-image --label-add shoal.allow-from=web alone',
-      /cannot enforce/,
-    ],
-  ] as const) {
-    t.regex((await cluster.docker(manager, command)).stderr, says, command);
-  }
-  await cluster.ok(manager, 'service rm alone mixed bridged');
-  await cluster.okOnceLet(worker, [/is in use by network lan/], 'network rm range');
-});
+    for (const [command, says] of [
+      ['network rm lan', /is in use by service/],
+      ['network create --config-only --internal x', /can only have addresses, options and labels/],
+      ['network create -d macvlan --scope swarm x', /option parent/],
+      [`run --rm --pull never --network range ${IMAGE} true`, /is a config-only network/],
+      [`run --rm --pull never --network lan ${IMAGE} true`, /is for services only/],
+      [
+        'service update -d --no-resolve-image --label-add shoal.allow-from=web alone',
+        /cannot enforce/,
+      ],
+    ] as const) {
+      t.regex((await cluster.docker(manager, command)).stderr, says, command);
+    }
+    await cluster.ok(manager, 'service rm alone mixed bridged');
+    await cluster.okOnceLet(worker, [/is in use by network lan/], 'network rm range');
+  },
+);
 
 test.serial('docker network connect attaches a task to a bridge network of its host', async (t) => {
   const host = cluster.host(1);

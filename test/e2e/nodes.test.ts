@@ -12,7 +12,7 @@ test.before(() => {
 });
 test.after.always(() => cluster.down());
 
-test.serial('all hosts are ready managers, one of them leads', async (t) => {
+test.serial('all hosts are ready managers, and one of them is the leader', async (t) => {
   await cluster.ready(cluster.host(1), 3);
   const nodes = await cluster.nodes(cluster.host(2));
   t.is(nodes.filter(({ ManagerStatus }) => ManagerStatus?.Leader).length, 1);
@@ -80,59 +80,65 @@ test.serial('a host joins with a token as a worker, and leaves again', async (t)
   await cluster.local('remove', '--host', 'h4');
 });
 
-test.serial('tasks that ask for a generic resource get theirs, where a host has it', async (t) => {
-  const manager = cluster.host(1);
-  const folder = `/var/lib/shoal-local/${cluster.name}/h6`;
-  mkdirSync(folder, { recursive: true });
-  writeFileSync(
-    `${folder}/shoald.args`,
-    '--node-generic-resource\nSDR=left\n--node-generic-resource\nSDR=right\n',
-  );
-  const host = await cluster.add('h6');
-  const token = await cluster.ok(manager, 'swarm join-token -q worker');
-  await cluster.ok(host, `swarm join --token ${token} ${manager.address}:2377`);
-  await cluster.ready(manager, 4);
+test.serial(
+  'tasks that request a generic resource are assigned one on a host that has it',
+  async (t) => {
+    const manager = cluster.host(1);
+    const folder = `/var/lib/shoal-local/${cluster.name}/h6`;
+    mkdirSync(folder, { recursive: true });
+    writeFileSync(
+      `${folder}/shoald.args`,
+      '--node-generic-resource\nSDR=left\n--node-generic-resource\nSDR=right\n',
+    );
+    const host = await cluster.add('h6');
+    const token = await cluster.ok(manager, 'swarm join-token -q worker');
+    await cluster.ok(host, `swarm join --token ${token} ${manager.address}:2377`);
+    await cluster.ready(manager, 4);
 
-  await cluster.create(manager, 'radio', '-d --replicas 3 --generic-resource SDR=1');
-  const tasks = await cluster.running(manager, 'radio', 2);
-  const ids = tasks.map(({ Status }) => Status.ContainerStatus?.ContainerID ?? '');
-  const held = ids.map((id) => cluster.ok(host, `exec ${id} sh -c`, 'echo $DOCKER_RESOURCE_SDR'));
-  t.deepEqual((await Promise.all(held)).sort(), ['left', 'right']);
-  await until('the third task to say why it waits', async () =>
-    (await cluster.tasks(manager, 'radio')).some(({ Status }) =>
-      /insufficient resources/.test(Status.Err ?? ''),
-    ),
-  );
-  await cluster.ok(manager, 'service rm radio');
-  await cluster.ok(manager, 'node rm --force h6');
-  await cluster.local('remove', '--host', 'h6');
-});
+    await cluster.create(manager, 'radio', '-d --replicas 3 --generic-resource SDR=1');
+    const tasks = await cluster.running(manager, 'radio', 2);
+    const ids = tasks.map(({ Status }) => Status.ContainerStatus?.ContainerID ?? '');
+    const held = ids.map((id) => cluster.ok(host, `exec ${id} sh -c`, 'echo $DOCKER_RESOURCE_SDR'));
+    t.deepEqual((await Promise.all(held)).sort(), ['left', 'right']);
+    await until('the third task to say why it waits', async () =>
+      (await cluster.tasks(manager, 'radio')).some(({ Status }) =>
+        /insufficient resources/.test(Status.Err ?? ''),
+      ),
+    );
+    await cluster.ok(manager, 'service rm radio');
+    await cluster.ok(manager, 'node rm --force h6');
+    await cluster.local('remove', '--host', 'h6');
+  },
+);
 
-test.serial('a host is made when tasks have no room, and taken back when it is idle', async (t) => {
-  const manager = cluster.host(1);
-  const serving = cluster.serveHosts();
-  t.teardown(() => serving.kill());
-  const settings = { Max: 1, Pending: 0, Idle: 1e9, JoinWithin: 90e9, CoolDown: 0 };
-  const { status, text } = await cluster.api(manager, 'POST', '/cluster/hosts', settings);
-  t.is(status, 200, text);
-  const memory = Number(await cluster.ok(manager, 'info -f {{.MemTotal}}'));
-  const half = `--reserve-memory ${Math.floor(memory * 0.6)}`;
-  await cluster.create(manager, 'large', `-d --replicas 4 ${half}`);
-  const tasks = await cluster.running(manager, 'large', 4);
-  const made = (await cluster.nodes(manager)).filter(({ Description }) =>
-    /^h2\d$/.test(Description.Hostname),
-  );
-  t.is(made.length, 1);
-  t.true(tasks.some(({ NodeID }) => NodeID === made[0]?.ID));
-  await cluster.ok(manager, 'service rm large');
-  await until('the host to be taken back', async () => {
-    return (await cluster.nodes(manager)).length === 3;
-  });
-  const pool = (await cluster.api(manager, 'GET', '/cluster/hosts')).body;
-  t.like(pool, { Hosts: [], GivenUp: 0 });
-});
+test.serial(
+  'a host is provisioned when tasks lack capacity, and removed when it is idle',
+  async (t) => {
+    const manager = cluster.host(1);
+    const serving = cluster.serveHosts();
+    t.teardown(() => serving.kill());
+    const settings = { Max: 1, Pending: 0, Idle: 1e9, JoinWithin: 90e9, CoolDown: 0 };
+    const { status, text } = await cluster.api(manager, 'POST', '/cluster/hosts', settings);
+    t.is(status, 200, text);
+    const memory = Number(await cluster.ok(manager, 'info -f {{.MemTotal}}'));
+    const half = `--reserve-memory ${Math.floor(memory * 0.6)}`;
+    await cluster.create(manager, 'large', `-d --replicas 4 ${half}`);
+    const tasks = await cluster.running(manager, 'large', 4);
+    const made = (await cluster.nodes(manager)).filter(({ Description }) =>
+      /^h2\d$/.test(Description.Hostname),
+    );
+    t.is(made.length, 1);
+    t.true(tasks.some(({ NodeID }) => NodeID === made[0]?.ID));
+    await cluster.ok(manager, 'service rm large');
+    await until('the host to be taken back', async () => {
+      return (await cluster.nodes(manager)).length === 3;
+    });
+    const pool = (await cluster.api(manager, 'GET', '/cluster/hosts')).body;
+    t.like(pool, { Hosts: [], GivenUp: 0 });
+  },
+);
 
-test.serial('an old token is refused after its rotation', async (t) => {
+test.serial('an old join token is rejected after rotation', async (t) => {
   const manager = cluster.host(1);
   const before = await cluster.ok(manager, 'swarm join-token -q worker');
   const after = await cluster.ok(manager, 'swarm join-token --rotate -q worker');
@@ -148,7 +154,7 @@ test.serial('an old token is refused after its rotation', async (t) => {
 });
 
 test.serial(
-  'a drained node loses its tasks, a paused one gets none, an active one gets them again',
+  'a drained node loses its tasks, a paused node gets none, and an active node gets tasks again',
   async (t) => {
     const manager = cluster.host(1);
     await cluster.create(manager, 'web', '-d --replicas 6');

@@ -49,7 +49,7 @@ test.after.always(async () => {
 });
 
 test.serial(
-  'an installed package runs a host with a service, and writes nothing to its folder',
+  'an installed package runs a host with a service, and does not write to its own directory',
   async (t) => {
     t.regex(await shoal(['--version']), /^shoal \d/);
     t.regex(await run(join(prefix, 'bin/shoald'), ['--version']), /^shoald \d/);
@@ -88,7 +88,7 @@ test.serial(
 );
 
 test.serial(
-  'the Debian package has programs that run, manuals, completions and its own settings',
+  'the Debian package contains working binaries, man pages, completions and its own settings',
   async (t) => {
     const made = join(folder, 'deb');
     unpacked = join(folder, 'unpacked');

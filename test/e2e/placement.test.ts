@@ -15,40 +15,43 @@ const shoal = async (...args: string[]) => {
   return (await promisify(execFile)(SHOAL, args, { env })).stdout;
 };
 
-test.serial('a plan tells what the same command then does, and explain why', async (t) => {
-  const manager = cluster.host(1);
-  await cluster.ok(manager, 'node update --label-add disk=ssd h2');
-  const command = ['--no-resolve-image', '--name', 'web', '--replicas', '2'];
-  const ssd = ['--constraint', 'node.labels.disk==ssd', '--replicas-max-per-node', '1'];
-  const plan = await shoal(
-    'service',
-    'plan',
-    '--',
-    'docker',
-    'service',
-    'create',
-    ...command,
-    ...ssd,
-    IMAGE,
-  );
-  t.regex(plan, /^web: 2 tasks change\n.*\nweb\.1 +- +h2\nweb\.2 +- +pending: no suitable node/);
-  t.is((await cluster.ok(manager, 'service ls -q')).trim(), '');
+test.serial(
+  'a plan predicts the result of the same command, and explain gives the reasons',
+  async (t) => {
+    const manager = cluster.host(1);
+    await cluster.ok(manager, 'node update --label-add disk=ssd h2');
+    const command = ['--no-resolve-image', '--name', 'web', '--replicas', '2'];
+    const ssd = ['--constraint', 'node.labels.disk==ssd', '--replicas-max-per-node', '1'];
+    const plan = await shoal(
+      'service',
+      'plan',
+      '--',
+      'docker',
+      'service',
+      'create',
+      ...command,
+      ...ssd,
+      IMAGE,
+    );
+    t.regex(plan, /^web: 2 tasks change\n.*\nweb\.1 +- +h2\nweb\.2 +- +pending: no suitable node/);
+    t.is((await cluster.ok(manager, 'service ls -q')).trim(), '');
 
-  await cluster.ok(manager, 'service create -d', ...command, ...ssd, IMAGE);
-  await cluster.running(manager, 'web', 1);
-  const why = await shoal('service', 'explain', 'web');
-  t.regex(
-    why,
-    /^web\.2 +pending +no suitable node \(scheduling constraints not satisfied on 2 nodes/m,
-  );
-  t.regex(why, /^web\.1 +running +h2 +the scheduler would choose this node again$/m);
-  t.regex(why, /^h2 +1 +1 +no: already runs the maximum of 1 replicas per node$/m);
-  t.regex(why, /^h3 +0 +0 +no: constraint node\.labels\.disk==ssd$/m);
-  await cluster.ok(manager, 'service rm web');
-});
+    await cluster.ok(manager, 'service create -d', ...command, ...ssd, IMAGE);
+    await cluster.running(manager, 'web', 1);
+    const why = await shoal('service', 'explain', 'web');
+    t.regex(
+      why,
+      /^web\.2 +pending +no suitable node \(scheduling constraints not satisfied on 2 nodes/m,
+    );
+    t.regex(why, /^web\.1 +running +h2 +the scheduler would choose this node again$/m);
+    t.regex(why, /^h2 +1 +1 +no: already runs the maximum of 1 replicas per node$/m);
+    t.regex(why, /^h3 +0 +0 +no: constraint node\.labels\.disk==ssd$/m);
+    await cluster.ok(manager, 'service rm web');
+  },
+);
 
 test.serial(
-  'tasks keep to their neighbours, and make room for those of higher priority',
+  'tasks follow affinity labels and are preempted by higher-priority tasks',
   async (t) => {
     const manager = cluster.host(1);
     const create = (name: string, ...flags: string[]) =>
@@ -93,7 +96,7 @@ test.serial(
 );
 
 test.serial(
-  'a host that is cut off stops a task that must be alone, before another one starts',
+  'a partitioned host stops a singleton task before its replacement starts',
   async (t) => {
     const manager = cluster.host(1);
     const flags = ['--constraint', 'node.hostname!=h1', '--stop-grace-period', '1s'];
@@ -130,7 +133,7 @@ test.serial(
   },
 );
 
-test.serial('a host that comes back gets its share of the tasks by itself', async (t) => {
+test.serial('tasks are rebalanced automatically onto a host that returns', async (t) => {
   const manager = cluster.host(1);
   const even = ['--label', 'shoal.rebalance-after=5s', '--update-order', 'start-first'];
   await cluster.ok(
@@ -162,7 +165,7 @@ test.serial('a host that comes back gets its share of the tasks by itself', asyn
   await cluster.ok(manager, 'service rm even');
 });
 
-test.serial('a task comes back to its local volume', async (t) => {
+test.serial('a task is rescheduled on the node that has its local volume', async (t) => {
   const manager = cluster.host(1);
   const volume = ['--mount', 'type=volume,source=kept,target=/kept'];
   await cluster.ok(manager, 'service create -d --no-resolve-image --name keeper', ...volume, IMAGE);

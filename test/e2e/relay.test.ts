@@ -54,7 +54,7 @@ function shoal(host: Host, args: readonly string[], input?: Uint8Array): Promise
   );
 }
 
-test.serial('docker on each manager reaches a container of a task elsewhere', async (t) => {
+test.serial("docker on any manager reaches a task's container on another host", async (t) => {
   const id = containerOf(far);
   for (const manager of [cluster.host(1), cluster.host(2)]) {
     const ran = await cluster.docker(manager, `exec ${id} sh -c`, 'echo out; echo err >&2; exit 7');
@@ -78,7 +78,7 @@ test.serial('docker on each manager reaches a container of a task elsewhere', as
   t.regex(missing.stderr, /No such container: abcdef012345/);
 });
 
-test.serial('shoal exec: exit codes, input that ends, binary data, Ctrl-C', async (t) => {
+test.serial('shoal exec handles exit codes, end of input, binary data and Ctrl-C', async (t) => {
   const manager = cluster.host(1);
   const bytes = randomBytes(3_000_000);
   const copied = await shoal(manager, ['exec', '-i', 'web.h3', 'cat'], bytes);
@@ -108,26 +108,29 @@ async function runs(command: string): Promise<boolean> {
   return stdout.includes(command);
 }
 
-test.serial('a terminal has its size, and what runs in it ends with it', async (t) => {
-  const line = `${SHOAL} --host unix://${cluster.host(2).socket} exec -it web.h3`;
-  const inTerminal = (command: string) =>
-    spawn('script', ['-qec', `stty rows 33 cols 101; ${line} ${command}`, '/dev/null']);
-  // The terminal's size is set shortly after the terminal is created.
-  const sized = inTerminal('sh -c "until stty size | grep 101; do sleep 0.1; done"');
-  let text = '';
-  sized.stdout.on('data', (data) => {
-    text += data;
-  });
-  await new Promise((resolve) => sized.once('close', resolve));
-  t.regex(text, /33 101/);
+test.serial(
+  'a terminal has the requested size, and its process exits when the terminal closes',
+  async (t) => {
+    const line = `${SHOAL} --host unix://${cluster.host(2).socket} exec -it web.h3`;
+    const inTerminal = (command: string) =>
+      spawn('script', ['-qec', `stty rows 33 cols 101; ${line} ${command}`, '/dev/null']);
+    // The terminal's size is set shortly after the terminal is created.
+    const sized = inTerminal('sh -c "until stty size | grep 101; do sleep 0.1; done"');
+    let text = '';
+    sized.stdout.on('data', (data) => {
+      text += data;
+    });
+    await new Promise((resolve) => sized.once('close', resolve));
+    t.regex(text, /33 101/);
 
-  const left = inTerminal('sh -c "sleep 8765; true"');
-  await until('the command to run', () => runs('sleep 8765'));
-  left.kill('SIGKILL');
-  await until('the command to end', async () => !(await runs('sleep 8765')));
-});
+    const left = inTerminal('sh -c "sleep 8765; true"');
+    await until('the command to run', () => runs('sleep 8765'));
+    left.kill('SIGKILL');
+    await until('the command to end', async () => !(await runs('sleep 8765')));
+  },
+);
 
-test.serial('shoal cp and port-forward', async (t) => {
+test.serial('shoal cp and shoal port-forward reach a task', async (t) => {
   const manager = cluster.host(2);
   const page = join(folder, 'page');
   await writeFile(page, 'a page');
@@ -153,7 +156,7 @@ test.serial('shoal cp and port-forward', async (t) => {
   t.regex(String(await complaint), /cannot connect to port 81: Connection refused/);
 });
 
-test.serial('shoal attach shows what a task prints, and its exit code', async (t) => {
+test.serial("shoal attach returns a task's output and exit code", async (t) => {
   const manager = cluster.host(1);
   await cluster.create(
     manager,
@@ -168,7 +171,7 @@ test.serial('shoal attach shows what a task prints, and its exit code', async (t
   t.is(await new Promise((resolve) => attached.once('close', resolve)), 6);
 });
 
-test.serial('the audit log and the events of the host say who did what', async (t) => {
+test.serial("the audit log and the host's events record each action and its caller", async (t) => {
   t.is((await shoal(cluster.host(1), ['exec', 'web.h3', 'echo', 'noted'])).code, 0);
   const { stdout } = await shoal(cluster.host(2), ['audit', '--format', 'json']);
   const lines = JSON.parse(stdout.toString()) as { Action: string; Command: string }[];

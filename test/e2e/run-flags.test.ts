@@ -55,7 +55,7 @@ for (const [title, group] of Object.entries(GROUPS)) {
 }
 
 for (const [flag, [value, refusal]] of Object.entries(REFUSED)) {
-  test(`docker run --${flag} is refused`, async (t) => {
+  test(`docker run --${flag} is rejected`, async (t) => {
     const args = ['--network', 'none', `--${flag}`, value, IMAGE, 'true'];
     const { code, stderr } = await cluster.docker(host, 'run -d', ...args);
     t.not(code, 0);
@@ -63,7 +63,7 @@ for (const [flag, [value, refusal]] of Object.entries(REFUSED)) {
   });
 }
 
-test('docker run --rm, --attach and --interactive', async (t) => {
+test('docker run supports --rm, --attach and --interactive', async (t) => {
   const command = `docker -H unix://${host.socket} run --network none --name flags-once`;
   const runs = (flags: string, script: string) =>
     shell('sh', ['-c', `echo in | ${command} ${flags} ${IMAGE} sh -c '${script}'`]);
@@ -77,7 +77,7 @@ test('docker run --rm, --attach and --interactive', async (t) => {
   });
 });
 
-test('docker run --link on the default network', async (t) => {
+test('docker run --link works on the default network', async (t) => {
   await cluster.ok(host, 'run -d --name flags-db -e COLOR=red', IMAGE);
   const link = words('run --rm --name flags-asker --link flags-db:db');
   const { stdout } = await cluster.docker(
@@ -100,7 +100,7 @@ test('docker run --link on the default network', async (t) => {
   t.is((await cluster.ok(host, 'inspect -f {{.State.Running}} flags-later')).trim(), 'true');
 });
 
-test('docker run --restart', async (t) => {
+test('docker run --restart applies the restart policy', async (t) => {
   const args = words('--name flags-again --network none --restart on-failure:1');
   await cluster.ok(host, 'run -d', ...args, IMAGE, 'sh', '-c', 'echo begun; exit 3');
   const log = await until('it to begin twice', async () => {
@@ -110,7 +110,7 @@ test('docker run --restart', async (t) => {
   t.is(log, 'begun\nbegun\n');
 });
 
-test('the table has each flag that docker run has', async (t) => {
+test('the flag table covers every flag of docker run', async (t) => {
   const { stdout } = await cluster.docker(host, 'run --help');
   const known = new Set([
     ...Object.values(GROUPS).flatMap(({ flags }) => Object.keys(flags)),

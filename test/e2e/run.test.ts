@@ -32,7 +32,7 @@ test.before(async () => {
 });
 test.after.always(() => cluster.down());
 
-test.serial('a container in the foreground gives its output and its exit code', (t) =>
+test.serial('a foreground container returns its output and exit code', (t) =>
   transcript(
     t,
     host,
@@ -68,7 +68,7 @@ test.serial('a container in the foreground gives its output and its exit code', 
   ),
 );
 
-test.serial('a signal to the client reaches the process', async (t) => {
+test.serial("a signal sent to the client is forwarded to the container's process", async (t) => {
   const script = 'trap "echo bye; exit 9" TERM; echo ready; while :; do sleep 0.1; done';
   const client = execFile('docker', [
     ...['-H', `unix://${host.socket}`, 'run', '--rm', '--name', 'listens', 'web', 'sh', '-c'],
@@ -131,11 +131,13 @@ test.serial('containers are stopped, started, renamed, limited and removed as wi
   ),
 );
 
-test.serial('containers find each other by name, and others find them by port', (t) =>
-  transcript(
-    t,
-    host,
-    `
+test.serial(
+  'containers resolve each other by name and are reachable through published ports',
+  (t) =>
+    transcript(
+      t,
+      host,
+      `
     $ docker network create shop
     <id>
     $ docker run -d --name db --network shop web httpd -f -p 80 -h /etc
@@ -176,10 +178,10 @@ test.serial('containers find each other by name, and others find them by port', 
     front
     shop
     `,
-  ),
+    ),
 );
 
-test.serial('volumes without a name go with --rm and rm -v, others stay', (t) =>
+test.serial('--rm and rm -v remove anonymous volumes and keep named volumes', (t) =>
   transcript(
     t,
     host,
@@ -196,18 +198,20 @@ test.serial('volumes without a name go with --rm and rm -v, others stay', (t) =>
   ),
 );
 
-test.serial('the reaper of Testcontainers removes what a session of tests has left', async (t) => {
-  // The image has no client for Unix sockets, so the container runs the test machine's Node from a bind mount.
-  const folder = mkdtempSync(join(tmpdir(), 'shoal-e2e-'));
-  t.teardown(() => rmSync(folder, { recursive: true }));
-  const socket = join(folder, 'docker.sock');
-  writeFileSync(socket, '');
-  const program = join(import.meta.dirname, '../support/fixtures/reaper.ts');
-  const labels = '--label org.testcontainers=true --label org.testcontainers.sessionId';
-  await transcript(
-    t,
-    host,
-    `
+test.serial(
+  'the Testcontainers reaper removes the resources that a test run left behind',
+  async (t) => {
+    // The image has no client for Unix sockets, so the container runs the test machine's Node from a bind mount.
+    const folder = mkdtempSync(join(tmpdir(), 'shoal-e2e-'));
+    t.teardown(() => rmSync(folder, { recursive: true }));
+    const socket = join(folder, 'docker.sock');
+    writeFileSync(socket, '');
+    const program = join(import.meta.dirname, '../support/fixtures/reaper.ts');
+    const labels = '--label org.testcontainers=true --label org.testcontainers.sessionId';
+    await transcript(
+      t,
+      host,
+      `
     $ docker run -d --name ryuk -v /:/machine:ro -v /var/run/docker.sock:/machine${socket} web chroot /machine ${process.execPath} ${program} ${socket} 8080
     <id>
     $ docker network create ${labels}=one tests
@@ -229,10 +233,11 @@ test.serial('the reaper of Testcontainers removes what a session of tests has le
     two
     ryuk
     `,
-  );
-});
+    );
+  },
+);
 
-test.serial('docker build makes images that run, by the bare docker CLI', async (t) => {
+test.serial('docker build produces runnable images with the classic builder', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'shoal-e2e-'));
   t.teardown(() => rmSync(folder, { recursive: true }));
   mkdirSync(join(folder, 'src'));
@@ -286,7 +291,7 @@ test.serial('docker build makes images that run, by the bare docker CLI', async 
   await until('the end of the step', async () => (await sleeping()).stdout.trim() === '0');
 });
 
-test.serial('events tell a whole life, in order', async (t) => {
+test.serial("events report a container's whole lifecycle in order", async (t) => {
   const since = Math.floor(Date.now() / 1000);
   await cluster.ok(host, 'run --rm --name brief web true');
   const actions = await until('the last event', async () => {
@@ -303,7 +308,7 @@ test.serial('events tell a whole life, in order', async (t) => {
 const STATES = 'ps -a --format {{.Names}}={{.State}}';
 
 test.serial(
-  'what shall run runs again after a crash of the daemon and after a loss of power',
+  'restart policies are honored after a daemon crash and after a power loss',
   async (t) => {
     for (const [name, policy] of [
       ['always', 'always'],
@@ -331,7 +336,7 @@ test.serial(
 );
 
 test.serial(
-  'a host that joins a cluster keeps its containers, and runs more beside its tasks',
+  'a host that joins a cluster keeps its containers, and can run new ones alongside tasks',
   async (t) => {
     const before = await cluster.ok(host, 'inspect -f {{.State.Pid}} always');
     await transcript(

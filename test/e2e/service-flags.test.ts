@@ -49,7 +49,7 @@ test.after.always(async () => {
   rmSync(FILES, { recursive: true, force: true });
 });
 
-test.serial('docker service create: each flag', async (t) => {
+test.serial('each flag of docker service create takes effect', async (t) => {
   await cluster.ok(host, `service create -q --no-resolve-image ${CREATE}`, ...CREATE_ARGS);
   await holds(t, 'flagged', CREATED);
 });
@@ -67,7 +67,7 @@ for (const [title, updates] of [
 }
 
 test.serial(
-  'docker service update: --force, --image, --generic-resource-add, --rollback',
+  'docker service update supports --force, --image, --generic-resource-add and --rollback',
   async (t) => {
     const first = await taskContainer('flagged');
     const update = (...args: string[]) =>
@@ -88,28 +88,34 @@ test.serial(
   },
 );
 
-test.serial('docker service create: what other kinds of services have', async (t) => {
-  const create = 'service create -d --no-resolve-image';
-  await cluster.ok(
-    host,
-    `${create} --name job --mode replicated-job --replicas 2 --max-concurrent 1 ${IMAGE} true`,
-  );
-  await holds(t, 'job', {
-    'max-concurrent': { spec: 'Mode.ReplicatedJob', is: { MaxConcurrent: 1, TotalCompletions: 2 } },
-  });
-  await cluster.ok(host, `${create} --name unchecked --no-healthcheck ${IMAGE} sleep 1001`);
-  await holds(t, 'unchecked', {
-    'no-healthcheck': { spec: container('Healthcheck.Test'), is: ['NONE'] },
-  });
-  const { code, stderr } = await cluster.docker(
-    host,
-    `${create} --credential-spec file://spec.json ${IMAGE}`,
-  );
-  t.not(code, 0);
-  t.regex(stderr, /credential/i);
-});
+test.serial(
+  'docker service create supports job flags and --no-healthcheck, and rejects --credential-spec',
+  async (t) => {
+    const create = 'service create -d --no-resolve-image';
+    await cluster.ok(
+      host,
+      `${create} --name job --mode replicated-job --replicas 2 --max-concurrent 1 ${IMAGE} true`,
+    );
+    await holds(t, 'job', {
+      'max-concurrent': {
+        spec: 'Mode.ReplicatedJob',
+        is: { MaxConcurrent: 1, TotalCompletions: 2 },
+      },
+    });
+    await cluster.ok(host, `${create} --name unchecked --no-healthcheck ${IMAGE} sleep 1001`);
+    await holds(t, 'unchecked', {
+      'no-healthcheck': { spec: container('Healthcheck.Test'), is: ['NONE'] },
+    });
+    const { code, stderr } = await cluster.docker(
+      host,
+      `${create} --credential-spec file://spec.json ${IMAGE}`,
+    );
+    t.not(code, 0);
+    t.regex(stderr, /credential/i);
+  },
+);
 
-test.serial('swap, which newer clients ask for', async (t) => {
+test.serial('swap settings from newer clients take effect', async (t) => {
   const Resources = { Limits: { MemoryBytes: 2 ** 26 }, SwapBytes: 2 ** 25, MemorySwappiness: 7 };
   const ContainerSpec = { Image: IMAGE, Command: ['sleep', '1001'] };
   const create = (resources: object) =>
@@ -129,7 +135,7 @@ test.serial('swap, which newer clients ask for', async (t) => {
   });
 });
 
-test.serial('bind-create-src and options of a tmpfs, which other clients ask for', async (t) => {
+test.serial('bind-create-src and tmpfs options from other clients take effect', async (t) => {
   const Mounts = [
     {
       Type: 'bind',
@@ -156,7 +162,7 @@ test.serial('bind-create-src and options of a tmpfs, which other clients ask for
 });
 
 test.serial(
-  'docker service create: each option of mounts, networks, templates, secrets and configs',
+  'docker service create supports each mount, network, template, secret and config option',
   async (t) => {
     await cluster.ok(host, `config create --template-driver golang filled ${FILES}/filled`);
     const fill = 'for d in /parts/one /uncopied /declared; do mkdir $d; touch $d/file; done';
@@ -190,7 +196,7 @@ test.serial(
   },
 );
 
-test.serial('docker service create: each key of constraints', async (t) => {
+test.serial('docker service create supports each constraint key', async (t) => {
   await cluster.ok(host, 'node update --label-add zone=a h1');
   const own = (field: string) => cluster.ok(host, `node inspect self --format {{${field}}}`);
   const met = metConstraints(
@@ -224,7 +230,7 @@ test.serial('docker service create: each key of constraints', async (t) => {
   t.is(await taskContainer('met'), container, 'a task that still meets its constraints stays');
 });
 
-test.serial('docker service create: each form of --publish', async (t) => {
+test.serial('docker service create supports each form of --publish', async (t) => {
   for (const [index, [value, shown]] of PUBLISHED.entries()) {
     await cluster.create(
       host,
@@ -239,7 +245,7 @@ test.serial('docker service create: each form of --publish', async (t) => {
   }
 });
 
-test.serial('docker service create: what is refused', async (t) => {
+test.serial('docker service create rejects invalid and unsupported options', async (t) => {
   for (const [flags, says] of REFUSED) {
     const { code, stderr } = await cluster.docker(
       host,
@@ -278,7 +284,7 @@ const ELSEWHERE = [
   'generic-resource-add',
 ];
 
-test('the tables have each flag that docker has', async (t) => {
+test('the flag tables cover every service flag of the docker client', async (t) => {
   for (const [command, least] of [
     ['create', 70],
     ['update', 90],

@@ -18,7 +18,7 @@ test.before(() => cluster.up());
 test.after.always(() => cluster.down());
 
 test.serial(
-  'a service answers by name, by VIP, by task address and by published port from every host',
+  'a service is reachable by name, VIP, task address and published port from every host',
   async (t) => {
     const manager = cluster.host(1);
     await cluster.ok(manager, 'network create -d overlay web-net');
@@ -82,7 +82,7 @@ test.serial(
   },
 );
 
-test.serial('the doctor finds a firewall between the hosts', async (t) => {
+test.serial('the doctor detects a firewall between hosts', async (t) => {
   const [here, ...others] = cluster.hosts;
   if (here === undefined) return t.fail();
   const overlay = async () => {
@@ -120,7 +120,7 @@ test.serial('a service scales up and down', async (t) => {
 });
 
 test.serial(
-  'a rolling update replaces every task, and the published port answers throughout',
+  'a rolling update replaces every task while the published port stays available',
   async (t) => {
     const manager = cluster.host(1);
     const before = new Set((await cluster.running(manager, 'web', 3)).map(({ ID }) => ID));
@@ -163,7 +163,7 @@ test.serial(
 );
 
 test.serial(
-  'bad input gets a clear error with the right status, and nothing is half done',
+  'invalid input returns a clear error with the right status and leaves no partial state',
   async (t) => {
     const manager = cluster.host(1);
     const create = (spec: object) => cluster.api(manager, 'POST', '/services/create', spec);
@@ -273,7 +273,7 @@ test.serial(
   },
 );
 
-test.serial('what cannot be placed or pulled says why', async (t) => {
+test.serial('a task reports why it cannot be placed or its image cannot be pulled', async (t) => {
   const manager = cluster.host(1);
   const reason = async (name: string, wording: RegExp) => {
     await until(`${name}'s reason`, async () =>
@@ -295,38 +295,41 @@ test.serial('what cannot be placed or pulled says why', async (t) => {
   await reason('noexec', /no such file or directory/);
 });
 
-test.serial('an update waits after its first task, and tasks leave a drained node', async (t) => {
-  const manager = cluster.host(1);
-  const shoal = (...words: string[]) => cluster.shoal(manager, ...words);
-  await cluster.ok(
-    manager,
-    'service create -d --name tried --replicas 3 --update-order start-first --update-monitor 100ms',
-    ...['--label', 'shoal.update-canary=1'],
-    ...['--label', 'shoal.pre-stop=echo farewell >/proc/1/fd/1'],
-    IMAGE,
-  );
-  await cluster.running(manager, 'tried', 3);
-  const updated = async () =>
-    (await cluster.running(manager, 'tried', 3)).filter(({ Spec }) =>
-      Spec.ContainerSpec.Env?.includes('A=b'),
-    ).length;
-  const state = () => cluster.ok(manager, 'service inspect tried -f {{.UpdateStatus.State}}');
-  await cluster.ok(manager, 'service update -d --env-add A=b tried');
-  await until('the update to wait', async () => (await state()) === 'paused');
-  t.is(await updated(), 1);
-  await shoal('service', 'promote', 'tried');
-  await until('the update to be completed', async () => (await state()) === 'completed');
-  t.is(await updated(), 3);
-  t.regex(await cluster.ok(manager, 'service logs tried'), /farewell/);
+test.serial(
+  'a canary update pauses after its first task, and tasks move off a drained node',
+  async (t) => {
+    const manager = cluster.host(1);
+    const shoal = (...words: string[]) => cluster.shoal(manager, ...words);
+    await cluster.ok(
+      manager,
+      'service create -d --name tried --replicas 3 --update-order start-first --update-monitor 100ms',
+      ...['--label', 'shoal.update-canary=1'],
+      ...['--label', 'shoal.pre-stop=echo farewell >/proc/1/fd/1'],
+      IMAGE,
+    );
+    await cluster.running(manager, 'tried', 3);
+    const updated = async () =>
+      (await cluster.running(manager, 'tried', 3)).filter(({ Spec }) =>
+        Spec.ContainerSpec.Env?.includes('A=b'),
+      ).length;
+    const state = () => cluster.ok(manager, 'service inspect tried -f {{.UpdateStatus.State}}');
+    await cluster.ok(manager, 'service update -d --env-add A=b tried');
+    await until('the update to wait', async () => (await state()) === 'paused');
+    t.is(await updated(), 1);
+    await shoal('service', 'promote', 'tried');
+    await until('the update to be completed', async () => (await state()) === 'completed');
+    t.is(await updated(), 3);
+    t.regex(await cluster.ok(manager, 'service logs tried'), /farewell/);
 
-  const drained = await shoal('node', 'drain', 'h3', '--wait');
-  t.is(drained, 'h3 is drained\n');
-  t.deepEqual(spread(await cluster.running(manager, 'tried', 3)), [1, 2]);
-  await cluster.ok(manager, 'node update --availability active h3');
-  await shoal('service', 'rebalance', 'tried');
-  t.deepEqual(spread(await cluster.running(manager, 'tried', 3)), [1, 1, 1]);
-  await cluster.ok(manager, 'service rm tried');
-});
+    const drained = await shoal('node', 'drain', 'h3', '--wait');
+    t.is(drained, 'h3 is drained\n');
+    t.deepEqual(spread(await cluster.running(manager, 'tried', 3)), [1, 2]);
+    await cluster.ok(manager, 'node update --availability active h3');
+    await shoal('service', 'rebalance', 'tried');
+    t.deepEqual(spread(await cluster.running(manager, 'tried', 3)), [1, 1, 1]);
+    await cluster.ok(manager, 'service rm tried');
+  },
+);
 
 const BRISK = '-d --no-resolve-image --update-monitor 100ms --stop-signal KILL';
 
@@ -397,7 +400,7 @@ secrets: {key: {external: true}}
 configs: {page: {external: true}}
 `;
 
-test.serial('a stack runs on all hosts, and its secret and config are rotated', async (t) => {
+test.serial('a stack runs on all hosts, and its secret and config can be rotated', async (t) => {
   const manager = cluster.host(3);
   const folder = await mkdtemp(join(tmpdir(), 'shoal-e2e-services-'));
   t.teardown(() => rm(folder, { recursive: true, force: true }));
@@ -430,7 +433,7 @@ test.serial('a stack runs on all hosts, and its secret and config are rotated', 
   t.is(await cluster.ok(manager, 'service ls -q --filter name=shop_'), '');
 });
 
-test.serial('networks in use stay, and go when the service has gone', async (t) => {
+test.serial('a network cannot be removed until the service that uses it is removed', async (t) => {
   const manager = cluster.host(1);
   const busy = await cluster.docker(manager, 'network rm web-net');
   t.regex(busy.stderr, /is in use by service/);

@@ -36,62 +36,67 @@ async function shoal(host: Host, ...args: string[]): Promise<string> {
   return stdout;
 }
 
-test.serial('an image runs once it is signed, by hand and as a service', async (t) => {
-  const h1 = cluster.host(1);
-  const registry = await new FakeRegistry().start(h1.address.replace(/\d+$/, '254'));
-  t.teardown(() => registry.stop());
-  const chunks: Uint8Array[] = [];
-  for await (const chunk of busyboxRootfs()) chunks.push(chunk);
-  const tar = Buffer.concat(chunks);
-  registry.image('1', [{ tar, gzip: gzipSync(tar, { level: 1 }) }], { Cmd: ['sleep', '600'] });
-  const image = `${registry.host}/team/web:1`;
-  await cluster.ok(h1, 'pull -q', image);
+test.serial(
+  'an image runs only after it is signed, both as a container and as a service',
+  async (t) => {
+    const h1 = cluster.host(1);
+    const registry = await new FakeRegistry().start(h1.address.replace(/\d+$/, '254'));
+    t.teardown(() => registry.stop());
+    const chunks: Uint8Array[] = [];
+    for await (const chunk of busyboxRootfs()) chunks.push(chunk);
+    const tar = Buffer.concat(chunks);
+    registry.image('1', [{ tar, gzip: gzipSync(tar, { level: 1 }) }], { Cmd: ['sleep', '600'] });
+    const image = `${registry.host}/team/web:1`;
+    await cluster.ok(h1, 'pull -q', image);
 
-  const unsigned = await cluster.docker(h1, 'run --rm', image, 'echo', 'ran');
-  t.is(unsigned.stdout, '');
-  t.regex(unsigned.stderr, /rejected by the image policy of this host: .*ci\.pub/);
-  await shoal(h1, 'image', 'generate-key', '--output', 'ci');
-  await shoal(h1, 'image', 'generate-key', '--output', 'other');
-  await shoal(h1, 'image', 'sign', '--key', 'other.key', image);
-  await cluster.ok(h1, 'service create -d --name web', image);
-  const reason = await until('the reason of the refusal', async () => {
-    const tasks = await cluster.ok(h1, 'service ps --no-trunc --format {{.Error}} web');
-    return /rejected by the image policy.*all of its signatures are from other keys/.exec(
-      tasks,
-    )?.[0];
-  });
-  t.truthy(reason);
+    const unsigned = await cluster.docker(h1, 'run --rm', image, 'echo', 'ran');
+    t.is(unsigned.stdout, '');
+    t.regex(unsigned.stderr, /rejected by the image policy of this host: .*ci\.pub/);
+    await shoal(h1, 'image', 'generate-key', '--output', 'ci');
+    await shoal(h1, 'image', 'generate-key', '--output', 'other');
+    await shoal(h1, 'image', 'sign', '--key', 'other.key', image);
+    await cluster.ok(h1, 'service create -d --name web', image);
+    const reason = await until('the reason of the refusal', async () => {
+      const tasks = await cluster.ok(h1, 'service ps --no-trunc --format {{.Error}} web');
+      return /rejected by the image policy.*all of its signatures are from other keys/.exec(
+        tasks,
+      )?.[0];
+    });
+    t.truthy(reason);
 
-  t.regex(await shoal(h1, 'image', 'sign', '--key', 'ci.key', image), /web:sha256-\w{64}\.sig/);
-  t.regex(await shoal(h1, 'image', 'verify', '--key', 'ci.pub', image), /is signed/);
-  t.is(await cluster.ok(h1, 'run --rm', image, 'echo', 'ran'), 'ran');
-  t.is((await cluster.running(h1, 'web', 1)).length, 1);
-  t.is(await cluster.ok(h1, 'run --rm shoal-web:1 echo', 'free'), 'free');
+    t.regex(await shoal(h1, 'image', 'sign', '--key', 'ci.key', image), /web:sha256-\w{64}\.sig/);
+    t.regex(await shoal(h1, 'image', 'verify', '--key', 'ci.pub', image), /is signed/);
+    t.is(await cluster.ok(h1, 'run --rm', image, 'echo', 'ran'), 'ran');
+    t.is((await cluster.running(h1, 'web', 1)).length, 1);
+    t.is(await cluster.ok(h1, 'run --rm shoal-web:1 echo', 'free'), 'free');
 
-  // The cluster's policy also applies to workers, and to images that the host's own policy allows.
-  const h2 = cluster.host(2);
-  await shoal(h1, 'cluster', 'policy', '--signed-by', 'other.pub');
-  await cluster.ok(h1, 'swarm update --task-history-limit 3');
-  t.regex(await shoal(h1, 'cluster', 'policy'), /^all images: must be signed by/);
-  const refused = await until('the worker to refuse', async () => {
-    const { stderr } = await cluster.docker(h2, 'run --rm shoal-web:1 echo', 'ran');
-    return stderr || undefined;
-  });
-  t.regex(refused, /rejected by the image policy of the cluster: .*no signature found/);
-  await cluster.ok(h2, 'pull -q', image);
-  t.is(await cluster.ok(h2, 'run --rm', image, 'echo', 'ran'), 'ran');
-  // No registry has this image, so the worker gets the signature from the host that created it.
-  writeFileSync(`${keys}/own.tar`, tar);
-  await cluster.ok(h1, 'import -c', 'CMD ["sleep","600"]', `${keys}/own.tar`, 'own:1');
-  await shoal(h1, 'image', 'sign', '--key', 'other.key', 'own:1');
-  await cluster.ok(h1, 'service create -d --name own --mode global own:1');
-  await cluster.running(h1, 'own', 2);
-  await shoal(h1, 'cluster', 'policy', '--off');
-  await until('the worker to let it run', () => cluster.ok(h2, 'run --rm shoal-web:1 echo', 'ran'));
-});
+    // The cluster's policy also applies to workers, and to images that the host's own policy allows.
+    const h2 = cluster.host(2);
+    await shoal(h1, 'cluster', 'policy', '--signed-by', 'other.pub');
+    await cluster.ok(h1, 'swarm update --task-history-limit 3');
+    t.regex(await shoal(h1, 'cluster', 'policy'), /^all images: must be signed by/);
+    const refused = await until('the worker to refuse', async () => {
+      const { stderr } = await cluster.docker(h2, 'run --rm shoal-web:1 echo', 'ran');
+      return stderr || undefined;
+    });
+    t.regex(refused, /rejected by the image policy of the cluster: .*no signature found/);
+    await cluster.ok(h2, 'pull -q', image);
+    t.is(await cluster.ok(h2, 'run --rm', image, 'echo', 'ran'), 'ran');
+    // No registry has this image, so the worker gets the signature from the host that created it.
+    writeFileSync(`${keys}/own.tar`, tar);
+    await cluster.ok(h1, 'import -c', 'CMD ["sleep","600"]', `${keys}/own.tar`, 'own:1');
+    await shoal(h1, 'image', 'sign', '--key', 'other.key', 'own:1');
+    await cluster.ok(h1, 'service create -d --name own --mode global own:1');
+    await cluster.running(h1, 'own', 2);
+    await shoal(h1, 'cluster', 'policy', '--off');
+    await until('the worker to let it run', () =>
+      cluster.ok(h2, 'run --rm shoal-web:1 echo', 'ran'),
+    );
+  },
+);
 
 test.serial(
-  'an image with a known vulnerability runs nowhere until it is no longer known',
+  'an image with a known vulnerability is blocked until the database no longer lists it as affected',
   async (t) => {
     const [h1, h2] = [cluster.host(1), cluster.host(2)];
     const app = join(keys, 'app');

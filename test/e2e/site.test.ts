@@ -82,7 +82,7 @@ for (const network of ['plain', 'secure']) {
   });
 }
 
-test.serial('a published port leads from every host to every task', async (t) => {
+test.serial('a published port routes from every host to every task', async (t) => {
   for (const { address } of cluster.hosts) {
     const answered = new Set<string>();
     await until(`all tasks to answer at ${address}`, async () => {
@@ -185,7 +185,7 @@ test.serial('the doctor diagnoses the site', async (t) => {
   t.notRegex(faults, /^(forward|inbound: node h2)/m);
 });
 
-test.serial('a node behind NAT is relayed to and becomes a manager', async (t) => {
+test.serial('a node behind NAT is reached through a relay and becomes a manager', async (t) => {
   const [first, behindNat] = [cluster.host(1), cluster.host(2)];
   const relayed = async (from: Host, to: Host) => {
     const filter = `-f node=${to.name} -f desired-state=running`;

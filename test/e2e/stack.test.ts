@@ -74,7 +74,7 @@ test.serial(
 );
 
 test.serial(
-  'devices outlive a crash of the daemon, and are let go with their last container',
+  'volume device mounts survive a daemon crash and are released with their last container',
   async (t) => {
     const host = cluster.host(1);
     const mounted = async () =>
@@ -129,7 +129,7 @@ secrets:
 `;
 
 test.serial(
-  'shoal stack deploy builds, waits for what others need, and renews secrets',
+  'shoal stack deploy builds images, waits for dependencies and rotates secrets',
   async (t) => {
     const host = cluster.host(1);
     await writeFile(join(folder, 'compose.yaml'), ORDERED);

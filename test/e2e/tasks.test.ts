@@ -67,7 +67,7 @@ test.serial('logs, exec, ps, inspect, stats and events show the tasks', async (t
   await cluster.ok(manager, 'service rm talker');
 });
 
-test.serial('secrets and configs reach the tasks that use them, and nothing else', async (t) => {
+test.serial('secrets and configs are delivered only to the tasks that use them', async (t) => {
   const manager = cluster.host(1);
   const secret = await cluster.api(manager, 'POST', '/secrets/create', {
     Name: 'pass',
@@ -119,7 +119,7 @@ test.serial('secrets and configs reach the tasks that use them, and nothing else
 });
 
 test.serial(
-  'limits, privileges, mounts, user, workdir and hostname reach the container',
+  'limits, privileges, mounts, user, workdir and hostname are applied to the container',
   async (t) => {
     const manager = cluster.host(1);
     await cluster.create(
@@ -163,7 +163,7 @@ test.serial(
   },
 );
 
-test.serial('tasks find each other by host name, on whatever host they are', async (t) => {
+test.serial('tasks resolve each other by hostname across hosts', async (t) => {
   const manager = cluster.host(1);
   await cluster.ok(manager, 'network create -d overlay peers');
   await cluster.create(
@@ -192,30 +192,34 @@ test.serial('tasks find each other by host name, on whatever host they are', asy
   await cluster.ok(manager, 'service rm member');
 });
 
-test.serial('a task in the network of the host has its names', async (t) => {
-  const manager = cluster.host(1);
-  await cluster.create(
-    manager,
-    'watcher',
-    '-d --network host --constraint node.hostname==h2 --host printer:192.0.2.7',
-    'sleep',
-    '100000',
-  );
-  const [task] = await cluster.running(manager, 'watcher', 1);
-  if (task === undefined) throw new Error('no task');
-  t.is((await cluster.execIn(task, 'hostname')).stdout, 'h2\n');
-  const ofHost = async (path: string) => (await cluster.exec(cluster.host(2), 'cat', path)).stdout;
-  t.is(
-    (await cluster.execIn(task, 'cat /etc/resolv.conf')).stdout,
-    await ofHost('/etc/resolv.conf'),
-  );
-  const hosts = (await cluster.execIn(task, 'cat /etc/hosts')).stdout;
-  t.is(hosts, `${(await ofHost('/etc/hosts')).trimEnd()}\n192.0.2.7\tprinter\n`);
-  await cluster.ok(manager, 'service rm watcher');
-});
+test.serial(
+  "a task on the host network uses the host's hostname, resolv.conf and hosts entries",
+  async (t) => {
+    const manager = cluster.host(1);
+    await cluster.create(
+      manager,
+      'watcher',
+      '-d --network host --constraint node.hostname==h2 --host printer:192.0.2.7',
+      'sleep',
+      '100000',
+    );
+    const [task] = await cluster.running(manager, 'watcher', 1);
+    if (task === undefined) throw new Error('no task');
+    t.is((await cluster.execIn(task, 'hostname')).stdout, 'h2\n');
+    const ofHost = async (path: string) =>
+      (await cluster.exec(cluster.host(2), 'cat', path)).stdout;
+    t.is(
+      (await cluster.execIn(task, 'cat /etc/resolv.conf')).stdout,
+      await ofHost('/etc/resolv.conf'),
+    );
+    const hosts = (await cluster.execIn(task, 'cat /etc/hosts')).stdout;
+    t.is(hosts, `${(await ofHost('/etc/hosts')).trimEnd()}\n192.0.2.7\tprinter\n`);
+    await cluster.ok(manager, 'service rm watcher');
+  },
+);
 
 test.serial(
-  'a task that binds /var/run/docker.sock commands its own host, also after a restart of shoald',
+  'a task that mounts /var/run/docker.sock controls its own host, even after shoald restarts',
   async (t) => {
     const [manager, host] = [cluster.host(1), cluster.host(2)];
     // The image has no HTTP client for Unix sockets, so mount the test machine's curl.
@@ -239,16 +243,19 @@ test.serial(
   },
 );
 
-test.serial('a monitor finds the record that cAdvisor needs of a container', async (t) => {
-  const manager = cluster.host(1);
-  const flags = `-d --mount type=bind,src=/,dst=/rootfs,ro --constraint node.hostname==${manager.name}`;
-  await cluster.create(manager, 'monitor', flags, '/bin/busybox', 'sleep', '100000');
-  const [task] = await cluster.running(manager, 'monitor', 1);
-  if (task === undefined) throw new Error('no task');
-  const id = task.Status.ContainerStatus?.ContainerID ?? 'none';
-  const records = await cluster.ok(
-    manager,
-    'info --format {{.DockerRootDir}}/image/{{.Driver}}/layerdb',
-  );
-  t.is((await cluster.execIn(task, `cat /rootfs${records}/mounts/${id}/mount-id`)).stdout, id);
-});
+test.serial(
+  'a monitoring task can read the mount-id file that cAdvisor needs for a container',
+  async (t) => {
+    const manager = cluster.host(1);
+    const flags = `-d --mount type=bind,src=/,dst=/rootfs,ro --constraint node.hostname==${manager.name}`;
+    await cluster.create(manager, 'monitor', flags, '/bin/busybox', 'sleep', '100000');
+    const [task] = await cluster.running(manager, 'monitor', 1);
+    if (task === undefined) throw new Error('no task');
+    const id = task.Status.ContainerStatus?.ContainerID ?? 'none';
+    const records = await cluster.ok(
+      manager,
+      'info --format {{.DockerRootDir}}/image/{{.Driver}}/layerdb',
+    );
+    t.is((await cluster.execIn(task, `cat /rootfs${records}/mounts/${id}/mount-id`)).stdout, id);
+  },
+);

@@ -27,48 +27,53 @@ async function tlsStatus(host: Host): Promise<string[]> {
 
 const digestOf = (token: string) => token.split('-')[2];
 
-test.serial('the root is rotated under load, and a manager that was off comes back', async (t) => {
-  const [h1, h2, h3] = [cluster.host(1), cluster.host(2), cluster.host(3)];
-  await cluster.ready(h1, 3);
-  await cluster.create(
-    h1,
-    'web',
-    '-d --replicas 2 --constraint node.hostname!=h3 --publish 8090:80',
-  );
-  await cluster.running(h1, 'web', 2);
-  for (const { address } of [h1, h2]) {
-    await until(`an answer of ${address}`, () => cluster.fetchFrom(h1, `http://${address}:8090/`));
-  }
-  t.deepEqual(await tlsStatus(h1), ['h1 Ready', 'h2 Ready', 'h3 Ready']);
-  const before = await swarmAt(h1);
-  t.is((await cluster.ok(h1, 'swarm ca')).trim(), before.TLSInfo.TrustRoot.trim());
-  const ids = (await cluster.nodes(h1)).map(({ ID }) => ID).sort();
+test.serial(
+  'the root CA is rotated under load, and a manager that was offline rejoins',
+  async (t) => {
+    const [h1, h2, h3] = [cluster.host(1), cluster.host(2), cluster.host(3)];
+    await cluster.ready(h1, 3);
+    await cluster.create(
+      h1,
+      'web',
+      '-d --replicas 2 --constraint node.hostname!=h3 --publish 8090:80',
+    );
+    await cluster.running(h1, 'web', 2);
+    for (const { address } of [h1, h2]) {
+      await until(`an answer of ${address}`, () =>
+        cluster.fetchFrom(h1, `http://${address}:8090/`),
+      );
+    }
+    t.deepEqual(await tlsStatus(h1), ['h1 Ready', 'h2 Ready', 'h3 Ready']);
+    const before = await swarmAt(h1);
+    t.is((await cluster.ok(h1, 'swarm ca')).trim(), before.TLSInfo.TrustRoot.trim());
+    const ids = (await cluster.nodes(h1)).map(({ ID }) => ID).sort();
 
-  await cluster.local('kill', '--host', 'h3');
-  await until('h3 to be down', async () =>
-    (await cluster.nodes(h1)).some(
-      ({ Description, Status }) => Description.Hostname === 'h3' && Status.State === 'down',
-    ),
-  );
-  const ended = await askHosts(cluster, h1, [h1, h2], '8090/');
-  // Without --detach, the command waits for all nodes that are up. It must not wait for h3.
-  await cluster.ok(h1, 'swarm ca --rotate');
-  const after = await swarmAt(h1);
-  t.false(after.RootRotationInProgress);
-  t.not(after.TLSInfo.TrustRoot, before.TLSInfo.TrustRoot);
-  const report = await ended();
-  t.true(report.asked > 10);
-  t.deepEqual(report.failed, []);
-  t.not(digestOf(after.JoinTokens.Worker), digestOf(before.JoinTokens.Worker));
-  const [first, second] = await tlsStatus(h1);
-  t.deepEqual([first, second], ['h1 Ready', 'h2 Ready']);
+    await cluster.local('kill', '--host', 'h3');
+    await until('h3 to be down', async () =>
+      (await cluster.nodes(h1)).some(
+        ({ Description, Status }) => Description.Hostname === 'h3' && Status.State === 'down',
+      ),
+    );
+    const ended = await askHosts(cluster, h1, [h1, h2], '8090/');
+    // Without --detach, the command waits for all nodes that are up. It must not wait for h3.
+    await cluster.ok(h1, 'swarm ca --rotate');
+    const after = await swarmAt(h1);
+    t.false(after.RootRotationInProgress);
+    t.not(after.TLSInfo.TrustRoot, before.TLSInfo.TrustRoot);
+    const report = await ended();
+    t.true(report.asked > 10);
+    t.deepEqual(report.failed, []);
+    t.not(digestOf(after.JoinTokens.Worker), digestOf(before.JoinTokens.Worker));
+    const [first, second] = await tlsStatus(h1);
+    t.deepEqual([first, second], ['h1 Ready', 'h2 Ready']);
 
-  await cluster.local('start', '--host', 'h3');
-  await cluster.ready(h1, 3);
-  await until('h3 with the new root', async () => (await tlsStatus(h1))[2] === 'h3 Ready');
-  t.deepEqual((await cluster.nodes(h1)).map(({ ID }) => ID).sort(), ids, 'as the node it was');
-  t.is((await swarmAt(h3)).TLSInfo.TrustRoot, after.TLSInfo.TrustRoot);
-});
+    await cluster.local('start', '--host', 'h3');
+    await cluster.ready(h1, 3);
+    await until('h3 with the new root', async () => (await tlsStatus(h1))[2] === 'h3 Ready');
+    t.deepEqual((await cluster.nodes(h1)).map(({ ID }) => ID).sort(), ids, 'as the node it was');
+    t.is((await swarmAt(h3)).TLSInfo.TrustRoot, after.TLSInfo.TrustRoot);
+  },
+);
 
 test.serial('docker swarm ca --rotate waits for all nodes and prints the new root', async (t) => {
   const h2 = cluster.host(2);
@@ -86,7 +91,7 @@ test.serial('docker swarm ca --rotate waits for all nodes and prints the new roo
   t.regex(external.stderr, /external CA: the URL is not valid: use https/);
 });
 
-test.serial('a token that was rotated lets nobody in', async (t) => {
+test.serial('a rotated join token no longer admits nodes', async (t) => {
   const h1 = cluster.host(1);
   const old = await cluster.ok(h1, 'swarm join-token -q worker');
   const token = await cluster.ok(h1, 'swarm join-token --rotate -q worker');

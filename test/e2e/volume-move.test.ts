@@ -24,7 +24,7 @@ function runsOn(hostname: string): Promise<TaskView> {
   });
 }
 
-test.serial('files arrive whole, and the task goes on with them', async (t) => {
+test.serial('a volume move copies all files intact, and the task resumes with them', async (t) => {
   const manager = cluster.host(1);
   await cluster.create(
     manager,
@@ -69,36 +69,39 @@ test.serial('files arrive whole, and the task goes on with them', async (t) => {
   t.regex(await cluster.shoal(manager, 'audit'), /copy-to +volume +data/);
 });
 
-test.serial('Ctrl-C leaves the task where it was, and nothing on the other host', async (t) => {
-  const manager = cluster.host(1);
-  const [task] = await cluster.running(manager, 'db', 1);
-  const at = (await cluster.nodes(manager)).find(({ ID }) => ID === task?.NodeID);
-  const from = at?.Description.Hostname ?? '';
-  const big = 'dd if=/dev/urandom of=/data/big bs=1M count=300';
-  t.is((await cluster.execIn(await runsOn(from), 'sh -c', big)).code, 0);
-  const args = ['volume', 'move', 'data', '--from', from, '--to', 'h1'];
-  await cluster.ok(manager, 'service update -d --constraint-rm node.role==worker db');
-  await runsOn(from);
-  const moving = spawn(SHOAL, ['--host', `unix://${manager.socket}`, ...args]);
-  let said = '';
-  moving.stderr.on('data', (data) => {
-    said += data;
-  });
-  const volumes = join(dirname(manager.socket), 'state/volumes');
-  await until(
-    'the copy to begin',
-    async () => (await readdir(volumes)).includes('.restore-data'),
-    60_000,
-  );
-  moving.kill('SIGINT');
-  t.is(await new Promise((resolve) => moving.once('close', resolve)), 1);
-  t.regex(said, /interrupted: volume data was not moved/);
-  await runsOn(from);
-  t.deepEqual(await readdir(volumes), []);
+test.serial(
+  'Ctrl-C during a volume move leaves the task in place and no data on the target host',
+  async (t) => {
+    const manager = cluster.host(1);
+    const [task] = await cluster.running(manager, 'db', 1);
+    const at = (await cluster.nodes(manager)).find(({ ID }) => ID === task?.NodeID);
+    const from = at?.Description.Hostname ?? '';
+    const big = 'dd if=/dev/urandom of=/data/big bs=1M count=300';
+    t.is((await cluster.execIn(await runsOn(from), 'sh -c', big)).code, 0);
+    const args = ['volume', 'move', 'data', '--from', from, '--to', 'h1'];
+    await cluster.ok(manager, 'service update -d --constraint-rm node.role==worker db');
+    await runsOn(from);
+    const moving = spawn(SHOAL, ['--host', `unix://${manager.socket}`, ...args]);
+    let said = '';
+    moving.stderr.on('data', (data) => {
+      said += data;
+    });
+    const volumes = join(dirname(manager.socket), 'state/volumes');
+    await until(
+      'the copy to begin',
+      async () => (await readdir(volumes)).includes('.restore-data'),
+      60_000,
+    );
+    moving.kill('SIGINT');
+    t.is(await new Promise((resolve) => moving.once('close', resolve)), 1);
+    t.regex(said, /interrupted: volume data was not moved/);
+    await runsOn(from);
+    t.deepEqual(await readdir(volumes), []);
 
-  await cluster.shoal(manager, ...args, '--remove-source');
-  const { stdout } = await cluster.execIn(await runsOn('h1'), 'stat -c %s /data/big');
-  t.is(Number(stdout), 300 * 2 ** 20);
-  const old = cluster.hosts.find(({ name }) => name === from);
-  t.deepEqual(await readdir(join(dirname(old?.socket ?? ''), 'state/volumes')), []);
-});
+    await cluster.shoal(manager, ...args, '--remove-source');
+    const { stdout } = await cluster.execIn(await runsOn('h1'), 'stat -c %s /data/big');
+    t.is(Number(stdout), 300 * 2 ** 20);
+    const old = cluster.hosts.find(({ name }) => name === from);
+    t.deepEqual(await readdir(join(dirname(old?.socket ?? ''), 'state/volumes')), []);
+  },
+);

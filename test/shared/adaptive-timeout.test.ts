@@ -16,24 +16,24 @@ function after(gaps: readonly number[]) {
 }
 const regular = Array<number>(40).fill(PERIOD_MS);
 
-test('patience is the least for who was never heard, is regular, or a little late', (t) => {
+test('the timeout stays at the minimum for a new, regular or slightly late sender', (t) => {
   t.is(new AdaptiveTimeout().timeoutMs(LEAST_MS, PERIOD_MS), LEAST_MS);
   for (const gaps of [regular, [1_200, 800, 1_400, 700], [0, 0, 20, 980]])
     t.is(after(gaps), LEAST_MS);
 });
 
-test('patience grows with the longest gap of late, up to twice the least', (t) => {
+test('the timeout grows with the longest recent gap, up to twice the minimum', (t) => {
   t.is(after([1_000, 2_000]), 4_000);
   t.is(after([1_000, 2_900]), 5_800);
   t.is(after([1_000, 5_000]), 6_000);
 });
 
-test('patience returns to the least when the sender is regular again', (t) => {
+test('the timeout returns to the minimum when the sender is regular again', (t) => {
   t.true(after([2_900, ...regular.slice(0, 3)]) > LEAST_MS);
   t.is(after([2_900, ...regular.slice(0, 15)]), LEAST_MS);
 });
 
-test('an absence is no jitter, and a sign told late changes nothing', (t) => {
+test('the timeout ignores long outages and out-of-order heartbeats', (t) => {
   t.is(after([1_000, 60_000, 1_000]), LEAST_MS);
   t.is(after([1_000, 1_000, -500, 500]), LEAST_MS);
 });

@@ -12,7 +12,7 @@ async function collect(chunks: readonly Uint8Array[]): Promise<number[][]> {
   return frames;
 }
 
-test('frames come out as they went in, however the stream is cut', async (t) => {
+test('backup frames round-trip regardless of chunk boundaries', async (t) => {
   await fc.assert(
     fc.asyncProperty(
       fc.array(fc.uint8Array({ maxLength: 40 }), { maxLength: 8 }),
@@ -35,7 +35,7 @@ test('frames come out as they went in, however the stream is cut', async (t) => 
   );
 });
 
-test('a stream that ends within a frame, or has an absurd one, is no backup', async (t) => {
+test('a backup stream with a truncated or oversized frame is rejected', async (t) => {
   const frame = backupFrame(Uint8Array.of(1, 2, 3));
   for (const chunks of [
     [frame.subarray(0, 2)],

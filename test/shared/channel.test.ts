@@ -3,7 +3,7 @@ import { Channel } from '../../shared/channel.ts';
 
 const tick = () => new Promise((resolve) => setImmediate(resolve));
 
-test('what was pushed is read, then the end or the error', async (t) => {
+test('a channel delivers pushed items before its end or error', async (t) => {
   const channel = new Channel<number>(10);
   channel.offer(1);
   setImmediate(() => {
@@ -25,7 +25,7 @@ test('what was pushed is read, then the end or the error', async (t) => {
   t.deepEqual(seen, [1]);
 });
 
-test('offer() refuses what has no room, push() waits for it', async (t) => {
+test('offer() rejects an item when the channel is full, and push() waits for capacity', async (t) => {
   const channel = new Channel<number>(2);
   t.deepEqual(
     [1, 2, 3].map((item) => channel.offer(item)),
@@ -47,7 +47,7 @@ test('offer() refuses what has no room, push() waits for it', async (t) => {
   t.true((await reader.next()).done);
 });
 
-test('an abort drops what is queued and frees those who wait', async (t) => {
+test('an abort drops queued items and releases blocked callers', async (t) => {
   const stop = new AbortController();
   const channel = new Channel<number>(1, stop.signal);
   channel.offer(1);
@@ -58,7 +58,7 @@ test('an abort drops what is queued and frees those who wait', async (t) => {
   t.deepEqual(await Array.fromAsync(new Channel<number>(1, stop.signal)), []);
 });
 
-test('a reader that leaves ends the sources', async (t) => {
+test('a channel closes its sources when the reader stops', async (t) => {
   const channel = new Channel<number>(2);
   let isEnded = false;
   const source = (async function* () {

@@ -25,7 +25,7 @@ const outer = struct<{ items: { count: number; name: string }[]; inner: object |
   ['Refused'],
 );
 
-test('decode() takes null and missing for empty, as Go clients leave fields out or null them', (t) => {
+test('decode() treats null and missing fields as empty, because Go clients send both', (t) => {
   t.is(text.decode(null, 'a'), '');
   t.is(int64.decode(undefined, 'a'), 0);
   t.is(flag.decode(null, 'a'), false);
@@ -52,18 +52,18 @@ const WRONG_TYPES: [codec: Codec<unknown>, json: unknown, words: string][] = [
 ];
 
 for (const [codec, json, expected] of WRONG_TYPES) {
-  test(`decode() of ${JSON.stringify(json)} says "${expected}"`, (t) => {
+  test(`decode() of ${JSON.stringify(json)} reports "${expected}"`, (t) => {
     const error = t.throws(() => codec.decode(json, 'X'));
     t.true(isShoalError(error, 'invalid-argument'));
     t.true(error.message.includes(expected), error.message);
   });
 }
 
-test('struct() finds fields in any case and ignores unknown ones', (t) => {
+test('struct() matches fields case-insensitively and ignores unknown fields', (t) => {
   t.deepEqual(inner.decode({ count: 2, NAME: 'x', Other: [1] }, ''), { count: 2, name: 'x' });
 });
 
-test('struct() refuses a field that is not served, naming the part that asks for something', (t) => {
+test('struct() rejects an unsupported field and names the nested value that is set', (t) => {
   const error = t.throws(() =>
     outer.decode({ Refused: { Empty: {}, No: false, Deep: { Level: 's0' } } }, 'Spec'),
   );
@@ -71,18 +71,18 @@ test('struct() refuses a field that is not served, naming the part that asks for
   t.is(error.message, 'this field is not supported yet: Spec.Refused.Deep.Level');
 });
 
-test('struct() lets a field pass that is not served and asks for nothing', (t) => {
+test('struct() accepts an unsupported field if it is empty', (t) => {
   for (const empty of [null, {}, [], '', 0, false, { A: null, B: { C: [] } }]) {
     t.notThrows(() => outer.decode({ Refused: empty }, ''));
   }
 });
 
-test('encode() leaves out what is sparse and empty, and keeps the order of the table', (t) => {
+test('encode() omits empty sparse fields and keeps the declared field order', (t) => {
   t.is(JSON.stringify(inner.encode({ count: 0, name: '' })), '{"Name":""}');
   t.is(JSON.stringify(inner.encode({ name: 'n', count: 3 })), '{"Count":3,"Name":"n"}');
 });
 
-test('words() reads and writes an enum; nothing is the first word', (t) => {
+test('words() decodes and encodes an enum, and an empty string selects the first value', (t) => {
   const codec = words<number>({ active: 0, pause: 1 });
   t.is(codec.decode('', 'X'), 0);
   t.is(codec.decode('PAUSE', 'X'), 1);
@@ -92,7 +92,7 @@ test('words() reads and writes an enum; nothing is the first word', (t) => {
   });
 });
 
-test('textMap keeps a label that is called __proto__', (t) => {
+test('textMap keeps a label named __proto__', (t) => {
   const decoded = textMap.decode(JSON.parse('{"__proto__":"x"}'), '');
   t.deepEqual(Object.keys(decoded), ['__proto__']);
 });

@@ -4,13 +4,13 @@ import { checksUntilNext, decideTrim, TRIM_START, type TrimState } from '../../s
 const MIB = 2 ** 20;
 const idle = { busyRatio: 0.02, heapBytes: 28 * MIB, heldBytes: 90 * MIB };
 
-test('judgeTrim() collects after two idle checks, and not after one', (t) => {
+test('decideTrim() collects after two idle checks, but not after one', (t) => {
   const first = decideTrim(TRIM_START, idle);
   t.false(first.collect);
   t.true(decideTrim(first.state, idle).collect);
 });
 
-test('judgeTrim() begins to count again after a busy check', (t) => {
+test('decideTrim() resets the idle count after a busy check', (t) => {
   const first = decideTrim(TRIM_START, idle);
   const busy = decideTrim(first.state, { ...idle, busyRatio: 0.5 });
   t.false(busy.collect);
@@ -19,7 +19,7 @@ test('judgeTrim() begins to count again after a busy check', (t) => {
   t.true(decideTrim(again.state, idle).collect);
 });
 
-test('judgeTrim() leaves a thread alone that holds hardly more than after the last collection', (t) => {
+test('decideTrim() skips a thread whose memory has barely grown since the last collection', (t) => {
   const settled: TrimState = { ...TRIM_START, idleChecks: 2, settledBytes: 88 * MIB };
   t.false(decideTrim(settled, idle).collect);
   t.true(decideTrim(settled, { ...idle, heldBytes: 92 * MIB }).collect);
@@ -43,21 +43,21 @@ function collectionsOf(checks: number, heldBytes: (collections: number) => numbe
   return at;
 }
 
-test('judgeTrim() collects once while little is held', (t) => {
+test('decideTrim() collects only once while memory use stays low', (t) => {
   t.deepEqual(
     collectionsOf(1_000, () => 90 * MIB),
     [2],
   );
 });
 
-test('judgeTrim() waits four times as long from one collection to the next, up to 256 checks', (t) => {
+test('decideTrim() quadruples the interval between collections, up to 256 checks', (t) => {
   t.deepEqual(
     collectionsOf(1_000, (collections) => (90 + 4 * collections) * MIB),
     [2, 10, 42, 170, 426, 682, 938],
   );
 });
 
-test('judgeTrim() collects soon again after work', (t) => {
+test('decideTrim() shortens the interval again after activity', (t) => {
   const long: TrimState = {
     ...TRIM_START,
     idleChecks: 100,
@@ -69,7 +69,7 @@ test('judgeTrim() collects soon again after work', (t) => {
   t.true(decideTrim(decideTrim(state, more).state, more).collect);
 });
 
-test('judgeTrim() leaves a large heap to V8, unless most of it is what a burst left', (t) => {
+test('decideTrim() leaves a large heap to V8, unless most of it is garbage from a burst', (t) => {
   const { state } = decideTrim(TRIM_START, idle);
   const large = { ...idle, heapBytes: 200 * MIB, heldBytes: 300 * MIB };
   t.false(decideTrim(state, large).collect);
@@ -77,7 +77,7 @@ test('judgeTrim() leaves a large heap to V8, unless most of it is what a burst l
   t.true(decideTrim({ ...state, liveBytes: 28 * MIB }, large).collect);
 });
 
-test('a thread that has rested is looked at less often, until it works again', (t) => {
+test('an idle thread is checked less often until it becomes busy again', (t) => {
   const rested: TrimState = { ...TRIM_START, collections: 1 };
   t.is(checksUntilNext(TRIM_START), 1);
   t.is(checksUntilNext(rested), 5);

@@ -2,7 +2,7 @@ import test from 'ava';
 import { Broadcast } from '../../agent/containers/runtime/broadcast.ts';
 import { Limiter } from '../../shared/limiter.ts';
 
-test('a limiter runs no more than its limit at once, in the order asked', async (t) => {
+test('a limiter never exceeds its concurrency limit and runs calls in request order', async (t) => {
   const limiter = new Limiter(2);
   const gates = Array.from({ length: 4 }, () => Promise.withResolvers<void>());
   const begun: number[] = [];
@@ -24,7 +24,7 @@ test('a limiter runs no more than its limit at once, in the order asked', async 
   t.false(limiter.busy);
 });
 
-test('who waits in line may leave it, and failures give the place back', async (t) => {
+test('a queued caller can cancel, and a failed call releases its slot', async (t) => {
   const limiter = new Limiter(1);
   const gate = Promise.withResolvers<void>();
   const first = limiter.run(() => gate.promise);
@@ -38,7 +38,7 @@ test('who waits in line may leave it, and failures give the place back', async (
   t.is(await third, 'third');
 });
 
-test('a listener that falls behind is told to read everything anew', async (t) => {
+test('a listener that falls behind is notified that it must resynchronize', async (t) => {
   const events = new Broadcast<string>('resync', 3);
   const stop = new AbortController();
   const slow = events.listen(stop.signal);
@@ -51,7 +51,7 @@ test('a listener that falls behind is told to read everything anew', async (t) =
   t.deepEqual(seen, ['resync', 'e']);
 });
 
-test('listeners get what happens from the call on, and end with their signal', async (t) => {
+test('listeners receive events from the time they subscribe until their signal aborts', async (t) => {
   const events = new Broadcast<number>(-1);
   events.emit(0);
   const stop = new AbortController();

@@ -20,7 +20,7 @@ const METRICS = [
   gauge('a_bytes', 'Of another program.', [[{ name: 'y' }, 2]]),
 ];
 
-test('each metric stands once, with all its samples and its texts escaped', (t) => {
+test('each metric appears once, with all its samples and with strings escaped', (t) => {
   const { contentType, body } = metricsText(METRICS);
   t.is(contentType, 'text/plain; version=0.0.4; charset=utf-8');
   t.is(
@@ -36,7 +36,7 @@ b_total 3
   );
 });
 
-test('OpenMetrics names a counter without its ending, and has an end', (t) => {
+test('OpenMetrics output declares a counter without its _total suffix and ends with EOF', (t) => {
   const accept = 'application/openmetrics-text;version=1.0.0,text/plain;version=0.0.4;q=0.5';
   const { contentType, body } = metricsText([counter('b_total', 'B.', 3)], accept);
   t.is(contentType, 'application/openmetrics-text; version=1.0.0; charset=utf-8');

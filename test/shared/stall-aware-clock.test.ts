@@ -12,7 +12,7 @@ function world() {
   return { clock, thread, own, fired, watch };
 }
 
-test('a thread that runs has the time of its clock', async (t) => {
+test('the clock follows real time while the thread is not stalled', async (t) => {
   const { clock, own, fired, watch } = world();
   watch(3_000);
   await clock.advance(2_999);
@@ -23,7 +23,7 @@ test('a thread that runs has the time of its clock', async (t) => {
   t.is(own.monotonicMs(), 63_000);
 });
 
-test('a pause hardly counts, whatever its length, and a timer that was due in it waits for what arrived', async (t) => {
+test('a stall of any length barely advances the clock, and postpones timers that were due during it', async (t) => {
   for (const stallMs of [2_000, 60_000]) {
     const { clock, thread, own, fired, watch } = world();
     const startMs = own.monotonicMs();
@@ -40,7 +40,7 @@ test('a pause hardly counts, whatever its length, and a timer that was due in it
   }
 });
 
-test('a timer that was due while its thread was stopped fires after what arrived has been read', async (t) => {
+test('a timer that was due during a stall fires after pending input is read', async (t) => {
   const { clock, thread, fired, watch } = world();
   watch(3_000);
   await clock.advance(2_900);
@@ -54,7 +54,7 @@ test('a timer that was due while its thread was stopped fires after what arrived
   t.is(fired.length, 1);
 });
 
-test('on a machine that is always busy a time-out ends after a few looks', async (t) => {
+test('a timeout still fires after a bounded number of stalls on a constantly busy machine', async (t) => {
   for (const pauseMs of [300, 1_000, 5_000]) {
     const { clock, thread, fired, watch } = world();
     watch(3_000);
@@ -69,7 +69,7 @@ test('on a machine that is always busy a time-out ends after a few looks', async
   }
 });
 
-test('nobody asks any more: nothing wakes the thread', async (t) => {
+test('the clock stops waking the thread when it is no longer used', async (t) => {
   const { clock, own, watch } = world();
   watch(3_000).cancel();
   await clock.advance(1_000);

@@ -2,11 +2,11 @@ import test from 'ava';
 import { FrameReader, frame } from '../../shared/stream-frames.ts';
 import fc from '../support/properties.ts';
 
-test('a frame is the stream, three zeros, the length and the bytes', (t) => {
+test('a frame consists of the stream number, three zero bytes, the length and the payload', (t) => {
   t.deepEqual([...frame(2, new Uint8Array([7, 8]))], [2, 0, 0, 0, 0, 0, 0, 2, 7, 8]);
 });
 
-test('what frame() writes FrameReader finds again, however the bytes are cut', (t) => {
+test('FrameReader decodes the output of frame() regardless of chunk boundaries', (t) => {
   fc.assert(
     fc.property(
       fc.array(fc.tuple(fc.constantFrom(1 as const, 2 as const), fc.uint8Array())),

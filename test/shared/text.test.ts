@@ -45,12 +45,12 @@ const REFUSED: readonly (readonly [string, Uint8Array, RegExp])[] = [
   ['über in DOS', Buffer.from('81626572', 'hex'), /control characters/],
 ];
 for (const [name, bytes, message] of REFUSED) {
-  test(`decodeText() refuses ${name}`, (t) => {
+  test(`decodeText() rejects ${name}`, (t) => {
     t.throws(() => decodeText(bytes), { code: 'invalid-argument', message });
   });
 }
 
-test('a text that any editor saved in Unicode is read as it was written, seed 1', (t) => {
+test('text in any Unicode encoding that editors use is decoded unchanged, seed 1', (t) => {
   const lines = fc.array(fc.stringMatching(/^[\p{L}\p{N} :{}"#-]{1,20}$/u), { minLength: 1 });
   const ends = fc.constantFrom('\n', '\r\n', '\r');
   const property = fc.property(lines, ends, (parts, end) => {
@@ -68,7 +68,7 @@ test('a text that any editor saved in Unicode is read as it was written, seed 1'
   fc.assert(property, { seed: 1, numRuns: 500 });
 });
 
-test('any bytes give text without control characters, or a refusal with a cause, seed 2', (t) => {
+test('arbitrary bytes decode to text without control characters or are rejected with a reason, seed 2', (t) => {
   const property = fc.property(fc.uint8Array({ maxLength: 64 }), (bytes) => {
     try {
       const { text } = decodeText(bytes);
@@ -80,14 +80,14 @@ test('any bytes give text without control characters, or a refusal with a cause,
   fc.assert(property, { seed: 2, numRuns: 3_000 });
 });
 
-test('decodeJsonText() reads what people save, and any character that programs write', (t) => {
+test('decodeJsonText() accepts editor encodings and any character in generated JSON', (t) => {
   t.is(decodeJsonText(Buffer.from('\uFEFF{"a":1}\r\n')), '{"a":1}\r\n');
   t.is(decodeJsonText(utf16('{"a":1}', 'utf-16le')), '{"a":1}');
   t.is(decodeJsonText(Buffer.from('"\u007f\u0085\ufffd"')), '"\u007f\u0085\ufffd"');
   t.throws(() => decodeJsonText(Buffer.from([0x22, 0x81, 0x22])), { code: 'invalid-argument' });
 });
 
-test('asciiText() reads what a client took from a file in UTF-16 as if it were UTF-8', (t) => {
+test('asciiText() recovers a UTF-16 file that a client decoded as UTF-8', (t) => {
   for (const encoding of ['utf-16le', 'utf-16be'] as const) {
     const seen = utf16('\uFEFFSWMKEY-1-abc\r\n', encoding).toString('utf8');
     t.is(asciiText(seen), 'SWMKEY-1-abc\n');

@@ -16,7 +16,7 @@ const EACH_TEST = 100;
 const MOST_SEEDS = 400;
 
 for (let from = 1; from <= SEEDS; from += EACH_TEST) {
-  test(`managers keep their promises, seeds ${from} to ${from + EACH_TEST - 1}`, (t) => {
+  test(`managers preserve their invariants, seeds ${from} to ${from + EACH_TEST - 1}`, (t) => {
     let acknowledged = 0;
     for (let seed = from; seed < from + EACH_TEST; seed++) {
       acknowledged += runManagers(seed).acknowledged;
@@ -27,17 +27,17 @@ for (let from = 1; from <= SEEDS; from += EACH_TEST) {
 
 /** Regression seeds, in which a new or returning member had a leader whose address it had never learned. */
 for (const seed of [218, 371, 421]) {
-  test(`a member finds the way to a leader that joined while it was away, seed ${seed}`, (t) => {
+  test(`a member connects to a leader that joined while the member was offline, seed ${seed}`, (t) => {
     t.true(runManagers(seed).acknowledged > 0);
   });
 }
 
-test('equal seeds give equal runs of managers', (t) => {
+test('the same seed produces the same manager simulation run', (t) => {
   t.deepEqual(runManagers(5), runManagers(5));
 });
 
 for (const mutant of NODE_MUTANTS) {
-  test.serial(`the simulation notices a node that ${mutant.name}`, async (t) => {
+  test.serial(`the simulation detects a node that ${mutant.name}`, async (t) => {
     const createNode = await loadNodeMutant(mutant);
     for (let seed = 1; seed <= MOST_SEEDS; seed++) {
       try {

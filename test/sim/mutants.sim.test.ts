@@ -11,14 +11,14 @@ const MOST_SEEDS = 600;
 
 for (const mutant of MUTANTS) {
   // The tests are serial because they share the module loader, and each can take seconds.
-  test.serial(`the simulation notices a manager that ${mutant.name}`, async (t) => {
+  test.serial(`the simulation detects a manager that ${mutant.name}`, async (t) => {
     const caught = await catchMutant(mutant, MOST_SEEDS);
     t.log(caught === undefined ? 'never' : `seed ${caught.seed}: ${caught.why}`);
     t.truthy(caught, `${MOST_SEEDS} runs went well with it`);
   });
 }
 
-test.serial('a mutant whose text is not there fails loudly', async (t) => {
+test.serial('a mutant fails with an error if the source text to replace is missing', async (t) => {
   const stale = { name: 'old', edits: [{ file: 'vote.ts', find: 'no such text', replace: '' }] };
   await t.throwsAsync(loadMutant(stale), { message: /is 0 times in vote.ts/ });
 });

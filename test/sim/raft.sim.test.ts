@@ -26,7 +26,7 @@ const EACH_TEST = 200;
 
 for (let from = 1; from <= SEEDS; from += EACH_TEST) {
   const to = from + EACH_TEST - 1;
-  test(`raft keeps its promises, seeds ${from} to ${to}`, (t) => {
+  test(`Raft preserves its invariants, seeds ${from} to ${to}`, (t) => {
     let acknowledged = 0;
     let calls = 0;
     let undecided = 0;
@@ -43,12 +43,12 @@ for (let from = 1; from <= SEEDS; from += EACH_TEST) {
   });
 }
 
-test('equal seeds give equal runs, to the last event', (t) => {
+test('the same seed produces the same Raft run, event for event', (t) => {
   for (const seed of [7, 8, 9, 10]) t.deepEqual(runRaft(seed), runRaft(seed));
   t.notDeepEqual(runRaft(7), runRaft(8));
 });
 
-test('a failure tells what broke, what happened last, and how to see it again', (t) => {
+test('a failure reports the violated invariant, the latest events and how to reproduce it', (t) => {
   const createCore = (start: RaftStart) => {
     const core = new RaftCore(start);
     core.campaign = () => {
@@ -66,7 +66,7 @@ test('a failure tells what broke, what happened last, and how to see it again', 
   t.regex(failure.message, /again: npm run sim -- --from 3 --seeds 1 --profile mixed/);
 });
 
-test('a lost acknowledged write is noticed at the end', (t) => {
+test('a lost acknowledged write is detected at the end of the run', (t) => {
   const { cluster: options } = drawProfile(new SeededRandom(5), 'mixed');
   const cluster = new RaftCluster({ ...options, seed: 5 });
   cluster.clock.runFor(3_000);

@@ -8,7 +8,7 @@ import { tallyOf } from './tally.ts';
 
 const file = join(process.cwd(), 'test/x.test.ts');
 
-test('each end of a test is one line, whatever its message holds', (t) => {
+test('each test result is one line, whatever its message contains', (t) => {
   t.deepEqual(
     tallyOf({
       type: 'test-passed',
@@ -42,7 +42,7 @@ test('each end of a test is one line, whatever its message holds', (t) => {
   ]);
 });
 
-test('a test that is skipped has a line, one that will run has none yet', (t) => {
+test('selecting a test produces a line only if the test is skipped', (t) => {
   const selected = {
     type: 'selected-test',
     title: 'a',
@@ -53,7 +53,7 @@ test('a test that is skipped has a line, one that will run has none yet', (t) =>
   t.deepEqual(tallyOf({ ...selected, skip: false, todo: false }), []);
 });
 
-test('tests that were to come when their process went are failures by name', (t) => {
+test('tests that are pending when their process exits are reported as failures by name', (t) => {
   const pendingTests = new Map([[file, new Set(['a', 'b'])]]);
   t.deepEqual(tallyOf({ type: 'process-exit', testFile: file, pendingTests }), [
     'not ok test/x.test.ts: a: called process.exit()',
@@ -61,7 +61,7 @@ test('tests that were to come when their process went are failures by name', (t)
   ]);
 });
 
-test('a file that dies, is empty or rejects is a failure', (t) => {
+test('a test file that crashes, is empty or has an unhandled rejection counts as a failure', (t) => {
   for (const type of ['uncaught-exception', 'unhandled-rejection'] as const) {
     t.is(tallyOf({ type, testFile: file, err: { message: 'no' } }).length, 1);
   }
@@ -70,7 +70,7 @@ test('a file that dies, is empty or rejects is a failure', (t) => {
   t.deepEqual(tallyOf(died), ['not ok test/x.test.ts: the file: ended by SIGKILL']);
 });
 
-test('a test that hangs fails the run and is named, and nothing that it leaves holds the run up', async (t) => {
+test('a hanging test fails the run and is named, and its leftovers do not block the run', async (t) => {
   const folder = await mkdtemp(join(tmpdir(), 'shoal-tally-'));
   t.teardown(() => rm(folder, { recursive: true }));
   const [tally, daemon] = [join(folder, 'tally'), join(folder, 'daemon')];

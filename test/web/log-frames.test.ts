@@ -13,7 +13,7 @@ function frame(stream: number, text: string): Uint8Array {
   return Buffer.concat([head, data]);
 }
 
-test('LogReader reads the same lines however the bytes are cut', (t) => {
+test('LogReader returns the same lines regardless of chunk boundaries', (t) => {
   const text = fc.string({ unit: 'grapheme' }).map((line) => line.replace(/[\r\n]/g, ''));
   const line = fc.record({ isError: fc.boolean(), text });
   fc.assert(
@@ -37,7 +37,7 @@ test('LogReader reads the same lines however the bytes are cut', (t) => {
   );
 });
 
-test('LogReader says which task wrote a line, and leaves colours out', (t) => {
+test('LogReader reports which task wrote each line, and strips color codes', (t) => {
   const details = 'com.docker.swarm.node.id=n,com.docker.swarm.task.id=t1';
   const [line] = new LogReader(true).push(
     frame(1, `${AT} ${details} ${ESCAPE}[31mred${ESCAPE}[0m\r\n`),
@@ -45,7 +45,7 @@ test('LogReader says which task wrote a line, and leaves colours out', (t) => {
   t.deepEqual(line, { taskId: 't1', at: AT, isError: false, text: 'red' });
 });
 
-test('LogReader reads the log of a terminal, which has no frames', (t) => {
+test('LogReader reads the unframed log of a terminal', (t) => {
   const reader = new LogReader(false);
   t.deepEqual(reader.push(Buffer.from('one\r\ntw')), [
     { taskId: '', at: '', isError: false, text: 'one' },
@@ -53,7 +53,7 @@ test('LogReader reads the log of a terminal, which has no frames', (t) => {
   t.is(reader.push(Buffer.from('o\n'))[0]?.text, 'two');
 });
 
-test('LogReader refuses what is no log', (t) => {
+test('LogReader rejects data that is not a log stream', (t) => {
   t.throws(() => new LogReader(true).push(Buffer.alloc(16, 0xff)), {
     message: /a frame is too large/,
   });

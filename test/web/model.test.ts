@@ -37,7 +37,7 @@ const node = (name: string, more: Partial<NodeJson> = {}): NodeJson => ({
   ...more,
 });
 
-test('clusterOf() puts services in trouble first, and says why', (t) => {
+test('clusterOf() lists unhealthy services first, with the reason', (t) => {
   const services = [
     service('web10', 1, 1),
     service('web9', 1, 1),
@@ -70,7 +70,7 @@ test('clusterOf() puts services in trouble first, and says why', (t) => {
   t.is(rows[0]?.image, 'broken:1');
 });
 
-test('clusterOf() counts what the living tasks of a node reserve', (t) => {
+test("clusterOf() sums the reservations of a node's active tasks", (t) => {
   const tasks = [task('a', 'running'), task('b', 'running'), task('a', 'failed')];
   const gone = { Status: { State: 'down', Message: 'no heartbeat' } };
   const drained = { Spec: { Role: 'worker', Availability: 'drain' } };
@@ -82,7 +82,7 @@ test('clusterOf() counts what the living tasks of a node reserve', (t) => {
   ]);
 });
 
-test('sortedTasks() puts tasks that ended last, the latest of them first', (t) => {
+test('sortedTasks() lists terminated tasks last, most recent first', (t) => {
   const tasks = [
     task('a', 'failed', { Timestamp: '1' }),
     task('a', 'failed', { Timestamp: '2' }),
@@ -99,7 +99,7 @@ test('sortedTasks() puts tasks that ended last, the latest of them first', (t) =
   );
 });
 
-test('a change keeps all else that the spec says', (t) => {
+test('scaling or restarting a service preserves the rest of its spec', (t) => {
   const spec = { ...service('web', 1, 1).Spec, Labels: { a: 'b' } };
   t.like(scaledTo(spec, 4), { Mode: { Replicated: { Replicas: 4 } }, Labels: { a: 'b' } });
   t.like(restarted(restarted(spec)), { TaskTemplate: { ForceUpdate: 2 }, Labels: { a: 'b' } });
@@ -108,13 +108,13 @@ test('a change keeps all else that the spec says', (t) => {
   });
 });
 
-test('eventRow() says what changed', (t) => {
+test('eventRow() describes what changed', (t) => {
   const event = { Type: 'service', Action: 'update', time: 1, timeNano: 1e9 };
   const Attributes = { name: 'web', 'replicas.old': '1', 'replicas.new': '3' };
   t.is(eventRow({ ...event, Actor: { ID: 'x', Attributes } }).text, 'web updated: replicas 1 → 3');
 });
 
-test('withSamples() adds only what is new, in the order of time', (t) => {
+test('withSamples() adds only new samples, in chronological order', (t) => {
   const record = (second: number, To: number) => ({
     At: `2026-01-01T00:00:0${second}Z`,
     From: 1,

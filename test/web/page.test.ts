@@ -79,102 +79,111 @@ const serviceNamed = (host: EngineHost, name: string) =>
 /** Returns the dialog with this name. */
 const opened = (page: Page, name: string) => page.getByRole('dialog', { name, exact: true });
 
-test.serial('what runs, what waits and why, and what happens, without a reload', async (t) => {
-  const { engine, page } = t.context;
-  const services = page.getByRole('listbox', { name: 'services' });
-  await services.getByText('2 / 2').waitFor();
-  await services.getByText('1 pending: no suitable node').waitFor();
-  await page.getByRole('listbox', { name: 'nodes' }).getByText('leader').waitFor();
-  await page.getByRole('link', { name: 'Services 1' }).waitFor();
-  await create(engine, 'new', 1);
-  await row(page, 'services', 'new').getByText('1 / 1').waitFor();
-  await page.getByRole('listbox', { name: 'events' }).getByText('new created').waitFor();
-  t.false(page.url().includes('token'));
-});
+test.serial(
+  'the dashboard shows running and pending tasks and new events without a reload',
+  async (t) => {
+    const { engine, page } = t.context;
+    const services = page.getByRole('listbox', { name: 'services' });
+    await services.getByText('2 / 2').waitFor();
+    await services.getByText('1 pending: no suitable node').waitFor();
+    await page.getByRole('listbox', { name: 'nodes' }).getByText('leader').waitFor();
+    await page.getByRole('link', { name: 'Services 1' }).waitFor();
+    await create(engine, 'new', 1);
+    await row(page, 'services', 'new').getByText('1 / 1').waitFor();
+    await page.getByRole('listbox', { name: 'events' }).getByText('new created').waitFor();
+    t.false(page.url().includes('token'));
+  },
+);
 
-test.serial('a service by keyboard: its logs are text, and a change asks first', async (t) => {
-  const { host, page, complaints } = t.context;
-  await page.keyboard.press('/');
-  await page.keyboard.type('lost');
-  await row(page, 'services', 'web').waitFor({ state: 'detached' });
-  await page.keyboard.press('ControlOrMeta+a');
-  await page.keyboard.press('Delete');
-  await row(page, 'services', 'web').waitFor();
-  await page.getByRole('listbox', { name: 'services' }).focus();
-  await page.keyboard.press('End');
-  await page.keyboard.press('Enter');
-  const dialog = page.getByRole('dialog', { name: 'Service web' });
-  await dialog.getByRole('button', { name: 'Logs' }).click();
-  await dialog.getByText(`said ${MARKUP}`).first().waitFor();
+test.serial(
+  'a service is usable by keyboard, its logs render as text, and changes require confirmation',
+  async (t) => {
+    const { host, page, complaints } = t.context;
+    await page.keyboard.press('/');
+    await page.keyboard.type('lost');
+    await row(page, 'services', 'web').waitFor({ state: 'detached' });
+    await page.keyboard.press('ControlOrMeta+a');
+    await page.keyboard.press('Delete');
+    await row(page, 'services', 'web').waitFor();
+    await page.getByRole('listbox', { name: 'services' }).focus();
+    await page.keyboard.press('End');
+    await page.keyboard.press('Enter');
+    const dialog = page.getByRole('dialog', { name: 'Service web' });
+    await dialog.getByRole('button', { name: 'Logs' }).click();
+    await dialog.getByText(`said ${MARKUP}`).first().waitFor();
 
-  const ask = async (button: string) => {
-    await dialog.getByRole('button', { name: button }).click();
-    return page.getByRole('dialog', { name: button.replace('…', ' web') });
-  };
-  const scale = await ask('Scale…');
-  await scale.getByLabel('Tasks').fill('0');
-  await scale.getByText('Stops all tasks').waitFor();
-  await page.keyboard.press('Escape');
-  await scale.waitFor({ state: 'detached' });
-  t.is(replicas(host), 2);
+    const ask = async (button: string) => {
+      await dialog.getByRole('button', { name: button }).click();
+      return page.getByRole('dialog', { name: button.replace('…', ' web') });
+    };
+    const scale = await ask('Scale…');
+    await scale.getByLabel('Tasks').fill('0');
+    await scale.getByText('Stops all tasks').waitFor();
+    await page.keyboard.press('Escape');
+    await scale.waitFor({ state: 'detached' });
+    t.is(replicas(host), 2);
 
-  await (await ask('Scale…')).getByLabel('Tasks').fill('3');
-  await page.keyboard.press('Enter');
-  await dialog.getByText('3 of 3 running').waitFor();
-  t.is(replicas(host), 3);
+    await (await ask('Scale…')).getByLabel('Tasks').fill('3');
+    await page.keyboard.press('Enter');
+    await dialog.getByText('3 of 3 running').waitFor();
+    t.is(replicas(host), 3);
 
-  await (await ask('Roll back…')).getByRole('button', { name: 'Roll back' }).click();
-  await dialog.getByText('2 of 2 running').waitFor();
+    await (await ask('Roll back…')).getByRole('button', { name: 'Roll back' }).click();
+    await dialog.getByText('2 of 2 running').waitFor();
 
-  const restart = await ask('Restart…');
-  await restart.getByRole('button', { name: 'Restart' }).click();
-  await restart.waitFor({ state: 'detached' });
-  t.is(serviceNamed(host, 'web')?.spec?.task?.forceUpdate, 1);
-  await page.keyboard.press('Escape');
-  await dialog.waitFor({ state: 'detached' });
-  t.deepEqual(complaints, []);
-});
+    const restart = await ask('Restart…');
+    await restart.getByRole('button', { name: 'Restart' }).click();
+    await restart.waitFor({ state: 'detached' });
+    t.is(serviceNamed(host, 'web')?.spec?.task?.forceUpdate, 1);
+    await page.keyboard.press('Escape');
+    await dialog.waitFor({ state: 'detached' });
+    t.deepEqual(complaints, []);
+  },
+);
 
-test.serial('a stack is deployed, and edited once its changes were seen', async (t) => {
-  const { host, page, complaints } = t.context;
-  await page.getByRole('button', { name: 'Deploy a stack' }).click();
-  const first = opened(page, 'Deploy a stack');
-  const file = first.getByLabel('Compose file');
-  await file.fill('services:\n  web: {image: web:1}\n  cache: {image: cache:1, ports: [80:x]}\n');
-  await first.getByText('services.cache.ports[0]: expected PUBLISHED:TARGET').waitFor();
-  await file.fill('services:\n  web: {image: web:1}\n  cache: {image: cache:1}\n');
-  await first.getByText('Enter a stack name').waitFor();
-  t.true(await first.getByRole('button', { name: 'Deploy' }).isDisabled());
-  await first.getByLabel('Stack name').fill('shop');
-  await first.getByText('Create network shop_default').waitFor();
-  await first.getByRole('button', { name: 'Deploy' }).click();
-  await first.waitFor({ state: 'detached' });
-  await row(page, 'services', 'shop_cache').getByText('1 / 1').waitFor();
+test.serial(
+  'a stack can be deployed, and then edited after its changes are previewed',
+  async (t) => {
+    const { host, page, complaints } = t.context;
+    await page.getByRole('button', { name: 'Deploy a stack' }).click();
+    const first = opened(page, 'Deploy a stack');
+    const file = first.getByLabel('Compose file');
+    await file.fill('services:\n  web: {image: web:1}\n  cache: {image: cache:1, ports: [80:x]}\n');
+    await first.getByText('services.cache.ports[0]: expected PUBLISHED:TARGET').waitFor();
+    await file.fill('services:\n  web: {image: web:1}\n  cache: {image: cache:1}\n');
+    await first.getByText('Enter a stack name').waitFor();
+    t.true(await first.getByRole('button', { name: 'Deploy' }).isDisabled());
+    await first.getByLabel('Stack name').fill('shop');
+    await first.getByText('Create network shop_default').waitFor();
+    await first.getByRole('button', { name: 'Deploy' }).click();
+    await first.waitFor({ state: 'detached' });
+    await row(page, 'services', 'shop_cache').getByText('1 / 1').waitFor();
 
-  await page.getByRole('link', { name: 'Stacks' }).click();
-  await row(page, 'stacks', 'shop').click();
-  await opened(page, 'Stack shop').getByRole('button', { name: 'Edit…' }).click();
-  const edit = opened(page, 'Edit shop');
-  await edit.getByText('No changes.').waitFor();
-  await edit
-    .getByLabel('Compose file')
-    .fill('services: {web: {image: web:1, deploy: {replicas: 2}}}');
-  await edit.getByLabel('Difference').getByText('cache:1').waitFor();
-  await edit.getByText('its tasks keep running').waitFor();
-  await edit.getByText('Remove shop_cache').waitFor();
-  t.truthy(serviceNamed(host, 'shop_cache'), 'nothing happens before the button');
-  await edit.getByRole('button', { name: 'Apply' }).click();
-  await edit.waitFor({ state: 'detached' });
-  await row(page, 'stacks', 'shop').getByText('2 / 2').waitFor();
-  t.is(serviceNamed(host, 'shop_cache'), undefined);
-  await row(page, 'stacks', 'shop').click();
-  await opened(page, 'Stack shop').getByRole('button', { name: 'Remove…' }).click();
-  await opened(page, 'Remove shop').getByRole('button', { name: 'Remove' }).click();
-  await row(page, 'stacks', 'shop').waitFor({ state: 'detached' });
-  complaints.length = 0; // Ignore the errors about images that no registry has.
-});
+    await page.getByRole('link', { name: 'Stacks' }).click();
+    await row(page, 'stacks', 'shop').click();
+    await opened(page, 'Stack shop').getByRole('button', { name: 'Edit…' }).click();
+    const edit = opened(page, 'Edit shop');
+    await edit.getByText('No changes.').waitFor();
+    await edit
+      .getByLabel('Compose file')
+      .fill('services: {web: {image: web:1, deploy: {replicas: 2}}}');
+    await edit.getByLabel('Difference').getByText('cache:1').waitFor();
+    await edit.getByText('its tasks keep running').waitFor();
+    await edit.getByText('Remove shop_cache').waitFor();
+    t.truthy(serviceNamed(host, 'shop_cache'), 'nothing happens before the button');
+    await edit.getByRole('button', { name: 'Apply' }).click();
+    await edit.waitFor({ state: 'detached' });
+    await row(page, 'stacks', 'shop').getByText('2 / 2').waitFor();
+    t.is(serviceNamed(host, 'shop_cache'), undefined);
+    await row(page, 'stacks', 'shop').click();
+    await opened(page, 'Stack shop').getByRole('button', { name: 'Remove…' }).click();
+    await opened(page, 'Remove shop').getByRole('button', { name: 'Remove' }).click();
+    await row(page, 'stacks', 'shop').waitFor({ state: 'detached' });
+    complaints.length = 0; // Ignore the errors about images that no registry has.
+  },
+);
 
-test.serial('a service is created by its form and removed', async (t) => {
+test.serial('a service can be created with the form and then removed', async (t) => {
   const { host, page } = t.context;
   await page.getByRole('link', { name: 'Overview' }).click();
   await page.getByRole('button', { name: 'New service' }).click();
@@ -197,55 +206,58 @@ test.serial('a service is created by its form and removed', async (t) => {
   t.context.complaints.length = 0; // Ignore the error of the rejected request.
 });
 
-test.serial('a terminal in a task of any host, whose shell ends with it', async (t) => {
-  const { host, page, visitor, complaints } = t.context;
-  const open = async (by: Page, node: string) => {
-    await by
-      .getByRole('listbox', { name: 'tasks' })
-      .getByRole('option')
-      .filter({ hasText: 'running' })
-      .filter({ hasText: node })
-      .first()
-      .click();
-    await by.getByRole('button', { name: 'Terminal' }).click();
-    // The terminal gets the focus once its shell is ready.
-    await by.locator('.xterm-helper-textarea:focus').waitFor({ state: 'attached' });
-  };
-  // The fake containers have no TTY to translate Enter into a newline.
-  const run = async (by: Page, command: string) => {
-    await by.keyboard.type(command);
-    await by.keyboard.press('Control+j');
-  };
-  const ended = (runtime: EngineHost['runtime']) =>
-    until('the shell to end', async () => runtime.execs === 0);
-  for (const [node, runtime] of [
-    ['h1', host.runtime],
-    ['h2', host.farRuntime],
-  ] as const) {
-    await page.getByRole('link', { name: 'Tasks' }).click();
-    await open(page, node);
-    await run(page, 'echo $((6 * 7))');
-    await page.locator('.xterm-screen').getByText('42').first().waitFor();
-    await run(page, 'exit 3');
-    await page.getByRole('alert').getByText('The shell exited with code 3').waitFor();
-    await page.getByRole('button', { name: 'Reconnect' }).click();
-    await page.getByRole('alert').waitFor({ state: 'detached' });
-    await until('a new shell', async () => runtime.execs === 1);
-    await page.getByRole('button', { name: 'Close' }).click();
-    await ended(runtime);
+test.serial(
+  'a terminal opens in a task on any host, and closing it terminates the shell',
+  async (t) => {
+    const { host, page, visitor, complaints } = t.context;
+    const open = async (by: Page, node: string) => {
+      await by
+        .getByRole('listbox', { name: 'tasks' })
+        .getByRole('option')
+        .filter({ hasText: 'running' })
+        .filter({ hasText: node })
+        .first()
+        .click();
+      await by.getByRole('button', { name: 'Terminal' }).click();
+      // The terminal gets the focus once its shell is ready.
+      await by.locator('.xterm-helper-textarea:focus').waitFor({ state: 'attached' });
+    };
+    // The fake containers have no TTY to translate Enter into a newline.
+    const run = async (by: Page, command: string) => {
+      await by.keyboard.type(command);
+      await by.keyboard.press('Control+j');
+    };
+    const ended = (runtime: EngineHost['runtime']) =>
+      until('the shell to end', async () => runtime.execs === 0);
+    for (const [node, runtime] of [
+      ['h1', host.runtime],
+      ['h2', host.farRuntime],
+    ] as const) {
+      await page.getByRole('link', { name: 'Tasks' }).click();
+      await open(page, node);
+      await run(page, 'echo $((6 * 7))');
+      await page.locator('.xterm-screen').getByText('42').first().waitFor();
+      await run(page, 'exit 3');
+      await page.getByRole('alert').getByText('The shell exited with code 3').waitFor();
+      await page.getByRole('button', { name: 'Reconnect' }).click();
+      await page.getByRole('alert').waitFor({ state: 'detached' });
+      await until('a new shell', async () => runtime.execs === 1);
+      await page.getByRole('button', { name: 'Close' }).click();
+      await ended(runtime);
 
-    const tab = await visitor.newPage();
-    await tab.goto(page.url());
-    await open(tab, node);
-    t.is(runtime.execs, 1);
-    await tab.close();
-    await ended(runtime);
-  }
-  t.deepEqual(complaints, []);
-  await page.getByRole('link', { name: 'Overview' }).click();
-});
+      const tab = await visitor.newPage();
+      await tab.goto(page.url());
+      await open(tab, node);
+      t.is(runtime.execs, 1);
+      await tab.close();
+      await ended(runtime);
+    }
+    t.deepEqual(complaints, []);
+    await page.getByRole('link', { name: 'Overview' }).click();
+  },
+);
 
-test.serial('a node is drained and activated', async (t) => {
+test.serial('a node can be drained and reactivated', async (t) => {
   const { host, page } = t.context;
   await row(page, 'nodes', 'h2').click();
   const dialog = page.getByRole('dialog', { name: 'Node h2' });
@@ -263,7 +275,7 @@ test.serial('a node is drained and activated', async (t) => {
   await dialog.getByRole('button', { name: 'Close' }).click();
 });
 
-test.serial('a manager that is gone is reported, and found again', async (t) => {
+test.serial('the dashboard reports an unreachable manager and reconnects', async (t) => {
   const { host, page, complaints } = t.context;
   const { localStatus } = host;
   host.localStatus = { ...localStatus, isManager: false };
@@ -302,7 +314,7 @@ test.serial('no other page in the same browser can change the cluster', async (t
   await stranger.close();
 });
 
-test.serial('of 1,000 services and 10,000 tasks only those are drawn that are seen', async (t) => {
+test.serial('only the visible rows of 1,000 services and 10,000 tasks are rendered', async (t) => {
   const { server, visitor } = t.context;
   const page = await visitor.newPage();
   const services = Array.from({ length: 1_000 }, (_, index) => ({

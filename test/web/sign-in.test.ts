@@ -5,7 +5,7 @@ import { BROWSER_WITHIN_MS, openBrowser } from '../support/browser.ts';
 import { openHostDashboard } from '../support/dashboard.ts';
 import { EngineHost } from '../support/engine-host.ts';
 
-test('people sign in, change their password, and sign out', async (t) => {
+test('users can sign in, change their password and sign out', async (t) => {
   const host = await EngineHost.start();
   t.teardown(() => host.close());
   const dashboard = await openHostDashboard(host);

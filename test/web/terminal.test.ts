@@ -23,7 +23,7 @@ class FakeSocket extends EventTarget {
 
 const terminal = { rows: 24, cols: 80, write: () => undefined, onData: () => undefined } as never;
 
-test.serial('a terminal that is closed before its shell has begun leaves no shell', async (t) => {
+test.serial('closing a terminal before its shell starts leaves no shell running', async (t) => {
   const stop = new AbortController();
   Object.assign(globalThis, {
     document: { baseURI: 'https://host/' },
@@ -37,7 +37,7 @@ test.serial('a terminal that is closed before its shell has begun leaves no shel
   t.deepEqual(FakeSocket.made, []);
 });
 
-test.serial('a terminal that is closed while it is connected ends its shell', async (t) => {
+test.serial('closing a connected terminal terminates its shell', async (t) => {
   const stop = new AbortController();
   Object.assign(globalThis, {
     document: { baseURI: 'https://host/' },

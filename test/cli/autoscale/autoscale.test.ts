@@ -12,7 +12,7 @@ import { labelsOfCompose, settingsOfTree } from '../../../shared/compose/x-autos
 import type { AutoscalingJson, ScaleRecordJson } from '../../../shared/docker/api/extensions.ts';
 import { parseSettings } from '../../../shared/model/autoscale/settings.ts';
 
-test('settingsChange() makes settings of flags', (t) => {
+test('settingsChange() converts flags to settings', (t) => {
   t.is(settingsChange({}), undefined);
   t.deepEqual(
     settingsChange({
@@ -61,7 +61,7 @@ for (const [flags, message] of [
     /--http: duplicate key "url": to use several sources, give each a name=/,
   ],
 ] as const) {
-  test(`settingsChange() names the flag that is wrong: ${JSON.stringify(flags)}`, (t) => {
+  test(`settingsChange() names the invalid flag: ${JSON.stringify(flags)}`, (t) => {
     t.throws(() => settingsChange(flags), { message });
   });
 }
@@ -96,7 +96,7 @@ const TREE = {
   cooldownToZero: '300s',
 };
 
-test('x-autoscale says in a tree what labels say flat', (t) => {
+test('nested x-autoscale settings are equivalent to the flat labels', (t) => {
   const settings = settingsOfTree(TREE);
   t.like(settings, {
     min: '1',
@@ -130,7 +130,7 @@ for (const [tree, message] of [
   [{ up: { policies: [{ add: 4 }] } }, /x-autoscale\.up\.policies: a policy must be/],
   [{ max: [3] }, /x-autoscale\.max must be a string or a number/],
 ] as const) {
-  test(`x-autoscale that is wrong is told by its place: ${JSON.stringify(tree)}`, (t) => {
+  test(`an invalid x-autoscale value is reported with its path: ${JSON.stringify(tree)}`, (t) => {
     t.throws(() => settingsOfTree(tree), { message });
   });
 }
@@ -180,7 +180,7 @@ const STATE: AutoscalingJson = {
   Records: [LAST],
 };
 
-test('explainText() says why, by what and how it came', (t) => {
+test('explainText() shows the current decision, its metrics and the scaling history', (t) => {
   t.is(
     explainText(STATE),
     `web: 2 replicas (2 ready), between 1 and 20
@@ -199,7 +199,7 @@ TIME                 COUNT   REASON        WHY
   );
 });
 
-test('explainText() tells why a service was scaled that is not any more', (t) => {
+test('explainText() shows past decisions for a service that is no longer autoscaled', (t) => {
   const { Settings: _, Effective: __, Last: ___, ...bare } = STATE;
   t.is(
     explainText(bare),
@@ -215,7 +215,7 @@ TIME                 COUNT   REASON        WHY
   t.false(explainText({ ...bare, Records: [] }).includes('Earlier decisions'));
 });
 
-test('autoscaleText() tells what was declared from what holds besides', (t) => {
+test('autoscaleText() distinguishes declared settings from defaults', (t) => {
   const text = autoscaleText(STATE);
   t.regex(text, /^max +20$/m);
   t.regex(text, /^cpu +70% +default$/m);
@@ -223,7 +223,7 @@ test('autoscaleText() tells what was declared from what holds besides', (t) => {
   t.regex(autoscaleText(bare), /web is not autoscaled: 2 replicas/);
 });
 
-test('topText() shows the metric that asks for the most', (t) => {
+test('topText() shows the metric that proposes the most replicas', (t) => {
   t.is(
     topText([STATE, { ...STATE, ServiceName: 'api', Records: [], SetByHand: true }]),
     `SERVICE  READY  RANGE  LOAD             OF TARGET        REASON
@@ -233,7 +233,7 @@ web      2/2    1-20   cpu 140% of 70%  ########## 200%  above-target
   );
 });
 
-test('topText() shows a queue against what all replicas are for, and cuts a long error visibly', (t) => {
+test('topText() compares a queue with the target of all replicas, and truncates long errors', (t) => {
   const unread = {
     ...{ Name: 'redis-list jobs', Target: 2, Counted: 0, Missing: 0, NotReady: 0 },
     Error: 'nosuchhost:6391: no response within 2 s',
@@ -247,24 +247,24 @@ test('topText() shows a queue against what all replicas are for, and cuts a long
   t.regex(topText([at(unread)]), /redis-list jobs: nosuchhost:6391: no re… /);
 });
 
-test('topText() says so when nothing is scaled', (t) => {
+test('topText() reports when no service is autoscaled', (t) => {
   t.regex(topText([]), /^No services are autoscaled\.\n/);
 });
 
-test('topText() says what is only recommended', (t) => {
+test('topText() marks replica counts that are only recommendations', (t) => {
   const told = { ...STATE, Effective: { ...STATE.Effective, mode: 'recommend' } };
   t.regex(topText([told]), /above-target \(recommends 4\)\n$/);
   const steady = { ...told, Last: { ...LAST, To: LAST.From } };
   t.regex(topText([steady]), /above-target\n$/);
 });
 
-test('screenText() says how many lines do not fit', (t) => {
+test('screenText() reports how many lines do not fit on the screen', (t) => {
   t.is(screenText('a\nb\nc\n', 3, 10), 'a\nb\nc');
   t.is(screenText('a\nb\nc\nd\n', 3, 10), 'a\nb\n... 2 more');
   t.is(screenText('abcdef\nb\n', 3, 4), 'abcd\nb');
 });
 
-test('replayText() says which decisions would be others now', (t) => {
+test('replayText() lists the decisions that would be different now', (t) => {
   const replayed = (Replay: ScaleRecordJson['Replay']) => ({ ...LAST, ...(Replay && { Replay }) });
   const text = replayText({
     ...STATE,
@@ -278,7 +278,7 @@ test('replayText() says which decisions would be others now', (t) => {
   t.regex(text, /3 decisions replayed: 1 identical, 1 different, 1 without recorded input/);
 });
 
-test('quantity() has the unit that the metric is declared in', (t) => {
+test('quantity() uses the unit in which the metric is declared', (t) => {
   t.is(quantity(0.683, 'cpu', { cpu: '70%' }), '68.3%');
   t.is(quantity(0.3501, 'cpu', { cpu: '0.5 cores' }), '0.35 cores');
   t.is(quantity(3 * 2 ** 29, 'memory', { memory: '2GiB' }), '1.5GiB');

@@ -1,7 +1,7 @@
 import test from 'ava';
 import { hostPoolText, hostSettings } from '../../../cli/autoscale/host-pool.ts';
 
-test('hostSettings() gives what the flags say, and nothing else', (t) => {
+test('hostSettings() returns only the settings that the flags specify', (t) => {
   t.deepEqual(hostSettings({ host: 'unix:///x' }), {});
   t.deepEqual(hostSettings({ max: '10', idle: '1m30s', 'join-within': '5m', pack: 'yes' }), {
     Max: 10,
@@ -17,14 +17,14 @@ for (const [flags, message] of [
   [{ idle: '10' }, 'invalid --idle "10": expected a duration, for example 90s'],
   [{ pack: 'true' }, 'invalid --pack "true": expected yes or no'],
 ] as const) {
-  test(`hostSettings() refuses ${JSON.stringify(flags)}`, (t) => {
+  test(`hostSettings() rejects ${JSON.stringify(flags)}`, (t) => {
     t.throws(() => hostSettings(flags), { message });
   });
 }
 
 const POOL = { Max: 3, Min: 1, Adding: 2, Note: '', GivenUp: 0, Hosts: [] };
 
-test('hostPoolText() shows each host, and why none is made', (t) => {
+test('hostPoolText() shows each host and the reason why no host is being provisioned', (t) => {
   const host = {
     Name: 'shoal-1',
     State: 'adding',

@@ -53,7 +53,7 @@ async function read(path: string, ...passphrases: string[]): Promise<Buffer[]> {
   return messages;
 }
 
-test('what is written is read again, by the passphrase only', async (t) => {
+test('a backup can be read back only with its passphrase', async (t) => {
   const dir = await folder(t);
   const path = join(dir, 'backup');
   const written = await writeBackup(path, 'pass', all(MESSAGES), NO_PROGRESS);
@@ -75,7 +75,7 @@ test('what is written is read again, by the passphrase only', async (t) => {
   t.false(bytes.includes('chunk one'));
 });
 
-test('a backup never takes the place of a file, and a failed one leaves nothing', async (t) => {
+test('a backup never overwrites a file, and a failed backup leaves no file behind', async (t) => {
   const dir = await folder(t);
   const path = join(dir, 'backup');
   await writeFile(path, 'precious');
@@ -94,7 +94,7 @@ test('a backup never takes the place of a file, and a failed one leaves nothing'
   t.deepEqual(await readdir(dir), ['backup']);
 });
 
-test('a bit that flipped anywhere is found, and so is a missing end', async (t) => {
+test('a flipped bit anywhere in a backup is detected, and so is truncation', async (t) => {
   const path = join(await folder(t), 'backup');
   await writeBackup(path, 'pass', all([header, Buffer.from('small')]), NO_PROGRESS);
   const good = await readFile(path);
@@ -110,7 +110,7 @@ test('a bit that flipped anywhere is found, and so is a missing end', async (t) 
   }
 });
 
-test('a file of a later version, or of something else, is refused in words', async (t) => {
+test('a backup from a newer version, or a file that is not a backup, is rejected with a clear error', async (t) => {
   const path = join(await folder(t), 'backup');
   await writeFile(path, `${MAGIC}\0\u0002\0\0\0\0`);
   await t.throwsAsync(openBackup(path), {
@@ -134,7 +134,7 @@ const SAVED: readonly (readonly [string, Uint8Array, string])[] = [
   ['UTF-16', UTF16('correct horse\r\n'), UTF16('correct horse\r').toString('utf8')],
 ];
 for (const [name, file, legacyVariants] of SAVED) {
-  test(`a passphrase file with ${name} holds its words, and opens a backup of any version`, async (t) => {
+  test(`a passphrase file with ${name} is decoded and decrypts backups of any version`, async (t) => {
     const dir = await folder(t);
     const backup = join(dir, 'backup');
     await writeFile(join(dir, 'pass'), file);
@@ -148,7 +148,7 @@ for (const [name, file, legacyVariants] of SAVED) {
   });
 }
 
-test('a passphrase in the environment is read as its words, and other words open nothing', async (t) => {
+test('a passphrase from the environment is normalized, and a wrong passphrase is rejected', async (t) => {
   t.is(passphraseOf('\uFEFFcorrect horse\r').value, 'correct horse');
   const path = join(await folder(t), 'backup');
   await writeBackup(path, 'correct horse', all(MESSAGES), NO_PROGRESS);
@@ -157,7 +157,7 @@ test('a passphrase in the environment is read as its words, and other words open
   await t.throwsAsync(read(path, value, ...legacyVariants), { message: /passphrase is wrong/ });
 });
 
-test('a restore sends the key of an external CA in the header, and the state as it is', async (t) => {
+test('a restore sends the external CA key in the header, and the state unchanged', async (t) => {
   const path = join(await folder(t), 'backup');
   const value = { format: 1, clusterId: 'c1', index: 1, rootCertificatePem: 'root' };
   const messages = [

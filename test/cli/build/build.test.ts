@@ -44,7 +44,7 @@ for (const [rules, ignored, kept] of IGNORED) {
   });
 }
 
-test('a folder is sent without what it ignores, but with its Dockerfile', async (t) => {
+test('the build context excludes ignored files but always includes the Dockerfile', async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'shoal-cli-'));
   t.teardown(() => rmSync(directory, { recursive: true }));
   mkdirSync(join(directory, 'deep/er'), { recursive: true });
@@ -80,7 +80,7 @@ test('a folder is sent without what it ignores, but with its Dockerfile', async 
 
 const variable = (text: string) => `\${${text}}`;
 
-test('buildsOfCompose() reads what services are built from', (t) => {
+test('buildsOfCompose() reads the build settings of each service', (t) => {
   const variables = { TAG: '7', EMPTY: '' };
   const read = (services: object) => {
     const { tree, reading } = loadFiles(

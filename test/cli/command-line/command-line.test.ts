@@ -138,7 +138,7 @@ for (const line of RELEASED.trim().split('\n')) {
   const typed = before.split(' ').filter((word) => word.startsWith('-'));
   const rest = after.split(' ').filter(Boolean);
 
-  test(`takes its flags before, between and after its words: ${line}`, (t) => {
+  test(`flags are accepted before, between and after positional arguments: ${line}`, (t) => {
     for (const flag of [...typed, '--host=unix:///x', '-H=unix:///x', '--format=json']) {
       const [, name = '', value] = /^--?([^=]+)=?(.*)$/.exec(flag) ?? [];
       const long = flag.startsWith('--') ? name : (SHORT[name] ?? '');
@@ -165,7 +165,7 @@ for (const line of RELEASED.trim().split('\n')) {
 
 const read = (line: string) => readCommandLine(line.split(' ').filter(Boolean), COMMANDS);
 
-test('switches are grouped, flags repeated, and what follows -- is left alone', (t) => {
+test('short flags can be combined, flags can repeat, and arguments after -- are not parsed', (t) => {
   t.like(read('service create -dp 80 -p81 --name a --name b web:1 -- sh --name -d'), {
     flags: { detach: true, publish: ['80', '81'], name: 'b' },
     rest: ['web:1', 'sh', '--name', '-d'],
@@ -173,7 +173,7 @@ test('switches are grouped, flags repeated, and what follows -- is left alone', 
   t.like(read('swarm join --token-file - h:2377'), { flags: { 'token-file': '-' } });
 });
 
-test('what exec runs keeps its own flags', (t) => {
+test('the command that exec runs keeps its own flags', (t) => {
   for (const [line, flags, rest] of [
     ['exec -it web sh', { interactive: true, tty: true }, 'web sh'],
     [
@@ -223,12 +223,12 @@ for (const [line, message] of [
   ['zebra', 'unknown command "zebra"'],
   ['node', '"shoal node" requires a subcommand: ls, drain'],
 ] as const) {
-  test(`refuses "${line}"`, (t) => {
+  test(`the parser rejects "${line}"`, (t) => {
     t.throws(() => read(line), { message });
   });
 }
 
-test('help shows the commands of a group, and the flags of one command alone', (t) => {
+test('help lists the commands of a group, or the flags of a single command', (t) => {
   const text = (line: string) => {
     const request = read(line);
     return request.kind === 'print' ? request.text : t.fail(`"${line}" is no call for help`);
@@ -244,7 +244,7 @@ test('help shows the commands of a group, and the flags of one command alone', (
   t.regex(text('node ls --version'), /^shoal \d/);
 });
 
-test('each example of the help is a command line that is accepted', (t) => {
+test('every example in the help is a valid command line', (t) => {
   const commands = COMMANDS.flatMap((entry) => ('commands' in entry ? entry.commands : [entry]));
   for (const { name, examples } of commands) {
     t.true(examples.length > 0, name);
@@ -259,7 +259,7 @@ test('each example of the help is a command line that is accepted', (t) => {
   }
 });
 
-test('a mistake ends with code 2, a wrong flag with one line', async (t) => {
+test('a usage error exits with code 2, and an invalid flag prints a single line', async (t) => {
   const refusal = (...args: string[]) =>
     promisify(execFile)(process.execPath, [MAIN, ...args]).then(
       () => t.fail(),

@@ -35,7 +35,7 @@ for (const [what, change, wanted] of [
   ],
   ['the name localhost', { host: 'localhost:4000' }, { kind: 'file', name: 'index.html' }],
 ] as const) {
-  test(`authorizeRequest() lets ${what} pass`, (t) => t.deepEqual(verdictOf(change), wanted));
+  test(`authorizeRequest() allows ${what}`, (t) => t.deepEqual(verdictOf(change), wanted));
 }
 
 for (const [what, change, status] of [
@@ -66,5 +66,5 @@ for (const [what, change, status] of [
   ['a path in disguise', { url: '/abc123/%2e%2e/package.json' }, 404],
   ['a page elsewhere', { url: '/other/' }, 404],
 ] as const) {
-  test(`authorizeRequest() refuses ${what}`, (t) => t.is(verdictOf(change), status));
+  test(`authorizeRequest() rejects ${what}`, (t) => t.is(verdictOf(change), status));
 }

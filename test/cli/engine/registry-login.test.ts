@@ -5,7 +5,7 @@ import test from 'ava';
 import { imageOfCall, registryOf } from '../../../cli/engine/registry-login.ts';
 import { registryLogins } from '../../../cli/image/io/registry-logins.ts';
 
-test('the registry of an image is named as docker login names it', (t) => {
+test('the registry of an image has the same name as in docker login', (t) => {
   const hub = 'https://index.docker.io/v1/';
   for (const [image, registry] of [
     ['web:1', hub],
@@ -20,7 +20,7 @@ test('the registry of an image is named as docker login names it', (t) => {
   }
 });
 
-test('calls about images are known by their path and body', (t) => {
+test('requests that refer to an image are recognized by their path and body', (t) => {
   const body = { TaskTemplate: { ContainerSpec: { Image: 'a/b:1' } } };
   t.is(imageOfCall('/distribution/a/b:1/json', undefined), 'a/b:1');
   t.is(imageOfCall('/services/create', body), 'a/b:1');
@@ -28,7 +28,7 @@ test('calls about images are known by their path and body', (t) => {
   t.is(imageOfCall('/networks/create', {}), undefined);
 });
 
-test.serial('a login is sent for images of its registry alone', async (t) => {
+test.serial('credentials are sent only for images of their registry', async (t) => {
   const folder = await mkdtemp(join(tmpdir(), 'shoal-login-'));
   const before = process.env.DOCKER_CONFIG;
   t.teardown(async () => {
@@ -53,7 +53,7 @@ test.serial('a login is sent for images of its registry alone', async (t) => {
 });
 
 test.serial(
-  'a credential helper that answers nonsense is named, and what it said is not',
+  'invalid output from a credential helper causes an error that names it but omits the output',
   async (t) => {
     const folder = await mkdtemp(join(tmpdir(), 'shoal-login-'));
     const { DOCKER_CONFIG: before, PATH: path } = process.env;

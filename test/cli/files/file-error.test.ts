@@ -8,7 +8,7 @@ test('image load names a file that it cannot read', async (t) => {
   await t.throwsAsync(inputStream('/missing/web.tar'), { code: 'ENOENT' });
 });
 
-test('a file that cannot be opened is named, with the reason in words', async (t) => {
+test('the error for a file that cannot be opened has the file name and a readable reason', async (t) => {
   const missing = await t.throwsAsync(open('/missing/web.tar'));
   t.is(errorText(missing), 'cannot open /missing/web.tar: no such file or directory');
   const folder = await t.throwsAsync(open('/', 'w'));

@@ -11,14 +11,14 @@ import { SEALED_KEY, SEALED_KEY_PUBLIC } from '../../support/cosign-vectors.ts';
 
 const ec = (namedCurve: string) => generateKeyPairSync('ec', { namedCurve }).privateKey;
 
-test('a key of cosign is opened by its passphrase', (t) => {
+test('a cosign key is decrypted with its passphrase', (t) => {
   t.true(isEncrypted(SEALED_KEY));
   const key = signingKey(SEALED_KEY, 'pw');
   t.is(createPublicKey(key).export({ type: 'spki', format: 'pem' }), SEALED_KEY_PUBLIC);
   t.throws(() => signingKey(SEALED_KEY, 'other'), { message: /wrong passphrase/ });
 });
 
-test('a new key signs, and only its public key agrees', (t) => {
+test('a signature from a new key verifies only with the matching public key', (t) => {
   const { privatePem, publicPem } = newSigningKey('päss');
   const signature = signatureOf('text', signingKey(privatePem, 'päss'));
   t.true(isSignedBy(publicPem, Buffer.from('text'), signature));
@@ -26,7 +26,7 @@ test('a new key signs, and only its public key agrees', (t) => {
   t.false(isSignedBy(SEALED_KEY_PUBLIC, Buffer.from('text'), signature));
 });
 
-test('keys of other programs work too, sealed or not', (t) => {
+test('keys from other tools are accepted, whether encrypted or not', (t) => {
   const key = ec('prime256v1');
   const plain = key.export({ type: 'pkcs8', format: 'pem' }).toString();
   const old = key.export({ type: 'sec1', format: 'pem' }).toString();
@@ -37,7 +37,7 @@ test('keys of other programs work too, sealed or not', (t) => {
   for (const pem of [plain, old, sealed]) t.true(signingKey(pem, 'pw').equals(key));
 });
 
-test('what cannot sign is refused', (t) => {
+test('a key that cannot be used for signing is rejected', (t) => {
   const sealed = (text: string) =>
     `-----BEGIN ENCRYPTED SIGSTORE PRIVATE KEY-----\n${Buffer.from(text).toString('base64')}\n-----END ENCRYPTED SIGSTORE PRIVATE KEY-----\n`;
   const greedy = JSON.stringify({

@@ -15,7 +15,7 @@ const NAMES = {
   here: new Set(['h1', 'h2']),
 };
 
-test('a service refers to others by name', (t) => {
+test('a converted service refers to other objects by name', (t) => {
   const { Spec } = service(
     'api',
     {
@@ -43,7 +43,7 @@ test('a service refers to others by name', (t) => {
   });
 });
 
-test('a service may use the network "bridge", alone or beside others', (t) => {
+test('a converted service can use the "bridge" network, alone or with other networks', (t) => {
   const problemsOf = (...names: readonly string[]) => {
     const Networks = names.map((Target) => ({ Target }));
     const { Spec } = service('web', {}, { TaskTemplate: { Networks } });
@@ -65,7 +65,7 @@ for (const [what, spec, hosts, constraints] of [
     ['node.labels.db==yes'],
   ],
 ] as const) {
-  test(`a service is kept at its volume only where it must be: ${what}`, (t) => {
+  test(`a service is constrained to its volume's node only if necessary: ${what}`, (t) => {
     const { Spec } = service('db', volumeMount('data'), spec);
     const { body } = convertService(Spec, NAMES, 'd1', hosts);
     t.deepEqual(body.TaskTemplate.Placement?.Constraints, constraints);
@@ -79,7 +79,7 @@ for (const [what, spec] of [
     { Mode: { Global: {} }, TaskTemplate: { Placement: { Constraints: ['node.role==worker'] } } },
   ],
 ] as const) {
-  test(`a stopped service comes back as it was: ${what}`, (t) => {
+  test(`restarting a stopped service restores its original spec: ${what}`, (t) => {
     const { Spec } = service('web', {}, spec);
     const still = stopped(Spec, ['h1']);
     t.false(isMeantToRun({ Spec: still }));
@@ -116,7 +116,7 @@ for (const [what, given, sharesHost, expected] of [
     undefined,
   ],
 ] as const) {
-  test(`subnets of networks: ${what}`, (t) => {
+  test(`network subnet conversion: ${what}`, (t) => {
     const { body } = convertNetwork(network('front', given), OLD.pools, sharesHost);
     const { IPAM, Options } = body as { IPAM?: { Config: unknown }; Options: object };
     t.deepEqual(IPAM?.Config, expected);
@@ -124,7 +124,7 @@ for (const [what, given, sharesHost, expected] of [
   });
 }
 
-test('a container comes with its anonymous volumes, and without what Docker wrote into it', (t) => {
+test('a converted container keeps its anonymous volumes and drops values that Docker generated', (t) => {
   const old = container(
     'app',
     {
@@ -197,7 +197,7 @@ test('a container comes with its anonymous volumes, and without what Docker wrot
   ]);
 });
 
-test('canonical() ignores the order of keys, and what says nothing', (t) => {
+test('canonical() ignores key order and empty values', (t) => {
   const one = { Env: ['A', ''], Name: 'web', Labels: {}, Mode: { Replicated: { Replicas: 0 } } };
   const two = { ...one, Labels: null, Placement: { Constraints: [] }, Name: 'web' };
   t.not(canonical(one), canonical({ ...one, Mode: { Global: {} } }));
@@ -206,7 +206,7 @@ test('canonical() ignores the order of keys, and what says nothing', (t) => {
   t.not(canonical(one), canonical({ ...one, Env: ['', 'A'] }));
 });
 
-test('groupsOf() puts together who shares something, by way of others too, in the order of need', (t) => {
+test('groupsOf() groups items that share a resource, transitively and in dependency order', (t) => {
   const all = [
     { name: 'a', shares: ['v1', 'c'] },
     { name: 'b', shares: ['v2'] },
@@ -222,7 +222,7 @@ test('groupsOf() puts together who shares something, by way of others too, in th
   t.true((names[0] ?? '').indexOf('c') < (names[0] ?? '').indexOf('a'));
 });
 
-test('a container keeps the hostname that it chose, and daemon defaults that inspect does not show', (t) => {
+test('a container keeps its explicit hostname and the daemon defaults that inspect omits', (t) => {
   const bodyOf = (Hostname: string, NetworkMode: string) =>
     convertContainer(
       container('a', { Config: { Image: 'web:1', Hostname } }, { NetworkMode }),
@@ -241,7 +241,7 @@ test('a container keeps the hostname that it chose, and daemon defaults that ins
   t.like(bodyOf('own', 'left-since'), { HostConfig: { NetworkMode: 'bridge' } });
 });
 
-test('localVolumes() finds the volumes that a template in a source stands for', (t) => {
+test('localVolumes() finds the volumes that match a templated mount source', (t) => {
   const { Spec } = service('db', volumeMount('{{.Service.Name}}.{{.Task.Slot}}'));
   t.deepEqual(localVolumes(Spec, ['db.1', 'db.12', 'dbx1', 'db.old', 'web.1']).slice(1), [
     'db.1',

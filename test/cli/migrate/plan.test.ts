@@ -399,7 +399,7 @@ for (const [title, old, now, options, expected] of [
   test(title, (t) => t.deepEqual(planned(old, now, options), [...expected]));
 }
 
-test('who shares a volume with one that goes on running waits, too', (t) => {
+test('a container waits if it shares a volume with a container that keeps running in Docker', (t) => {
   const old = {
     role: 'alone',
     images: [WEB],
@@ -422,7 +422,7 @@ test('who shares a volume with one that goes on running waits, too', (t) => {
   ]);
 });
 
-test('a volume remembers whom it was copied from', (t) => {
+test('a copied volume is labeled with the container that was stopped for the copy', (t) => {
   const old = {
     ...OLD,
     containers: [container('app', mounted('data'))],
@@ -434,11 +434,11 @@ test('a volume remembers whom it was copied from', (t) => {
   t.deepEqual(job.spec.Labels, { [MIGRATE_COPY_LABEL]: 'whole', [MIGRATE_STOPPED_LABEL]: 'app' });
 });
 
-test('an unknown name is refused', (t) => {
+test('the migration plan rejects an unknown name', (t) => {
   t.throws(() => planned({ services: [web] }, {}, { only: ['wbe'] }), { message: /wbe/ });
 });
 
-test('services on macvlan come after their configuration, together, and never beside the old ones', (t) => {
+test('macvlan services migrate together, after their config network and after the old ones stop', (t) => {
   const TaskTemplate = { Networks: [{ Target: 'lan' }] };
   const old = {
     services: ['a', 'b'].map((name) => service(name, {}, { TaskTemplate })),

@@ -22,7 +22,7 @@ const successor = (old: ContainerInspectJson, isRunning: boolean, labels = {}) =
     Config: { Image: 'web:1', Labels: { [MIGRATE_SOURCE_LABEL]: old.Id, ...labels } },
   });
 
-test('containers go back that were stopped for one here, whether that runs or not', (t) => {
+test('rollback includes containers stopped for a migration, whether or not their successor runs', (t) => {
   const [runs, failed, never, copying, own] = ['runs', 'failed', 'never', 'copying', 'own'].map(
     stopped,
   ) as [
@@ -44,7 +44,7 @@ test('containers go back that were stopped for one here, whether that runs or no
   t.deepEqual(names, ['runs', 'failed', 'copying']);
 });
 
-test('the successor stops in order before the old one starts, and is removed after that', async (t) => {
+test('rollback stops the successor before it starts the old container, and then removes the successor', async (t) => {
   const [from, here] = [await FakeDocker.start(), await FakeDocker.start()];
   t.teardown(() => Promise.all([from.close(), here.close()]));
   const calls: string[] = [];
@@ -65,7 +65,7 @@ test('the successor stops in order before the old one starts, and is removed aft
   ]);
 });
 
-test('a successor from an earlier run stops when its group does not come over', async (t) => {
+test('a successor from an earlier run is stopped when its group fails to migrate', async (t) => {
   const [from, here] = [await FakeDocker.start(), await FakeDocker.start()];
   t.teardown(() => Promise.all([from.close(), here.close()]));
   const controller = new AbortController();

@@ -57,7 +57,7 @@ const modeOf = (docker: FakeDocker) => docker.services.get('old-db')?.Spec.Mode;
 const RUNS = { Replicated: { Replicas: 1 } };
 const STANDS_STILL = { Replicated: { Replicas: 0 } };
 
-test('a service moves with its volume and its secret, and back', async (t) => {
+test('a service migrates with its volume and secret, and can be rolled back', async (t) => {
   const { host, docker, engine, open, left } = await setUp(t);
   docker.addService('killed', { Labels: { [MIGRATE_HELPER_LABEL]: 'secrets' } });
   const migration = await open();
@@ -84,7 +84,7 @@ test('a service moves with its volume and its secret, and back', async (t) => {
   t.deepEqual(await engine.get('/services'), []);
 });
 
-test('a service that is refused here is not stopped there', async (t) => {
+test('a service that Shoal rejects is not stopped in Docker', async (t) => {
   const { docker, open } = await setUp(t);
   const spec = docker.services.get('old-db')?.Spec as { EndpointSpec: { Mode?: string } };
   spec.EndpointSpec.Mode = 'sideways';
@@ -96,7 +96,7 @@ test('a service that is refused here is not stopped there', async (t) => {
   t.false(docker.changes.includes('POST /services/old-db/update'));
 });
 
-test('the old service runs again when its volume cannot be copied, and the next run goes on', async (t) => {
+test('the old service restarts if its volume cannot be copied, and the next run resumes', async (t) => {
   const { host, docker, open, left } = await setUp(t);
   docker.onArchive = () => false;
   const migration = await open();
@@ -113,7 +113,7 @@ test('the old service runs again when its volume cannot be copied, and the next 
   t.is(await readFile(join(host.folder, 'volumes/data/_data/rows'), 'utf8'), 'one\n');
 });
 
-test('services that share a volume move together, or none does', async (t) => {
+test('services that share a volume migrate together or not at all', async (t) => {
   const { docker, engine, open } = await setUp(t);
   const { EndpointSpec } = docker.services.get('old-db')?.Spec ?? {};
   const Mounts = [{ Type: 'volume', Source: 'data', Target: '/data' }];
@@ -135,7 +135,7 @@ test('services that share a volume move together, or none does', async (t) => {
   );
 });
 
-test('the old service runs again when the user stops the move', async (t) => {
+test('the old service restarts when the user interrupts the migration', async (t) => {
   const { docker, engine, open } = await setUp(t);
   const controller = new AbortController();
   docker.onArchive = () => {
@@ -153,7 +153,7 @@ test('the old service runs again when the user stops the move', async (t) => {
   t.is(docker.helperImages, 0);
 });
 
-test('the old service runs again when the terminal of the move is gone', async (t) => {
+test("the old service restarts when the migration's terminal is closed", async (t) => {
   const { host, docker } = await setUp(t);
   const socket = `unix://${host.socketPath}`;
   const words = ['--host', socket, 'migrate', '--from', docker.address, '--stop-old', '--yes'];
@@ -170,7 +170,7 @@ test('the old service runs again when the terminal of the move is gone', async (
   t.deepEqual([...docker.services.keys()], ['old-db']);
 });
 
-test('a socket of Shoal is refused as the old side', async (t) => {
+test('a Shoal socket is rejected as the migration source', async (t) => {
   const host = await EngineHost.start();
   t.teardown(() => host.close());
   const address = `unix://${host.socketPath}`;

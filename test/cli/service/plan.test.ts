@@ -34,7 +34,7 @@ test.after.always(async (t) => {
   await rm(t.context.folder, { recursive: true, force: true });
 });
 
-test("a plan takes docker's words, and changes nothing", async (t) => {
+test("a plan accepts docker's arguments and changes nothing", async (t) => {
   const { engine, host, folder } = t.context;
   const text = async (...words: string[]) =>
     plansOutput(await plansOfDocker(engine, dockerArguments(words))).text;
@@ -64,7 +64,7 @@ test("a plan takes docker's words, and changes nothing", async (t) => {
   );
 });
 
-test('a plan is refused as docker would be', async (t) => {
+test('a plan fails for an unknown service, an unknown flag or an unsupported command', async (t) => {
   const { engine } = t.context;
   const run = (...words: string[]) => plansOfDocker(engine, dockerArguments(words));
   await t.throwsAsync(run('update', '--replicas', '3', 'nope'), {
@@ -79,7 +79,7 @@ test('a plan is refused as docker would be', async (t) => {
   });
 });
 
-test('a plan takes the file that docker prints', async (t) => {
+test('a plan accepts the file that docker prints', async (t) => {
   const { engine } = t.context;
   const inspected = await engine.get('/services/web');
   t.is((await planOfSpec(engine, 'f', [inspected])).ServiceName, 'web');
@@ -89,7 +89,7 @@ test('a plan takes the file that docker prints', async (t) => {
   });
 });
 
-test('explain shows each node, and where the next task goes', async (t) => {
+test('explain shows each node and where the next task would be placed', async (t) => {
   const text = placementText(await explainPlacement(t.context.engine, 'web'));
   t.is(
     text,

@@ -54,7 +54,7 @@ for (const [mode, states, started, healthy, completed] of [
   });
 }
 
-test('a service that cannot go on by itself says why', (t) => {
+test('a service that cannot make progress reports the reason', (t) => {
   t.is(stateOf(REPLICATED, ['failed', 'starting']).failure, undefined);
   t.is(stateOf(REPLICATED, ['failed', 'starting']).lastError, 'exit 1');
   t.regex(stateOf(JOB, ['failed']).failure ?? '', /not be retried: exit 1/);

@@ -42,14 +42,14 @@ for (const [text, tasks, chosen] of [
   ['web.7', REPLICATED, /^task web.7 not found: use web.1, web.10$/],
   ['web', [], /^task web not found: the service has no running tasks$/],
 ] as const) {
-  test(`"${text}" of ${tasks.length} tasks is ${chosen}`, (t) => {
+  test(`"${text}" among ${tasks.length} tasks resolves to ${chosen}`, (t) => {
     const choose = () => chooseTask(parseTaskReference(text), tasks, nodes);
     if (chosen instanceof RegExp) t.throws(choose, { message: chosen });
     else t.is(Object.values(choose()).join(' '), chosen);
   });
 }
 
-test('parseForward() takes pairs of ports', (t) => {
+test('parseForward() parses port pairs', (t) => {
   t.deepEqual(parseForward('8080:80'), { local: 8080, remote: 80 });
   t.deepEqual(parseForward(':80'), { local: 0, remote: 80 });
   t.deepEqual(parseForward('80'), { local: 80, remote: 80 });
@@ -60,7 +60,7 @@ test('parseForward() takes pairs of ports', (t) => {
   }
 });
 
-test('parseLocation() tells paths in tasks from paths here', (t) => {
+test('parseLocation() distinguishes task paths from local paths', (t) => {
   t.deepEqual(parseLocation('web.1:/etc/hosts'), {
     kind: 'task',
     task: 'web.1',
@@ -86,7 +86,7 @@ for (const [path, there, source, wanted] of [
   ['/new/', undefined, 'page', /no such directory/],
   ['/www/page', FILE, 'dir/', /the destination is a file/],
 ] as const) {
-  test(`${source} to ${path} arrives as ${wanted}`, (t) => {
+  test(`copying ${source} to ${path} creates ${wanted}`, (t) => {
     const [name = ''] = source.split('/');
     const from = { name, isDirectory: source.includes('/'), isContent: isContent(source) };
     const arrive = () => resolveDestination(path, there, from);

@@ -56,7 +56,7 @@ async function setUp(t: ExecutionContext) {
   return { host, engine, move, far, place, serve };
 }
 
-test('a volume that nobody uses is copied, with its labels, and removed at the old place on request', async (t) => {
+test('an unused volume is copied with its labels, and the source is removed on request', async (t) => {
   const { engine, move, far } = await setUp(t);
   const seen: number[] = [];
   const moved = await move({ removeSource: true }, (bytes) => seen.push(bytes));
@@ -68,7 +68,7 @@ test('a volume that nobody uses is copied, with its labels, and removed at the o
   await t.throwsAsync(move(), { message: 'volume data not found on any other node' });
 });
 
-test('what cannot move is refused with the reason, before anything is done', async (t) => {
+test('an impossible volume move is rejected with the reason before anything changes', async (t) => {
   const { host, engine, move, far } = await setUp(t);
   const refused = (wanted: Partial<Move>, message: RegExp | string) =>
     t.throwsAsync(move(wanted), { message });
@@ -88,7 +88,7 @@ test('what cannot move is refused with the reason, before anything is done', asy
   t.deepEqual(await readdir(far()), []);
 });
 
-test('a service stops, and goes on at the new place; one that may not is left alone', async (t) => {
+test('a volume move leaves a service unchanged if its constraints exclude the target node', async (t) => {
   const { move, serve, place, far } = await setUp(t);
   await serve('db', ['node.role==manager']);
   t.is(await place('db'), 'h1');
@@ -97,7 +97,7 @@ test('a service stops, and goes on at the new place; one that may not is left al
   t.deepEqual(await readdir(far()).catch(() => []), []);
 });
 
-test('Ctrl-C during the copy leaves the service where it was, and nothing on the other node', async (t) => {
+test('Ctrl-C during the copy leaves the service in place and no data on the target node', async (t) => {
   const { host, move, serve, place, far } = await setUp(t);
   // The node with fewer tasks gets the next one.
   await serve('other', ['node.hostname==h2'], 'logs');

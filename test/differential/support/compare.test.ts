@@ -7,7 +7,7 @@ import { normalize } from './normalize.ts';
 const paths = (...given: Parameters<typeof differences>) =>
   differences(...given).map(({ path }) => path);
 
-test('differences() tells absent, null and empty fields apart', (t) => {
+test('differences() distinguishes absent, null and empty fields', (t) => {
   const docker = { a: null, b: [], c: {}, d: [{ e: 1 }], same: [1] };
   const shoal = { b: null, c: [], d: [{ e: 2 }], same: [1], extra: 0 };
   t.deepEqual(paths(docker, shoal), ['.a', '.b', '.c', '.d[].e', '.extra']);
@@ -34,7 +34,7 @@ test('a pattern covers the fields below it, and no field with a longer name', (t
   t.false(matches('* status 500 4*', 'action status 500 200'));
 });
 
-test('normalize() replaces what an engine chooses, and keeps requested and zero values', (t) => {
+test('normalize() replaces engine-generated values, and keeps requested and zero values', (t) => {
   const chosen = { Id: 'a'.repeat(64), At: '2027-01-15T08:00:00.5Z', Ip: '172.17.0.2/16', Pid: 7 };
   const kept = { At: '0001-01-01T00:00:00Z', Ip: '10.210.0.77', Pid: 0, HostPort: '8080' };
   t.deepEqual(normalize([chosen, kept], new Map()), [

@@ -30,7 +30,7 @@ const TABLE: readonly [AccessKind, string, string, string][] = [
 const ACTIONS: readonly Action[] = ['read', 'use', 'change'];
 
 for (const [kind, ...allowed] of TABLE) {
-  test(`can() knows what each role may do to a ${kind}`, (t) => {
+  test(`can() enforces each role's permissions on a ${kind}`, (t) => {
     const found = (['viewer', 'operator', 'admin'] as const).map((role) =>
       ACTIONS.filter((action) => can(caller(role), action, object(kind)))
         .map((action) => action[0])
@@ -40,7 +40,7 @@ for (const [kind, ...allowed] of TABLE) {
   });
 }
 
-test('can() lets a scope limit what is read and changed, but not which nodes and networks are shown', (t) => {
+test('can() applies a scope to reads and changes, but not to the visibility of nodes and networks', (t) => {
   const scope = [{ prefixes: ['shop_'], labels: ['team=a'] }];
   const operator = caller('operator', { scope });
   t.true(can(operator, 'change', object('service', 'shop_web')));
@@ -53,7 +53,7 @@ test('can() lets a scope limit what is read and changed, but not which nodes and
   t.true(can(operator, 'read', object('node', 'h1')));
 });
 
-test('can() takes an object into scope only when the limits of user and token both include it', (t) => {
+test('can() requires an object to be in the scopes of both the user and the token', (t) => {
   const scope = [
     { prefixes: ['shop_'], labels: [] },
     { prefixes: ['shop_web', 'blog'], labels: [] },
@@ -64,17 +64,17 @@ test('can() takes an object into scope only when the limits of user and token bo
   t.false(can(operator, 'change', object('service', 'blog')));
 });
 
-test('can() does not take names of a label that every object has for labels', (t) => {
+test('can() does not treat inherited properties such as "constructor" as labels', (t) => {
   const operator = caller('operator', { scope: [{ prefixes: [], labels: ['constructor'] }] });
   t.false(can(operator, 'change', object('service')));
 });
 
-test('can() gives a host to admins, and to those with the right', (t) => {
+test('can() grants host access to admins and to users with the host permission', (t) => {
   t.true(can(caller('viewer', { mayUseHosts: true }), 'change', object('host', 'h1')));
   t.true(can(SOCKET_CALLER, 'change', object('host', 'h1')));
 });
 
-test('missingRight() names the caller, the object and the right', (t) => {
+test('missingRight() names the caller, the object and the missing permission', (t) => {
   t.is(
     denialReason(caller('viewer'), 'change', object('service')),
     'viewer "ann" is not allowed to change service "shop_web": this requires the operator role',

@@ -3,11 +3,11 @@ import { SOCKET_CALLER } from '../../../shared/access/caller.ts';
 import { CLAIM_KEY, claimOf, parseClaim } from '../../../shared/access/claim.ts';
 import { isShoalError } from '../../../shared/errors.ts';
 
-test('claimOf() claims nothing for the socket of the host: that is the host itself', (t) => {
+test("claimOf() returns no claim for the host's own socket", (t) => {
   t.is(claimOf(SOCKET_CALLER), undefined);
 });
 
-test('parseClaim() reads what claimOf() wrote, in ASCII whatever the name is', (t) => {
+test('parseClaim() round-trips the output of claimOf(), which is ASCII for any name', (t) => {
   const claim = {
     way: 'certificate',
     name: 'Zoë "%" \n',
@@ -29,7 +29,7 @@ for (const text of [
   '{"way":"token"}',
   '["token",1,"",""]',
 ]) {
-  test(`parseClaim() refuses ${JSON.stringify(text)}`, (t) => {
+  test(`parseClaim() rejects ${JSON.stringify(text)}`, (t) => {
     t.true(
       isShoalError(
         t.throws(() => parseClaim(text)),

@@ -45,7 +45,7 @@ services:
   'app.env': 'PORT = 80 # a comment\nexport MOTTO="a b"\n',
 };
 
-test('a file and the output of docker compose config for it give the same stack', async (t) => {
+test('a Compose file and its docker compose config output produce the same stack', async (t) => {
   const cwd = await mkdtemp(join(tmpdir(), 'shoal-compose-'));
   t.teardown(() => rm(cwd, { recursive: true }));
   for (const [name, text] of Object.entries(FILES)) await writeFile(join(cwd, name), text);
@@ -73,7 +73,7 @@ test('a file and the output of docker compose config for it give the same stack'
   t.deepEqual(own.needs, [{ service: 'shop_web', on: 'shop_db', until: 'started' }]);
 });
 
-test('links that form a cycle set no order, and a mode must be octal', (t) => {
+test('cyclic links impose no order, and a mode must be octal', (t) => {
   const linked = 'services: {a: {image: a, links: [b]}, b: {image: b, links: [a]}}';
   t.deepEqual(stackOf(linked, 'shop').needs, []);
   const mode = 'services: {a: {image: a, secrets: [{source: key, mode: "0999"}]}}';

@@ -1,7 +1,7 @@
 import test from 'ava';
 import { envOfFile } from '../../../shared/compose/env-file.ts';
 
-test('lines are read as docker reads them', (t) => {
+test('env file lines are parsed as docker parses them', (t) => {
   const text = '# mine\n\nA=1\n  B=two words \nC="quoted"\nD=x=y\nE=\nHOME\nNOT_SET\n';
   t.deepEqual(envOfFile(text, { HOME: '/root' }), [
     'A=1',
@@ -13,7 +13,7 @@ test('lines are read as docker reads them', (t) => {
   ]);
 });
 
-test('a line that is no variable is refused by its number', (t) => {
+test('an invalid env file line is rejected with its line number', (t) => {
   t.throws(() => envOfFile('A=1\nexport B=2\n', {}), { message: /^line 2: "export B" is not/ });
   t.throws(() => envOfFile('=1', {}), { message: /^line 1/ });
 });

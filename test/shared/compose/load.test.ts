@@ -8,14 +8,14 @@ import { loadFiles } from '../../support/compose.ts';
 
 const parsed = (text: string) => plain(parseYaml(text, 'a.yaml'));
 
-test('scalars are read as the docker client reads them', (t) => {
+test('YAML scalars are parsed as the docker client parses them', (t) => {
   t.deepEqual(
     parsed('[22:22, 0440, 0x10, yes, on, true, 1_000, ~, 1.50, "7", 08, 12345678901234567890]'),
     ['22:22', 0o440, 16, 'yes', 'on', true, 1000, null, 1.5, '7', 8, '12345678901234567890'],
   );
 });
 
-test('anchors share parts, and own keys win over those of <<', (t) => {
+test('YAML anchors are resolved, and explicit keys override keys merged with <<', (t) => {
   t.deepEqual(parsed('x: &x {a: 1, b: 2}\ny: {b: 3, <<: *x}\nz: {<<: [{a: 9}, *x]}'), {
     x: { a: 1, b: 2 },
     y: { a: 1, b: 3 },
@@ -23,7 +23,7 @@ test('anchors share parts, and own keys win over those of <<', (t) => {
   });
 });
 
-test('a list may end below the start of its key', (t) => {
+test('a YAML list can close on a later line, at the indentation of its key', (t) => {
   t.deepEqual(parsed('a:\n  test: [\n    x,\n  ]\n  b: {\n    c: 1\n  }\n'), {
     a: { test: ['x'], b: { c: 1 } },
   });
@@ -42,7 +42,7 @@ for (const [text, message] of [
     /^a.yaml:\d: the file is too large after expanding YAML aliases/,
   ],
 ] as const) {
-  test(`parseYaml() names the line of ${JSON.stringify(text.slice(0, 20))}`, (t) => {
+  test(`parseYaml() reports the line of the error in ${JSON.stringify(text.slice(0, 20))}`, (t) => {
     t.throws(() => parsed(text), { message });
   });
 }
@@ -54,7 +54,7 @@ for (const [text, result] of [
   [in_(`N:-a${in_(`M:-b${in_('A')}`)}c`), 'ab1c'],
   [`${in_('A:+set')}${in_('E:+set')}${in_('E+set')}`, 'setset'],
 ] as const) {
-  test(`expanded() fills in ${text}`, (t) => {
+  test(`expanded() interpolates ${text}`, (t) => {
     t.is(
       expanded(text, { A: '1', E: '' }, () => '?'),
       result,
@@ -62,7 +62,7 @@ for (const [text, result] of [
   });
 }
 
-test('expanded() refuses braces that hold no variable', (t) => {
+test('expanded() rejects braces without a valid variable', (t) => {
   const none = () => '';
   t.throws(() => expanded(in_('A/b/c'), {}, none), {
     message: /is not a valid variable reference: use/,
@@ -70,7 +70,7 @@ test('expanded() refuses braces that hold no variable', (t) => {
   t.throws(() => expanded('x $' + '{A', {}, none), { message: /no closing brace/ });
 });
 
-test('parseDotenv() reads quotes, comments, variables and several lines', (t) => {
+test('parseDotenv() parses quotes, comments, variables and multi-line values', (t) => {
   const text = `# c\nA=1\nexport B = two words  # note\nC="x\\n$A"\nD='$A'\nE=\nF\nG=a#b\nI="more\nlines" # c\n`;
   t.deepEqual(parseDotenv(text, {}), {
     A: '1',
@@ -93,7 +93,7 @@ for (const [line, value] of [
   [String.raw`A="C:\work\\new \"x\""`, String.raw`C:\work\new "x"`],
   [String.raw`A='it\'s \n'`, String.raw`it's \n`],
 ] as const) {
-  test(`parseDotenv() reads ${JSON.stringify(line)} as compose does`, (t) => {
+  test(`parseDotenv() parses ${JSON.stringify(line)} as Compose does`, (t) => {
     t.is(parseDotenv(line, { P: String.raw`C:\new` }).A, value);
   });
 }
@@ -101,7 +101,7 @@ for (const [line, value] of [
 const services = (files: Readonly<Record<string, string>>, options = {}) =>
   loadFiles(files, options).tree.services;
 
-test('files are laid over each other as the Compose Specification says', (t) => {
+test('multiple files are merged according to the Compose Specification', (t) => {
   const base = `services:
   web:
     image: web:1
@@ -141,7 +141,7 @@ volumes: {old: , new: }`;
   });
 });
 
-test('extends and include read other files, with paths from their folders', (t) => {
+test('extends and include load other files and resolve paths relative to those files', (t) => {
   const files = {
     'a.yaml': `include: [sub/inc.yaml]
 services:
@@ -169,7 +169,7 @@ services:
   });
 });
 
-test('services of other profiles are left out', (t) => {
+test('services in inactive profiles are omitted', (t) => {
   const file = `services:
   web: {image: w, depends_on: {tool: {condition: service_started, required: false}}}
   tool: {image: t, profiles: [debug]}`;
@@ -185,7 +185,7 @@ test('services of other profiles are left out', (t) => {
   });
 });
 
-test('env_file: by its path as docker stack reads it, in the long form as compose does', (t) => {
+test('env_file is parsed like docker stack in the short form, and like Compose in the long form', (t) => {
   const files = {
     'a.yaml': `services:
   a: {image: x, env_file: app.env, environment: [B=own, C]}
@@ -201,7 +201,7 @@ test('env_file: by its path as docker stack reads it, in the long form as compos
   });
 });
 
-test('a variable that must be set is asked for by its line', (t) => {
+test('a missing required variable is reported with its line number', (t) => {
   t.throws(() => services({ 'a.yaml': `services:\n  a: {image: "${in_('T:?which tag')}"}` }), {
     message: 'a.yaml:2: variable T is not set: which tag',
   });

@@ -46,7 +46,7 @@ secrets: {key: {external: true}}
 configs: {site: {external: true, name: site-3}}
 `;
 
-test('readStack() makes the specs that docker stack deploy makes', (t) => {
+test('readStack() produces the same specs as docker stack deploy', (t) => {
   const { services, networks } = stackOf(FILE);
   const [web, agent, clean] = services;
   t.deepEqual(
@@ -99,7 +99,7 @@ test('readStack() makes the specs that docker stack deploy makes', (t) => {
   );
 });
 
-test('writeStack() writes a file that gives the same specs again', (t) => {
+test('writeStack() writes a file that round-trips to the same specs', (t) => {
   const { services } = stackOf(FILE);
   const written = yamlText(writeStack(services, 'shop', (id) => id));
   t.deepEqual(stackOf(written).services, services);
@@ -154,12 +154,12 @@ for (const [what, service, message] of [
   ],
   ['an unknown word', 'image: a, deploy: {mode: often}', /mode is "often": expected replicated, /],
 ] as const) {
-  test(`a compose file with ${what} is refused by its line`, (t) => {
+  test(`a Compose file with ${what} is rejected with the line number`, (t) => {
     t.throws(() => stackOf(`services:\n  web:\n    {${service}}`), { message });
   });
 }
 
-test('all mistakes are told at once, and keys without effect by their line', (t) => {
+test('all errors are reported together, and ignored keys are reported with their line numbers', (t) => {
   t.throws(() => stackOf('services:\n  a: {imag: x}\n  b: {tty: perhaps}'), {
     message: /^line 2: .*imag is unknown.*\nline 3: .*tty is invalid: expected true or false/,
   });
@@ -175,7 +175,7 @@ test('all mistakes are told at once, and keys without effect by their line', (t)
   ]);
 });
 
-test('planOf() carries over what changed and leaves the rest of a live service alone', (t) => {
+test('planOf() applies changed fields and preserves the rest of a live service', (t) => {
   const before = stackOf({
     services: {
       web: { image: 'web:1', environment: { A: 1 } },
@@ -217,7 +217,7 @@ test('planOf() carries over what changed and leaves the rest of a live service a
   t.deepEqual(planOf(after, after, new Set(['shop_default'])), []);
 });
 
-test('planOf() does not take a default that the file names for a change', (t) => {
+test('planOf() does not treat an explicit default as a change', (t) => {
   const bare = stackOf(
     'services: {a: {image: x, volumes: ["/a:/a"], deploy: {update_config: {}}}}',
   );
@@ -232,7 +232,7 @@ test('planOf() does not take a default that the file names for a change', (t) =>
   t.deepEqual(planOf(named, bare, new Set(['shop_default'])), []);
 });
 
-test('settings that say what holds anyway make no difference to what runs', (t) => {
+test('settings that equal their defaults produce the same service specs', (t) => {
   const bare = stackOf(
     'services:\n  a: {image: x, healthcheck: {test: a}, deploy: {update_config: {}}}',
   );
@@ -249,7 +249,7 @@ test('settings that say what holds anyway make no difference to what runs', (t) 
   t.deepEqual(said.services, bare.services);
 });
 
-test('keys of compose that the docker client does not know have their effect', (t) => {
+test('Compose keys that the docker client does not support take effect', (t) => {
   const { services, needs } = stackOf(`services:
   night: {image: a, x-cron: {schedule: "0 3 * * *", time_zone: Europe/Berlin}}
   once: {image: a, restart: always}
@@ -281,7 +281,7 @@ test('keys of compose that the docker client does not know have their effect', (
   t.deepEqual(needs, [{ service: 'shop_web', on: 'shop_once', until: 'completed' }]);
 });
 
-test('security_opt and swap reach the service; options that cannot are named', (t) => {
+test('security_opt and swap apply to the service, and unsupported options are reported', (t) => {
   const file = (keys: string) => `services: {a: {image: a, ${keys}}}`;
   const main = file(
     'mem_limit: 64m, memswap_limit: 96m, security_opt: [seccomp=p.json, apparmor=mine, "label:disable"]',
@@ -316,7 +316,7 @@ const MOUNTING = `services:
     networks: {default: {interface_name: app}}
 `;
 
-test('tmpfs, shm_size, options of binds and names of interfaces reach the service', (t) => {
+test('tmpfs, shm_size, bind options and interface names apply to the service', (t) => {
   const { ContainerSpec, Networks } = stackOf(MOUNTING).services[0]?.TaskTemplate ?? {};
   t.deepEqual(ContainerSpec?.Mounts, [
     { Type: 'tmpfs', Target: '/taken', TmpfsOptions: { Mode: 0o700 } },
@@ -352,7 +352,7 @@ volumes:
   three: {name: theirs, external: true}
 `;
 
-test('writeStack() keeps options of mounts and networks, aliases, and volumes with names of their own', (t) => {
+test('writeStack() preserves mount and network options, aliases and custom volume names', (t) => {
   for (const file of [
     MOUNTING,
     NAMED_VOLUMES,
@@ -364,7 +364,7 @@ test('writeStack() keeps options of mounts and networks, aliases, and volumes wi
   }
 });
 
-test('differenceOf() sees no change in another order of labels and options', (t) => {
+test('differenceOf() ignores the order of labels and options', (t) => {
   const stackWith = (map: string) =>
     stackOf(`services:
   a:
@@ -380,7 +380,7 @@ volumes: {v: {driver: x, driver_opts: ${map}}}`);
   t.notDeepEqual(differenceOf(before, stackWith('{b: 1, a: 2}'), 'shop'), []);
 });
 
-test('a wrong tmpfs is named by its place', (t) => {
+test('an invalid tmpfs is reported with its location', (t) => {
   for (const [value, message] of [
     ['run', /services\.a\.tmpfs.*expected PATH or PATH:OPTIONS, not "run"/],
     ['["/run:fast"]', /services\.a\.tmpfs\[0\].*invalid tmpfs option "fast"/],
@@ -395,7 +395,7 @@ test('a wrong tmpfs is named by its place', (t) => {
   }
 });
 
-test('any tmpfs is refused by its place, or stays the same when it is written and read again', (t) => {
+test('any tmpfs is either rejected with its location or round-trips unchanged', (t) => {
   const word = fc.oneof(
     fc.constantFrom(
       'ro',

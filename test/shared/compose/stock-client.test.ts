@@ -73,7 +73,7 @@ secrets: {key: {file: ./key.txt}}
 configs: {site: {external: true, name: site-3}}
 `;
 
-test('a stack file gives the services and networks that the docker client makes', async (t) => {
+test('a stack file produces the same services and networks as with the docker client', async (t) => {
   const folder = await mkdtemp(join(tmpdir(), 'shoal-stock-'));
   t.teardown(() => rm(folder, { recursive: true }));
   const env = 'FROM_FILE=1\nB=file\nQ="q"\nHOST\n';

@@ -25,6 +25,6 @@ for (const [method, path, wanted] of [
   ['DELETE', 'api/nodes/h2', 403],
   ['POST', 'web/main.js', 405],
 ] as const) {
-  test(`routeOf() makes ${wanted} of ${method} /${path}`, (t) =>
+  test(`routeOf() maps ${method} /${path} to ${wanted}`, (t) =>
     t.is(statusOf(method, path), wanted));
 }

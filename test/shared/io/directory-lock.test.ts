@@ -14,7 +14,7 @@ test.beforeEach(async (t) => {
 });
 test.afterEach.always((t) => rm(t.context.folder, { recursive: true }));
 
-test('a folder is locked once, until it is unlocked', async (t) => {
+test('a locked directory cannot be locked again until it is unlocked', async (t) => {
   const { folder } = t.context;
   t.false(isLocked(folder));
   const unlock = lockDirectory(folder, 'in use');
@@ -28,7 +28,7 @@ test('a folder is locked once, until it is unlocked', async (t) => {
   t.notThrows(() => lockDirectory(folder, 'in use'));
 });
 
-test('a process that was killed, and a copy of the folder, hold no lock', async (t) => {
+test('a directory lock does not survive a killed process or a copy of the directory', async (t) => {
   const { folder } = t.context;
   const script = `import { lockDirectory } from ${JSON.stringify(LOCK_MODULE)};
     lockDirectory(${JSON.stringify(folder)}, 'in use');

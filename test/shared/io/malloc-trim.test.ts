@@ -20,7 +20,7 @@ const after = heapBytes();
 setTimeout(() => console.log(before, after, collections), 50);
 `;
 
-test('the addon collects the garbage of a thread at one go, and gives its memory back', async (t) => {
+test("the addon collects a thread's garbage in one pass and releases the memory", async (t) => {
   const addon = await sanitized('malloc-trim.node');
   const env = await sanitizedAddonEnv('malloc-trim.node');
   const { stdout } = await promisify(execFile)(process.execPath, ['-e', SCRIPT, addon], { env });

@@ -32,13 +32,13 @@ const different: [unknown, unknown][] = [
   [{ a: 1 }, { b: 1 }],
 ];
 for (const [left, right] of equal) {
-  test(`${text(left)} says the same as ${text(right)}`, (t) => {
+  test(`${text(left)} is equivalent to ${text(right)}`, (t) => {
     t.true(sameValue(left, right));
     t.true(sameValue(right, left));
   });
 }
 for (const [left, right] of different) {
-  test(`${text(left)} says something else than ${text(right)}`, (t) => {
+  test(`${text(left)} is not equivalent to ${text(right)}`, (t) => {
     t.false(sameValue(left, right));
     t.false(sameValue(right, left));
   });

@@ -37,7 +37,7 @@ function issue(role: 'manager' | 'worker' = 'worker', ca = createRootCa()) {
   return { ca, keyPem, csrPem, certificatePem };
 }
 
-test('createRootCa() makes a self-signed authority named swarm-ca that is valid for 20 years', (t) => {
+test('createRootCa() creates a self-signed CA named swarm-ca that is valid for 20 years', (t) => {
   const root = new X509Certificate(createRootCa().certificatePem);
   t.true(root.ca);
   t.is(root.subject, 'CN=swarm-ca');
@@ -46,7 +46,7 @@ test('createRootCa() makes a self-signed authority named swarm-ca that is valid 
   t.true(years > 19.9 && years < 20.1, `${years}`);
 });
 
-test('signCsr() says node, role and cluster, is no authority, and is back-dated by an hour', (t) => {
+test('signCsr() issues a non-CA certificate with the node, role and cluster, backdated by an hour', (t) => {
   const { ca, certificatePem } = issue('manager');
   const info = parseCertificate(certificatePem);
   t.is(info.nodeId, 'node1');
@@ -63,7 +63,7 @@ test('signCsr() says node, role and cluster, is no authority, and is back-dated 
   );
 });
 
-test('signCsr() never issues beyond the end of the root', (t) => {
+test('signCsr() never issues a certificate that expires after the root', (t) => {
   const ca = createRootCa('swarm-ca', Date.now() - 20 * YEAR_MS + 3_600_000 * 24 * 10);
   const { certificatePem } = issue('worker', ca);
   t.true(
@@ -72,7 +72,7 @@ test('signCsr() never issues beyond the end of the root', (t) => {
   );
 });
 
-test('signCsr() refuses a request whose signature is not of its key', (t) => {
+test('signCsr() rejects a request whose signature does not match its key', (t) => {
   const ca = createRootCa();
   const [bytes] = fromPem('CERTIFICATE REQUEST', createKeyAndCsr().csrPem);
   t.truthy(bytes);
@@ -107,7 +107,7 @@ test('signCsr() refuses a request whose signature is not of its key', (t) => {
   );
 });
 
-test('createIdentity() refuses parts that do not belong together', (t) => {
+test('createIdentity() rejects a key, certificate and root that do not match', (t) => {
   const { ca, keyPem, certificatePem } = issue();
   t.is(createIdentity(certificatePem, keyPem, ca.certificatePem).holder.role, 'worker');
   t.throws(() => createIdentity(certificatePem, createKeyAndCsr().keyPem, ca.certificatePem), {
@@ -121,7 +121,7 @@ test('createIdentity() refuses parts that do not belong together', (t) => {
   });
 });
 
-test('a join token goes there and back, and pins the root it was made for', (t) => {
+test('a join token round-trips and pins its root certificate', (t) => {
   const { certificatePem } = createRootCa();
   const token = { rootDigest: rootDigest(certificatePem), secret: newJoinSecret(systemRandom) };
   const text = formatJoinToken(token);
@@ -132,13 +132,13 @@ test('a join token goes there and back, and pins the root it was made for', (t) 
   t.is(digestToken(new Uint8Array(32).fill(255)).length, 50);
 });
 
-test('parseJoinToken() refuses other texts and does not repeat them', (t) => {
+test('parseJoinToken() rejects invalid tokens without including them in the error', (t) => {
   const error = t.throws(() => parseJoinToken('SWMTKN-1-secretsecret'));
   t.true(isShoalError(error, 'invalid-argument'));
   t.notRegex(error.message, /secretsecret/);
 });
 
-test('sameSecret() compares whole texts', (t) => {
+test('sameSecret() compares entire strings', (t) => {
   t.true(sameSecret('abc', 'abc'));
   t.false(sameSecret('abc', 'abd'));
   t.false(sameSecret('abc', 'abcabc'));

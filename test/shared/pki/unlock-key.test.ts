@@ -2,7 +2,7 @@ import test from 'ava';
 import { formatUnlockKey, parseUnlockKey } from '../../../shared/pki/unlock-key.ts';
 import fc from '../../support/properties.ts';
 
-test('a key comes back from its text, with white space around it', (t) => {
+test('an unlock key round-trips through its string form, ignoring surrounding whitespace', (t) => {
   fc.assert(
     fc.property(fc.uint8Array({ minLength: 32, maxLength: 32 }), (key) => {
       const text = formatUnlockKey(key);
@@ -12,7 +12,7 @@ test('a key comes back from its text, with white space around it', (t) => {
   );
 });
 
-test('what is no key is none', (t) => {
+test('an invalid unlock key is rejected', (t) => {
   const good = formatUnlockKey(new Uint8Array(32));
   for (const text of [
     '',

@@ -171,7 +171,7 @@ async function codeOf(promise: Promise<unknown>): Promise<string> {
   }
 }
 
-test('a manager is known by its certificate and may command', async (t) => {
+test('a manager is authenticated by its certificate and can call manager-only methods', async (t) => {
   const channel = connect(t.context, identityOf('manager'));
   t.deepEqual(JSON.parse(await unary(channel, Echo.whoAmI, '-')), {
     nodeId: 'manager-node',
@@ -183,7 +183,7 @@ test('a manager is known by its certificate and may command', async (t) => {
   channel.close();
 });
 
-test.serial('the certificate of a connection is read once, for all its calls', async (t) => {
+test.serial("a connection's certificate is parsed once for all its calls", async (t) => {
   const readers: unknown[] = [];
   const { getPeerCertificate } = TLSSocket.prototype;
   t.teardown(() => Object.assign(TLSSocket.prototype, { getPeerCertificate }));
@@ -204,14 +204,14 @@ test.serial('the certificate of a connection is read once, for all its calls', a
   for (const channel of channels) channel.close();
 });
 
-test("a worker's certificate is refused where a manager's is wanted", async (t) => {
+test('a worker certificate is rejected where a manager certificate is required', async (t) => {
   const channel = connect(t.context, identityOf('worker'));
   t.is(JSON.parse(await unary(channel, Echo.whoAmI, '-')).role, 'worker');
   t.is(await codeOf(unary(channel, Echo.command, 'go')), 'permission-denied');
   channel.close();
 });
 
-test("another cluster's certificate of the same root is refused", async (t) => {
+test('a certificate from another cluster with the same root is rejected', async (t) => {
   // This can only happen if clusters share a root, but the check must not rely on roots being unique.
   const identity = identityOf('manager', { clusterId: 'cluster2' });
   const asIfOurs = { ...identity, holder: { ...identity.holder, clusterId: CLUSTER } };
@@ -220,7 +220,7 @@ test("another cluster's certificate of the same root is refused", async (t) => {
   channel.close();
 });
 
-test('a certificate of another root, or one that has expired, is refused with its connection', async (t) => {
+test('a connection with an expired certificate or one from another root is rejected', async (t) => {
   for (const identity of [
     identityOf('manager', { ca: createRootCa(), roots: ca.certificatePem }),
     identityOf('manager', { nowMs: Date.now() - 10 * 3_600_000 }),
@@ -231,7 +231,7 @@ test('a certificate of another root, or one that has expired, is refused with it
   }
 });
 
-test('a client refuses a server that is not a manager of its cluster', async (t) => {
+test('a client rejects a server that is not a manager of its cluster', async (t) => {
   for (const replacement of [
     identityOf('worker'),
     identityOf('manager', { clusterId: 'cluster2' }),
@@ -244,7 +244,7 @@ test('a client refuses a server that is not a manager of its cluster', async (t)
   }
 });
 
-test('the server takes a renewed certificate for new connections while it runs', async (t) => {
+test('a running server uses a renewed certificate for new connections', async (t) => {
   const next = createRootCa();
   t.context.holder.replace(
     identityOf('manager', { ca: next, roots: next.certificatePem + ca.certificatePem }),
@@ -254,7 +254,7 @@ test('the server takes a renewed certificate for new connections while it runs',
   channel.close();
 });
 
-test('the unix socket is private and its callers are the node itself', async (t) => {
+test('the Unix socket is private, and its callers are authenticated as the local node', async (t) => {
   const path = join(t.context.folder, 'manager.sock');
   t.is((await stat(path)).mode & 0o777, 0o600);
   const channel = openChannel(`unix://${path}`, localCredentials());
@@ -267,7 +267,7 @@ test('the unix socket is private and its callers are the node itself', async (t)
   channel.close();
 });
 
-test('a call tells the far end of its connection, as the kernel knows it', async (t) => {
+test('a call exposes the peer address that the kernel reports for its connection', async (t) => {
   const { port, folder } = t.context;
   const from = async (target: string, credentials: ReturnType<typeof localCredentials>) => {
     const channel = openChannel(target, credentials);
@@ -280,7 +280,7 @@ test('a call tells the far end of its connection, as the kernel knows it', async
   t.is(await from(`unix://${join(folder, 'manager.sock')}`, localCredentials()), 'here');
 });
 
-test('errors arrive as what they were', async (t) => {
+test('errors keep their type across an RPC', async (t) => {
   const channel = connect(t.context, identityOf('worker'));
   const error = await t.throwsAsync(unary(channel, Echo.fail, 'version 3 ≠ 4'));
   t.true(isShoalError(error, 'out-of-sequence'));
@@ -291,7 +291,7 @@ test('errors arrive as what they were', async (t) => {
   channel.close();
 });
 
-test('abort and deadline end a call on both sides', async (t) => {
+test('an abort or a deadline cancels a call on both sides', async (t) => {
   const { seen } = t.context;
   const channel = connect(t.context, identityOf('worker'));
   const abort = new AbortController();
@@ -307,7 +307,7 @@ test('abort and deadline end a call on both sides', async (t) => {
   channel.close();
 });
 
-test('a call that mutates and loses its answer has an unknown outcome', async (t) => {
+test('a mutating call whose response is lost has an unknown outcome', async (t) => {
   const channel = connect(t.context, identityOf('worker'));
   const started = new Promise<void>((resolve) => t.context.seen.hanging.push(resolve));
   const outcome = codeOf(unary(channel, Echo.hang, '-', { mutates: true }));
@@ -322,7 +322,7 @@ test('a call that mutates and loses its answer has an unknown outcome', async (t
   channel.close();
 });
 
-test('a server stream is paced by its reader, ends with its error, and leaving it cancels it', async (t) => {
+test('a server stream applies backpressure, propagates its error and is cancelled when the reader stops', async (t) => {
   const { seen } = t.context;
   const channel = connect(t.context, identityOf('worker'));
   const got: string[] = [];
@@ -343,7 +343,7 @@ test('a server stream is paced by its reader, ends with its error, and leaving i
   channel.close();
 });
 
-test('a bidirectional stream carries both directions until the server ends it', async (t) => {
+test('a bidirectional stream carries messages both ways until the server closes it', async (t) => {
   const channel = connect(t.context, identityOf('worker'));
   const call = bidiStream(channel, Echo.mirror);
   await call.send('one');
@@ -357,7 +357,7 @@ test('a bidirectional stream carries both directions until the server ends it', 
   channel.close();
 });
 
-test('a client stream is answered when all was sent', async (t) => {
+test('a client stream gets its response after all requests are sent', async (t) => {
   const channel = connect(t.context, identityOf('worker'));
   const gather = { ...Echo.gather, responseStream: false as const };
   async function* sent() {
@@ -367,7 +367,7 @@ test('a client stream is answered when all was sent', async (t) => {
   channel.close();
 });
 
-test('a client stream lets go of its source when the server wants no more of it', async (t) => {
+test('a client stream releases its source when the server stops reading', async (t) => {
   const channel = connect(t.context, identityOf('worker'));
   const gather = { ...Echo.gather, responseStream: false as const };
   const left = Promise.withResolvers<void>();
@@ -383,7 +383,7 @@ test('a client stream lets go of its source when the server wants no more of it'
   channel.close();
 });
 
-test('a bidirectional stream is cancelled by abort, and refused to strangers', async (t) => {
+test('a bidirectional stream is cancelled by an abort, and rejects untrusted clients', async (t) => {
   const { seen } = t.context;
   const abort = new AbortController();
   const channel = connect(t.context, identityOf('worker'));
@@ -410,7 +410,7 @@ test('a bidirectional stream is cancelled by abort, and refused to strangers', a
   stranger.close();
 });
 
-test('fetchRootCertificate() believes only the root that the token pins', async (t) => {
+test('fetchRootCertificate() trusts only the root that the token pins', async (t) => {
   const target = `127.0.0.1:${t.context.port}`;
   const secret = newJoinSecret(systemRandom);
   const token = formatJoinToken({ rootDigest: rootDigest(ca.certificatePem), secret });

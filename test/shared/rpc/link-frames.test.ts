@@ -16,7 +16,7 @@ const frame = fc.record({
   payload: fc.uint8Array({ maxLength: 300 }),
 });
 
-test('frames come out as they went in, however the bytes are cut', (t) => {
+test('link frames round-trip regardless of chunk boundaries', (t) => {
   fc.assert(
     fc.property(fc.array(frame), fc.array(fc.integer({ min: 1, max: 400 })), (frames, cuts) => {
       const bytes = Buffer.concat(
@@ -48,7 +48,7 @@ test('a call carries its path, deadline, metadata and request', (t) => {
   t.deepEqual(decodeCall(encodeCall(bare, Buffer.alloc(0))), { ...bare, request: Buffer.alloc(0) });
 });
 
-test('what is no frame, or too large for one, is refused', (t) => {
+test('malformed and oversized frames are rejected', (t) => {
   const refused = (fn: () => void) => {
     const error = t.throws(fn);
     t.true(isShoalError(error, 'invalid-argument'), error?.message);

@@ -28,7 +28,7 @@ const CODES: ErrorCode[] = [
   'internal',
 ];
 
-test('each error code survives the wire, with and without our metadata', (t) => {
+test("each error code round-trips, with and without Shoal's metadata", (t) => {
   const seen = new Set<number>();
   for (const code of CODES) {
     const status = toStatus(new ShoalError(code, `why ${code}`));
@@ -42,7 +42,7 @@ test('each error code survives the wire, with and without our metadata', (t) => 
   t.is(seen.size, CODES.length, 'no two codes share a status');
 });
 
-test('the statuses are those that gRPC clients expect', (t) => {
+test('error codes map to the statuses that gRPC clients expect', (t) => {
   t.is(toStatus(new ShoalError('out-of-sequence', '')).code, 10);
   t.is(toStatus(new ShoalError('unknown-outcome', '')).code, 2);
   t.is(toStatus(new ShoalError('unavailable', '')).code, 14);
@@ -58,7 +58,7 @@ test('NotLeaderError keeps its hint', (t) => {
   }
 });
 
-test('an unknown code in the metadata falls back to the status, and only ours is a verdict', (t) => {
+test('an unknown code in the metadata falls back to the status, and only Shoal errors are verdicts', (t) => {
   const status = {
     code: 5,
     details: 'x',
@@ -69,11 +69,11 @@ test('an unknown code in the metadata falls back to the status, and only ours is
   t.true(isVerdict(received(toStatus(new ShoalError('internal', '')))));
 });
 
-test('a message longer than headers may be is cut', (t) => {
+test('a message that exceeds the header size limit is truncated', (t) => {
   t.true(toStatus(new ShoalError('internal', 'x'.repeat(100_000))).details.length < 5_000);
 });
 
-test('where nobody answers, the reason is said without what is meant for other developers', (t) => {
+test("a connection error keeps its cause and omits gRPC's debugging details", (t) => {
   const details =
     'No connection established. Last error: Error: connect ECONNREFUSED 10.0.0.1:2377. Resolution note: ';
   const error = fromStatus({ code: 14, details, metadata: () => undefined });

@@ -44,7 +44,7 @@ const NPM = ['@a/b', '1.5.0', 'pkg:npm/%40a/b@1.5.0'] as const;
 const ZERO: OsvEvent = { introduced: '0' };
 const fixed = (version: string): OsvEvent => ({ fixed: version });
 
-test('a package is found by what it was built from, in its own release', async (t) => {
+test('a package is matched by its source package, within its own distribution release', async (t) => {
   const fix = [ZERO, fixed('3.0.11-1~deb12u2')];
   t.deepEqual(await found(SSL, [record('Debian:12', 'openssl', fix)]), [
     'X-1 unknown 3.0.11-1~deb12u2',
@@ -85,7 +85,7 @@ for (const [events, expected] of [
   });
 }
 
-test('listed versions count too, withdrawn records do not', async (t) => {
+test('explicitly listed versions match, and withdrawn records are ignored', async (t) => {
   t.deepEqual(await found(NPM, [record('npm', '@a/b', [], { versions: ['1.4.0', '1.5.0'] })]), [
     'X-1 unknown',
   ]);
@@ -95,7 +95,7 @@ test('listed versions count too, withdrawn records do not', async (t) => {
   );
 });
 
-test('--severity leaves out what is below, and says what has none', async (t) => {
+test('--severity hides less severe findings and reports how many have no severity', async (t) => {
   const records = [
     record('npm', '@a/b', [ZERO], { id: 'A', database_specific: { severity: 'MODERATE' } }),
     record('npm', '@a/b', [ZERO], {
@@ -126,7 +126,7 @@ for (const [vector, score] of [
   test(`${vector} scores ${score}`, (t) => t.is(cvss3(vector), score));
 }
 
-test('purls become the names that OSV uses', (t) => {
+test('purls are converted to OSV package names', (t) => {
   const of = (name: string, version: string, purl: string) => {
     const one = installedOf(name, version, purl);
     return one && `${one.ecosystem}:${one.release} ${one.subject.name} ${one.subject.version}`;

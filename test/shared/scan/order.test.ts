@@ -62,7 +62,7 @@ function randomVersions(random: SeededRandom, count: number): string[] {
 }
 
 for (const compare of new Set(Object.values(ECOSYSTEMS))) {
-  test(`${compare.name}() is a total order, whatever versions look like (seeds 1 to 3)`, (t) => {
+  test(`${compare.name}() is a total order for arbitrary versions (seeds 1 to 3)`, (t) => {
     for (let seed = 1; seed <= 3; seed += 1) {
       const all = randomVersions(new SeededRandom(seed), 40);
       const signs = all.map((a) => all.map((b) => Math.sign(compare(a, b))));
@@ -82,7 +82,7 @@ for (const compare of new Set(Object.values(ECOSYSTEMS))) {
   });
 }
 
-test('dpkg says the same of Debian versions (seed 1)', (t) => {
+test('the order of Debian versions matches dpkg (seed 1)', (t) => {
   const compare = ECOSYSTEMS.Debian ?? (() => Number.NaN);
   const random = new SeededRandom(1);
   const parts = '0 1 2 01 10 . . ~ + a b rc -1 -2'.split(' ');

@@ -61,7 +61,7 @@ async function idsIn(name: string, content: string | Buffer): Promise<string> {
 const one = (id: string) => ({ id, affected: [] });
 const [a, b] = [JSON.stringify(one('A')), JSON.stringify(one('B'))];
 
-test('records come from all forms of a database', async (t) => {
+test('records are read from every supported database format', async (t) => {
   t.is(await idsIn('one', a), 'A');
   t.is(await idsIn('pretty', JSON.stringify(one('A'), undefined, 2)), 'A');
   t.is(await idsIn('bom', `\uFEFF${a}`), 'A');
@@ -73,7 +73,7 @@ test('records come from all forms of a database', async (t) => {
   t.is(await idsIn('long zip', zipOf(files, true)), 'A B');
 });
 
-test('a wrong file is refused: it must not read as one that finds nothing', async (t) => {
+test('an invalid database file is rejected instead of being treated as empty', async (t) => {
   t.is(await idsIn('empty', ''), 'FILE contains no OSV records');
   t.is(await idsIn('none', '[]'), 'FILE contains no OSV records');
   t.is(await idsIn('other', '{"name":"x"}'), 'FILE contains an entry that is not an OSV record');
@@ -85,7 +85,7 @@ test('a wrong file is refused: it must not read as one that finds nothing', asyn
   t.is(await idsIn('cut', whole.subarray(0, 60)), 'FILE is a damaged zip: download it again');
 });
 
-test('no damaged zip hangs or breaks the reader (seed 1)', async (t) => {
+test('a corrupt zip file never hangs or crashes the reader (seed 1)', async (t) => {
   const random = new SeededRandom(1);
   const whole = zipOf({ 'A.json': a, 'B.json': b }, true);
   for (let turn = 0; turn < 200; turn += 1) {

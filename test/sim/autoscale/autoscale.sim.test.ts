@@ -10,7 +10,7 @@ import { ShoalController } from './shoal.ts';
 import { TRACES } from './traces.ts';
 
 for (let seed = 1; seed <= 3; seed++) {
-  test(`as good as HPA or better by cost and late requests in 8 of 10 traces, seed ${seed}`, (t) => {
+  test(`the autoscaler matches or beats HPA on cost and late requests in 8 of 10 traces, seed ${seed}`, (t) => {
     const compared = compareAll(seed);
     t.is(compared.length, 10);
     const lost = compared.filter((each) => !isAsGood(each)).map(({ trace }) => trace.name);
@@ -22,7 +22,7 @@ for (let seed = 1; seed <= 3; seed++) {
   });
 }
 
-test('the first change comes within 3 s of a step of the load', (t) => {
+test('the autoscaler reacts within 3 s of a step change in load', (t) => {
   const step = TRACES[0];
   if (step === undefined) return t.fail();
   for (let seed = 1; seed <= 5; seed++) {
@@ -32,7 +32,7 @@ test('the first change comes within 3 s of a step of the load', (t) => {
   }
 });
 
-test('without its fast window the autoscaler is later: the traces can tell the difference', (t) => {
+test('disabling the fast window causes measurably more late requests', (t) => {
   const step = TRACES[0];
   if (step === undefined) return t.fail();
   const slow = run(step, new ShoalController({ ...SPEC, fast: { disabled: true } }), 1);
@@ -40,7 +40,7 @@ test('without its fast window the autoscaler is later: the traces can tell the d
   t.true(fast.late * 1.15 < slow.late, `${fast.late} and ${slow.late}`);
 });
 
-test('equal seeds give equal runs', (t) => {
+test('the same seed produces the same autoscaling run', (t) => {
   const spike = TRACES[2];
   if (spike === undefined) return t.fail();
   const [a, b] = [7, 7].map((seed) => run(spike, new ShoalController(SPEC), seed));

@@ -145,7 +145,7 @@ const operation: fc.Arbitrary<RegisterOperation> = fc
     };
   });
 
-test('the search and the definition agree on small histories', (t) => {
+test('the checker agrees with the definition of linearizability on small histories', (t) => {
   const seen = { linearizable: 0, illegal: 0 };
   fc.assert(
     fc.property(fc.array(operation, { maxLength: 6 }), (history) => {
@@ -159,7 +159,7 @@ test('the search and the definition agree on small histories', (t) => {
   t.true(seen.linearizable > 200 && seen.illegal > 200, JSON.stringify(seen));
 });
 
-test('tightening a history changes no answer', (t) => {
+test('tightening a history does not change the result', (t) => {
   const seen = { linearizable: 0, illegal: 0 };
   fc.assert(
     fc.property(fc.array(operation, { maxLength: 6 }), (drawn) => {
@@ -177,13 +177,13 @@ test('tightening a history changes no answer', (t) => {
   t.true(seen.linearizable > 200 && seen.illegal > 200, JSON.stringify(seen));
 });
 
-test('a write of unknown outcome that a lost swap names stays told from others', (t) => {
+test('tightening preserves a write with an unknown outcome that a failed swap refers to', (t) => {
   // The write explains why the first swap failed, so the second swap cannot have failed too.
   t.is(tight([put(1, NEVER, 3), cas(2, 3, 0, 2, 0), cas(4, 5, 3, 1, 0)]), 'illegal');
   t.is(tight([put(1, NEVER, 3), cas(2, 3, 0, 2, 0), cas(4, 5, 3, 1, 1)]), 'linearizable');
 });
 
-test('a hundred writes of unknown outcome are no matter when tightened', (t) => {
+test('a tightened history with 100 writes of unknown outcome is still decided', (t) => {
   const unknown = Array.from({ length: 100 }, (_, i) => put(i, NEVER, 1_000 + i));
   const read = Array.from({ length: 40 }, (_, i) => get(200 + 10 * i, 205 + 10 * i, 1_000 + 2 * i));
   const lost = [cas(800, 801, 1_078, 7, 0), get(802, 803, 1_099)];
@@ -220,11 +220,11 @@ function goodHistory(seed: number, count: number): RegisterOperation[] {
   });
 }
 
-test('long histories that have an order are found to have one', (t) => {
+test('the checker accepts long linearizable histories', (t) => {
   for (let seed = 1; seed <= 30; seed++) t.is(verdict(goodHistory(seed, 400)), 'linearizable');
 });
 
-test('one wrong answer in a long history is found', (t) => {
+test('the checker finds a single wrong result in a long history', (t) => {
   let spoilt = 0;
   for (let seed = 1; seed <= 30; seed++) {
     const history = goodHistory(seed, 300);
@@ -240,21 +240,21 @@ test('one wrong answer in a long history is found', (t) => {
   t.true(spoilt > 20);
 });
 
-test('what takes too many steps is undecided, and not called good', (t) => {
+test('a search that exceeds the step limit is undecided, not linearizable', (t) => {
   t.is(checkHistory(goodHistory(1, 400), REGISTERS, 10).kind, 'undecided');
 });
 
-test('an illegal key outweighs an undecided one', (t) => {
+test('an illegal key takes precedence over an undecided key', (t) => {
   const undecided = goodHistory(1, 400).filter(({ input }) => input.key === 0);
   const illegal = [put(1, 2, 1, 9), get(3, 4, 0, 9)];
   t.is(checkHistory([...undecided, ...illegal], REGISTERS, 10).kind, 'illegal');
 });
 
-test('an operation that returns before its call is refused', (t) => {
+test('an operation that returns before it is called is rejected', (t) => {
   t.throws(() => checkHistory([put(5, 4, 1)], REGISTERS), { message: /returns before its call/ });
 });
 
-test('operations are described in one line', (t) => {
+test('each operation is described in one line', (t) => {
   t.is(
     describeOperation(cas(3, NEVER, 1, 2, undefined)),
     'client 2, key 0, 3..?: cas 1 -> 2 = unknown',

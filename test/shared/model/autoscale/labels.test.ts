@@ -197,7 +197,7 @@ const prefixed = (settings: Record<string, string>) =>
   Object.fromEntries(Object.entries(settings).map(([key, value]) => [`autoscale.${key}`, value]));
 
 for (const [labels, said] of RIGHT) {
-  test(`labels say how a service is scaled: ${JSON.stringify(labels)}`, (t) => {
+  test(`autoscale labels are parsed: ${JSON.stringify(labels)}`, (t) => {
     const result = parseAutoscaleLabels({ other: 'x', ...prefixed({ max: '9', ...labels }) });
     if (result?.ok !== true) return t.fail(JSON.stringify(result));
     t.deepEqual(
@@ -260,14 +260,14 @@ const WRONG: readonly (readonly [Record<string, string>, RegExp])[] = [
 ];
 
 for (const [labels, message] of WRONG) {
-  test(`a label that is wrong is told by its name: ${JSON.stringify(labels)}`, (t) => {
+  test(`an invalid autoscale label is reported by name: ${JSON.stringify(labels)}`, (t) => {
     const result = parseAutoscaleLabels(prefixed(labels));
     if (result?.ok !== false) return t.fail(JSON.stringify(result));
     t.regex(result.errors[0] ?? '', message);
   });
 }
 
-test('everything that is wrong is told at once', (t) => {
+test('all invalid autoscale labels are reported together', (t) => {
   const result = parseAutoscaleLabels(prefixed({ max: 'x', cpu: 'y', 'redis-list.key': 'jobs' }));
   t.deepEqual(result?.ok === false && result.errors.map((error) => error.split(' ')[0]), [
     'autoscale.max',
@@ -277,7 +277,7 @@ test('everything that is wrong is told at once', (t) => {
   ]);
 });
 
-test('labels of the scripts for Swarm are understood, with a word about the difference', (t) => {
+test('swarm.autoscaler labels are accepted with a warning about how they are interpreted', (t) => {
   const labels = {
     'swarm.autoscaler': 'true',
     'swarm.autoscaler.minimum': '2',
@@ -301,7 +301,7 @@ test('labels of the scripts for Swarm are understood, with a word about the diff
 
 const serviceOf = (fields: MessageInitShape<typeof ServiceSpec>) => ServiceSpec.fromPartial(fields);
 
-test('effectiveAutoscale() takes the field before the labels, and nothing where it is off', (t) => {
+test('effectiveAutoscale() prefers the field to the labels, and returns nothing when disabled', (t) => {
   const labels = { 'autoscale.max': '5', 'autoscale.cpu': '50%' };
   t.is(effectiveAutoscale(serviceOf({ labels }))?.max, 5);
   t.is(effectiveAutoscale(serviceOf({ labels, autoscale: { max: 7 } }))?.max, 7);
@@ -314,7 +314,7 @@ test('effectiveAutoscale() takes the field before the labels, and nothing where 
   t.is(effectiveAutoscale(spec), effectiveAutoscale(spec), 'labels are read once');
 });
 
-test('followsLoad() is true where the count is chosen, not where it is only recommended', (t) => {
+test('followsLoad() is true if the autoscaler sets the replica count, and false if it only recommends', (t) => {
   const labels = { 'autoscale.max': '5' };
   t.true(followsLoad(serviceOf({ labels })));
   t.false(followsLoad(serviceOf({ labels: { ...labels, 'autoscale.mode': 'recommend' } })));

@@ -6,7 +6,7 @@ import { nearest } from '../../../../shared/nearest.ts';
 import { sensibleAutoscale } from '../../../support/autoscale.ts';
 import fc from '../../../support/properties.ts';
 
-test('a spec in words reads back as the same spec', (t) => {
+test('an autoscale spec round-trips through its settings', (t) => {
   fc.assert(
     fc.property(sensibleAutoscale, (spec) => {
       const settings = settingsOf(spec);
@@ -27,7 +27,7 @@ test('a spec in words reads back as the same spec', (t) => {
   );
 });
 
-test('no text makes the reader of settings throw', (t) => {
+test('parseSettings() does not throw on any input', (t) => {
   const key = fc.oneof(
     fc.string(),
     fc.constantFrom('cpu', 'up.policies', 'redis-list.a.key', 'schedule.x.cron', 'memory'),
@@ -41,7 +41,7 @@ test('no text makes the reader of settings throw', (t) => {
   );
 });
 
-test('metricKey() is the metric as its labels say it', (t) => {
+test('metricKey() returns the name that a metric has in labels', (t) => {
   const target = { perReplica: 1, activation: 0 };
   const list = { address: 'a', key: 'k', database: 0, tls: false, sentinel: '', target };
   const metrics = [
@@ -55,7 +55,7 @@ test('metricKey() is the metric as its labels say it', (t) => {
   );
 });
 
-test('nearest() finds what was meant, and nothing where nothing is near', (t) => {
+test('nearest() suggests the closest name, or nothing if no name is close', (t) => {
   const known = ['max', 'min', 'cpu', 'cooldown-to-zero', 'tolerance'];
   const table = [
     ['maxx', 'max'],

@@ -13,7 +13,7 @@ const pools = (defaultAddressPools: string[], subnetSize = 0) =>
   newAddressPools({ defaultAddressPools, subnetSize });
 const spec = (fields: Partial<ClusterSpec>) => newClusterSpec(ClusterSpec.fromPartial(fields));
 
-test('what a new cluster is not told, it has from the defaults', (t) => {
+test('a new cluster uses the defaults for unspecified settings', (t) => {
   t.deepEqual(spec({ taskHistoryLimit: 5 }), DEFAULT_CLUSTER_SPEC);
   t.like(spec({ taskHistoryLimit: 0, keepOldSnapshots: 3, autolockManagers: true }), {
     taskHistoryLimit: 0,
@@ -81,7 +81,7 @@ const BAD: readonly [() => unknown, string][] = [
   ],
 ];
 for (const [make, message] of BAD) {
-  test(`a cluster does not begin: ${message}`, (t) => {
+  test(`an invalid spec for a new cluster is rejected: ${message}`, (t) => {
     const error = t.throws(make, { message });
     t.true(isShoalError(error, 'invalid-argument'));
   });

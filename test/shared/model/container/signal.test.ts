@@ -17,12 +17,12 @@ const TABLE: readonly [string, number][] = [
   ['RTMAX-1', 63],
 ];
 for (const [text, expected] of TABLE) {
-  test(`signalNumber() reads ${text} as ${expected}`, (t) => {
+  test(`signalNumber() parses ${text} as ${expected}`, (t) => {
     t.is(signalNumber(text), expected);
   });
 }
 for (const text of ['', 'SIGNONE', '0', '65', '-1', '1e1', 'RTMIN+99', 'RTMIN+31', 'RTMAX+1']) {
-  test(`signalNumber() knows no "${text}"`, (t) => {
+  test(`signalNumber() does not recognize "${text}"`, (t) => {
     t.is(signalNumber(text), undefined);
   });
 }

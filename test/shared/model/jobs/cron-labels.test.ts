@@ -6,7 +6,7 @@ const cron = (labels: Record<string, string>) =>
     Object.fromEntries(Object.entries(labels).map(([key, value]) => [`cron.${key}`, value])),
   );
 
-test('labels say when a job runs; what they leave out has defaults', (t) => {
+test("cron labels define a job's schedule, and omitted labels have defaults", (t) => {
   t.is(parseCronLabels({ 'com.example.cron': 'x' }), undefined);
   t.like(cron({ schedule: '@daily' }), {
     ok: true,
@@ -62,7 +62,7 @@ const WRONG: readonly [Record<string, string>, RegExp][] = [
   [{ other: 'x' }, /^cron\.other is unknown: use one of schedule, /],
 ];
 for (const [labels, message] of WRONG) {
-  test(`${JSON.stringify(labels)} is refused by the name of its label`, (t) => {
+  test(`${JSON.stringify(labels)} is rejected with the name of the label`, (t) => {
     const schedule = 'suspend' in labels && labels.suspend === 'true' ? {} : { schedule: '@daily' };
     const result = cron({ ...schedule, ...labels });
     t.is(result?.ok, false);

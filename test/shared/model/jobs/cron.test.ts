@@ -123,7 +123,7 @@ function randomCron(random: SeededRandom): string {
 }
 
 for (const [timezone, from] of WINDOWS) {
-  test(`the next and the last time are those of a plain search, ${timezone || 'UTC'} from ${from}`, (t) => {
+  test(`the next and previous times match a brute-force search in ${timezone || 'UTC'} from ${from}`, (t) => {
     const fromMs = Date.parse(`${from}T00:00Z`);
     const local = localTimes(timezone, fromMs);
     for (let seed = 1; seed <= 150; seed++) {

@@ -15,13 +15,13 @@ const refusal = (name: string, options: Record<string, string> = {}) => {
   }
 };
 
-test('json-file, local and none are taken, with their options', (t) => {
+test('the json-file, local and none drivers are accepted with their options', (t) => {
   for (const name of ['', 'json-file', 'local', 'none']) t.is(refusal(name), undefined);
   t.is(refusal('local', { 'max-size': '5m', 'max-file': '2', compress: 'false' }), undefined);
   t.is(refusal('none', { anything: 'goes' }), undefined);
 });
 
-test('other drivers, and options that local does not have, are refused by name', (t) => {
+test('unknown drivers and unsupported options of the local driver are rejected by name', (t) => {
   t.is(
     refusal('etwlogs'),
     'TaskSpec: log driver "etwlogs" is not supported yet: use json-file, local, none, journald, syslog, gelf, fluentd, splunk, awslogs or gcplogs',
@@ -36,7 +36,7 @@ test('other drivers, and options that local does not have, are refused by name',
   );
 });
 
-test('any driver may compress old files or lose lines, as Docker has it', (t) => {
+test('every log driver supports compression and non-blocking mode, as in Docker', (t) => {
   const kept = (driver: LogDriverName, options = {}) => {
     const { logCompress, logBufferBytes } = logKept(driver, options);
     return [logCompress, logBufferBytes];
@@ -58,14 +58,14 @@ test('any driver may compress old files or lose lines, as Docker has it', (t) =>
   }
 });
 
-test('logNumber() reads sizes with their units', (t) => {
+test('logNumber() parses sizes with units', (t) => {
   t.deepEqual(
     ['10', '1k', '2M', '3gb', '4t', '-1', ''].map((value) => logNumber('max-size', value)),
     [10, 1024, 2 * 1024 ** 2, 3 * 1024 ** 3, 4 * 1024 ** 4, undefined, undefined],
   );
 });
 
-test('drivers that send logs elsewhere take their own options, and refuse what is wrong in Docker’s words', (t) => {
+test("remote log drivers accept their own options and reject invalid ones with Docker's messages", (t) => {
   const taken: [string, Record<string, string>][] = [
     [
       'journald',
@@ -113,7 +113,7 @@ test('drivers that send logs elsewhere take their own options, and refuse what i
   for (const [name, options, message] of refused) t.regex(refusal(name, options) ?? '', message);
 });
 
-test('eventPattern() reads the formats of strftime and the patterns of Go, and never throws', (t) => {
+test('eventPattern() parses strftime formats and Go patterns, and never throws', (t) => {
   for (const [name, given, first] of [
     ['datetime-format', '\\[%b %d, %Y %H:%M:%S%L\\]', '[May 01, 2017 19:00:01.123] a'],
     ['multiline-pattern', '(?i)\\A(?P<level>info)', 'INFO a'],

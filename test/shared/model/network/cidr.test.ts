@@ -52,7 +52,7 @@ for (const text of ['10.0.0.0', '10.0.0.0/33', '10.0.0.0/', '10.0.0.0/08', 'fd00
   });
 }
 
-test('a subnet knows its base, whatever host bits it was written with', (t) => {
+test("a subnet's base address ignores the host bits of the input", (t) => {
   const cidr = parseCidr('10.1.2.3/20');
   t.is(cidr && formatCidr(cidr), '10.1.0.0/20');
   const whole = parseCidr('1.2.3.4/0');
@@ -65,7 +65,7 @@ const address = fc.oneof(
   value(128).map((v) => ({ family: 6 as const, value: v })),
 );
 
-test('an address that is written can be read', (t) => {
+test('a formatted address parses back to the same address', (t) => {
   fc.assert(
     fc.property(address, (ip) => {
       t.deepEqual(parseIp(formatIp(ip)), ip);

@@ -1,7 +1,7 @@
 import test from 'ava';
 import { networkWarning } from '../../../../shared/model/network/network-options.ts';
 
-test('options of other drivers are named, those that count are not', (t) => {
+test('networkWarning() lists only the options that have no effect on an overlay network', (t) => {
   t.is(networkWarning({ 'com.docker.network.driver.mtu': '1400' }), '');
   t.is(
     networkWarning({ 'com.docker.network.bridge.name': 'br0' }),

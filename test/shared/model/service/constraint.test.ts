@@ -70,7 +70,7 @@ const bad: [string, string][] = [
   ],
 ];
 for (const [expression, message] of bad) {
-  test(`${JSON.stringify(expression)} is refused: ${message}`, (t) => {
+  test(`${JSON.stringify(expression)} is rejected: ${message}`, (t) => {
     t.true(
       isShoalError(
         t.throws(() => parseConstraint(expression), { message }),
@@ -80,7 +80,7 @@ for (const [expression, message] of bad) {
   });
 }
 
-test('all constraints must be met, and a node that is not known meets none but negations', (t) => {
+test('all constraints must be met, and a node without a description meets only negated constraints', (t) => {
   t.true(meetsConstraints(parseConstraints(['node.id==n1', 'node.labels.zone==b']), node));
   t.false(meetsConstraints(parseConstraints(['node.id==n1', 'node.labels.zone==c']), node));
   t.true(meetsConstraints([], node));
@@ -90,7 +90,7 @@ test('all constraints must be met, and a node that is not known meets none but n
   t.true(meetsConstraints(parseConstraints(['node.labels.zone!=b']), unknown));
 });
 
-test('nodes are spread over what constraints know, any label among it', (t) => {
+test('parseSpreadSubject() accepts constraint keys, including any node or engine label', (t) => {
   t.deepEqual(parseSpreadSubject('node.labels.zone'), { kind: 'node.labels', label: 'zone' });
   t.deepEqual(parseSpreadSubject('engine.labels.a.b'), { kind: 'engine.labels', label: 'a.b' });
   t.is(parseSpreadSubject('node.labels.'), undefined);

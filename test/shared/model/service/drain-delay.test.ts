@@ -18,6 +18,6 @@ for (const [raw, expected] of CASES) {
   });
 }
 
-test('without the label there is no delay', (t) => {
+test('a service without the label has no drain delay', (t) => {
   t.is(drainDelayMs({ other: '5s' }), 0);
 });

@@ -27,7 +27,7 @@ for (const [labels, wrong] of [
   });
 }
 
-test('rolloutOf() reads what labels say, and nothing is said without them', (t) => {
+test('rolloutOf() reads the rollout labels and returns defaults without them', (t) => {
   t.deepEqual(rolloutOf({}), { deadlineMs: undefined, canary: 0 });
   const labels = { ...label('update-deadline', '90s'), ...label('update-canary', '2') };
   t.deepEqual(rolloutOf(labels), { deadlineMs: 90_000, canary: 2 });

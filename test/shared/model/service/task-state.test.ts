@@ -10,21 +10,21 @@ import {
 } from '../../../../shared/model/service/task-state.ts';
 import { serviceFixture, taskOf } from '../../../support/objects.ts';
 
-test('every state has a word', (t) => {
+test('taskStateName() returns a name for every state', (t) => {
   for (const [key, state] of Object.entries(TaskState)) {
     t.is(taskStateName(state), key.toLowerCase());
   }
   t.is(taskStateName(999 as never), '999');
 });
 
-test('a task has ended past RUNNING, and is wanted up to it', (t) => {
+test('states after RUNNING are terminal, and states up to RUNNING are wanted', (t) => {
   const states = Object.values(TaskState);
   for (const state of states) t.is(isTerminal(state), !isWanted(state));
   t.true(isWanted(TaskState.RUNNING));
   t.true(isTerminal(TaskState.COMPLETE));
 });
 
-test('a delay never becomes shorter than it was asked for', (t) => {
+test('nsToMs() rounds up, so a delay is never shorter than requested', (t) => {
   t.is(nsToMs(0), 0);
   t.is(nsToMs(1), 1);
   t.is(nsToMs(5_000_000_000), 5000);
@@ -32,12 +32,12 @@ test('a delay never becomes shorter than it was asked for', (t) => {
   t.is(msToNs(1.5), 1_500_000);
 });
 
-test('tasks are named by slot, those of global services by node', (t) => {
+test('replicated tasks are named by slot, and global tasks by node', (t) => {
   t.is(taskName({ id: 'i', serviceName: 'web', slot: 3, nodeId: 'n' }), 'web.3.i');
   t.is(taskName({ id: 'i', serviceName: 'web', slot: 0, nodeId: 'n' }), 'web.n.i');
 });
 
-test('credentials and other ingress ports replace no task, the first one, host-mode ports and images do', (t) => {
+test('a new image, host-mode port or first ingress port replaces tasks, but new credentials do not', (t) => {
   const base = { name: 'web', task: { container: { image: 'a', registryAuth: '1' } } };
   const spec = (fields: object) => serviceFixture({ spec: { ...base, ...fields } }).spec;
   const [from] = [spec({})];

@@ -12,7 +12,7 @@ import {
 import { createRootCa } from '../../../../shared/pki/io/x509.ts';
 import { issueIdentity } from '../../../support/identity.ts';
 
-test('a locked TLS key is opened by its unlock key and by nothing else', async (t) => {
+test('a locked TLS key can be decrypted only with its unlock key', async (t) => {
   const folder = await mkdtemp(join(tmpdir(), 'shoal-identity-'));
   t.teardown(() => rm(folder, { recursive: true }));
   const identity = issueIdentity(createRootCa(), 'n'.repeat(25));

@@ -51,7 +51,7 @@ function linkTo(t: ExecutionContext, address: string, identity: TlsIdentity) {
   return link;
 }
 
-test('links and gRPC share an address, and both know the caller by the certificate', async (t) => {
+test('links and gRPC share an address, and both identify the caller by its certificate', async (t) => {
   const { address } = await serve(t, identityOf('server', 'manager'));
   const manager = identityOf('m1', 'manager');
   const caller = { nodeId: 'm1', role: 'manager', clusterId: 'cluster1', local: false };
@@ -64,7 +64,7 @@ test('links and gRPC share an address, and both know the caller by the certifica
   t.like(JSON.parse(await worker.unary(whoAmI, '')), { nodeId: 'w1', role: 'worker' });
 });
 
-test('who connects and begins no handshake is let go', async (t) => {
+test('the listener closes a connection that does not start a handshake', async (t) => {
   const { address } = await serve(t, identityOf('server', 'manager'));
   const silent = connect(Number(address.split(':')[1]), '127.0.0.1').resume();
   t.teardown(() => silent.destroy());
@@ -74,7 +74,7 @@ test('who connects and begins no handshake is let go', async (t) => {
   t.like(JSON.parse(await link.unary(whoAmI, '')), { nodeId: 'm1' }, 'others are served');
 });
 
-test('a certificate of another root, or one that has expired, opens no link, unless it may recover', async (t) => {
+test('an expired certificate or one from another root cannot open a link, except for recovery', async (t) => {
   const stranger = identityOf('m1', 'manager', { issuer: createRootCa() });
   const expired = identityOf('m1', 'manager', { nowMs: Date.now() - 10 * 3_600_000 });
   const known = splitPem(expired.certificatePem)[0]?.trim();
@@ -92,7 +92,7 @@ test('a certificate of another root, or one that has expired, opens no link, unl
   }
 });
 
-test('a link is not made to who is no manager of the cluster; nothing was sent then', async (t) => {
+test('a link to a peer that is not a manager of the cluster fails before anything is sent', async (t) => {
   const own = identityOf('m1', 'manager');
   const servers = [
     identityOf('w2', 'worker'),
@@ -106,7 +106,7 @@ test('a link is not made to who is no manager of the cluster; nothing was sent t
   }
 });
 
-test('a renewed certificate is shown to new connections', async (t) => {
+test('the listener presents a renewed certificate to new connections', async (t) => {
   const { address, holder } = await serve(t, identityOf('old', 'worker'));
   const link = linkTo(t, address, identityOf('m1', 'manager'));
   await t.throwsAsync(link.unary(whoAmI, ''));
@@ -114,7 +114,7 @@ test('a renewed certificate is shown to new connections', async (t) => {
   t.like(JSON.parse(await link.unary(whoAmI, '')), { nodeId: 'm1' });
 });
 
-test('an address that is taken is a reason not to start', async (t) => {
+test('the listener fails to start if its address is in use', async (t) => {
   const { address } = await serve(t, identityOf('server', 'manager'));
   const other = new RpcServer({ identity: new IdentityHolder(identityOf('other', 'manager')) });
   const error = await t.throwsAsync(other.listen(address));
@@ -122,7 +122,7 @@ test('an address that is taken is a reason not to start', async (t) => {
   await other.close(0);
 });
 
-test('addresses are taken apart', (t) => {
+test('parseTarget() splits an address into host and port', (t) => {
   t.deepEqual(parseTarget('10.0.0.1:2377'), { host: '10.0.0.1', port: 2377 });
   t.deepEqual(parseTarget('[fd00::1]:2377'), { host: 'fd00::1', port: 2377 });
   for (const bad of ['host', ':1', 'host:x', 'host:70000']) t.throws(() => parseTarget(bad));

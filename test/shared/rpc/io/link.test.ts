@@ -108,7 +108,7 @@ test.afterEach.always(async (t) => {
   await rm(join(path, '..'), { recursive: true, force: true });
 });
 
-test('many calls share one connection and each gets its own answer', async (t) => {
+test('concurrent calls share one connection, and each gets its own response', async (t) => {
   const { client, sockets } = t.context;
   const words = Array.from({ length: 200 }, (_, i) => `word${i}`);
   const answers = await Promise.all(words.map((word) => client.unary(echo, word)));
@@ -121,7 +121,7 @@ test('many calls share one connection and each gets its own answer', async (t) =
   t.is(sockets.length, 1);
 });
 
-test('the socket belongs to root alone, and one that was left over is replaced', async (t) => {
+test('the socket is accessible only to its owner, and a stale socket file is replaced', async (t) => {
   const { path } = t.context;
   t.is((await stat(path)).mode & 0o777, 0o600);
   const left = `${path}.left`;
@@ -134,7 +134,7 @@ test('the socket belongs to root alone, and one that was left over is replaced',
   old.close();
 });
 
-test('errors keep their code, their words and the leader they name', async (t) => {
+test('errors keep their code, message and leader hint', async (t) => {
   const { client } = t.context;
   const stale = await t.throwsAsync(client.unary(fail, 'read again', { mutates: true }));
   t.true(isShoalError(stale, 'out-of-sequence'));
@@ -150,7 +150,7 @@ test('errors keep their code, their words and the leader they name', async (t) =
   );
 });
 
-test('many responses come in order, also more than the sockets hold', async (t) => {
+test('streamed responses arrive in order, even if they exceed the socket buffers', async (t) => {
   const { client } = t.context;
   const seen: string[] = [];
   await client.each(count, '150', (bytes) => {
@@ -167,7 +167,7 @@ test('many responses come in order, also more than the sockets hold', async (t) 
   t.is(before, 3);
 });
 
-test('a reader that throws ends its call and no other', async (t) => {
+test('a reader that throws terminates only its own call', async (t) => {
   const { client } = t.context;
   const broken = client.each(count, '5', () => {
     throw new Error('cannot read this');
@@ -177,7 +177,7 @@ test('a reader that throws ends its call and no other', async (t) => {
   t.regex(await other, /^x /);
 });
 
-test('many requests and many responses share a call, beside others', async (t) => {
+test('a bidirectional stream runs alongside other calls', async (t) => {
   const { client, sockets } = t.context;
   const call = client.bidi(mirror);
   const words = call.responses[Symbol.asyncIterator]();
@@ -196,7 +196,7 @@ test('many requests and many responses share a call, beside others', async (t) =
   t.is(sockets.length, 1);
 });
 
-test('a call with many requests ends with its connection, or when it is cancelled', async (t) => {
+test('a call with streamed requests terminates when its connection closes or it is cancelled', async (t) => {
   const { client, sockets, hung } = t.context;
   const lost = client.bidi(mirror);
   await lost.send('a');
@@ -212,7 +212,7 @@ test('a call with many requests ends with its connection, or when it is cancelle
   if (hung[0] !== undefined) await aborted(hung[0]);
 });
 
-test('requests that nobody reads are bounded', async (t) => {
+test('the queue of unread requests is bounded', async (t) => {
   const { client, hanging } = t.context;
   const call = client.bidi(deaf);
   const answers = call.responses[Symbol.asyncIterator]();
@@ -240,7 +240,7 @@ test('an abort cancels the call on the server', async (t) => {
   await t.throwsAsync(client.unary(echo, 'x', { signal: stop.signal }), { message: /enough/ });
 });
 
-test('a deadline ends a call; of a write the outcome is then not known', async (t) => {
+test('a deadline terminates a call, and the outcome of a write is then unknown', async (t) => {
   const { client } = t.context;
   const read = await t.throwsAsync(client.unary(hang, '', { deadlineMs: 1 }));
   t.true(isShoalError(read, 'deadline-exceeded'));
@@ -248,7 +248,7 @@ test('a deadline ends a call; of a write the outcome is then not known', async (
   t.true(isShoalError(write, 'unknown-outcome'));
 });
 
-test('a lost connection ends its calls, and the next call opens another', async (t) => {
+test('a lost connection fails its calls, and the next call reconnects', async (t) => {
   const { client, sockets, hanging } = t.context;
   const read = client.unary(hang, '');
   const write = client.unary(hang, '', { mutates: true });
@@ -259,7 +259,7 @@ test('a lost connection ends its calls, and the next call opens another', async 
   t.regex(await client.unary(echo, 'x'), /^x /);
 });
 
-test('without a server a call is unavailable, a write too: it never left', async (t) => {
+test('without a server, calls fail as unavailable, including writes because they were never sent', async (t) => {
   const client = new LinkClient(() => connect(`${t.context.path}.none`));
   const error = await t.throwsAsync(client.unary(echo, '', { mutates: true }));
   t.true(isShoalError(error, 'unavailable'), error.message);
@@ -270,7 +270,7 @@ test('without a server a call is unavailable, a write too: it never left', async
   local.close();
 });
 
-test('bytes of another protocol close the connection', async (t) => {
+test('data in another protocol closes the connection', async (t) => {
   const socket = connect(t.context.path);
   socket.resume();
   socket.write('GET / HTTP/1.1\r\nHost: x\r\n\r\n');
@@ -279,7 +279,7 @@ test('bytes of another protocol close the connection', async (t) => {
   t.regex(await t.context.client.unary(echo, 'hello'), /^hello /, 'others are served');
 });
 
-test('close() lets calls end, but not for longer than its grace', async (t) => {
+test('close() waits for active calls, but only for the grace period', async (t) => {
   const { client, links, hung, hanging } = t.context;
   const call = client.unary(hang, '', { mutates: true });
   await hanging.promise;
@@ -290,7 +290,7 @@ test('close() lets calls end, but not for longer than its grace', async (t) => {
   if (hung[0] !== undefined) await aborted(hung[0]);
 });
 
-test('a server that answers nothing, not even pings, is given up', async (t) => {
+test('the client abandons a server that does not respond to pings', async (t) => {
   const path = `${t.context.path}.dead`;
   const dead = createServer();
   await new Promise<void>((resolve) => dead.listen(path, resolve));
@@ -301,7 +301,7 @@ test('a server that answers nothing, not even pings, is given up', async (t) => 
   dead.close();
 });
 
-test('a dead connection is given up also when its only call has stopped waiting', async (t) => {
+test('the client closes a dead connection even after its only call has timed out', async (t) => {
   const path = `${t.context.path}.dead`;
   const closed = Promise.withResolvers<void>();
   const dead = createServer((socket) => socket.resume().once('close', closed.resolve));
@@ -313,7 +313,7 @@ test('a dead connection is given up also when its only call has stopped waiting'
   dead.close();
 });
 
-test('pings are answered while a call takes its time', async (t) => {
+test('the server responds to pings during a slow call', async (t) => {
   const socket = connect(t.context.path);
   t.teardown(() => socket.destroy());
   const call = encodeCall({ path: hang.path, deadlineMs: undefined }, Buffer.alloc(0));
