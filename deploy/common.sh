@@ -6,6 +6,7 @@ export PATH="$PATH:/usr/sbin:/sbin"
 
 die() { echo "$program: $*" >&2; exit 1; }
 is_checkout() { [ -e "$root/agent/main.ts" ]; }
+package_version() { sed -n 's/^ *"version": "\(.*\)",*$/\1/p' "$root/package.json"; }
 
 # Sets $node to the Node version that the lock file pins. npm installs it inside or next to the package, but only if install
 # scripts are enabled. The fallbacks are the copy that `shoal setup` installs, then the system's Node if it is 24 or later.

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # build.sh [amd64|arm64] [DIRECTORY]
 # Builds shoal_VERSION_ARCH.deb, which bundles Node, in DIRECTORY (default: dist-debian). Building for another architecture
-# requires a cross-compiler, for example gcc-aarch64-linux-gnu for arm64.
+# requires a cross-compiler, for example gcc-aarch64-linux-gnu for arm64. If $SHOAL_DEB_TARBALL is the absolute path of this
+# checkout's npm tarball, the script uses it instead of packing again.
 program=build.sh
 . "$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")/../common.sh"
 set -euo pipefail
@@ -17,7 +18,7 @@ arm64) machine=aarch64 node_arch=arm64 compiler=aarch64-linux-gnu-gcc ;;
 esac
 [ "$arch" != "$own" ] || compiler=cc
 command -v "$compiler" >/dev/null || die "$compiler is missing: install gcc-${compiler%-gcc}"
-version=$(sed -n 's/^ *"version": "\(.*\)",*$/\1/p' package.json)
+version=$(package_version)
 node_version=$(sed -n 's/^ *"node": "\([0-9.]*\)",*$/\1/p' package.json)
 export PATH="$root/node_modules/.bin:$PATH"
 work=$(mktemp -d)
@@ -26,8 +27,8 @@ tree=$work/tree lib=$work/tree/usr/lib/shoal
 mkdir -p "$lib" "$tree"/{DEBIAN,usr/bin,etc/shoal,lib/systemd/system,usr/share/{doc/shoal,man/man1,man/man8}}
 
 # Start from the contents of the npm package, and remove the files that only an npm installation needs.
-npm pack --silent --pack-destination "$work" >/dev/null
-tar -xf "$work"/shoal-*.tgz -C "$lib" --strip-components=1
+[ -n "${SHOAL_DEB_TARBALL:-}" ] || npm pack --silent --pack-destination "$work" >/dev/null
+tar -xf "${SHOAL_DEB_TARBALL:-$work/shoal-$version.tgz}" -C "$lib" --strip-components=1
 rm -rf "$lib"/dist/{x86_64,aarch64} "$lib"/deploy/{package.sh,debian}
 mkdir "$work/bin"
 ln -s "$(command -v "$compiler")" "$work/bin/cc"
@@ -43,6 +44,7 @@ sh deploy/systemd/unit.sh /usr/lib/shoal >"$tree/lib/systemd/system/shoald.servi
 cp deploy/debian/shoald.yaml "$tree/etc/shoal/shoald.yaml"
 node --disable-warning=ExperimentalWarning deploy/debian/manual.ts "$tree/usr/share"
 gzip -9n "$tree"/usr/share/man/man*/*
+gzip -9nc CHANGELOG.md >"$tree/usr/share/doc/shoal/changelog.gz"
 {
   printf 'Shoal is distributed under the license below. The licenses of its bundled dependencies follow.\n\n'
   cat LICENSE

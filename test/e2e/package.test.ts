@@ -1,5 +1,6 @@
-// Tests the package as users install it. It is packed and installed into an empty directory whose name contains a
-// space, and then runs a host and a service. The test uses the system PATH, so that nothing in this checkout can help.
+// Tests the packages of `npm run release` as users install them. The tarball is installed into an empty directory whose
+// name contains a space, and then runs a host and a service. The test uses the system PATH, so that nothing in this
+// checkout can help.
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdir, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
@@ -25,6 +26,9 @@ const OFFLINE = { HTTPS_PROXY: 'http://127.0.0.1:9' };
 
 let folder = '';
 let prefix = '';
+/** Directory with the release artifacts, and their file names. */
+let release = '';
+let artifacts: string[] = [];
 /** Directory with the files of the Debian package. */
 let unpacked = '';
 let socket = '';
@@ -38,14 +42,26 @@ const shoal = (args: readonly string[], env?: NodeJS.ProcessEnv) =>
 test.before(async () => {
   folder = await mkdtemp(join(tmpdir(), 'shoal package '));
   prefix = join(folder, 'prefix');
-  await run('npm', ['pack', '--silent', '--pack-destination', folder]);
-  const [tarball = ''] = await readdir(folder);
+  release = join(folder, 'release');
+  const fast = { SHOAL_DEB_COMPRESSION: 'none' };
+  await run('npm', ['run', 'release', '--', '--snapshot', release], fast);
+  artifacts = (await readdir(release)).sort();
+  const [, tarball = ''] = artifacts;
   const quiet = ['--no-audit', '--no-fund', '--fetch-retries=5'];
-  await run('npm', ['install', '--global', '--prefix', prefix, ...quiet, join(folder, tarball)]);
+  await run('npm', ['install', '--global', '--prefix', prefix, ...quiet, join(release, tarball)]);
 });
 test.after.always(async () => {
   await run(join(ROOT, 'deploy/local-cluster'), ['down', '--name', NAME]);
   await rm(folder, { recursive: true, force: true });
+});
+
+test.serial('a release has the two packages and their checksums', async (t) => {
+  t.regex(artifacts.join(' '), /^SHA256SUMS shoal-([0-9.]+)\.tgz shoal_\1_\w+\.deb$/);
+  const verified = await run('env', ['-C', release, 'LC_ALL=C', 'sha256sum', '-c', 'SHA256SUMS']);
+  t.deepEqual(
+    verified.trim().split('\n').sort(),
+    artifacts.slice(1).map((name) => `${name}: OK`),
+  );
 });
 
 test.serial(
@@ -90,13 +106,10 @@ test.serial(
 test.serial(
   'the Debian package contains working binaries, man pages, completions and its own settings',
   async (t) => {
-    const made = join(folder, 'deb');
     unpacked = join(folder, 'unpacked');
-    const fast = { SHOAL_DEB_COMPRESSION: 'none' };
-    await run('bash', [join(ROOT, 'deploy/debian/build.sh'), '', made], fast);
-    const [name = ''] = await readdir(made);
+    const [, , name = ''] = artifacts;
     t.regex(name, /^shoal_[0-9.]+_(amd64|arm64)\.deb$/);
-    const deb = join(made, name);
+    const deb = join(release, name);
     await run('dpkg-deb', ['--extract', deb, unpacked]);
     for (const program of ['shoal', 'shoald']) {
       t.regex(await run(join(unpacked, 'usr/bin', program), ['--version']), /^shoald? \d/);
@@ -106,6 +119,8 @@ test.serial(
     for (const path of [
       '/etc/shoal/shoald.yaml',
       '/lib/systemd/system/shoald.service',
+      '/usr/share/doc/shoal/changelog.gz',
+      '/usr/lib/shoal/CHANGELOG.md',
       '/usr/share/man/man8/shoald.8.gz',
       '/usr/share/zsh/vendor-completions/_shoal',
       '/usr/share/fish/vendor_completions.d/shoal.fish',
