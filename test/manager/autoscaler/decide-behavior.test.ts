@@ -35,118 +35,130 @@ const BOTH = [tasksIn(4, 60), shareIn(1, 60)];
 const ROWS: readonly [string, Ask, Answer][] = [
   // ---- limits
   [
-    'above the most goes to it at once, without a reading',
+    'a count above the maximum drops to it immediately, without a reading',
     { ...go(12, 12, { max: 10 }), metrics: [failing()] },
     { to: 10, reason: 'above-max' },
   ],
   [
-    'below the least goes to it at once, without a reading',
+    'a count below the minimum rises to it immediately, without a reading',
     { ...go(2, 2, { min: 5 }), metrics: [failing()] },
     { to: 5, reason: 'below-min' },
   ],
   [
-    'above the most: the rates do not count',
+    'rate limits do not apply above the maximum',
     go(50, 50, { max: 10, down: [tasksIn(1, 60)] }),
     { to: 10, reason: 'above-max' },
   ],
   [
-    'below the least: the rates do not count',
+    'rate limits do not apply below the minimum',
     go(1, 1, { min: 50, up: [tasksIn(1, 60)] }),
     { to: 50, reason: 'below-min' },
   ],
   [
-    'a rise ends at the most',
+    'a scale-up stops at the maximum',
     go(5, 50, { max: 20 }),
     { to: 20, reason: 'above-target', says: /calls for 50, the maximum is 20/ },
   ],
   [
-    'a fall ends at the least',
+    'a scale-down stops at the minimum',
     go(20, 1, { min: 3 }),
     { to: 3, reason: 'below-target', says: /calls for 1, the minimum is 3/ },
   ],
-  ['at the most and more asked for', go(20, 50, { max: 20 }), { to: 20, reason: 'at-max' }],
-  ['at the least and less asked for', go(3, 0, { min: 3 }), { to: 3, reason: 'at-min' }],
   [
-    'the least and the most the same pin it',
+    'the count stays at the maximum when more is proposed',
+    go(20, 50, { max: 20 }),
+    { to: 20, reason: 'at-max' },
+  ],
+  [
+    'the count stays at the minimum when less is proposed',
+    go(3, 0, { min: 3 }),
+    { to: 3, reason: 'at-min' },
+  ],
+  [
+    'an equal minimum and maximum pin the count',
     go(4, 40, { min: 4, max: 4 }),
     { to: 4, reason: 'at-max' },
   ],
   [
-    'the least and the most the same pin it from below',
+    'an equal minimum and maximum raise a lower count',
     go(2, 40, { min: 4, max: 4 }),
     { to: 4, reason: 'below-min' },
   ],
   [
-    'a most below the least counts as it',
+    'a maximum below the minimum is treated as the minimum',
     go(4, 40, { min: 6, max: 4 }),
     { to: 6, reason: 'below-min' },
   ],
   // ---- scale-up rates
-  ['up 4 in a period', go(10, 100, { up: UP4 }), { to: 14, says: /the rate of change is limited/ }],
   [
-    'up 4 in a period, 3 of them gone',
+    'scale-up is limited to 4 per period',
+    go(10, 100, { up: UP4 }),
+    { to: 14, says: /the rate of change is limited/ },
+  ],
+  [
+    'scale-up is limited to 4 per period, with 3 already used',
     go(13, 100, { up: UP4 }, { events: [event(30, 3)] }),
     { to: 14 },
   ],
   [
-    'up 4 in a period, all of them gone',
+    'scale-up is limited to 4 per period, with all 4 already used',
     go(14, 100, { up: UP4 }, { events: [event(30, 4)] }),
     { to: 14, reason: 'rate-limited' },
   ],
   [
-    'a change older than the period is forgotten',
+    'a change older than the period is ignored',
     go(14, 100, { up: UP4 }, { events: [event(60, 4)] }),
     { to: 18 },
   ],
   [
-    'a change one second younger is not',
+    'a change just inside the period counts',
     go(14, 100, { up: UP4 }, { events: [event(59, 4)] }),
     { to: 14 },
   ],
   [
-    'more gone than a new rule allows: no step back',
+    'an already exceeded scale-up limit does not cause a scale-down',
     go(20, 100, { up: UP4 }, { events: [event(30, 10)] }),
     { to: 20, reason: 'rate-limited' },
   ],
   [
-    'what was taken away in the period may come back',
+    'tasks removed in the period can be added back',
     go(10, 100, { up: UP4 }, { events: [event(30, -5)] }),
     { to: 19 },
   ],
   [
-    'up and down in the period count together',
+    'increases and decreases in the period are netted',
     go(10, 100, { up: UP4 }, { events: [event(40, 3), event(30, -5)] }),
     { to: 16 },
   ],
-  ['double in a period', go(10, 100, { up: DOUBLE }), { to: 20 }],
+  ['a 100 % policy doubles the count per period', go(10, 100, { up: DOUBLE }), { to: 20 }],
   [
-    'double of what was at the beginning',
+    'a percentage applies to the count at the start of the period',
     go(15, 100, { up: DOUBLE }, { events: [event(30, 5)] }),
     { to: 20 },
   ],
-  ['half more of 3 is rounded up', go(3, 100, { up: [shareIn(0.5, 60)] }), { to: 5 }],
-  ['a tenth more of 10 is 11', go(10, 100, { up: [shareIn(0.1, 60)] }), { to: 11 }],
+  ['a 50 % increase of 3 is rounded up', go(3, 100, { up: [shareIn(0.5, 60)] }), { to: 5 }],
+  ['a 10 % increase of 10 gives 11', go(10, 100, { up: [shareIn(0.1, 60)] }), { to: 11 }],
+  ['a 1 % increase of 10 still adds a task', go(10, 100, { up: [shareIn(0.01, 60)] }), { to: 11 }],
   [
-    'one percent of 10 is a task all the same',
-    go(10, 100, { up: [shareIn(0.01, 60)] }),
-    { to: 11 },
+    'a 900 % policy allows ten times the count',
+    go(10, 1000, { up: [shareIn(9, 60)], max: 1000 }),
+    { to: 100 },
   ],
-  ['ten times', go(10, 1000, { up: [shareIn(9, 60)], max: 1000 }), { to: 100 }],
-  ['of two policies the larger change', go(10, 100, { up: BOTH }), { to: 20 }],
-  ['of two policies the larger change, for few', go(2, 100, { up: BOTH }), { to: 6 }],
-  ['of two policies the smaller change', go(10, 100, { up: BOTH, select: 'min' }), { to: 14 }],
+  ['the larger increase of two policies wins', go(10, 100, { up: BOTH }), { to: 20 }],
+  ['the larger increase of two policies wins at a low count', go(2, 100, { up: BOTH }), { to: 6 }],
+  ['select min takes the smaller increase', go(10, 100, { up: BOTH, select: 'min' }), { to: 14 }],
   [
-    'of two policies the smaller change, for few',
+    'select min takes the smaller increase at a low count',
     go(2, 100, { up: BOTH, select: 'min' }),
     { to: 4 },
   ],
   [
-    'each policy has its period',
+    'each policy has its own period',
     go(14, 100, { up: [tasksIn(4, 15), tasksIn(6, 60)] }, { events: [event(30, 4)] }),
     { to: 18 },
   ],
   [
-    'each policy has its period, the smaller change',
+    'each policy has its own period with select min',
     go(
       14,
       100,
@@ -156,83 +168,95 @@ const ROWS: readonly [string, Ask, Answer][] = [
     { to: 16 },
   ],
   [
-    'disabled never rises',
+    'disabled scale-up never raises the count',
     go(10, 100, { up: BOTH, select: 'disabled' }),
     { to: 10, reason: 'rate-limited', says: /disabled/ },
   ],
-  ['the rate and the most: the smaller', go(10, 100, { up: BOTH, max: 17 }), { to: 17 }],
-  ['a small rise is not limited', go(10, 12, { up: UP4 }), { to: 12, says: /10 -> 12$/ }],
   [
-    'a share of none is no change',
+    'the lower of the rate limit and the maximum applies',
+    go(10, 100, { up: BOTH, max: 17 }),
+    { to: 17 },
+  ],
+  ['a small increase is not limited', go(10, 12, { up: UP4 }), { to: 12, says: /10 -> 12$/ }],
+  [
+    'a 0 % policy allows no change',
     go(10, 100, { up: [shareIn(0, 60)] }),
     { to: 10, reason: 'rate-limited' },
   ],
   // ---- scale-down rates
-  ['down 4 in a period', go(20, 1, { down: UP4 }), { to: 16 }],
+  ['scale-down is limited to 4 per period', go(20, 1, { down: UP4 }), { to: 16 }],
   [
-    'down 4 in a period, 3 of them gone',
+    'scale-down is limited to 4 per period, with 3 already used',
     go(17, 1, { down: UP4 }, { events: [event(30, -3)] }),
     { to: 16 },
   ],
   [
-    'down 4 in a period, all of them gone',
+    'scale-down is limited to 4 per period, with all 4 already used',
     go(16, 1, { down: UP4 }, { events: [event(30, -4)] }),
     { to: 16, reason: 'rate-limited' },
   ],
   [
-    'a decrease older than the period is forgotten',
+    'a decrease older than the period is ignored',
     go(16, 1, { down: UP4 }, { events: [event(61, -4)] }),
     { to: 12 },
   ],
   [
-    'what was added in the period may go',
+    'tasks added in the period can be removed again',
     go(20, 1, { down: UP4 }, { events: [event(30, 5)] }),
     { to: 11 },
   ],
-  ['half in a period', go(20, 1, { down: [shareIn(0.5, 60)] }), { to: 10 }],
-  ['half of 5 leaves 2', go(5, 1, { down: [shareIn(0.5, 60)] }), { to: 2 }],
-  ['nine tenths of 10 leave 1', go(10, 0, { down: [shareIn(0.9, 60)], min: 1 }), { to: 1 }],
-  ['a tenth of 10 leaves 9', go(10, 1, { down: [shareIn(0.1, 60)] }), { to: 9 }],
-  ['all may go in a period, as HPA has it', go(50, 1, { down: [shareIn(1, 15)] }), { to: 1 }],
   [
-    'of two the larger decrease',
+    'a 50 % policy halves the count per period',
+    go(20, 1, { down: [shareIn(0.5, 60)] }),
+    { to: 10 },
+  ],
+  ['a 50 % decrease of 5 leaves 2', go(5, 1, { down: [shareIn(0.5, 60)] }), { to: 2 }],
+  ['a 90 % decrease of 10 leaves 1', go(10, 0, { down: [shareIn(0.9, 60)], min: 1 }), { to: 1 }],
+  ['a 10 % decrease of 10 leaves 9', go(10, 1, { down: [shareIn(0.1, 60)] }), { to: 9 }],
+  [
+    'a 100 % policy allows any decrease in one period, as in HPA',
+    go(50, 1, { down: [shareIn(1, 15)] }),
+    { to: 1 },
+  ],
+  [
+    'the larger decrease of two policies wins',
     go(20, 1, { down: [tasksIn(4, 60), shareIn(0.5, 60)] }),
     { to: 10 },
   ],
   [
-    'of two the smaller decrease',
+    'select min takes the smaller decrease',
     go(20, 1, { down: [tasksIn(4, 60), shareIn(0.5, 60)], select: 'min' }),
     { to: 16 },
   ],
   [
-    'disabled never falls',
+    'disabled scale-down never lowers the count',
     go(20, 1, { down: UP4, select: 'disabled' }),
     { to: 20, reason: 'rate-limited' },
   ],
   [
-    'the rate and the least: the larger',
+    'the higher of the rate limit and the minimum applies',
     go(20, 1, { down: [shareIn(0.5, 60)], min: 12 }),
     { to: 12 },
   ],
   [
-    'more gone than a new rule allows: no step up',
+    'an already exceeded scale-down limit does not cause a scale-up',
     go(10, 1, { down: UP4 }, { events: [event(30, -10)] }),
     { to: 10, reason: 'rate-limited' },
   ],
   // ---- stabilization
-  ['no window: the proposal', go(5, 8, {}), { to: 8 }],
+  ['without a window the proposal applies', go(5, 8, {}), { to: 8 }],
   [
-    'down to the most of the window',
+    'a scale-down stops at the highest recommendation in the window',
     go(10, 2, { downWindow: 300 }, { recommendations: [rec(200, 7), rec(1, 3)] }),
     { to: 7, reason: 'below-target' },
   ],
   [
-    'held by a larger one',
+    'a higher recommendation holds a scale-down',
     go(7, 2, { downWindow: 300 }, { recommendations: [rec(200, 9), rec(1, 3)] }),
     { to: 7, reason: 'stabilized-down' },
   ],
   [
-    'held by an equal one, with the time it ends',
+    'an equal recommendation holds a scale-down and reports until when',
     go(7, 2, { downWindow: 300 }, { recommendations: [rec(290, 7), rec(1, 3)] }),
     {
       to: 7,
@@ -241,57 +265,57 @@ const ROWS: readonly [string, Ask, Answer][] = [
     },
   ],
   [
-    'held on the way to the least',
+    'a scale-down to the minimum is held',
     go(7, 0, { downWindow: 300, min: 3 }, { recommendations: [rec(290, 7), rec(1, 3)] }),
     { to: 7, reason: 'stabilized-down', says: /^would scale to 3, held until 14:00:10/ },
   ],
   [
-    'at the least nothing is held',
+    'no hold is reported at the minimum',
     go(3, 0, { downWindow: 300, min: 3 }, { recommendations: [rec(290, 7), rec(1, 3)] }),
     { to: 3, reason: 'at-min', says: /^at the minimum of 3 tasks: .* calls for 0$/ },
   ],
   [
-    'of equal ones the younger tells the time',
+    'the newest of equal recommendations sets the end of the hold',
     go(7, 2, { downWindow: 300 }, { recommendations: [rec(290, 7), rec(100, 7), rec(1, 3)] }),
     { to: 7, says: /recommended at 13:58:20/ },
   ],
   [
-    'just out of the window',
+    'a recommendation just outside the window is ignored',
     go(7, 2, { downWindow: 300 }, { recommendations: [rec(300, 9), rec(1, 3)] }),
     { to: 3 },
   ],
   [
-    'just in the window',
+    'a recommendation just inside the window counts',
     go(7, 2, { downWindow: 300 }, { recommendations: [rec(299, 9), rec(1, 3)] }),
     { to: 7 },
   ],
   [
-    'a window down does not slow a rise',
+    'a scale-down window does not delay a scale-up',
     go(5, 9, { downWindow: 300 }, { recommendations: [rec(100, 2), rec(1, 2)] }),
     { to: 9 },
   ],
   [
-    'a larger one of before raises nothing',
+    'an earlier higher recommendation causes no scale-up',
     go(5, 5, { downWindow: 300 }, { recommendations: [rec(100, 9), rec(1, 5)] }),
     { to: 5, reason: 'within-tolerance' },
   ],
   [
-    'up to the least of the window',
+    'a scale-up stops at the lowest recommendation in the window',
     go(2, 9, { upWindow: 60 }, { recommendations: [rec(50, 4), rec(1, 8)] }),
     { to: 4, reason: 'above-target' },
   ],
   [
-    'held by a smaller one',
+    'a lower recommendation holds a scale-up',
     go(5, 9, { upWindow: 60 }, { recommendations: [rec(50, 3), rec(1, 8)] }),
     { to: 5, reason: 'stabilized-up', says: /held until 14:00:10 because 3 were/ },
   ],
   [
-    'a smaller one out of the window',
+    'a lower recommendation outside the window is ignored',
     go(5, 9, { upWindow: 60 }, { recommendations: [rec(60, 3), rec(1, 8)] }),
     { to: 8 },
   ],
   [
-    'both windows, up',
+    'a scale-up with both windows uses the scale-up window',
     go(
       2,
       9,
@@ -301,7 +325,7 @@ const ROWS: readonly [string, Ask, Answer][] = [
     { to: 4 },
   ],
   [
-    'both windows, down',
+    'a scale-down with both windows uses the scale-down window',
     go(
       10,
       2,
@@ -311,28 +335,32 @@ const ROWS: readonly [string, Ask, Answer][] = [
     { to: 6 },
   ],
   [
-    'windows come before rates',
+    'windows apply before rate limits',
     go(20, 2, { downWindow: 300, down: UP4 }, { recommendations: [rec(200, 8), rec(1, 3)] }),
     { to: 16 },
   ],
-  ['rates come before limits', go(10, 90, { up: DOUBLE, max: 15 }), { to: 15 }],
   [
-    'a first sight holds what there is',
+    'rate limits apply before the minimum and maximum',
+    go(10, 90, { up: DOUBLE, max: 15 }),
+    { to: 15 },
+  ],
+  [
+    'the first observation holds the current count',
     go(7, 2, { downWindow: 300 }, { recommendations: [] }),
     { to: 7, reason: 'stabilized-down' },
   ],
   [
-    'a gap holds what there is',
+    'a gap in the recommendations holds the current count',
     go(7, 2, { downWindow: 300 }, { recommendations: [rec(6, 3)] }),
     { to: 7, reason: 'stabilized-down' },
   ],
   [
-    'a first sight does not hold a rise',
+    'the first observation does not hold a scale-up',
     go(7, 9, { downWindow: 300 }, { recommendations: [] }),
     { to: 9 },
   ],
   [
-    'a clock that stepped back holds no longer than the window',
+    'a clock that stepped back does not extend a hold beyond the window',
     go(7, 2, { downWindow: 300 }, { recommendations: [rec(-5000, 7)] }),
     { to: 7, says: /held until 14:05:00/ },
   ],
@@ -345,7 +373,7 @@ const FAST: Partial<AutoscaleSpec> = {
 };
 const FAST_ROWS: readonly [string, Ask, Answer][] = [
   [
-    'above its threshold it raises',
+    'the fast window scales up above its threshold',
     { spec: FAST, replicas: 2, tasks: [0.5, 0.5], fast: [1, 1] },
     {
       to: 4,
@@ -354,17 +382,17 @@ const FAST_ROWS: readonly [string, Ask, Answer][] = [
     },
   ],
   [
-    'just at its threshold it raises',
+    'the fast window scales up at its threshold',
     { spec: FAST, replicas: 2, tasks: [0.5, 0.5], fast: [0.75, 0.75] },
     { to: 3, reason: 'fast-window' },
   ],
   [
-    'below its threshold it says nothing',
+    'the fast window has no effect below its threshold',
     { spec: FAST, replicas: 2, tasks: [0.5, 0.5], fast: [0.7, 0.7] },
     { to: 2, reason: 'within-tolerance' },
   ],
   [
-    'disabled it says nothing',
+    'a disabled fast window has no effect',
     {
       spec: { ...FAST, fast: { disabled: true, threshold: 1.5 } },
       replicas: 2,
@@ -374,7 +402,7 @@ const FAST_ROWS: readonly [string, Ask, Answer][] = [
     { to: 2 },
   ],
   [
-    'while open it raises below its threshold too',
+    'an open fast window also scales up below its threshold',
     {
       spec: FAST,
       replicas: 2,
@@ -385,7 +413,7 @@ const FAST_ROWS: readonly [string, Ask, Answer][] = [
     { to: 3, reason: 'fast-window' },
   ],
   [
-    'while open nothing falls',
+    'an open fast window blocks a scale-down',
     {
       spec: FAST,
       replicas: 8,
@@ -395,7 +423,7 @@ const FAST_ROWS: readonly [string, Ask, Answer][] = [
     { to: 8, reason: 'fast-window-holds', says: /held until 14:00:01/ },
   ],
   [
-    'a whole stable window later it is closed',
+    'the fast window closes after one stable window',
     {
       spec: FAST,
       replicas: 8,
@@ -405,12 +433,12 @@ const FAST_ROWS: readonly [string, Ask, Answer][] = [
     { to: 2, reason: 'below-target' },
   ],
   [
-    'the larger of both windows counts',
+    'the larger proposal of the stable and fast windows wins',
     { spec: FAST, replicas: 2, tasks: [2, 2], fast: [1, 1] },
     { to: 8, reason: 'above-target' },
   ],
   [
-    'rates hold in it',
+    'rate limits apply in the fast window',
     {
       spec: { ...FAST, up: { select: 'max', policies: [tasksIn(1, 15)] } },
       replicas: 2,
@@ -420,12 +448,12 @@ const FAST_ROWS: readonly [string, Ask, Answer][] = [
     { to: 3, reason: 'fast-window' },
   ],
   [
-    'the most holds in it',
+    'the maximum applies in the fast window',
     { spec: { ...FAST, max: 3 }, replicas: 2, tasks: [0.5, 0.5], fast: [5, 5] },
     { to: 3, reason: 'fast-window' },
   ],
   [
-    'above the most falls while open',
+    'a count above the maximum drops even while the fast window is open',
     {
       spec: { ...FAST, max: 3 },
       replicas: 8,
@@ -435,12 +463,12 @@ const FAST_ROWS: readonly [string, Ask, Answer][] = [
     { to: 3, reason: 'above-max' },
   ],
   [
-    'starting tasks count as idle in it',
+    'starting tasks count as idle in the fast window',
     { spec: FAST, replicas: 3, tasks: [0.5, 'starting', 'starting'], fast: [1] },
     { to: 3, reason: 'within-tolerance' },
   ],
   [
-    'a value outside opens it too',
+    'an external value also opens the fast window',
     {
       spec: { ...FAST, metrics: [list(5)] },
       replicas: 2,
@@ -449,7 +477,7 @@ const FAST_ROWS: readonly [string, Ask, Answer][] = [
     { to: 8, reason: 'fast-window' },
   ],
   [
-    'a sample only in the stable window is enough',
+    'a sample in only the stable window is enough',
     {
       spec: { ...FAST, metrics: [list(5)] },
       replicas: 2,

@@ -10,42 +10,42 @@ const starting = ['starting', 'starting'] as const;
 const ROWS: readonly [string, Ask, Answer][] = [
   // ---- scaling up from zero
   [
-    'at none an empty queue is idle',
+    'an empty queue at zero replicas is idle',
     { spec: zero, replicas: 0, metrics: [0] },
     { to: 0, reason: 'idle' },
   ],
   [
-    'one message brings one task',
+    'one message starts one task',
     { spec: zero, replicas: 0, metrics: [1] },
     { to: 1, reason: 'activated' },
   ],
   [
-    'many messages bring one task first',
+    'many messages start one task first',
     { spec: zero, replicas: 0, metrics: [500] },
     { to: 1, reason: 'activated' },
   ],
   [
-    'a message that the stable window hardly sees',
+    'a message seen only in the fast window starts a task',
     { spec: zero, replicas: 0, metrics: [{ kind: 'value', value: { stable: 0, fast: 1 } }] },
     { to: 1 },
   ],
   [
-    'just at the activation is not active',
+    'a value at the activation threshold is not active',
     { spec: { ...zero, metrics: [list(5, 10)] }, replicas: 0, metrics: [10] },
     { to: 0, reason: 'idle' },
   ],
   [
-    'above the activation is active',
+    'a value above the activation threshold is active',
     { spec: { ...zero, metrics: [list(5, 10)] }, replicas: 0, metrics: [11] },
     { to: 1, reason: 'activated' },
   ],
   [
-    'one active of two is enough',
+    'one active metric of two is enough',
     { spec: { ...zero, metrics: [list(5), list(5, 0, 'mail')] }, replicas: 0, metrics: [0, 3] },
     { to: 1, reason: 'activated', says: /^redis-list mail/ },
   ],
   [
-    'a broken one does not keep an active one asleep',
+    'a failing metric does not block activation by another metric',
     {
       spec: { ...zero, metrics: [list(5), list(5, 0, 'mail')] },
       replicas: 0,
@@ -54,93 +54,93 @@ const ROWS: readonly [string, Ask, Answer][] = [
     { to: 1, reason: 'activated' },
   ],
   [
-    'a broken one alone brings nothing',
+    'a failing metric alone starts no task',
     { spec: zero, replicas: 0, metrics: [broken(9)] },
     { to: 0, reason: 'metric-failed' },
   ],
   [
-    'its fallback brings tasks',
+    'the fallback of a failing metric starts tasks',
     { spec: { ...zero, onError: { after: 3, replicas: 4 } }, replicas: 0, metrics: [broken(3)] },
     { to: 4, reason: 'fallback' },
   ],
   [
-    'its fallback waits for its number of failures',
+    'a fallback waits for its failure threshold',
     { spec: { ...zero, onError: { after: 3, replicas: 4 } }, replicas: 0, metrics: [broken(2)] },
     { to: 0, reason: 'metric-failed' },
   ],
   [
-    'a fallback of none brings nothing',
+    'a fallback of zero starts no task',
     { spec: { ...zero, onError: { after: 3, replicas: 0 } }, replicas: 0, metrics: [broken(5)] },
     { to: 0, reason: 'metric-failed' },
   ],
   [
-    'a knock wakes',
+    'a held connection wakes the service',
     { spec: { ...zero, metrics: [requests(100)] }, replicas: 0, input: { knocks: 1 } },
     { to: 1, reason: 'woken', says: /^1 connection is waiting: 0 -> 1$/ },
   ],
   [
-    'many knocks bring one task first',
+    'many held connections start one task first',
     { spec: { ...zero, metrics: [requests(100)] }, replicas: 0, input: { knocks: 70 } },
     { to: 1, reason: 'woken' },
   ],
   [
-    'a knock wakes a service of CPU alone',
+    'a held connection wakes a service that scales only by CPU',
     { spec: { ...zero, metrics: [cpu(0.7)] }, replicas: 0, input: { knocks: 1 } },
     { to: 1, reason: 'woken' },
   ],
   [
-    'without a knock requests are idle',
+    'a request metric is idle without a held connection',
     { spec: { ...zero, metrics: [requests(100)] }, replicas: 0 },
     { to: 0, reason: 'idle' },
   ],
   [
-    'a knock wakes while an update is under way',
+    'a held connection wakes the service during an update',
     { spec: zero, replicas: 0, metrics: [0], input: { knocks: 1, updating: true } },
     { to: 1, reason: 'woken' },
   ],
   [
-    'none and at least one asked for, set by itself before: raised',
+    'a zero count set by the autoscaler rises to the minimum',
     { spec: { ...zero, min: 2 }, replicas: 0, metrics: [0], input: { setReplicas: 0 } },
     { to: 2, reason: 'below-min' },
   ],
   [
-    'none and at least one asked for: an operator said none',
+    'a zero count set by an operator stays below the minimum',
     { spec: { ...zero, min: 2 }, replicas: 0, metrics: [50], input: { knocks: 5 } },
     { to: 0, reason: 'disabled-at-zero' },
   ],
   [
-    'none and at least one asked for: an operator said none after 3',
+    'a zero count set by an operator stays after the autoscaler had set 3',
     { spec: { ...zero, min: 2 }, replicas: 0, metrics: [50], input: { setReplicas: 3 } },
     { to: 0, reason: 'disabled-at-zero' },
   ],
   // ---- scaling down to zero
   [
-    'active: one task stays',
+    'an active metric keeps one task',
     { spec: zero, replicas: 1, metrics: [1], memory: activeAgo(1) },
     { to: 1 },
   ],
   [
-    'quiet for less than the cooldown: one task stays',
+    'one task stays during the cooldown',
     { spec: zero, replicas: 1, metrics: [0], memory: activeAgo(299) },
     { to: 1, reason: 'cooling-down', says: /until 14:00:01/ },
   ],
   [
-    'quiet for the cooldown: none',
+    'the service scales to zero after the cooldown',
     { spec: zero, replicas: 1, metrics: [0], memory: activeAgo(300) },
     { to: 0, reason: 'to-zero', says: /^no load since 13:55:00: 1 -> 0$/ },
   ],
   [
-    'from several to none when the cooldown is over',
+    'several tasks scale to zero after the cooldown',
     { spec: zero, replicas: 4, metrics: [0], memory: activeAgo(300) },
     { to: 0, reason: 'to-zero' },
   ],
   [
-    'from several to one before',
+    'several tasks scale to one during the cooldown',
     { spec: zero, replicas: 4, metrics: [0], memory: activeAgo(100) },
     { to: 1, reason: 'below-target' },
   ],
   [
-    'at its activation counts as quiet',
+    'a value at the activation threshold counts as idle',
     {
       spec: { ...zero, metrics: [list(5, 10)] },
       replicas: 1,
@@ -150,7 +150,7 @@ const ROWS: readonly [string, Ask, Answer][] = [
     { to: 0, reason: 'to-zero' },
   ],
   [
-    'one active of two keeps a task',
+    'one active metric of two keeps a task',
     {
       spec: { ...zero, metrics: [list(5), list(5, 0, 'mail')] },
       replicas: 1,
@@ -160,7 +160,7 @@ const ROWS: readonly [string, Ask, Answer][] = [
     { to: 1 },
   ],
   [
-    'a broken one keeps a task',
+    'a failing metric keeps a task',
     {
       spec: { ...zero, metrics: [list(5), list(5, 0, 'mail')] },
       replicas: 1,
@@ -170,12 +170,12 @@ const ROWS: readonly [string, Ask, Answer][] = [
     { to: 1, reason: 'metric-failed' },
   ],
   [
-    'a knock counts as load',
+    'a held connection counts as load',
     { spec: zero, replicas: 1, metrics: [0], memory: activeAgo(400), input: { knocks: 1 } },
     { to: 1, reason: 'cooling-down' },
   ],
   [
-    'no requests for the cooldown: none',
+    'the service scales to zero after a cooldown without requests',
     {
       spec: { ...zero, metrics: [requests(100)] },
       replicas: 1,
@@ -195,7 +195,7 @@ const ROWS: readonly [string, Ask, Answer][] = [
     { to: 1 },
   ],
   [
-    'requests that nobody measured keep a task',
+    'missing request samples keep a task',
     {
       spec: { ...zero, metrics: [requests(100)] },
       replicas: 1,
@@ -205,7 +205,7 @@ const ROWS: readonly [string, Ask, Answer][] = [
     { to: 1, reason: 'no-samples' },
   ],
   [
-    'requests that nobody measured of one task keep a task, though there are none at another',
+    'missing request samples of one task keep a task, even if another task is idle',
     {
       spec: { ...zero, metrics: [requests(100)] },
       replicas: 2,
@@ -215,7 +215,7 @@ const ROWS: readonly [string, Ask, Answer][] = [
     { to: 1, reason: 'below-target' },
   ],
   [
-    'a task that never gets ready is given up when nobody knocks any more',
+    'a task that never becomes ready is removed when no connections are held',
     {
       spec: { ...zero, metrics: [requests(100)] },
       replicas: 1,
@@ -225,7 +225,7 @@ const ROWS: readonly [string, Ask, Answer][] = [
     { to: 0, reason: 'to-zero' },
   ],
   [
-    'a task that gets ready slowly is not given up before whoever waits asks again',
+    'a slow-starting task is not removed before waiting clients can retry',
     {
       spec: { ...zero, metrics: [requests(100)], cooldownToZeroNs: 3 * S },
       replicas: 1,
@@ -235,7 +235,7 @@ const ROWS: readonly [string, Ask, Answer][] = [
     { to: 1, reason: 'no-samples', says: /requests .*\(1 task waiting for capacity\)/ },
   ],
   [
-    'a task that never gets ready is tried on while somebody knocks',
+    'a task that never becomes ready is kept while connections are held',
     {
       spec: { ...zero, metrics: [requests(100)] },
       replicas: 1,
@@ -246,7 +246,7 @@ const ROWS: readonly [string, Ask, Answer][] = [
     { to: 1, reason: 'no-samples', says: /requests .*\(1 task not ready yet\)/ },
   ],
   [
-    'one that is not ready says nothing of CPU alone',
+    'a task that is not ready does not make the service idle by CPU alone',
     {
       spec: { ...zero, metrics: [cpu(0.7), list(5)] },
       replicas: 1,
@@ -257,12 +257,12 @@ const ROWS: readonly [string, Ask, Answer][] = [
     { to: 1 },
   ],
   [
-    'CPU cannot tell that nobody wants a service',
+    'CPU alone never scales a service to zero',
     { spec: { ...zero, metrics: [cpu(0.7)] }, replicas: 1, tasks: [0], memory: activeAgo(4000) },
     { to: 1, reason: 'cooling-down' },
   ],
   [
-    'CPU that is busy does not keep a quiet queue awake',
+    'CPU load does not prevent scaling to zero when the queue is idle',
     {
       spec: { ...zero, metrics: [cpu(0.7), list(5)] },
       replicas: 1,
@@ -273,12 +273,12 @@ const ROWS: readonly [string, Ask, Answer][] = [
     { to: 0, reason: 'to-zero' },
   ],
   [
-    'a least of one never goes to none',
+    'a minimum of one never scales to zero',
     { spec: { ...zero, min: 1 }, replicas: 1, metrics: [0], memory: activeAgo(9999) },
     { to: 1, reason: 'at-min' },
   ],
   [
-    'a first sight begins the cooldown',
+    'the first observation starts the cooldown',
     { spec: zero, replicas: 1, metrics: [0], memory: { recommendations: [], activeAtMs: 0 } },
     { to: 1, reason: 'cooling-down', says: /until 14:05:00/ },
   ],
@@ -294,42 +294,42 @@ const ROWS: readonly [string, Ask, Answer][] = [
     { to: 8, reason: 'above-target' },
   ],
   [
-    'an update holds the step to none',
+    'an update holds scaling to zero',
     { spec: zero, replicas: 1, metrics: [0], memory: activeAgo(400), input: { updating: true } },
     { to: 0, reason: 'updating', held: true },
   ],
   [
-    'an update holds what is above the most',
+    'an update holds a count above the maximum',
     { spec: { max: 4, metrics: [list(5)] }, replicas: 8, metrics: [40], input: { updating: true } },
     { to: 4, reason: 'updating', held: true },
   ],
   [
-    'an update without a change is no reason',
+    'an update is not reported as the reason when no change is proposed',
     { spec: { metrics: [list(5)] }, replicas: 2, metrics: [10], input: { updating: true } },
     { to: 2, reason: 'within-tolerance' },
   ],
   [
-    'a task without a place holds an increase',
+    'an unplaced task holds an increase',
     { spec: { metrics: [list(5)] }, replicas: 2, metrics: [40], tasks: [1, 'unplaced'] },
     { to: 8, reason: 'unplaced', held: true, says: /1 task is waiting for capacity/ },
   ],
   [
-    'a task without a place does not hold a decrease',
+    'an unplaced task does not hold a decrease',
     { spec: { metrics: [list(5)] }, replicas: 4, metrics: [10], tasks: [1, 1, 1, 'unplaced'] },
     { to: 2, reason: 'below-target' },
   ],
   [
-    'a task without a place does not hold the least',
+    'an unplaced task does not hold an increase to the minimum',
     { spec: { min: 4, metrics: [list(5)] }, replicas: 2, metrics: [10], tasks: [1, 'unplaced'] },
     { to: 4, reason: 'below-min' },
   ],
   [
-    'a task that only starts does not hold an increase',
+    'a starting task does not hold an increase',
     { spec: { metrics: [list(5)] }, replicas: 2, metrics: [40], tasks: starting },
     { to: 8, reason: 'above-target' },
   ],
   [
-    'by hand: held',
+    'a manual count is held',
     { spec: { metrics: [list(5)] }, replicas: 8, metrics: [10], input: { setReplicas: 3 } },
     {
       to: 2,
@@ -339,12 +339,12 @@ const ROWS: readonly [string, Ask, Answer][] = [
     },
   ],
   [
-    'by hand and just right: told',
+    'a manual count that matches the load is reported',
     { spec: { metrics: [list(5)] }, replicas: 8, metrics: [40], input: { setReplicas: 3 } },
     { to: 8, reason: 'scaled-by-hand' },
   ],
   [
-    'by hand a while ago: still held',
+    'a manual count is held until the hold expires',
     {
       spec: { metrics: [list(5)] },
       replicas: 8,
@@ -355,7 +355,7 @@ const ROWS: readonly [string, Ask, Answer][] = [
     { to: 2, reason: 'scaled-by-hand', held: true },
   ],
   [
-    'by hand long ago: decided again',
+    'autoscaling resumes when the manual hold expires',
     {
       spec: { metrics: [list(5)] },
       replicas: 8,
@@ -366,7 +366,7 @@ const ROWS: readonly [string, Ask, Answer][] = [
     { to: 2, reason: 'below-target' },
   ],
   [
-    'by hand again: held anew',
+    'another manual change restarts the hold',
     {
       spec: { metrics: [list(5)] },
       replicas: 8,
@@ -377,27 +377,27 @@ const ROWS: readonly [string, Ask, Answer][] = [
     { to: 2, reason: 'scaled-by-hand', held: true },
   ],
   [
-    'the count it set itself is not by hand',
+    'a count that the autoscaler set is not manual',
     { spec: { metrics: [list(5)] }, replicas: 8, metrics: [10], input: { setReplicas: 8 } },
     { to: 2, reason: 'below-target' },
   ],
   [
-    'recommend says and does nothing',
+    'recommend mode reports a change without applying it',
     { spec: { mode: 'recommend', metrics: [list(5)] }, replicas: 8, metrics: [10] },
     { to: 2, reason: 'below-target', held: true, says: /^recommendation only: / },
   ],
   [
-    'recommend without a change is not held',
+    'recommend mode without a change is not marked as held',
     { spec: { mode: 'recommend', metrics: [list(5)] }, replicas: 2, metrics: [10] },
     { to: 2, reason: 'within-tolerance' },
   ],
   [
-    'recommend above the most changes nothing',
+    'recommend mode leaves a count above the maximum unchanged',
     { spec: { mode: 'recommend', max: 4, metrics: [list(5)] }, replicas: 8, metrics: [10] },
     { to: 4, reason: 'above-max', held: true },
   ],
   [
-    'recommend knows no hand',
+    'recommend mode ignores manual changes',
     {
       spec: { mode: 'recommend', metrics: [list(5)] },
       replicas: 8,
@@ -407,7 +407,7 @@ const ROWS: readonly [string, Ask, Answer][] = [
     { to: 8, reason: 'within-tolerance' },
   ],
   [
-    'off does nothing',
+    'mode off changes nothing',
     { spec: { mode: 'off', max: 4 }, replicas: 8, tasks: [9] },
     { to: 8, reason: 'off' },
   ],
@@ -418,7 +418,7 @@ const ROWS: readonly [string, Ask, Answer][] = [
   ],
   // ---- schedules (the current time is Saturday, 14:00 UTC)
   [
-    'a schedule in force raises the least',
+    'an active schedule raises the minimum',
     {
       spec: { schedules: [at('0 13 * * *', 2, 5)], metrics: [list(5)] },
       replicas: 2,
@@ -427,7 +427,7 @@ const ROWS: readonly [string, Ask, Answer][] = [
     { to: 5, reason: 'below-min', says: /schedule 0 13 \* \* \* until 15:00:00/ },
   ],
   [
-    'the least of a schedule is told as such',
+    'the message attributes the minimum to its schedule',
     {
       spec: { schedules: [at('0 13 * * *', 2, 5)], metrics: [list(5)] },
       replicas: 5,
@@ -440,7 +440,7 @@ const ROWS: readonly [string, Ask, Answer][] = [
     },
   ],
   [
-    'the most of a schedule is told as such',
+    'the message attributes the maximum to its schedule',
     {
       spec: { schedules: [at('0 13 * * *', 2, 1, 3)], metrics: [list(5)] },
       replicas: 3,
@@ -449,7 +449,7 @@ const ROWS: readonly [string, Ask, Answer][] = [
     { to: 3, reason: 'at-max', says: /^at the maximum of 3 tasks \(schedule / },
   ],
   [
-    'a schedule that is over does not',
+    'an expired schedule has no effect',
     {
       spec: { schedules: [at('0 13 * * *', 1, 5)], metrics: [list(5)] },
       replicas: 2,
@@ -458,7 +458,7 @@ const ROWS: readonly [string, Ask, Answer][] = [
     { to: 2 },
   ],
   [
-    'a schedule lowers the most',
+    'a schedule lowers the maximum',
     {
       spec: { schedules: [at('0 13 * * *', 2, 1, 3)], metrics: [list(5)] },
       replicas: 9,
@@ -467,7 +467,7 @@ const ROWS: readonly [string, Ask, Answer][] = [
     { to: 3, reason: 'above-max' },
   ],
   [
-    'a schedule of a working day is not in force',
+    'a weekday schedule is inactive on Saturday',
     {
       spec: { schedules: [at('0 13 * * mon-fri', 2, 5)], metrics: [list(5)] },
       replicas: 2,
@@ -476,7 +476,7 @@ const ROWS: readonly [string, Ask, Answer][] = [
     { to: 2 },
   ],
   [
-    'of two the larger least',
+    'the larger minimum of two schedules wins',
     {
       spec: { schedules: [at('0 13 * * *', 2, 5), at('0 12 * * sat', 4, 7)], metrics: [list(5)] },
       replicas: 2,
@@ -485,12 +485,12 @@ const ROWS: readonly [string, Ask, Answer][] = [
     { to: 7 },
   ],
   [
-    'a schedule wakes what was declared with none',
+    'a schedule wakes a service that was declared with zero replicas',
     { spec: { ...zero, schedules: [at('0 13 * * *', 2, 3)] }, replicas: 0, metrics: [0] },
     { to: 3, reason: 'below-min' },
   ],
   [
-    'a schedule does not wake what an operator set to none',
+    'a schedule does not wake a service that an operator scaled to zero',
     {
       spec: { ...zero, schedules: [at('0 13 * * *', 2, 3)] },
       replicas: 0,
@@ -500,7 +500,7 @@ const ROWS: readonly [string, Ask, Answer][] = [
     { to: 0, reason: 'disabled-at-zero' },
   ],
   [
-    'a schedule may let it sleep',
+    'a schedule can allow scaling to zero',
     {
       spec: { ...zero, min: 2, schedules: [at('0 13 * * *', 2, 0)] },
       replicas: 2,
@@ -510,7 +510,7 @@ const ROWS: readonly [string, Ask, Answer][] = [
     { to: 0, reason: 'to-zero' },
   ],
   [
-    'in a time zone',
+    'a schedule uses its time zone',
     {
       spec: { schedules: [at('0 15 * * *', 1, 5, undefined, 'Europe/Paris')], metrics: [list(5)] },
       replicas: 2,

@@ -248,7 +248,7 @@ test('connections held while a task is already starting wait for the next round'
   t.deepEqual(knocks, [0, 5, 0]);
 });
 
-test('a new leader does not scale down until it has observed the load as long as its predecessor', async (t) => {
+test('a new leader does not scale down until it has observed a full stabilization window', async (t) => {
   const service = scaledService({ replicas: 4 });
   const tasks = readyTasks(service, 4);
   const first = await lead(t, [service], tasks);
@@ -474,10 +474,10 @@ test('the autoscaler state of a service is deleted with the service', async (t) 
 
 for (const [how, switchOff] of [
   [
-    'mode off',
+    'setting the mode to off',
     (spec) => ({ ...spec, autoscale: spec.autoscale && { ...spec.autoscale, mode: 'off' } }),
   ],
-  ['no scaling at all', (spec) => ({ ...spec, autoscale: undefined })],
+  ['removing autoscaling', (spec) => ({ ...spec, autoscale: undefined })],
 ] satisfies [string, (spec: ServiceSpec) => ServiceSpec][]) {
   test(`${how} closes the scaling log, which is kept until the service is removed`, async (t) => {
     const service = scaledService({ replicas: 12 });

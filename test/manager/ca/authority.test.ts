@@ -113,11 +113,11 @@ test('a token grants exactly the labels that an administrator assigned to it', a
 
 const REFUSED: readonly [string, (token: string, other: string) => string, string, RegExp][] = [
   ['that is empty', () => '', 'invalid-argument', /not a join token/],
-  ['that is cut short', (token) => token.slice(0, -1), 'invalid-argument', /not a join token/],
-  ['in capitals', (token) => token.toUpperCase(), 'invalid-argument', /not a join token/],
+  ['that is truncated', (token) => token.slice(0, -1), 'invalid-argument', /not a join token/],
+  ['in upper case', (token) => token.toUpperCase(), 'invalid-argument', /not a join token/],
   ['of another cluster', (_, other) => other, 'permission-denied', /another cluster/],
   [
-    'that was rotated away',
+    'that was rotated',
     (token) => token.slice(0, -3) + (token.endsWith('000') ? '111' : '000'),
     'permission-denied',
     /no longer valid/,

@@ -98,14 +98,14 @@ type The = Awaited<ReturnType<typeof setUp>>;
 const refused: readonly [string, ErrorCode, (the: The) => unknown][] = [
   ['a certificate of another cluster’s root', 'unauthenticated', foreign],
   ['a certificate that names another cluster', 'unauthenticated', otherCluster],
-  ['a certificate made with the signing key of the former root', 'unauthenticated', forged],
+  ['a certificate signed with the key of the former root', 'unauthenticated', forged],
   ['a signature by another key', 'unauthenticated', (the) => signedByOther(the)],
   ['no signature', 'unauthenticated', (the) => ({ ...the.request(), signature: Buffer.of() })],
   ['the signature of another request', 'unauthenticated', replayed],
   ['a certificate that was renewed since', 'unauthenticated', superseded],
   ['a certificate of a root that was dropped too long ago', 'unauthenticated', tooLate],
   ['the certificate of a removed node', 'permission-denied', removed],
-  ['bytes that are no certificate', 'invalid-argument', garbage],
+  ['an invalid certificate', 'invalid-argument', garbage],
 ];
 
 function foreign({ issue, keyPem, request }: The) {

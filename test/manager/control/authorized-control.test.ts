@@ -72,13 +72,13 @@ const isDenied = (error: unknown) => isShoalError(error, 'permission-denied');
 /** Service settings that an operator with the scope `shop_` is denied, with the expected error. */
 const REACHING: readonly [string, object, object, RegExp][] = [
   [
-    'a folder of the host',
+    'a host directory',
     { mounts: [{ type: 'bind', source: '/etc', target: '/e' }] },
     {},
     /the mount of \/etc/,
   ],
   [
-    'a folder of the host, by options of a volume',
+    'a host directory through volume options',
     {
       mounts: [
         {
@@ -93,13 +93,18 @@ const REACHING: readonly [string, object, object, RegExp][] = [
     /the options of volume shop_x/,
   ],
   [
-    'the volume of others',
+    "another team's volume",
     { mounts: [{ type: 'volume', source: 'blog_db', target: '/e' }] },
     {},
     /use volume "blog_db"/,
   ],
   ['a capability', { capabilityAdd: ['CAP_SYS_ADMIN'] }, {}, /the capability CAP_SYS_ADMIN/],
-  ['no seccomp', { privileges: { seccompMode: 'unconfined' } }, {}, /non-default security profile/],
+  [
+    'an unconfined seccomp profile',
+    { privileges: { seccompMode: 'unconfined' } },
+    {},
+    /non-default security profile/,
+  ],
   ['the host network', {}, { networks: [{ target: 'host' }] }, /the host network/],
   [
     'the Splunk token of the host',
@@ -113,15 +118,15 @@ const REACHING: readonly [string, object, object, RegExp][] = [
     { logDriver: { name: 'awslogs', options: { 'awslogs-endpoint': 'http://127.0.0.1:1' } } },
     /the log option awslogs-endpoint/,
   ],
-  ['the network of others', {}, { networks: [{ target: 'blog_net' }] }, /use network "blog_net"/],
+  ["another team's network", {}, { networks: [{ target: 'blog_net' }] }, /use network "blog_net"/],
   [
-    'the secret of others',
+    "another team's secret",
     { secrets: [{ secretName: 'blog_password' }] },
     {},
     /use secret "blog_password"/,
   ],
   [
-    'the config of others',
+    "another team's config",
     { configs: [{ configName: 'blog_conf' }] },
     {},
     /use config "blog_conf"/,

@@ -27,7 +27,7 @@ const members = (...ids: [raftId: string, nodeId: string, active: boolean][]) =>
   })) satisfies ConsensusStatus['members'];
 const asNode = ({ kind }: StoreObject) => (kind?.$case === 'node' ? kind.value : undefined);
 
-test('updating the availability and labels of a node changes its version', async (t) => {
+test('a node update sets availability and labels, and rejects invalid values and old versions', async (t) => {
   const node = nodeFixture();
   const { updateObject, store } = await controlFixture({ node: [node] });
   const version = () => store.get('node', node.id)?.meta?.version ?? 0;
@@ -45,7 +45,7 @@ test('updating the availability and labels of a node changes its version', async
   });
 });
 
-test('a host that takes the name of another host does not inherit its labels', async (t) => {
+test('a duplicate hostname is ambiguous unless only one of its nodes is up', async (t) => {
   const named = (id: string, state: NodeState) => {
     const node = nodeFixture({ id, status: { state, address: '' } });
     return { ...node, description: node.description && { ...node.description, hostname: 'h2' } };

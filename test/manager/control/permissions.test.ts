@@ -279,7 +279,7 @@ const DENIED_OBJECTS: readonly [string, Caller, StoreObject, RegExp][] = [
     /config "settings"/,
   ],
   [
-    'such a version with a label scope',
+    "a version of another team's config with a label scope",
     byLabel,
     file('config', 'x', { ...TEAM, 'shoal.version-of': 'settings' }),
     /config "settings"/,

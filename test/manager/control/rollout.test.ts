@@ -118,28 +118,34 @@ const everywhere = { mode: { $case: 'global' as const, value: {} } };
 
 for (const [what, spec, task, nodes, refusal] of [
   [
-    'a port on each node',
+    'a host port on every node',
     startFirst({ ...replicas(3), ...hostPort }),
     {},
     [1, 2, 3],
     /host port 80 allows only 1 on each of 3 nodes: use the update order stop-first/,
   ],
-  ['a port and a free node', startFirst({ ...replicas(2), ...hostPort }), {}, [1, 2], undefined],
   [
-    'a port that the host chooses',
+    'a host port and a free node',
+    startFirst({ ...replicas(2), ...hostPort }),
+    {},
+    [1, 2],
+    undefined,
+  ],
+  [
+    'a dynamically assigned host port',
     startFirst({ ...replicas(3), ...anyPort }),
     {},
     [1, 2, 3],
     undefined,
   ],
   [
-    'one task a node',
+    'one replica per node',
     startFirst(replicas(3)),
     oneEach,
     [1, 2, 3],
     /replicas-max-per-node allows only 1 on each of 3 nodes/,
   ],
-  ['none of them runs', startFirst(replicas(3)), oneEach, [], undefined],
+  ['no task is running', startFirst(replicas(3)), oneEach, [], undefined],
   ['stop-first', { ...replicas(3), ...hostPort }, {}, [1, 2, 3], undefined],
   [
     'a global service with a port',
@@ -148,7 +154,7 @@ for (const [what, spec, task, nodes, refusal] of [
     [1],
     /while the old task still uses it/,
   ],
-  ['a global service without', startFirst(everywhere), {}, [1], undefined],
+  ['a global service without a port', startFirst(everywhere), {}, [1], undefined],
 ] as const) {
   test(`an update that cannot make progress is rejected immediately: ${what}`, async (t) => {
     const withImage = (image: string) => ({ ...spec, task: { container: { image }, ...task } });
@@ -164,7 +170,7 @@ for (const [what, spec, task, nodes, refusal] of [
 }
 
 for (const [what, on, budget, moved] of [
-  ['even already', [1, 1, 2, 3], 10, 0],
+  ['already balanced', [1, 1, 2, 3], 10, 0],
   ['all on one node', [1, 1, 1, 1, 1, 1], 10, 4],
   ['within the budget', [1, 1, 1, 1, 1, 1], 3, 3],
 ] as const) {

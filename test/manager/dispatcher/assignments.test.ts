@@ -272,10 +272,10 @@ function running(fields: Parameters<typeof taskFixture>[0]): Task {
 
 const READINESS: readonly [string, Partial<Task>, NodeState, boolean | undefined][] = [
   ['runs and is healthy', {}, NodeState.READY, true],
-  ['is on a node not heard of yet', {}, NodeState.UNKNOWN, true],
+  ['is on a node that has not reported yet', {}, NodeState.UNKNOWN, true],
   ['is on a node that is down', {}, NodeState.DOWN, false],
-  ['shall stop', { desiredState: TaskState.SHUTDOWN }, NodeState.READY, false],
-  ['shall be removed', { desiredState: TaskState.REMOVE }, NodeState.READY, false],
+  ['should stop', { desiredState: TaskState.SHUTDOWN }, NodeState.READY, false],
+  ['should be removed', { desiredState: TaskState.REMOVE }, NodeState.READY, false],
 ];
 for (const [what, fields, state, ready] of READINESS) {
   test(`an endpoint whose task ${what} has ready=${ready}`, (t) => {

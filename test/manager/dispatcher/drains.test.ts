@@ -27,23 +27,23 @@ const CASES: readonly Readonly<{
   service?: string;
   drains: boolean;
 }>[] = [
-  { what: 'a ready back-end that shall stop', drains: true },
+  { what: 'a ready backend that should stop', drains: true },
   {
-    what: 'a ready back-end that shall be removed',
+    what: 'a ready backend that should be removed',
     after: { desiredState: TaskState.REMOVE },
     drains: true,
   },
   {
-    what: 'a task that is wanted still',
+    what: 'a task that should keep running',
     after: { desiredState: TaskState.RUNNING },
     drains: false,
   },
   {
-    what: 'a back-end that is healthy no more',
+    what: 'a backend that is no longer healthy',
     after: { desiredState: TaskState.RUNNING, status: status(TaskState.RUNNING, false) },
     drains: true,
   },
-  { what: 'a task that was to stop before', before: STOP, drains: false },
+  { what: 'a task that was already stopping', before: STOP, drains: false },
   {
     what: 'a task without networks',
     before: { networks: [] },
@@ -51,7 +51,7 @@ const CASES: readonly Readonly<{
     drains: false,
   },
   {
-    what: 'a task that never got healthy',
+    what: 'a task that never became healthy',
     before: { status: status(TaskState.RUNNING, false) },
     drains: false,
   },

@@ -213,8 +213,8 @@ async function stillAlive(the: Awaited<ReturnType<typeof setUp>>, ms: number, fa
 }
 
 for (const [what, fault, givenUpAfterMs] of [
-  ['that is busy is waited for for long', '', 40_000],
-  ['whose data plane fails is given up soon', 'nft: no such table', 1_500],
+  ['that is busy gets a long timeout', '', 40_000],
+  ['whose data plane fails gets a short timeout', 'nft: no such table', 1_500],
 ] as const) {
   test(`a node ${what}, and is then skipped until it catches up`, async (t) => {
     const the = await setUp(['n1', 'n2'], NodeState.READY);

@@ -48,23 +48,23 @@ const agent = serviceFixture({
 });
 
 const CASES: readonly [string, Parameters<typeof demandOf>[0], number, RegExp][] = [
-  ['nothing waits', { ...view, waiting: [] }, 0, /^$/],
+  ['no task is pending', { ...view, waiting: [] }, 0, /^$/],
   ['two tasks fit one host', { ...view, waiting: [waiting('a', 2, reserving(4))] }, 1, /^$/],
-  ['five tasks, two a host', { ...view, waiting: [waiting('a', 5, reserving(4))] }, 3, /^$/],
+  ['five tasks at two per host', { ...view, waiting: [waiting('a', 5, reserving(4))] }, 3, /^$/],
   [
-    'one host is on its way',
+    'one host is being provisioned',
     { ...view, adding: 1, waiting: [waiting('a', 5, reserving(4))] },
     2,
     /^$/,
   ],
   [
-    'enough are on their way',
+    'enough hosts are being provisioned',
     { ...view, adding: 3, waiting: [waiting('a', 5, reserving(4))] },
     0,
     /^$/,
   ],
   [
-    'no more than may be asked for',
+    'the demand exceeds the limit',
     { ...view, most: 2, waiting: [waiting('a', 90, reserving(4))] },
     2,
     /^$/,
@@ -76,18 +76,13 @@ const CASES: readonly [string, Parameters<typeof demandOf>[0], number, RegExp][]
     /^$/,
   ],
   [
-    'what runs on each node takes room',
+    'tasks that run on every node use capacity',
     { ...view, everywhere: [agent], waiting: [waiting('a', 2, reserving(4))] },
     2,
     /^$/,
   ],
-  ['one task a node', { ...view, waiting: [waiting('a', 3, taskSpecFixture(once))] }, 3, /^$/],
-  [
-    'a port of the host',
-    { ...view, waiting: [waiting('a', 2, taskSpecFixture(), [hostPort])] },
-    2,
-    /^$/,
-  ],
+  ['one task per node', { ...view, waiting: [waiting('a', 3, taskSpecFixture(once))] }, 3, /^$/],
+  ['a host port', { ...view, waiting: [waiting('a', 2, taskSpecFixture(), [hostPort])] }, 2, /^$/],
   [
     'a task larger than any host',
     { ...view, waiting: [waiting('a', 1, reserving(9))] },
@@ -101,7 +96,7 @@ const CASES: readonly [string, Parameters<typeof demandOf>[0], number, RegExp][]
     /could not run tasks of a: constraint node.hostname==h1/,
   ],
   [
-    'only one of two services is helped',
+    'only one of two services fits a new host',
     { ...view, waiting: [waiting('a', 1, reserving(9)), waiting('b', 1, reserving(8))] },
     1,
     /could not run tasks of a/,
@@ -113,7 +108,7 @@ const CASES: readonly [string, Parameters<typeof demandOf>[0], number, RegExp][]
     /^$/,
   ],
   [
-    'nor is it while the first one is made',
+    'the size of a host is unknown while the first one is provisioned',
     { ...view, sample: undefined, adding: 1, waiting: [waiting('a', 90, reserving(4))] },
     0,
     /^$/,

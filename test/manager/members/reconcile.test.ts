@@ -49,16 +49,16 @@ const TABLE: readonly [
   members: readonly MemberView[],
   string[],
 ][] = [
-  ['all agree', [manager('n', 'r'), worker('w')], [view('n', 'r')], []],
-  ['a demoted node leaves', [worker('n', 'r')], [view('n', 'r')], ['leave n']],
-  ['so does one of which only the status is left', [worker('n', 'r')], [], ['leave n']],
-  ['the member of a removed node leaves', [], [view('n', 'r')], ['leave n']],
+  ['members and nodes agree', [manager('n', 'r'), worker('w')], [view('n', 'r')], []],
+  ['a demoted node is removed', [worker('n', 'r')], [view('n', 'r')], ['leave n']],
   [
-    'a voter that is silent stays: it may come back',
-    [manager('n', 'r')],
-    [view('n', 'r', LATE)],
+    'a demoted node with only a manager status left is removed',
+    [worker('n', 'r')],
     [],
+    ['leave n'],
   ],
+  ['the member of a removed node is removed', [], [view('n', 'r')], ['leave n']],
+  ['a silent voter stays, because it can recover', [manager('n', 'r')], [view('n', 'r', LATE)], []],
   [
     'a learner that is catching up stays',
     [manager('n', 'r')],
@@ -66,32 +66,32 @@ const TABLE: readonly [
     [],
   ],
   [
-    'a learner that was never heard goes, and its status with it',
+    'a learner that never responded is removed with its status',
     [manager('n', 'r')],
     [view('n', 'r', { learner: true, ...LATE })],
     ['remove r', 'status n none'],
   ],
   [
-    'the same when nobody wrote its status: the leader fell between the two',
+    'a learner that never responded is removed even if its status was never written',
     [manager('n')],
     [view('n', 'r', { learner: true, ...LATE })],
     ['remove r'],
   ],
   ['a member without a status gets one', [manager('n')], [view('n', 'r')], ['status n r']],
-  ['a status of a member that is none goes', [manager('n', 'r')], [], ['status n none']],
+  ['the status of a non-member is cleared', [manager('n', 'r')], [], ['status n none']],
   [
-    'an identity that its node has replaced goes once it is silent',
+    'a replaced identity is removed once it is silent',
     [manager('n', 'new')],
     [view('n', 'old', LATE), view('n', 'new')],
     ['remove old'],
   ],
   [
-    'of two identities none goes while both may be in use',
+    'neither of two identities is removed while both can be in use',
     [manager('n', 'new')],
     [view('n', 'old'), view('n', 'new')],
     [],
   ],
-  ['a new address is told', [manager('n', 'r', 'before')], [view('n', 'r')], ['status n r']],
+  ['a new address is recorded', [manager('n', 'r', 'before')], [view('n', 'r')], ['status n r']],
 ];
 
 for (const [title, nodes, members, steps] of TABLE) {

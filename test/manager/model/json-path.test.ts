@@ -91,7 +91,7 @@ test('the empty path selects a response that is a bare number', (t) => {
   t.is(numberAt(JSON.parse('42'), parseJsonPath('')), 42);
 });
 
-test('any path either parses or is rejected with an error that names it, and steps round-trip', (t) => {
+test('any path either parses or is rejected as an invalid argument, and steps round-trip', (t) => {
   fc.assert(
     fc.property(fc.string(), (path) => {
       try {

@@ -10,17 +10,21 @@ function scaled(autoscale: Parameters<typeof AutoscaleSpec.fromPartial>[0]): Ser
 }
 
 const ROWS: readonly [string, Parameters<typeof scaled>[0], boolean][] = [
-  ['that may have no task', { min: 0, max: 5 }, true],
-  ['that has one at least', { min: 1, max: 5 }, false],
-  ['whose least is not given', { max: 5 }, false],
+  ['that can scale to zero', { min: 0, max: 5 }, true],
+  ['with a minimum of one', { min: 1, max: 5 }, false],
+  ['without an explicit minimum', { max: 5 }, false],
   [
-    'that may have no task at night',
+    'that can scale to zero at night',
     { min: 1, max: 5, schedules: [{ cron: '0 22 * * *', min: 0 }] },
     true,
   ],
-  ['that has more by day', { min: 1, max: 5, schedules: [{ cron: '0 8 * * *', min: 3 }] }, false],
-  ['that is only told what it should be', { mode: 'recommend', min: 0, max: 5 }, false],
-  ['that is not scaled', { mode: 'off', min: 0, max: 5 }, false],
+  [
+    'with a higher minimum by day',
+    { min: 1, max: 5, schedules: [{ cron: '0 8 * * *', min: 3 }] },
+    false,
+  ],
+  ['in recommend mode', { mode: 'recommend', min: 0, max: 5 }, false],
+  ['without autoscaling', { mode: 'off', min: 0, max: 5 }, false],
 ];
 
 for (const [which, autoscale, holds] of ROWS) {

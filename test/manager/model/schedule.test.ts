@@ -49,7 +49,7 @@ const ROWS: readonly [string, string, number, string, string][] = [
 ];
 
 for (const [cron, timezone, hours, now, since] of ROWS) {
-  const what = since === '' ? 'is not in force' : `is in force since ${since}`;
+  const what = since === '' ? 'is inactive' : `is active since ${since}`;
   test(`${cron} ${timezone} for ${hours} h at ${now} ${what}`, (t) => {
     const schedule = { cron, timezone, forNs: hours * HOUR_NS, min: 1 };
     const found = inForceSince(schedule, Date.parse(now));

@@ -51,7 +51,7 @@ const cases: [title: string, from: Spec, to: Spec, expected: boolean][] = [
     { placement: { constraints: ['node.labels.zone==b'] } },
     true,
   ],
-  ['no constraint any more', { placement: { constraints: ['node.labels.zone==a'] } }, {}, false],
+  ['a removed constraint', { placement: { constraints: ['node.labels.zone==a'] } }, {}, false],
   ['another limit per node', {}, { placement: { maxReplicasPerNode: 1 } }, true],
   [
     'another image and a constraint',
@@ -60,7 +60,7 @@ const cases: [title: string, from: Spec, to: Spec, expected: boolean][] = [
     true,
   ],
   [
-    'the log driver that the cluster gave it',
+    'the default log driver of the cluster',
     { logDriver: { name: 'json-file', options: {} } },
     {},
     false,

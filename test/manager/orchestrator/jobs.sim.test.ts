@@ -97,7 +97,7 @@ test('an update stops the current iteration and reruns the job, with bounded his
 });
 
 const policies: [title: string, Partial<RestartPolicy>, tasks: number][] = [
-  ['none: it is given up', { condition: 'none' }, 1],
+  ['none, which does not restart it', { condition: 'none' }, 1],
   ['on-failure with one more attempt', { condition: 'on-failure', maxAttempts: 1, delayNs: 0 }, 2],
   ['any, which is on-failure for a job', { condition: 'any', maxAttempts: 2, delayNs: 0 }, 3],
 ];

@@ -43,18 +43,18 @@ for (const [restart, state, expected] of conditions) {
 }
 
 const attempts: [title: string, Partial<RestartPolicy>, TaskState[], boolean][] = [
-  ['the first failure of two allowed', { maxAttempts: 2 }, [FAILED], true],
-  ['the second', { maxAttempts: 2 }, [FAILED, FAILED], true],
-  ['the third', { maxAttempts: 2 }, [FAILED, FAILED, FAILED], false],
+  ['the first of two allowed failures', { maxAttempts: 2 }, [FAILED], true],
+  ['the second of two allowed failures', { maxAttempts: 2 }, [FAILED, FAILED], true],
+  ['the third failure, with two allowed', { maxAttempts: 2 }, [FAILED, FAILED, FAILED], false],
   ['no limit', { maxAttempts: 0 }, [FAILED, FAILED, FAILED, FAILED], true],
   [
-    'tasks that were told to stop are no attempts',
+    'tasks that were stopped on request are not attempts',
     { maxAttempts: 1 },
     [SHUTDOWN, SHUTDOWN, FAILED],
     true,
   ],
   [
-    'restarts before the window are forgotten',
+    'restarts before the window are ignored',
     { maxAttempts: 1, windowNs: 5 * SECOND },
     [FAILED, FAILED],
     true,
@@ -82,14 +82,14 @@ test('attempts of another version of the service do not count', (t) => {
 });
 
 const delays: [title: string, hadMs: number, livedMs: number, expectedMs: number][] = [
-  ['a first failure is back soon', 0, 50, 100],
-  ['then after a second', 100, 50, 1000],
-  ['also when the write took a while', 60, 50, 100],
-  ['then five', 1000, 50, 5000],
-  ['then ten', 5000, 29_000, 10_000],
-  ['then thirty', 10_000, 0, 30_000],
-  ['and no longer', 30_000, 0, 30_000],
-  ['what lived for half a minute begins anew', 30_000, 30_000, 100],
+  ['a first failure restarts quickly', 0, 50, 100],
+  ['the next delay is one second', 100, 50, 1000],
+  ['the delay is one second even after a slow write', 60, 50, 100],
+  ['the next delay is five seconds', 1000, 50, 5000],
+  ['the next delay is ten seconds', 5000, 29_000, 10_000],
+  ['the next delay is thirty seconds', 10_000, 0, 30_000],
+  ['the delay is capped at thirty seconds', 30_000, 0, 30_000],
+  ['a task that ran for thirty seconds resets the backoff', 30_000, 30_000, 100],
 ];
 for (const [title, hadMs, livedMs, expectedMs] of delays) {
   test(`restartDelayMs() without a delay in the spec: ${title}`, (t) => {

@@ -54,19 +54,19 @@ const published = (name: string, port = 36_379): Resolution => ({
 });
 
 const ROWS: readonly Row[] = [
-  { title: 'a name of no service is a host', services: [], expected: plain },
+  { title: 'a name that matches no service is a host name', services: [], expected: plain },
   {
     title: 'a service that publishes the port is found by its full name',
     services: [service('redis', '', [redis])],
     expected: published('redis'),
   },
   {
-    title: 'a service of the own stack is found without the name of the stack',
+    title: 'a service in the same stack is found without the stack prefix',
     services: [service('shop_redis', 'shop', [redis])],
     expected: published('shop_redis'),
   },
   {
-    title: 'the own stack goes before a service of the full name and before other stacks',
+    title: 'the same stack takes precedence over a full-name match and other stacks',
     services: [
       service('redis', '', [{ ...redis, publishedPort: 1 }]),
       service('blog_redis', 'blog', [{ ...redis, publishedPort: 2 }]),
@@ -75,68 +75,67 @@ const ROWS: readonly Row[] = [
     expected: published('shop_redis'),
   },
   {
-    title: 'a service outside of all stacks finds one of the only stack that has the name',
+    title: 'a service without a stack finds the name in the only stack that has it',
     services: [service('shop_redis', 'shop', [redis])],
     askedBy: lonely,
     expected: published('shop_redis'),
   },
   {
-    title: 'of two stacks with the name, the one that publishes the port is meant',
+    title: 'when two stacks have the name, the service that publishes the port is chosen',
     services: [service('shop_redis', 'shop', []), service('blog_redis', 'blog', [redis])],
     askedBy: lonely,
     expected: published('blog_redis'),
   },
   {
-    title: 'two stacks that both publish the port are not chosen between',
+    title: 'a name is ambiguous when two stacks publish the port',
     services: [service('shop_redis', 'shop', [redis]), service('blog_redis', 'blog', [redis])],
     askedBy: lonely,
     expected: /both shop_redis and blog_redis publish port 6379/,
   },
   {
-    title:
-      'the own stack finds a service by its name even if that was created outside of the stack',
+    title: 'a service in a stack finds a service outside the stack by name',
     services: [service('shop_redis', '', [redis])],
     expected: published('shop_redis'),
   },
   {
-    title: 'an underscore in a name makes no stack of what stands before it',
+    title: 'an underscore in a name does not imply a stack prefix',
     services: [service('big_redis', '', [redis])],
     askedBy: lonely,
     expected: plain,
   },
   {
-    title: 'a service that does not publish the port cannot be reached, and that is said',
+    title: 'a service that does not publish the port is reported as unreachable',
     services: [service('shop_redis', 'shop', [])],
     expected: /shop_redis does not publish port 6379 in ingress mode/,
   },
   {
-    title: 'another target port is not meant, even if it is published as the one that is asked for',
+    title: 'a different target port does not match, even if it is published as the requested port',
     services: [service('shop_redis', 'shop', [{ targetPort: 1, publishedPort: 6379 }])],
     expected: /does not publish/,
   },
   {
-    title: 'ports in host mode are on some hosts only',
+    title: 'host-mode ports do not match, because only some hosts have them',
     services: [service('shop_redis', 'shop', [{ ...redis, publishMode: 'host' }])],
     expected: /does not publish/,
   },
   {
-    title: 'UDP is another port',
+    title: 'a UDP port does not match',
     services: [service('shop_redis', 'shop', [{ ...redis, protocol: 'udp' }])],
     expected: /does not publish/,
   },
   {
-    title: 'a port that the allocator has not given out yet does not count',
+    title: 'a port that is not allocated yet does not match',
     services: [service('shop_redis', 'shop', [{ ...redis, publishedPort: 0 }])],
     expected: /does not publish/,
   },
   {
-    title: 'a name with a dot is a host, whatever services are called',
+    title: 'a name with a dot is a host name, regardless of service names',
     services: [service('redis.local', '', [redis])],
     host: 'redis.local',
     expected: plain,
   },
   {
-    title: 'an address is a host',
+    title: 'an IP address is a host',
     services: [],
     host: '10.0.0.5',
     expected: plain,

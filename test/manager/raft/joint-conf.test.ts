@@ -57,7 +57,7 @@ const table: [what: string, before: ConfState, EnterJoint, during: ConfState, af
       conf('abc'),
     ],
     [
-      'one voter takes the place of another',
+      'one voter replaces another',
       conf('abc'),
       enter(change('remove', 'a'), change('add-voter', 'd')),
       conf('bcd', '', { votersOutgoing: ids('abc'), autoLeave: true }),
@@ -78,7 +78,7 @@ const table: [what: string, before: ConfState, EnterJoint, during: ConfState, af
       conf('ab', 'dc'),
     ],
     [
-      'a learner goes at once, having no vote',
+      'a learner is removed immediately, because it has no vote',
       conf('ab', 'c'),
       enter(change('remove', 'c'), change('add-voter', 'd')),
       conf('abd', '', { votersOutgoing: ids('ab'), autoLeave: true }),
@@ -97,14 +97,14 @@ const joint = conf('bc', '', { votersOutgoing: ids('ab') });
 const refused: [what: string, ConfState, ConfTransition][] = [
   ['a simple change while joint', joint, change('add-voter', 'd')],
   ['a second joint change while joint', joint, enter(change('add-voter', 'd'))],
-  ['leaving what is not joint', conf('ab'), LEAVE],
-  ['leaving no voter', conf('ab'), enter(change('remove', 'a'), change('add-learner', 'b'))],
+  ['leaving a configuration that is not joint', conf('ab'), LEAVE],
+  ['removing all voters', conf('ab'), enter(change('remove', 'a'), change('add-learner', 'b'))],
   [
     'naming a member twice',
     conf('ab'),
     enter(change('add-voter', 'c'), change('add-learner', 'c')),
   ],
-  ['changing nothing', conf('ab', 'c'), enter(change('add-voter', 'a'), change('remove', 'z'))],
+  ['a no-op change', conf('ab', 'c'), enter(change('add-voter', 'a'), change('remove', 'z'))],
   ['an empty list', conf('ab'), enter()],
   ['joint changes before there is any voter', EMPTY_CONF, enter(change('add-voter', 'a'))],
 ];

@@ -75,11 +75,11 @@ const FIGURE_7 = {
   leader: [1, 1, 1, 4, 4, 5, 5, 6, 6, 6],
   others: {
     'lacks the last entry': [1, 1, 1, 4, 4, 5, 5, 6, 6],
-    'lacks much': [1, 1, 1, 4],
-    'has one entry more': [1, 1, 1, 4, 4, 5, 5, 6, 6, 6, 6],
+    'lacks many entries': [1, 1, 1, 4],
+    'has one extra entry': [1, 1, 1, 4, 4, 5, 5, 6, 6, 6, 6],
     'has entries of a term the leader never saw': [1, 1, 1, 4, 4, 5, 5, 6, 6, 6, 7, 7],
-    'has too few and too many of a term': [1, 1, 1, 4, 4, 4, 4],
-    'has two terms that nobody committed': [1, 1, 1, 2, 2, 2, 3, 3, 3, 3, 3],
+    'has both missing and extra entries': [1, 1, 1, 4, 4, 4, 4],
+    'has two terms of uncommitted entries': [1, 1, 1, 2, 2, 2, 3, 3, 3, 3, 3],
   },
 };
 for (const [what, log] of Object.entries(FIGURE_7.others)) {

@@ -75,18 +75,24 @@ async function clusterOf({ zones, on, paused = [], spreadOver = [], ...more }: C
 
 const ZONE = 'node.labels.zone';
 for (const [what, cluster, budget, expected, reason] of [
-  ['a node that came back', { zones: ['a', 'a', 'a'], on: [3, 3, 0] }, 10, [2, 2, 2], /n0|host/],
-  ['even already', { zones: ['a', 'a', 'a'], on: [2, 1, 1] }, 10, [2, 1, 1]],
-  ['the budget', { zones: ['a', 'a'], on: [6, 0] }, 1, [5, 1]],
   [
-    'zones before nodes',
+    'a recovered node gets tasks',
+    { zones: ['a', 'a', 'a'], on: [3, 3, 0] },
+    10,
+    [2, 2, 2],
+    /n0|host/,
+  ],
+  ['a balanced service has no moves', { zones: ['a', 'a', 'a'], on: [2, 1, 1] }, 10, [2, 1, 1]],
+  ['the budget limits the moves', { zones: ['a', 'a'], on: [6, 0] }, 1, [5, 1]],
+  [
+    'zones are balanced before nodes',
     { zones: ['a', 'a', 'a', 'b'], on: [2, 2, 2, 0], spreadOver: [ZONE] },
     10,
     [1, 1, 1, 3],
     /^rebalanced by node\.labels\.zone: a had 6 tasks of web, b had 0$/,
   ],
   [
-    'nodes below a zone that is even',
+    'nodes are balanced within balanced zones',
     { zones: ['a', 'a', 'b'], on: [3, 0, 3], spreadOver: [ZONE] },
     10,
     [2, 1, 3],
@@ -103,11 +109,16 @@ for (const [what, cluster, budget, expected, reason] of [
     10,
     [1, 1, 1, 0],
   ],
-  ['a paused node', { zones: ['a', 'a'], on: [4, 0], paused: [1] }, 10, [4, 0]],
-  ['tasks of a paused node', { zones: ['a', 'a'], on: [4, 0], paused: [0] }, 10, [4, 0]],
-  ['no room', { zones: ['a', 'a'], on: [2, 0], memoryGib: 9 }, 10, [2, 0]],
+  ['a paused node gets no tasks', { zones: ['a', 'a'], on: [4, 0], paused: [1] }, 10, [4, 0]],
+  ['tasks on a paused node stay', { zones: ['a', 'a'], on: [4, 0], paused: [0] }, 10, [4, 0]],
   [
-    'a neighbour of its own kind that is in the way',
+    'no task moves without free capacity',
+    { zones: ['a', 'a'], on: [2, 0], memoryGib: 9 },
+    10,
+    [2, 0],
+  ],
+  [
+    'affinity to its own service blocks a move',
     { zones: ['a', 'b'], on: [3, 0], labels: { 'shoal.place-near': 'web' } },
     10,
     [3, 0],

@@ -36,12 +36,16 @@ async function verdictOf({ state = NodeState.READY, failedAgoMs, movedInMs }: Ca
 
 for (const [title, given, expected] of [
   ['moves no task of a node that is down', { state: NodeState.DOWN }, /2 tasks are not running/],
-  ['names a node that it avoids', { failedAgoMs: 1_000 }, /failed on host-free/],
+  ['reports a node that it avoids', { failedAgoMs: 1_000 }, /failed on host-free/],
   ['avoids a node for an hour only', { failedAgoMs: 2 * HOUR_MS }, /1 moves/],
-  ['counts moves by a clock a little ahead', { movedInMs: 5_000 }, /budget of 5 moves per hour/],
+  [
+    'counts moves recorded by a clock that is slightly ahead',
+    { movedInMs: 5_000 },
+    /budget of 5 moves per hour/,
+  ],
   ['does not wait for a clock that was a year ahead', { movedInMs: 8_760 * HOUR_MS }, /1 moves/],
 ] as const) {
-  test(`judge() ${title}`, async (t) => {
+  test(`decideRebalance() ${title}`, async (t) => {
     t.regex(await verdictOf(given), expected);
   });
 }

@@ -90,19 +90,19 @@ const CALLERS: readonly Readonly<{
 }>[] = [
   { who: 'no certificate', as: 'none', code: 'unauthenticated' },
   {
-    who: 'a manager’s certificate by the right root that names another cluster',
+    who: 'a manager certificate from the right root that names another cluster',
     as: 'none',
     certificate: { nodeId: MANAGER, role: 'manager', clusterId: 'other' },
     code: 'permission-denied',
   },
   {
-    who: 'the manager’s certificate of a node that was removed',
+    who: 'the manager certificate of a removed node',
     as: 'none',
     certificate: { nodeId: REMOVED, role: 'manager' },
     code: 'permission-denied',
   },
   {
-    who: 'the manager’s certificate of a node that was demoted',
+    who: 'the manager certificate of a demoted node',
     as: 'worker',
     certificate: { nodeId: DEMOTED, role: 'manager' },
     code: 'permission-denied',
@@ -114,7 +114,7 @@ const CALLERS: readonly Readonly<{
     code: 'permission-denied',
   },
   {
-    who: 'a worker’s certificate in the name of a manager',
+    who: 'a worker certificate that claims to act for a manager',
     as: 'worker',
     certificate: { nodeId: MANAGER, role: 'worker' },
     code: 'permission-denied',
@@ -292,7 +292,7 @@ test('a link connects only to a manager of the same cluster', async (t) => {
   for (const [what, certificate] of [
     ['a worker', { nodeId: WORKER, role: 'worker' }],
     ['another cluster’s root', { nodeId: SELF, role: 'manager', by: otherRoot }],
-    ['another cluster by the same root', { nodeId: SELF, role: 'manager', clusterId: 'other' }],
+    ['another cluster with the same root', { nodeId: SELF, role: 'manager', clusterId: 'other' }],
     ['an expired certificate', { nodeId: SELF, role: 'manager', validityMs: -60_000 }],
   ] as const) {
     const server = new RpcServer({ identity: identityOf(certificate) });

@@ -115,8 +115,8 @@ test('a call waits until the new leader is ready', async (t) => {
 });
 
 for (const [what, error] of [
-  ['it is not the leader any more', new NotLeaderError('node-3')],
-  ['it could not be reached', new ShoalError('unavailable', 'No connection established')],
+  ['the peer is no longer the leader', new NotLeaderError('node-3')],
+  ['the peer is unreachable', new ShoalError('unavailable', 'No connection established')],
 ] as const) {
   test(`a remote rejection because ${what} is safely retried elsewhere`, async (t) => {
     const the = await setUp(follower('2'));

@@ -37,48 +37,58 @@ async function place(services: readonly Service[], running: readonly Task[], cou
 const db = labelled('db');
 
 const TABLE: readonly (readonly [string, Service, readonly string[], readonly string[]])[] = [
-  ['near runs on the same node', labelled('web', { near: 'db' }), ['n2'], ['n2', 'n2', 'n2']],
   [
-    'near by a label',
+    'affinity places tasks on the same node',
+    labelled('web', { near: 'db' }),
+    ['n2'],
+    ['n2', 'n2', 'n2'],
+  ],
+  [
+    'affinity by label',
     labelled('web', { near: 'db by node.labels.zone' }),
     ['n2'],
     ['n3', 'n2', 'n3'],
   ],
   ['apart', labelled('web', { apart: 'db' }), ['n0', 'n2'], ['n1', 'n3', 'n1']],
   [
-    'apart by a label',
+    'anti-affinity by label',
     labelled('web', { apart: 'db by node.labels.zone' }),
     ['n0'],
     ['n2', 'n3', 'n2'],
   ],
   [
-    'near nothing waits',
+    'affinity to a service without tasks leaves tasks pending',
     labelled('web', { near: 'db' }),
     [],
     Array.from({ length: 3 }, () => 'no suitable node (affinity to db not satisfied on 4 nodes)'),
   ],
   [
-    'near an unknown service waits',
+    'affinity to an unknown service leaves tasks pending',
     labelled('web', { near: 'nope' }),
     ['n1'],
     Array.from({ length: 3 }, () => 'no suitable node (affinity to nope not satisfied on 4 nodes)'),
   ],
-  ['apart from an unknown service', labelled('web', { apart: 'nope' }), ['n1'], ['n0', 'n2', 'n3']],
   [
-    'apart from itself by a label: one in each',
+    'anti-affinity to an unknown service has no effect',
+    labelled('web', { apart: 'nope' }),
+    ['n1'],
+    ['n0', 'n2', 'n3'],
+  ],
+  [
+    'anti-affinity to itself by label places one task in each zone',
     labelled('web', { apart: 'web by node.labels.zone' }),
     [],
     ['n0', 'n2', 'no suitable node (anti-affinity to web not satisfied on 4 nodes)'],
   ],
   [
-    'all in one zone',
+    'affinity to itself keeps all tasks in one zone',
     labelled('web', { near: 'web by node.labels.zone' }),
     ['n0'],
     ['n1', 'n0', 'n1'],
   ],
   ['packed', labelled('web', { order: 'pack' }), ['n2'], ['n2', 'n2', 'n2']],
   [
-    'packed and one on each',
+    'packing with anti-affinity to itself places one task on each node',
     labelled('web', { order: 'pack', apart: 'web' }),
     ['n2'],
     ['n2', 'n0', 'n1'],

@@ -156,13 +156,13 @@ const refusals: [title: string, Node[], Group, string][] = [
     'no suitable node (insufficient resources on 2 nodes: gpu)',
   ],
   [
-    'a constraint that no label meets',
+    'a constraint that no node meets',
     nodes(1),
     group(1, { placement: { constraints: ['node.labels.zone==b'] } }),
     'no suitable node (scheduling constraints not satisfied on 1 node)',
   ],
   [
-    'a constraint nobody can read',
+    'a malformed constraint',
     nodes(1),
     group(1, { placement: { constraints: ['nonsense'] } }),
     'no suitable node (scheduling constraints not satisfied on 1 node)',
@@ -174,7 +174,7 @@ const refusals: [title: string, Node[], Group, string][] = [
     'no suitable node (unsupported platform on 1 node)',
   ],
   [
-    'a plugin that is not there',
+    'a missing plugin',
     nodes(1),
     { ...group(1), plugins: ['Volume/nfs'] },
     'no suitable node (missing plugin on 1 node)',

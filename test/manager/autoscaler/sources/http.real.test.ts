@@ -108,19 +108,19 @@ test('the request uses the path, query, host and credentials of the metric', asy
 });
 
 for (const [title, handler, message] of [
-  ['another status', answer('{"depth":1}', 500), /status 500/],
-  ['a refusal', answer('no', 401), /status 401: set a secret/],
+  ['an unexpected status', answer('{"depth":1}', 500), /status 500/],
+  ['a denied request', answer('no', 401), /status 401: set a secret/],
   [
     'a redirect',
     (_, response) => response.writeHead(302, { location: '/x' }).end(),
     /status 302: redirects are not followed/,
   ],
-  ['no JSON', answer('<html>'), /not valid JSON/],
-  ['an empty page', answer(''), /not valid JSON/],
-  ['a page without end', (_, response) => endless(response), /larger than 1 MiB/],
-  ['a hang-up', (request) => request.socket.destroy(), /socket hang up|reset/],
+  ['invalid JSON', answer('<html>'), /not valid JSON/],
+  ['an empty body', answer(''), /not valid JSON/],
+  ['an endless body', (_, response) => endless(response), /larger than 1 MiB/],
+  ['a closed connection', (request) => request.socket.destroy(), /socket hang up|reset/],
 ] as const satisfies readonly (readonly [string, Handler, RegExp])[]) {
-  test(`${title} is an error, and not 0`, async (t) => {
+  test(`${title} is an error, not 0`, async (t) => {
     const page = await new Page(handler).listen();
     t.teardown(() => page.kill());
     t.regex(await failure(page.http()), message);

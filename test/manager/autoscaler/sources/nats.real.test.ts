@@ -201,10 +201,10 @@ test('a request to a hung server times out, and the connection is reused when th
 });
 
 for (const [title, greet, message] of [
-  ['says nothing', () => undefined, /did not send a NATS INFO line/],
-  ['hangs up', (socket) => socket.destroy(), /not a NATS server/],
+  ['sends nothing', () => undefined, /did not send a NATS INFO line/],
+  ['closes the connection', (socket) => socket.destroy(), /not a NATS server/],
   ['speaks another protocol', (socket) => socket.write('220 smtp\r\n'), /not a NATS server/],
-  ['says no end', (socket) => socket.write('x'.repeat(300_000)), /not a NATS server/],
+  ['sends an oversized line', (socket) => socket.write('x'.repeat(300_000)), /not a NATS server/],
 ] as const satisfies readonly (readonly [string, (socket: Socket) => unknown, RegExp])[]) {
   test(`a server that ${title} causes an error and leaks no socket`, async (t) => {
     const sockets = new Set<Socket>();

@@ -11,11 +11,11 @@ const vector = (...values: string[]) => ({
 });
 
 const VALUES: readonly [string, unknown, number][] = [
-  ['a vector of one', vector('12.5'), 12.5],
+  ['a one-element vector', vector('12.5'), 12.5],
   ['an exponent', vector('1.5e+06'), 1_500_000],
-  ['a vector of none', vector(), 0],
+  ['an empty vector', vector(), 0],
   ['a scalar', { status: 'success', data: { resultType: 'scalar', result: [1, '3'] } }, 3],
-  ['a warning beside', { ...vector('4'), warnings: ['slow'] }, 4],
+  ['a result with a warning', { ...vector('4'), warnings: ['slow'] }, 4],
 ];
 for (const [title, answer, value] of VALUES) {
   test(`the value of ${title} is ${value}`, (t) => {
@@ -25,7 +25,7 @@ for (const [title, answer, value] of VALUES) {
 
 const REFUSED: readonly [string, unknown, RegExp][] = [
   ['two series', vector('1', '2'), /returned 2 series.*sum/],
-  ['no number', vector('NaN'), /returned NaN/],
+  ['a non-numeric value', vector('NaN'), /returned NaN/],
   ['infinity', vector('+Inf'), /returned \+Inf/],
   [
     'a matrix',
@@ -33,16 +33,16 @@ const REFUSED: readonly [string, unknown, RegExp][] = [
     /returned a matrix: expected a single value/,
   ],
   [
-    'a text',
+    'a string',
     { status: 'success', data: { resultType: 'string', result: [1, '5'] } },
     /returned a string/,
   ],
   [
-    'a query that is refused',
+    'a rejected query',
     { status: 'error', errorType: 'bad_data', error: 'parse error: unexpected end' },
     /the query failed: parse error: unexpected end/,
   ],
-  ['another page', { hello: 1 }, /not a valid Prometheus response/],
+  ['an unrelated page', { hello: 1 }, /not a valid Prometheus response/],
   ['an array', [], /not a valid Prometheus response/],
   ['null', null, /not a valid Prometheus response/],
   ['an empty value', vector(''), /not a valid Prometheus response/],

@@ -78,8 +78,8 @@ test('the whole stream is the backlog while the group does not exist', async (t)
 });
 
 for (const [title, fields] of [
-  ['of a version before 7.0', { pending: 2, 'last-delivered-id': '5-1' }],
-  ['that does not know it', { pending: 2, 'last-delivered-id': '5-1', lag: null }],
+  ['older than 7.0', { pending: 2, 'last-delivered-id': '5-1' }],
+  ['that cannot report it', { pending: 2, 'last-delivered-id': '5-1', lag: null }],
 ] as const) {
   test(`the lag of a server ${title} is counted, from the entry after the last delivered`, async (t) => {
     const { call, asked } = server({
@@ -103,9 +103,9 @@ test('the entry after the last sequence of a millisecond is the first of the nex
 });
 
 for (const [title, replies] of [
-  ['groups that are no array', { TYPE: 'stream', XINFO: 'x' }],
+  ['groups that are not an array', { TYPE: 'stream', XINFO: 'x' }],
   ['a group without pending entries', { TYPE: 'stream', XINFO: [group('g', {})] }],
-  ['a length that is no number', { TYPE: 'list', LLEN: 'many', XINFO: 1 }],
+  ['a non-numeric length', { TYPE: 'list', LLEN: 'many', XINFO: 1 }],
 ] as const) {
   test(`a reply with ${title} is an error, not 0`, async (t) => {
     const { call } = server(replies);

@@ -40,18 +40,18 @@ const ACCEPTED: [string, Autoscale, Spec?][] = [
     { max: 5 },
     { task: { container: { image: 'i' }, resources: { limits: { nanoCpus: 5e8 } } } },
   ],
-  ['min and max alike', { min: 3, max: 3 }],
+  ['equal min and max', { min: 3, max: 3 }],
   [
     'cores without a reservation',
     { max: 5, metrics: [cpu({ average: 0.5 })] },
     { task: { container: { image: 'i' } } },
   ],
-  ['zero with requests', { min: 0, max: 5, metrics: [requests] }],
-  ['zero with a queue', { min: 0, max: 5, metrics: [list(), cpu({ utilization: 0.7 })] }],
+  ['requests, down to zero', { min: 0, max: 5, metrics: [requests] }],
+  ['a queue, down to zero', { min: 0, max: 5, metrics: [list(), cpu({ utilization: 0.7 })] }],
   ['a schedule', { max: 9, schedules: [office] }],
-  ['a schedule with a max of its own', { max: 9, schedules: [{ ...office, min: 20, max: 30 }] }],
-  ['two lists with keys of their own', { max: 5, metrics: [list(), list({ key: 'mails' })] }],
-  ['anything where it is off', { mode: 'off', min: -3 }],
+  ['a schedule with its own max', { max: 9, schedules: [{ ...office, min: 20, max: 30 }] }],
+  ['two lists with different keys', { max: 5, metrics: [list(), list({ key: 'mails' })] }],
+  ['any settings when the mode is off', { mode: 'off', min: -3 }],
 ];
 for (const [title, autoscale, fields] of ACCEPTED) {
   test(`a service can be scaled by ${title}`, (t) => {

@@ -407,7 +407,7 @@ for (const [bad, message, code = 'invalid-argument'] of refused) {
 }
 
 const accepted: Record<string, ServiceSpec> = {
-  'the least there is': spec(),
+  'a minimal spec': spec(),
   'a global service': spec({ mode: { $case: 'global', value: {} } }),
   'a replicated job': spec({ mode: { $case: 'replicatedJob', value: { totalCompletions: 5 } } }),
   'a global job': spec({ mode: { $case: 'globalJob', value: {} } }),
@@ -439,12 +439,12 @@ const accepted: Record<string, ServiceSpec> = {
   'the smallest resources': withTask({
     resources: { limits: { nanoCpus: 1_000_000, memoryBytes: 4_194_304, pids: 1 } },
   }),
-  'a health check of the image with other times': withContainer({
+  'the health check of the image with different timings': withContainer({
     healthcheck: { intervalNs: 1_000_000, retries: 2 },
   }),
   'signals by name, number and real-time offset': withContainer({ stopSignal: 'SIGRTMIN+3' }),
   'an unlimited ulimit': withContainer({ ulimits: [{ name: 'core', soft: 0, hard: -1 }] }),
-  'every placement': withTask({
+  'every placement option': withTask({
     placement: {
       constraints: ['node.labels.zone == b', 'node.ip!=10.0.0.0/8'],
       spreadOver: ['node.labels.zone'],

@@ -43,14 +43,14 @@ const appends: [
   result: number | undefined,
   after: number[],
 ][] = [
-  ['nothing onto nothing', [], [0, 0], [], 0, []],
-  ['entries onto nothing', [], [0, 0], [1, 1], 2, [1, 1]],
-  ['what is there already', [1, 2], [0, 0], [1, 2], 2, [1, 2]],
-  ['an old append, leaving what follows it', [1, 2, 3], [0, 0], [1], 1, [1, 2, 3]],
-  ['a heartbeat in the middle, leaving what follows', [1, 2, 3], [2, 2], [], 2, [1, 2, 3]],
+  ['no entries on an empty log', [], [0, 0], [], 0, []],
+  ['entries on an empty log', [], [0, 0], [1, 1], 2, [1, 1]],
+  ['entries that are already present', [1, 2], [0, 0], [1, 2], 2, [1, 2]],
+  ['an old append, keeping later entries', [1, 2, 3], [0, 0], [1], 1, [1, 2, 3]],
+  ['a heartbeat in the middle, keeping later entries', [1, 2, 3], [2, 2], [], 2, [1, 2, 3]],
   ['the next entries', [1, 1], [2, 1], [2, 2], 4, [1, 1, 2, 2]],
   [
-    'other entries, replacing those that differ and all after',
+    'conflicting entries, replacing them and all later entries',
     [1, 1, 1, 1],
     [1, 1],
     [2],
@@ -58,15 +58,15 @@ const appends: [
     [1, 2],
   ],
   [
-    'partly known entries, replacing from the first that differs',
+    'partly matching entries, replacing from the first conflict',
     [1, 1, 2, 2],
     [1, 1],
     [1, 3, 3],
     4,
     [1, 1, 3, 3],
   ],
-  ['after another term', [1, 1], [2, 2], [3], undefined, [1, 1]],
-  ['after a gap', [1], [2, 1], [1], undefined, [1]],
+  ['a mismatched previous term', [1, 1], [2, 2], [3], undefined, [1, 1]],
+  ['a gap', [1], [2, 1], [1], undefined, [1]],
 ];
 for (const [what, own, [prevIndex, prevTerm], sent, result, after] of appends) {
   test(`tryAppend() handles ${what}`, (t) => {

@@ -56,10 +56,10 @@ const vote = (to: typeof A): Message => ({
 });
 const sound: [what: string, Partial<Ready>, unstable?: readonly Entry[]][] = [
   ['nothing', {}],
-  ['a moved commit without a sync', { hardState: { ...START, commit: 4 } }],
-  ['an acknowledgement of what is durable', { messages: [accepted(4)] }],
+  ['a new commit index without a sync', { hardState: { ...START, commit: 4 } }],
+  ['an acknowledgement of durable entries', { messages: [accepted(4)] }],
   [
-    'new entries, vouched for after the sync',
+    'new entries that are acknowledged after the sync',
     { entries: [entry(5, 2)], mustSync: true, messagesAfterSync: [accepted(5)] },
     [entry(5, 2)],
   ],

@@ -71,7 +71,7 @@ const STARTS: readonly [string, ConfState, entries: readonly Entry[], commit: nu
   ['the only member', conf('a'), [entry(2, 2)], 2],
   ['a learner', conf('bc', { learners: [raftId('a')] }), [entry(2, 2)], 2],
   ['nothing after the snapshot', conf('abc'), [], 1],
-  ['a commit that was never written down', conf('abc'), [], 0],
+  ['a commit index that was never persisted', conf('abc'), [], 0],
   [
     'in the middle of a joint change',
     conf('abd', { votersOutgoing: ['a', 'b', 'c'].map(raftId), autoLeave: true }),
