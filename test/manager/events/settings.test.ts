@@ -39,8 +39,8 @@ test('parseSink() names the invalid key', (t) => {
     [{ ...nats, events: ['task'] }, /events: must be a list of service/],
     [{ ...nats, events: 'alert' }, /events: must be a list of service/],
     [{ ...nats, 'pending-seconds': 0 }, /pending-seconds: must be a positive integer/],
-    [{ ...nats, username: 5 }, /username: use a text/],
-    [{ type: 'redis', url: 'r', 'max-length': 1.5 }, /max-length: use a whole number/],
+    [{ ...nats, username: 5 }, /username: must be a string/],
+    [{ type: 'redis', url: 'r', 'max-length': 1.5 }, /max-length: must be a positive integer/],
   ];
   for (const [value, message] of cases)
     t.throws(() => parse(value), { message }, JSON.stringify(value));
