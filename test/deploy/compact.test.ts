@@ -29,11 +29,11 @@ const three = /\\/\\*x/;`;
 });
 
 for (const [what, source] of [
-  ['a template over several lines', 'const text = `\n// said\n`;'],
-  ['a template that ends in one', 'const text = `\u0024{`\n// said\n`}`;'],
-  ['a string that goes on', "const text = 'a\\\n// said';"],
-  ['a comment that begins behind code', 'one(); /* here\n/* there */ two();'],
-  ['code behind a comment', '/* why\n */ one();'],
+  ['a multi-line template literal', 'const text = `\n// said\n`;'],
+  ['a nested template literal', 'const text = `\u0024{`\n// said\n`}`;'],
+  ['a string with a line continuation', "const text = 'a\\\n// said';"],
+  ['a block comment that starts after code', 'one(); /* here\n/* there */ two();'],
+  ['code after a block comment', '/* why\n */ one();'],
 ] as const) {
   test(`compact() leaves the source unchanged: ${what}`, (t) => {
     t.is(compact(source), source);

@@ -55,8 +55,8 @@ test.serial('each flag of docker service create takes effect', async (t) => {
 });
 
 for (const [title, updates] of [
-  ['what is added', ADDED],
-  ['what is taken away', REMOVED],
+  ['flags that add or set values', ADDED],
+  ['flags that remove values', REMOVED],
 ] as const) {
   test.serial(`docker service update: ${title}`, async (t) => {
     const flags = Object.entries(updates).flatMap(([flag, [value]]) => [`--${flag}`, value]);

@@ -13,11 +13,11 @@ const READ: readonly (readonly [string, Uint8Array, string, TextEncoding])[] = [
   ['nothing', Buffer.from(''), '', 'utf-8'],
   ['UTF-8', Buffer.from('né\n'), 'né\n', 'utf-8'],
   ['UTF-8, Windows', Buffer.from('\uFEFFa: ü\r\nb: 2\r\n'), 'a: ü\nb: 2\n', 'utf-8'],
-  ['lines of old Macs', Buffer.from('a\rb\r'), 'a\nb\n', 'utf-8'],
+  ['classic Mac OS line endings', Buffer.from('a\rb\r'), 'a\nb\n', 'utf-8'],
   ['UTF-16 LE', utf16('\uFEFFa\r\n密码', 'utf-16le'), 'a\n密码', 'utf-16le'],
   ['UTF-16 BE', utf16('\uFEFFa\r\n密码', 'utf-16be'), 'a\n密码', 'utf-16be'],
-  ['UTF-16 LE unmarked', utf16('key: é\r\n', 'utf-16le'), 'key: é\n', 'utf-16le'],
-  ['UTF-16 BE unmarked', utf16('key: é\r\n', 'utf-16be'), 'key: é\n', 'utf-16be'],
+  ['UTF-16 LE without a byte-order mark', utf16('key: é\r\n', 'utf-16le'), 'key: é\n', 'utf-16le'],
+  ['UTF-16 BE without a byte-order mark', utf16('key: é\r\n', 'utf-16be'), 'key: é\n', 'utf-16be'],
   ['a low byte of 0', utf16('a: 一\n', 'utf-16le'), 'a: 一\n', 'utf-16le'],
   ['windows-1252', Buffer.from('caf\xe9 \x80 5\r\n', 'latin1'), 'café € 5\n', 'windows-1252'],
   ['an apostrophe', Buffer.from('l\x92\xe9t\xe9', 'latin1'), 'l’été', 'windows-1252'],
@@ -31,8 +31,12 @@ for (const [name, bytes, text, encoding] of READ) {
 
 const REFUSED: readonly (readonly [string, Uint8Array, RegExp])[] = [
   ['UTF-32', Buffer.from([0xff, 0xfe, 0, 0, 0x61, 0, 0, 0]), /UTF-32\. Save it as plain text/],
-  ['half a character', Buffer.from([0xff, 0xfe, 0x61]), /damaged: not valid UTF-16LE/],
-  ['broken UTF-8 with a mark', Buffer.from([0xef, 0xbb, 0xbf, 0xe9]), /not valid UTF-8/],
+  ['a truncated UTF-16 character', Buffer.from([0xff, 0xfe, 0x61]), /damaged: not valid UTF-16LE/],
+  [
+    'invalid UTF-8 with a byte-order mark',
+    Buffer.from([0xef, 0xbb, 0xbf, 0xe9]),
+    /not valid UTF-8/,
+  ],
   ['an archive', Buffer.from('PK\x03\x04\x14\0\0\0\x08\0', 'latin1'), /not plain text/],
   ['a compressed file', Buffer.from([0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 3, 0x4b]), /not plain text/],
   ['rich text', Buffer.from('{\\rtf1\\ansi correct horse}'), /rich text/],
@@ -40,7 +44,7 @@ const REFUSED: readonly (readonly [string, Uint8Array, RegExp])[] = [
   ['пароль in windows-1251', Buffer.from('efe0f0eeebfc', 'hex'), /code page cannot be detected/],
   ['密码 in GBK', Buffer.from('c3dcc2eb', 'hex'), /code page cannot be detected/],
   ['żółw in windows-1250', Buffer.from('bff3b377', 'hex'), /code page cannot be detected/],
-  ['café on a Mac of 1999', Buffer.from('6361668e', 'hex'), /code page cannot be detected/],
+  ['café in Mac OS Roman', Buffer.from('6361668e', 'hex'), /code page cannot be detected/],
   ['Mädchen in DOS', Buffer.from('4d84646368656e', 'hex'), /code page cannot be detected/],
   ['über in DOS', Buffer.from('81626572', 'hex'), /control characters/],
 ];

@@ -128,9 +128,13 @@ test('a backup from a newer version, or a file that is not a backup, is rejected
 
 const UTF16 = (text: string) => Buffer.from(`\uFEFF${text}`, 'utf16le');
 const SAVED: readonly (readonly [string, Uint8Array, string])[] = [
-  ['lines of Windows', Buffer.from('correct horse\r\n'), 'correct horse\r'],
+  ['Windows line endings', Buffer.from('correct horse\r\n'), 'correct horse\r'],
   ['a byte-order mark', Buffer.from('\uFEFFcorrect horse\r\n'), '\uFEFFcorrect horse\r'],
-  ['a mark and no line end', Buffer.from('\uFEFFcorrect horse'), '\uFEFFcorrect horse'],
+  [
+    'a byte-order mark and no final newline',
+    Buffer.from('\uFEFFcorrect horse'),
+    '\uFEFFcorrect horse',
+  ],
   ['UTF-16', UTF16('correct horse\r\n'), UTF16('correct horse\r').toString('utf8')],
 ];
 for (const [name, file, legacyVariants] of SAVED) {

@@ -24,12 +24,12 @@ const verdictOf = (change: Partial<BrowserRequest>) => {
 
 for (const [what, change, wanted] of [
   ['the page', {}, { kind: 'file', name: 'index.html' }],
-  ['a file of it', { url: '/abc123/web/views/a.js' }, { kind: 'file', name: 'web/views/a.js' }],
-  ['a read', { url: '/abc123/api/tasks?a=1?2' }, { kind: 'api', target: '/tasks?a=1?2' }],
-  ['a change', CHANGE, { kind: 'api', target: '/services/web/update?version=3' }],
-  ['who looks at it', { url: '/abc123/session' }, { kind: 'session' }],
+  ['a static file', { url: '/abc123/web/views/a.js' }, { kind: 'file', name: 'web/views/a.js' }],
+  ['an API read', { url: '/abc123/api/tasks?a=1?2' }, { kind: 'api', target: '/tasks?a=1?2' }],
+  ['an API write', CHANGE, { kind: 'api', target: '/services/web/update?version=3' }],
+  ['a session request', { url: '/abc123/session' }, { kind: 'session' }],
   [
-    'the address that was printed, also from a link elsewhere',
+    'the printed URL, even when opened from another site',
     { url: `/?token=${DOOR.token}`, cookie: undefined, site: 'cross-site' },
     { kind: 'enter' },
   ],
@@ -41,7 +41,7 @@ for (const [what, change, wanted] of [
 for (const [what, change, status] of [
   ['a wrong token', { url: `/?token=${'x'.repeat(43)}` }, 403],
   ['an empty token', { url: '/?token=' }, 403],
-  ['a start of the token', { url: '/?token=ttt' }, 403],
+  ['a prefix of the token', { url: '/?token=ttt' }, 403],
   ['no cookie', { cookie: undefined }, 403],
   ['the cookie of another port', { cookie: `shoal-4001=${DOOR.token}` }, 403],
   ['another name for this machine', { host: 'evil.example:4000' }, 421],
@@ -49,22 +49,22 @@ for (const [what, change, status] of [
   ['no host', { host: undefined }, 421],
   ['a page of another origin', { ...CHANGE, origin: 'http://127.0.0.1:3000' }, 403],
   ['a page without an origin', { ...CHANGE, origin: 'null' }, 403],
-  ['a change that names no origin', { ...CHANGE, origin: undefined }, 403],
+  ['a write without an Origin header', { ...CHANGE, origin: undefined }, 403],
   ['a page of another port', { site: 'same-site' }, 403],
   ['a page of another site', { site: 'cross-site' }, 403],
-  ['a call that the page does not make', { url: '/abc123/api/images/json' }, 403],
+  ['a read that the dashboard does not use', { url: '/abc123/api/images/json' }, 403],
   [
-    'a change that the page does not make',
+    'a write that the dashboard does not use',
     { ...CHANGE, url: '/abc123/api/containers/create' },
     403,
   ],
-  ['a way around the list', { ...CHANGE, url: '/abc123/api/services/../update' }, 403],
+  ['a path that bypasses the allowlist', { ...CHANGE, url: '/abc123/api/services/../update' }, 403],
   ['another method', { ...CHANGE, method: 'DELETE' }, 403],
-  ['a name of dots', { ...CHANGE, method: 'DELETE', url: '/abc123/api/services/..' }, 403],
-  ['a file that is none of the page', { url: '/abc123/agent/main.js' }, 404],
-  ['a path out of the folder', { url: '/abc123/../../package.json' }, 404],
-  ['a path in disguise', { url: '/abc123/%2e%2e/package.json' }, 404],
-  ['a page elsewhere', { url: '/other/' }, 404],
+  ['".." as an object name', { ...CHANGE, method: 'DELETE', url: '/abc123/api/services/..' }, 403],
+  ['a file that is not part of the dashboard', { url: '/abc123/agent/main.js' }, 404],
+  ['a path outside the directory', { url: '/abc123/../../package.json' }, 404],
+  ['a percent-encoded path traversal', { url: '/abc123/%2e%2e/package.json' }, 404],
+  ['a page under another path prefix', { url: '/other/' }, 404],
 ] as const) {
   test(`authorizeRequest() rejects ${what}`, (t) => t.is(verdictOf(change), status));
 }

@@ -55,11 +55,11 @@ test('a converted service can use the "bridge" network, alone or with other netw
 
 for (const [what, spec, hosts, constraints] of [
   ['its volume is on one host', {}, ['h2'], ['node.hostname==h2']],
-  ['several hosts have one', {}, ['h1', 'h2'], undefined],
+  ['several hosts have the volume', {}, ['h1', 'h2'], undefined],
   ['the cluster has one host', {}, undefined, undefined],
   ['the host is not in the new cluster', {}, ['h9'], undefined],
   [
-    'its constraints say where',
+    'its constraints already select a node',
     { TaskTemplate: { Placement: { Constraints: ['node.labels.db==yes'] } } },
     ['h2'],
     ['node.labels.db==yes'],
@@ -90,27 +90,27 @@ for (const [what, spec] of [
 }
 
 for (const [what, given, sharesHost, expected] of [
-  ['a subnet of the cluster’s pools is chosen anew', {}, false, undefined],
+  ['a subnet from the default pools is reallocated', {}, false, undefined],
   [
-    'another one was asked for',
+    'an explicitly requested subnet is kept',
     { IPAM: { Config: [{ Subnet: '172.30.0.0/24' }] } },
     false,
     [{ Subnet: '172.30.0.0/24' }],
   ],
   [
-    'one of another size, too',
+    'a subnet with a non-default size is kept',
     { IPAM: { Config: [{ Subnet: '10.0.0.0/16' }] } },
     false,
     [{ Subnet: '10.0.0.0/16' }],
   ],
   [
-    'that of a bridge stays on another host',
+    'a bridge subnet is kept on another host',
     { Driver: 'bridge', Scope: 'local', IPAM: { Config: [{ Subnet: '172.18.0.0/16' }] } },
     false,
     [{ Subnet: '172.18.0.0/16' }],
   ],
   [
-    'and is taken on the same one',
+    'a bridge subnet is not reused on the same host',
     { Driver: 'bridge', Scope: 'local', IPAM: { Config: [{ Subnet: '172.18.0.0/16' }] } },
     true,
     undefined,

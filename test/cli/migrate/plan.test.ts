@@ -69,84 +69,84 @@ const dbWorld = {
 
 for (const [title, old, now, options, expected] of [
   [
-    'a service without ports runs on both sides',
+    'a service without ports runs in both Docker and Shoal',
     { services: [service('jobs')] },
     {},
     {},
     ['service jobs make: also keeps running in Docker'],
   ],
   [
-    'a published port is taken on hosts that both clusters have',
+    'a service waits if its published port is in use on a host of both clusters',
     { services: [web] },
     {},
     {},
     ['service web wait: uses port 80/tcp in Docker: use --stop-old to stop it there first'],
   ],
   [
-    'and free with --stop-old',
+    '--stop-old frees the published port of a service',
     { services: [web] },
     {},
     STOP,
     ['service web make: will be stopped in Docker first'],
   ],
   [
-    'and free on other hosts',
+    'a published port does not conflict on different hosts',
     { services: [web] },
     elsewhere,
     {},
     ['service web make: also keeps running in Docker'],
   ],
   [
-    'a service that stands still has no port',
+    'a service with zero replicas causes no port conflict',
     { services: [service('web', {}, { ...port(80), Mode: { Replicated: { Replicas: 0 } } })] },
     {},
     {},
     ['service web make'],
   ],
   [
-    'one that is here with the same settings is left alone',
+    'an already migrated service with the same settings is skipped',
     { services: [web] },
     { services: [taken(web)] },
     {},
     ['service web there'],
   ],
   [
-    'but the old one may still be stopped',
+    '--stop-old stops the original of an already migrated service',
     { services: [web] },
     { services: [taken(web)] },
     STOP,
     ['service web stop: already runs in Shoal, and will be stopped in Docker'],
   ],
   [
-    'one that has changed there is changed here',
+    'a service that changed in Docker is updated in Shoal',
     { services: [web] },
     { services: [taken(web, 'older')] },
     STOP,
     ['service web make: will be stopped in Docker first'],
   ],
   [
-    'one that somebody else made here is left alone',
+    'a Shoal service that was not created by a migration is skipped',
     { services: [web] },
     { services: [service('web')] },
     STOP,
     ['service web there: already exists in Shoal and was not created by a migration: skipped'],
   ],
   [
-    'a job does not run again unasked',
+    'a job is not migrated by default',
     { services: [service('batch', {}, { Mode: { ReplicatedJob: {} } })] },
     {},
     {},
     ['service batch no: migrating a job runs it again: to migrate it anyway, use --service batch'],
   ],
   [
-    'a job that is named does',
+    'a job that is named with --service is migrated',
     { services: [service('batch', {}, { Mode: { ReplicatedJob: {} } }), web] },
     elsewhere,
     { only: ['batch'] },
     ['service batch make: also keeps running in Docker'],
   ],
   [
-    'a volume in use waits, and its service with it',
+    'a volume that is in use waits, and so does its service',
     dbWorld,
     {},
     {},
@@ -156,14 +156,14 @@ for (const [title, old, now, options, expected] of [
     ],
   ],
   [
-    'a volume is copied once its service stands still',
+    'a volume is copied after its service is stopped',
     dbWorld,
     {},
     STOP,
     ['volume data make', 'service db make: will be stopped in Docker first'],
   ],
   [
-    '--live copies it as it is',
+    '--live copies a volume while it is in use',
     dbWorld,
     {},
     { live: true },
@@ -173,7 +173,7 @@ for (const [title, old, now, options, expected] of [
     ],
   ],
   [
-    'a copy of a volume that rests is left alone',
+    'an existing copy of an unused volume is kept',
     { volumes: [volume('data')] },
     {
       volumes: new Map([
@@ -198,7 +198,7 @@ for (const [title, old, now, options, expected] of [
     ],
   ],
   [
-    'a copy that was begun is made again',
+    'an incomplete volume copy is repeated',
     { volumes: [volume('data')] },
     {
       volumes: new Map([
@@ -209,7 +209,7 @@ for (const [title, old, now, options, expected] of [
     ['volume data make'],
   ],
   [
-    'a copy made while it was in use is replaced by one that fits together',
+    'a live copy of a volume is replaced by a consistent copy',
     dbWorld,
     {
       volumes: new Map([
@@ -223,7 +223,7 @@ for (const [title, old, now, options, expected] of [
     ],
   ],
   [
-    'but not under containers that use it here',
+    'a live copy is not replaced while Shoal containers use it',
     dbWorld,
     {
       volumes: new Map([
@@ -237,7 +237,7 @@ for (const [title, old, now, options, expected] of [
     ],
   ],
   [
-    'a copy is made again when the old container was started since, though it stands still now',
+    'a volume is copied again if its stopped container has run since the last copy',
     {
       role: 'alone',
       images: [WEB],
@@ -271,14 +271,14 @@ for (const [title, old, now, options, expected] of [
     ],
   ],
   [
-    'a volume that somebody else filled here is left alone',
+    'a non-empty Shoal volume that was not created by a migration is skipped',
     { volumes: [volume('data')] },
     { volumes: new Map([['data', { labels: {}, isEmpty: false, isUsed: false }]]) },
     {},
     ['volume data there'],
   ],
   [
-    'volumes on other hosts are copied there: the old service is stopped for it',
+    'a service is stopped so that its volumes can be copied on other hosts',
     {
       ...dbWorld,
       nodes: [node('n1', 'h1'), node('n2', 'h2')],
@@ -293,7 +293,7 @@ for (const [title, old, now, options, expected] of [
     ],
   ],
   [
-    'and remembers where they are',
+    '--volumes-copied pins a stopped service to the host that has its volumes',
     {
       services: [{ ...db, Spec: stopped(db.Spec, ['h2']) }],
       nodes: [node('n1', 'h1'), node('n2', 'h2')],
@@ -303,7 +303,7 @@ for (const [title, old, now, options, expected] of [
     ['service db make: a constraint is added to pin the service to h2, which has its volume'],
   ],
   [
-    'a network that cannot be keeps its services from coming',
+    'an unsupported network blocks the migration of its services',
     {
       networks: [network('front', { Id: 'net1', IPAM: { Driver: 'other' } })],
       services: [service('api', {}, { TaskTemplate: { Networks: [{ Target: 'net1' }] } })],
@@ -316,7 +316,7 @@ for (const [title, old, now, options, expected] of [
     ],
   ],
   [
-    '--service takes what that one needs',
+    '--service migrates only that service and its dependencies',
     {
       networks: [network('front', { Id: 'net1' }), network('back')],
       services: [service('api', {}, { TaskTemplate: { Networks: [{ Target: 'net1' }] } }), web],
@@ -327,7 +327,7 @@ for (const [title, old, now, options, expected] of [
     ['image web:1 make', 'network front make', 'service api make: also keeps running in Docker'],
   ],
   [
-    'a worker has containers, volumes and images alone',
+    'the plan for a worker includes only containers, volumes and images',
     {
       role: 'worker',
       nodes: [],
@@ -342,7 +342,7 @@ for (const [title, old, now, options, expected] of [
     ],
   ],
   [
-    'labels and availability go to the node of the same hostname',
+    'labels and availability are copied to the node with the same hostname',
     {
       nodes: [
         node('n1', 'h1', { Labels: { disk: 'ssd' }, Availability: 'drain' }),
@@ -357,7 +357,7 @@ for (const [title, old, now, options, expected] of [
     ],
   ],
   [
-    'containers of one host, and who is started with --rm',
+    'standalone containers are migrated unless they were started with --rm',
     {
       role: 'alone',
       nodes: [],

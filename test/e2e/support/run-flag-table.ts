@@ -97,7 +97,7 @@ const limit = (v1: string, v2: string) =>
 const capabilities = "grep CapEff /proc/self/status | cut -f2 | sed 's/^0*//'";
 
 export const GROUPS: Readonly<Record<string, Group>> = {
-  'who it is': {
+  'identity and environment': {
     args: [
       ...words('--network none --name flags-who --hostname web.example --domainname nis.example'),
       ...words('--add-host db:192.0.2.7 --dns 192.0.2.53 --dns-search corp.example'),
@@ -299,7 +299,7 @@ export const GROUPS: Readonly<Record<string, Group>> = {
       'health-start-interval': { shown: '{{.Config.Healthcheck.StartInterval}}', as: '3s' },
     },
   },
-  'parts of another container': {
+  'resources shared with another container': {
     args: [
       ...words('--network none --volumes-from flags-donor:ro --pid container:flags-donor'),
       ...words('--ipc container:flags-donor --no-healthcheck'),
@@ -311,7 +311,7 @@ export const GROUPS: Readonly<Record<string, Group>> = {
       'no-healthcheck': { shown: '{{.Config.Healthcheck.Test}}', as: '[NONE]' },
     },
   },
-  'what this kernel has not': {
+  'features that the kernel lacks': {
     args: words('--network none --blkio-weight 300 --blkio-weight-device /dev/loop0:200'),
     warns: /does not support Block I\/O weight or .*does not support Block I\/O weight_device/s,
     flags: {

@@ -74,7 +74,7 @@ test('can() grants host access to admins and to users with the host permission',
   t.true(can(SOCKET_CALLER, 'change', object('host', 'h1')));
 });
 
-test('missingRight() names the caller, the object and the missing permission', (t) => {
+test('denialReason() names the caller, the object and the missing permission', (t) => {
   t.is(
     denialReason(caller('viewer'), 'change', object('service')),
     'viewer "ann" is not allowed to change service "shop_web": this requires the operator role',

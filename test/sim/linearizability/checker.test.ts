@@ -44,40 +44,53 @@ function tight(history: readonly RegisterOperation[]): string {
 }
 
 const GOOD: Readonly<Record<string, readonly RegisterOperation[]>> = {
-  'nothing happened': [],
-  'a read beside a write sees either': [put(1, 10, 7), get(2, 3, 0), get(4, 5, 7)],
+  'an empty history': [],
+  'a read concurrent with a write sees either value': [put(1, 10, 7), get(2, 3, 0), get(4, 5, 7)],
   'reads in overlapping writes agree on an order': [
     put(1, 10, 1),
     put(1, 10, 2),
     get(2, 3, 2),
     get(4, 5, 1),
   ],
-  'an unknown write shows late': [put(1, NEVER, 5), get(2, 3, 0), get(10, 11, 5)],
-  'an unknown write never shows': [put(1, NEVER, 5), put(2, 3, 6), get(4, 5, 6), get(8, 9, 6)],
-  'an unknown write shows after a later one': [
+  'a write of unknown outcome becomes visible late': [
+    put(1, NEVER, 5),
+    get(2, 3, 0),
+    get(10, 11, 5),
+  ],
+  'a write of unknown outcome never becomes visible': [
+    put(1, NEVER, 5),
+    put(2, 3, 6),
+    get(4, 5, 6),
+    get(8, 9, 6),
+  ],
+  'a write of unknown outcome becomes visible after a later write': [
     put(1, NEVER, 5),
     put(2, 3, 6),
     get(4, 5, 6),
     get(8, 9, 5),
   ],
-  'a swap that lost': [put(1, 2, 1), cas(3, 4, 2, 9, 0), get(5, 6, 1)],
-  'two swaps beside each other, one wins': [cas(1, 5, 0, 1, 1), cas(2, 6, 0, 2, 0), get(7, 8, 1)],
-  'an unknown swap explains what was read': [cas(1, NEVER, 0, 3, undefined), get(2, 3, 3)],
-  'keys are apart': [put(1, 2, 1, 0), put(3, 4, 2, 1), get(5, 6, 1, 0), get(5, 6, 2, 1)],
-  'a write of what is there comes later, and brings it back': [
+  'a failed swap': [put(1, 2, 1), cas(3, 4, 2, 9, 0), get(5, 6, 1)],
+  'one of two concurrent swaps succeeds': [cas(1, 5, 0, 1, 1), cas(2, 6, 0, 2, 0), get(7, 8, 1)],
+  'a swap of unknown outcome explains a read': [cas(1, NEVER, 0, 3, undefined), get(2, 3, 3)],
+  'keys are independent': [put(1, 2, 1, 0), put(3, 4, 2, 1), get(5, 6, 1, 0), get(5, 6, 2, 1)],
+  'a write of the current value takes effect later and restores it': [
     put(1, 2, 0),
     put(1, 2, 1),
     cas(3, 4, 0, 5, 1),
   ],
-  'what touches is concurrent': [put(1, 2, 7), get(2, 3, 0)],
+  'operations that share a timestamp are concurrent': [put(1, 2, 7), get(2, 3, 0)],
 };
 
 const BAD: Readonly<Record<string, readonly RegisterOperation[]>> = {
   'a stale read': [put(1, 2, 1), get(3, 4, 0)],
   'a lost write': [put(1, 2, 1), put(3, 4, 2), get(5, 6, 1)],
-  'a value from nowhere': [put(1, 2, 1), get(3, 4, 9)],
+  'a read of a value that was never written': [put(1, 2, 1), get(3, 4, 9)],
   'a read from the future': [get(1, 2, 5), put(3, 4, 5)],
-  'a read that goes back': [put(1, 20, 1), get(2, 3, 1), get(4, 5, 0)],
+  'a read that returns an older value than an earlier read': [
+    put(1, 20, 1),
+    get(2, 3, 1),
+    get(4, 5, 0),
+  ],
   'two readers see two orders': [
     put(1, 10, 1),
     put(1, 10, 2),
@@ -85,9 +98,9 @@ const BAD: Readonly<Record<string, readonly RegisterOperation[]>> = {
     get(13, 14, 2),
     get(15, 16, 1),
   ],
-  'two swaps from the same value, both won': [cas(1, 5, 0, 1, 1), cas(2, 6, 0, 2, 1)],
-  'a swap that won from a value long gone': [put(1, 2, 1), put(3, 4, 2), cas(5, 6, 1, 9, 1)],
-  'a swap that lost against the value it expected': [put(1, 2, 1), cas(3, 4, 1, 9, 0)],
+  'two swaps from the same value both succeed': [cas(1, 5, 0, 1, 1), cas(2, 6, 0, 2, 1)],
+  'a swap succeeds from an overwritten value': [put(1, 2, 1), put(3, 4, 2), cas(5, 6, 1, 9, 1)],
+  'a swap fails although the expected value is current': [put(1, 2, 1), cas(3, 4, 1, 9, 0)],
   'one write applied twice': [
     put(1, 9, 1),
     get(2, 3, 1),
@@ -95,15 +108,20 @@ const BAD: Readonly<Record<string, readonly RegisterOperation[]>> = {
     get(6, 7, 2),
     get(10, 11, 1),
   ],
-  'an unknown write that shows, goes and comes back': [
+  'a write of unknown outcome appears, disappears and reappears': [
     put(1, NEVER, 5),
     get(2, 3, 5),
     put(4, 5, 6),
     get(6, 7, 6),
     get(8, 9, 5),
   ],
-  'an unknown write that shows before it was made': [get(1, 2, 5), put(3, NEVER, 5)],
-  'bad in one key of two': [put(1, 2, 1, 0), get(3, 4, 1, 0), put(1, 2, 1, 1), get(3, 4, 0, 1)],
+  'a write of unknown outcome is visible before it was issued': [get(1, 2, 5), put(3, NEVER, 5)],
+  'a violation in one of two keys': [
+    put(1, 2, 1, 0),
+    get(3, 4, 1, 0),
+    put(1, 2, 1, 1),
+    get(3, 4, 0, 1),
+  ],
 };
 
 for (const [name, history] of Object.entries(GOOD)) {
