@@ -15,7 +15,7 @@ import { compactTo, snapshotDue } from '../../manager/raft/node/compaction.ts';
 import { DiskError, SimDisk } from './disk.ts';
 import { KvMachine } from './kv.ts';
 import { chain, type ObservedNode } from './raft-checks.ts';
-import { Desk } from './raft-desk.ts';
+import { PendingRequests } from './raft-requests.ts';
 import type { Answer, Packet, Place, Request, World } from './raft-world.ts';
 import type { SeededRandom } from './random.ts';
 
@@ -38,7 +38,7 @@ export class SimNode implements ObservedNode {
   readonly disk = new SimDisk();
   readonly #world: World<SimNode>;
   readonly #random: SeededRandom;
-  readonly #desk: Desk;
+  readonly #requests: PendingRequests;
   #core: Raft | undefined;
   /** Cached status of the core, which is cleared whenever the core changes. */
   #status: RaftStatus | undefined;
@@ -64,7 +64,7 @@ export class SimNode implements ObservedNode {
     this.#tickMs = world.settings.tickMs;
     this.#machine = this.#emptyMachine();
     this.disk.failSyncs(() => world.syncFails());
-    this.#desk = new Desk({
+    this.#requests = new PendingRequests({
       id,
       world,
       run: (action) => this.#do(action),
@@ -134,7 +134,7 @@ export class SimNode implements ObservedNode {
     this.#takingSnapshot = false;
     this.#staged.clear();
     this.#writing.clear();
-    this.#desk.clear();
+    this.#requests.clear();
     this.disk.crash(this.#random);
   }
 
@@ -231,10 +231,10 @@ export class SimNode implements ObservedNode {
   /** Handles a client request. If the node crashes, the client receives no response. */
   request(request: Request, answer: (answer: Answer) => void): void {
     this.#input(() => {
-      if (!this.#desk.take(request, answer)) return;
+      if (!this.#requests.take(request, answer)) return;
       const epoch = this.#epoch;
       this.#world.clock.later(this.#random.next() * this.#world.settings.batchMaxMs, () => {
-        if (this.#epoch === epoch) this.#input(() => this.#desk.flush());
+        if (this.#epoch === epoch) this.#input(() => this.#requests.flush());
       });
     });
   }
@@ -285,7 +285,7 @@ export class SimNode implements ObservedNode {
     this.#status = undefined;
     this.#world.checks.observe(this);
     const { role, term } = this.status();
-    this.#desk.lostBefore(role === 'leader' ? term : Number.POSITIVE_INFINITY);
+    this.#requests.lostBefore(role === 'leader' ? term : Number.POSITIVE_INFINITY);
   }
 
   /** A disk error always crashes the node. */
@@ -358,7 +358,7 @@ export class SimNode implements ObservedNode {
       this.#toApply = this.#toApply.filter((entry) => entry.index > index);
       this.#world.checks.applied(this.id, index, link);
       this.#world.checks.state(this.id, index, kv.digest());
-      this.#desk.restoredTo(index);
+      this.#requests.restoredTo(index);
     }
     this.#memory.append(ready.entries);
     this.#writing.clear();
@@ -431,7 +431,7 @@ export class SimNode implements ObservedNode {
     if (this.#failed('before-apply')) return;
     for (const entry of entries) this.#applyOne(entry);
     this.#world.checks.state(this.id, this.#machine.index, this.#machine.kv.digest());
-    this.#desk.answerReads();
+    this.#requests.answerReads();
     this.#status = undefined;
     this.#do((core) => core.applied(this.#machine.index));
     if (this.#failed('after-apply')) return;
@@ -466,15 +466,15 @@ export class SimNode implements ObservedNode {
       applied.kind === 'no-session'
         ? { kind: 'no-session' }
         : { kind: 'ok', output: applied.output };
-    this.#desk.applied(entry.index, entry.term, answer, applied.command);
+    this.#requests.applied(entry.index, entry.term, answer, applied.command);
   }
 
   #takeAnswers(ready: Ready): void {
     const { readStates, droppedReads } = ready;
-    for (const { context } of droppedReads) this.#desk.dropRead(context);
-    for (const { context, index } of readStates) this.#desk.readConfirmed(context, index);
-    for (const outcome of ready.forwarded) this.#desk.forwardEnded(outcome);
-    this.#desk.answerReads();
+    for (const { context } of droppedReads) this.#requests.dropRead(context);
+    for (const { context, index } of readStates) this.#requests.readConfirmed(context, index);
+    for (const outcome of ready.forwarded) this.#requests.forwardEnded(outcome);
+    this.#requests.answerReads();
   }
 
   // ----------------------------------------------------------------------------------- snapshots

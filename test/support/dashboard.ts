@@ -3,12 +3,12 @@ import { openDashboard } from '../../agent/api/dashboard/io/listener.ts';
 import { systemClock } from '../../shared/io/system.ts';
 import { silentLog } from '../../shared/log.ts';
 import type { EngineHost } from './engine-host.ts';
-import { PlayedPeople } from './people.ts';
+import { FakeAuthenticator } from './fake-authenticator.ts';
 import { signedByServerRoot } from './server-root.ts';
 
 /** Serves the dashboard for a test host in the same way as shoald. */
 export async function openHostDashboard(host: EngineHost) {
-  const people = new PlayedPeople();
+  const people = new FakeAuthenticator();
   const certificate = certificateOfCluster(
     async (csrPem, names) => signedByServerRoot(csrPem, names),
     () => ['localhost', '127.0.0.1', '::1'],

@@ -4,7 +4,15 @@ import { type Service, type Task, TaskState } from '../../../shared/gen/shoal/v1
 import { slotName } from '../../../shared/model/service/task-name.ts';
 import { taskStateName } from '../../../shared/model/service/task-state.ts';
 import type { Witness } from './containers.ts';
-import { holdsRoom, isOpen, lackOf, meets, placeOf, shallRun, stateOf } from './room.ts';
+import {
+  isSchedulable,
+  meets,
+  missingResource,
+  placeOf,
+  reservesResources,
+  shallRun,
+  stateOf,
+} from './placement.ts';
 import { DEADLINE_MS } from './specs.ts';
 import type { World } from './world.ts';
 
@@ -100,14 +108,14 @@ export class Observer implements Witness {
       this.#checkJobSize(task);
       return;
     }
-    if (!shallRun(task) && holdsRoom(task)) this.#givenUp.add(task.id);
+    if (!shallRun(task) && reservesResources(task)) this.#givenUp.add(task.id);
     if (shallRun(before) && task.desiredState === TaskState.SHUTDOWN)
       this.#checkCause(task, before);
     if (stateOf(task) === TaskState.ORPHANED) this.#givenUp.add(task.id);
     if (task.stopReason !== before.stopReason) this.#checkStop(task);
     const node = this.store.get('node', task.nodeId);
-    if (node === undefined || holdsRoom(before) || !holdsRoom(task)) return;
-    const lack = lackOf(this.store, node, task);
+    if (node === undefined || reservesResources(before) || !reservesResources(task)) return;
+    const lack = missingResource(this.store, node, task);
     if (lack !== undefined) this.#fail('over-booked', task, `exceeds ${lack}`);
     this.#checkAddresses(task);
   }
@@ -120,7 +128,7 @@ export class Observer implements Witness {
     const node = this.store.get('node', task.nodeId);
     const spec = this.store.get('service', task.serviceId)?.spec;
     if (stateOf(task) !== TaskState.RUNNING || node === undefined || spec === undefined) return;
-    if (!isOpen(node) || !meets(node, task.spec) || !meets(node, spec.task)) return;
+    if (!isSchedulable(node) || !meets(node, task.spec) || !meets(node, spec.task)) return;
     // The decision to stop may predate the last change of the node or the task.
     const changedMs = Math.max(node.meta?.updatedAtMs ?? 0, before.meta?.updatedAtMs ?? 0);
     if ((task.meta?.updatedAtMs ?? 0) - changedMs < RACE_MS) return;
@@ -142,7 +150,8 @@ export class Observer implements Witness {
   #checkStop(task: Task): void {
     const [why = ''] = task.stopReason?.split(/\W/) ?? [];
     this.#world.count(why);
-    if (!holdsRoom(task)) this.#fail('stop reason', task, `ended by itself, and is called ${why}`);
+    if (!reservesResources(task))
+      this.#fail('stop reason', task, `ended by itself, and is called ${why}`);
     if (why !== 'rebalanced') return;
     const key = `${slotName(task)}/${task.specVersion}/${task.nodeId}`;
     const times = (this.#moves.get(key) ?? 0) + 1;
@@ -155,7 +164,7 @@ export class Observer implements Witness {
     if (own.length === 0) return;
     for (const other of this.store.all('task')) {
       const isShared =
-        holdsRoom(other) &&
+        reservesResources(other) &&
         other.networks.some(({ addresses }) => addresses.some((one) => own.includes(one)));
       if (other !== task && isShared) this.#fail('addresses', task, `shares ${nameOf(other)}'s`);
     }

@@ -3,7 +3,7 @@ import { StoreTransaction } from '../../../shared/gen/shoal/v1/store.ts';
 import { newId } from '../../../shared/ids.ts';
 import { clusterFixture, networkFixture } from '../../support/objects.ts';
 import { Agent } from './agent.ts';
-import { differences } from './at-rest.ts';
+import { differences } from './final-checks.ts';
 import { LOOPS, type Loops, leaderOf, Manager } from './manager.ts';
 import { type Cluster, Nemesis } from './nemesis.ts';
 import { Observer } from './observer.ts';

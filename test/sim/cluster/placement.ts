@@ -15,11 +15,11 @@ export const shallRun = (task: Task): boolean => task.desiredState <= TaskState.
 /** Returns the task's slot, or its node for a global service. */
 export const placeOf = (task: Task): number | string => task.slot || task.nodeId;
 
-export function holdsRoom(task: Task): boolean {
+export function reservesResources(task: Task): boolean {
   return stateOf(task) >= TaskState.ASSIGNED && stateOf(task) <= TaskState.RUNNING;
 }
 
-export function isOpen({ status, spec }: Node): boolean {
+export function isSchedulable({ status, spec }: Node): boolean {
   return status?.state === NodeState.READY && spec?.availability === NodeAvailability.ACTIVE;
 }
 
@@ -37,9 +37,14 @@ const AMOUNTS: Readonly<Record<string, (of: Resources | undefined) => number>> =
 };
 
 /** Returns the resource that the node would lack if it also ran `task`, or undefined if the task fits. */
-export function lackOf(view: ReadView, node: Node, task: Task, gone?: Task): string | undefined {
+export function missingResource(
+  view: ReadView,
+  node: Node,
+  task: Task,
+  gone?: Task,
+): string | undefined {
   const others = [...view.tasksOfNode(node.id)].filter(
-    (one) => one !== task && one !== gone && holdsRoom(one),
+    (one) => one !== task && one !== gone && reservesResources(one),
   );
   const tasks = [task, ...others];
   for (const [name, amount] of Object.entries(AMOUNTS)) {
@@ -59,16 +64,16 @@ export function lackOf(view: ReadView, node: Node, task: Task, gone?: Task): str
  * Returns the nodes that could run another task like this one. If `gone` is given, checks only its node, without that
  * task.
  */
-export function nodesWithRoom(view: ReadView, like: Task, gone?: Task): Node[] {
+export function nodesWithCapacity(view: ReadView, like: Task, gone?: Task): Node[] {
   const task = { ...like, assignedResources: [] };
   const rules = neighbourRules(view, task.serviceName);
   return [...view.all('node')].filter(
     (node) =>
       (gone === undefined || gone.nodeId === node.id) &&
       (task.slot > 0 || task.nodeId === node.id) &&
-      isOpen(node) &&
+      isSchedulable(node) &&
       meets(node, task.spec) &&
-      lackOf(view, node, task, gone) === undefined &&
+      missingResource(view, node, task, gone) === undefined &&
       rules.every((passes) => passes(node)),
   );
 }
@@ -82,7 +87,7 @@ function neighbourRules(view: ReadView, own: string): ((node: Node) => boolean)[
       if (other === undefined) return [];
       const placeOf = (node?: Node) => (by === undefined ? node?.id : node?.spec?.labels.zone);
       const places = [...view.tasksOfService(view.byName('service', other)?.id ?? 'none')]
-        .filter((task) => holdsRoom(task) && shallRun(task))
+        .filter((task) => reservesResources(task) && shallRun(task))
         .map(({ nodeId }) => placeOf(view.get('node', nodeId)));
       if (other === own && places.length === 0) return [];
       return (node: Node) => places.includes(placeOf(node)) === (kind === 'near');

@@ -9,7 +9,7 @@ type PendingRead = Readonly<{ key: number; floor: number; reply: Reply }>;
 
 const ANSWERS_KEPT = 300;
 
-export type DeskPorts = Readonly<{
+export type PendingRequestsPorts = Readonly<{
   id: RaftId;
   world: Pick<World<never>, 'checks'>;
   /** Runs an action on the core and performs the resulting effects. */
@@ -21,8 +21,8 @@ export type DeskPorts = Readonly<{
 }>;
 
 /** Tracks the client requests that are waiting for Raft on one manager. A crash discards them all. */
-export class Desk {
-  readonly #ports: DeskPorts;
+export class PendingRequests {
+  readonly #ports: PendingRequestsPorts;
   readonly #writes = new Map<number, PendingWrite>();
   readonly #forwarded = new Map<number, Readonly<{ command: number; reply: Reply }>>();
   readonly #asked = new Map<number, PendingRead>();
@@ -32,7 +32,7 @@ export class Desk {
   /** Writes that will be proposed together as one batch. */
   #batch: Readonly<{ request: WriteRequest; reply: Reply }>[] = [];
   #nextContext = 1;
-  constructor(ports: DeskPorts) {
+  constructor(ports: PendingRequestsPorts) {
     this.#ports = ports;
   }
 

@@ -3,7 +3,7 @@ import { type Caller, SOCKET_CALLER } from '../../shared/access/caller.ts';
 import { ShoalError } from '../../shared/errors.ts';
 
 /** A fake authenticator with the admin `ann` and the viewer `vera`. Each user's initial password is their name. */
-export class PlayedPeople implements Authenticator {
+export class FakeAuthenticator implements Authenticator {
   readonly sessions = new Map<string, Caller>();
   readonly #passwords = new Map([
     ['ann', 'ann'],

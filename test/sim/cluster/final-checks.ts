@@ -11,7 +11,15 @@ import { isJob } from '../../../shared/model/jobs/jobs.ts';
 import { replicasOf } from '../../../shared/model/service/replicas.ts';
 import type { Cluster } from './nemesis.ts';
 import { nameOf, type Observer } from './observer.ts';
-import { holdsRoom, isOpen, meets, nodesWithRoom, placeOf, shallRun, stateOf } from './room.ts';
+import {
+  isSchedulable,
+  meets,
+  nodesWithCapacity,
+  placeOf,
+  reservesResources,
+  shallRun,
+  stateOf,
+} from './placement.ts';
 import type { Breach } from './world.ts';
 
 type Faults = Generator<readonly [rule: string, detail: string]>;
@@ -46,7 +54,7 @@ function* ofTask(view: ReadView, task: Task): Faults {
   if (!shallRun(task)) {
     if (stateOf(task) <= TaskState.RUNNING) yield [SPECS, `${name} does not stop`];
   } else if (isPending(task)) {
-    const [free] = nodesWithRoom(view, task);
+    const [free] = nodesWithCapacity(view, task);
     if (!task.status?.err) yield ['pending', `${name} has no reason`];
     if (free !== undefined) yield ['pending', `${name} fits on ${free.id}: ${task.status?.err}`];
   } else if (stateOf(task) !== TaskState.RUNNING || task.jobIteration !== undefined) {
@@ -65,7 +73,7 @@ function* ofPriority(view: ReadView, service: Service, waiting: Task | undefined
     if (priorityOf(other) >= priorityOf(service) || update?.order === 'start-first') continue;
     const tasks = [...view.tasksOfService(other.id)].filter(shallRun);
     if (tasks.some(isPending) || service.spec?.labels['shoal.place-near'] === name) continue;
-    const victim = tasks.find((task) => nodesWithRoom(view, waiting, task).length > 0);
+    const victim = tasks.find((task) => nodesWithCapacity(view, waiting, task).length > 0);
     if (victim) yield ['pending', `${nameOf(waiting)} could displace ${nameOf(victim)}`];
   }
 }
@@ -79,7 +87,7 @@ function* ofService(view: ReadView, service: Service, tasks: readonly Task[]): F
     if (bare !== undefined) yield [SPECS, `no task on ${bare}`];
   } else if (places.size !== replicas) yield [SPECS, `${places.size} of ${replicas} replicas`];
   for (const [place, own] of places) {
-    if (own.filter(holdsRoom).length > 1) yield [SPECS, `slot ${place} runs twice`];
+    if (own.filter(reservesResources).length > 1) yield [SPECS, `slot ${place} runs twice`];
   }
   if (updateStatus !== undefined && !updateStatus.state.endsWith('completed')) {
     const { message } = updateStatus;
@@ -100,7 +108,7 @@ function* ofService(view: ReadView, service: Service, tasks: readonly Task[]): F
 
 function isCurrent(view: ReadView, { spec }: Service, task: Task): boolean {
   const node = view.get('node', task.nodeId);
-  if (node !== undefined && isOpen(node) && !meets(node, spec?.task)) return false;
+  if (node !== undefined && isSchedulable(node) && !meets(node, spec?.task)) return false;
   return sameValue({ ...task.spec, placement: 0 }, { ...spec?.task, placement: 0 });
 }
 
@@ -114,7 +122,7 @@ function* ofSpread(view: ReadView, { id, spec }: Service, tasks: readonly Task[]
   const isByZone = spec.task?.placement?.spreadOver.length === 1;
   const zoneOf = (nodeId: string) => isByZone && view.get('node', nodeId)?.spec?.labels.zone;
   const failed = [...view.tasksOfService(id)].filter((task) => stateOf(task) === TaskState.FAILED);
-  const free = nodesWithRoom(view, { ...first, spec: spec.task });
+  const free = nodesWithCapacity(view, { ...first, spec: spec.task });
   // No task moves if the scheduler could choose a node that the rebalancer avoids.
   if (free.some((to) => failed.filter(({ nodeId }) => nodeId === to.id).length > 1)) return;
   for (const { id: to } of free) {
@@ -144,7 +152,9 @@ function* ofJob(observer: Observer, service: Service, tasks: readonly Task[]): F
 }
 
 function nodesFor(view: ReadView, { spec }: Service): string[] {
-  const nodes = [...view.all('node')].filter((node) => isOpen(node) && meets(node, spec?.task));
+  const nodes = [...view.all('node')].filter(
+    (node) => isSchedulable(node) && meets(node, spec?.task),
+  );
   return nodes.map(({ id }) => id);
 }
 
@@ -153,7 +163,7 @@ function* ofHost(view: ReadView, host: string, running: readonly Task[]): Faults
   if (node === undefined) return;
   if (node.status?.state !== NodeState.READY) yield [SPECS, 'the node is not ready'];
   const real = new Set(running.map(nameOf));
-  const stored = new Set([...view.tasksOfNode(host)].filter(holdsRoom).map(nameOf));
+  const stored = new Set([...view.tasksOfNode(host)].filter(reservesResources).map(nameOf));
   for (const name of [...real, ...stored]) {
     if (real.has(name) && stored.has(name)) continue;
     yield [SPECS, `${name} runs ${real.has(name) ? 'on the host' : 'in the store'} only`];
