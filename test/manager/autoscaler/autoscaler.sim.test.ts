@@ -9,7 +9,7 @@ import { NotLeaderError } from '../../../shared/errors.ts';
 import type { SampleBatch } from '../../../shared/gen/shoal/v1/peer.ts';
 import { SimulatedCluster } from '../../support/leader.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
-import { Outside, scaledService } from './leading.ts';
+import { Outside, scaledService } from './leader-fixture.ts';
 
 const SECOND_MS = 1_000;
 

@@ -12,7 +12,7 @@ import {
   S,
   shareIn,
   tasksIn,
-} from './support/ask.ts';
+} from './support/decisions.ts';
 
 /**
  * Settings for the tests of HPA v2 behaviors (stabilization windows, rate policies and limits) and Knative's panic

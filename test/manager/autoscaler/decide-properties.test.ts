@@ -27,7 +27,7 @@ import {
   requests,
   S,
   type TaskRow,
-} from './support/ask.ts';
+} from './support/decisions.ts';
 
 const load = fc.double({ min: 0, max: 5, noNaN: true });
 const policy: fc.Arbitrary<ScalingPolicy> = fc.record({

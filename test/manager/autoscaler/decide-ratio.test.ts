@@ -9,7 +9,7 @@ import {
   NOW,
   plain,
   requests,
-} from './support/ask.ts';
+} from './support/decisions.ts';
 
 /**
  * Cases from the replica calculator of Kubernetes HPA v2, first for one metric and then for several. Stabilization,

@@ -1,6 +1,16 @@
 import test from 'ava';
 import { MANUAL_SCALE_HOLD_MS } from '../../../shared/model/autoscale/autoscale.ts';
-import { type Answer, type Ask, ask, broken, cpu, list, NOW, requests, S } from './support/ask.ts';
+import {
+  type Answer,
+  type Ask,
+  ask,
+  broken,
+  cpu,
+  list,
+  NOW,
+  requests,
+  S,
+} from './support/decisions.ts';
 
 /** Tests scaling to and from zero as in KEDA, and the conditions that hold back a decision. */
 const zero = { min: 0, max: 10, metrics: [list(5)], cooldownToZeroNs: 300 * S };

@@ -7,7 +7,7 @@ import { Autoscaling, type ServiceSpec, TaskState } from '../../../shared/gen/sh
 import { withReplicas } from '../../../shared/model/service/replicas.ts';
 import { fixtureId, networkFixture, serviceFixture, taskOf } from '../../support/objects.ts';
 import { storeFixture } from '../../support/store.ts';
-import { lead, PUBLISHED, readyTasks, scaledService } from './leading.ts';
+import { lead, PUBLISHED, readyTasks, scaledService } from './leader-fixture.ts';
 
 test('load above the target raises the replica count and records the reason', async (t) => {
   const service = scaledService({ replicas: 2 });

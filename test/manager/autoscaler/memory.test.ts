@@ -4,7 +4,7 @@ import { downLimit, upLimit } from '../../../manager/autoscaler/rates.ts';
 import type { Recommendation, ScaleEvent } from '../../../shared/gen/shoal/v1/autoscale.ts';
 import { withAutoscaleDefaults } from '../../../shared/model/autoscale/autoscale.ts';
 import fc from '../../support/properties.ts';
-import { memory, NOW, plain, rec, S, tasksIn } from './support/ask.ts';
+import { memory, NOW, plain, rec, S, tasksIn } from './support/decisions.ts';
 
 const WINDOW_MS = 120_000;
 /** Length of one time slot, which is the most that merging can shift an entry. */

@@ -5,7 +5,7 @@ import {
   persistedMemory,
   shouldPersistMemory,
 } from '../../../manager/autoscaler/persisted-memory.ts';
-import { memory, NOW, rec } from './support/ask.ts';
+import { memory, NOW, rec } from './support/decisions.ts';
 
 const at = (secondsAgo: number) => NOW - secondsAgo * 1000;
 const recommended = (...recommendations: ReturnType<typeof rec>[]) => memory({ recommendations });

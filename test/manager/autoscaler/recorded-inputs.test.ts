@@ -2,7 +2,7 @@ import test from 'ava';
 import { decodeInputs } from '../../../manager/autoscaler/recorded-inputs.ts';
 import { replay } from '../../../manager/autoscaler/replay.ts';
 import { ScaleRecord } from '../../../shared/gen/shoal/v1/autoscale.ts';
-import { askAndKeep, cpu, requests } from './support/ask.ts';
+import { askAndKeep, cpu, requests } from './support/decisions.ts';
 
 /** Decision inputs in the older log format, from before they were stored in rows. */
 const BY_TASK = {

@@ -29,7 +29,7 @@ import {
   taskOf,
 } from '../../support/objects.ts';
 import { storeFixture } from '../../support/store.ts';
-import { ask, broken, cpu, list, plain, requests } from '../autoscaler/support/ask.ts';
+import { ask, broken, cpu, list, plain, requests } from '../autoscaler/support/decisions.ts';
 
 const sinkConfig = (settings: object = {}) => {
   const data = Buffer.from(JSON.stringify({ type: 'redis', url: 'redis:6379', ...settings }));

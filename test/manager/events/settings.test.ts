@@ -47,7 +47,7 @@ test('parseSink() names the invalid key', (t) => {
   t.throws(() => parseSink(Buffer.from('type: nats')), { message: /not valid JSON/ });
 });
 
-test('only a config that declares a sink is validated on creation', async (t) => {
+test('config data is validated as a sink only if the config has the sink label', async (t) => {
   const { create } = await controlFixture();
   const config = (labels: Record<string, string>, data: string) =>
     create(

@@ -240,7 +240,7 @@ test('a node that cannot resume a broken stream is reported', async (t) => {
   t.is(await end, incomplete('node n1 is not available'));
 });
 
-test('a broken stream from a down node counts as finished', async (t) => {
+test('a broken stream from an unavailable node ends the subscription as incomplete', async (t) => {
   const the = await setUp([task('t1', 'n1')], ['n1']);
   const { lines, end } = reading(the.broker.subscribe(request(), new AbortController().signal));
   await settle();

@@ -118,7 +118,7 @@ test('the loop stops on its signal, even during a write', async (t) => {
   t.is(rounds(), before);
 });
 
-test('cutUnits() keeps the order, keeps units whole and stays below both limits', (t) => {
+test('batchUnits() keeps the order, keeps units whole and stays below both limits', (t) => {
   const service = serviceFixture({
     spec: { task: taskSpecFixture({ container: { image: 'x'.repeat(1000) } }) },
   });

@@ -3,7 +3,7 @@ import { ConsensusClient } from '../../../manager/raft/client/consensus-client.t
 import { type NodeStatus, pack, type ToNode } from '../../../manager/raft/node/protocol.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { noPulse } from '../../support/pulse.ts';
-import { id } from './letters.ts';
+import { id } from './member-ids.ts';
 
 const LARGEST_BYTES = 1_536 << 10;
 

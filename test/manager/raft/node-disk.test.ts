@@ -2,7 +2,7 @@
 import test from 'ava';
 import { DEFAULT_TIMING } from '../../../manager/raft/node/node-start.ts';
 import { pack } from '../../../manager/raft/node/protocol.ts';
-import { id, member } from './letters.ts';
+import { id, member } from './member-ids.ts';
 import { alone, append, entry, follower, World } from './node-world.ts';
 
 test('the state is requested when a snapshot is due, and the log is then compacted', async (t) => {

@@ -22,7 +22,7 @@ import { type FromNode, pack } from '../../../manager/raft/node/protocol.ts';
 import type { RaftMember } from '../../../shared/gen/shoal/v1/peer.ts';
 import { silentLog } from '../../../shared/log.ts';
 import { noPulse } from '../../support/pulse.ts';
-import { id, member } from './letters.ts';
+import { id, member } from './member-ids.ts';
 
 /** Fake storage for testing one node. Like the fake links and client, it records its calls in order. */
 export class Disk implements NodeStorage {

@@ -124,7 +124,7 @@ for (const [what, cluster, budget, expected, reason] of [
     [3, 0],
   ],
 ] as const satisfies readonly (readonly [string, Cluster, number, readonly number[], RegExp?])[]) {
-  test(`chooseMoves(): ${what}`, async (t) => {
+  test(`movesFor(): ${what}`, async (t) => {
     const { choose, carryOut, counts } = await clusterOf(cluster);
     const moves = choose(budget);
     await carryOut(moves);

@@ -74,7 +74,7 @@ test('a service with the default priority preempts a service with a negative pri
   await cluster.stopLeading();
 });
 
-test('a global service loses no more tasks at a time than its updates stop', async (t) => {
+test('preemption stops no more tasks of a global service at a time than an update would', async (t) => {
   const cluster = await SimulatedCluster.start({ nodes: 4 });
   const { spec, ...rest } = service('agents', 1, 6);
   const agents = { ...rest, spec: { ...spec, mode: { $case: 'global', value: {} } } } as Service;

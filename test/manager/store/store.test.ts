@@ -234,7 +234,7 @@ test('many reports about a task keep one copy of its spec, shared with its servi
   t.is(replica.get('task', task.id)?.spec, replica.get('service', service.id)?.spec?.task);
 });
 
-test('a decision is appended to the scaling log of its service, without duplicate copies', (t) => {
+test('a decision is appended to the scaling log of its service, which stays bounded', (t) => {
   const store = new Store();
   const web = named('web');
   const decide = (atMs: number, setReplicas?: number) =>

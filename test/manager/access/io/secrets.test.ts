@@ -1,7 +1,7 @@
 import test from 'ava';
 import { systemSecrets } from '../../../../manager/access/io/secrets.ts';
 
-test('a password matches only its own salted hash, in any Unicode normalization form', async (t) => {
+test('a password matches only its own salted hash, even with decomposed Unicode characters', async (t) => {
   const secrets = systemSecrets();
   const hash = await secrets.hashPassword('pässword 1');
   t.regex(hash, /^scrypt\$32768\$8\$3\$/);

@@ -11,7 +11,7 @@ import {
   snapshotDue,
 } from '../../../../manager/raft/node/compaction.ts';
 import { entry, logOf } from '../group.ts';
-import { id } from '../letters.ts';
+import { id } from '../member-ids.ts';
 
 const ALL = Number.MAX_SAFE_INTEGER;
 const at = (index: number, term: number): SnapshotMeta => ({ index, term, confState: EMPTY_CONF });

@@ -109,7 +109,7 @@ test('a commit index hint is durable no later than the entries that follow it', 
   t.deepEqual([entries.length, hardState.commit], [4, 3]);
 });
 
-test('an outgoing snapshot survives changes to the log until it is handed over', (t) => {
+test('a received snapshot survives local snapshots and compactions until it is installed', (t) => {
   const disk = new SimDisk();
   const log = begin(disk);
   log.append({ hardState: hard(1, 10), entries: range(1, 10) });

@@ -16,7 +16,7 @@ import {
   MemberRegistry,
   reachable,
 } from '../../../../manager/raft/node/members.ts';
-import { id, member } from '../letters.ts';
+import { id, member } from '../member-ids.ts';
 
 const change = (index: number, kind: ConfChange['kind'], letter: string): Entry => ({
   index,

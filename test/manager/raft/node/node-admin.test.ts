@@ -16,7 +16,7 @@ import type {
 import { MemberRegistry } from '../../../../manager/raft/node/members.ts';
 import { NodeAdmin } from '../../../../manager/raft/node/node-admin.ts';
 import type { FromNode } from '../../../../manager/raft/node/protocol.ts';
-import { id, member } from '../letters.ts';
+import { id, member } from '../member-ids.ts';
 
 /** A fake core whose state the test sets. It records the calls that it receives. */
 class Core {

@@ -11,7 +11,7 @@ import {
 } from '../../../../manager/raft/node/node-start.ts';
 import { entry } from '../group.ts';
 import { SimDisk } from '../io/sim-disk.ts';
-import { id, member } from '../letters.ts';
+import { id, member } from '../member-ids.ts';
 
 const open = (disk: SimDisk) => new WalLog(disk, new LogKeys(disk, undefined));
 const config = (start: NodeStart, clusterId = 'c') => ({

@@ -4,7 +4,7 @@ import type { Message, SnapshotMeta } from '../../../../manager/raft/core/types.
 import { encodeDirectory } from '../../../../manager/raft/node/members.ts';
 import { DEFAULT_TIMING } from '../../../../manager/raft/node/node-start.ts';
 import { pack } from '../../../../manager/raft/node/protocol.ts';
-import { id, member } from '../letters.ts';
+import { id, member } from '../member-ids.ts';
 import { alone, append, Disk, entry, follower, World } from '../node-world.ts';
 
 test('a single member leads immediately and acknowledges a write after it is synced', (t) => {

@@ -1,7 +1,7 @@
 import test from 'ava';
 import { SnapshotBackoff } from '../../../../manager/raft/node/snapshot-backoff.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
-import { id } from '../letters.ts';
+import { id } from '../member-ids.ts';
 
 function paced() {
   const clock = new ManualClock();
