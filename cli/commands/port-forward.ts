@@ -22,7 +22,7 @@ export const portForward = command({
     const address = flags.address ?? '127.0.0.1';
     for (const { local, remote } of ports.map(parseForward)) {
       const { at, to } = await forwardPort(engine, { address, local, name, remote });
-      printLine(`forwarding ${at} to port ${remote} of ${to}`);
+      printLine(`${at} forwards to port ${remote} of ${to}`);
     }
   },
 });

@@ -145,7 +145,7 @@ test.serial('shoal cp and shoal port-forward reach a task', async (t) => {
   const addresses = await new Promise<string[]>((resolve) => {
     forward.stdout.on('data', (data) => {
       said += data;
-      const found = [...said.matchAll(/^forwarding (\S+:\d+) to port 8[01] of web.h3$/gm)];
+      const found = [...said.matchAll(/^(\S+:\d+) forwards to port 8[01] of web.h3$/gm)];
       if (found.length === 2) resolve(found.map(([, address = '']) => address));
     });
   });

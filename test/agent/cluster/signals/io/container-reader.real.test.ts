@@ -15,6 +15,7 @@ const PERIOD_US = 100_000;
 const ID = 'box';
 const v1 = cgroupMounts();
 /** The cgroup v2 tree reports CPU time for every cgroup, even if the controllers are attached to v1. */
+let cgroupCount = 0;
 const UNIFIED = '/sys/fs/cgroup/unified';
 const env = { PATH: '/usr/sbin:/usr/bin:/sbin:/bin' };
 
@@ -23,7 +24,7 @@ async function withBusyBox(
   trees: readonly string[],
   work: (parent: string, pid: number) => Promise<void>,
 ): Promise<void> {
-  const parent = `shoal-test-${process.pid}-${t.title.length}`;
+  const parent = `shoal-test-${process.pid}-${++cgroupCount}`;
   const folders = trees.flatMap((tree) => [join(tree, parent), join(tree, parent, ID)]);
   let child: ChildProcess | undefined;
   for (const folder of folders) mkdirSync(folder);
