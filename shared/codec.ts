@@ -11,7 +11,21 @@ export type Codec<T> = Readonly<{
   decode(json: unknown, path: string): T;
   /** Returns undefined to omit the field. */
   encode(value: T): unknown;
+  /** The JSON type, from which `npm run docs` derives the OpenAPI schemas. Custom codecs can omit it. */
+  shape?: Shape | undefined;
 }>;
+
+export type Shape =
+  | 'string'
+  | 'boolean'
+  | 'number'
+  | Readonly<{ kind: 'integer'; low: number; high: number }>
+  | Readonly<{ kind: 'list' | 'map'; item: Shape | undefined }>
+  | Readonly<{ kind: 'struct' | 'exact'; table: ShapeTable }>;
+
+type ShapeTable = Readonly<
+  Record<string, readonly [jsonName: string, codec: Pick<Codec<unknown>, 'shape'>]>
+>;
 
 export function invalidJson(path: string, expected: string, json: unknown): ShoalError {
   const found = json === null ? 'null' : Array.isArray(json) ? 'a list' : `a ${typeof json}`;
@@ -25,8 +39,13 @@ export function invalidJson(path: string, expected: string, json: unknown): Shoa
 const missing = (json: unknown): json is null | undefined => json === null || json === undefined;
 
 /** Returns a codec that passes values through unchanged and decodes a missing value as `zero`. */
-function plain<T>(zero: T, expected: string, accepts: (json: unknown) => json is T): Codec<T> {
+function plain<T extends string | boolean | number>(
+  zero: T,
+  expected: string,
+  accepts: (json: unknown) => json is T,
+): Codec<T> {
   return {
+    shape: typeof zero as Shape,
     decode(json, path) {
       if (missing(json)) return zero;
       if (!accepts(json)) throw invalidJson(path, expected, json);
@@ -53,6 +72,7 @@ export const ratio = plain(
  */
 export function whole(low: number, high: number): Codec<number> {
   return {
+    shape: { kind: 'integer', low, high },
     decode(json, path) {
       if (missing(json)) return 0;
       if (typeof json !== 'number') throw invalidJson(path, 'a whole number', json);
@@ -74,6 +94,7 @@ export const int32 = whole(-0x8000_0000, 0x7fff_ffff);
 
 export function list<T>(item: Codec<T>): Codec<T[]> {
   return {
+    shape: { kind: 'list', item: item.shape },
     decode(json, path) {
       if (missing(json)) return [];
       if (!Array.isArray(json)) throw invalidJson(path, 'a list', json);
@@ -87,6 +108,7 @@ export const texts = list(text);
 
 export function mapOf<T>(item: Codec<T>): Codec<{ [key: string]: T }> {
   return {
+    shape: { kind: 'map', item: item.shape },
     decode(json, path) {
       if (missing(json)) return {};
       if (!isObject(json)) throw invalidJson(path, 'an object', json);
@@ -117,6 +139,7 @@ export const base64: Codec<Buffer> = {
 /** Omits empty values when encoding, like Go's `omitempty`. */
 export function sparse<T>(inner: Codec<T>): Codec<T> {
   return {
+    shape: inner.shape,
     decode: inner.decode,
     encode: (value) => (isEmpty(value) ? undefined : inner.encode(value)),
   };
@@ -125,6 +148,7 @@ export function sparse<T>(inner: Codec<T>): Codec<T> {
 /** Distinguishes an absent value from a zero value, like a pointer field in Go. */
 export function maybe<T>(inner: Codec<T>): Codec<T | undefined> {
   return {
+    shape: inner.shape,
     decode: (json, path) => (missing(json) ? undefined : inner.decode(json, path)),
     encode: (value) => (value === undefined ? undefined : inner.encode(value)),
   };
@@ -158,6 +182,7 @@ export function via<A, B>(
   encode: (value: B) => A,
 ): Codec<B> {
   return {
+    shape: inner.shape,
     decode: (json, path) => decode(inner.decode(json, path), path),
     encode: (value) => inner.encode(encode(value)),
   };
@@ -181,6 +206,7 @@ export function struct<T extends object>(
   for (const [key, [name, codec]] of fields) byName.set(name.toLowerCase(), [key, codec]);
   const refusedNames = new Set(refused.map((name) => name.toLowerCase()));
   return {
+    shape: { kind: 'struct', table: table as ShapeTable },
     decode(json, path) {
       const at = (name: string) => (path === '' ? name : `${path}.${name}`);
       const given = new Map<string, unknown>();
@@ -216,6 +242,7 @@ export function exact<T extends object>(table: FieldTable<T>): Codec<T> {
   const names = Object.values<readonly [string, unknown]>(table).map(([name]) => name);
   const known = new Set(names.map((name) => name.toLowerCase()));
   return {
+    shape: { kind: 'exact', table: table as ShapeTable },
     decode(json, path) {
       const unknown = isObject(json)
         ? Object.keys(json).find((name) => !known.has(name.toLowerCase()))

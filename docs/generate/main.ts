@@ -8,6 +8,7 @@ import { parseArgs } from 'node:util';
 import { renderCli } from './cli.ts';
 import { renderLabels } from './labels.ts';
 import { renderMetrics } from './metrics.ts';
+import { renderOpenApi } from './openapi/document.ts';
 import type { Page } from './page.ts';
 import { renderSettings } from './settings.ts';
 import { renderVersions } from './versions.ts';
@@ -17,6 +18,7 @@ const PAGES: readonly Page[] = [
   { path: 'docs/reference/cli.md', render: renderCli },
   { path: 'docs/reference/labels.md', render: renderLabels },
   { path: 'docs/reference/metrics.md', render: renderMetrics },
+  { path: 'docs/reference/openapi.yaml', render: renderOpenApi },
   { path: 'docs/reference/settings.md', render: renderSettings },
   { path: 'docs/reference/versions.md', render: renderVersions },
 ];

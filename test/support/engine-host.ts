@@ -6,6 +6,7 @@ import { execFile } from 'node:child_process';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
+import type { UserAdministration } from '../../agent/api/access/user-administration.ts';
 import { ContextCache } from '../../agent/api/buildkit/io/context-cache.ts';
 import { openSessionInputs } from '../../agent/api/buildkit/io/open-session-inputs.ts';
 import { BuildkitServer } from '../../agent/api/buildkit/io/server.ts';
@@ -194,6 +195,10 @@ export class EngineHost {
   readonly health = new HealthStore();
   /** Calls the API directly, without a socket. */
   readonly dispatch: Dispatch;
+  /** The patterns of all registered routes. */
+  readonly routePatterns: readonly string[];
+  /** Stub for the manager's user administration. */
+  userAdministration: UserAdministration | undefined;
   readonly #server: EngineServer;
 
   static async start(tcpHosts: readonly TcpHost[] = []): Promise<EngineHost> {
@@ -279,6 +284,7 @@ export class EngineHost {
       membership,
       access: new ControlAccess(membership, () => this.#client()),
       people: () => {
+        if (this.userAdministration !== undefined) return this.userAdministration;
         throw new ShoalError('unimplemented', 'users are not part of this host');
       },
       images: this.images,
@@ -354,10 +360,12 @@ export class EngineHost {
       hosts: { send: (_place: unknown, call: RelayedCall) => sendTo(far, call) },
       nodeId: () => this.self.id,
     };
-    this.dispatch = engineDispatch([
+    const served = [
       ...relayedRoutes(routes, { ...relay, runtime, log: silentLog }),
       ...volumeRoutesOfNodes(routes, relay),
-    ]);
+    ];
+    this.routePatterns = served.map(([pattern]) => pattern);
+    this.dispatch = engineDispatch(served);
     this.#server = new EngineServer(this.dispatch, {
       socketPath: this.socketPath,
       tcpHosts,

@@ -21,13 +21,13 @@ const FIELDS = {
 } as const;
 
 type Cron = { [K in keyof typeof FIELDS]: ReturnType<(typeof FIELDS)[K][1]['decode']> };
-const settings = exact<Cron>(FIELDS);
+export const cronSettings = exact<Cron>(FIELDS);
 
 /** Null removes the schedule. Undefined leaves the schedule to the labels. */
 export type CronField = Cron | null | undefined;
 
 export const cronField: Codec<CronField> = {
-  decode: (json, path) => (json === null ? null : maybe(settings).decode(json, path)),
+  decode: (json, path) => (json === null ? null : maybe(cronSettings).decode(json, path)),
   encode: () => undefined,
 };
 
@@ -54,7 +54,7 @@ export function withCron(spec: ServiceSpec, cron: CronField): ServiceSpec {
 export function cronJson(spec: ServiceSpec): unknown {
   const cron = cronOf(spec);
   if (cron === undefined) return undefined;
-  return settings.encode({
+  return cronSettings.encode({
     schedule: spec.labels[CRON_SCHEDULE_LABEL] ?? '',
     'time-zone': cron.timezone || 'UTC',
     concurrency: cron.concurrency,

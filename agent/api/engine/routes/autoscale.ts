@@ -51,7 +51,7 @@ async function inspect(deps: Deps, call: Call): Promise<Reply> {
  * The request has either the whole `Autoscale` field (null removes it), or settings to set and unset in the current
  * configuration.
  */
-const changeRequest = exact<{
+export const changeRequest = exact<{
   autoscale: AutoscaleSpec | undefined;
   set: { [key: string]: string };
   unset: string[];

@@ -27,14 +27,14 @@ import { checkVersionGates } from '../version-gates.ts';
 
 type Deps = Pick<EngineDeps, 'access' | 'membership'>;
 
-const policyJson = struct<ImagePolicy>({
+export const policyJson = struct<ImagePolicy>({
   keysPem: ['Keys', texts],
   repositories: ['Repositories', texts],
   vulnerabilityDb: ['VulnerabilityDb', sparse(text)],
   leastSeverity: ['LeastSeverity', sparse(text)],
 });
 
-const scheduleJson = struct<Omit<BackupSchedule, 'requests'>>({
+export const scheduleJson = struct<Omit<BackupSchedule, 'requests'>>({
   schedule: ['Schedule', text],
   timeZone: ['TimeZone', text],
   target: ['Target', text],
@@ -49,7 +49,7 @@ const scheduleJson = struct<Omit<BackupSchedule, 'requests'>>({
   keepForMs: ['KeepForMs', int64],
 });
 
-const statusJson = struct<BackupStatus>({
+export const statusJson = struct<BackupStatus>({
   doneUntilMs: ['DoneUntilMs', int64],
   requests: ['Requests', uint32],
   madeAtMs: ['MadeAtMs', int64],

@@ -6,11 +6,11 @@ import { registryAuth } from '../registry-auth.ts';
 
 type Deps = Pick<EngineDeps, 'images' | 'trust'>;
 
-const added = struct<{ payload: string; signature: string }>({
+export const signatureRequest = struct<{ payload: string; signature: string }>({
   payload: ['Payload', text],
   signature: ['Signature', text],
 });
-const wanted = struct<{ keys: string[] }>({ keys: ['Keys', texts] });
+export const verifyRequest = struct<{ keys: string[] }>({ keys: ['Keys', texts] });
 
 /** Routes for image signatures, which Docker's API does not have. Signing keys never leave the client. */
 export function signatureRoutes(deps: Deps): Route[] {
@@ -40,7 +40,7 @@ async function list(deps: Deps, call: Call): Promise<Reply> {
  * no registry.
  */
 async function add(deps: Deps, call: Call): Promise<Reply> {
-  const { payload, signature } = added.decode(await call.json(), '');
+  const { payload, signature } = signatureRequest.decode(await call.json(), '');
   const bytes = Buffer.from(payload, 'base64');
   const candidate = await candidateOf(deps, call);
   const storedAs = await deps.trust.add(candidate, { payload: bytes, signature }, call.signal);
@@ -48,7 +48,7 @@ async function add(deps: Deps, call: Call): Promise<Reply> {
 }
 
 async function verify(deps: Deps, call: Call): Promise<Reply> {
-  const { keys } = wanted.decode(await call.json(), '');
+  const { keys } = verifyRequest.decode(await call.json(), '');
   if (keys.length === 0) throw new HttpError(400, 'Keys: at least one public key is required');
   const candidate = await candidateOf(deps, call);
   await deps.trust.verify(candidate, keys, call.signal);

@@ -40,14 +40,16 @@ const PERMISSIONS = {
   labels: ['Labels', texts],
 } as const;
 
-const userRequest = exact<Permissions & { name: string; mayUseHosts: boolean; password: string }>({
+export const userRequest = exact<
+  Permissions & { name: string; mayUseHosts: boolean; password: string }
+>({
   name: ['Name', text],
   ...PERMISSIONS,
   mayUseHosts: ['Hosts', flag],
   password: ['Password', text],
 });
 
-const tokenRequest = exact<Permissions & { user: string; name: string; lifeMs: number }>({
+export const tokenRequest = exact<Permissions & { user: string; name: string; lifeMs: number }>({
   user: ['User', text],
   name: ['Name', text],
   ...PERMISSIONS,

@@ -1,0 +1,181 @@
+import { hostPoolSpec } from '../../../agent/api/engine/json/host-pool.ts';
+import { policyJson, scheduleJson, statusJson } from '../../../agent/api/engine/routes/cluster.ts';
+import { BACKUP_CONTENT_TYPE } from '../../../shared/backup.ts';
+import { POOL_HOST_STATES } from '../../../shared/model/cluster/host-pool.ts';
+import { DONE, returns, type Section } from './operation.ts';
+import {
+  array,
+  fromCodec,
+  integer,
+  number,
+  object,
+  oneOf,
+  ref,
+  string,
+  time,
+  withFields,
+} from './schema.ts';
+
+const SCHEDULE = fromCodec(scheduleJson, {
+  Schedule: 'Cron expression. If empty, backups are created only on request.',
+  TimeZone: 'IANA time zone. The default is UTC.',
+  Target:
+    'An absolute path on the managers, or `s3://bucket/prefix`. If empty, backups are disabled.',
+  Endpoint: 'URL of the S3 service.',
+  Region: 'Region of the S3 service.',
+  PassphraseSecret: 'Name of the secret with the passphrase that encrypts the backups.',
+  CredentialsSecret: 'Name of the secret with the S3 credentials.',
+  CredentialsProfile: 'Profile in `CredentialsSecret`. If empty, the default profile is used.',
+  VirtualHosted: 'Whether S3 requests have the bucket in the host name instead of the path.',
+  CASecret: 'Name of the secret with the root certificates for `Endpoint`.',
+  KeepCount: 'Maximum number of backups to keep. 0 disables this limit.',
+  KeepForMs: 'Maximum age of a backup in milliseconds. 0 disables this limit.',
+});
+
+const STATUS = fromCodec(statusJson, {
+  DoneUntilMs: 'All scheduled times up to this Unix time in milliseconds have been handled.',
+  Requests: 'All requests up to this number have been handled.',
+  MadeAtMs: 'Unix time of the last successful backup, in milliseconds.',
+  Name: 'Name of the last successful backup.',
+  Bytes: 'Size of the last successful backup.',
+  FailedAtMs: 'Unix time of the last failure, in milliseconds.',
+  Error: 'The last failure. The next successful backup clears it.',
+});
+
+const POOL = fromCodec(hostPoolSpec, {
+  Max: 'Maximum number of hosts. With 0, no hosts are added and idle ones are removed.',
+  Min: 'Number of hosts that are kept even when they are idle.',
+  Adding: 'Maximum number of hosts that are provisioned concurrently.',
+  Pending: 'Nanoseconds for which tasks must be pending before a host is added.',
+  JoinWithin: 'Nanoseconds after which a host that has not joined is abandoned.',
+  Idle: 'Nanoseconds after which an idle host is removed.',
+  CoolDown:
+    'Nanoseconds for which no host is removed after one has joined, and none is added after one was abandoned.',
+  Pack: 'Whether a host also counts as idle if its tasks fit on other nodes.',
+});
+
+export const CLUSTER: Section = {
+  name: 'Cluster',
+  description: 'Node load, backups, the image policy and node autoscaling.',
+  schemas: {
+    ImagePolicy: fromCodec(policyJson, {
+      Keys: 'Public keys in PEM format. An image must be signed by one of them. If empty, no signature is required.',
+      Repositories:
+        'Repositories that the policy applies to, with `*` as a wildcard. If empty, it applies to all.',
+      VulnerabilityDb:
+        'Path of an OSV file on each node. Images with a listed vulnerability are rejected.',
+      LeastSeverity:
+        'Minimum severity that rejects an image: `low`, `medium`, `high` or `critical`.',
+    }),
+  },
+  operations: {
+    'GET /cluster/load': {
+      id: 'ClusterLoad',
+      summary: 'Get the CPU and memory usage of each node',
+      role: 'viewer',
+      responses: returns(
+        'The usage, including processes that are not tasks.',
+        array(
+          object({
+            NodeID: string(),
+            CPU: number('Fraction of all CPUs in use.'),
+            Memory: number('Fraction of memory in use.'),
+          }),
+        ),
+      ),
+    },
+    'GET /cluster/backup': {
+      id: 'ClusterBackup',
+      summary: "Download a backup of the cluster's state",
+      description:
+        'The stream contains secrets and keys, and is not encrypted with a passphrase. `shoal cluster backup` encrypts it.',
+      responses: {
+        200: {
+          description: 'A sequence of messages, each preceded by its length in four bytes.',
+          type: BACKUP_CONTENT_TYPE,
+        },
+      },
+    },
+    'POST /cluster/restore': {
+      id: 'ClusterRestore',
+      summary: 'Create a cluster on this host from a backup',
+      description:
+        'The host must not be in a cluster. The body is a response of `GET /cluster/backup`.',
+      query: {
+        'listenAddr?': string('As `ListenAddr` in `POST /swarm/init`.'),
+        'advertiseAddr?': string('As `AdvertiseAddr` in `POST /swarm/init`.'),
+        'dataPathAddr?': string('As `DataPathAddr` in `POST /swarm/init`.'),
+      },
+      body: { type: BACKUP_CONTENT_TYPE },
+      responses: returns('This host is a manager of the cluster.', object({ NodeID: string() })),
+    },
+    'GET /cluster/backup-schedule': {
+      id: 'BackupScheduleInspect',
+      summary: 'Get the backup schedule and the result of the last backup',
+      responses: returns('The schedule.', withFields(SCHEDULE, { Status: STATUS })),
+    },
+    'POST /cluster/backup-schedule': {
+      id: 'BackupScheduleUpdate',
+      summary: 'Replace the backup schedule',
+      role: 'admin',
+      body: { schema: SCHEDULE },
+      responses: DONE,
+    },
+    'POST /cluster/backup-schedule/run': {
+      id: 'BackupScheduleRun',
+      summary: "Request a backup to the schedule's target",
+      role: 'admin',
+      responses: returns(
+        'The backup has been requested.',
+        object({
+          Requests: integer(
+            '`Status.Requests` reaches this value when the backup succeeds or fails.',
+          ),
+        }),
+      ),
+    },
+    'GET /cluster/image-policy': {
+      id: 'ImagePolicyInspect',
+      summary: "Get the cluster's image policy",
+      role: 'viewer',
+      responses: returns('The policy.', ref('ImagePolicy')),
+    },
+    'POST /cluster/image-policy': {
+      id: 'ImagePolicyUpdate',
+      summary: "Replace the cluster's image policy",
+      role: 'admin',
+      body: { schema: ref('ImagePolicy') },
+      responses: DONE,
+    },
+    'GET /cluster/hosts': {
+      id: 'HostPoolInspect',
+      summary: 'Get the settings and hosts of node autoscaling',
+      role: 'viewer',
+      responses: returns(
+        'The host pool.',
+        withFields(POOL, {
+          Note: string('Why no host is being added although tasks are pending, or empty.'),
+          GivenUp: integer('Total number of hosts that never joined.'),
+          Hosts: array(
+            object({
+              Name: string('The name that identifies the host to the host program.'),
+              State: oneOf(POOL_HOST_STATES),
+              Since: time(),
+              NodeID: string('Empty until the host joins.'),
+              Reason: string('Why the host is being added or removed.'),
+              Error: string('The last failure of the host program.'),
+            }),
+          ),
+        }),
+      ),
+    },
+    'POST /cluster/hosts': {
+      id: 'HostPoolUpdate',
+      summary: 'Change the settings of node autoscaling',
+      description: 'Omitted fields keep their values. A null field is set to 0 or false.',
+      role: 'admin',
+      body: { schema: POOL },
+      responses: DONE,
+    },
+  },
+};

@@ -1,0 +1,156 @@
+import { cronSettings } from '../../../agent/api/engine/json/cron.ts';
+import { MANUALLY_SET } from './autoscaling.ts';
+import { HANG_UP } from './host.ts';
+import { DONE, type Operation, type Section } from './operation.ts';
+import {
+  array,
+  boolean,
+  fromCodec,
+  integer,
+  nullable,
+  object,
+  oneOf,
+  openObject,
+  ref,
+  type Schema,
+  string,
+  time,
+} from './schema.ts';
+import { CHANGES, VERSION } from './services.ts';
+
+const AS_IN_DOCKER = { description: "As in Docker's API.", schema: openObject({}) };
+const ALLOCATION_ERROR = string('Why addresses or ports could not be allocated.');
+
+/** Returns the routes that list and inspect one kind of cluster object. Both support stale reads. */
+function reads(kind: string, schema: Schema, isScoped: boolean): Record<string, Operation> {
+  const plural = `${kind.toLowerCase()}s`;
+  const read = (id: string, summary: string, result: Schema): Operation => ({
+    id,
+    summary,
+    role: 'viewer',
+    isScoped,
+    extendsDocker: true,
+    query: {
+      'stale?': boolean("Read this manager's replica, however old it is. Works without a leader."),
+    },
+    responses: {
+      200: {
+        ...AS_IN_DOCKER,
+        schema: result,
+        headers: {
+          'Shoal-Index': integer('Raft index of the state that was read.'),
+          'Shoal-Stale': oneOf(['true'], 'Present in the response to a stale read.'),
+        },
+      },
+    },
+  });
+  return {
+    [`GET /${plural}`]: read(`${kind}List`, `List ${plural}`, array(schema)),
+    [`GET /${plural}/{id}`]: read(`${kind}Inspect`, `Inspect a ${kind.toLowerCase()}`, schema),
+  };
+}
+
+export const DOCKER_ADDITIONS: Section = {
+  name: 'Docker',
+  description: "Fields and parameters that Shoal adds to the routes of Docker's API.",
+  schemas: {
+    Cron: fromCodec(cronSettings, {
+      Schedule: 'Cron expression.',
+      TimeZone: 'IANA time zone. The default is UTC.',
+      Concurrency:
+        'What happens if the previous run is still active: `forbid`, `replace` or `allow`.',
+      CatchUp: 'Maximum delay in nanoseconds after which a missed run still starts.',
+      KeepCompleted: 'Number of completed runs to keep, in addition to the newest run.',
+      KeepFailed: 'Number of failed runs to keep, in addition to the newest run.',
+      Suspend: 'Whether the schedule is suspended.',
+    }),
+    ServiceSpec: openObject({
+      'Autoscale?': nullable(
+        ref('AutoscaleSpec'),
+        'Takes precedence over the `autoscale.*` labels. An update without this field keeps it, and null removes it.',
+      ),
+      'Cron?': nullable(
+        ref('Cron'),
+        "A job's schedule. It replaces all `cron.*` labels and is returned as those labels. Null removes them.",
+      ),
+    }),
+    Service: openObject({
+      Spec: ref('ServiceSpec'),
+      'PreviousSpec?': ref('ServiceSpec'),
+      'JobStatus?': openObject({
+        'Cron?': ref('Cron', 'The schedule with its defaults.'),
+        'NextExecution?': time('Time of the next scheduled run.'),
+      }),
+      'AutoscaleStatus?': object(
+        {
+          Replicas: integer(),
+          SetByHand: MANUALLY_SET,
+          'Reason?': string('Reason code of the latest decision.'),
+          'Message?': string('Explanation of the latest decision.'),
+          'At?': time('Time of the latest decision.'),
+          'LastScale?': time('Time at which the autoscaler last changed the count.'),
+        },
+        'Present when you inspect an autoscaled service, if the leader responds in time.',
+      ),
+      'AllocationError?': ALLOCATION_ERROR,
+    }),
+    NodeSpec: openObject({
+      'DrainUntil?': integer(
+        "Deadline for stopping a drained node's tasks, as Unix time in milliseconds.",
+      ),
+    }),
+    Node: openObject({
+      Spec: ref('NodeSpec'),
+      Status: openObject({
+        'DiskPressure?': boolean(
+          'True if the node receives no new tasks because of disk pressure.',
+        ),
+        'OutwardOnly?': boolean(
+          'True if the node can only connect outward, for example behind NAT.',
+        ),
+      }),
+    }),
+    Network: openObject({ 'AllocationError?': ALLOCATION_ERROR }),
+  },
+  operations: {
+    ...reads('Service', ref('Service'), true),
+    ...reads('Task', openObject({}), true),
+    ...reads('Node', ref('Node'), false),
+    ...reads('Network', ref('Network'), false),
+    ...reads('Secret', openObject({}), true),
+    ...reads('Config', openObject({}), true),
+    'POST /services/create': {
+      id: 'ServiceCreate',
+      summary: 'Create a service',
+      ...CHANGES,
+      extendsDocker: true,
+      body: { schema: ref('ServiceSpec') },
+      responses: { 201: AS_IN_DOCKER },
+    },
+    'POST /services/{id}/update': {
+      id: 'ServiceUpdate',
+      summary: 'Update a service',
+      ...CHANGES,
+      extendsDocker: true,
+      query: { version: VERSION },
+      body: { schema: ref('ServiceSpec') },
+      responses: { 200: AS_IN_DOCKER },
+    },
+    'POST /nodes/{id}/update': {
+      id: 'NodeUpdate',
+      summary: 'Update a node',
+      role: 'admin',
+      extendsDocker: true,
+      query: { version: VERSION },
+      body: { schema: ref('NodeSpec') },
+      responses: DONE,
+    },
+    'POST /exec/{id}/start': {
+      id: 'ExecStart',
+      summary: 'Start an exec instance',
+      extendsDocker: true,
+      body: { schema: openObject({ 'HangUp?': HANG_UP }) },
+      responses: DONE,
+    },
+  },
+};

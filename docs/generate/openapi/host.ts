@@ -1,0 +1,73 @@
+import { RAW_STREAM } from '../../../agent/api/http/http.ts';
+import { NO_CONTENT, returns, type Section } from './operation.ts';
+import { array, boolean, object, oneOf, string } from './schema.ts';
+
+const text = (description: string) => ({ description, type: 'text/plain', schema: string() });
+
+export const HANG_UP = boolean('Close the terminal session when the client disconnects.');
+
+export const HOST: Section = {
+  name: 'Host',
+  description: 'Monitoring of one host, and access to containers.',
+  schemas: {},
+  operations: {
+    'GET /metrics': {
+      id: 'Metrics',
+      summary: 'Get Prometheus metrics',
+      description:
+        'Returns OpenMetrics if the `Accept` header requests it. docs/reference/metrics.md lists the metrics.',
+      responses: { 200: text('The metrics of this host, and of the cluster on a manager.') },
+    },
+    'GET /healthz': {
+      id: 'Health',
+      summary: 'Check that shoald responds',
+      role: 'viewer',
+      responses: { 200: text('`ok`') },
+    },
+    'GET /readyz': {
+      id: 'Readiness',
+      summary: 'Check that this host is ready',
+      role: 'viewer',
+      responses: { 200: text('`ok`'), 503: text('Why the host is not ready.') },
+    },
+    'GET /doctor': {
+      id: 'Doctor',
+      summary: 'Diagnose problems on this host',
+      responses: returns(
+        'The results of the checks.',
+        object({
+          Findings: array(
+            object({
+              Check: string('Name of the check, such as `overlay`.'),
+              Level: oneOf(['ok', 'warning', 'problem']),
+              Text: string(),
+              Remedy: string('Empty if the level is `ok`.'),
+            }),
+          ),
+        }),
+      ),
+    },
+    'GET /containers/{id}/ports/{port}': {
+      id: 'ContainerConnect',
+      summary: 'Connect to a port in a running container',
+      description:
+        "The port does not have to be published. The connection becomes a raw stream, as in Docker's attach. A manager also reaches tasks on other nodes.",
+      responses: {
+        101: { description: 'The stream follows, if the client requested an upgrade.' },
+        200: { description: 'The stream follows.', type: RAW_STREAM },
+      },
+    },
+    'GET /exec/{id}/ws': {
+      id: 'ExecWebSocket',
+      summary: 'Start an exec instance with a terminal, and attach to it over WebSocket',
+      query: { 'hangup?': HANG_UP },
+      responses: { 101: { description: "The messages carry the terminal's input and output." } },
+    },
+    'POST /exec/{id}/kill': {
+      id: 'ExecKill',
+      summary: 'Send a signal to a running exec process',
+      query: { 'signal?': string('A signal such as `INT`. The default is `KILL`.') },
+      responses: NO_CONTENT,
+    },
+  },
+};

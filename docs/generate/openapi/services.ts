@@ -1,0 +1,129 @@
+import { DONE, returns, type Section } from './operation.ts';
+import { array, boolean, integer, object, oneOf, ref, string } from './schema.ts';
+
+export const READS = { role: 'viewer', isScoped: true } as const;
+export const CHANGES = { role: 'operator', isScoped: true } as const;
+
+export const VERSION = integer("The object's current `Version.Index`.");
+export const REGISTRY_AUTH = {
+  'X-Registry-Auth?': string("Registry credentials, encoded as in Docker's API."),
+};
+
+const PLAN = returns('The tasks that would change.', ref('Plan'));
+
+export const SERVICES: Section = {
+  name: 'Services',
+  description: 'Placement, dry runs and control of updates. See docs/guides/services.md.',
+  schemas: {
+    Explanation: object({
+      ServiceID: string(),
+      ServiceName: string(),
+      Nodes: array(
+        object({
+          NodeID: string(),
+          Hostname: string(),
+          'Refusal?': string('Why another task does not fit. Absent if the task fits.'),
+          TasksOfService: integer("Number of this service's tasks on the node."),
+          Tasks: integer('Number of all tasks on the node.'),
+          Next: boolean('Whether the node would receive the next task.'),
+        }),
+        'The nodes, sorted by hostname.',
+      ),
+      Tasks: array(
+        object({
+          ID: string(),
+          Name: string('The name that `docker service ps` shows.'),
+          State: string(),
+          'NodeID?': string('Absent if the task has no node.'),
+          'Hostname?': string(),
+          Reason: string('Why the task is on its node, or why it is pending.'),
+        }),
+        'At most 200 tasks, with pending ones first.',
+      ),
+      MoreTasks: integer('Number of tasks that were omitted.'),
+      'Rebalancing?': string('What automatic rebalancing would move, if the service enables it.'),
+    }),
+    Plan: object({
+      ServiceName: string(),
+      Tasks: array(ref('PlannedTask'), 'At most 1000 changed tasks, sorted by slot.'),
+      Displaced: array(ref('PlannedTask'), 'Tasks of other services that would be preempted.'),
+      MoreTasks: integer('Number of changed tasks that were omitted.'),
+      Kept: integer('Number of unchanged tasks.'),
+      'Note?': string('Why the update would not finish.'),
+    }),
+    PlannedTask: object({
+      Name: string(),
+      'From?': string('The current hostname. Absent for an added task.'),
+      'To?': string('The new hostname. Absent for a removed or pending task.'),
+      'Reason?': string('Why the task would stay pending or would be preempted.'),
+    }),
+  },
+  operations: {
+    'GET /services/{id}/explain': {
+      id: 'ServiceExplain',
+      summary: "Explain the placement of a service's tasks",
+      ...READS,
+      responses: returns('The result for each node and task.', ref('Explanation')),
+    },
+    'POST /services/plan': {
+      id: 'ServicePlanCreate',
+      summary: 'Preview the creation of a service',
+      description: 'Takes the same request as `POST /services/create`, and changes nothing.',
+      ...CHANGES,
+      headers: REGISTRY_AUTH,
+      body: { schema: ref('ServiceSpec') },
+      responses: PLAN,
+    },
+    'POST /services/{id}/plan': {
+      id: 'ServicePlanUpdate',
+      summary: 'Preview an update of a service',
+      description: 'Takes the same request as `POST /services/{id}/update`, and changes nothing.',
+      ...CHANGES,
+      query: {
+        version: VERSION,
+        'rollback?': oneOf(['none', 'previous'], '`previous` previews a rollback.'),
+        'registryAuthFrom?': string("As in Docker's service update."),
+      },
+      headers: REGISTRY_AUTH,
+      body: { schema: ref('ServiceSpec') },
+      responses: PLAN,
+    },
+    'POST /services/{id}/rollout': {
+      id: 'ServiceRollout',
+      summary: 'Pause, resume or promote the update in progress',
+      ...CHANGES,
+      query: {
+        version: VERSION,
+        action: oneOf(['pause', 'resume', 'promote'], '`promote` continues after a canary.'),
+      },
+      responses: DONE,
+    },
+    'POST /services/{id}/rebalance': {
+      id: 'ServiceRebalance',
+      summary: "Move tasks to nodes that run fewer of the service's tasks",
+      ...CHANGES,
+      query: { version: VERSION, budget: integer('Maximum number of moves, from 1 to 1000.') },
+      responses: returns(
+        'The moves have been requested.',
+        object({ Tasks: array(string(), 'IDs of the tasks that move.') }),
+      ),
+    },
+    'POST /services/{id}/volume-move': {
+      id: 'ServiceVolumeMove',
+      summary: 'Run one step of moving a volume to another node',
+      description:
+        'The client copies the files between `hold` and `place`, as `shoal volume move` does.',
+      ...CHANGES,
+      query: {
+        step: oneOf(
+          ['hold', 'renew', 'place', 'release'],
+          '`hold` stops the tasks that use the volume and keeps their replacements pending for 60 s. `renew` extends the hold. `place` schedules the replacements on the new node. `release` cancels the move.',
+        ),
+        volume: string('Name of the volume.'),
+        from: string('ID of the node that has the volume.'),
+        to: string('ID of the new node.'),
+      },
+      responses: DONE,
+    },
+  },
+};

@@ -1,0 +1,72 @@
+import { DONE, NO_CONTENT, type Operation, returns, type Section } from './operation.ts';
+import { array, boolean, integer, object, ref, string, stringMap } from './schema.ts';
+
+const TAR = 'application/x-tar';
+
+const ON_THIS_HOST: Readonly<Record<string, Operation>> = {
+  'GET /volumes/{name}/state': {
+    id: 'VolumeState',
+    summary: "Get a volume's size and the containers that use it",
+    responses: returns('The state, even if the volume does not exist.', ref('VolumeState')),
+  },
+  'GET /volumes/{name}/archive': {
+    id: 'VolumeExport',
+    summary: "Download a volume's files",
+    query: { 'pause?': boolean('Pause the containers that use the volume during the download.') },
+    responses: {
+      200: {
+        description: 'A tar archive.',
+        type: TAR,
+        headers: { 'X-Shoal-Volume-Users': string('The running containers that use the volume.') },
+      },
+    },
+  },
+  'POST /volumes/{name}/archive': {
+    id: 'VolumeImport',
+    summary: 'Restore a tar archive into a new or empty volume',
+    description: 'The archive can be compressed. If the request fails, nothing changes.',
+    query: { 'label?': array(string(), 'Labels for a new volume, as `KEY=VALUE`.') },
+    body: { type: TAR },
+    responses: DONE,
+  },
+  'DELETE /volumes/{name}': {
+    id: 'VolumeDelete',
+    summary: 'Remove a volume',
+    extendsDocker: true,
+    query: {
+      'force?': boolean("As in Docker's API."),
+      'moved?': boolean(
+        'The volume has moved to another node, so finished tasks do not block its removal.',
+      ),
+    },
+    responses: NO_CONTENT,
+  },
+};
+
+/** A manager relays each of the routes above to any node. */
+const ON_ANY_NODE = Object.entries(ON_THIS_HOST).map(([pattern, each]): [string, Operation] => [
+  pattern.replace(' ', ' /nodes/{node}'),
+  { ...each, id: `Node${each.id}`, summary: `${each.summary}, on any node`, extendsDocker: false },
+]);
+
+export const VOLUMES: Section = {
+  name: 'Volumes',
+  description: 'Backup and transfer of volumes. The routes below `/nodes` require a manager.',
+  schemas: {
+    VolumeState: object({
+      Present: boolean('Whether the volume exists.'),
+      Labels: stringMap(),
+      Folder: boolean(
+        'Whether the volume is a plain directory, and not a device or plugin volume.',
+      ),
+      Empty: boolean(),
+      UsedBytes: integer('Disk usage, excluding holes in sparse files.'),
+      FreeBytes: integer('Free space on the disk that holds the volumes.'),
+      Users: array(
+        object({ ID: string(), Name: string(), Running: boolean() }),
+        'The containers that use the volume.',
+      ),
+    }),
+  },
+  operations: { ...ON_THIS_HOST, ...Object.fromEntries(ON_ANY_NODE) },
+};
