@@ -89,6 +89,7 @@ export class NodeDisk implements NodeStorage {
               done();
             }),
         };
+        // This is deliberately not a real promise. Callers only use then(), and ignore its result.
         return settled as unknown as Promise<void>;
       },
       abort: () => {

@@ -51,10 +51,11 @@ test('the same seed produces the same Raft run, event for event', (t) => {
 test('a failure reports the violated invariant, the latest events and how to reproduce it', (t) => {
   const createCore = (start: RaftStart) => {
     const core = new RaftCore(start);
-    core.campaign = () => {
+    const planted = () => {
       throw new Error('planted');
     };
-    core.ready = core.campaign as unknown as typeof core.ready;
+    core.campaign = planted;
+    core.ready = planted;
     return core;
   };
   const production = { createCore, Sessions };

@@ -1,4 +1,9 @@
-import type { ContainerConfig, ExecConfig } from '../../agent/containers/runtime/types.ts';
+import type { StandaloneRecord } from '../../agent/containers/runtime/standalone-record.ts';
+import type {
+  ContainerConfig,
+  ContainerEndpoint,
+  ExecConfig,
+} from '../../agent/containers/runtime/types.ts';
 
 /** Default exec configuration, with an empty command and with stdout and stderr attached. */
 export const EXEC: ExecConfig = {
@@ -56,6 +61,32 @@ export function containerConfig(
     hosts: '127.0.0.1 localhost\n',
     logMaxBytes: 0,
     logMaxFiles: 1,
+    ...fields,
+  };
+}
+
+export function containerEndpoint(fields: Partial<ContainerEndpoint>): ContainerEndpoint {
+  return {
+    networkId: '',
+    networkName: '',
+    address: '',
+    gateway: '',
+    macAddress: '',
+    aliases: [],
+    ...fields,
+  };
+}
+
+/** The record of a container that `docker run` created without options. */
+export function standaloneRecord(fields: Partial<StandaloneRecord> = {}): StandaloneRecord {
+  return {
+    config: {},
+    hostConfig: {},
+    networkingConfig: {},
+    autoRemove: false,
+    restartPolicy: { name: 'no', maximumRetryCount: 0 },
+    restartCount: 0,
+    stopped: false,
     ...fields,
   };
 }

@@ -16,7 +16,7 @@ import {
   StoreObject,
 } from '../../shared/gen/shoal/v1/objects.ts';
 import { silentLog } from '../../shared/log.ts';
-import { clusterFixture, networkFixture } from './objects.ts';
+import { clusterFixture, networkFixture, storeObject } from './objects.ts';
 import { storeFixture } from './store.ts';
 import type { MessageInitShape } from './types.ts';
 
@@ -92,7 +92,7 @@ export async function controlFixture(
         UpdateRequest.fromPartial({
           id,
           version,
-          object: StoreObject.fromPartial({ kind: { $case: kind, value } as never }),
+          object: storeObject(kind, value),
         }),
       ),
     remove: (kind: Kind, id: string, force = false) =>

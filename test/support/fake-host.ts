@@ -175,7 +175,7 @@ export class FakeRuntime implements Runtime {
       },
       wait: () => code,
       async kill(signal) {
-        child.kill(signal as never);
+        child.kill(signal);
       },
     };
   }

@@ -12,6 +12,7 @@ import {
   Secret,
   Service,
   type ServiceSpec,
+  StoreObject,
   Task,
   TaskSpec,
   TaskState,
@@ -151,5 +152,12 @@ export function clusterFixture(fields: Partial<MessageInitShape<typeof Cluster>>
     subnetSize: 24,
     dataPathPort: 4789,
     ...fields,
+  });
+}
+
+/** Wraps `value` in a `StoreObject`, for tests that choose the kind at run time. Missing fields get their defaults. */
+export function storeObject(kind: string, value: object): StoreObject {
+  return StoreObject.fromPartial({
+    kind: { $case: kind, value } as NonNullable<StoreObject['kind']>,
   });
 }

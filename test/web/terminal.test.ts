@@ -21,7 +21,7 @@ class FakeSocket extends EventTarget {
   }
 }
 
-const terminal = { rows: 24, cols: 80, write: () => undefined, onData: () => undefined } as never;
+const terminal = { rows: 24, cols: 80, write: () => undefined, onData: () => undefined };
 
 test.serial('closing a terminal before its shell starts leaves no shell running', async (t) => {
   const stop = new AbortController();

@@ -59,7 +59,7 @@ function isStarting(state: HealthState, check: Healthcheck, nowMs: number): bool
  * unhealthy verdict unless `goesOn` is set.
  */
 export async function* monitorHealth(options: {
-  runtime: Runtime;
+  runtime: Pick<Runtime, 'exec' | 'get'>;
   clock: Clock;
   containerId: string;
   check: Healthcheck | undefined;
@@ -137,7 +137,7 @@ async function sleepUnlessAborted(
 }
 
 async function runProbe(
-  runtime: Runtime,
+  runtime: Pick<Runtime, 'exec' | 'get'>,
   clock: Clock,
   containerId: string,
   cmd: readonly string[],

@@ -25,7 +25,11 @@ export type Stop = Readonly<{
 
 /** Sends the stop signal, waits for the grace period, and then sends SIGKILL. */
 export async function stopContainer(
-  { runtime, clock, log }: Readonly<{ runtime: Runtime; clock: Clock; log: Log }>,
+  {
+    runtime,
+    clock,
+    log,
+  }: Readonly<{ runtime: Pick<Runtime, 'kill' | 'wait' | 'get'>; clock: Clock; log: Log }>,
   stop: Stop,
 ): Promise<Outcome> {
   const { containerId, exit } = stop;

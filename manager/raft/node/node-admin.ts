@@ -18,7 +18,7 @@ type Proposed = Readonly<{ order: AdminRequest | undefined; index: number; term:
 type Transfer = { id: number; ticks: number };
 
 export type AdminPorts = Readonly<{
-  raft: Raft;
+  raft: Pick<Raft, 'status' | 'proposeConfChange' | 'transferLeadership'>;
   registry: MemberRegistry;
   post: (event: FromNode) => void;
   notLeader: () => PlainError;

@@ -2,7 +2,7 @@ import type { Entry, Raft } from '../core/types.ts';
 import type { FromNode, PlainError } from './protocol.ts';
 
 export type ProposalPorts = Readonly<{
-  raft: Raft;
+  raft: Pick<Raft, 'status' | 'propose'>;
   post: (event: FromNode) => void;
   notLeader: () => PlainError;
 }>;

@@ -14,7 +14,7 @@ const CATCHING_UP_BYTES = 32 << 20;
 const RETRY_ENTRIES = 1_000;
 
 export type SnapshotPorts = Readonly<{
-  storage: NodeStorage;
+  storage: Pick<NodeStorage, 'beginSnapshot' | 'adoptSnapshot' | 'compact'>;
   view: MemoryLog;
   registry: MemberRegistry;
   /** Returns the lowest index that another member needs next, or undefined if there is none. */

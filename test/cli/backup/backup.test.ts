@@ -11,6 +11,7 @@ import type { Engine } from '../../../cli/engine/io/engine.ts';
 import { backupFrames } from '../../../shared/backup.ts';
 import { BackupFileError, encodePreamble, MAGIC } from '../../../shared/backup-format.ts';
 import { BackupMessage } from '../../../shared/gen/shoal/v1/control.ts';
+import { partialFake } from '../../support/partial-fake.ts';
 
 const NO_PROGRESS = () => undefined;
 const header = BackupMessage.encode({
@@ -175,7 +176,7 @@ test('a restore sends the external CA key in the header, and the state unchanged
   };
   const restore = (caKeyPem: string) =>
     clusterRestore(
-      { send } as unknown as Engine,
+      partialFake<Engine>({ send }),
       path,
       async () => ({ value: 'pass', legacyVariants: [] }),
       { advertiseAddress: '', caKeyPem },

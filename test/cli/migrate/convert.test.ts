@@ -19,7 +19,13 @@ test('a converted service refers to other objects by name', (t) => {
   const { Spec } = service(
     'api',
     {
-      Secrets: [{ SecretID: 's1', SecretName: 'key', File: { Name: 'key' } } as never],
+      Secrets: [
+        {
+          SecretID: 's1',
+          SecretName: 'key',
+          File: { Name: 'key', UID: '0', GID: '0', Mode: 0o444 },
+        },
+      ],
       Configs: [{ ConfigID: 'c1', ConfigName: 'conf' }],
     },
     {
@@ -35,7 +41,7 @@ test('a converted service refers to other objects by name', (t) => {
   t.deepEqual(body.TaskTemplate, {
     ContainerSpec: {
       Image: 'web:1',
-      Secrets: [{ SecretName: 'key', File: { Name: 'key' } } as never],
+      Secrets: [{ SecretName: 'key', File: { Name: 'key', UID: '0', GID: '0', Mode: 0o444 } }],
       Configs: [{ ConfigName: 'conf' }],
     },
     Networks: [{ Target: 'front' }],

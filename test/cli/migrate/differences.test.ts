@@ -36,7 +36,7 @@ test('missingSettings() accepts added defaults, and reports lost or changed sett
 test('containerDifferences() reports another volume, command or limit', (t) => {
   const original = container('db', { ...mounted('f00'), Path: 'serve' }, { PidsLimit: 9 });
   const host = { hostname: 'h1', containers: [], networks: [], securityOptions: [] };
-  const body = convertContainer(original, 'web:1', host).body as unknown as ContainerBody;
+  const body = convertContainer(original, 'web:1', host).body as ContainerBody;
   const same = { ...original, Config: body, HostConfig: body.HostConfig };
   t.deepEqual(containerDifferences(original, body, same), []);
   const HostConfig = { ...body.HostConfig, PidsLimit: null };

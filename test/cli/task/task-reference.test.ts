@@ -3,12 +3,15 @@ import { isContent, parseLocation, resolveDestination } from '../../../cli/task/
 import { parseForward } from '../../../cli/task/port-forward.ts';
 import { chooseTask, parseTaskReference } from '../../../cli/task/task-reference.ts';
 import type { NodeJson, TaskJson } from '../../../shared/docker/api/swarm.ts';
+import { partialFake } from '../../support/partial-fake.ts';
 
 const ID = 'a'.repeat(25);
-const nodes = ['h1', 'db.example'].map((Hostname, i) => ({
-  ID: `n${i + 1}`,
-  Description: { Hostname },
-})) as unknown as NodeJson[];
+const nodes = ['h1', 'db.example'].map((Hostname, i) =>
+  partialFake<NodeJson>({
+    ID: `n${i + 1}`,
+    Description: partialFake({ Hostname }),
+  }),
+);
 
 const task = (ID: string, Slot: number | undefined, State: string, at: number, NodeID = 'n1') =>
   ({

@@ -12,7 +12,7 @@ import {
   CreateUserRequest,
   type SignInRequest,
 } from '../../../shared/gen/shoal/v1/access.ts';
-import { NodeRole, type UserSpec } from '../../../shared/gen/shoal/v1/objects.ts';
+import { NodeRole, NodeSpec, type UserSpec } from '../../../shared/gen/shoal/v1/objects.ts';
 import { SIGN_IN_LABEL } from '../../../shared/labels/names.ts';
 import { configFixture, nodeFixture } from '../../support/objects.ts';
 import { storeFixture } from '../../support/store.ts';
@@ -351,7 +351,10 @@ test('creating a user requires all managers to support users', async (t) => {
   const old = the.store.get('node', 'old');
   if (old === undefined) throw new Error('there is no node');
   await the.writer.write([
-    updateAction('node', { ...old, spec: { ...manager([]).spec, role: NodeRole.WORKER } as never }),
+    updateAction('node', {
+      ...old,
+      spec: NodeSpec.fromPartial({ ...manager([]).spec, role: NodeRole.WORKER }),
+    }),
   ]);
   await the.add('ann');
 });

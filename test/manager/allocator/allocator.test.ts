@@ -23,6 +23,7 @@ import {
   taskOf,
   taskSpecFixture,
 } from '../../support/objects.ts';
+import { partialFake } from '../../support/partial-fake.ts';
 import { type StoreFixture, storeFixture } from '../../support/store.ts';
 
 const port = (targetPort: number, publishedPort = 0, publishMode = 'ingress') => ({
@@ -397,7 +398,7 @@ test('addresses in a write with an unknown outcome stay reserved until the outco
       return fixture.writer.write(actions);
     },
   };
-  const loop = run({ ...fixture, writer: writer as unknown as StoreFixture['writer'] });
+  const loop = run({ ...fixture, writer: partialFake(writer) });
   const others = [1, 2, 3].map((slot) => taskOf(made, { slot }));
   await fixture.writer.write(others.map((task) => createAction('task', task)));
   await loop.rest();

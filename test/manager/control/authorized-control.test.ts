@@ -16,11 +16,11 @@ import {
   WatchRequest,
 } from '../../../shared/gen/shoal/v1/control.ts';
 import { LogSubscription } from '../../../shared/gen/shoal/v1/logs.ts';
-import { StoreObject } from '../../../shared/gen/shoal/v1/objects.ts';
+import type { StoreObject } from '../../../shared/gen/shoal/v1/objects.ts';
 import { silentLog } from '../../../shared/log.ts';
 import { controlFixture } from '../../support/control.ts';
 import { memoryAudit } from '../../support/memory-audit.ts';
-import { nodeFixture } from '../../support/objects.ts';
+import { nodeFixture, storeObject } from '../../support/objects.ts';
 
 const viewer: Caller = {
   ...SOCKET_CALLER,
@@ -48,8 +48,7 @@ async function setUp() {
   return { ...the, by, lines };
 }
 
-const object = (kind: string, spec: object) =>
-  StoreObject.fromPartial({ kind: { $case: kind, value: { spec } } as never });
+const object = (kind: string, spec: object) => storeObject(kind, { spec });
 const serviceObject = (
   name: string,
   container: object = {},

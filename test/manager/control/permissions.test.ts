@@ -12,11 +12,11 @@ import {
   WatchRequest,
 } from '../../../shared/gen/shoal/v1/control.ts';
 import { LogSubscription } from '../../../shared/gen/shoal/v1/logs.ts';
-import { StoreObject, Task } from '../../../shared/gen/shoal/v1/objects.ts';
+import { type StoreObject, Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import { silentLog } from '../../../shared/log.ts';
 import { controlFixture } from '../../support/control.ts';
 import { memoryAudit } from '../../support/memory-audit.ts';
-import { clusterFixture, nodeFixture } from '../../support/objects.ts';
+import { clusterFixture, nodeFixture, storeObject } from '../../support/objects.ts';
 
 const STACK = 'com.docker.stack.namespace';
 const DENIED = { code: 'permission-denied' };
@@ -33,8 +33,7 @@ const TEAM = { team: 'shop' };
 
 type Parts = Readonly<{ container?: object; task?: object; [field: string]: unknown }>;
 
-const object = (kind: string, spec: object) =>
-  StoreObject.fromPartial({ kind: { $case: kind, value: { spec } } as never });
+const object = (kind: string, spec: object) => storeObject(kind, { spec });
 const service = ({ container, task, ...rest }: Parts = {}) =>
   object('service', {
     name: 'shop_web',

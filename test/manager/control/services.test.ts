@@ -3,7 +3,7 @@ import { updateAction } from '../../../manager/store/tables.ts';
 import { isShoalError } from '../../../shared/errors.ts';
 import { NodeRole, type Service, ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
 import { controlFixture, idOf } from '../../support/control.ts';
-import { networkFixture, nodeFixture } from '../../support/objects.ts';
+import { networkFixture, nodeFixture, storeObject } from '../../support/objects.ts';
 
 const image = (name: string) => ({ task: { container: { image: name } } });
 
@@ -268,7 +268,7 @@ test('registry credentials are never returned, and survive a read-modify-write u
   const read = await service(id);
   t.is(read.spec?.task?.container?.registryAuth, '');
   t.is(auth(), 'SECRET-1');
-  const back = { ...read.spec, ...image('web:2') } as never;
+  const back = { ...read.spec, ...image('web:2') };
   const answer = await updateService(id, read.meta?.version, back);
   t.false(JSON.stringify(answer).includes('SECRET'));
   t.false(JSON.stringify(await list('service')).includes('SECRET'));
@@ -439,10 +439,10 @@ test('a request without an object, or for a kind that clients cannot create, is 
   await t.throwsAsync(control.create({ object: undefined }), {
     message: 'the request has no object to create',
   });
-  await t.throwsAsync(create({ kind: { $case: 'service', value: {} as never } }), {
+  await t.throwsAsync(create(storeObject('service', {})), {
     message: 'the service spec is missing',
   });
-  await t.throwsAsync(create({ kind: { $case: 'task', value: {} as never } }), {
+  await t.throwsAsync(create(storeObject('task', {})), {
     message: 'a task cannot be created by a client',
   });
   await t.throwsAsync(updateObject('network', 'x', 1, {}), { code: 'unimplemented' });

@@ -5,6 +5,7 @@ import {
   type ServiceLookup,
 } from '../../../manager/outbound/resolve.ts';
 import { type PortConfig, Service } from '../../../shared/gen/shoal/v1/objects.ts';
+import { partialFake } from '../../support/partial-fake.ts';
 
 type Ports = Partial<PortConfig>[];
 
@@ -156,11 +157,7 @@ for (const { title, services, askedBy = worker, host = 'redis', port = 6379, exp
 }
 
 test('dotted names and IP addresses are not resolved as services', (t) => {
-  const none: ServiceLookup = {
-    byId: () => t.fail() as never,
-    byName: () => t.fail() as never,
-    all: () => t.fail() as never,
-  };
+  const none = partialFake<ServiceLookup>({});
   for (const host of ['10.0.0.5', '::1', 'redis.example.com']) {
     t.deepEqual(resolveAddress(none, 'x', { host, port: 1 }), { kind: 'host' });
   }

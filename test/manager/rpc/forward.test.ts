@@ -8,6 +8,7 @@ import {
   ShoalError,
 } from '../../../shared/errors.ts';
 import { settle } from '../../support/manual-clock.ts';
+import { partialFake } from '../../support/partial-fake.ts';
 import { storeFixture } from '../../support/store.ts';
 
 const member = (raftId: string, address = `${raftId}:2377`) => ({
@@ -196,6 +197,6 @@ test('when the leader dies during a call, the outcome is promptly reported as un
 
 test('routeTo() returns no route to a leader without an address', (t) => {
   const status = { isLeader: false, raftId: '1', leaderRaftId: '2', term: 1 };
-  t.is(routeTo({ ...status, members: [] } as never).kind, 'unknown');
-  t.is(routeTo({ ...status, members: [member('2', '')] } as never).kind, 'unknown');
+  t.is(routeTo(partialFake({ ...status, members: [] })).kind, 'unknown');
+  t.is(routeTo(partialFake({ ...status, members: [member('2', '')] })).kind, 'unknown');
 });

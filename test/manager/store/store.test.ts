@@ -11,7 +11,7 @@ import {
 import type { ChangeBatch } from '../../../manager/store/types.ts';
 import { isShoalError } from '../../../shared/errors.ts';
 import { ScaleRecord } from '../../../shared/gen/shoal/v1/autoscale.ts';
-import { TaskState, TaskStatus } from '../../../shared/gen/shoal/v1/objects.ts';
+import { ServiceSpec, TaskState, TaskStatus } from '../../../shared/gen/shoal/v1/objects.ts';
 import {
   ScaleDecision,
   StoreSnapshotChunk,
@@ -95,7 +95,7 @@ test('a rename in one transaction frees the old name for another object', async 
     const stored = store.get('service', id) ?? a;
     return updateAction('service', {
       ...stored,
-      spec: { ...(stored.spec ?? named('').spec), name } as never,
+      spec: ServiceSpec.fromPartial({ ...stored.spec, name }),
     });
   };
   await writer.write([rename(a.id, 'spare'), rename(b.id, 'a')]);

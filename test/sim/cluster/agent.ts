@@ -17,6 +17,7 @@ import type { NodeDescription } from '../../../shared/gen/shoal/v1/objects.ts';
 import { newId } from '../../../shared/ids.ts';
 import { FakeDataPlane, IMAGE } from '../../agent/cluster/task/fakes.ts';
 import { fakeHostNetworks } from '../../support/fake-bridge-kernel.ts';
+import { partialFake } from '../../support/partial-fake.ts';
 import { Containers, type Witness } from './containers.ts';
 import type { Manager } from './manager.ts';
 import { Inbox, Wire } from './wire.ts';
@@ -95,7 +96,7 @@ export class Agent {
       runtime: this.containers.runtimeFor(clock),
       images: images as Images,
       gate: { admit: async () => undefined },
-      dataPlane: new FakeDataPlane() as unknown as DataPlane,
+      dataPlane: partialFake<DataPlane>(new FakeDataPlane()),
       volumes: {
         ensure: async (name) => ({ name, mountpoint: name }),
         removeAnonymous: async () => undefined,

@@ -248,7 +248,7 @@ test.serial(
       Settings: { max: '9', cpu: '0.5 cores' },
       Last: { At: '2026-01-01T00:00:00.000Z', From: 2, To: 4, Reason: 'above-target' },
     });
-    const { Effective, Records } = json as unknown as {
+    const { Effective, Records } = json as {
       Effective: Record<string, string>;
       Records: { Metrics: object[]; Replay: { Again: object; Differs: string[] } }[];
     };
@@ -258,7 +258,7 @@ test.serial(
     ]);
     t.like(Records[0]?.Replay, { Again: { To: 5 }, Differs: ['to'] });
     const all = await httpJson(host.socketPath, 'GET', '/autoscale');
-    t.is((all.json as unknown as object[]).length, 1);
+    t.is(Array.isArray(all.json) && all.json.length, 1);
     t.like((await show('state')).AutoscaleStatus, {
       Replicas: 4,
       Reason: 'above-target',

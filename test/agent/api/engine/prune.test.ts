@@ -13,10 +13,15 @@ test.beforeEach(async (t) => {
 });
 test.afterEach.always((t) => t.context.host.close());
 
-async function ask(host: EngineHost, method: string, path: string, body?: object) {
+async function ask<T = Record<string, unknown>>(
+  host: EngineHost,
+  method: string,
+  path: string,
+  body?: object,
+) {
   const { status, json, body: text } = await httpJson(host.socketPath, method, path, body);
   if (status >= 300) throw new Error(`${status} ${text}`);
-  return json as Record<string, unknown>;
+  return json as T;
 }
 
 const filtered = (path: string, filters: Record<string, readonly string[]>) =>
@@ -88,8 +93,12 @@ test('the Testcontainers reaper removes exactly the objects with its session lab
   }
   // Make the calls that testcontainers/ryuk makes after its last client disconnects.
   const label = Object.entries(labelsOf('one')).map(([name, value]) => `${name}=${value}`);
-  const found = await ask(host, 'GET', `${filtered('/containers/json', { label })}&all=1`);
-  for (const { Id } of found as unknown as { Id: string }[]) {
+  const found = await ask<{ Id: string }[]>(
+    host,
+    'GET',
+    `${filtered('/containers/json', { label })}&all=1`,
+  );
+  for (const { Id } of found) {
     await ask(host, 'DELETE', `/containers/${Id}?force=1&v=1`);
   }
   const networks = await ask(host, 'POST', filtered('/networks/prune', { label }));

@@ -9,7 +9,7 @@ import { SOCKET_CALLER } from '../../../../shared/access/caller.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
 import type { FindTaskContainerRequest } from '../../../../shared/gen/shoal/v1/control.ts';
 import { silentLog } from '../../../../shared/log.ts';
-import { containerConfig } from '../../../support/container-config.ts';
+import { containerConfig, standaloneRecord } from '../../../support/container-config.ts';
 import { FakeRuntime } from '../../../support/fake-host.ts';
 
 const id = (digit: string) => digit.repeat(64);
@@ -19,7 +19,7 @@ const FAR = id('f');
 function host(find?: () => Error) {
   const runtime = new FakeRuntime();
   runtime.add(containerConfig('', { id: id('1') }));
-  const standalone = { config: {}, hostConfig: {} } as never;
+  const standalone = standaloneRecord();
   runtime.add(containerConfig('', { id: id('2'), standalone }));
   const asked: FindTaskContainerRequest[] = [];
   const sent: string[] = [];

@@ -9,6 +9,7 @@ import { ShoalError } from '../../../../shared/errors.ts';
 import { systemClock, systemRandom } from '../../../../shared/io/system.ts';
 import { silentLog } from '../../../../shared/log.ts';
 import { IdentityHolder } from '../../../../shared/pki/identity.ts';
+import { partialFake } from '../../../support/partial-fake.ts';
 
 const LOCAL = 'unix:///run/shoal/manager.sock';
 type Role = 'manager' | 'worker';
@@ -34,9 +35,18 @@ function sideOf(written: Role, certificate: Role) {
       })(),
   };
   const managers = new ManagerDirectory('n1', [{ nodeId: 'n2', address: 'n2:1' }], systemRandom);
-  const parts = {
-    record: { role: written, nodeId: 'n1', clusterId: 'c1', managers: [] },
-    createManager: () => manager as unknown as LocalManager,
+  const parts = partialFake<ClusterMemberDeps>({
+    record: {
+      role: written,
+      nodeId: 'n1',
+      clusterId: 'c1',
+      managers: [],
+      listenAddress: '',
+      advertiseAddress: '',
+      dataPathAddress: '',
+      dataPathPort: 0,
+    },
+    createManager: () => partialFake<LocalManager>(manager),
     clearManager: note('clear manager'),
     localTarget: LOCAL,
     identity: new IdentityHolder({
@@ -45,30 +55,32 @@ function sideOf(written: Role, certificate: Role) {
       rootsPem: '',
       holder: { nodeId: 'n1', role: certificate, clusterId: 'c1' },
     }),
-    session: {
+    session: partialFake({
       start: () => done.push(`session by ${managers.targets()[0]}`),
-      close: async () => 0,
-    },
+      close: async () => undefined,
+    }),
     managers,
-    tasks: { adopt: async () => 0 },
+    tasks: partialFake({ adopt: async () => undefined }),
     images: { findByName: async () => undefined, close: async () => undefined },
-    dataPlane: {
+    dataPlane: partialFake({
       onApplied: () => () => undefined,
       onFault: () => () => undefined,
-      close: async () => 0,
-    },
-    followHost: async () => 0,
-    inbound: { run: async () => 0 },
+      close: async () => undefined,
+    }),
+    followHost: async () => undefined,
+    inbound: partialFake({ run: async () => undefined }),
     guests: { setAttachments: () => undefined, leave: () => undefined },
-    signals: { refresh: () => undefined, close: async () => 0 },
-    certificates: { run: async () => 0 },
+    signals: { refresh: () => undefined, close: async () => undefined },
+    certificates: partialFake({ run: async () => undefined }),
     remember: async ({ role }: { role: Role }) => {
       done.push(`remember ${role}`);
     },
     clock: systemClock,
     log: silentLog,
-  };
-  return { member: new ClusterMember(parts as unknown as ClusterMemberDeps), done, manager };
+    setUnlockKey: async () => undefined,
+    renew: () => Promise.reject(new Error('unexpected renewal')),
+  });
+  return { member: new ClusterMember(parts), done, manager };
 }
 
 test('a manager node starts its manager and opens its session with it', async (t) => {

@@ -3,9 +3,12 @@ import { NodeMembership } from '../../../../agent/cluster/node/membership.ts';
 import type { Member, MembershipDeps } from '../../../../agent/cluster/node/membership-ports.ts';
 import type { NodeRecord } from '../../../../agent/cluster/node/record.ts';
 import { isShoalError } from '../../../../shared/errors.ts';
+import { NodeDescription } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { silentLog } from '../../../../shared/log.ts';
 import { DEFAULT_CLUSTER_SPEC } from '../../../../shared/model/cluster/cluster-spec.ts';
+import type { TlsIdentity } from '../../../../shared/pki/identity.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
+import { partialFake } from '../../../support/partial-fake.ts';
 
 const RECORD: NodeRecord = {
   nodeId: 'n'.repeat(25),
@@ -35,7 +38,7 @@ function newNode(member: Partial<Member> = {}) {
       done.push(what);
       return result as T;
     };
-  const deps = {
+  const deps: MembershipDeps = {
     store: {
       load: async () => undefined,
       saveRecord: does('save record'),
@@ -48,7 +51,7 @@ function newNode(member: Partial<Member> = {}) {
     hostname: 'h1',
     advertiseAddress: '10.0.0.1',
     interfaces: () => [],
-    describe: () => ({}),
+    describe: () => NodeDescription.fromPartial({}),
     found: () => {
       done.push('found');
       throw new Error('founds a cluster');
@@ -56,20 +59,23 @@ function newNode(member: Partial<Member> = {}) {
     restoreIdentity: () => {
       throw new Error('founds a cluster');
     },
-    enroll: does('enroll', { managers: [] }),
+    enroll: does('enroll', { ...RECORD, identity: partialFake<TlsIdentity>({}) }),
     stopManager: does('end manager'),
     removeTasks: does('end tasks'),
-    startMember: does('start', {
-      demandMs: () => 0,
-      inboundProblem: async () => undefined,
-      tearDown: does('tear down'),
-      ...member,
-    }),
-  } as unknown as MembershipDeps;
+    startMember: does(
+      'start',
+      partialFake<Member>({
+        demandMs: () => 0,
+        inboundProblem: async () => undefined,
+        tearDown: does('tear down'),
+        ...member,
+      }),
+    ),
+  };
   return { node: new NodeMembership(deps), done, clock };
 }
 
-const INIT = {
+const INIT: Parameters<NodeMembership['init']>[0] = {
   listenAddress: '',
   advertiseAddress: '',
   dataPathAddress: '',
@@ -80,13 +86,13 @@ const INIT = {
   autoLock: false,
   forceNewCluster: false,
   spec: DEFAULT_CLUSTER_SPEC,
-} as unknown as Parameters<NodeMembership['init']>[0];
-const JOIN = {
+};
+const JOIN: Parameters<NodeMembership['join']>[0] = {
   ...INIT,
   remoteAddresses: ['10.0.0.2:2377'],
   joinToken: 'token',
-} as unknown as Parameters<NodeMembership['join']>[0];
-const RESTORE = { ...INIT, messages: [] } as unknown as Parameters<NodeMembership['restore']>[0];
+};
+const RESTORE: Parameters<NodeMembership['restore']>[0] = { ...INIT, messages: partialFake({}) };
 const signal = new AbortController().signal;
 
 test('a locked node rejects init, join, restore and an unforced leave', async (t) => {

@@ -2,6 +2,7 @@ import test from 'ava';
 import { interfaceNames, interfaceSysctls } from '../../../../agent/cluster/task/interfaces.ts';
 import type { TaskNetworking } from '../../../../agent/network/model/types.ts';
 import { taskFixture, taskSpecFixture } from '../../../support/objects.ts';
+import { partialFake } from '../../../support/partial-fake.ts';
 
 const NAME = 'com.docker.network.endpoint.ifname';
 const SYSCTLS = 'com.docker.network.endpoint.sysctls';
@@ -43,8 +44,8 @@ test('sysctls of a network are set on its interface', (t) => {
   const interfaces = [
     { networkId: 'app', name: 'eth0' },
     { networkId: 'db', name: 'eth1' },
-  ];
-  t.deepEqual(interfaceSysctls(task, { interfaces } as unknown as TaskNetworking), {
+  ].map(partialFake<TaskNetworking['interfaces'][number]>);
+  t.deepEqual(interfaceSysctls(task, partialFake<TaskNetworking>({ interfaces })), {
     'net.ipv4.conf.eth1.log_martians': '1',
     'net.ipv4.conf.eth1.forwarding': '0',
   });

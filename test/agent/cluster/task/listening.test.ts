@@ -48,9 +48,9 @@ const PUBLISHED = [
   { protocol: 'tcp', targetPort: 80 },
   { protocol: 'udp', targetPort: 53 },
   { protocol: '', targetPort: 443 },
-] as never;
-const NETWORKS = [{ networkId: 'net', addresses: ['10.0.1.2/24'] }] as never;
-const HOST = { networks: [{ target: 'host' }] } as never;
+];
+const NETWORKS = [{ networkId: 'net', addresses: ['10.0.1.2/24'] }];
+const HOST = { networks: [{ target: 'host' }] };
 
 for (const [what, task, expected] of [
   [

@@ -2,16 +2,18 @@ import test from 'ava';
 import { TaskManager } from '../../../../agent/cluster/task/manager.ts';
 import { HealthStore } from '../../../../agent/containers/common/health-store.ts';
 import { VolumeClaims } from '../../../../agent/containers/common/volume-claims.ts';
-import type { Container, Runtime } from '../../../../agent/containers/runtime/types.ts';
+import type { Runtime } from '../../../../agent/containers/runtime/types.ts';
 import type { Images } from '../../../../agent/image/types.ts';
 import type { DataPlane, LocalTask } from '../../../../agent/network/model/types.ts';
 import { type AssignmentChange, Assignments } from '../../../../shared/gen/shoal/v1/dispatcher.ts';
 import { TaskState } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { SERVICE_ID_LABEL, TASK_ID_LABEL } from '../../../../shared/labels/names.ts';
 import { silentLog } from '../../../../shared/log.ts';
+import { containerConfig, containerEndpoint } from '../../../support/container-config.ts';
 import { fakeHostNetworks } from '../../../support/fake-bridge-kernel.ts';
 import { ManualClock, settle } from '../../../support/manual-clock.ts';
 import { taskFixture } from '../../../support/objects.ts';
+import { partialFake } from '../../../support/partial-fake.ts';
 import { FakeDataPlane, FakeImages, FakeRuntime, stateOf } from './fakes.ts';
 
 function manager(
@@ -27,13 +29,15 @@ function manager(
   const { dataPlane = new FakeDataPlane() } = deps;
   return new TaskManager({
     hostNetworks: fakeHostNetworks(),
-    runtime: runtime as unknown as Runtime,
-    images: new FakeImages() as unknown as Images,
+    runtime: partialFake<Runtime>(runtime),
+    images: partialFake<Images>(new FakeImages()),
     gate: { admit: async () => undefined },
-    dataPlane: Object.assign(dataPlane, {
-      setView: () => undefined,
-      adopt: deps.adopt ?? (async () => undefined),
-    }) as unknown as DataPlane,
+    dataPlane: partialFake<DataPlane>(
+      Object.assign(dataPlane, {
+        setView: () => undefined,
+        adopt: deps.adopt ?? (async () => undefined),
+      }),
+    ),
     volumes: {
       ensure: async (name) => ({ name, mountpoint: name }),
       removeAnonymous: async () => undefined,
@@ -62,7 +66,7 @@ function manager(
 test('a node that leaves before it receives assignments removes its task containers', async (t) => {
   const runtime = new FakeRuntime();
   const config = (id: string, labels: Record<string, string>) =>
-    ({ id, labels, mounts: [], network: { mode: 'none' } }) as unknown as Container['config'];
+    containerConfig('true', { id, labels });
   runtime.put({ config: config('task', { [TASK_ID_LABEL]: 't1' }), state: stateOf('running') });
   runtime.put({ config: config('other', {}), state: stateOf('running') });
   const tasks = manager(runtime);
@@ -123,13 +127,17 @@ test('assignments are not saved after removeAll()', async (t) => {
 test('a container missing from the saved assignments keeps its networks and gets its ports later', async (t) => {
   const runtime = new FakeRuntime();
   const endpoint = (networkId: string, address: string) => ({ networkId, address });
-  const config = {
+  const config = containerConfig('true', {
     id: 'c1',
     hostname: 'web',
     labels: { [TASK_ID_LABEL]: 't1', [SERVICE_ID_LABEL]: 'web' },
     mounts: [],
-    network: { mode: 'netns', path: '', endpoints: [endpoint('front', '10.0.1.9/24')] },
-  } as unknown as Container['config'];
+    network: {
+      mode: 'netns',
+      path: '',
+      endpoints: [containerEndpoint(endpoint('front', '10.0.1.9/24'))],
+    },
+  });
   runtime.put({ config, state: stateOf('running') });
   const adopted: (readonly LocalTask[])[] = [];
   const adopt = async (tasks: readonly LocalTask[]) => {

@@ -10,9 +10,11 @@ import { type Task, TaskState, type TaskStatus } from '../../../../shared/gen/sh
 import { TASK_ID_LABEL } from '../../../../shared/labels/names.ts';
 import { silentLog } from '../../../../shared/log.ts';
 import { isTerminal, taskStateName } from '../../../../shared/model/service/task-state.ts';
+import { containerConfig } from '../../../support/container-config.ts';
 import { fakeHostNetworks } from '../../../support/fake-bridge-kernel.ts';
 import { ManualClock, settle } from '../../../support/manual-clock.ts';
 import { taskFixture } from '../../../support/objects.ts';
+import { partialFake } from '../../../support/partial-fake.ts';
 import fc from '../../../support/properties.ts';
 import { FakeDataPlane, FakeImages, FakeRuntime, stateOf } from './fakes.ts';
 
@@ -34,10 +36,10 @@ function setUp() {
     },
   };
   const deps: RunnerDeps = {
-    runtime: runtime as unknown as Runtime,
-    images: images as unknown as Images,
+    runtime: partialFake<Runtime>(runtime),
+    images: partialFake<Images>(images),
     gate: { admit: async () => undefined },
-    dataPlane: dataPlane as unknown as DataPlane,
+    dataPlane: partialFake<DataPlane>(dataPlane),
     volumes,
     volumeClaims: new VolumeClaims(),
     hostNames: async () => ({ resolvConf: '', hosts: '' }),
@@ -68,7 +70,7 @@ function setUp() {
   return { ...parts, reports, deps, states, offered };
 }
 
-const wanted = (fields: Partial<Task> = {}): Task =>
+const wanted = (fields: Parameters<typeof taskFixture>[0] = {}): Task =>
   taskFixture({
     id: 'task',
     spec: { container: { image: 'web:1' } },
@@ -152,7 +154,7 @@ test('a task is COMPLETE after exit code 0, and FAILED with the code otherwise',
   }
 });
 
-const PORTS = [{ protocol: 'tcp', targetPort: 80 }] as never;
+const PORTS = [{ protocol: 'tcp', targetPort: 80 }];
 
 test('a task is RUNNING immediately and becomes ready when it listens', async (t) => {
   const { deps, states, reports, clock, listening } = setUp();
@@ -173,7 +175,7 @@ test('a task is RUNNING immediately and becomes ready when it listens', async (t
 
 test('a task on a network that never listens becomes ready after a short wait, marked as silent', async (t) => {
   const { deps, reports, clock } = setUp();
-  const networks = [{ networkId: 'net', addresses: ['10.0.1.2/24'] }] as never;
+  const networks = [{ networkId: 'net', addresses: ['10.0.1.2/24'] }];
   new TaskRunner(deps, wanted({ networks }), undefined);
   await settle();
   t.like(reports.at(-1), { state: TaskState.RUNNING, healthy: false });
@@ -183,7 +185,7 @@ test('a task on a network that never listens becomes ready after a short wait, m
 
 test('a task with the health check NONE is ready without waiting for its ports', async (t) => {
   const { deps, states, reports } = setUp();
-  const spec = { container: { image: 'web:1', healthcheck: { test: ['NONE'] } } } as never;
+  const spec = { container: { image: 'web:1', healthcheck: { test: ['NONE'] } } };
   new TaskRunner(deps, wanted({ ports: PORTS, spec }), undefined);
   await settle();
   t.is(states().at(-1), 'running');
@@ -237,7 +239,7 @@ test('REMOVE stops and removes the container', async (t) => {
 test("a task's volumes become removable only when its container is removed", async (t) => {
   const { deps, runtime, offered } = setUp();
   const mount = { type: 'volume', source: 'data', target: '/data' };
-  const task = wanted({ spec: { container: { image: 'web:1', mounts: [mount] } } } as never);
+  const task = wanted({ spec: { container: { image: 'web:1', mounts: [mount] } } });
   const runner = new TaskRunner(deps, task, undefined);
   await settle();
   t.is(runtime.lives.size, 1);
@@ -298,17 +300,13 @@ test('a task that is stopped while it is being prepared is SHUTDOWN, not REJECTE
 });
 
 function existing(status: Container['state']['status'], exitCode = 0): Container {
-  const config = {
+  const config = containerConfig('true', {
     id: 'old',
     labels: { [TASK_ID_LABEL]: 'task' },
-    network: { mode: 'none' },
-    stopGraceMs: 10_000,
-    stopSignal: 'SIGTERM',
     imageId: 'x',
-    mounts: [],
-  };
+  });
   return {
-    config: config as unknown as Container['config'],
+    config,
     state: { ...stateOf(status), exitCode },
   };
 }

@@ -4,9 +4,10 @@ import {
   nodeLocalAttachment,
   wiredTask,
 } from '../../../../agent/cluster/task/wiring.ts';
-import type { ContainerConfig } from '../../../../agent/containers/runtime/types.ts';
+import type { ContainerEndpoint } from '../../../../agent/containers/runtime/types.ts';
 import { taskNamespace } from '../../../../agent/network/model/names.ts';
 import { SERVICE_NAME_LABEL, TASK_ID_LABEL } from '../../../../shared/labels/names.ts';
+import { containerConfig, containerEndpoint } from '../../../support/container-config.ts';
 
 const OVERLAY = { networkId: 'app', address: '10.0.1.5/24', address6: 'fd00::5/64' };
 const BRIDGE = { networkId: 'bridge', address: '172.26.0.2/32' };
@@ -14,12 +15,12 @@ const BRIDGE = { networkId: 'bridge', address: '172.26.0.2/32' };
 const LAN_ID = 'lan'.padEnd(25, '0');
 const LAN = { networkId: LAN_ID, address: '10.8.0.16/24', endpointId: 'e1', aliases: ['www'] };
 
-const containerOn = (...endpoints: object[]) =>
-  ({
+const containerOn = (...endpoints: Partial<ContainerEndpoint>[]) =>
+  containerConfig('true', {
     labels: { [TASK_ID_LABEL]: 'task', [SERVICE_NAME_LABEL]: 'web' },
-    network: { mode: 'netns', endpoints },
+    network: { mode: 'netns', path: '', endpoints: endpoints.map(containerEndpoint) },
     ports: [{ protocol: 'udp', target: 53, published: 5353 }],
-  }) as unknown as ContainerConfig;
+  });
 
 test('the data plane and the host networks each adopt their own attachments of a container', (t) => {
   const config = containerOn(OVERLAY, BRIDGE, LAN);

@@ -5,9 +5,10 @@ import {
   monitorHealth,
 } from '../../../../agent/containers/common/health.ts';
 import { HealthStore } from '../../../../agent/containers/common/health-store.ts';
-import type { Runtime } from '../../../../agent/containers/runtime/types.ts';
+import type { ExecProcess } from '../../../../agent/containers/runtime/types.ts';
 import type { Healthcheck } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
+import { partialFake } from '../../../support/partial-fake.ts';
 import { StallingClock } from '../../../support/stalling-clock.ts';
 
 const CHECK: Healthcheck = {
@@ -71,11 +72,11 @@ test('a health check that finished while the daemon was stalled does not time ou
     const output = async function* () {
       yield* [];
     };
-    return { output, wait: () => ended, kill: async () => undefined };
+    return partialFake<ExecProcess>({ output, wait: () => ended, kill: async () => undefined });
   };
   const stop = new AbortController();
   const verdicts = monitorHealth({
-    runtime: { exec, get: async () => undefined } as unknown as Runtime,
+    runtime: { exec, get: async () => undefined },
     clock: thread,
     containerId: 'c1',
     check: { ...CHECK, startPeriodNs: 0, retries: 1 },

@@ -1,6 +1,6 @@
 import test from 'ava';
 import { stopContainer } from '../../../../agent/containers/common/stop-container.ts';
-import type { Container, Runtime } from '../../../../agent/containers/runtime/types.ts';
+import type { Container } from '../../../../agent/containers/runtime/types.ts';
 import { silentLog } from '../../../../shared/log.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
 import { FakeRuntime, stateOf } from '../../cluster/task/fakes.ts';
@@ -18,7 +18,7 @@ for (const [stopSignal, ofImage, expected] of [
     const config = { id: 'c', stopSignal: ofImage, stopGraceMs: 1_000 } as Container['config'];
     runtime.put({ config, state: stateOf('running') });
     const deps = {
-      runtime: runtime as unknown as Runtime,
+      runtime,
       clock: new ManualClock(),
       log: silentLog,
     };

@@ -4,14 +4,20 @@ import { publishHealth } from '../../../../agent/containers/events/container-eve
 import { LocalEventBus } from '../../../../agent/containers/events/events.ts';
 import type { Container } from '../../../../agent/containers/runtime/types.ts';
 import { silentLog } from '../../../../shared/log.ts';
+import { containerConfig } from '../../../support/container-config.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
+import { partialFake } from '../../../support/partial-fake.ts';
 
 test("a container that becomes healthy emits Docker's event, which matches Docker's filter", async (t) => {
   const events = new LocalEventBus(new ManualClock());
-  const config = { id: 'c'.repeat(64), name: 'web.1.x', image: 'web:1', labels: { a: 'b' } };
+  const config = containerConfig('true', {
+    id: 'c'.repeat(64),
+    name: 'web.1.x',
+    image: 'web:1',
+    labels: { a: 'b' },
+  });
   const runtime = {
-    get: async (id: string) =>
-      id === config.id ? ({ config } as unknown as Container) : undefined,
+    get: async (id: string) => (id === config.id ? partialFake<Container>({ config }) : undefined),
   };
   await publishHealth({ runtime, events, log: silentLog }, config.id, 'unhealthy');
   await publishHealth({ runtime, events, log: silentLog }, 'gone', 'healthy');
@@ -24,7 +30,7 @@ test("a container that becomes healthy emits Docker's event, which matches Docke
     attributes: { a: 'b', image: 'web:1', name: 'web.1.x' },
   });
   const wanted = (action: string) => new Map([['event', [action]]]);
-  if (event === undefined) return;
+  if (event === undefined) return t.fail();
   t.true(matches(event, wanted('health_status')));
   t.false(matches(event, wanted('start')));
 });

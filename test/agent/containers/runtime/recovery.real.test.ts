@@ -1,11 +1,11 @@
 // Tests the recovery of container state after the daemon, containerd or a shim dies.
+
 import { setTimeout as delay } from 'node:timers/promises';
 import anyTest, { type TestFn } from 'ava';
 import { watchLogHelper } from '../../../../agent/containers/runtime/io/log-helper-watch.ts';
 import type { RuntimeOptions } from '../../../../agent/containers/runtime/runtime.ts';
 import { shimGroups } from '../../../../agent/containers/runtime/shim-group.ts';
-import type { StandaloneRecord } from '../../../../agent/containers/runtime/standalone-record.ts';
-import { EXEC } from '../../../support/container-config.ts';
+import { EXEC, standaloneRecord } from '../../../support/container-config.ts';
 import { soon, TestHost } from '../../../support/container-host.ts';
 import { until } from '../../../support/until.ts';
 
@@ -102,7 +102,7 @@ test.serial(
 );
 
 test.serial('the exit code of an auto-remove container survives a daemon restart', async (t) => {
-  const standalone = { autoRemove: true } as unknown as StandaloneRecord;
+  const standalone = standaloneRecord({ autoRemove: true });
   const id = await host.run('exit 6', { standalone });
   t.is((await host.runtime.wait(id, soon())).exitCode, 6);
   await host.runtime.close();

@@ -1,8 +1,8 @@
 import test from 'ava';
 import { shimGroups } from '../../../../agent/containers/runtime/shim-group.ts';
-import type { ContainerConfig } from '../../../../agent/containers/runtime/types.ts';
+import { containerConfig } from '../../../support/container-config.ts';
 
-const of = (service: string) => ({ labels: { service } }) as unknown as ContainerConfig;
+const of = (service: string) => containerConfig('true', { labels: { service } });
 
 test('a shim serves at most 16 containers, all from one service', (t) => {
   const group = shimGroups((config) => config.labels.service || undefined, 'x');

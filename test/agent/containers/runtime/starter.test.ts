@@ -6,26 +6,29 @@ import { ShoalError } from '../../../../shared/errors.ts';
 import { silentLog } from '../../../../shared/log.ts';
 import { containerConfig } from '../../../support/container-config.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
+import { partialFake } from '../../../support/partial-fake.ts';
 
 test('a failed start is still cleaned up if containerd is unavailable at the time', async (t) => {
   let isAway = true;
-  const parts = {
-    table: { holds: () => true, saveStatus: async () => undefined },
-    store: {
+  const parts = partialFake<StarterDeps>({
+    table: partialFake({ holds: () => true, saveStatus: async () => undefined }),
+    store: partialFake({
       createTask: async () => 7,
       startTask: () => Promise.reject(new ShoalError('internal', 'no answer to Start')),
       killAndDeleteTask: async () => {
         if (isAway) throw new ShoalError('unavailable', 'containerd is away');
+        return true;
       },
-    },
-    streams: {
-      during: (_: unknown, create: (streams: object) => Promise<number>) => create({}),
+    }),
+    streams: partialFake({
+      during: (_, create) => create(partialFake({})),
       connectWaiting: async () => undefined,
-    },
-    logSupervisor: { supervise: async () => undefined },
+    }),
+    logSupervisor: partialFake({ supervise: async () => undefined }),
     clock: new ManualClock(),
     log: silentLog,
-  } as unknown as StarterDeps;
+    selinux: undefined,
+  });
   const start = async () => {
     const entry = new Entry(containerConfig('true'), INITIAL_STATUS, '');
     entry.isSpecified = true;

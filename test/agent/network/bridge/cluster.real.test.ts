@@ -66,7 +66,7 @@ test('standalone containers and cluster tasks reach each other through published
   );
   for (const [index, { netns }] of tasks.entries()) await serve(netns, `task${index + 1}`);
   const publish = (port: number) =>
-    [{ protocol: 'tcp', target: 8000, hostAddress: '', first: port, last: port }] as never;
+    [{ protocol: 'tcp', target: 8000, hostAddress: '', first: port, last: port }] as const;
   const own = await host.attachHere({ name: 'own', ports: publish(9090) });
   await serve(own.netns, 'own');
 

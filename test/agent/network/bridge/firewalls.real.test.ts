@@ -19,11 +19,13 @@ test('container traffic passes iptables filters that drop everything else', asyn
   const spec = { driver: 'bridge', labels: {}, internal: false, ipv6: false, pools: [] };
   const options = { 'com.docker.network.bridge.name': 'br-own' };
   await host.call<HostNetwork>('networks.create', { ...spec, name: 'named', options });
-  const ports = [{ protocol: 'tcp', target: 8000, hostAddress: '', first: 8080, last: 8080 }];
+  const ports = [
+    { protocol: 'tcp', target: 8000, hostAddress: '', first: 8080, last: 8080 },
+  ] as const;
   const web = await host.attachHere({
     name: 'web',
     endpoints: [{ network: 'named' }],
-    ports: ports as never,
+    ports,
   });
   const child = underlay.start(web.netns, NODE, support('echo.mjs'), 'web', '8000');
   await new Promise((resolve) => child.stdout?.once('data', resolve));

@@ -39,7 +39,7 @@ test.before(async () => {
 test.after.always(() => underlay.down());
 
 const published = (port: number, more: object = {}) => [
-  { protocol: 'tcp', target: 8000, hostAddress: '', first: port, last: port, ...more },
+  { protocol: 'tcp' as const, target: 8000, hostAddress: '', first: port, last: port, ...more },
 ];
 
 test.serial(
@@ -79,9 +79,7 @@ test.serial(
 test.serial(
   "a port in use fails with Docker's message and leaves no container state behind",
   async (t) => {
-    const error = await t.throwsAsync(
-      host.attachHere({ name: 'late', ports: published(8080) as never }),
-    );
+    const error = await t.throwsAsync(host.attachHere({ name: 'late', ports: published(8080) }));
     t.regex(
       error?.message ?? '',
       /^failed to set up container networking: driver failed programming external connectivity on endpoint late \([0-9a-f]{64}\): Bind for 0\.0\.0\.0:8080 failed: port is already allocated$/,
@@ -184,7 +182,7 @@ test.serial('a crash at any point of a start or stop does not block the next one
     endpoints: [{ network: 'bridge' }],
     ports: published(8080),
   };
-  const late = { name: 'late', ports: published(8090) as never };
+  const late = { name: 'late', ports: published(8090) };
   let isWhole = false;
   for (let calls = 0; !isWhole; calls++) {
     await host.call('networks.dieAfter', calls);

@@ -183,8 +183,10 @@ test.serial(
       pools: [{ subnet: 'fd12:1::/64', gateway: '', range: '', auxAddresses: {} }],
     });
     t.is(dual.pools.length, 2);
-    const ports = [{ protocol: 'tcp', target: 8000, hostAddress: '', first: 7001, last: 7001 }];
-    const six = await host.attachHere({ name: 'six', ...on('dual'), ports: ports as never });
+    const ports = [
+      { protocol: 'tcp', target: 8000, hostAddress: '', first: 7001, last: 7001 },
+    ] as const;
+    const six = await host.attachHere({ name: 'six', ...on('dual'), ports });
     t.is(six.networking.endpoints[0]?.address6, 'fd12:1::2/64');
     const code = `require('net').createServer((s) => { s.on('error', () => 0); s.end('six ' + s.remoteAddress + '\\n'); }).listen(8000, '::', () => console.log('ready'))`;
     const child = underlay.start(six.netns, NODE, '-e', code);

@@ -46,14 +46,21 @@ const networks = new LinuxHostNetworks({
 
 /** Number of kernel calls that succeed before this process kills itself to simulate a crash. */
 let callsLeft = Number.POSITIVE_INFINITY;
-type Calls = Record<string, (...args: unknown[]) => unknown>;
-const kernelCalls = LinuxBridgeKernel.prototype as unknown as Calls;
-for (const name of ['run', 'undo', 'configureContainer', 'applyTable', 'removeNamespaces']) {
-  const call = kernelCalls[name];
-  kernelCalls[name] = function (...args) {
-    if (callsLeft-- === 0) process.kill(process.pid, 'SIGKILL');
-    return call?.apply(this, args);
-  };
+const { prototype } = LinuxBridgeKernel;
+for (const name of [
+  'run',
+  'undo',
+  'configureContainer',
+  'applyTable',
+  'removeNamespaces',
+] as const) {
+  const call = prototype[name];
+  Object.assign(prototype, {
+    [name](...args: unknown[]) {
+      if (callsLeft-- === 0) process.kill(process.pid, 'SIGKILL');
+      return Reflect.apply(call, this, args);
+    },
+  });
 }
 
 const methods: Record<string, (args: never) => unknown> = {

@@ -476,7 +476,7 @@ for (const image of IMAGES) {
 }
 
 test('defaults are filled in so that equivalent specs compare equal', (t) => {
-  const sparse = spec({ mode: undefined as never, endpoint: { ports: [{ targetPort: 80 }] } });
+  const sparse = spec({ mode: undefined, endpoint: { ports: [{ targetPort: 80 }] } });
   t.deepEqual(sparse.mode, { $case: 'replicated', value: { replicas: 1 } });
   t.is(sparse.endpoint?.ports[0]?.protocol, 'tcp');
   t.is(sparse.endpoint?.ports[0]?.publishMode, 'ingress');

@@ -5,6 +5,7 @@ import anyTest, { type TestFn } from 'ava';
 import { readLogOwner } from '../../../../manager/raft/io/log-owner.ts';
 import { startWorkerConsensus } from '../../../../manager/raft/io/start.ts';
 import { isShoalError } from '../../../../shared/errors.ts';
+import { silentLog } from '../../../../shared/log.ts';
 import { CLUSTER_ID } from '../../../support/identity.ts';
 import { TestCluster, word } from './harness.ts';
 
@@ -75,7 +76,7 @@ test('a log records its owner and cannot be started as another member', async (t
   if (only === undefined) return t.fail();
   await only.consensus.close();
   t.deepEqual(readLogOwner(only.directory), {
-    raftId: only.member.raftId as never,
+    raftId: only.member.raftId,
     clusterId: CLUSTER_ID,
     removed: false,
   });
@@ -87,7 +88,7 @@ test('a log records its owner and cannot be started as another member', async (t
     identity: only.identity,
     start: { kind: 'bootstrap', member: other },
     stateMachine: only.words,
-    log: { ...console, with: () => t.fail() } as never,
+    log: { ...silentLog, with: () => t.fail() },
     fatal: () => t.fail('a failed start is the start’s own error'),
     logLevel: 'error',
   });

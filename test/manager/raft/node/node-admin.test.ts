@@ -7,7 +7,6 @@ import type {
   Entry,
   ProgressView,
   ProposeResult,
-  Raft,
   RaftId,
   RaftStatus,
   Role,
@@ -17,6 +16,7 @@ import { MemberRegistry } from '../../../../manager/raft/node/members.ts';
 import { NodeAdmin } from '../../../../manager/raft/node/node-admin.ts';
 import type { FromNode } from '../../../../manager/raft/node/protocol.ts';
 import { id, member } from '../member-ids.ts';
+import { partialFake } from '../../../support/partial-fake.ts';
 
 /** A fake core whose state the test sets. It records the calls that it receives. */
 class Core {
@@ -33,7 +33,7 @@ class Core {
 
   status(): RaftStatus {
     const ids = (letters: string) => [...letters].map(id);
-    return {
+    return partialFake<RaftStatus>({
       id: id('a'),
       role: this.role,
       term: this.term,
@@ -50,7 +50,7 @@ class Core {
         inflight: 0,
         ...this.progress[letter],
       })),
-    } as unknown as RaftStatus;
+    });
   }
   proposeConfChange(transition: ConfTransition): ProposeResult {
     const { kind, id: of } = transition as ConfChange;
@@ -71,7 +71,7 @@ class World {
   readonly posted: FromNode[] = [];
   active = 'abcd';
   readonly admin = new NodeAdmin({
-    raft: this.core as unknown as Raft,
+    raft: this.core,
     registry: this.registry,
     post: (event) => this.posted.push(event),
     notLeader: () => ({ code: 'not-leader', message: 'elsewhere', leader: 'node-b' }),

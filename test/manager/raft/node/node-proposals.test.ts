@@ -1,7 +1,8 @@
 import test from 'ava';
-import type { DropReason, Raft, RaftStatus, Role } from '../../../../manager/raft/core/types.ts';
+import type { DropReason, RaftStatus, Role } from '../../../../manager/raft/core/types.ts';
 import { NodeProposals } from '../../../../manager/raft/node/node-proposals.ts';
 import type { FromNode } from '../../../../manager/raft/node/protocol.ts';
+import { partialFake } from '../../../support/partial-fake.ts';
 import { entry } from '../group.ts';
 
 class World {
@@ -12,14 +13,14 @@ class World {
   readonly posted: FromNode[] = [];
   readonly proposals = new NodeProposals({
     raft: {
-      status: () => ({ role: this.role, term: this.term }) as RaftStatus,
+      status: () => partialFake<RaftStatus>({ role: this.role, term: this.term }),
       propose: (data: readonly Uint8Array[]) => {
         if (this.refuses !== undefined) return { kind: 'dropped', reason: this.refuses };
         const first = this.last + 1;
         this.last += data.length;
         return { kind: 'accepted', term: this.term, first, last: this.last };
       },
-    } as unknown as Raft,
+    },
     post: (event) => this.posted.push(event),
     notLeader: () => ({ code: 'not-leader', message: 'elsewhere', leader: 'node-b' }),
   });

@@ -3,6 +3,7 @@ import type { HeartbeatReply, Message, RaftId } from '../../../../manager/raft/c
 import { NodeSender } from '../../../../manager/raft/node/node-sender.ts';
 import type { NodeStorage, PeerTransport } from '../../../../manager/raft/node/ports.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
+import { partialFake } from '../../../support/partial-fake.ts';
 
 const HEARTBEAT_MS = 300;
 
@@ -12,8 +13,8 @@ function world() {
   const transport = { send: (message: Message) => sent.push(message), flush: () => undefined };
   const sender = new NodeSender({
     clock,
-    transport: transport as unknown as PeerTransport,
-    storage: {} as NodeStorage,
+    transport: partialFake<PeerTransport>(transport),
+    storage: partialFake<NodeStorage>({}),
     heartbeatMs: HEARTBEAT_MS,
     snapshotEnded: () => undefined,
     snapshotGone: () => undefined,

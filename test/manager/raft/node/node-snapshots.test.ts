@@ -4,7 +4,7 @@ import { MemoryLog } from '../../../../manager/raft/core/memory-log.ts';
 import type { Entry, SnapshotMeta } from '../../../../manager/raft/core/types.ts';
 import { MemberRegistry } from '../../../../manager/raft/node/members.ts';
 import { NodeSnapshots } from '../../../../manager/raft/node/node-snapshots.ts';
-import type { NodeStorage, SnapshotSink } from '../../../../manager/raft/node/ports.ts';
+import type { SnapshotSink } from '../../../../manager/raft/node/ports.ts';
 
 const MIB = 1 << 20;
 
@@ -27,7 +27,7 @@ class World {
           beginSnapshot: (meta: SnapshotMeta) => this.#sink(meta),
           adoptSnapshot: ({ index }: SnapshotMeta) => this.adopted.push(index),
           compact: () => undefined,
-        } as unknown as NodeStorage,
+        },
         view: this.view,
         registry,
         neededFrom: () => this.needed,

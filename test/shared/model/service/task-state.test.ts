@@ -14,7 +14,8 @@ test('taskStateName() returns a name for every state', (t) => {
   for (const [key, state] of Object.entries(TaskState)) {
     t.is(taskStateName(state), key.toLowerCase());
   }
-  t.is(taskStateName(999 as never), '999');
+  // @ts-expect-error A newer node can send a state that this version does not define.
+  t.is(taskStateName(999), '999');
 });
 
 test('states after RUNNING are terminal, and states up to RUNNING are wanted', (t) => {

@@ -17,7 +17,7 @@ for (const [options, message] of [
   [{ size: '10g' }, 'quota size requested but no quota support'],
 ] as const) {
   test(`volume options ${JSON.stringify(options)}: ${message ?? 'good'}`, (t) => {
-    const check = () => checkVolumeOptions(options as unknown as Record<string, string>);
+    const check = () => checkVolumeOptions(Object.fromEntries(Object.entries(options)));
     if (message === undefined) t.notThrows(check);
     else t.throws(check, { message });
   });

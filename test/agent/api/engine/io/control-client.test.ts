@@ -153,6 +153,6 @@ test("calls carry the caller's identity, except those of the host itself", async
   await manager.by(ann).getCluster();
   await manager.by(SOCKET_CALLER).getCluster();
   const claim = { way: 'token', name: 'änn', credentialId: 'c', from: '::1' };
-  t.deepEqual(parseClaim(claims[0] ?? ''), claim as never);
+  t.deepEqual(parseClaim(claims[0] ?? ''), claim);
   t.is(claims[1], undefined);
 });

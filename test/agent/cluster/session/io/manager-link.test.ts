@@ -38,7 +38,7 @@ async function start(t: ExecutionContext) {
     locateImage: handleUnary(() => ({ holders: [], managers: [], puller: '' })),
     publishLogs: handleBidi(async function* () {
       yield {};
-    }) as never,
+    }),
     attachNetwork: handleUnary(async ({ containerName }) => {
       if (containerName === 'lost') throw new ShoalError('not-found', 'network gone not found');
       return AttachNetworkResponse.fromPartial({ addresses: ['10.0.1.2/24'] });

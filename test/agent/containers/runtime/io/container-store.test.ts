@@ -6,6 +6,7 @@ import { ContainerStore } from '../../../../../agent/containers/runtime/io/conta
 import type { ContainerConfig } from '../../../../../agent/containers/runtime/types.ts';
 import type { ContainerdClient } from '../../../../../agent/host/containerd/io/containerd.ts';
 import type { FileTool } from '../../../../../agent/host/file-tool/io/file-tool.ts';
+import { partialFake } from '../../../../support/partial-fake.ts';
 
 test('a layer quota that a crash left unset is applied once before the container starts', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'layer-'));
@@ -16,13 +17,22 @@ test('a layer quota that a crash left unset is applied once before the container
   const mounts = [{ type: 'overlay', source: 'overlay', target: '', options }];
   const calls: string[][] = [];
   const store = new ContainerStore(
-    { address: '', namespace: '', call: async () => ({ mounts }) } as unknown as ContainerdClient,
+    partialFake<ContainerdClient>({
+      address: '',
+      namespace: '',
+      call: async <_, Response>() => ({ mounts }) as Response,
+    }),
     {
       snapshotter: 'overlayfs',
       runcRoot: '',
       ociRuntime: 'crun',
       containerdState: undefined,
-      fileTool: { read: async (words: string[]) => calls.push(words) } as unknown as FileTool,
+      fileTool: partialFake<FileTool>({
+        read: async (words) => {
+          calls.push([...words]);
+          return Buffer.alloc(0);
+        },
+      }),
     },
   );
   const config = { id: 'a', chainId: 'b', storageBytes: 1024 } as ContainerConfig;

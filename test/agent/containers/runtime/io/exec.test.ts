@@ -3,10 +3,10 @@ import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { startExec } from '../../../../../agent/containers/runtime/io/exec.ts';
 import { Fifos } from '../../../../../agent/containers/runtime/io/fifos.ts';
-import type { OciProcess } from '../../../../../agent/containers/runtime/oci.ts';
 import { ContainerdClient } from '../../../../../agent/host/containerd/io/containerd.ts';
 import { ShimExecRequest } from '../../../../../shared/gen/containerd/shim.ts';
 import { type Call, FakeShim, response } from '../../../../support/fake-shim.ts';
+import { specOf } from '../../../../support/spec.ts';
 
 async function begin(t: ExecutionContext, stdout: boolean) {
   const shim = new FakeShim();
@@ -20,7 +20,7 @@ async function begin(t: ExecutionContext, stdout: boolean) {
   const container = { id: 'a', shim: { kind: 'socket', path: shim.path, version: 2 } } as const;
   const streams = { stdin: false, stdout, stderr: false };
   const leaving = new AbortController();
-  const process = { args: ['sh'] } as unknown as OciProcess;
+  const process = specOf().process;
   const started = startExec(client, fifos, container, process, streams, leaving.signal);
   started.catch(() => undefined);
   const answer = async (index: number, refusal = '') => {

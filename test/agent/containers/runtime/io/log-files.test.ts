@@ -1,10 +1,11 @@
 // Tests the log helper and the log file reader, with pipes in place of a container.
 
+import assert from 'node:assert/strict';
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import type { Readable, Writable } from 'node:stream';
+import { Readable, Writable } from 'node:stream';
 import test, { type ExecutionContext } from 'ava';
 import { readLogFiles } from '../../../../../agent/containers/runtime/io/log-files.ts';
 import { sanitized } from '../../../../support/c-programs.ts';
@@ -39,10 +40,11 @@ async function logger(
     child.kill('SIGKILL');
     rmSync(folder, { recursive: true, force: true });
   });
-  const [, , , out, err, ready] = child.stdio as unknown as Readable[];
+  const [out, err, ready] = child.stdio.slice(3);
+  assert(out instanceof Writable && err instanceof Writable && ready instanceof Readable);
   // containerd also waits for this readiness pipe to close.
-  await new Promise((done) => ready?.once('close', done).resume());
-  const streams = { out: out as unknown as Writable, err: err as unknown as Writable };
+  await new Promise((done) => ready.once('close', done).resume());
+  const streams = { out, err };
   const end = () => {
     streams.out.end();
     streams.err.end();
