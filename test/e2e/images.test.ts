@@ -58,7 +58,7 @@ test("a service with expired credentials pulls with the host's credentials and g
   );
   t.is(status, 201, text);
   const [task] = await cluster.running(h1, 'web', 1);
-  if (task === undefined) return;
+  if (task === undefined) return t.fail();
   const { stdout: limits } = await cluster.execIn(task, 'cat /proc/1/limits');
   t.regex(limits, /^Max open files +777 +888 /m);
   t.regex((await cluster.execIn(task, 'cat /etc/resolv.conf')).stdout, /^search corp.example$/m);

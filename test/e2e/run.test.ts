@@ -330,8 +330,7 @@ test.serial(
     await states('always=running brief=running failing=running plain=running stopped=exited');
     await cluster.local('kill', '--host', 'h1');
     await cluster.local('start', '--host', 'h1');
-    await states('always=running failing=running plain=exited stopped=exited');
-    t.pass();
+    await t.notThrowsAsync(states('always=running failing=running plain=exited stopped=exited'));
   },
 );
 

@@ -276,10 +276,13 @@ test.serial(
 test.serial('a task reports why it cannot be placed or its image cannot be pulled', async (t) => {
   const manager = cluster.host(1);
   const reason = async (name: string, wording: RegExp) => {
-    await until(`${name}'s reason`, async () =>
-      (await cluster.tasks(manager, name, [])).some(({ Status }) => wording.test(Status.Err ?? '')),
+    await t.notThrowsAsync(
+      until(`${name}'s reason`, async () =>
+        (await cluster.tasks(manager, name, [])).some(({ Status }) =>
+          wording.test(Status.Err ?? ''),
+        ),
+      ),
     );
-    t.pass();
     await cluster.ok(manager, 'service rm', name);
   };
   await cluster.create(manager, 'huge', '-d --reserve-memory 100t');

@@ -55,14 +55,15 @@ test.serial(
     )?.ID;
     const killedMs = performance.now();
     await cluster.local('kill', '--host', victim.name);
-    await until('all tasks elsewhere', async () => {
-      const tasks = await cluster.tasks(manager, 'steady');
-      const there = tasks.filter(
-        ({ NodeID, Status }) => NodeID !== id && Status.State === 'running',
-      );
-      return there.length === 6;
-    });
+    await t.notThrowsAsync(
+      until('all tasks elsewhere', async () => {
+        const tasks = await cluster.tasks(manager, 'steady');
+        const there = tasks.filter(
+          ({ NodeID, Status }) => NodeID !== id && Status.State === 'running',
+        );
+        return there.length === 6;
+      }),
+    );
     t.log(`after ${Math.round(performance.now() - killedMs)} ms`);
-    t.pass();
   },
 );

@@ -39,15 +39,15 @@ test('the same seed produces the same manager simulation run', (t) => {
 for (const mutant of NODE_MUTANTS) {
   test.serial(`the simulation detects a node that ${mutant.name}`, async (t) => {
     const createNode = await loadNodeMutant(mutant);
-    for (let seed = 1; seed <= MOST_SEEDS; seed++) {
+    let isDetected = false;
+    for (let seed = 1; seed <= MOST_SEEDS && !isDetected; seed++) {
       try {
         runManagers(seed, createNode);
       } catch (error) {
         t.log(`seed ${seed}: ${error instanceof Error ? error.message.slice(0, 100) : error}`);
-        t.pass();
-        return;
+        isDetected = true;
       }
     }
-    t.fail(`${MOST_SEEDS} runs went well with it`);
+    t.true(isDetected, `${MOST_SEEDS} runs went well with it`);
   });
 }

@@ -33,5 +33,10 @@ const withFileName =
 
 const serial = withFileName(test.serial);
 
-/** What a test file receives when it imports ava. Tests run one at a time, so that a slow test cannot delay the timers of another. */
+/**
+ * Replaces ava's default export in the batch's test files. Tests run one at a time, so that a slow test cannot delay
+ * the timers of another.
+ *
+ * @public The test files import it through the resolve hook, which knip cannot follow.
+ */
 export default Object.assign(serial, { serial, skip: withFileName(test.serial.skip) });

@@ -181,28 +181,28 @@ for (const [name, kind] of Object.entries(KINDS)) {
       documents.set(document, value);
       return value;
     });
+    let checked = 0;
     for (const [document, value] of documents) {
       for (const path of pathsIn(value)) {
         for (const odd of ODD) {
           const change = (each: string, own: object) =>
             each === document ? replaced(own, path, odd) : own;
           const wrong = await misjudged(await tarOf(kind(change)));
+          checked += 1;
           if (wrong === undefined) continue;
           t.fail(`${document}: ${path.join('.')} = ${JSON.stringify(odd)}: ${wrong}`);
           return;
         }
       }
     }
-    t.pass();
+    t.true(checked > 0);
   });
 }
 
 test(`corrupt archives are rejected with the cause, seeds 1 to ${SEEDS}`, async (t) => {
   for (let seed = 1; seed <= SEEDS; seed += 1) {
-    const wrong = await misjudged(await damaged(new SeededRandom(seed)));
-    if (wrong !== undefined) t.fail(`seed ${seed}: ${wrong}`);
+    t.is(await misjudged(await damaged(new SeededRandom(seed))), undefined, `seed ${seed}`);
   }
-  t.pass();
 });
 
 for (const tool of ['cat', 'gzip', 'xz']) {

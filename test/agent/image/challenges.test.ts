@@ -1,8 +1,8 @@
 import test from 'ava';
-import fc from 'fast-check';
 import { isForRegistry, supportedChallenges } from '../../../agent/image/auth.ts';
 import { parseChallenges } from '../../../agent/image/challenges.ts';
 import { retryAfterMs } from '../../../agent/image/retry-after.ts';
+import fc from '../../support/properties.ts';
 
 const RUNS = { seed: 7, numRuns: 500 };
 

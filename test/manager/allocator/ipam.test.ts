@@ -60,40 +60,41 @@ test('a pool never allocates an address twice and fails only when it is exhauste
     fc.record({ kind: fc.constant('release' as const), at: fc.nat() }),
     fc.record({ kind: fc.constant('claim' as const), at: fc.nat({ max: 63 }) }),
   );
-  fc.assert(
-    fc.property(
-      fc.integer({ min: 26, max: 30 }),
-      fc.array(step, { maxLength: 200 }),
-      (prefix, steps) => {
-        const subnet = cidr(`10.9.0.0/${prefix}`);
-        const pool = new AddressPool({ subnet });
-        const size = 2 ** (32 - prefix) - 2;
-        const held = new Set<bigint>();
-        for (const now of steps) {
-          if (now.kind === 'take') {
-            const taken = pool.take();
-            if (held.size === size) t.is(taken, undefined);
-            else if (taken === undefined || held.has(taken)) return false;
-            else held.add(taken);
-          } else if (now.kind === 'release') {
-            const [address] = [...held].slice(now.at % (held.size || 1));
-            if (address !== undefined) pool.release(address);
-            if (address !== undefined) held.delete(address);
-          } else {
-            const address = subnet.base + BigInt(now.at % 2 ** (32 - prefix));
-            if (pool.claim(address)) {
-              if (held.has(address)) return false;
-              held.add(address);
+  t.notThrows(() =>
+    fc.assert(
+      fc.property(
+        fc.integer({ min: 26, max: 30 }),
+        fc.array(step, { maxLength: 200 }),
+        (prefix, steps) => {
+          const subnet = cidr(`10.9.0.0/${prefix}`);
+          const pool = new AddressPool({ subnet });
+          const size = 2 ** (32 - prefix) - 2;
+          const held = new Set<bigint>();
+          for (const now of steps) {
+            if (now.kind === 'take') {
+              const taken = pool.take();
+              if (held.size === size) t.is(taken, undefined);
+              else if (taken === undefined || held.has(taken)) return false;
+              else held.add(taken);
+            } else if (now.kind === 'release') {
+              const [address] = [...held].slice(now.at % (held.size || 1));
+              if (address !== undefined) pool.release(address);
+              if (address !== undefined) held.delete(address);
+            } else {
+              const address = subnet.base + BigInt(now.at % 2 ** (32 - prefix));
+              if (pool.claim(address)) {
+                if (held.has(address)) return false;
+                held.add(address);
+              }
             }
+            if (pool.free !== size - held.size) return false;
+            if ([...held].some((address) => !pool.has(address))) return false;
           }
-          if (pool.free !== size - held.size) return false;
-          if ([...held].some((address) => !pool.has(address))) return false;
-        }
-        return true;
-      },
+          return true;
+        },
+      ),
     ),
   );
-  t.pass();
 });
 
 // ---- subnets --------------------------------------------------------------------------------
@@ -136,25 +137,26 @@ test('an allocated subnet is inside a pool, overlaps no other subnet and contain
   const subnet = fc
     .tuple(fc.nat({ max: 7 }), fc.nat({ max: 255 }), fc.integer({ min: 20, max: 27 }))
     .map(([third, fourth, prefix]) => `10.0.${third}.${fourth}/${prefix}`);
-  fc.assert(
-    fc.property(fc.array(subnet, { maxLength: 12 }), fc.option(subnet), (taken, after) => {
-      const options = {
-        pools: ['10.0.0.0/21'],
-        avoid: ['10.0.3.3'],
-        ...(after === null ? {} : { after: after.replace(/\/\d+/, '/24') }),
-      };
-      const found = choose(taken, options);
-      const free = Array.from({ length: 8 }, (_, i) => cidr(`10.0.${i}.0/24`)).filter(
-        (candidate) =>
-          !taken.some((other) => cidrsOverlap(cidr(other), candidate)) &&
-          candidate.base !== cidr('10.0.3.0/24').base,
-      );
-      if (found === undefined) return free.length === 0;
-      return (
-        cidrContains(cidr('10.0.0.0/21'), { family: 4, value: found.base }) &&
-        free.some((candidate) => candidate.base === found.base)
-      );
-    }),
+  t.notThrows(() =>
+    fc.assert(
+      fc.property(fc.array(subnet, { maxLength: 12 }), fc.option(subnet), (taken, after) => {
+        const options = {
+          pools: ['10.0.0.0/21'],
+          avoid: ['10.0.3.3'],
+          ...(after === null ? {} : { after: after.replace(/\/\d+/, '/24') }),
+        };
+        const found = choose(taken, options);
+        const free = Array.from({ length: 8 }, (_, i) => cidr(`10.0.${i}.0/24`)).filter(
+          (candidate) =>
+            !taken.some((other) => cidrsOverlap(cidr(other), candidate)) &&
+            candidate.base !== cidr('10.0.3.0/24').base,
+        );
+        if (found === undefined) return free.length === 0;
+        return (
+          cidrContains(cidr('10.0.0.0/21'), { family: 4, value: found.base }) &&
+          free.some((candidate) => candidate.base === found.base)
+        );
+      }),
+    ),
   );
-  t.pass();
 });

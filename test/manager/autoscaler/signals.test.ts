@@ -96,26 +96,27 @@ test('means stay within the measured range, and equal the load when it is consta
     }),
     { minLength: 1, maxLength: 100 },
   );
-  fc.assert(
-    fc.property(samples, fc.boolean(), (given, isConstant) => {
-      const ring = new SampleRing();
-      let endMs = 0;
-      for (const { afterMs, windowMs, cpuCores } of given) {
-        endMs += afterMs;
-        const cores = isConstant ? 3 : cpuCores;
-        ring.add({ taskId: 't', serviceId: 's', windowMs, cpuCores: cores }, endMs);
-        const { stable, fast } = ring.windowed('cpu', endMs, WINDOWS, EVER);
-        const values = given.map((sample) => (isConstant ? 3 : sample.cpuCores));
-        for (const mean of [stable, fast]) {
-          // A sample that ends now is in both windows.
-          if (mean === undefined) return false;
-          if (mean < Math.min(...values) - MILLIONTH || mean > Math.max(...values) + MILLIONTH)
-            return false;
+  t.notThrows(() =>
+    fc.assert(
+      fc.property(samples, fc.boolean(), (given, isConstant) => {
+        const ring = new SampleRing();
+        let endMs = 0;
+        for (const { afterMs, windowMs, cpuCores } of given) {
+          endMs += afterMs;
+          const cores = isConstant ? 3 : cpuCores;
+          ring.add({ taskId: 't', serviceId: 's', windowMs, cpuCores: cores }, endMs);
+          const { stable, fast } = ring.windowed('cpu', endMs, WINDOWS, EVER);
+          const values = given.map((sample) => (isConstant ? 3 : sample.cpuCores));
+          for (const mean of [stable, fast]) {
+            // A sample that ends now is in both windows.
+            if (mean === undefined) return false;
+            if (mean < Math.min(...values) - MILLIONTH || mean > Math.max(...values) + MILLIONTH)
+              return false;
+          }
         }
-      }
-      return true;
-    }),
-    { numRuns: 200, seed: 11 },
+        return true;
+      }),
+      { numRuns: 200, seed: 11 },
+    ),
   );
-  t.pass();
 });

@@ -1,5 +1,4 @@
 import test from 'ava';
-import fc from 'fast-check';
 import { AuditLog } from '../../../manager/audit/audit-log.ts';
 import { AuthorizedControl } from '../../../manager/control/authorized-control.ts';
 import { type Caller, SOCKET_CALLER } from '../../../shared/access/caller.ts';
@@ -21,6 +20,7 @@ import { silentLog } from '../../../shared/log.ts';
 import { controlFixture } from '../../support/control.ts';
 import { memoryAudit } from '../../support/memory-audit.ts';
 import { nodeFixture, storeObject } from '../../support/objects.ts';
+import fc from '../../support/properties.ts';
 
 const viewer: Caller = {
   ...SOCKET_CALLER,
@@ -299,34 +299,35 @@ test('no request from a viewer changes the cluster state', async (t) => {
     prefixes: fc.array(reference, { maxLength: 2 }),
     rotate: fc.boolean(),
   });
-  await fc.assert(
-    fc.asyncProperty(
-      request,
-      async ({ call, kind, id, spec, version, rollback, prefixes, rotate }) => {
-        const before = the.store.index;
-        const scope = prefixes.length === 0 ? [] : [{ prefixes, labels: [] }];
-        const control = the.by({ ...viewer, scope });
-        const changed = object(kind, spec);
-        const calls = {
-          create: () => control.create(CreateRequest.fromPartial({ object: changed })),
-          update: () =>
-            control.update(UpdateRequest.fromPartial({ id, version, rollback, object: changed })),
-          remove: () => control.remove(RemoveRequest.fromPartial({ kind, id, force: rollback })),
-          cluster: () =>
-            control.updateCluster(
-              UpdateClusterRequest.fromPartial({ version, rotateManagerToken: rotate }),
-            ),
-        };
-        const refused = await calls[call]().then(
-          () => false,
-          () => true,
-        );
-        return refused && the.store.index === before;
-      },
+  await t.notThrowsAsync(
+    fc.assert(
+      fc.asyncProperty(
+        request,
+        async ({ call, kind, id, spec, version, rollback, prefixes, rotate }) => {
+          const before = the.store.index;
+          const scope = prefixes.length === 0 ? [] : [{ prefixes, labels: [] }];
+          const control = the.by({ ...viewer, scope });
+          const changed = object(kind, spec);
+          const calls = {
+            create: () => control.create(CreateRequest.fromPartial({ object: changed })),
+            update: () =>
+              control.update(UpdateRequest.fromPartial({ id, version, rollback, object: changed })),
+            remove: () => control.remove(RemoveRequest.fromPartial({ kind, id, force: rollback })),
+            cluster: () =>
+              control.updateCluster(
+                UpdateClusterRequest.fromPartial({ version, rotateManagerToken: rotate }),
+              ),
+          };
+          const refused = await calls[call]().then(
+            () => false,
+            () => true,
+          );
+          return refused && the.store.index === before;
+        },
+      ),
+      { seed: 7, numRuns: 300 },
     ),
-    { seed: 7, numRuns: 300 },
   );
-  t.pass();
 });
 
 test('a plan omits tasks that the caller is not allowed to see', async (t) => {

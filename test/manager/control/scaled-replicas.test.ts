@@ -147,6 +147,5 @@ test('the secrets of a metric source must exist and cannot be removed while refe
     message: /in use by the following service: web/,
   });
   await remove('service', id);
-  await remove('secret', 'redis');
-  t.pass();
+  await t.notThrowsAsync(remove('secret', 'redis'));
 });

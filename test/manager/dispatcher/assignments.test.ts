@@ -234,7 +234,6 @@ test('incremental assignments add up to the complete set', (t) => {
     }),
     { numRuns: 150, seed: 7 },
   );
-  t.pass();
 });
 
 function indexOf(objects: {

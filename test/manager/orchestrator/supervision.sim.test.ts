@@ -115,7 +115,7 @@ test('a task that must not restart stays stopped, even under a new leader', asyn
     task: taskSpecFixture({ container: { image: 'web:2' }, restart: { condition: 'none' } }),
   }));
   await cluster.until(() => cluster.serving(id).length === 2);
-  t.pass('an update replaces what ended');
+  t.is(cluster.serving(id).length, 2, 'an update replaces what ended');
 });
 
 test('the attempt limit holds across leader changes and with a short task history', async (t) => {

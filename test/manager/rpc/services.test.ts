@@ -142,7 +142,7 @@ test('a node receives an assignment with its secret, commits its status and beco
 
   await agent.session.goodbye('leaving');
   await until(() => store.get('node', nodeId)?.status?.state === NodeState.DOWN);
-  t.pass();
+  t.is(store.get('node', nodeId)?.status?.state, NodeState.DOWN);
 });
 
 test('a removed node loses its session and cannot open another', async (t) => {

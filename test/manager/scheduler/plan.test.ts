@@ -396,137 +396,140 @@ const anyService = fc.record({
 });
 
 test('plan() handles each task once, violates no limit and leaves no task pending that would fit', (t) => {
-  fc.assert(
-    fc.property(
-      fc.array(anyNode, { maxLength: 8 }),
-      fc.array(anyService, { maxLength: 5 }),
-      (shapes, services) => {
-        const list = shapes.map((shape, i) =>
-          nodeFixture({
-            id: `n${i}`,
-            spec: {
-              role: 0,
-              availability: NodeAvailability.ACTIVE,
-              labels: shape.zone ? { zone: shape.zone } : {},
-            },
-            status: { state: shape.ready ? NodeState.READY : NodeState.DOWN, address: '' },
-            description: { resources: { nanoCpus: 4e9, memoryBytes: shape.memoryGib * GIB } },
-          }),
-        );
-        const failures = Object.fromEntries(
-          shapes.map((shape, i) => [`n${i}`, shape.failing ? 5 : 0]),
-        );
-        const groups = services.flatMap((service) =>
-          service.replicas === 0
-            ? []
-            : [
-                group(
-                  service.replicas,
-                  {
-                    resources: { reservations: { memoryBytes: service.memoryGib * GIB } },
-                    placement: {
-                      maxReplicasPerNode: service.maxReplicasPerNode,
-                      spreadOver: service.spreadOver,
+  t.notThrows(() =>
+    fc.assert(
+      fc.property(
+        fc.array(anyNode, { maxLength: 8 }),
+        fc.array(anyService, { maxLength: 5 }),
+        (shapes, services) => {
+          const list = shapes.map((shape, i) =>
+            nodeFixture({
+              id: `n${i}`,
+              spec: {
+                role: 0,
+                availability: NodeAvailability.ACTIVE,
+                labels: shape.zone ? { zone: shape.zone } : {},
+              },
+              status: { state: shape.ready ? NodeState.READY : NodeState.DOWN, address: '' },
+              description: { resources: { nanoCpus: 4e9, memoryBytes: shape.memoryGib * GIB } },
+            }),
+          );
+          const failures = Object.fromEntries(
+            shapes.map((shape, i) => [`n${i}`, shape.failing ? 5 : 0]),
+          );
+          const groups = services.flatMap((service) =>
+            service.replicas === 0
+              ? []
+              : [
+                  group(
+                    service.replicas,
+                    {
+                      resources: { reservations: { memoryBytes: service.memoryGib * GIB } },
+                      placement: {
+                        maxReplicasPerNode: service.maxReplicasPerNode,
+                        spreadOver: service.spreadOver,
+                      },
                     },
-                  },
-                  service.hostPort ? host(9000) : {},
-                ),
-              ],
-        );
-        const decisions = plan(cluster(list, [], failures), groups);
-        const tasks = groups.flatMap(({ tasks: mine }) => mine.map(({ id }) => id));
-        if (
-          decisions
-            .map(({ task }) => task.id)
-            .sort()
-            .join() !== tasks.sort().join()
-        )
-          return false;
-        const usage = new Map(list.map((node) => [node.id, new MutableUsage()]));
-        for (const decision of decisions) {
-          if (decision.kind === 'assign') usage.get(decision.nodeId)?.add(claimOf(decision.task));
-        }
-        for (const node of list) {
-          const used = usage.get(node.id) as MutableUsage;
-          if (node.status?.state !== NodeState.READY && used.tasks > 0) return false;
-          if (used.reservedMemoryBytes > (node.description?.resources?.memoryBytes ?? 0))
+                    service.hostPort ? host(9000) : {},
+                  ),
+                ],
+          );
+          const decisions = plan(cluster(list, [], failures), groups);
+          const tasks = groups.flatMap(({ tasks: mine }) => mine.map(({ id }) => id));
+          if (
+            decisions
+              .map(({ task }) => task.id)
+              .sort()
+              .join() !== tasks.sort().join()
+          )
             return false;
-          if ([...used.hostPorts.values()].some((count) => count > 1)) return false;
-          for (const { task } of decisions) {
-            const max = task.spec?.placement?.maxReplicasPerNode || Number.POSITIVE_INFINITY;
-            if ((used.tasksOfService.get(task.serviceId) ?? 0) > max) return false;
+          const usage = new Map(list.map((node) => [node.id, new MutableUsage()]));
+          for (const decision of decisions) {
+            if (decision.kind === 'assign') usage.get(decision.nodeId)?.add(claimOf(decision.task));
           }
-        }
-        return decisions.every((decision) => {
-          if (decision.kind === 'assign') return true;
-          const { task } = decision;
-          return list.every((node) => {
+          for (const node of list) {
             const used = usage.get(node.id) as MutableUsage;
-            const max = task.spec?.placement?.maxReplicasPerNode || Number.POSITIVE_INFINITY;
-            const needs = task.spec?.resources?.reservations?.memoryBytes ?? 0;
-            const has = node.description?.resources?.memoryBytes ?? 0;
-            return (
-              node.status?.state !== NodeState.READY ||
-              (used.tasksOfService.get(task.serviceId) ?? 0) >= max ||
-              used.reservedMemoryBytes + needs > has ||
-              (task.ports.length > 0 && used.hostPorts.size > 0)
-            );
+            if (node.status?.state !== NodeState.READY && used.tasks > 0) return false;
+            if (used.reservedMemoryBytes > (node.description?.resources?.memoryBytes ?? 0))
+              return false;
+            if ([...used.hostPorts.values()].some((count) => count > 1)) return false;
+            for (const { task } of decisions) {
+              const max = task.spec?.placement?.maxReplicasPerNode || Number.POSITIVE_INFINITY;
+              if ((used.tasksOfService.get(task.serviceId) ?? 0) > max) return false;
+            }
+          }
+          return decisions.every((decision) => {
+            if (decision.kind === 'assign') return true;
+            const { task } = decision;
+            return list.every((node) => {
+              const used = usage.get(node.id) as MutableUsage;
+              const max = task.spec?.placement?.maxReplicasPerNode || Number.POSITIVE_INFINITY;
+              const needs = task.spec?.resources?.reservations?.memoryBytes ?? 0;
+              const has = node.description?.resources?.memoryBytes ?? 0;
+              return (
+                node.status?.state !== NodeState.READY ||
+                (used.tasksOfService.get(task.serviceId) ?? 0) >= max ||
+                used.reservedMemoryBytes + needs > has ||
+                (task.ports.length > 0 && used.hostPorts.size > 0)
+              );
+            });
           });
-        });
-      },
+        },
+      ),
+      { numRuns: 300 },
     ),
-    { numRuns: 300 },
   );
-  t.pass();
 });
 
 test('plan() keeps per-node task counts of an unconstrained service within one of each other', (t) => {
-  fc.assert(
-    fc.property(
-      fc.integer({ min: 1, max: 12 }),
-      fc.array(fc.integer({ min: 1, max: 40 }), { minLength: 1, maxLength: 4 }),
-      (nodeCount, sizes) => {
-        const groups = sizes.map((size) => group(size));
-        const decisions = plan(cluster(nodes(nodeCount)), groups);
-        return groups.every(({ serviceId }) => {
-          const mine = decisions.filter(({ task }) => task.serviceId === serviceId);
-          const counts = Object.values(spread(mine));
-          const fewest = counts.length < nodeCount ? 0 : Math.min(...counts);
-          return Math.max(...counts) - fewest <= 1;
-        });
-      },
+  t.notThrows(() =>
+    fc.assert(
+      fc.property(
+        fc.integer({ min: 1, max: 12 }),
+        fc.array(fc.integer({ min: 1, max: 40 }), { minLength: 1, maxLength: 4 }),
+        (nodeCount, sizes) => {
+          const groups = sizes.map((size) => group(size));
+          const decisions = plan(cluster(nodes(nodeCount)), groups);
+          return groups.every(({ serviceId }) => {
+            const mine = decisions.filter(({ task }) => task.serviceId === serviceId);
+            const counts = Object.values(spread(mine));
+            const fewest = counts.length < nodeCount ? 0 : Math.min(...counts);
+            return Math.max(...counts) - fewest <= 1;
+          });
+        },
+      ),
     ),
   );
-  t.pass();
 });
 
 test('plan() spreads to within one task wherever constraints and capacity allow', (t) => {
-  fc.assert(
-    fc.property(
-      fc.array(anyNode, { maxLength: 10 }),
-      fc.integer({ min: 1, max: 40 }),
-      (hosts, replicas) => {
-        const list = hosts.map(({ zone, memoryGib }, i) =>
-          nodeFixture({
-            ...labelled(`n${i}`, { zone }),
-            description: { resources: { memoryBytes: memoryGib * GIB } },
-          }),
-        );
-        const tasks = group(replicas, {
-          placement: { constraints: ['node.labels.zone!=c'] },
-          resources: { reservations: { memoryBytes: GIB } },
-        });
-        const counts = spread(plan(cluster(list), [tasks]));
-        const most = Math.max(0, ...Object.values(counts));
-        return hosts.every(({ zone, memoryGib }, i) => {
-          const count = counts[`n${i}`] ?? 0;
-          return zone === 'c' ? count === 0 : count === memoryGib || count >= most - 1;
-        });
-      },
+  t.notThrows(() =>
+    fc.assert(
+      fc.property(
+        fc.array(anyNode, { maxLength: 10 }),
+        fc.integer({ min: 1, max: 40 }),
+        (hosts, replicas) => {
+          const list = hosts.map(({ zone, memoryGib }, i) =>
+            nodeFixture({
+              ...labelled(`n${i}`, { zone }),
+              description: { resources: { memoryBytes: memoryGib * GIB } },
+            }),
+          );
+          const tasks = group(replicas, {
+            placement: { constraints: ['node.labels.zone!=c'] },
+            resources: { reservations: { memoryBytes: GIB } },
+          });
+          const counts = spread(plan(cluster(list), [tasks]));
+          const most = Math.max(0, ...Object.values(counts));
+          return hosts.every(({ zone, memoryGib }, i) => {
+            const count = counts[`n${i}`] ?? 0;
+            return zone === 'c' ? count === 0 : count === memoryGib || count >= most - 1;
+          });
+        },
+      ),
+      { seed: 1, numRuns: 500 },
     ),
-    { seed: 1, numRuns: 500 },
   );
-  t.pass();
 });
 
 test('plan() depends on neither the order of nodes nor earlier calls', (t) => {

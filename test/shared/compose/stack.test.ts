@@ -1,6 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
 import test from 'ava';
-import fc from 'fast-check';
 import { noteText } from '../../../shared/compose/check.ts';
 import { differenceOf } from '../../../shared/compose/io/difference.ts';
 import { yamlText } from '../../../shared/compose/io/yaml.ts';
@@ -8,6 +7,7 @@ import { planOf } from '../../../shared/compose/plan.ts';
 import { writeStack } from '../../../shared/compose/write-stack.ts';
 import type { ServiceSpecJson } from '../../../shared/docker/api/service-spec.ts';
 import { loadFiles, stackOf } from '../../support/compose.ts';
+import fc from '../../support/properties.ts';
 
 const FILE = `
 services:

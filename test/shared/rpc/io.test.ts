@@ -339,7 +339,7 @@ test('a server stream applies backpressure, propagates its error and is cancelle
   }
   t.true(seen.produced < 5_000, `${seen.produced} messages made for a reader of one`);
   while (seen.aborted === 0) await new Promise((resolve) => setTimeout(resolve, 10));
-  t.pass();
+  t.true(seen.aborted > 0);
   channel.close();
 });
 

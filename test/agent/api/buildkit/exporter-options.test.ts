@@ -1,8 +1,8 @@
 import test from 'ava';
-import fc from 'fast-check';
 import { parseOutputs } from '../../../../agent/api/buildkit/exporter-options.ts';
 import { HttpError } from '../../../../agent/api/http/http.ts';
 import { isShoalError } from '../../../../shared/errors.ts';
+import fc from '../../../support/properties.ts';
 
 const parse = (attrs: Record<string, string>, type = 'moby') => parseOutputs([{ type, attrs }])[0];
 

@@ -1,8 +1,8 @@
 import test from 'ava';
-import fc from 'fast-check';
 import { networkFindings } from '../../../../agent/api/doctor/network-findings.ts';
 import { tcpPaths } from '../../../../agent/api/doctor/tcp-paths.ts';
 import type { NetworkCheck } from '../../../../agent/api/doctor/types.ts';
+import fc from '../../../support/properties.ts';
 
 const PATH = { peer: '10.0.4.4', roundTripMs: 0.3, mtu: 1500, sent: 1_000, lost: 2 };
 const HEALTHY: NetworkCheck = {

@@ -48,9 +48,7 @@ test('a client disconnect closes the forwarded connection to a server that stays
   const { run, closed } = await joined(gone.signal);
   const running = run();
   gone.abort();
-  await closed;
-  await running;
-  t.pass();
+  await t.notThrowsAsync(Promise.all([closed, running]));
 });
 
 test('a client that disconnects before forwarding starts leaks no connection', async (t) => {
@@ -58,6 +56,5 @@ test('a client that disconnects before forwarding starts leaks no connection', a
   const { run, closed } = await joined(gone.signal);
   gone.abort();
   await run();
-  await closed;
-  t.pass();
+  await t.notThrowsAsync(closed);
 });

@@ -230,8 +230,7 @@ test('a host that leaves its cluster closes the streams of managers', async (t) 
     write: async () => undefined,
   });
   await server.close();
-  await run.catch(() => undefined);
-  t.pass();
+  await t.notThrowsAsync(Promise.allSettled([run]), 'the stream ends, with or without an error');
   return undefined;
 });
 

@@ -226,7 +226,7 @@ test("the inventory reads rpm's SQLite database with rows of any size", async (t
     Array.from({ length: 300 }, (_, at) => `lib${at + 1}`).sort(),
   );
   const [first] = packages;
-  if (first === undefined) return;
+  if (first === undefined) return t.fail();
   const fedora = { id: 'rhel', version: '9.2' };
   t.is(
     purl(first, fedora),

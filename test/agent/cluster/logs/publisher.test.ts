@@ -72,6 +72,5 @@ test('ending a subscription releases logs that have unread lines', async (t) => 
   await read.promise;
   await new Promise((resolve) => setImmediate(resolve));
   publisher.handle(LogSubscriptionChange.fromPartial({ subscription, close: true }));
-  await left.promise;
-  t.pass();
+  await t.notThrowsAsync(left.promise);
 });

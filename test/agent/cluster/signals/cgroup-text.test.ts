@@ -24,13 +24,18 @@ test('keyedNumber() matches only whole key names', (t) => {
 
 test('keyedNumber() agrees with a parser of the whole file', (t) => {
   const name = fc.stringMatching(/^[a-z_]{1,12}$/);
-  fc.assert(
-    fc.property(fc.uniqueArray(fc.tuple(name, fc.nat()), { selector: ([n]) => n }), (lines) => {
-      const text = lines.map(([n, value]) => `${n} ${value}\n`).join('');
-      return [...parseKeyed(text)].every(([n, value]) => keyedNumber(text, n) === value);
-    }),
+  t.notThrows(() =>
+    fc.assert(
+      fc.property(fc.uniqueArray(fc.tuple(name, fc.nat()), { selector: ([n]) => n }), (lines) => {
+        const text = lines.map(([n, value]) => `${n} ${value}\n`).join('');
+        const parsed = [...parseKeyed(text)];
+        return (
+          parsed.length === lines.length &&
+          parsed.every(([n, value]) => keyedNumber(text, n) === value)
+        );
+      }),
+    ),
   );
-  t.pass();
 });
 
 const HEAD = `Inter-|   Receive                                                |  Transmit

@@ -101,26 +101,27 @@ test('an upload or a stream is counted by its requests, not by its packets', (t)
 
 test('no request is lost or invented however windows split requests and replies', (t) => {
   const step = fc.record({ asked: fc.nat(20), late: fc.nat(5) });
-  fc.assert(
-    fc.property(fc.array(step, { minLength: 1, maxLength: 30 }), (steps) => {
-      let waiting = { asked: 0, answered: 0 };
-      let open = 0;
-      let counted = 0;
-      let total = 0;
-      for (const { asked, late } of [...steps, { asked: 0, late: 0 }]) {
-        // Each window answers the previous window's open requests and all but the last few of its own.
-        const left = Math.min(late, asked);
-        const answered = open + asked - left;
-        open = left;
-        total += asked;
-        const { matched, unmatched } = match(waiting, { asked, answered });
-        counted += matched;
-        waiting = unmatched;
-      }
-      return counted === total;
-    }),
+  t.notThrows(() =>
+    fc.assert(
+      fc.property(fc.array(step, { minLength: 1, maxLength: 30 }), (steps) => {
+        let waiting = { asked: 0, answered: 0 };
+        let open = 0;
+        let counted = 0;
+        let total = 0;
+        for (const { asked, late } of [...steps, { asked: 0, late: 0 }]) {
+          // Each window answers the previous window's open requests and all but the last few of its own.
+          const left = Math.min(late, asked);
+          const answered = open + asked - left;
+          open = left;
+          total += asked;
+          const { matched, unmatched } = match(waiting, { asked, answered });
+          counted += matched;
+          waiting = unmatched;
+        }
+        return counted === total;
+      }),
+    ),
   );
-  t.pass();
 });
 
 test('writes without a matching request or reply do not accumulate', (t) => {

@@ -108,33 +108,34 @@ test('sampling assignments are tracked per service, change no network and are no
 
 test('any way of splitting changes into messages gives the same set', (t) => {
   const change = fc.record({ id: fc.constantFrom('a', 'b', 'c', 'd'), present: fc.boolean() });
-  fc.assert(
-    fc.property(fc.array(fc.array(change, { maxLength: 5 }), { maxLength: 8 }), (batches) => {
-      const stepwise = new AssignmentSet();
-      const wanted = new Set<string>();
-      for (const batch of batches) {
-        stepwise.apply(
-          message(
-            false,
-            batch.map(({ id, present }) => ({
-              key: `task/${id}`,
-              ...(present ? { item: task(id) } : {}),
-            })),
-          ),
-        );
-        for (const { id, present } of batch) {
-          if (present) wanted.add(id);
-          else wanted.delete(id);
+  t.notThrows(() =>
+    fc.assert(
+      fc.property(fc.array(fc.array(change, { maxLength: 5 }), { maxLength: 8 }), (batches) => {
+        const stepwise = new AssignmentSet();
+        const wanted = new Set<string>();
+        for (const batch of batches) {
+          stepwise.apply(
+            message(
+              false,
+              batch.map(({ id, present }) => ({
+                key: `task/${id}`,
+                ...(present ? { item: task(id) } : {}),
+              })),
+            ),
+          );
+          for (const { id, present } of batch) {
+            if (present) wanted.add(id);
+            else wanted.delete(id);
+          }
         }
-      }
-      return (
-        stepwise
-          .tasks()
-          .map(({ id }) => id)
-          .sort()
-          .join() === [...wanted].sort().join()
-      );
-    }),
+        return (
+          stepwise
+            .tasks()
+            .map(({ id }) => id)
+            .sort()
+            .join() === [...wanted].sort().join()
+        );
+      }),
+    ),
   );
-  t.pass();
 });

@@ -33,15 +33,16 @@ test('an image without passwd and group files supports only numeric ids', (t) =>
 });
 
 test('arbitrary passwd and group files yield a user or a clear error', (t) => {
-  fc.assert(
-    fc.property(fc.string(), fc.string(), fc.string(), (user, passwd, group) => {
-      try {
-        const { uid, gid } = resolveUser(user, [], { passwd, group });
-        return uid >= 0 && gid >= 0;
-      } catch (error) {
-        return /no matching entries/.test(String(error));
-      }
-    }),
+  t.notThrows(() =>
+    fc.assert(
+      fc.property(fc.string(), fc.string(), fc.string(), (user, passwd, group) => {
+        try {
+          const { uid, gid } = resolveUser(user, [], { passwd, group });
+          return uid >= 0 && gid >= 0;
+        } catch (error) {
+          return /no matching entries/.test(String(error));
+        }
+      }),
+    ),
   );
-  t.pass();
 });

@@ -100,9 +100,11 @@ test('freeSubnet() never returns a subnet that overlaps a used one', (t) => {
   const subnet = fc
     .record({ value: fc.nat(0xffff), prefix: fc.integer({ min: 12, max: 28 }) })
     .map(({ value, prefix }) => `172.${16 + (value >> 12)}.${value & 0xff}.0/${prefix}`);
+  let found = 0;
   fc.assert(
     fc.property(fc.array(subnet, { maxLength: 40 }), (used) => {
       const free = parseCidr(freeSubnet(DEFAULT_POOLS, used) ?? '');
+      if (free !== undefined) found += 1;
       return (
         free === undefined ||
         used.every((each) => {
@@ -112,7 +114,7 @@ test('freeSubnet() never returns a subnet that overlaps a used one', (t) => {
       );
     }),
   );
-  t.pass();
+  t.true(found > 0);
 });
 
 test('freeAddress() returns each address of the range once, except reserved ones', (t) => {

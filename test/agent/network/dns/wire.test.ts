@@ -87,14 +87,15 @@ test('readMessage() terminates on any input and never throws', (t) => {
       errorMessage(bytes, 1);
     }),
   );
-  fc.assert(
-    fc.property(fc.nat(answer([1, 2]).length), fc.nat(255), (at, value) => {
-      const bytes = Uint8Array.from(answer([1, 2]));
-      bytes[at] = value;
-      readMessage(bytes);
-    }),
+  t.notThrows(() =>
+    fc.assert(
+      fc.property(fc.nat(answer([1, 2]).length), fc.nat(255), (at, value) => {
+        const bytes = Uint8Array.from(answer([1, 2]));
+        bytes[at] = value;
+        readMessage(bytes);
+      }),
+    ),
   );
-  t.pass();
 });
 
 test('MessageCache keeps answers for their TTL, up to a minute, and never caches failures', (t) => {

@@ -1,7 +1,7 @@
 import test from 'ava';
-import fc from 'fast-check';
 import { parseRoutes } from '../../../../agent/network/host-routes/route-tables.ts';
 import { parseCidr } from '../../../../shared/model/network/cidr.ts';
+import fc from '../../../support/properties.ts';
 
 const ipv4 = (link: string, destination: string, mask: string) =>
   `${link}\t${destination}\t00000000\t0001\t0\t0\t0\t${mask}\t0\t0\t0\n`;

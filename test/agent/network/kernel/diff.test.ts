@@ -179,43 +179,46 @@ for (const [kind, shape] of [
   ['host', [HOST_SHAPE, hostTable({ ...SETTINGS, family: IPV6 })]],
 ] as const) {
   test(`applying diff() of two ${kind} plans to the first gives the second`, (t) => {
-    fc.assert(
-      fc.property(worlds, worlds, ({ [kind]: a }, { [kind]: b }) => {
-        assert.deepEqual(normal(carriedOut(a, b, shape), b), normal(b, b));
-      }),
+    t.notThrows(() =>
+      fc.assert(
+        fc.property(worlds, worlds, ({ [kind]: a }, { [kind]: b }) => {
+          assert.deepEqual(normal(carriedOut(a, b, shape), b), normal(b, b));
+        }),
+      ),
     );
-    t.pass();
   });
 
   test(`diff() from an empty state builds a whole ${kind} plan`, (t) => {
-    fc.assert(
-      fc.property(worlds, ({ [kind]: plan }) => {
-        assert.deepEqual(
-          normal(carriedOut(EMPTY_NAMESPACE, plan, shape), plan),
-          normal(plan, plan),
-        );
-      }),
+    t.notThrows(() =>
+      fc.assert(
+        fc.property(worlds, ({ [kind]: plan }) => {
+          assert.deepEqual(
+            normal(carriedOut(EMPTY_NAMESPACE, plan, shape), plan),
+            normal(plan, plan),
+          );
+        }),
+      ),
     );
-    t.pass();
   });
 
   test(`diff() of a ${kind} plan with itself is empty`, (t) => {
-    fc.assert(
-      fc.property(worlds, ({ [kind]: plan }) => {
-        const changes = diff(ModelNamespace.from(plan).state(), plan, 'vx');
-        assert.deepEqual(
-          [
-            changes.createLinks.size,
-            changes.before,
-            changes.forwarding,
-            changes.table,
-            changes.after,
-          ],
-          [0, [], [], { kind: 'none' }, []],
-        );
-      }),
+    t.notThrows(() =>
+      fc.assert(
+        fc.property(worlds, ({ [kind]: plan }) => {
+          const changes = diff(ModelNamespace.from(plan).state(), plan, 'vx');
+          assert.deepEqual(
+            [
+              changes.createLinks.size,
+              changes.before,
+              changes.forwarding,
+              changes.table,
+              changes.after,
+            ],
+            [0, [], [], { kind: 'none' }, []],
+          );
+        }),
+      ),
     );
-    t.pass();
   });
 }
 

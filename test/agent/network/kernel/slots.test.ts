@@ -30,19 +30,20 @@ for (const [count, slots] of [
 }
 
 test('assignSlots() fills every slot, and shares differ by at most one', (t) => {
-  fc.assert(
-    fc.property(backends(60), (list) => {
-      const slots = assignSlots('10.0.255.1', list);
-      const counts = [...shares(slots).values()];
-      return (
-        slots.length === slotCountFor(list.length) &&
-        !slots.includes('') &&
-        Math.max(...counts) - Math.min(...counts) <= 1 &&
-        counts.length === list.length
-      );
-    }),
+  t.notThrows(() =>
+    fc.assert(
+      fc.property(backends(60), (list) => {
+        const slots = assignSlots('10.0.255.1', list);
+        const counts = [...shares(slots).values()];
+        return (
+          slots.length === slotCountFor(list.length) &&
+          !slots.includes('') &&
+          Math.max(...counts) - Math.min(...counts) <= 1 &&
+          counts.length === list.length
+        );
+      }),
+    ),
   );
-  t.pass();
 });
 
 test('assignSlots() does not depend on the order of the backends', (t) => {

@@ -188,7 +188,6 @@ test('arbitrary bytes are either decoded or rejected', (t) => {
       } catch (error) {
         t.true(isShoalError(error, 'invalid-argument'));
       }
-      t.pass();
     }),
     { numRuns: 1_000 },
   );

@@ -52,6 +52,7 @@ test('repeated compactions keep the term of the last dropped entry', (t) => {
 test('compaction frees the memory of dropped entries, however few they are', async (t) => {
   setFlagsFromString('--expose-gc');
   const collect = runInNewContext('gc') as () => void;
+  setFlagsFromString('--no-expose-gc');
   const log = new MemoryLog();
   const known = withLargeEntry(log);
   log.setSnapshot(at(1, 1));

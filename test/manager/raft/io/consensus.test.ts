@@ -205,8 +205,7 @@ test('a member that was removed while down is notified when it restarts', async 
   await gone.consensus.close();
   await leader.consensus.removeMember(gone.member.raftId);
   const back = await cluster.start(gone.member, { kind: 'restart' });
-  await until('it knows', () => back.consensus.status().removed === true);
-  t.pass();
+  await t.notThrowsAsync(until('it knows', () => back.consensus.status().removed === true));
 });
 
 test('certificates are renewed while members communicate', async (t) => {

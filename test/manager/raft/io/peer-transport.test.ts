@@ -247,8 +247,7 @@ test('a removed member is notified during the handshake and by a frame', async (
   tell(c, d, 1);
   await until('they talk', () => d.ear.messages.length === 1);
   c.transport.notifyRemoved(d.id);
-  await until('it is told', () => d.ear.toldRemoved);
-  t.pass();
+  await t.notThrowsAsync(until('it is told', () => d.ear.toldRemoved));
 });
 
 test('the link of a removed member is closed and delivers no more messages', async (t) => {
@@ -274,11 +273,12 @@ test('links reconnect when the peer restarts', async (t) => {
   const again = await end(t.context, { port, id: b.id, identity });
   again.transport.setPeers(new Map([[a.id, a.member]]));
   again.transport.start(b.id, again.ear);
-  await until('they talk again', () => {
-    tell(a, b, 2);
-    return again.ear.messages.length > 0;
-  });
-  t.pass();
+  await t.notThrowsAsync(
+    until('they talk again', () => {
+      tell(a, b, 2);
+      return again.ear.messages.length > 0;
+    }),
+  );
 });
 
 test('each connection attempt to a host that accepts but never responds times out', async (t) => {
@@ -292,8 +292,7 @@ test('each connection attempt to a host that accepts but never responds times ou
   const member = { raftId: id, nodeId: '', address: '', raftAddress: `127.0.0.1:${port}` };
   a.transport.setPeers(new Map([[id, member]]));
   a.transport.start(a.id, a.ear);
-  await until('it is given up', () => a.ear.unreachables.includes(id));
-  t.pass();
+  await t.notThrowsAsync(until('it is given up', () => a.ear.unreachables.includes(id)));
 });
 
 /** Connects two members through a proxy that can silently drop all traffic from the first to the second. */
@@ -333,11 +332,12 @@ test('a half-open link is dropped, so that a healed network is used immediately'
   }
   a.ear.unreachables = [];
   await until('the silence is noticed', () => a.ear.unreachables.length > 0);
-  await until('they talk by a new link', () => {
-    tell(a, b, 2);
-    return commits(b.ear).includes(2);
-  });
-  t.pass();
+  await t.notThrowsAsync(
+    until('they talk by a new link', () => {
+      tell(a, b, 2);
+      return commits(b.ear).includes(2);
+    }),
+  );
 });
 
 test('a member that responds over its own link is not probed for liveness', async (t) => {
@@ -371,8 +371,7 @@ test('closing a transport does not wait for pending handshakes', async (t) => {
   await once(silent, 'connect');
   await new Promise((resolve) => setTimeout(resolve, 50)); // Wait for the server to accept the connection.
   await a.transport.close();
-  await gone;
-  t.pass();
+  await t.notThrowsAsync(gone);
 });
 
 test('dropping a root CA closes the links that use it, and a new certificate restores them', async (t) => {
@@ -456,8 +455,7 @@ test('a member that announces a new address is reached there before the group co
     ]),
   );
   tell(a, b, 3);
-  await until('it is heard on the same link', () => commits(ear).includes(3));
-  t.pass();
+  await t.notThrowsAsync(until('it is heard on the same link', () => commits(ear).includes(3)));
 });
 
 test('garbage on the port closes only that connection', async (t) => {
@@ -487,8 +485,7 @@ test('garbage on the port closes only that connection', async (t) => {
   });
   await reading;
   tell(b, a, 5);
-  await until('others are still heard', () => commits(a.ear).includes(5));
-  t.pass();
+  await t.notThrowsAsync(until('others are still heard', () => commits(a.ear).includes(5)));
 });
 
 test('connections that never start a handshake block a member only briefly', async (t) => {
@@ -504,8 +501,9 @@ test('connections that never start a handshake block a member only briefly', asy
     tell(a, b, 1);
     return b.ear.messages.length > 0;
   });
-  await until('all of them are let go', () => silent.every(({ closed }) => closed));
-  t.pass();
+  await t.notThrowsAsync(
+    until('all of them are let go', () => silent.every(({ closed }) => closed)),
+  );
 });
 
 test('the queue for a connecting link is bounded, and dropped messages are reported', async (t) => {

@@ -15,8 +15,8 @@ import type {
 import { MemberRegistry } from '../../../../manager/raft/node/members.ts';
 import { NodeAdmin } from '../../../../manager/raft/node/node-admin.ts';
 import type { FromNode } from '../../../../manager/raft/node/protocol.ts';
-import { id, member } from '../member-ids.ts';
 import { partialFake } from '../../../support/partial-fake.ts';
+import { id, member } from '../member-ids.ts';
 
 /** A fake core whose state the test sets. It records the calls that it receives. */
 class Core {

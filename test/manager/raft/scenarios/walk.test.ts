@@ -238,17 +238,13 @@ for (let block = 0; block < 10; block++) {
     (t) => {
       for (let seed = block * 30 + 1; seed <= block * 30 + 30; seed++) {
         const walk = new Walk(seed);
-        try {
+        t.notThrows(() => {
           for (let i = 0; i < STEPS; i++) walk.step();
           walk.converge();
-        } catch (error) {
-          t.fail(`seed ${seed}: ${error instanceof Error ? error.stack : error}`);
-          return;
-        }
+        }, `seed ${seed}`);
         joint += walk.jointSeen;
         forwards += walk.committedForwards;
       }
-      t.pass();
     },
   );
 }

@@ -13,6 +13,7 @@ import {
 import { silentLog } from '../../../../../shared/log.ts';
 import { rawExchange } from '../../../../support/engine-http.ts';
 import { ManualClock } from '../../../../support/manual-clock.ts';
+import { until } from '../../../../support/until.ts';
 
 /** Starts a server that records the order in which requests start. */
 async function serve(
@@ -123,8 +124,12 @@ test('requests beyond the connection limit are rejected, except /_ping', async (
   t.deepEqual(await get(socketPath, '/_ping'), { status: 200, body: 'fine' });
   for (const socket of sockets) socket.destroy();
   // The connection slots are freed once the daemon notices the disconnects.
-  while ((await get(socketPath, '/v1.41/info')).status !== 200);
-  t.pass();
+  await t.notThrowsAsync(
+    until(
+      'a free connection slot',
+      async () => (await get(socketPath, '/v1.41/info')).status === 200,
+    ),
+  );
 });
 
 test('unread responses are buffered up to a limit, then the oldest connection is closed', async (t) => {

@@ -197,7 +197,7 @@ test('unread responses on TCP connections are also bounded', async (t) => {
   await new Promise((resolve) => stalled.once('readable', resolve));
   t.is(await get(port, client(ours)), 'fine');
   await new Promise((resolve) => stalled.once('close', resolve).resume());
-  t.pass();
+  t.true(stalled.destroyed);
 });
 
 test('non-TLS bytes close only their own connection', async (t) => {

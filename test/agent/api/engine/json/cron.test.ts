@@ -63,15 +63,16 @@ for (const [fields, message] of [
 }
 
 test('any value in Cron gives a schedule, or an error that names its field', (t) => {
-  fc.assert(
-    fc.property(fc.constantFrom(...Object.keys(WHOLE)), fc.jsonValue(), (name, value) => {
-      try {
-        return cronJson(job({ Cron: { ...WHOLE, [name]: value } })) !== undefined;
-      } catch (error) {
-        return isShoalError(error, 'invalid-argument') && error.message.includes(`Cron.${name}`);
-      }
-    }),
-    { seed: 1, numRuns: 500 },
+  t.notThrows(() =>
+    fc.assert(
+      fc.property(fc.constantFrom(...Object.keys(WHOLE)), fc.jsonValue(), (name, value) => {
+        try {
+          return cronJson(job({ Cron: { ...WHOLE, [name]: value } })) !== undefined;
+        } catch (error) {
+          return isShoalError(error, 'invalid-argument') && error.message.includes(`Cron.${name}`);
+        }
+      }),
+      { seed: 1, numRuns: 500 },
+    ),
   );
-  t.pass();
 });

@@ -62,11 +62,9 @@ test('a client disconnect leaves no process behind when the server does not read
   await sleep(300);
   link.close();
   const argument = `\0${port}\0`;
-  for (let round = 0; round < 50; round += 1) {
-    if (!(await commandLines()).some((line) => line.endsWith(argument))) return t.pass();
-    await sleep(100);
-  }
-  return t.fail('the process stayed');
+  const isRunning = async () => (await commandLines()).some((line) => line.endsWith(argument));
+  for (let round = 0; round < 50 && (await isRunning()); round += 1) await sleep(100);
+  t.false(await isRunning());
 });
 
 async function commandLines(): Promise<string[]> {

@@ -15,6 +15,5 @@ test('waitForDrain() leaks no listeners on a stream that fills repeatedly', asyn
   stream.write('more than fits');
   const room = waitForDrain(stream);
   stream.destroy();
-  await room;
-  t.pass('one that is closed holds nobody up');
+  await t.notThrowsAsync(room, 'one that is closed holds nobody up');
 });
