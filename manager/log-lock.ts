@@ -7,8 +7,8 @@ export type LogLockPorts = Readonly<{
   /** Reports whether the Raft log on disk can be opened with `key`, or without a key if it is undefined. */
   logOpens(key: Key): boolean;
   /**
-   * Requests a new key for the log. The change is asynchronous, so poll `logOpens` for its completion. The previous key
-   * also stays valid until the same key is set a second time.
+   * Requests a new unlock key for the Raft log. The change is asynchronous, so poll `logOpens` for its completion. The
+   * previous key stays valid until the new key is set a second time.
    */
   setKek(key: Key): void;
   /** Reports whether the TLS key on disk is encrypted with `key`. */

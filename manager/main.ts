@@ -52,8 +52,9 @@ import { Store } from './store/store.ts';
 import { StoreWriter } from './store/writer.ts';
 
 /**
- * Time for which a removed member keeps responding. The leader that removed it can fail before it has persisted that
- * the removal was committed, and then needs this member's vote again. The leader persists the commit within two ticks.
+ * Time for which a removed member keeps responding to Raft messages. The leader that removed the member can fail before
+ * it has persisted that the removal was committed, and then needs the removed member's vote again. The leader persists
+ * the commit within two ticks.
  */
 const REMOVED_LINGER_MS = 1_000;
 const CATCH_UP_TIMEOUT_MS = 10_000;

@@ -1,8 +1,8 @@
 import { ShoalError } from './errors.ts';
 
 /**
- * Converts between a JSON shape and a value, with both directions defined in one place. Clients read a spec, change a
- * field and send the whole spec back, so a field that is handled in only one direction would lose data.
+ * Converts between a JSON shape and a value, with decoding and encoding defined in one place. Clients read a spec,
+ * change a field and send the whole spec back, so a field that is only decoded or only encoded would lose data.
  *
  * Decoding treats null and a missing field the same, because Go clients use either for an empty value.
  */

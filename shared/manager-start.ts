@@ -51,14 +51,14 @@ export type ClusterBootstrap = Readonly<{
   rootCertificatePem: string;
   rootKeyPem: string;
   hostname: string;
-  /** 0 active, 1 pause, 2 drain. */
+  /** The node's availability, which is 0 for active, 1 for pause and 2 for drain. */
   availability: number;
   defaultAddressPools: readonly string[];
   subnetSize: number;
   dataPathPort: number;
   /**
    * The cluster spec. Like the other fields, it is already validated and has its defaults filled in
-   * (`model/cluster-spec.ts`).
+   * (`shared/model/cluster/cluster-spec.ts`).
    */
   spec: ClusterSpec;
 }>;

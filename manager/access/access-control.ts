@@ -52,7 +52,10 @@ const MAX_KEY_LENGTH = 256;
 export class AccessControl {
   readonly #deps: AccessControlDeps;
   readonly #failuresByName: SignInThrottle;
-  /** Failures by client address. The threshold is higher than for names, because many users can share one address. */
+  /**
+   * Failed sign-ins by client address. The threshold is higher than for user names, because many users can share one
+   * address.
+   */
   readonly #failuresByAddress: SignInThrottle;
   /** Serializes writes. Each write also removes expired credentials, so concurrent writes would remove them twice. */
   readonly #writes = new Limiter(1);
@@ -69,8 +72,8 @@ export class AccessControl {
   async identify({ kind, secret }: IdentifyRequest, signal?: AbortSignal): Promise<Identity> {
     if (kind !== 'token' && kind !== 'session')
       throw invalid('invalid credential kind: expected token or session');
-    // This replica may not have a newly created credential yet, so catch up before rejecting it. A valid one needs no
-    // read barrier.
+    // This replica may not have a newly created credential yet, so catch up before rejecting the credential. A
+    // credential that is found needs no read barrier.
     if (findSecret(this.#deps, kind, secret) === undefined) {
       await this.#deps.consensus.readBarrier(signal);
     }
@@ -148,7 +151,7 @@ export class AccessControl {
   async #userWithPassword({ name, password }: Password, from: string): Promise<User> {
     const { store, secrets } = this.#deps;
     const key = name.slice(0, MAX_KEY_LENGTH);
-    // Checked before the queue too, so that clients that are locked out cannot fill it.
+    // Check the lockout before queueing too, so that clients that are locked out cannot fill the password check queue.
     this.#checkLockout(key, from);
     if (this.#attempts >= MAX_ATTEMPTS) {
       throw new ShoalError(
@@ -166,7 +169,8 @@ export class AccessControl {
           this.#failuresByAddress.failed(from);
           throw unauthenticated('incorrect user name or password');
         }
-        // The address keeps its count. Otherwise an attacker could reset it by signing in to an account of their own.
+        // Keep the failure count of the client address. Otherwise an attacker could reset that count by signing in to
+        // an account of their own.
         this.#failuresByName.succeeded(key);
         return user;
       });
@@ -175,7 +179,9 @@ export class AccessControl {
     }
   }
 
-  /** Failures are counted for each name across all addresses, and for each address across all names. */
+  /**
+   * Failed sign-ins are counted for each user name across all client addresses, and for each address across all names.
+   */
   #checkLockout(name: string, from: string): void {
     const waitMs = Math.max(
       this.#failuresByName.waitMs(name),

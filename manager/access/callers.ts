@@ -10,8 +10,9 @@ import type { ReadView } from '../store/types.ts';
 type View = Pick<ReadView, 'get' | 'byName' | 'count'>;
 
 /**
- * Resolves a claim to a caller with its current permissions from the store, regardless of what the calling host has
- * cached. Without a claim, the caller is the host itself. Throws ShoalError `unauthenticated`.
+ * Resolves the user identity that a host sent with a call (the claim) to a caller. The permissions come from the store,
+ * regardless of what the host has cached. Without a claim, the caller is the host itself. Throws ShoalError
+ * `unauthenticated`.
  */
 export function callerOf(view: View, claim: Claim | undefined, nowMs: number): Caller {
   if (claim === undefined) return SOCKET_CALLER;
@@ -66,7 +67,8 @@ function callerWith(
   const own = parseRole(spec?.role ?? '');
   const isLimited = scopeOf(credential?.limit).length > 0;
   const wanted = credential?.role ? parseRole(credential.role) : own;
-  // A scoped credential is at most an operator, because nodes, users and the cluster itself cannot be scoped.
+  // A credential with a scope gets at most the operator role, because a scope cannot restrict access to nodes, users or
+  // the cluster itself.
   const role = lowerRole(own, isLimited ? lowerRole(wanted, 'operator') : wanted);
   return {
     name: spec?.name ?? '',

@@ -2,7 +2,9 @@ import type { ProviderSettings } from './provider.ts';
 
 export type Claims = Readonly<Record<string, unknown>>;
 
-/** Reports whether the ID token lacks a claim that the sign-in needs. Only the subject is guaranteed to be there. */
+/**
+ * Reports whether the ID token lacks a claim that the sign-in needs. OpenID Connect guarantees only the subject claim.
+ */
 export function needsUserInfo(
   { claim, groups, groupsClaim }: ProviderSettings,
   idToken: Claims,
@@ -16,8 +18,8 @@ export function needsUserInfo(
 }
 
 /**
- * Fills in the claims that the ID token lacks from the UserInfo response. `email_verified` from one source never
- * applies to a different address from the other.
+ * Fills in the claims that the ID token lacks from the UserInfo response. `email_verified` applies only to the email
+ * address from the same source, never to a different address from the other source.
  */
 export function mergeClaims(idToken: Claims, userInfo: Claims): Claims {
   const present = Object.entries(idToken).filter(([, value]) => (value ?? undefined) !== undefined);
@@ -25,7 +27,7 @@ export function mergeClaims(idToken: Claims, userInfo: Claims): Claims {
   const verdicts = [idToken, userInfo]
     .filter(({ email }) => (email ?? merged.email) === merged.email)
     .flatMap(({ email_verified }) => email_verified ?? []);
-  // If the sources disagree about the same address, it is not verified.
+  // If the ID token and UserInfo disagree on whether the same email address is verified, treat it as unverified.
   const isVerified = verdicts.length > 0 && verdicts.every((each) => String(each) === 'true');
   return { ...merged, email_verified: isVerified };
 }

@@ -31,8 +31,9 @@ export function userOfAccount(
 }
 
 /**
- * Returns the actions that bind an unbound user to the account. Returns none if an older manager would drop the
- * binding. The Raft entry does not require the feature, so that a sign-in never prevents a downgrade.
+ * Returns the actions that bind an unbound user to the OpenID Connect account. Returns no actions if an older manager
+ * would drop the binding. The Raft entry does not list account binding as a required feature, so that a sign-in never
+ * prevents a downgrade.
  */
 export function bindActions(view: ReadView, user: User, account: ProviderAccount): StoreAction[] {
   if (user.providerAccount !== undefined) return [];

@@ -35,8 +35,8 @@ export type ProviderSettings = Readonly<{
   /** The claim that lists the user's groups. */
   groupsClaim: string;
   /**
-   * Maps groups to permissions. A user gets those of the first matching entry. If it is empty, users and permissions
-   * are managed manually.
+   * Maps groups to permissions. A user gets the permissions of the first matching entry. If the list is empty, users
+   * and permissions are managed manually.
    */
   groups: readonly GroupPermissions[];
 }>;
@@ -107,7 +107,7 @@ export class ProviderSignIn {
       throw unauthenticated('the ID token from the identity provider has no issuer or subject');
     }
     const account = { issuer, subject };
-    // Require a verified address, because some providers let users enter someone else's.
+    // Require a verified email address, because some providers let users enter someone else's address.
     if (settings.claim === 'email' && !isTrue(claims.email_verified)) {
       throw unauthenticated(
         `the identity provider has not verified the email address ${name}: use another claim, for example preferred_username`,

@@ -9,7 +9,7 @@ import { createAction, removeAction, requireAction, updateAction } from '../stor
 import type { ReadView } from '../store/types.ts';
 import type { AccessDeps } from './deps.ts';
 
-/** Maximum number of users. The list is sent to every node, and each of their tokens is a stored object. */
+/** Maximum number of users. The user list is sent to every node, and every token of every user is a stored object. */
 const MAX_USERS = 1_000;
 const MIN_PASSWORD_LENGTH = 8;
 /** Maximum password length. A longer password adds hashing cost but no useful strength. */
@@ -43,8 +43,8 @@ export async function createUser(
 }
 
 /**
- * Updates a user. Setting a password or unbinding the account ends the user's sessions, because someone else could hold
- * them.
+ * Updates a user. Setting a password or unbinding the OpenID Connect account ends the user's sessions, because someone
+ * else could hold them.
  */
 export async function updateUser(
   { store, writer, secrets }: AccessDeps,

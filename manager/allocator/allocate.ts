@@ -56,7 +56,7 @@ export class AllocationFailure {
 export type AllocationContext = Readonly<{
   cluster: Cluster | undefined;
   hostAddresses: readonly IpAddress[];
-  /** Routes and DNS servers of the nodes. They are avoided unless no other subnet is free. */
+  /** Routes and DNS servers of the nodes. A new subnet overlaps them only if no other subnet is free. */
   hostRoutes: readonly Cidr[];
 }>;
 
@@ -82,7 +82,8 @@ export function allocateNetwork(
   if (vni === undefined)
     return new AllocationFailure('no VXLAN ID is available: remove an unused network');
   const wanted = wantedIpam(network, vni);
-  // The ingress network does not hide its subnet from containers.
+  // The ingress network may overlap the hosts' routes, because it does not stop containers from reaching addresses in
+  // its subnet.
   const around = network.spec?.ingress ? { ...surroundings, hostRoutes: [] } : surroundings;
   const ipam: IpamConfig[] = [];
   const mine: Cidr[] = [];
@@ -361,7 +362,10 @@ export function allocateTask(
   return { ...task, networks, ports: filledPorts(task.ports, ports), status };
 }
 
-/** Fills the ports that the task was created with, using the published numbers that were allocated to its service. */
+/**
+ * Returns the ports that the task was created with, completed with the published port numbers that were allocated to
+ * its service.
+ */
 function filledPorts(own: readonly PortConfig[], allocated: readonly PortConfig[]): PortConfig[] {
   const left = [...allocated];
   return own.map((port) => {
@@ -374,7 +378,8 @@ function filledPorts(own: readonly PortConfig[], allocated: readonly PortConfig[
 }
 
 /**
- * Allocates one address for each IP family of the network. `asked` lists specific addresses to use for their families.
+ * Allocates one address for each IP family of the network. If `asked` contains an address of a family, exactly that
+ * address is allocated.
  */
 function takeAddresses(
   ledger: Ledger,

@@ -90,7 +90,10 @@ export function defaultGateway(subnet: Cidr): IpAddress {
   return { family: subnet.family, value: subnet.base + offset };
 }
 
-/** Returns the network address and, for IPv4, the broadcast address. A subnet of one or two addresses has neither. */
+/**
+ * Returns the network address and, for IPv4, the broadcast address. Returns no addresses for a subnet of only one or
+ * two addresses.
+ */
 function unusable(subnet: Cidr): bigint[] {
   const hostBits = bitsOf(subnet.family) - subnet.prefix;
   if (hostBits <= 1) return [];

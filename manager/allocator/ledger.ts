@@ -13,7 +13,7 @@ export type NetworkPools = Readonly<{
   pools: readonly AddressPool[];
 }>;
 
-/** The resources that were released. Allocations that wait for them are retried. */
+/** The network resources that were released. Failed allocations that need these resources are retried. */
 export type Released = { networks: Set<string>; ports: boolean; subnets: boolean };
 
 export function nothingReleased(): Released {
@@ -26,9 +26,9 @@ type Undo = (released: Released) => void;
  * Tracks all allocated resources. The ledger is derived from the stored objects and is never stored itself. Networks
  * hold subnets and VNIs, services hold VIPs and ports, and tasks hold addresses until their observed state is terminal.
  *
- * A round's allocations are tentative until their commit is applied. If the write fails, they are released. If its
- * outcome is unknown, they stay reserved until a later write is applied. By then, the earlier write has either been
- * applied or never will be.
+ * The allocations of one allocator round are tentative until their commit is applied. If the write fails, the
+ * allocations are released. If the outcome of the write is unknown, they stay reserved until a later write is applied.
+ * By then, the earlier write has either been applied or never will be.
  */
 export class Ledger {
   readonly networks = new Map<string, NetworkPools>();
@@ -156,8 +156,8 @@ export class Ledger {
   }
 
   /**
-   * Ends a successful round and returns the released resources. If `wrote` is true, all earlier unknown outcomes are
-   * settled.
+   * Ends a successful allocator round and returns the released resources. If `wrote` is true, the round committed a
+   * write, so the outcome of every earlier write is now known.
    */
   committed(wrote: boolean): Released {
     const released = nothingReleased();

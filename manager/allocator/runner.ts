@@ -262,7 +262,10 @@ class Allocator implements LoopBody {
     return allocateTask(this.#ledger, task, service, nowMs);
   }
 
-  /** Converts an exception to a `AllocationFailure`, so that one invalid object cannot block the allocation of all others. */
+  /**
+   * Converts an exception to an `AllocationFailure`, so that one invalid object cannot block the allocation of all
+   * others.
+   */
   #guarded<T>(what: string, id: string, allocate: () => T): T | AllocationFailure {
     try {
       return allocate();
@@ -286,7 +289,7 @@ class Allocator implements LoopBody {
     const descriptions = [...this.#deps.store.all('node')].flatMap(
       (node) => node.description ?? [],
     );
-    // Most nodes have the same routes.
+    // Remove duplicates, because most nodes have the same routes.
     const hostRoutes = destinationsOf({
       routes: [...new Set(descriptions.flatMap(({ routes }) => routes))],
       dnsServers: [...new Set(descriptions.flatMap(({ dnsServers }) => dnsServers))],

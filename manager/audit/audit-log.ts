@@ -41,9 +41,9 @@ type StoredLine = Readonly<{ line: AuditLine; sequence: number }>;
 const MAX_WAITING = 10_000;
 
 /**
- * Records the changes that this manager applied as the leader, and the actions in tasks that went through its host.
- * Each entry has the user, the origin, the action and the result. Entries hold names and IDs but no values, so only a
- * user's command line can contain a secret.
+ * Records the changes that this manager applied as the leader, and the actions on task containers, such as `exec`, that
+ * went through this manager's host. Each entry has the user, the origin, the action and the result. Entries hold names
+ * and IDs but no values, so only a user's command line can contain a secret.
  */
 export class AuditLog {
   readonly #file: AuditFile;

@@ -1,13 +1,17 @@
 import type { AuditLine } from '../../shared/gen/shoal/v1/access.ts';
 
-/** Each category has its own storage, so a flood of requests that need few or no permissions cannot displace changes. */
+/**
+ * The categories of audit entries. Each category has its own storage, so a flood of requests that need few or no
+ * permissions cannot push the recorded changes out of the log.
+ */
 export const CATEGORIES = ['changes', 'rejected', 'sign-ins', 'failed-sign-ins'] as const;
 export type Category = (typeof CATEGORIES)[number];
 
 const DEFAULT_LINES = 100;
 const MAX_LINES = 10_000;
 /**
- * Minimum number of entries per category, so that a short result shows the newest entries regardless of their category.
+ * Minimum number of entries that each category may contribute to a query result, so that a short result shows the
+ * newest entries regardless of their category.
  */
 const MIN_SHARE = 10;
 
@@ -52,8 +56,9 @@ export function lineLimit(limit: number): number {
 }
 
 /**
- * Returns the newest `limit` entries of all lists, oldest first. Each category other than `changes` is limited to a fifth of
- * the result as long as other entries can take its place, so a flood cannot hide changes from a reader either.
+ * Returns the newest `limit` entries of all lists, oldest first. Each category other than `changes` is limited to a
+ * fifth of the result, as long as other entries can fill the rest. A flood of rejected requests or sign-ins therefore
+ * cannot hide changes from a reader.
  */
 export function mergeLines(lists: readonly (readonly AuditLine[])[], limit: number): AuditLine[] {
   const all = lists.flat().sort((a, b) => a.atMs - b.atMs);

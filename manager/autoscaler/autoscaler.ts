@@ -52,9 +52,9 @@ export class Autoscaler {
   }
 
   /**
-   * Returns the autoscaling status of services. A service without autoscaling is included only if requested explicitly,
-   * and then has its earlier records but no spec. Throws ShoalError `not-found` or `invalid-argument`, or
-   * NotLeaderError if the loop is not running on this manager.
+   * Returns the autoscaling status of services. A service without autoscaling is included only if the request names it.
+   * Its status then has the earlier decision records but no autoscaling spec. Throws ShoalError `not-found` or
+   * `invalid-argument`, or NotLeaderError if the loop is not running on this manager.
    */
   describe(request: GetAutoscalingRequest): GetAutoscalingResponse {
     const loop = this.#leading();
@@ -87,7 +87,7 @@ export class Autoscaler {
 
 type Detail = Pick<GetAutoscalingRequest, 'records' | 'replay'> &
   Readonly<{
-    /** True when listing all services. Records are then trimmed to fit the maximum message size. */
+    /** True when listing all services. The decision records are then trimmed to fit the maximum message size. */
     isOverview: boolean;
   }>;
 

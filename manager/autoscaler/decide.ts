@@ -14,9 +14,9 @@ import { computeTarget, type ReplicaTarget } from './target.ts';
 import type { Decide, Decision, DecisionInput } from './types.ts';
 
 /**
- * Computes a service's replica count and the reason for it. It follows Kubernetes HPA v2 above zero replicas, KEDA for
- * scaling to and from zero, and Knative for the fast window. README.md lists the differences. A service with ten tasks
- * takes about 4 µs.
+ * Computes a service's replica count and the reason for it. The algorithm follows the Kubernetes HPA v2 above zero
+ * replicas, KEDA for scaling to and from zero, and Knative for the fast window, which reacts to sudden load. README.md
+ * lists the differences. A decision for a service with ten tasks takes about 4 µs.
  */
 export const decide: Decide = (spec, memory, input, nowMs) => {
   const rules = rulesOf(spec);
@@ -30,7 +30,8 @@ export const decide: Decide = (spec, memory, input, nowMs) => {
     return answer('off', 'not scaled: autoscaling mode is off', EMPTY_MEMORY);
   const known = recall(memory, rules, replicas, nowMs);
   const limits = limitsAt(rules, nowMs);
-  // If the autoscaler has not set a count yet, zero counts as a manual change only if the spec's minimum is above 0.
+  // If the autoscaler has not set a replica count yet, zero replicas are treated as a manual change only if the spec's
+  // minimum is above 0.
   const own = input.setReplicas ?? (rules.min > 0 ? undefined : 0);
   if (replicas === 0 && limits.min > 0 && own !== 0) {
     const message = `not scaled: manually set to 0 replicas, although the minimum is ${tasks(limits.min)}; scale the service to 1 to resume autoscaling`;
@@ -86,14 +87,17 @@ function rulesOf(spec: AutoscaleSpec): FilledAutoscaleSpec {
 
 type ManualScale = Readonly<{ sinceMs: number; from: number }>;
 
-/** Returns when the count was changed manually and from what, or undefined if the autoscaler set the current count. */
+/**
+ * Returns the time of a manual change of the replica count, and the count before the change. Returns undefined if the
+ * autoscaler set the current count.
+ */
 function manualScale(
   mode: string,
   known: ScaleMemory,
   { replicas, setReplicas }: DecisionInput,
   nowMs: number,
 ): ManualScale | undefined {
-  // In `recommend` mode, the autoscaler sets no count to compare with.
+  // In `recommend` mode, the autoscaler never sets the replica count, so a manual change cannot be detected.
   if (mode !== 'active' || setReplicas === undefined || setReplicas === replicas) return undefined;
   const since = known.handSinceMs > 0 && known.handReplicas === replicas;
   return { sinceMs: since ? known.handSinceMs : nowMs, from: setReplicas };
@@ -119,7 +123,8 @@ function holdOf(
     return { reason: 'updating', message: `held while an update is in progress: ${message}` };
   }
   const unplaced = views.filter(({ phase }) => phase === 'unplaced').length;
-  // Scaling up for load waits until pending tasks are placed. Scaling up to the minimum does not.
+  // Scaling up because of load waits until the pending tasks are placed. Scaling up to the minimum replica count does
+  // not wait.
   if (to > replicas && unplaced > 0 && reason !== 'below-min') {
     const waiting = unplaced === 1 ? '1 task is' : `${unplaced} tasks are`;
     return {

@@ -21,13 +21,20 @@ import { WatchedService } from './watched-service.ts';
 import type { Moment } from './watched-tasks.ts';
 
 /**
- * Maximum number of services written and evaluated per round (about 20 ms). The rest follow immediately in the next.
+ * Maximum number of services that are evaluated and written per round, which takes about 20 ms. The remaining services
+ * follow immediately in the next round.
  */
 const BATCH_SIZE = 200;
 const MAX_EVALUATIONS = 500;
-/** Maximum number of no-change records per round. The rest are recorded a second later if they still apply. */
+/**
+ * Maximum number of decisions per round that are recorded although they keep the replica count. Further decisions of
+ * this kind are recorded a second later if they still apply.
+ */
 const MAX_REASONS = 64;
-/** A no-change reason is recorded only after lasting this long, because every new leader briefly has no samples. */
+/**
+ * A decision that keeps the replica count is recorded only after its reason has applied for this long, because every
+ * new leader briefly has no samples.
+ */
 const LASTING_MS = 3_000;
 /** Minimum interval between log messages for a service whose decision throws, which indicates a bug. */
 const ERROR_LOG_INTERVAL_MS = 60_000;
@@ -39,8 +46,9 @@ export type AutoscaleLoopDeps = LeaderDeps &
   }>;
 
 /**
- * Evaluates each autoscaled service once per second, and immediately when a held connection wakes it from zero. Samples
- * are kept only in memory. Decisions are stored along with the state that the next leader needs.
+ * Evaluates each autoscaled service once per second. A service at zero replicas is also evaluated as soon as a client
+ * connection waits for it. Samples are kept only in memory. Decisions are stored along with the state that the next
+ * leader needs.
  */
 export class AutoscaleLoop implements LoopBody {
   readonly name = 'autoscaler';
@@ -50,7 +58,10 @@ export class AutoscaleLoop implements LoopBody {
   readonly #due = new Set<string>();
   /** Decision logs that must be deleted (the service was removed) or closed (autoscaling was switched off). */
   readonly #leftOver = new Set<string>();
-  /** State of the decisions being written. It takes effect only when they are committed. */
+  /**
+   * The autoscaler state that results from each decision that is being written. The state takes effect only when the
+   * decision is committed.
+   */
   readonly #pending = new Map<string, Readonly<{ memory: ScaleMemory; knocks: number }>>();
   readonly #errorLoggedAtMs = new Map<string, number>();
   #wake: () => void = () => undefined;
@@ -228,8 +239,8 @@ export class AutoscaleLoop implements LoopBody {
   // ---- one decision ----
 
   /**
-   * Evaluates a service and returns the writes, if any. `mayTell` allows recording a decision that changes only the
-   * reason.
+   * Evaluates a service and returns the writes, if any. If `mayTell` is true, a decision is also recorded if it keeps
+   * the replica count and only has a new reason.
    */
   #decideOne(service: WatchedService, moment: Moment, mayTell: boolean): Unit | undefined {
     const { monotonicMs } = moment;
@@ -284,7 +295,9 @@ export class AutoscaleLoop implements LoopBody {
     }
   }
 
-  /** Handles a committed decision, from this leader or a late one from its predecessor. */
+  /**
+   * Handles a committed decision. The decision can come from this leader, or be a late write from the previous leader.
+   */
   #recorded(change: Extract<Change, { table: 'autoscaling' }>): void {
     const { id } = change.object;
     const service = this.#services.get(id);
@@ -294,7 +307,8 @@ export class AutoscaleLoop implements LoopBody {
     }
     const stored = change.action === 'remove' ? undefined : change.object;
     service.stored = stored;
-    // If no decision is pending, a write that was given up on succeeded after all. Use its stored memory.
+    // If no decision is pending, a write that was treated as failed was committed after all. Use the scaling history
+    // that the write stored.
     const memory = this.#pending.get(id)?.memory ?? stored?.memory;
     if (memory !== undefined) service.memory = memory;
     this.#pending.delete(id);
@@ -325,7 +339,7 @@ function scale(service: Service, replicas: number): StoreAction {
   return updateAction('service', {
     ...service,
     spec: spec && withReplicas(spec, replicas),
-    // Also update the previous spec, so that a rollback keeps the count that the load requires.
+    // Also update the previous spec, so that a rollback keeps the replica count that the load requires.
     previousSpec:
       previousSpec !== undefined && scalingOfSpec(previousSpec) !== undefined
         ? withReplicas(previousSpec, replicas)

@@ -9,7 +9,10 @@ import type { FilledAutoscaleSpec } from '../../shared/model/autoscale/autoscale
 /** After this long without a recommendation, the recommendation history is treated as incomplete. */
 export const GAP_MS = 5_000;
 
-/** Maximum number of recommendations or events. Beyond this, entries in the same time slot are merged. */
+/**
+ * Maximum number of recommendations or scaling events in the history. Beyond this number, entries in the same time slot
+ * are merged.
+ */
 const MAX_ENTRIES = 40;
 
 export const EMPTY_MEMORY: ScaleMemory = {
@@ -22,9 +25,10 @@ export const EMPTY_MEMORY: ScaleMemory = {
 };
 
 /**
- * Restores the stored memory on a new leader. Recommendations since the last write are unknown, so this adds the
- * highest possible one as of now. That is the current count, or the stored ceiling if it is lower (see `persisted-memory.ts`).
- * A service with replicas counts as active now.
+ * Restores the stored scaling history on a new leader. Recommendations since the last write are unknown, so this
+ * function adds the highest possible recommendation with the current time. That value is the current replica count, or
+ * the stored ceiling if the ceiling is lower (see `persisted-memory.ts`). A service that has replicas is treated as
+ * having load now.
  */
 export function resumeMemory(
   memory: ScaleMemory | undefined,
@@ -42,9 +46,10 @@ export function resumeMemory(
 }
 
 /**
- * Prepares the memory for a decision. It clamps future timestamps (the clock may have stepped back) and drops entries
- * older than every window. After a gap (a new service, lost memory or missing samples), it adds the current count as a
- * recommendation, which prevents scaling down for one window.
+ * Prepares the scaling history for a decision. Clamps future timestamps, because the clock may have stepped back, and
+ * drops entries that are older than every stabilization window. The history has a gap if the service is new, the
+ * history was lost or samples were missing. After a gap, the current replica count is added as a recommendation, which
+ * prevents scaling down for one window.
  */
 export function recall(
   memory: ScaleMemory,
@@ -69,7 +74,10 @@ export function recall(
   return gap ? resumeMemory(known, replicas, nowMs) : known;
 }
 
-/** Adds a recommendation and drops those that can no longer determine any window's result. */
+/**
+ * Adds a recommendation to the history, and drops older recommendations that can no longer determine the result of a
+ * stabilization window.
+ */
 export function remember(
   recommendations: readonly Recommendation[],
   added: Recommendation,
@@ -128,14 +136,18 @@ function staircase(
     const last = bySlot.at(-1);
     const same =
       last !== undefined && Math.floor(last.atMs / slotMs) === Math.floor(entry.atMs / slotMs);
-    // Keep the slot's first value, which is its most extreme, with the slot's last timestamp.
+    // Merge the entries of one time slot. Keep the first replica count, which is the most extreme, and the last
+    // timestamp.
     if (same) bySlot[bySlot.length - 1] = { atMs: entry.atMs, replicas: last.replicas };
     else bySlot.push(entry);
   }
   return bySlot;
 }
 
-/** Returns the slot length. Slots are aligned to the clock, so repeated merging moves an entry by at most one slot. */
+/**
+ * Returns the length of the time slots in which history entries are merged. Slots are aligned to the clock, so repeated
+ * merging moves an entry by at most one slot.
+ */
 function slotOf(forMs: number): number {
   return Math.max(1, Math.ceil(forMs / (MAX_ENTRIES - 1)));
 }

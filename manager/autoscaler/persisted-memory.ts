@@ -1,24 +1,29 @@
 import type { ScaleMemory } from '../../shared/gen/shoal/v1/autoscale.ts';
 
-// Recommendations are computed every second but stored only with a decision, so a new leader lacks the latest ones. The
-// stored memory therefore holds a ceiling, and the leader writes again before it recommends more than that. This lets a
-// stabilization window expire despite frequent leader changes, without any writes under steady load.
+// Replica recommendations are computed every second but stored only with a decision, so a new leader lacks the latest
+// recommendations. The stored scaling history therefore holds a ceiling, which is an upper bound on the unstored
+// recommendations. The leader writes the history again before it recommends more than the ceiling. A stabilization
+// window can then expire despite frequent leader changes, and a steady load causes no writes.
 
 /**
- * The ceiling covers the recommendations of this period. It is also the minimum interval between writes that lower it.
+ * The stored ceiling is the highest recommendation within this period. The period is also the minimum interval between
+ * writes that lower the ceiling.
  */
 const STEADY_MS = 30_000;
 
-/** Returns the memory to store for a service, adding the ceiling if it is below `replicas`. */
+/**
+ * Returns the scaling history to store for a service. It includes the ceiling (the highest recent recommendation) if
+ * the ceiling is below `replicas`.
+ */
 export function persistedMemory(memory: ScaleMemory, replicas: number, nowMs: number): ScaleMemory {
   const ceiling = ceilingOf(memory, nowMs);
   return ceiling !== undefined && ceiling < replicas ? { ...memory, ceiling } : memory;
 }
 
 /**
- * Decides whether to store the memory although there is no decision to record. Returns `now` if recommendations exceed
- * the stored ceiling, and `soon` if the ceiling can be lowered. `stored.atMs` is the time of the last write, or 0 if
- * there was none.
+ * Decides whether to store the scaling history although there is no decision to record. Returns `now` if
+ * recommendations exceed the stored ceiling, and `soon` if the ceiling can be lowered. `stored.atMs` is the time of the
+ * last write, or 0 if there was none.
  */
 export function shouldPersistMemory(
   stored: Readonly<{ memory: ScaleMemory | undefined; atMs: number }>,

@@ -50,8 +50,9 @@ function limitsOf(
 }
 
 /**
- * Sums the changes since `sinceMs`. A merged event that straddles that time is counted conservatively. It is included
- * if it reduces the allowance, and excluded if it would increase it.
+ * Sums the changes of the replica count since `sinceMs`. A merged event that began before `sinceMs` and ended after it
+ * is counted conservatively. The event is included if it reduces the change that the rate policy still allows, and
+ * excluded otherwise.
  */
 function changeSince(sinceMs: number, events: readonly ScaleEvent[], way: 'up' | 'down'): number {
   let sum = 0;

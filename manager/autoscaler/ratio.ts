@@ -71,7 +71,8 @@ export function proposeByTasks(
   if ((seen < 1 && ratio > 1) || (seen > 1 && ratio < 1)) return keep;
   const wanted = ceil(ratio * all);
   const against = ratio < 1 ? wanted > replicas : wanted < replicas;
-  // Like HPA, reject a count that contradicts the ratio only if values were assumed for some tasks.
+  // The proposed count can scale in the opposite direction to the load ratio. Like HPA, reject such a count only if a
+  // load was assumed for some tasks.
   if (against && idle + loaded > 0) return keep;
   return { ratio, replicas: wanted };
 }

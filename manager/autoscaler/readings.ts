@@ -12,7 +12,9 @@ import {
 } from './ratio.ts';
 import type { DecisionInput, MetricInput, TaskView, Windowed } from './types.ts';
 
-/** The evaluation of one metric, with the reading for the record and the values that the decision needs. */
+/**
+ * The evaluation of one metric. It holds the reading for the decision record and the values that the decision needs.
+ */
 export type Read = Readonly<{
   reading: MetricReading;
   unit: Unit;
@@ -24,7 +26,7 @@ export type Read = Readonly<{
   active: boolean | undefined;
   /** Whether this kind of metric can show that a service is idle. */
   indicatesActivity: boolean;
-  /** The replica count from the error policy, if it applies. */
+  /** The replica count to use because the metric keeps failing, if the metric's error policy sets one. */
   fallback: number | undefined;
 }>;
 
@@ -178,14 +180,15 @@ function readTasks(
     return {
       ...unmeasured(name, rule, error),
       reading: { ...emptyReading(name, rule.target), ...counts, error },
-      // Without a ready task there is no traffic, and waiting clients are reported through `knocks`. Treat this as
-      // idle, or a task that cannot start would be retried forever for a client that has left.
+      // Without a ready task there is no traffic to measure, and waiting clients are reported separately as held
+      // connections (`knocks`). Treat the service as idle. Otherwise a task that cannot start would be retried forever
+      // for a client that has left.
       active: rule.indicatesActivity && isNoneReady(input.tasks) ? false : undefined,
     };
   }
   const tolerance = toleranceOf(rules);
-  // HPA truncates to thousandths, but to whole percents for utilization. Use thousandths for both. Otherwise 33 tasks
-  // at 2.4% would count as 2% and shrink to one task at 80%, which then grows to two.
+  // HPA truncates the mean load to thousandths, but truncates utilization to whole percents. Use thousandths for both.
+  // Otherwise 33 tasks at 2.4% would count as 2% and be scaled down to one task at 80%, which is then scaled up to two.
   const rounded = (mean: number) => floor((mean * 1000) / (rule.request ?? 1)) / 1000;
   const missingLoad = rule.request === undefined ? rule.target : Math.max(1, rule.target);
   const propose = (sampled: Sampled) =>

@@ -23,16 +23,16 @@ export const SCALE_REASONS = [
   'cooling-down',
   'above-target',
   'below-target',
-  /** Scaled up because of the fast window. */
+  /** Scaled up because the load in the fast window (the last few seconds) exceeded its threshold. */
   'fast-window',
-  /** Not scaled down while the fast window is active. */
+  /** Not scaled down, because the load in the fast window recently exceeded its threshold. */
   'fast-window-holds',
   'within-tolerance',
   /** The load is outside the tolerance, but no other count would be closer to the target. */
   'as-needed',
   /**
-   * The load is outside the tolerance, but not once unmeasured and unready tasks are counted, or the direction
-   * reverses.
+   * The measured load is outside the tolerance. With unmeasured and unready tasks counted, the load is within the
+   * tolerance or calls for scaling in the opposite direction.
    */
   'not-ready',
   'stabilized-up',

@@ -5,7 +5,10 @@ import type {
 } from '../../shared/gen/shoal/v1/autoscale.ts';
 import type { DecisionInput, MetricInput, TaskView, Windowed } from './types.ts';
 
-/** All inputs of a decision, stored for replay. The time is in the record itself. */
+/**
+ * All inputs of a decision besides its time, which is in the decision record. They are stored so that the decision can
+ * be replayed.
+ */
 export type RecordedInputs = Readonly<{
   spec: AutoscaleSpec;
   memory: ScaleMemory;
@@ -13,8 +16,8 @@ export type RecordedInputs = Readonly<{
 }>;
 
 /**
- * Tuples keep the JSON small, because tasks make up most of it and it is written with every change. Null replaces
- * undefined.
+ * A task in the stored inputs. Tuples keep the JSON small, because tasks make up most of the JSON and the JSON is
+ * written with every scaling change. Null replaces undefined.
  */
 type TaskRow = readonly [phase: TaskView['phase'], readySinceMs: number];
 type LoadRow = readonly [stable: number | null, fast: number | null];
@@ -57,7 +60,10 @@ export function decodeInputs(json: string): RecordedInputs | undefined {
   return { spec, memory, input: { ...input, tasks: input.tasks.map(viewOf), metrics } };
 }
 
-/** The stored formats. Tasks are tuples, or are keyed by task id in records written until November 2026. */
+/**
+ * The stored formats of a decision's inputs. Tasks are tuples. In records written until November 2026, tasks are keyed
+ * by task id instead.
+ */
 type StoredInputs = Pick<RecordedInputs, 'spec' | 'memory'> & {
   readonly input: Omit<DecisionInput, 'tasks' | 'metrics'> & {
     readonly tasks: readonly StoredTask[];

@@ -14,7 +14,7 @@ export type Replayed = Readonly<{
 /**
  * Recomputes decisions from their recorded inputs. Without `spec`, each record's own spec is used, so any difference
  * comes from a code change. With `spec`, the result shows what that spec would have decided for the same load and
- * memory.
+ * scaling history.
  */
 export function replay(
   spec: AutoscaleSpec | undefined,

@@ -1,6 +1,9 @@
 import type { ScaleRecord } from '../../shared/gen/shoal/v1/autoscale.ts';
 
-/** Minimum intervals between no-change records with different reasons. CALM_MS applies if both are in CALM. */
+/**
+ * Minimum intervals between two recorded decisions that keep the replica count for different reasons. CALM_MS applies
+ * if both reasons are in CALM, and OTHER_MS applies otherwise.
+ */
 const CALM_MS = 60_000;
 const OTHER_MS = 10_000;
 
@@ -24,8 +27,8 @@ function sameReason(a: ScaleRecord, b: ScaleRecord): boolean {
 }
 
 /**
- * Reports whether to store `next`, given the last stored record. Every change is stored. A new no-change reason is
- * rate-limited so that it cannot flood the log.
+ * Reports whether to store the decision `next`, given the last stored decision. Every change of the replica count is
+ * stored. A decision that only has a new reason is rate-limited, so that such decisions cannot flood the log.
  */
 export function shouldRecord(last: ScaleRecord | undefined, next: ScaleRecord): boolean {
   if (last === undefined) return true;

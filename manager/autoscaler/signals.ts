@@ -3,7 +3,8 @@ import type { Signal } from '../model/scaling.ts';
 import type { Windowed } from './types.ts';
 
 /**
- * Each signal's offset in a sample. A level is an instantaneous value. The others are rates since the previous sample.
+ * The offset of each signal, such as CPU or memory, in a sample. A signal that is marked as a level is an instantaneous
+ * value. The other signals are rates since the previous sample.
  */
 const PLACE: Readonly<Record<Signal, Readonly<{ at: number; isLevel: boolean }>>> = {
   cpu: { at: 2, isLevel: false },
@@ -16,7 +17,10 @@ const PLACE: Readonly<Record<Signal, Readonly<{ at: number; isLevel: boolean }>>
 
 /** Values per sample: the end time, the duration and the six signals. */
 const STRIDE = 8;
-/** Enough for the longest window at one sample per second, plus some early samples. */
+/**
+ * Capacity of the ring buffer. It covers the longest window at one sample per second, plus some samples that arrive
+ * early.
+ */
 const SLOTS = 24;
 
 export type Windows = Readonly<{ stableMs: number; fastMs: number }>;

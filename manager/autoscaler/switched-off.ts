@@ -6,9 +6,9 @@ import { EMPTY_MEMORY } from './memory.ts';
 import { plainRecord } from './records.ts';
 
 /**
- * Appends a final record for a service that is no longer autoscaled. The log is kept as long as the service exists,
- * because it explains the current count. The memory is cleared, so re-enabling autoscaling starts fresh from that
- * count.
+ * Appends a final decision record for a service that is no longer autoscaled. The decision log is kept as long as the
+ * service exists, because it explains the current replica count. The scaling history is cleared, so re-enabling
+ * autoscaling starts fresh from that count.
  */
 export function switchOff(service: Service, nowMs: number): StoreAction {
   const message = 'autoscaling was disabled: the replica count is unchanged';

@@ -15,8 +15,8 @@ import { stabilize } from './stabilize.ts';
 import type { DecisionInput } from './types.ts';
 
 /**
- * How long a held client may wait. Linux retries a SYN after 1, 2, 4 ... 64 s and gives up at 127 s (tcp_syn_retries
- * 6).
+ * How long a client may wait for a service to scale up from zero. Linux retries a SYN after 1, 2, 4 ... 64 s and gives
+ * up at 127 s (tcp_syn_retries 6).
  */
 const HELD_FOR_MS = 130_000;
 
@@ -36,11 +36,11 @@ export type ReplicaTarget = Readonly<{
   to: number;
   reason: ScaleReason;
   message: string;
-  /** The count after each step. A step that did not run has the current count. */
+  /** The replica count after each step of the calculation. A step that did not run has the current count. */
   proposed: number;
   stabilized: number;
   limited: number;
-  /** The recommendation to add to the memory, or undefined if none could be made. */
+  /** The recommendation to add to the scaling history, or undefined if none could be made. */
   recommended: number | undefined;
   activeAtMs: number;
   /** When the fast window last exceeded its threshold, or 0 if it is not active. */
@@ -116,7 +116,8 @@ function byMetrics(question: RecommendationInput): ReplicaTarget {
   if (measured.length === 0 && fallback === undefined) {
     const reason = broken.some((read) => read.state === 'failed') ? 'metric-failed' : 'no-samples';
     const message = `kept at ${replicas}: ${failures(broken)}`;
-    // If the service is known to be idle, record a recommendation. A gap would restart the cooldown.
+    // If the metrics show that the service is idle, record a recommendation anyway. A gap in the recommendations would
+    // restart the cooldown before scaling to zero.
     return { ...base, reason, message, recommended: isQuiet(reads) ? replicas : undefined };
   }
 
@@ -167,7 +168,7 @@ function byMetrics(question: RecommendationInput): ReplicaTarget {
   }
   if (proposed === replicas)
     return { ...result, ...steady(question, byFallback ? undefined : best, load) };
-  // If a limit blocks the change, report that. The other reasons are only temporary.
+  // If the minimum or maximum replica count blocks the change, report that limit. The other reasons are only temporary.
   const goal = allowed(proposed);
   if (goal === replicas) return { ...result, ...atLimit(question, to, proposed, load) };
   if (stable.replicas === replicas && stable.by !== undefined) {

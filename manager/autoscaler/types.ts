@@ -26,7 +26,8 @@ export type MetricInput =
   | Readonly<{ kind: 'error'; error: string; failures: number }>;
 
 /**
- * The inputs of a decision besides the spec and memory. They are plain JSON so that they can be stored and replayed.
+ * The inputs of a decision besides the spec and the scaling history. They are plain JSON so that they can be stored and
+ * replayed.
  */
 export type DecisionInput = Readonly<{
   /** The current count in the service's spec. */
@@ -51,7 +52,7 @@ export type Decision = Readonly<{
    * Explains the decision, even if nothing changes. The caller adds `inputJson` before storing it (recorded-inputs.ts).
    */
   record: ScaleRecord;
-  /** The memory to pass to the next decision. */
+  /** The scaling history to pass to the next decision. */
   memory: ScaleMemory;
 }>;
 

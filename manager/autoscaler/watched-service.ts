@@ -26,7 +26,10 @@ type Origin =
   | Readonly<{ kind: 'signal'; signal: Signal }>
   | Readonly<{ kind: 'outside'; wanted: ExternalMetric }>;
 
-/** Cap on the count of held connections. Only whether any are waiting affects the decision. */
+/**
+ * Upper limit on the count of client connections that wait for a task. The decision depends only on whether any
+ * connection is waiting.
+ */
 const MAX_HELD_CONNECTIONS = 1_000_000;
 const NOT_READ: MetricInput = { kind: 'value', value: { stable: undefined, fast: undefined } };
 
@@ -36,9 +39,9 @@ export class WatchedService {
   readonly tasks = new WatchedTasks();
   /** The stored autoscaling object, or undefined if nothing has been recorded yet. */
   stored: Autoscaling | undefined;
-  /** The memory for the next decision. */
+  /** The scaling history for the next decision. */
   memory: ScaleMemory;
-  /** Connections held since the last decision. */
+  /** Number of client connections that have waited for a task of the service since the last decision. */
   knocks = 0;
   /** The last decision's record without its inputs, whether or not it was stored. */
   last: ScaleRecord | undefined;
@@ -90,7 +93,7 @@ export class WatchedService {
     return this.isActive ? this.stored?.setReplicas : undefined;
   }
 
-  /** The stored memory that the next leader would start with, and the time it was written. */
+  /** The stored scaling history that the next leader would start with, and the time it was written. */
   get handed(): Readonly<{ memory: ScaleMemory | undefined; atMs: number }> {
     return { memory: this.stored?.memory, atMs: this.stored?.meta?.updatedAtMs ?? 0 };
   }

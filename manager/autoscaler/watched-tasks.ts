@@ -24,7 +24,10 @@ export class WatchedTasks {
   #views: readonly TaskView[] | undefined;
   #ready = 0;
 
-  /** Adds a task that existed before tracking started. Its ready time comes from its status, by its node's clock. */
+  /**
+   * Adds a task that existed before tracking started. The time at which it became ready comes from its status, which
+   * uses its node's clock.
+   */
   found(task: Task, at: Moment): void {
     if (!concerns(task)) return;
     const readyForMs = Math.max(0, at.nowMs - (task.status?.atMs ?? at.nowMs));

@@ -1,7 +1,10 @@
 import type { BackupSchedule, BackupStatus } from '../../shared/gen/shoal/v1/objects.ts';
 import { lastTime, nextTime, parseCron } from '../../shared/model/jobs/cron.ts';
 
-/** A due backup. `forMs` is its scheduled or requested time. Both values are stored in the status after it succeeds. */
+/**
+ * A backup that is due. `forMs` is its scheduled or requested time. Both fields are stored in the backup status after
+ * the backup succeeds.
+ */
 export type Due = Readonly<{ forMs: number; requests: number }>;
 export type NextBackup =
   | Readonly<{ kind: 'now'; due: Due }>

@@ -28,7 +28,9 @@ export type BackupsDeps = LeaderDeps &
     ): AsyncIterable<Readonly<{ bytes: Uint8Array }>>;
   }>;
 
-/** Timers do not follow wall clock changes, so this limits how long the loop can miss one. */
+/**
+ * Maximum sleep time. Timers do not follow wall clock changes, so this limits how long a clock change goes unnoticed.
+ */
 const MAX_SLEEP_MS = 3600_000;
 const MAX_WRITE_ATTEMPTS = 10;
 const WRITE_RETRY_MS = 100;

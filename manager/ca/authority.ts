@@ -90,7 +90,7 @@ export class CertificateAuthority {
       try {
         return await this.#issueOnce(request, signal);
       } catch (error) {
-        // Retry if another pool host joined or the cluster's settings changed concurrently.
+        // Retry if another autoscaled host joined or the cluster's settings changed concurrently.
         if (!isShoalError(error, 'out-of-sequence') || tries === WRITE_ATTEMPTS) throw error;
       }
     }
@@ -178,9 +178,10 @@ export class CertificateAuthority {
   }
 
   /**
-   * Renews the certificate of a node that was offline while its certificate expired or its root was dropped. The node
-   * authenticates by signing the request with that certificate's key, which must match the key recorded in the store.
-   * An attacker with an old root key can forge certificates but does not have that key.
+   * Renews the certificate of a node that was offline while its certificate expired or the root CA of the certificate
+   * was rotated out. The node authenticates by signing the request with that certificate's key, which must match the
+   * key recorded in the store. An attacker with an old root key can forge certificates but does not have the node's
+   * key.
    *
    * Throws ShoalError `unauthenticated` if the proof fails, and NodeRemovedError if the node was removed.
    */
@@ -209,8 +210,8 @@ export class CertificateAuthority {
   }
 
   /**
-   * Reports whether to admit a client to `recover` although TLS no longer accepts its certificate. This is true for a
-   * node's latest certificate, and for a removed node so that it can be notified.
+   * Reports whether a client may call `recover` although TLS no longer accepts its certificate. A node's latest
+   * certificate is admitted. A removed node is admitted too, so that it can be notified of its removal.
    */
   mayRecover(certificatePem: string): boolean {
     const { store } = this.#deps;
@@ -233,8 +234,8 @@ export class CertificateAuthority {
   }
 
   /**
-   * Reports whether the certificate has the node's last issued key or last reported key. They differ if a response was
-   * lost.
+   * Reports whether the certificate has the key that was last issued to the node or that the node last reported. The
+   * two keys differ if the response to a renewal was lost.
    */
   #isLatestCertificate(node: Node, certificatePem: string): boolean {
     const digest = this.#deps.signer.keyDigest(certificatePem);

@@ -5,8 +5,8 @@ import { updateAction } from '../store/tables.ts';
 import type { ChangeBatch, ReadView } from '../store/types.ts';
 
 /**
- * Delay between the last node's report and dropping the old root. A manager process takes up to a second to load its
- * agent's new certificate, and must do so while the old one is still trusted.
+ * Delay between the last node reporting that it uses the new root CA and the removal of the old root. A manager process
+ * takes up to a second to load its agent's new certificate, and must do so while the old certificate is still trusted.
  */
 const SETTLE_MS = 3_000;
 

@@ -255,7 +255,7 @@ export class AuthorizedControl {
   }
 
   #authorizeCreate(object: StoreObject | undefined, listeners: NodeListeners | undefined): void {
-    if (object !== undefined) this.#authorize(undefined, object, listeners); // Otherwise `control` rejects the request.
+    if (object !== undefined) this.#authorize(undefined, object, listeners); // `control` rejects a missing object.
   }
 
   /** A rollback is authorized like an update to the previous spec. */
@@ -271,14 +271,18 @@ export class AuthorizedControl {
       return;
     }
     const service = stored.kind.value;
-    // Otherwise the update could be applied to a later version than the one that it is compared with here.
+    // Reject a version that this replica does not have yet. Otherwise the update could be applied to a later version of
+    // the service than the one that is authorized here.
     if (version > (service.meta?.version ?? 0)) throw outOfSequence();
     // Actions such as pause and rebalance have no spec.
     const spec = (rollback ? service.previousSpec : kind.value.spec) ?? service.spec;
     this.#authorize(stored, toStoreObject('service', { ...service, spec }), listeners);
   }
 
-  /** Both versions must be in the scope, so that a change of labels cannot move an object into it or out of it. */
+  /**
+   * The object must be in the caller's scope both before and after the change, so that a change of labels cannot move
+   * an object into the scope or out of it.
+   */
   #authorize(
     before: StoreObject | undefined,
     after: StoreObject | undefined,

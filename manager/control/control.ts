@@ -61,8 +61,8 @@ const REFUSALS = [
 /** Kinds that a watch reports only if the request lists them explicitly. */
 const UNASKED: ReadonlySet<string> = new Set(['cluster', 'sink', 'alert', 'user', 'credential']);
 /**
- * Number of filtered-out changes after which a watch sends an empty message with the current index. This is 1/16 of the
- * store's history, so the client always has an index from which it can resume.
+ * Number of filtered-out changes after which a watch sends an empty message with the current index. The number is 1/16
+ * of the changes that the store retains, so the client always has an index from which it can resume.
  */
 const CHANGES_PER_MARK = 256;
 
@@ -163,7 +163,8 @@ export class Control {
       }
       case 'secret':
       case 'config': {
-        // No lock is needed. The only check against other objects is the name, which the store repeats on apply.
+        // No lock is needed. The only check against other objects is that the name is unique, and the store repeats
+        // that check when it applies the write.
         const spec = required(kind.value.spec, kind.$case);
         return this.#response(kind.$case, await createFile(this.#deps, kind.$case, spec, signal));
       }
@@ -172,7 +173,10 @@ export class Control {
     }
   }
 
-  /** With `confinesLogin`, a service loses its stored registry login if its image moves to another repository. */
+  /**
+   * Updates an object. If `confinesLogin` is true, a service loses its stored registry credentials when its image
+   * changes to another repository.
+   */
   update(
     request: UpdateRequest,
     signal?: AbortSignal,
@@ -311,8 +315,9 @@ export class Control {
   }
 
   /**
-   * Runs a write, and retries it once after a read barrier if it was rejected on outdated state. A rejection reveals
-   * state just as a read does, and the leader can apply an entry later than the manager that the client last read from.
+   * Runs a write. If the write is rejected because of state that may be outdated, retries it once after a read barrier.
+   * A rejection reveals state just as a read does, so it must be as current as a read. The leader can apply an entry
+   * later than the manager that the client last read from.
    */
   async #surely<T>(write: () => Promise<T>, signal: AbortSignal | undefined): Promise<T> {
     const { store } = this.#deps;
@@ -339,7 +344,7 @@ export class Control {
     const { sinceMs, afterIndex } = request;
     const { store } = this.#deps;
     const kinds = new Set<string>(request.kinds.map(parseWatchedKind));
-    // The scope is evaluated against the current labels, also for past changes.
+    // The caller's scope is checked against the object's current labels, even for past changes.
     const isSeen = ({ table, object }: Change) =>
       sees === undefined || sees(toStoreObject(table, store.get(table, object.id) ?? object));
     const wanted = (change: Change) => isWanted(change, kinds) && isSeen(change);

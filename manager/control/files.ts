@@ -63,7 +63,8 @@ export async function updateFile(
   }
   checkLabels('labels', given.labels);
   checkSettings(kind, { ...given, data: spec.data });
-  // A label can turn a config into an event sink. The labels of a secret enable no feature.
+  // Check the version gates only for configs, because a label can turn a config into an event sink. The labels of a
+  // secret enable no feature.
   const required = kind === 'config' ? checkVersionGates(store, kind, given, spec) : [];
   const updated = { ...stored, spec: { ...spec, labels: given.labels } };
   await writer.write([...required, updateAction(kind, updated)], signal);

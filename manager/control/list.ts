@@ -128,9 +128,10 @@ function taskTests(view: ReadView, request: ListRequest): Test<'task'>[] {
 }
 
 /**
- * Reports whether a task is terminated and its service removed, so that the reaper is about to delete it. Such tasks
- * are hidden because `docker stack rm --detach=false` counts the responses that contain a terminated task until the
- * count equals the length of the list. It never returns if the list shrinks below that count.
+ * Reports whether a task is terminated and its service removed, so that the task is about to be deleted. Such tasks are
+ * hidden for the sake of `docker stack rm --detach=false`. That command polls the task list and counts the responses
+ * that contain a terminated task, until the count equals the length of the list. The command never returns if the list
+ * shrinks below that count.
  */
 function isLeftOver(view: ReadView, { serviceId, status }: Task): boolean {
   return isTerminal(status?.state ?? TaskState.NEW) && view.get('service', serviceId) === undefined;

@@ -98,7 +98,7 @@ export function subjectOf(view: Pick<ReadView, 'get'>, object: StoreObject): Acc
       return { kind: kind.$case, name: spec?.name ?? '', labels: spec?.labels ?? {} };
     }
     case 'task': {
-      // The task's own copy of the labels dates from its creation.
+      // Use the service's current labels. The task's own copy of the labels dates from the task's creation.
       const labels = view.get('service', kind.value.serviceId)?.spec?.labels ?? {};
       return { kind: 'task', name: kind.value.serviceName, labels };
     }

@@ -3,10 +3,11 @@ import { sameValue } from '../../shared/model/equal.ts';
 import type { WatchableStore } from '../store/types.ts';
 
 /**
- * Tracks the range of versions in which each node has had its current spec. A node's version also changes with its
- * status, description and certificate, but those changes do not conflict with an operator's update.
+ * Tracks the range of object versions in which each node has had its current spec. A node's version also changes with
+ * its status, description and certificate, but those changes do not conflict with an operator's update.
  *
- * The range is kept only in memory. After a restart or a snapshot restore, only the current version is accepted.
+ * The range is kept only in memory. After a restart or a snapshot restore, an update must name the node's current
+ * version.
  */
 export class NodeVersions {
   /** Oldest version with the current spec, by node id. There is no entry if that is the current version. */

@@ -5,9 +5,9 @@ type Waiter = { readonly isExclusive: boolean; readonly start: () => void };
 /**
  * A FIFO readers-writer lock for control requests.
  *
- * A request that checks several objects before it writes one (for example, that a port is free or a network is unused)
- * takes the lock exclusively with `alone`, because versions only protect the written object. A request that only needs
- * to exclude those takes the shared lock with `together`, so that concurrent writes can share a Raft round.
+ * Some requests check several objects before they write one, for example that a port is free or a network is unused.
+ * These requests call `exclusive`, because versions only protect the written object. A request that only must not
+ * overlap with such a request calls `shared`, so that concurrent writes can share a Raft round.
  */
 export class ReadWriteLock {
   readonly #maxWaiting: number;
@@ -27,7 +27,7 @@ export class ReadWriteLock {
     return this.#run(true, fn, signal);
   }
 
-  /** Like `alone`, but runs `fn` under the shared lock. */
+  /** Like `exclusive`, but runs `fn` under the shared lock. */
   shared<T>(fn: () => Promise<T>, signal?: AbortSignal): Promise<T> {
     return this.#run(false, fn, signal);
   }

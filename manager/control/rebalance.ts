@@ -7,7 +7,10 @@ import { Mirror } from '../scheduler/mirror.ts';
 import { updateAction } from '../store/tables.ts';
 import type { ControlDeps } from './deps.ts';
 
-/** Maximum budget. It is limited because the list of moves is stored in the service object. */
+/**
+ * Maximum number of tasks that one rebalance request can move. The number is limited because the list of moves is
+ * stored in the service object.
+ */
 const MAX_MOVES = 1_000;
 
 /** Requests that up to `budget` tasks of a service move to nodes that run fewer of its tasks. */

@@ -3,8 +3,9 @@ import { repositoryOf } from '../../shared/docker/reference.ts';
 import type { ContainerSpec } from '../../shared/gen/shoal/v1/objects.ts';
 
 /**
- * Returns the stored registry login that an update to `image` inherits, or an empty string. With `isConfined`, the caller may
- * not be the owner of the login, so it stays valid only for the repository that it was stored for.
+ * Returns the stored registry credentials that an update to `image` inherits, or an empty string. `isConfined` means
+ * that the credentials may belong to another user than the caller, so they are inherited only within the same
+ * repository.
  */
 export function inheritedLogin(
   stored: ContainerSpec | undefined,
@@ -15,7 +16,8 @@ export function inheritedLogin(
   const [before, after] = [repositoryOf(stored.image), repositoryOf(image)];
   if (before === after) return stored.registryAuth;
   if (isConfined) return '';
-  // Nodes send a login that names its registry only to that registry, and any other login to every registry.
+  // Credentials that name their registry are safe to keep, because nodes send them only to that registry. Nodes send
+  // other credentials to any registry.
   const isSafe = before.split('/')[0] === after.split('/')[0] || namesRegistry(stored.registryAuth);
   return isSafe ? stored.registryAuth : '';
 }

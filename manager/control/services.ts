@@ -93,7 +93,7 @@ export async function updateService(
   const kept = withAutoscale(withRegistryAuth(wanted, stored, options), stored, options);
   const judged = validateService(store, kept, stored.id);
   checkUnchangeable(stored.spec, judged);
-  // Check the original spec, because completion sets a missing count to 1.
+  // Check the spec as the client sent it, because applying the defaults sets a missing replica count to 1.
   const saysCount = !options.rollback && explicitReplicas(wanted) !== undefined;
   const counted = countedSpec(judged, stored, saysCount);
   const updated = updatedService(stored, counted, options.rollback, clock.now());
@@ -125,7 +125,8 @@ function checkFeatures(view: ReadView, spec: ServiceSpec, stored?: Service): Sto
   // An older manager cannot apply an entry that requires a feature, even if the feature's settings are unchanged.
   const required = featuresRequiredInLog('service', spec);
   for (const feature of required) checkFeature(view, feature);
-  // A policy also applies to tasks that are already running, and an older node would silently ignore it.
+  // A network policy also applies to tasks that are already running, and an older node would silently ignore the
+  // policy.
   const tasks =
     stored && required.includes('network-policies') ? view.tasksOfService(stored.id) : [];
   for (const { nodeId, networks } of tasks) {

@@ -28,7 +28,8 @@ export async function nextSigning(
   const { certificatePem } = isSame ? present : next;
   const { keyPem } = next ?? present;
   const isNew = (server: ExternalCa) => !before.externalCas.some((each) => sameValue(each, server));
-  // Clients send the stored external CAs back and cannot remove them. Supplying another root or a key removes them.
+  // Docker clients send the stored external CAs back with every update and have no way to remove them. The external CAs
+  // are therefore removed when the request supplies another root or a signing key.
   const staysExternal = isSame && !next?.keyPem;
   const externalCas = spec.externalCas
     .filter((server) => staysExternal || isNew(server))
@@ -68,8 +69,8 @@ function nextRoot(
     throw invalid('a CA key requires its certificate: use --ca-cert');
   if (certificatePem === '')
     return spec.forceRotate === before.forceRotate ? undefined : roots.create(clock.now());
-  // Skip the expiry check for the current signing root, because supplying its key may be the only way to rotate away
-  // from it.
+  // Skip the expiry check for the current signing root, because supplying that root's key may be the only way to rotate
+  // to a new root.
   const isSigning = isSamePem(certificatePem, signingRoot(root).certificatePem);
   roots.check(certificatePem, keyPem, isSigning ? 0 : clock.now());
   return !isSigning && isSamePem(certificatePem, root.certificatePem)

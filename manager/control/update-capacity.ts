@@ -27,7 +27,7 @@ export function checkUpdateCapacity(
   if (limit === undefined || !hasRunningTask(view, stored.id)) return;
   const advice = `use the ${isRollback ? 'rollback' : 'update'} order stop-first`;
   if (spec.mode?.$case === 'global') {
-    if (!limit.isPort) return; // The per-node replica limit does not apply to global services.
+    if (!limit.isPort) return; // Global services have no per-node replica limit.
     throw precondition(
       `cannot update ${spec.name} with start-first: the new task would need ${limit.why} while the old task still uses it: ${advice}`,
     );

@@ -14,7 +14,10 @@ import { placementOf } from '../model/placement-labels.ts';
 import { updateAction } from '../store/tables.ts';
 import type { ControlDeps } from './deps.ts';
 
-/** Duration of a hold. It expires if the client that copies the volume does not renew it. */
+/**
+ * How long a volume move keeps the service's tasks stopped. The client that copies the volume must renew the move
+ * within this time.
+ */
 const HOLD_MS = 60_000;
 
 type Deps = Pick<ControlDeps, 'store' | 'writer' | 'clock'>;

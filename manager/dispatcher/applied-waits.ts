@@ -5,17 +5,17 @@ import type { LaggingNode } from '../../shared/gen/shoal/v1/peer.ts';
  */
 export type NodeProgress = Readonly<{ revision: number; fault: string }>;
 
-/** A wait for a set of nodes to apply a revision to their kernels. */
+/** A wait for a set of nodes to apply a store revision to their kernel's network configuration. */
 export type AppliedWait = Readonly<{
   revision: number;
-  /** Resolves when every node has caught up, is lost, or has been given up on. Never rejects. */
+  /** Resolves when every node has applied the revision, is down or removed, or has timed out. Never rejects. */
   done: Promise<void>;
 }>;
 
 type Waiting = AppliedWait & {
   /** Nodes that have not applied the revision yet. */
   readonly behind: Set<string>;
-  /** The subset of `behind` that has not been given up on. */
+  /** The nodes in `behind` that have not timed out. */
   readonly awaited: Set<string>;
   readonly resolve: () => void;
 };
@@ -29,8 +29,9 @@ const FAULTY_MS = 1_500;
 const STUCK_MS = 40_000;
 
 /**
- * Tracks, on the leader, the waits for nodes to apply a revision. The timeout depends on the node's state and starts at
- * the first revision that it missed. A broken node therefore delays a rolling update once, not at every step.
+ * Tracks, on the leader, the waits for nodes to apply a store revision to their network configuration. A node's timeout
+ * depends on its state and starts at the first revision that it missed. A broken node therefore delays a rolling update
+ * once, not at every step.
  */
 export class AppliedWaits {
   readonly #waits = new Set<Waiting>();

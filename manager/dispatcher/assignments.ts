@@ -24,7 +24,10 @@ import { itemOf } from './item-of.ts';
 import { getOrCreate, NodeDependencies } from './node-dependencies.ts';
 import { Samplings } from './samplings.ts';
 
-/** Receives notifications that an item may have changed for a node. Called synchronously while a commit is applied. */
+/**
+ * Receives notifications that an assignment item, such as a task or a network, may have changed for a node. Called
+ * synchronously while a commit is applied.
+ */
 export interface TouchSink {
   touch(nodeId: string, key: string): void;
   /** Like `touch`, for every node. */
@@ -55,9 +58,9 @@ export class AssignmentIndex {
   readonly #encoded = new EncodedItems();
 
   /**
-   * `drainWaitsFor` returns the nodes that may still send connections to a stopping task. It returns an empty string
-   * while the drain is not delayed, and undefined if the task is not draining. The caller must touch the task when the
-   * result changes.
+   * `drainWaitsFor` returns the nodes that may still send connections to a stopping task. It returns an empty string if
+   * no node is late, and undefined if the task is not draining. When the result changes, the caller must report the
+   * task as changed to the `TouchSink`.
    */
   constructor(
     view: ReadView,
@@ -103,7 +106,8 @@ export class AssignmentIndex {
   encodedChange(nodeId: string, key: string): Uint8Array | undefined {
     const parsed = parseKey(key);
     if (!this.#isSeenBy(nodeId, parsed)) return undefined;
-    // Tasks are not cached, because each is sent to only one node and its status changes without a touch.
+    // Tasks are not cached. Each task is sent to only one node, and a change of its status does not invalidate the
+    // cache.
     const known = this.#encoded.get(key);
     if (known !== undefined) return known;
     const item = itemOf(this.#view, parsed);
@@ -222,7 +226,8 @@ export class AssignmentIndex {
     const before = known !== undefined && isHeld(known) ? known : undefined;
     const after = knows !== undefined && isHeld(knows) ? knows : undefined;
     if (!sameNeeds(before, after)) {
-      // Acquire before releasing. Otherwise a changed task would make its node drop and reload a network.
+      // Add the new task's dependencies before releasing the old ones. Otherwise a changed task would make its node
+      // drop and reload a network.
       if (after !== undefined) this.#hold(after, this.#sink);
       if (before !== undefined) this.#release(before, after);
     }
@@ -245,7 +250,10 @@ export class AssignmentIndex {
     }
   }
 
-  /** Releases what the task needed. `now` is the new version of the task, if the node still holds it. */
+  /**
+   * Releases the networks, secrets and configs that the task needed. `now` is the new version of the task, if that
+   * version is still active on the node.
+   */
   #release(task: Task, now: Task | undefined): void {
     const needs = needsOf(task);
     const still = now === undefined ? undefined : needsOf(now).networks;
@@ -265,7 +273,7 @@ export class AssignmentIndex {
 
   /** Handles a node getting its first task on a network, or losing its last one. */
   #followChanged(nodeId: string, networkId: string): void {
-    if (this.#ingress.has(networkId)) return; // Every node already follows the ingress network.
+    if (this.#ingress.has(networkId)) return; // Every node already receives the ingress network.
     for (const key of this.#keysOn(networkId)) this.#sink.touch(nodeId, key);
     for (const otherId of this.#networks.nodesOf(networkId)) {
       this.#sink.touch(nodeId, keyOf.host(otherId));
@@ -280,7 +288,7 @@ export class AssignmentIndex {
     for (const { networkId } of after?.networks ?? []) networks.add(networkId);
     const taskId = after?.id ?? before?.id ?? '';
     for (const networkId of networks) {
-      // Use the node's current state for both versions. `#nodeChanged` handles a change of the node itself.
+      // Use the node's current state for both versions of the task. `#nodeChanged` handles a change of the node itself.
       const face = (task: Task | undefined) =>
         task && endpointOf(task, networkId, this.#takesTraffic(task.nodeId));
       if (sameValue(face(before), face(after))) continue;

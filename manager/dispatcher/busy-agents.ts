@@ -36,8 +36,8 @@ export class BusyAgents {
   }
 
   /**
-   * Probes the sessions that have been silent for too long. Call it before each digest. `silentMs` returns the time
-   * since a session's last message.
+   * Probes the sessions that have been silent for too long. Call it before each liveness digest is sent to the leader.
+   * `silentMs` returns the time since a session's last message.
    */
   async look(
     sessions: Iterable<DispatcherSession>,

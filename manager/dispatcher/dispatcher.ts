@@ -38,11 +38,13 @@ import { StatusRelay } from './status-relay.ts';
 
 /** Connection to the current leader, which can be this manager. Every call has its own deadline. */
 export interface LeaderLink {
-  /** Resolves when the statuses are committed. Retrying is safe, because task states only move forward. */
+  /** Resolves when the task statuses are committed. Retrying is safe, because task states only move forward. */
   reportTaskStatuses(batch: TaskStatusBatch, signal: AbortSignal): Promise<void>;
   reportLiveness(digest: LivenessDigest, signal: AbortSignal): Promise<void>;
   reportSamples(batch: SampleBatch, signal: AbortSignal): Promise<void>;
-  /** Resolves when all live nodes that follow the networks have applied the revision, or when the request times out. */
+  /**
+   * Resolves when all live nodes that use the networks have applied the store revision, or when the request times out.
+   */
   awaitApplied(request: AwaitAppliedRequest, signal: AbortSignal): Promise<AwaitAppliedResponse>;
 }
 
@@ -282,7 +284,8 @@ export class Dispatcher {
         this.#liveness.reportSoon(session);
         return;
       case 'heartbeat':
-        // Report progress promptly. The leader may be waiting for this node on behalf of any manager.
+        // Report the node's applied revision promptly. The leader may be waiting for this node, because any manager may
+        // be draining a task.
         if (session.beat(message.value) && this.#drains.isAnyDraining) {
           this.#liveness.reportSoon(session);
         }
@@ -310,9 +313,9 @@ export class Dispatcher {
   /**
    * Starts sending assignments once the replica is current and the node is marked as up.
    *
-   * The agent treats the complete set as authoritative. A set from a lagging replica would make it stop valid tasks. In
-   * a set from while the node was down, its running tasks would not be backends, and a service without other backends
-   * would refuse connections.
+   * The agent treats the complete set of assignments as authoritative. A set from a lagging replica would make the
+   * agent stop valid tasks. A set that is built while the node is marked as down does not list the node's running tasks
+   * as load balancer backends, so a service without other backends would refuse connections.
    */
   async #feedWhenCurrent(session: DispatcherSession, signal: AbortSignal): Promise<void> {
     const { consensus, store, clock } = this.#deps;

@@ -34,8 +34,9 @@ const ROUND_MS = 1_800;
 const POLL_MS = 1_000;
 
 /**
- * Delays stopping a backend until every node that could send it connections has removed it, or the leader has given up
- * on that node. Each manager has at most one request in flight per group of tasks. Nothing is written to the store.
+ * Delays stopping a task until every node that could send it connections has removed the task from its load balancer,
+ * or has timed out on the leader. Each manager has at most one request to the leader in flight per group of tasks.
+ * Nothing is written to the store.
  */
 export class DrainRelease {
   readonly #deps: DrainReleaseDeps;
@@ -59,8 +60,8 @@ export class DrainRelease {
   }
 
   /**
-   * Returns the nodes that a draining task waits for. Returns an empty string while the drain is not delayed, and
-   * undefined if the task is not draining.
+   * Returns the nodes that a draining task waits for. Returns an empty string if no node is late, and undefined if the
+   * task is not draining.
    */
   waitsFor(taskId: string): string | undefined {
     return this.#drains.waitsFor(taskId);
@@ -108,7 +109,8 @@ export class DrainRelease {
     let isLong = false;
     while (!signal.aborted && drains.some(({ taskId }) => this.#drains.has(taskId))) {
       if (!isResumed && !drains.some(({ nodeId }) => hasSession(nodeId))) {
-        // The manager that has the session asks the leader. Keep checking in case the agent reconnects here.
+        // Only the manager that has the agent's session queries the leader. Keep checking in case the agent reconnects
+        // to this manager.
         await sleep(clock, POLL_MS, signal).catch(() => undefined);
         continue;
       }

@@ -4,14 +4,15 @@ import { endpointOf, takesTraffic } from '../model/items.ts';
 import type { ChangeBatch, ReadView } from '../store/types.ts';
 
 /**
- * Upper limit on how long a stop waits for nodes to remove the task from their backends. Nodes normally take under 0.2
- * s, and the leader gives up on dead or broken ones well before this limit. It is only a fallback for when the outcome
- * is unknown.
+ * Maximum time that a stopping task waits for the nodes to remove it from their load balancers. Nodes normally take
+ * under 0.2 s, and the leader stops waiting for dead or broken nodes well before this limit. The limit is only a
+ * fallback for when the outcome is unknown.
  */
 export const DRAIN_WAIT_MS = 60_000;
 
 /**
- * A task that was a backend until `revision`, and that has been asked to stop or is about to be stopped by its agent.
+ * A task that was a load balancer backend until the store index `revision`. The task has been asked to stop, or its
+ * agent is about to stop it.
  */
 export type Drain = Readonly<{
   taskId: string;
@@ -27,19 +28,19 @@ export type DrainGroup = Readonly<{
   revision: number;
   networkIds: readonly string[];
   /**
-   * True if the drains began before this manager restarted, so it is not yet known which manager has their sessions.
+   * True if the drains began before this manager restarted, so it is not yet known which manager has the agent sessions
+   * of the tasks' nodes.
    */
   isResumed: boolean;
 }>;
 
 /**
- * Tracks the tasks that cannot stop until the nodes have acknowledged their removal. Every manager derives the same set
- * from the commits, so an agent that reconnects to another manager receives the same state.
+ * Tracks the tasks that cannot stop until the nodes have removed them from their load balancers. Every manager derives
+ * the same set from the commits, so an agent that reconnects to another manager receives the same state.
  */
 export class Drains {
   /**
-   * Open drains by task id. `waitsFor` names the lagging nodes for display, and is empty while the drain is not
-   * delayed.
+   * Drains in progress, by task id. `waitsFor` names the lagging nodes for display, and is empty if no node is late.
    */
   readonly #open = new Map<string, { waitsFor: string; revision: number }>();
   #gathered: Drain[] = [];
@@ -65,9 +66,9 @@ export class Drains {
   }
 
   /**
-   * Reopens, at startup, a drain for each backend that has been asked to stop but still runs. Returns true if there are
-   * any. The task's version is at least the index of the commit that stopped it, and a drain that had already finished
-   * completes immediately.
+   * Restarts draining, when the manager starts, for each task that has been asked to stop but still runs. Returns true
+   * if there are such tasks. Each drain waits for the task's version, which is at least the index of the commit that
+   * stopped the task. A drain that had already finished completes immediately.
    */
   resume(view: ReadView): boolean {
     for (const task of view.all('task')) {

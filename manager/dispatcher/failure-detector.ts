@@ -17,7 +17,7 @@ export type LivenessView = Readonly<{
   nowMs: number;
 }>;
 
-/** Interval for rechecking a node whose verdict was postponed. */
+/** Interval for rechecking an overdue node that has not been marked as down yet. */
 const RECHECK_MS = 250;
 /** During a mass failure, at most 1/SLICE of the nodes are marked as down per heartbeat period. */
 const SLICE = 10;

@@ -8,15 +8,18 @@ import { type Random, randomInt } from '../../shared/random.ts';
 import { isHeld, takesTraffic } from '../model/items.ts';
 import type { ReadView } from '../store/types.ts';
 
-/** Maximum number of holders to return. A few make it likely that one is reachable, and keep the response small. */
+/**
+ * Maximum number of nodes to return as sources of an image. With a few nodes, one is likely to be reachable and the
+ * response stays small.
+ */
 const MAX_HOLDERS = 4;
 
 export type FoundSources = Omit<ImageSources, 'ticket'> & Readonly<{ digest: string | undefined }>;
 
 /**
- * Returns the peers from which a node can fetch the image of a task. Considers only tasks of the same service. All
- * managers choose the same `puller` at the same store index. Throws ShoalError `permission-denied` unless the task is
- * meant to run on this node.
+ * Returns the peers from which a node can fetch the image of a task. Considers only the nodes that run tasks of the
+ * same service. All managers choose the same node to pull from the registry (`puller`) at the same store index. Throws
+ * ShoalError `permission-denied` unless the task is meant to run on this node.
  */
 export function imageSources(
   view: ReadView,

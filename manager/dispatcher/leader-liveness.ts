@@ -27,16 +27,16 @@ export type LeaderLivenessDeps = Readonly<{
 /** Delay before retrying a write that failed because of a conflict or a lost quorum. */
 const RETRY_MS = 50;
 /**
- * A pause of the leader that is at least this long is a stall. This is the minimum time that agents wait for their
- * manager.
+ * If the leader's thread does not run for this long, the leader counts as stalled. Agents wait at least this long for
+ * their manager.
  */
 const STALL_MS = 1_000;
 /** Upper limit on the timeout of `awaitApplied`, regardless of the request. */
 const MAX_WAIT_MS = 10_000;
 
 /**
- * Receives the liveness digests of all managers on the leader, and keeps each node's status and description current in
- * the store. Accepts digests only while `run` is active.
+ * Runs on the leader and receives the liveness digests, in which each manager lists its connected agents. Keeps each
+ * node's status and description current in the store. Accepts digests only while `run` is active.
  */
 export class LeaderLiveness {
   readonly #deps: LeaderLivenessDeps;

@@ -10,8 +10,8 @@ import { BusyAgents, type Connections } from './busy-agents.ts';
 import type { DispatcherSession } from './session.ts';
 
 /**
- * Minimum interval between full digests to the leader. An incoming heartbeat triggers the digest, which saves a
- * separate wake-up and reports that node without delay.
+ * Minimum interval between full liveness digests to the leader. An incoming heartbeat triggers the digest, which saves
+ * a separate timer wake-up and reports the sending node without delay.
  */
 const DIGEST_PERIOD_MS = 500;
 /**
@@ -22,8 +22,9 @@ const ALONE_PERIOD_MS = 1_100;
 const DIGEST_SOON_MS = 20;
 const DIGEST_RETRY_MS = 100;
 /**
- * How long this manager reports its own node as alive after the local agent disconnects without a goodbye. The agent is
- * assumed to be restarting while its containers keep running. If the host dies, this manager's digests stop as well.
+ * How long this manager reports its own node as alive after the local agent disconnects without a goodbye message. The
+ * agent is assumed to be restarting while its containers keep running. If the host dies, this manager's liveness
+ * digests stop as well.
  */
 const AGENT_RESTART_MS = 15_000;
 /**

@@ -36,9 +36,12 @@ type Seen = {
   departedAtMs: number | undefined;
   description: NodeDescription | undefined;
   readonly rhythm: AdaptiveTimeout;
-  /** The last report of a slow link. A new session has none until its first heartbeat, so it is kept for a while. */
+  /**
+   * The node's last report of a slow round trip. The report is kept for a while, because a new session reports no round
+   * trip until its first heartbeat.
+   */
   slowLink: { roundTripMs: number; atMs: number } | undefined;
-  /** True if the node was granted a new timeout after a stall of the leader, and has not been heard from since. */
+  /** True if the node's timeout was restarted after a stall of the leader, and the node has sent no heartbeat since. */
   isExcused: boolean;
 };
 
@@ -51,7 +54,10 @@ const MANAGER_SILENT_MS = 1_250;
  * the timeout, so nodes that fail together are detected together.
  */
 const MISSING_PERIODS = 2;
-/** On a slow link, a heartbeat can be lost this many times in a row. The time also covers an agent that reconnects instead. */
+/**
+ * Number of consecutive packet losses that a heartbeat on a slow link is allowed. The resulting time also covers an
+ * agent that reconnects instead of waiting for retransmissions.
+ */
 const TOLERATED_LOSSES = 4;
 const SLOW_LINK_TTL_MS = 10_000;
 
@@ -177,7 +183,8 @@ export class Liveness {
     const known = seen.heard;
     // After a node switches managers, both list it until the old stream is detected as dead.
     if (known !== undefined && known.managerId !== managerId) {
-      // A real session takes precedence over a manager that only vouches for the node, even if that report is newer.
+      // A manager reports its own node as alive (`vouched`) while the local agent restarts. A real session on another
+      // manager takes precedence, even if the vouched report is newer.
       if (session.vouched) return false;
       if (!known.session.vouched && atMs <= known.atMs) return false;
     }
@@ -239,7 +246,8 @@ function evaluateNode(
     return isDown ? undefined : down(node, 'the node shut down gracefully');
   }
   if (at.nowMs >= at.deadlineMs || seen.heard === undefined) return undefined;
-  // The timeout that a new leader grants is not enough to mark a down node as ready.
+  // A down node needs a recent heartbeat to become ready. It is not enough that a new leader has restarted the node's
+  // timeout.
   if (isDown && at.nowMs - seen.heard.atMs >= MISSED_HEARTBEATS * at.periodMs) return undefined;
   const address = seen.heard.session.address;
   const status: NodeStatus = { state: NodeState.READY, message: '', address };

@@ -9,7 +9,7 @@ export interface ItemSource {
   revision(): number;
 }
 
-/** With more pending keys than this, the outbox discards them and resends the complete set. */
+/** With more pending keys than this, the outbox discards the keys and resends the complete set of assignments. */
 const DIRTY_MAX_KEYS = 20_000;
 
 export type OutboxLimits = Readonly<{ chunkMaxBytes: number; dirtyMaxKeys?: number }>;
@@ -44,7 +44,10 @@ export class Outbox {
     return this.#listing !== undefined || this.#dirty.size > 0;
   }
 
-  /** True while the complete set is being sent. Unlike incremental changes, it is never delayed for batching. */
+  /**
+   * True while the complete set of assignments is being sent. Unlike incremental changes, the complete set is never
+   * delayed for batching.
+   */
   get isListing(): boolean {
     return this.#listing !== undefined;
   }
@@ -57,7 +60,7 @@ export class Outbox {
   touch(key: string): void {
     this.#dirty.add(key);
     if (this.#dirty.size <= this.#dirtyMaxKeys) return;
-    // Never restart a listing midway, because the agent would merge the partial set with the next one.
+    // Never restart sending the complete set midway, because the agent would merge the partial set with the next one.
     if (this.#listing === undefined) this.#list();
     else this.#needsRelist = true;
     this.#dirty.clear();
@@ -78,7 +81,7 @@ export class Outbox {
   }
 
   #list(): void {
-    // Later changes are sent after the listing, so the listing carries the current revision.
+    // Later changes are sent after the complete set, so the complete set carries the current revision.
     this.#dirty.clear();
     this.#needsRelist = false;
     this.#listing = { keys: [...this.#source.keys()], next: 0, revision: this.#source.revision() };

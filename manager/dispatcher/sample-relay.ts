@@ -5,7 +5,10 @@ import type { NodeSamples, SampleBatch } from '../../shared/gen/shoal/v1/peer.ts
 import type { Log } from '../../shared/log.ts';
 import { WakeSignal } from '../model/wake-signal.ts';
 
-/** Minimum interval between batches. Wake-ups (`Knock`) bypass it, because a client is waiting. */
+/**
+ * Minimum interval between batches. Wake-ups (`Knock`), which ask to scale a service up from zero, bypass the interval
+ * because a client is waiting.
+ */
 const BATCH_PERIOD_MS = 500;
 /** Delay for batching wake-ups that arrive together. */
 const BATCH_DELAY_MS = 5;

@@ -45,7 +45,7 @@ export class DispatcherSession {
   hello: { address: string; description: NodeDescription | undefined } | undefined;
   /** The node's last reported resource usage. */
   load: NodeLoad | undefined;
-  /** As the agent measures it. Undefined on a local link. */
+  /** The round-trip time that the agent has measured. Undefined on a fast local network. */
   roundTripMs: number | undefined;
   readonly #clock: Clock;
   readonly #update: () => SessionUpdate;
@@ -123,9 +123,9 @@ export class DispatcherSession {
   }
 
   /**
-   * Handles the agent's goodbye. Closing the stream confirms to the agent that the cluster has recorded it, so the
-   * stream stays open until the node is down in the store. Otherwise a manager that stops next could lose the goodbye.
-   * If there is no leader, the stream closes after a timeout.
+   * Handles the goodbye message of an agent that shuts down. Closing the stream confirms to the agent that the cluster
+   * has recorded the shutdown, so the stream stays open until the node is down in the store. Otherwise the goodbye
+   * could be lost if this manager stops next. If there is no leader, the stream closes after a timeout.
    */
   departs(isKnown: boolean): void {
     this.#isDeparting = true;
@@ -146,7 +146,7 @@ export class DispatcherSession {
   }
 
   touch(key: string): void {
-    if (this.#outbox === undefined) return; // The initial listing will include the key.
+    if (this.#outbox === undefined) return; // The initial complete set of assignments will include this key.
     this.#outbox.touch(key);
     this.#lastTouchMs = this.#clock.monotonicMs();
     if (this.#timer !== undefined || this.#isDue) return;
@@ -188,7 +188,7 @@ export class DispatcherSession {
 
   /**
    * Returns the store index that the node has applied to its kernel. An agent that has applied everything it was sent
-   * is current as of `index`, because later commits did not affect it.
+   * is current as of `index`, because later commits did not affect its node.
    */
   appliedRevision(index: number): number {
     const outbox = this.#outbox;

@@ -44,7 +44,7 @@ export async function runAlerts(deps: AlertDeps, signal: AbortSignal): Promise<v
 class Alerts implements LoopBody {
   readonly name = 'alerts';
   readonly #deps: AlertDeps;
-  /** The threshold for pending tasks, or undefined if there is no sink. */
+  /** How long a task can be pending before it raises an alert, or undefined if there is no event sink. */
   #pendingMs: number | undefined;
   /** Ids of the services and nodes that changed since the last round. */
   readonly #services = new Set<string>();

@@ -28,7 +28,8 @@ export async function deliver(
   const { store, clock } = deps;
   const settings = parseSink(config.spec?.data ?? new Uint8Array());
   const source = `/shoal/clusters/${store.cluster()?.id ?? ''}`;
-  // A new sink starts at its config's version, regardless of when a leader first sees it.
+  // A new sink starts at the Raft index at which its config was written, regardless of when a leader first sees the
+  // config.
   const position = new Position(deps, config.id, config.meta?.version ?? store.index);
   const sink = deps.openSink(settings);
   const ending = new AbortController();

@@ -9,7 +9,7 @@ export type Gathered = Readonly<{
   events: readonly CloudEvent[];
   /** Index of the last entry in the batch. */
   index: number;
-  /** Whether anything other than sink positions changed. */
+  /** Whether the entries changed anything other than the stored delivery positions of sinks. */
   hasChanges: boolean;
 }>;
 

@@ -31,8 +31,8 @@ export class Position {
   }
 
   /**
-   * Advances the position. `isWorthStoring` must be false for entries that only store positions, or each write would
-   * trigger another.
+   * Advances the position. `isWorthStoring` must be false for Raft entries that only store sink positions. Otherwise
+   * each write of a position would trigger another write.
    */
   move(index: number, isWorthStoring: boolean): void {
     this.#index = index;

@@ -77,8 +77,9 @@ export function parseSink(data: Uint8Array): SinkSettings {
 }
 
 /**
- * Returns a sink's pending threshold, or the default for an invalid config that was labelled before validation existed.
- * This runs in a commit listener and must not throw.
+ * Returns how long a task can be pending before the sink gets an alert. Returns the default if the config is invalid,
+ * which is possible if it got the sink label before sink configs were validated. This function runs in a commit
+ * listener and must not throw.
  */
 export function pendingSecondsOf({ spec }: Config): number {
   try {

@@ -4,7 +4,7 @@ import { agentClusterInfo } from '../model/agent-cluster-info.ts';
 import type { ReadView } from '../store/types.ts';
 import type { ProgramAction } from './step.ts';
 
-/** The operator's program that provisions and removes hosts. */
+/** The operator's executable that provisions and removes hosts for node autoscaling. */
 export interface HostProgram {
   /**
    * Runs the program and resolves with an error message, or undefined on success. `secret` occurs in the input and must

@@ -32,7 +32,9 @@ import { dueCalls, type PoolEffect, type PoolNode, type ProgramResult, stepPool 
 
 /** Minimum interval between decisions, because tasks change far more often than hosts need to. */
 const PERIOD_MS = 1_000;
-/** Timers do not follow wall clock changes, so this limits how long the loop can miss one. */
+/**
+ * Maximum sleep time. Timers do not follow wall clock changes, so this limits how long a clock change goes unnoticed.
+ */
 const MAX_SLEEP_MS = 3600_000;
 /** Time for the tasks of a drained host to become ready elsewhere. */
 const DRAIN_TIMEOUT_MS = 600_000;
@@ -42,7 +44,9 @@ const NO_PROGRAM =
 
 export type HostPoolDeps = LeaderDeps &
   Readonly<{
-    /** Undefined if this manager has no host program configured. */
+    /**
+     * The operator's executable that provisions and removes hosts, or undefined if this manager has none configured.
+     */
     program: HostProgram | undefined;
     rootDigest: (certificatePem: string) => string;
   }>;
@@ -54,7 +58,10 @@ export async function runHostPool(deps: HostPoolDeps, signal: AbortSignal): Prom
   await loop.ended();
 }
 
-/** Collects the input for `stepPool`, stores its result and then calls the program. */
+/**
+ * Collects the input for `stepPool`, stores its result, and then runs the operator's executable to provision or remove
+ * hosts.
+ */
 class PoolLoop implements LoopBody {
   readonly name = 'host-pool';
   readonly #deps: HostPoolDeps;
@@ -64,7 +71,7 @@ class PoolLoop implements LoopBody {
   readonly #waiting = new Map<string, Task>();
   /** When each pool node became idle, by node id. The value is undefined while the node is busy. */
   readonly #idleSinceMs = new Map<string, number | undefined>();
-  /** Program calls in progress, by host name. */
+  /** Running invocations of the provisioning executable, by host name. */
   readonly #calls = new Map<string, Promise<void>>();
   #results: ProgramResult[] = [];
   /** Number of `#results` that the current round has processed. */
@@ -149,7 +156,7 @@ class PoolLoop implements LoopBody {
     }
     this.#reports = [];
     this.#call();
-    return false; // program results trigger their own round
+    return false; // a finished provisioning call triggers its own round
   }
 
   failed(): void {
@@ -158,7 +165,10 @@ class PoolLoop implements LoopBody {
     this.#decidedAtMs = Number.NEGATIVE_INFINITY;
   }
 
-  /** Starts the calls that are due. It acts only on committed state, so that the next leader can continue them. */
+  /**
+   * Runs the provisioning executable for each host that is due. It acts only on committed state, so that the next
+   * leader can continue the work.
+   */
   #call(): void {
     const { store, clock, program, rootDigest } = this.#deps;
     const pool = store.cluster()?.hostPool;
@@ -235,7 +245,7 @@ class PoolLoop implements LoopBody {
       if (node === undefined) continue;
       const isDown = node.status?.state === NodeState.DOWN;
       const tasks = [...store.tasksOfNode(nodeId)].filter(
-        // A down node cannot report exits, so treat its tasks that should stop as stopped.
+        // A down node cannot report exits, so treat its tasks as stopped once they have been asked to stop.
         ({ status, desiredState }) =>
           !isTerminal(status?.state ?? 0) && (!isDown || isWanted(desiredState)),
       );
@@ -244,7 +254,8 @@ class PoolLoop implements LoopBody {
       const idleSinceMs = isBusy ? undefined : (this.#idleSinceMs.get(nodeId) ?? nowMs);
       nodes.set(nodeId, { node, isReady: isReady(node), isDown, idleSinceMs, tasks: tasks.length });
     }
-    // Idle times are kept only in memory. A new leader restarts them, so a host may stay a little longer.
+    // Idle times are kept only in memory. A new leader starts them from zero, so an idle host may be removed a little
+    // later.
     this.#idleSinceMs.clear();
     for (const [id, { idleSinceMs }] of nodes) this.#idleSinceMs.set(id, idleSinceMs);
     return nodes;
@@ -288,7 +299,7 @@ class PoolLoop implements LoopBody {
   }
 }
 
-/** Returns a round that only updates the pool's note, if it has changed. */
+/** Returns a round that only updates the status note of the host pool, if the note has changed. */
 function withNote(cluster: Cluster, note: string): Round {
   const pool = cluster.hostPool ?? HostPool.fromPartial({});
   if (pool.note === note) return { units: [] };

@@ -15,7 +15,7 @@ export type PoolNode = Readonly<{
 }>;
 
 export type ProgramAction = 'add' | 'remove';
-/** The result of calling the operator's program. `error` is unset on success. */
+/** The result of running the operator's executable that provisions and removes hosts. `error` is unset on success. */
 export type ProgramResult = Readonly<{ name: string; action: ProgramAction; error?: string }>;
 
 export type PoolView = Readonly<{
@@ -23,7 +23,7 @@ export type PoolView = Readonly<{
   spec: HostPoolSpec;
   /** The pool's nodes, by node id. */
   nodes: ReadonlyMap<string, PoolNode>;
-  /** Program results since the last step. */
+  /** Results of the provisioning executable since the last step. */
   answers: readonly ProgramResult[];
   /**
    * Additional hosts that pending tasks need. `reason` explains the need, and `note` lists tasks that a host would not
@@ -47,12 +47,13 @@ export type PoolStep = Readonly<{
 
 /** Maximum wait for the tasks of a drained host to stop. Grace periods are at most an hour. */
 const DRAIN_TIMEOUT_MS = 3_600_000;
-/** Initial and maximum backoff between failed calls for one host. */
+/** Initial and maximum backoff between failed attempts to provision or remove one host. */
 const RETRY = { firstMs: 5_000, lastMs: 300_000 };
 
 /**
- * Advances each host through the states adding, joined, draining and removing. A host can return only from draining to
- * joined. Program calls are derived from the state (`dueCalls`), so a new leader continues with the same host names.
+ * Advances each host of the pool through the states adding, joined, draining and removing. The only backward transition
+ * is from draining to joined. The calls of the provisioning executable are derived from the state (`dueCalls`), so a
+ * new leader continues with the same host names.
  */
 export function stepPool(before: HostPool, view: PoolView): PoolStep {
   const step = new Step(before, view);
@@ -63,7 +64,7 @@ export function stepPool(before: HostPool, view: PoolView): PoolStep {
   return step.result();
 }
 
-/** Returns the program calls that are due now. `atMs` is when the next one is due. */
+/** Returns the calls of the provisioning executable that are due now. `atMs` is when the next call is due. */
 export function dueCalls(
   pool: HostPool,
   nowMs: number,
@@ -225,7 +226,10 @@ class Step {
     if (note !== this.#pool.note) this.#pool = { ...this.#pool, note };
   }
 
-  /** Abandons a host that did not join. Its token is revoked, and the program removes it in case it was created. */
+  /**
+   * Abandons a host that did not join. Its join token is revoked, and the provisioning executable is asked to remove
+   * the host in case it was created.
+   */
   #giveUp(host: PoolHost): void {
     const { nowMs, spec } = this.#view;
     const why = host.error === '' ? '' : `: ${host.error}`;

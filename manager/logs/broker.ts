@@ -170,7 +170,7 @@ export class LogBroker {
           if (isOld) round.isWithoutEnds = true;
         }),
     ]);
-    // A failure of the local stream is rethrown to the client by `await all` below.
+    // If the local stream fails, `await all` below rethrows the error to the client.
     all.then(
       () => merged.close(),
       () => merged.close(),
@@ -219,7 +219,7 @@ export class LogBroker {
       if (signal.aborted) return;
       subscription.start();
       check();
-      yield { messages: [], ends: [] }; // signals that this manager reports `ends`
+      yield { messages: [], ends: [] }; // shows that this version reports finished nodes
       yield* subscription.batches;
       yield { messages: [], ends: subscription.ends };
     } finally {
@@ -300,7 +300,8 @@ async function* nothing(): AsyncGenerator<LogBatch> {
 }
 
 /**
- * Returns the subscription resumed from `positions`. Older managers and agents ignore `resume` and send only new lines.
+ * Returns the subscription resumed from `positions`. Older managers and agents ignore `resume` and send only new log
+ * lines.
  */
 function resumed(first: LogSubscription, positions: Positions): LogSubscription {
   const { options } = first;

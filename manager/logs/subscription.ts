@@ -39,9 +39,10 @@ export type SubscriptionDeps = Readonly<{
 }>;
 
 /**
- * One manager's part of a subscription. It tracks the nodes that it requested logs from and buffers their output. A
- * node whose stream breaks is missing from `ends`, so the reader's manager resubscribes from its last position. When
- * following, a broken stream closes the whole subscription to trigger that.
+ * One manager's part of a log subscription. It tracks the nodes that this manager requested logs from and buffers their
+ * output. A node whose stream breaks is not listed in `ends`, so the manager that serves the client resubscribes from
+ * that node's last position. When following, a broken stream closes the whole subscription to trigger the
+ * resubscription.
  */
 export class LocalSubscription {
   readonly batches = new Channel<LogBatch>(CAPACITY);
@@ -77,8 +78,8 @@ export class LocalSubscription {
   }
 
   /**
-   * When following, closes the subscription if a node with matching tasks connects to this manager. Only the reader's
-   * manager has that node's read positions, so it must resubscribe.
+   * When following, closes the subscription if a node with matching tasks connects to this manager. Only the manager
+   * that serves the client has that node's read positions, so that manager must resubscribe.
    */
   sessionOpened(nodeId: string): void {
     if (!this.isFollowing || (this.#requests.get(nodeId)?.publishing ?? 0) > 0) return;

@@ -36,8 +36,9 @@ export function addressUpdateOf(
 }
 
 /**
- * Announces this manager's addresses if they differ from the Raft membership. The other managers cannot reach it in
- * that case, but it can reach them. Returns when the membership is correct or the signal aborts.
+ * Announces this manager's addresses if they differ from those in the Raft membership. In that case the other managers
+ * cannot reach this manager, but this manager can reach them. Returns when the membership is correct or the signal
+ * aborts.
  */
 export async function announceAddresses(deps: AnnounceDeps, signal: AbortSignal): Promise<void> {
   const { consensus, remotes, joinHere, joinAt, clock, log } = deps;

@@ -59,7 +59,8 @@ export class Members {
       const why = `node ${nodeId} is not a manager: promote it first`;
       throw new ShoalError('failed-precondition', why);
     }
-    // An older manager would drop data that it does not support, and as leader it would not enforce it.
+    // Reject a manager that lacks a feature that the cluster uses. It would drop the feature's data, and as leader it
+    // would not enforce the feature.
     const feature = unsupportedFeatureInUse(store, request.features);
     if (feature !== undefined) {
       const { title, since } = VERSION_GATES[feature];

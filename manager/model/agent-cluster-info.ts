@@ -36,7 +36,8 @@ export function agentClusterInfo(view: ReadView): AgentClusterInfo {
     managers,
     rootCaPem: root === undefined ? '' : trustedRootsPem(root),
     signingRootPem: root === undefined ? '' : signingRoot(root).certificatePem,
-    // An external CA sets the validity itself, so send 0 to keep nodes from renewing in order to get a shorter one.
+    // An external CA sets the certificate validity itself. Send 0 in that case, so that nodes do not keep renewing in
+    // order to get a certificate with a shorter validity.
     certificateValidityMs: cluster?.spec?.externalCas.length ? 0 : validityMsOf(cluster?.spec),
     renewWithinMs: renewWithinMs(view.count('node')),
     dataPathPort: cluster?.dataPathPort ?? 0,

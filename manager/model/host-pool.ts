@@ -16,9 +16,9 @@ export function poolHostOf(cluster: Cluster, secret: string): PoolHost | undefin
 }
 
 /**
- * Admits a node as a pool host. Returns the labelled node, and the cluster with that node recorded as the only user of
- * the join token. The host can join again until the node is up, because a response can be lost. The new node then
- * replaces the node `replaces`.
+ * Admits a node as a host of the autoscaled pool. Returns the node with its pool label, and the cluster object with
+ * that node recorded as the only user of the join token. The host can join again until the node is up, because a
+ * response can be lost. The new node then replaces the earlier node, which is returned in `replaces`.
  */
 export function admitted(
   cluster: Cluster,

@@ -50,8 +50,8 @@ export interface LoopBody {
    */
   committed?(wrote: boolean): boolean;
   /**
-   * Called if some or all units of a round may not have been written. The body must requeue the work that `decide`
-   * dequeued.
+   * Called if some or all writes of a round may not have been committed. The implementation must requeue the work that
+   * `decide` dequeued.
    */
   failed(code: ErrorCode | undefined): void;
 }
@@ -121,7 +121,7 @@ export async function runLeaderLoop(
       await sleep(clock, pauseMs, signal);
     }
   } catch (error) {
-    if (!signal.aborted) throw error; // Only the waits are outside the inner try.
+    if (!signal.aborted) throw error; // Only an aborted wait can throw here.
   } finally {
     unsubscribe();
     wakeup.close();

@@ -21,8 +21,8 @@ export function networkNeeds(
   for (const { networkId } of networks) {
     const spec = store.get('network', networkId)?.spec;
     if (isNodeLocal(spec)) needs.add('node-local');
-    // The ingress network does not require IPv6, because IPv4 clients can still reach published services on nodes
-    // without it.
+    // The ingress network does not require IPv6 support, because IPv4 clients can still reach published services on a
+    // node without IPv6.
     if (spec?.ipv6 && !spec.ingress) needs.add('ipv6');
     if (isEncrypted(spec?.driverOptions)) needs.add('encrypted');
     const service = store.get('service', serviceId)?.spec;

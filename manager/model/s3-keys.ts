@@ -4,9 +4,10 @@ import { decodeText } from '../../shared/text.ts';
 import { invalid } from './errors.ts';
 
 /**
- * Returns the keys in a secret that contains `ID:KEY` or an AWS credentials file. All values come from one profile.
- * Without a profile name, this is `[default]`, or else the first profile that has keys. Schedules that older versions
- * stored rely on that fallback. Throws ShoalError `invalid-argument`, which never quotes the secret.
+ * Returns the S3 access keys in a secret that contains `ID:KEY` or an AWS credentials file. All values come from one
+ * profile. Without a profile name, the profile is `[default]`, or else the first profile that has keys. Backup
+ * schedules that older versions stored rely on that fallback. Throws ShoalError `invalid-argument`, which never quotes
+ * the secret.
  */
 export function s3Keys(data: Uint8Array, profile = ''): AwsKeys {
   const { text } = decodeText(data);
@@ -27,7 +28,10 @@ export function s3Keys(data: Uint8Array, profile = ''): AwsKeys {
   );
 }
 
-/** Validates the credentials of a new schedule. Unlike `s3Keys`, it does not pick one of several profiles. */
+/**
+ * Validates the credentials of a new backup schedule. Unlike `s3Keys`, it does not fall back to the first of several
+ * profiles.
+ */
 export function checkS3Keys(data: Uint8Array, profile: string): void {
   s3Keys(data, profile);
   const profiles = awsProfiles(decodeText(data).text);

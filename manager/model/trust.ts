@@ -3,8 +3,8 @@ import { FormerRoot, type RootCa } from '../../shared/gen/shoal/v1/objects.ts';
 import { certExpiryMs } from '../../shared/model/cluster/cluster-spec.ts';
 
 /**
- * Time for which a dropped root is kept, so that a node that was offline can still rejoin with a certificate from that
- * root.
+ * Time for which a root CA is retained after it was rotated out, so that a node that was offline can still rejoin with
+ * a certificate from that root.
  */
 const FORMER_ROOT_TTL_MS = 365 * 24 * 3_600_000;
 /** Maximum number of former roots. Each adds a certificate to every TLS handshake. */

@@ -34,7 +34,10 @@ export function featuresRequiredInLog<K extends keyof Subjects>(
   return usedFeatures(kind, subject).filter((feature) => VERSION_GATES[feature].requiredInLog);
 }
 
-/** Returns the first feature that the cluster uses and that a node with the `announced` names lacks, if there is one. */
+/**
+ * Returns the first feature that the cluster uses and that a node does not support, if there is one. `announced` lists
+ * the feature names that the node reports.
+ */
 export function unsupportedFeatureInUse(
   view: ReadView,
   announced: readonly string[],

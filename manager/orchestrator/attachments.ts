@@ -4,8 +4,9 @@ import type { ClusterContext, Outcome } from './context.ts';
 import { ORPHAN_AFTER_MS } from './reap.ts';
 
 /**
- * Removes the network attachments of nodes that were removed or have been down for a day. Nodes release all other
- * attachments themselves, and a returning node requests the ones that its containers still need.
+ * Removes the standalone containers' network attachments on nodes that were removed or have been down for a day. Other
+ * nodes release their attachments themselves. A node that returns requests the attachments that its containers still
+ * need.
  */
 export function reapAttachments(tasks: Iterable<Task>, cluster: ClusterContext): Outcome {
   const units: Outcome['units'][number][] = [];

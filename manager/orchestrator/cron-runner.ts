@@ -10,7 +10,9 @@ import { updateAction } from '../store/tables.ts';
 import type { ChangeBatch } from '../store/types.ts';
 import { decideCron } from './cron.ts';
 
-/** Timers do not follow wall clock changes, so this limits how long the loop can miss one. */
+/**
+ * Maximum sleep time. Timers do not follow wall clock changes, so this limits how long a clock change goes unnoticed.
+ */
 const MAX_SLEEP_MS = 3600_000;
 const MESSAGES = {
   run: 'starting scheduled job run',

@@ -7,7 +7,7 @@ export type EvictionReason = 'gone' | 'down' | 'drained' | 'constraint';
 
 /**
  * Returns why a task must leave its node, if it must. An up-to-date task is checked against the service's current
- * constraints. A task that a rolling update has yet to replace is checked against its own.
+ * constraints. A task that a rolling update has yet to replace is checked against the constraints in its own spec.
  */
 export function evictionReasonOf(
   context: ServiceContext,

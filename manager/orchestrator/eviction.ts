@@ -9,9 +9,9 @@ const ONE_NODE_PER_MS = 10_000;
 type DownNode = { readonly sinceMs: number; mayReplaceAtMs: number };
 
 /**
- * Decides when the tasks of down nodes can be replaced. That is immediately, unless most of the cluster went down
- * together. The network or this manager is then the more likely cause, and restarting everything could overload the
- * remaining nodes. The state is kept in memory, and a new leader rebuilds it from the nodes' update times.
+ * Decides when the tasks of down nodes can be replaced. They are replaced immediately, unless most of the cluster went
+ * down together. The network or this manager is then the more likely cause, and restarting everything could overload
+ * the remaining nodes. The state is kept in memory, and a new leader rebuilds it from the nodes' update times.
  */
 export class EvictionLimiter {
   readonly #down = new Map<string, DownNode>();

@@ -8,7 +8,8 @@ import { isPaused, moveAway } from './restart.ts';
 import { newTask } from './tasks.ts';
 
 /**
- * A replacement that is not ready by then stops blocking the next move, so that every task gets a chance to be placed.
+ * A replacement task that is not ready within this time no longer blocks the next move to another node, so that every
+ * task gets a chance to be placed.
  */
 const UP_TIMEOUT_MS = 60_000;
 
@@ -29,8 +30,8 @@ export function leavingCheck(service: Service, cluster: ClusterContext): (task: 
 }
 
 /**
- * Moves tasks according to the service's update order, parallelism and delay. A service without an update configuration
- * leaves a drained node all at once.
+ * Moves tasks to other nodes according to the service's update order, parallelism and delay. If the service has no
+ * update configuration, all its tasks leave a drained node at once.
  */
 export function moveTasks(draft: ServiceDraft, service: Service, context: ServiceContext): void {
   const { cluster, nowMs, leaving } = context;
@@ -74,7 +75,7 @@ export function moveTasks(draft: ServiceDraft, service: Service, context: Servic
   }
 }
 
-/** Sets the stop reason on tasks that this round stops because of a requested move. */
+/** Sets the stop reason on tasks that this round stops because they were requested to move to another node. */
 export function explainMoves(
   draft: ServiceDraft,
   { moves }: Service,
@@ -125,7 +126,10 @@ function untilMsOf(task: Task, { moves }: Service, cluster: ClusterContext): num
   return drainUntilMs(task, cluster) || (moves?.untilMs ?? 0);
 }
 
-/** Clears a volume move that expired because its client went silent, so that tasks stop waiting for it. */
+/**
+ * Clears a volume move that has expired because the client that copies the volume stopped renewing it, so that tasks
+ * stop waiting for the volume.
+ */
 export function forgetVolumeMove(draft: ServiceDraft, nowMs: number): void {
   const { service } = draft;
   if (service?.volumeMove === undefined) return;
@@ -134,7 +138,10 @@ export function forgetVolumeMove(draft: ServiceDraft, nowMs: number): void {
   else draft.service = { ...service, volumeMove: undefined };
 }
 
-/** Clears the move request once its tasks have moved or its deadline has passed. */
+/**
+ * Clears the service's request to move tasks to other nodes, once those tasks have moved or the request's deadline has
+ * passed.
+ */
 function forgetMoves(
   draft: ServiceDraft,
   service: Service,

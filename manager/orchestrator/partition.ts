@@ -11,8 +11,8 @@ const STOP_MARGIN_MS = 15_000;
 
 /**
  * Returns the time until which a task on a down node must not be replaced, according to its partition policy. The time
- * may be in the past. The wait starts when this leader saw the node go down. The node's own timer starts earlier, at
- * its last contact that a leader confirmed.
+ * may be in the past. The wait starts when this leader saw the node go down. The node's own timer for stopping the task
+ * starts earlier, at the node's last heartbeat that a leader confirmed.
  */
 export function awaitedUntilMs(task: Task, context: ServiceContext): number {
   const policy = partitionPolicyOf(task.serviceLabels);

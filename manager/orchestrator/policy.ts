@@ -68,7 +68,7 @@ export function updatePolicyOf(service: Service, rollback: boolean): UpdatePolic
 
 /**
  * Returns how many tasks can be stopped now without causing more disruption than the service's updates allow. There is
- * no limit for a job. A start-first service cannot spare any.
+ * no limit for a job. The result is 0 for a service with the update order start-first.
  */
 export function spareTasks(service: Service, tasks: Iterable<Task>): number {
   if (isJob(service.spec)) return Number.POSITIVE_INFINITY;

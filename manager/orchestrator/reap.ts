@@ -68,8 +68,8 @@ function isResult({ service }: ServiceDraft, { task }: Entry): boolean {
 }
 
 /**
- * Reports whether a task can be deleted because it is not running or its node is unavailable. A returning node detects
- * the deletion.
+ * Reports whether a task can be deleted, because it is not running or its node is unavailable. A node that returns
+ * later detects that the task was deleted.
  */
 function isGone(entry: Entry, context: ServiceContext): boolean {
   const state = observed(entry);

@@ -205,8 +205,8 @@ export function restartDelayMs(task: Task, policy: RestartPolicy, nowMs: number)
   const madeAtMs = task.meta?.createdAtMs ?? nowMs;
   const livedMs = nowMs - Math.max(madeAtMs, task.startNotBeforeMs);
   if (livedMs >= STABLE_MS) return BACKOFF_MS[0];
-  // Derive the backoff step from this task's own delay. That is in the store, so it survives leader changes and does
-  // not depend on the history limit.
+  // Derive the backoff step from the restart delay that this task had. That delay is in the store, so it survives
+  // leader changes and does not depend on the task history limit.
   const hadMs = Math.max(0, task.startNotBeforeMs - madeAtMs);
   return BACKOFF_MS.find((stepMs) => stepMs > 1.5 * hadMs) ?? 30_000;
 }

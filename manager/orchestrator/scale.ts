@@ -44,7 +44,7 @@ export function scaleReplicated(
     if (!kept.has(slot)) removeAll(draft, slot);
   }
   let missing = -surplus;
-  // While a canary is on hold, added replicas use the old version.
+  // While a canary update waits for promotion, added replicas use the old version.
   const isTried = missing > 0 && service.updateStatus?.heldBy === 'canary';
   const old = isTried
     ? occupied.flatMap(({ wanted }) => wanted).find(({ task }) => isDirty(context, task))
@@ -61,8 +61,8 @@ export function scaleReplicated(
 
 /**
  * Sorts slots in scale-down order. Slots without a running task come first, then those on the nodes with the most tasks
- * of the service, which keeps the spread even. Ties prefer host pool nodes, so that they can become idle, and then high
- * slot numbers.
+ * of the service, which keeps the spread even. Ties prefer autoscaled nodes, so that those nodes can become idle and be
+ * removed, and then high slot numbers.
  */
 function leastNeeded(slots: readonly Slot[], cluster: ClusterContext): Slot[] {
   const isPooled = (nodeId: string) =>

@@ -122,7 +122,7 @@ export function finishSlot(draft: ServiceDraft, slot: Slot, context: ServiceCont
   if (wanted.length < 2) return;
   const staying = wanted.filter(({ task }) => !context.leaving(task));
   const upToDate = staying.filter(({ task }) => !isDirty(context, task));
-  // During a paused update, a moved task's replacement also has the old spec.
+  // During a paused update, the replacement of a task that moves to another node also has the old spec.
   const clean = upToDate.length > 0 || staying.length === wanted.length ? upToDate : staying;
   // Two new or two old tasks can result from a write with an unknown outcome. Keep the most advanced of each.
   const best = furthest(clean);
@@ -149,8 +149,8 @@ function unreadyUntilMs(draft: ServiceDraft, { task }: Entry, context: ServiceCo
 }
 
 /**
- * Reports whether the service is assumed to accept connections. It is not if all old tasks, or any new task, opened no
- * port. An update therefore waits at most once for a port that is never opened.
+ * Reports whether the service is assumed to accept connections. Returns false if none of the old tasks opened a port,
+ * or if any new task opened no port. An update therefore waits at most once for a port that is never opened.
  */
 function hasClients(draft: ServiceDraft, context: ServiceContext): boolean {
   const running = [...draft.slots.values()].flatMap(({ wanted }) => wanted.filter(isRunning));
@@ -228,7 +228,8 @@ function measure(
       const watchedUntilMs = runningSinceMs + policy.monitorMs;
       progress.watchedUntilMs = Math.max(progress.watchedUntilMs, watchedUntilMs);
     } else if (failed !== undefined) {
-      // The slot has been attempted. Its restarts continue, but do not block an update that tolerates the failure.
+      // The slot's new task has failed. The task keeps being restarted, but does not block an update that tolerates the
+      // failure.
       const endedAtMs = cluster.life(failed.task.id)?.endedAtMs ?? failed.task.status?.atMs ?? 0;
       holdsUntil(Math.min(endedAtMs, nowMs) + policy.delayMs);
     } else {
@@ -328,7 +329,7 @@ function fail(
       ...service,
       spec: service.previousSpec,
       previousSpec: undefined,
-      // Use a new version. Tasks that still have the old spec are recognized by comparing specs.
+      // Give the rollback a new spec version. Tasks that still have the old spec are recognized by comparing specs.
       specVersion: service.specVersion + 1,
       updateStatus,
     };

@@ -13,8 +13,8 @@ export type Resolution =
   /** The address is a service, reachable through the routing mesh at `port` on every node, including this one. */
   | Readonly<{ kind: 'published'; port: number; service: string }>
   /**
-   * The address is treated as an external host. If a service has that name but managers cannot reach it, `hint`
-   * explains why. The hint is shown if the host is unreachable too.
+   * The address is treated as an external host. If a service has that name but managers cannot reach the service,
+   * `hint` explains why. The hint is shown if the external host is unreachable too.
    */
   | Readonly<{ kind: 'host'; hint?: string }>;
 

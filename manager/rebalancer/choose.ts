@@ -23,11 +23,11 @@ export type MoveOptions = Readonly<{
 const MAX_REFUSALS = 20;
 
 /**
- * Returns moves that balance a service, first across the values of its placement preferences and then across the nodes
- * within each. `group` must contain the service's next task.
+ * Returns the task moves that balance a service, first across the values of its placement preferences, such as zones,
+ * and then across the nodes with the same value. `group` must contain the service's next task.
  *
- * A task moves only to where the scheduler would place it, and only from a place with at least two more tasks. Each
- * move therefore lowers the sum of the squared task counts, so moves never oscillate.
+ * A task moves only to where the scheduler would place it, and only from a node or zone that has at least two more
+ * tasks than the destination. Each move therefore lowers the sum of the squared task counts, so moves never oscillate.
  */
 export function chooseMoves(cluster: ClusterView, group: Group, options: MoveOptions): Move[] {
   const { tasks, budget, startFirst, avoids = () => false } = options;
@@ -115,7 +115,10 @@ function branchesOf(places: readonly Place[], depth: number): Branch[] {
 
 const sum = (places: readonly Place[]) => places.reduce((total, { count }) => total + count, 0);
 
-/** Returns the node to move a task from, at the highest tree level where branches differ by two or more tasks. */
+/**
+ * Returns the node to move a task from. The search stops at the highest level of the placement preference tree at which
+ * two branches differ by two or more tasks.
+ */
 function findCrowded(places: readonly Place[], depth: number): Place | undefined {
   const [first] = places;
   if (first === undefined || depth >= first.path.length) return undefined;
@@ -146,8 +149,9 @@ function fullest(places: readonly Place[], depth: number): Place | undefined {
 type Gap = Readonly<{ depth: number; from: Branch; to: Branch }>;
 
 /**
- * Returns the highest tree level that a move from `a` to `b` improves, or undefined if there is none or a higher level
- * would get worse. Branches that differ by one task merely swap counts, so the next level decides.
+ * Returns the highest level of the placement preference tree whose balance improves if a task moves from `a` to `b`.
+ * Returns undefined if no level improves or a higher level would get worse. If the two branches differ by one task, the
+ * move merely swaps their counts, so the next level decides.
  */
 function gapBetween(a: Place, b: Place, places: readonly Place[]): Gap | undefined {
   const parting = a.path.findIndex((value, i) => value !== b.path[i]);
@@ -178,7 +182,10 @@ function reasonOf(
   return `rebalanced${of}: ${nameOf(from)} had ${from.count} tasks of ${serviceName}, ${nameOf(to)} had ${to.count}`;
 }
 
-/** Returns the spread descriptor for a tree level. Descriptors without a subject have no level. */
+/**
+ * Returns the spread descriptor for a level of the placement preference tree. Invalid descriptors are skipped, because
+ * they create no level.
+ */
 function descriptorAt(descriptors: readonly string[], depth: number): string {
   return descriptors.filter((one) => spreadSubjects([one]).length > 0)[depth] ?? '';
 }

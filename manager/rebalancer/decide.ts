@@ -12,7 +12,7 @@ import type { Mirror } from '../scheduler/mirror.ts';
 import type { ReadView } from '../store/types.ts';
 import { chooseMoves, type Move } from './choose.ts';
 
-/** The period that a rebalancing budget applies to. */
+/** The period to which the limit on automatic task moves applies. */
 const HOUR_MS = 3_600_000;
 /** Maximum node evaluations (moves × nodes) per round. Remaining tasks move in a later round. */
 const MAX_EVALUATIONS = 200_000;
@@ -104,7 +104,7 @@ export function decideRebalance(
   return { kind: 'held', reason: `tasks of the service failed on ${name} within the last hour` };
 }
 
-/** Returns the service with the moves requested and charged to its budget. */
+/** Returns the service with the task moves added to it, and counted against its hourly limit of moves. */
 export function withMoves(
   service: Service,
   moves: readonly Move[],

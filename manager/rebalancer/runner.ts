@@ -44,7 +44,8 @@ class Rebalancer implements LoopBody {
   readonly #deps: LeaderDeps;
   readonly #services = new Map<string, TrackedService>();
   /**
-   * Follows every commit like the scheduler's mirror. Both must record the same failures, or moved tasks would return.
+   * A view of the cluster that follows every commit, like the scheduler's own view. Both views must record the same
+   * task failures. Otherwise the scheduler would place moved tasks on their old nodes again.
    */
   readonly #cluster = new Mirror();
   #forgotAtMs = 0;
@@ -120,7 +121,10 @@ class Rebalancer implements LoopBody {
     return [[updateAction('service', withMoves(service, moves, nowMs, nowMs + MOVE_TIMEOUT_MS))]];
   }
 
-  /** Ends a service's turn shortly after its moves finish. Returns true if this change finished them. */
+  /**
+   * Lets the next service rebalance shortly after this service's tasks have moved. Returns true if this change finished
+   * the moves.
+   */
   #endTurn({ object, previous, action }: Extract<Change, { table: 'service' }>): boolean {
     if (object.id !== this.#turn?.serviceId || previous?.moves === undefined) return false;
     if (action !== 'remove' && object.moves !== undefined) return false;
@@ -171,7 +175,8 @@ function isNodeChange({ action, object, previous }: Extract<Change, { table: 'no
 }
 
 /**
- * Reports whether a service update is only bookkeeping, such as clearing moves, and does not restart the quiet period.
+ * Reports whether a service update is only bookkeeping, such as removing finished task moves from the service. Such an
+ * update does not restart the quiet period before rebalancing.
  */
 function isOwn({ object, previous }: Extract<Change, { table: 'service' }>): boolean {
   return previous?.spec === object.spec && previous?.updateStatus === object.updateStatus;

@@ -86,7 +86,10 @@ export class Guard {
     return { as: verdict.as, nodeId, isForwarded, user };
   }
 
-  /** Resolves the user claim of a call. A host can claim any identity, because a claim only reduces its permissions. */
+  /**
+   * Resolves the user on whose behalf a host makes a call. A host can claim any user, because acting for a user only
+   * reduces the host's own permissions.
+   */
   async #userOf(path: MethodPath, origin: CallOrigin): Promise<User> {
     const { store, clock, consensus } = this.#deps;
     const text = needsAuthorization(path) ? origin.metadata(CLAIM_KEY) : undefined;

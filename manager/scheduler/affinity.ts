@@ -19,8 +19,8 @@ type Rules = Readonly<{
 }>;
 
 /**
- * Returns the affinity rules for a service. These are its own rules plus the anti-affinities that other services have
- * to it, because the service that is placed second could otherwise violate them.
+ * Returns the affinity rules for a service. These are its own rules, plus the anti-affinity rules of other services
+ * that name it. Otherwise, placing this service after the other service could violate the other service's rule.
  */
 export function affinityRulesOf(view: ReadView, cluster: Rules, serviceId: string): AffinityRule[] {
   const found: AffinityRule[] = [];
@@ -58,7 +58,7 @@ export function affinityFilter(
   const isOwn = serviceId === ownId;
   const countOn = ({ usage }: NodeInfo) => usage.tasksOfService.get(serviceId) ?? 0;
   const isOneNode = subject.kind === 'node.id';
-  // Task counts by label value. Rules per node read the count from the node's usage instead.
+  // Task counts by node label value. A rule that applies per node reads the count from the node's usage instead.
   const counts = new Map<string, number>();
   let total = 0;
   const add = (value: string, count: number) => {

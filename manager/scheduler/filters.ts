@@ -176,7 +176,10 @@ function constraintFilter(expressions: readonly string[]): Filter {
   };
 }
 
-/** Returns undefined if a constraint is invalid, in which case no node matches. Control normally rejects such specs. */
+/**
+ * Returns undefined if a constraint is invalid, in which case no node matches. The control API normally rejects such
+ * specs.
+ */
 function parsed(expressions: readonly string[]): Constraint[] | undefined {
   try {
     return parseConstraints(expressions);

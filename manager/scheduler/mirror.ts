@@ -56,7 +56,8 @@ export class Mirror implements ClusterView {
       case 'service':
         return { roomMayHaveGrown: this.#applyService(change) };
       case 'cluster':
-        // An image policy excludes the nodes that cannot enforce it.
+        // A changed image policy can make tasks schedulable, because a policy excludes the nodes that cannot enforce
+        // it.
         return {
           roomMayHaveGrown: !sameValue(
             change.previous?.spec?.imagePolicy,
@@ -215,7 +216,8 @@ function isServing(task: Task | undefined): boolean {
 }
 
 /**
- * Reports whether two versions of a task have the same claim. After assignment, only the desired state can affect it.
+ * Reports whether two versions of a task reserve the same resources. After assignment, only the desired state can
+ * change what a task reserves.
  */
 function sameClaim(before: Task, after: Task): boolean {
   return isWanted(before.desiredState) === isWanted(after.desiredState);

@@ -48,8 +48,9 @@ export class Overlay implements ClusterView {
 }
 
 /**
- * Places groups in order of descending priority. Capacity that a pending task is waiting for is withheld from lower
- * priorities. Otherwise the replacements of preempted tasks would take it back before enough has been freed.
+ * Places task groups in order of descending priority. Capacity that a pending task is waiting for is withheld from
+ * tasks of lower priority. Otherwise the replacements of preempted tasks would take that capacity back before enough
+ * has been freed.
  */
 export function planByPriority(
   cluster: ClusterView,

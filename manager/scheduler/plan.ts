@@ -35,11 +35,11 @@ export type Group = Readonly<{
   neighbours?: readonly AffinityRule[];
   rules?: PlacementRules | undefined;
   networkNeeds?: readonly NetworkCapability[];
-  /** Ids of tasks whose predecessor is still stopping on the node that has their volumes. */
+  /** Ids of the tasks whose predecessor in the slot is still stopping on the node that has the slot's volumes. */
   heldAtVolume?: ReadonlySet<string>;
   /**
-   * The node of each task that these tasks replace in a move. Placement preferences count the old tasks as already
-   * gone.
+   * If these tasks replace tasks that move to another node, the node of each old task. Placement preferences count the
+   * old tasks as already gone.
    */
   relievedNodeIds?: readonly string[];
   /** The volume move in progress. Tasks whose volumes are on its source node wait until the copy has finished. */
@@ -154,8 +154,8 @@ function placeAnywhere(
 }
 
 /**
- * Decides on the tasks that belong on the node with their slot's local volumes. Returns the rest, which can go
- * anywhere.
+ * Schedules the tasks that belong on the node that has their slot's local volumes. Returns the remaining tasks, which
+ * can go anywhere.
  */
 function placeAtVolumes(
   round: RoundUsage,

@@ -46,10 +46,10 @@ export function victimsOfOverbooking(
 }
 
 /**
- * Chooses tasks to preempt for pending tasks of higher priority. For each pending task, picks the node that needs the
- * fewest victims, preferring victims of low priority. Tasks that are already stopping count as gone, so a task that
- * waits for them does not preempt more. Evaluates at most `mostLooks` nodes, and leaves the remaining tasks for a later
- * round.
+ * Chooses tasks to preempt for pending tasks of higher priority. For each pending task, picks the node on which the
+ * fewest tasks must be preempted, preferring tasks of low priority. Tasks that are already stopping count as gone, so a
+ * task that waits for them preempts no further tasks. Evaluates at most `mostLooks` nodes, and leaves the remaining
+ * tasks for a later round.
  */
 export function preempt(
   cluster: ClusterView,
@@ -65,8 +65,8 @@ export function preempt(
   const priority = ({ serviceId }: Group) => occupancy.priorityOf(serviceId);
   let looks = mostLooks;
   const { leastPriority } = occupancy;
-  // Skip groups of the lowest priority, which can neither preempt nor reserve capacity. Most long-pending tasks are in
-  // them.
+  // Skip groups of the lowest priority, which can neither preempt tasks nor reserve capacity. Most long-pending tasks
+  // are in these groups.
   const able = groups.filter((group) => priority(group) > leastPriority);
   for (const group of able.sort((a, b) => priority(b) - priority(a))) {
     for (const task of group.tasks) {
@@ -216,7 +216,7 @@ function fewest(
     const left = open.filter(
       (task) =>
         !chosen.includes(task) &&
-        // Otherwise a task that frees nothing useful would be stopped and rescheduled in a loop.
+        // Skip tasks that free none of the missing resources. They would be stopped and rescheduled in a loop.
         (!isPartial || reliefOf(task) > 0) &&
         chosen.filter(({ serviceId }) => serviceId === task.serviceId).length <
           spareOf(task.serviceId),

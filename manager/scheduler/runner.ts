@@ -107,7 +107,8 @@ class Scheduler implements LoopBody {
         else others.push(task);
       }
     }
-    // Preempt only in a round without placements, because the mirror does not include them until the next round.
+    // Preempt only in a round without placements, because the scheduler's view of the cluster does not include new
+    // placements until the next round.
     if (assigned.size === 0) units.push(...this.#preempt(waiting));
     else if (waiting.size > 0 && this.#mirror.hasPriorities) this.#capacityMayHaveGrown = true;
     const allTold = this.#explain(refused, assigned, units, nowMs);
@@ -201,9 +202,9 @@ class Scheduler implements LoopBody {
   }
 
   /**
-   * Writes the pending reason to each task of the unschedulable groups, unless it is unchanged. The tasks of a group
-   * are equivalent, so the reason also applies to those beyond this round's slice. Returns false if there were too many
-   * for one round, in which case the remaining groups stay fresh.
+   * Writes the pending reason to each task of the unschedulable groups, unless the reason is unchanged. The tasks of a
+   * group are equivalent, so the reason also applies to the tasks that this round did not evaluate. Returns false if
+   * there were too many tasks for one round, in which case the remaining groups stay queued for another attempt.
    */
   #explain(
     refused: ReadonlyMap<WaitingGroup, Reason>,

@@ -18,7 +18,10 @@ function amountsOf({ nanoCpus, memoryBytes, generic, hostPorts }: Claim): Amount
   ]);
 }
 
-/** Returns the shortfall of each resource for the node's tasks plus the optional claim `needs`. */
+/**
+ * Returns how much of each resource the node lacks for its current tasks, plus the additional resources `needs` if
+ * given.
+ */
 function shortfallOf({ description }: Node, usage: NodeUsage, needs?: Claim): Amounts {
   const has = description?.resources;
   const wanted = needs === undefined ? undefined : amountsOf(needs);
@@ -41,8 +44,8 @@ function shortfallOf({ description }: Node, usage: NodeUsage, needs?: Claim): Am
 }
 
 /**
- * Returns a function that scores a task by the fraction of each shortfall that stopping it would free, summed over
- * resources.
+ * Returns a function that scores how much stopping a task would help. The score is the fraction of each missing
+ * resource that the task would free, summed over the resources.
  */
 export function reliefOn(node: Node, usage: NodeUsage, needs?: Claim): (task: Task) => number {
   const lack = shortfallOf(node, usage, needs);

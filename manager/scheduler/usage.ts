@@ -93,7 +93,7 @@ function unitsOf({ value }: GenericResource): number {
   return value?.$case === 'discrete' ? value.value : 1;
 }
 
-/** A mutable `NodeUsage`. The mirror updates it from commits, and a plan updates it from placements. */
+/** A mutable `NodeUsage`. `Mirror` updates it from commits, and `plan` updates it from new placements. */
 export class MutableUsage implements NodeUsage {
   reservedNanoCpus: number;
   reservedMemoryBytes: number;

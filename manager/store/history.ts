@@ -47,7 +47,7 @@ export class History {
 
   /** Discards all history up to and including `index`, which fails every watcher. */
   clear(index: number): void {
-    // Skip one position, so that a watcher that was up to date fails too.
+    // Skip one position, so that a watcher that had read every batch gets an error too.
     this.#base += this.#batches.length + 1;
     this.#batches = [];
     this.#head = 0;

@@ -6,7 +6,10 @@ import type { Autoscaling } from '../../shared/gen/shoal/v1/objects.ts';
 
 /** Maximum number of records per service. */
 const MAX_RECORDS = 50;
-/** Maximum number of no-change records, so that a flapping reason cannot evict the actual changes. */
+/**
+ * Maximum number of records of decisions that kept the replica count, so that a flapping reason cannot evict the actual
+ * changes.
+ */
 const MAX_UNCHANGED = 25;
 /** Maximum total length of the records' stored inputs. */
 const MAX_INPUTS = 16 * 1024;
@@ -19,7 +22,10 @@ export function withRecord(records: readonly ScaleRecord[], added: ScaleRecord):
   return withinInputs(all.filter((record) => !surplus.has(record)).slice(-MAX_RECORDS));
 }
 
-/** Reports whether an update added a record. Otherwise it changed only the memory, which only the leader uses. */
+/**
+ * Reports whether an update added a decision record. Otherwise the update changed only the scaling history, which only
+ * the leader uses.
+ */
 export function hasNewRecord(
   object: Pick<Autoscaling, 'records'>,
   previous: Pick<Autoscaling, 'records'> | undefined,
@@ -27,7 +33,7 @@ export function hasNewRecord(
   return object.records.at(-1) !== previous?.records.at(-1);
 }
 
-/** Reports whether the decision changed the replica count. A held decision did not. */
+/** Reports whether the decision changed the replica count. A decision that is marked as `held` was not applied. */
 function isChange({ from, to, held }: ScaleRecord): boolean {
   return !held && from !== to;
 }

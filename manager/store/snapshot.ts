@@ -41,7 +41,10 @@ function* encodeChunks(copies: readonly TableCopy[], index: number): Generator<U
   yield Buffer.concat(parts);
 }
 
-/** Encodes objects in groups, because copying each out of the buffer separately would add half of the encoding time. */
+/**
+ * Encodes objects in groups. Copying each object out of the encoder's buffer separately would increase the encoding
+ * time by half.
+ */
 function* encodeGroups(table: TableName, objects: readonly AnyObject[]): Generator<Uint8Array> {
   let group: StoreObject[] = [];
   for (const object of byId(objects)) {

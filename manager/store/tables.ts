@@ -78,7 +78,10 @@ export function taskStatusAction(
   return { action: { $case: 'taskStatus', value: { taskId, status } } };
 }
 
-/** Precedes actions that older versions cannot store. A manager without the named feature fails to apply the entry. */
+/**
+ * Returns an action that precedes actions that older versions cannot store. A manager without the named feature fails
+ * to apply the Raft entry.
+ */
 export function requireAction(name: Feature): StoreAction {
   return { action: { $case: 'require', value: { name } } };
 }

@@ -5,7 +5,10 @@ export type Limit = Readonly<{
   labels: readonly string[];
 }>;
 
-/** An object is in scope if every limit includes it, such as the limit of a user and the limit of the token in use. */
+/**
+ * The limits on the objects that a caller can access, such as the limit of a user and the limit of the token in use. An
+ * object is in scope if every limit includes it.
+ */
 export type Scope = readonly Limit[];
 
 export type Named = Readonly<{ name: string; labels: Readonly<Record<string, string>> }>;

@@ -24,7 +24,7 @@ import { isTree, PlaceError, type Tree } from './reader.ts';
 
 /** Provides access to the other files that a Compose file refers to. */
 export interface ComposeFiles {
-  /** Parses another Compose file, whose relative paths are resolved against `folder`. */
+  /** Parses another Compose file, whose relative paths are resolved against `directory`. */
   parse(path: string, directory: string): Node;
   /** Returns the contents of a text file, or undefined if it does not exist. */
   text(path: string): string | undefined;
@@ -346,7 +346,8 @@ function variablesOf(
     throw errorAt(entry.place, `${path} does not exist`);
   }
   const place: Place = { file: path, line: 1, directory: directoryOf(path) };
-  // docker rejects `NAME = value` and `export NAME=value`, so a file with such lines was written for compose.
+  // `docker stack deploy` rejects `NAME = value` and `export NAME=value`, so a file with such lines was written for
+  // `docker compose`.
   const needsCompose = /^[ \t]*(export[ \t]+[\w.-]+[ \t]*|[\w.-]+[ \t]+)=/m.test(text);
   if (isLong ? childOf(entry, 'format')?.value !== 'raw' : needsCompose) {
     const found = atFile(path, () => parseDotenv(text, variables));

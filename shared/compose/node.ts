@@ -2,8 +2,8 @@ import { ShoalError } from '../errors.ts';
 import type { Tree } from './reader.ts';
 
 /**
- * The source location of a value. Relative paths are resolved against `folder`, which is empty in the dashboard because
- * it cannot read files.
+ * The source location of a value. Relative paths are resolved against `directory`, which is empty in the dashboard
+ * because the dashboard cannot read files.
  */
 export type Place = Readonly<{ file: string; line: number; directory: string }>;
 export type Scalar = string | number | boolean | null;

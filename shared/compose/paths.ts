@@ -1,4 +1,4 @@
-/** Resolves `path` against `folder` and removes `.` and `..` components. A leading `~` expands to `home`. */
+/** Resolves `path` against `directory` and removes `.` and `..` components. A leading `~` expands to `home`. */
 export function absolutePath(directory: string, path: string, home = ''): string {
   const whole = /^~(\/|$)/.test(path)
     ? home + path.slice(1)

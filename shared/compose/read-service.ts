@@ -160,8 +160,8 @@ function platform(entry: Entry): readonly string[] {
 }
 
 /**
- * Returns the service mode. `isRun` is set if the service has a schedule or others wait for it to complete. The mode
- * then defaults to `replicated-job`.
+ * Returns the service mode. `isRun` is set if the service has a schedule or other services wait for it to complete. The
+ * mode then defaults to `replicated-job`.
  */
 function modeOf(service: Entry, isRun: boolean): NonNullable<ServiceSpecJson['Mode']> {
   const deploy = service.at('deploy');

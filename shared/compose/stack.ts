@@ -74,7 +74,8 @@ export function readStack(tree: Tree, stack: string): Stack {
     );
   const declared = needsBy(needsOf);
   checkCycles(declared, file);
-  // `docker stack deploy` accepts links that form a cycle. In that case, links do not affect the order.
+  // `docker stack deploy` accepts `links` between services that form a cycle. In that case, links do not affect the
+  // deployment order.
   const withImplied = [...declared, ...needsBy(impliedNeeds)];
   const needs = inCycles(withImplied).size === 0 ? withImplied : declared;
   const around = surroundings(file, stack, used, needs);
@@ -123,7 +124,10 @@ function needsOf(service: Entry, file: Entry): readonly (readonly [string, Wait]
   });
 }
 
-/** Returns the dependencies that compose derives from references to other services, unless `depends_on` has them. */
+/**
+ * Returns the dependencies that `docker compose` derives from references to other services, except those that
+ * `depends_on` already lists.
+ */
 function impliedNeeds(service: Entry, file: Entry): readonly (readonly [string, Wait])[] {
   const strings = (key: string) =>
     [service.at(key).value].flat().filter((value) => typeof value === 'string');

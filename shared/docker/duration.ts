@@ -42,7 +42,8 @@ const NOT_IN_LABELS = /^0$|[-+\u03bc]|(?<!\d)\.|\.(?!\d)/;
 
 /**
  * Parses a duration in a service label, accepting only the forms that every version parses. Each node parses labels
- * itself, and an older node ignores a value that it cannot parse. With `shoal.partition`, a task could then run twice.
+ * itself, and an older node ignores a value that it cannot parse. If the node ignored `shoal.partition`, a task could
+ * run twice.
  */
 export function parseLabelDuration(text: string): number | undefined {
   return NOT_IN_LABELS.test(text) ? undefined : parseDuration(text);

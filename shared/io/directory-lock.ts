@@ -43,7 +43,7 @@ function removeLock(path: string): void {
   try {
     rmSync(path, { force: true });
   } catch (error) {
-    // The file has no effect after this process has exited.
+    // A lock file that cannot be removed has no effect after this process has exited.
     if (!isDiskFault(error)) throw error;
   }
 }

@@ -23,9 +23,15 @@ export type HttpRoute = Readonly<{
 }>;
 
 export type HttpTimeouts = Readonly<{
-  /** Timeout for the response headers. If the request body is a function, it starts when the upload is complete. */
+  /**
+   * Timeout for the response headers. If the request body is a function, the timeout starts when the upload is
+   * complete.
+   */
   responseMs: number;
-  /** Maximum time without progress while a function's body is sent or the response body is received. */
+  /**
+   * Maximum time without progress while the response body is received, or while a request body that is given as a
+   * function is sent.
+   */
   idleMs: number;
 }>;
 
@@ -36,8 +42,9 @@ export type HttpRequest = HttpRoute &
     path?: string;
     headers?: OutgoingHttpHeaders;
     /**
-     * A function's iterator is closed if the request fails or the server responds early. A stream is left open, so
-     * that a caller that forwards a request can still respond to its own client.
+     * The request body. If it is a function, its iterator is closed when the request fails or the server responds
+     * early. If it is a stream, it is left open, so that a caller that forwards a request can still respond to its own
+     * client.
      */
     body?: string | Uint8Array | Readable | (() => AsyncIterable<Uint8Array>) | undefined;
     /** Cancels the request and the transfer of the response body. */

@@ -25,7 +25,8 @@ export function trimWhenIdle(isAtWork: () => boolean = () => false): void {
   let seen = cpuAndTimeMs();
   const check = (checks: number) => {
     const now = cpuAndTimeMs();
-    // Divide by at most one check interval, so that a longer interval does not average out a burst.
+    // Divide the CPU time by at most one check interval, so that a burst still counts as busy when checks are
+    // infrequent.
     const share = (now.cpuMs - seen.cpuMs) / Math.min(CHECK_MS, now.timeMs - seen.timeMs);
     const busyRatio = isAtWork() ? 1 : share;
     seen = now;
@@ -67,8 +68,8 @@ function heldBytes(): number {
 }
 
 /**
- * Runs a last-resort collection, which makes two or three passes. Other flavors keep the freed pages in a pool instead
- * of returning them to the kernel.
+ * Runs V8's `last-resort` garbage collection, which makes two or three passes. Other kinds of collection keep the freed
+ * pages in a pool instead of returning them to the kernel.
  */
 function collectTwice(): void {
   globalThis.gc?.({ type: 'major', execution: 'sync', flavor: 'last-resort' });

@@ -10,7 +10,7 @@ export class DamagedFileError extends ShoalError {
   }
 }
 
-/** Errors that concern the file itself, unlike a lack of memory or file descriptors. */
+/** Error codes that mean that the file itself is unreadable, as opposed to a lack of memory or file descriptors. */
 const UNREADABLE = ['EIO', 'EISDIR', 'EUCLEAN', 'EBADMSG'];
 
 /** Returns the text of a state file, or undefined if it does not exist. Throws DamagedFileError if the disk cannot read it. */

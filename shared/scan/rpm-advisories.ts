@@ -11,8 +11,9 @@ export function rpmSubjects({ name, version, subject }: Installed): Subject[] {
 }
 
 /**
- * Returns the version order for one subject of an rpm. The database has no epoch for source packages. A subpackage with
- * its own version, such as perl-Errno, also has its own epoch, so epochs cannot be compared for its source.
+ * Returns the function that compares versions for one advisory subject of an rpm, which is its binary or source
+ * package. The rpm database has no epoch for source packages. A subpackage with its own version, such as perl-Errno,
+ * also has its own epoch, so epochs are ignored when the version of its source package is compared.
  */
 export function rpmOrder(installed: Installed, subject: Subject): (a: string, b: string) => number {
   if (subject.version === installed.version) return compareRpm;

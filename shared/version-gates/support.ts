@@ -1,14 +1,19 @@
 import { type Node, NodeRole } from '../gen/shoal/v1/objects.ts';
 import { FEATURES, type Feature, type NetworkCapability, VERSION_GATES } from './table.ts';
 
-/** The version of nodes that do not report one. The field was added during the development of 0.1.0. */
+/**
+ * The version that is assumed for a node that reports no version. The field was added during the development of 0.1.0.
+ */
 const FIRST_VERSION = '0.1.0';
 
 export function shoalVersionOf({ description }: Pick<Node, 'description'>): string {
   return description?.shoalVersion ?? FIRST_VERSION;
 }
 
-/** Reports whether a node that announces these names supports the feature. Version numbers are never compared. */
+/**
+ * Reports whether a node that announces the feature names in `announced` supports the feature. Version numbers are
+ * never compared.
+ */
 export function supports(announced: readonly string[] | undefined, feature: Feature): boolean {
   const { impliedBy } = VERSION_GATES[feature];
   return announced?.some((name) => name === feature || name === impliedBy) ?? false;
@@ -22,7 +27,7 @@ export function blockingNode(nodes: Iterable<Node>, feature: Feature): Node | un
   const { requiresAllNodes = false } = VERSION_GATES[feature];
   let first: Node | undefined;
   for (const node of nodes) {
-    // A worker without a description has never connected. The scheduler checks it when it does.
+    // A worker without a description has never connected. The scheduler checks the worker's features once it connects.
     const isRequired = isManager(node) || (requiresAllNodes && node.description !== undefined);
     if (!isRequired || supports(node.description?.features, feature)) continue;
     if (node.managerStatus?.leader) return node;

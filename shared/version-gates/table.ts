@@ -58,24 +58,30 @@ export type VersionGate = Readonly<{
    */
   detect: { readonly [K in keyof Subjects]?: (subject: Subjects[K]) => unknown };
   /**
-   * Whether Raft entries that use the feature list it as required. A manager that does not have the name then stops,
-   * instead of silently dropping the data.
+   * Whether Raft entries that use the feature list it as required. A manager that does not support the feature then
+   * stops, instead of silently dropping the data.
    */
   requiredInLog: boolean;
-  /** Another name that proves support, for builds that had the feature before it had a name. */
+  /**
+   * The name of another feature whose announcement proves support. It covers builds that had this feature but did not
+   * announce it yet.
+   */
   impliedBy?: string;
   /** Set if workers must also support the feature before it is accepted. Managers always must. */
   requiresAllNodes?: true;
   /** Reports whether a task can run only on a node that supports the feature. */
   restrictsTask?: (task: Task, context: TaskContext) => boolean;
-  /** The capability that a node needs for tasks on such a network. `remedy` is for a host that lacks a prerequisite. */
+  /**
+   * The capability that a node needs for tasks on a network that uses the feature. `remedy` is the advice for a host
+   * that lacks a prerequisite.
+   */
   network?: Readonly<{ capability: NetworkCapability; remedy?: string }>;
 }>;
 
 /**
- * Some builds of 0.1.0 have these features but not their names. `users` is the oldest name and was added after these
- * features, so every build that announces it has them. Such a build would stop at a Raft entry that requires a name
- * that it does not have.
+ * Settings for features that some builds of 0.1.0 support but do not announce. `users` was the first feature name to be
+ * announced and was added after these features, so every build that announces `users` supports them. Raft entries must
+ * not require these features, because such a build would stop at a required name that it does not recognize.
  */
 const OLDER_THAN_USERS = { since: '0.2.0', impliedBy: 'users', requiredInLog: false } as const;
 
@@ -125,7 +131,7 @@ const TABLE = {
       'Signing in with an identity provider. Until all managers support it, sign-in works without binding.',
     since: '0.2.0',
     detect: { user: ({ providerAccount }) => providerAccount !== undefined },
-    // A sign-in must never prevent a downgrade.
+    // Not required in the Raft log, because a sign-in must never prevent a downgrade.
     requiredInLog: false,
   },
   'external-ca': {
@@ -182,7 +188,7 @@ const TABLE = {
     title: 'network policies',
     usage: `A service or network with the label \`${ALLOW_FROM_LABEL}\``,
     since: '0.2.0',
-    // An older manager would not send the policy to the nodes.
+    // An older manager would not send the network policy to the nodes.
     detect: {
       service: ({ labels }) => ALLOW_FROM_LABEL in labels,
       network: ({ labels }) => ALLOW_FROM_LABEL in labels,

@@ -19,7 +19,7 @@ type Shared<C> = {
 export class Connections<C extends Connection> {
   readonly #shared = new Map<string, Shared<C>>();
 
-  /** Number of servers that have at least one lease. */
+  /** Number of servers whose connection has at least one user. */
   get size(): number {
     return this.#shared.size;
   }
@@ -29,7 +29,7 @@ export class Connections<C extends Connection> {
   }
 }
 
-/** Holds at most one connection, the most recently requested one. */
+/** One user's hold on a pooled connection. A lease holds at most one connection, the most recently requested one. */
 export class Lease<C extends Connection> {
   readonly #shared: Map<string, Shared<C>>;
   #held: string | undefined;

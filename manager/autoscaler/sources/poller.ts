@@ -157,7 +157,7 @@ export class SourcePoller implements ExternalReader {
   }
 }
 
-/** Returns a key that is equal for metrics that are read the same way. The target is ignored. */
+/** Returns a key that is equal for metrics that are read the same way. The metric's target value is ignored. */
 function identityOf({ kind }: AutoscaleMetric): string {
   if (kind === undefined) return '';
   return JSON.stringify([kind.$case, { ...kind.value, target: undefined }]);

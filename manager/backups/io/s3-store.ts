@@ -56,7 +56,7 @@ export class S3Store implements BackupStore {
     try {
       const file = await open(path, 'wx', 0o600);
       const hash = createHash('sha256');
-      // A bucket with Object Lock rejects uploads without a checksum header. Content-MD5 is the oldest of them.
+      // A bucket with Object Lock rejects uploads without a checksum header. Content-MD5 is the oldest checksum header.
       const md5 = createHash('md5');
       let length = 0;
       try {
@@ -105,7 +105,8 @@ export class S3Store implements BackupStore {
     if (virtualHosted && !url.hostname.startsWith(`${bucket}.`)) {
       url.hostname = `${bucket}.${url.hostname}`;
     }
-    // A name without dots, such as the name of a service, has no DNS records for its buckets.
+    // A host name without dots, such as a service name, has no DNS records of the form BUCKET.HOST, so connect to the
+    // host itself.
     const address = addressOf(endpoint.hostname.includes('.') ? url : endpoint);
     let known: Credentials | undefined;
     try {

@@ -34,7 +34,10 @@ type Subject = Readonly<{ CN: string; O: string; OU?: string }>;
 /** Timeout per server, as in Swarm. It leaves a joining node enough time to try the next server. */
 const TIMEOUT_MS = 5_000;
 const MAX_RESPONSE_BYTES = 1 << 20;
-/** Minimum remaining validity. The dashboard renews its certificate only once a day. */
+/**
+ * Minimum remaining validity of a certificate from an external CA. The dashboard renews its certificate only once a
+ * day.
+ */
 const MIN_VALIDITY_MS = 47 * 3_600_000;
 const SERVER_AUTH = '1.3.6.1.5.5.7.3.1';
 const CLIENT_AUTH = '1.3.6.1.5.5.7.3.2';
@@ -194,8 +197,8 @@ export class CfsslSigner implements ExternalSigner {
 }
 
 /**
- * Builds a signing request for a leaf certificate. Nodes write their own CSRs and a server may copy fields from them, so the
- * result must not contain additional names or privileges.
+ * Builds a signing request for a leaf certificate. Nodes write their own CSRs and a CA server may copy fields from a
+ * CSR, so the signed certificate is checked for additional names and privileges.
  */
 function leafRequest(
   csrPem: string,

@@ -19,9 +19,9 @@ const MAX_REASONS = 5;
 type Request = Pick<Context, 'view' | 'caller' | 'listeners'>;
 
 /**
- * Checks the restricted fields of a change. `before` is undefined for a new object, and `after` for a removal. Restrictions
- * that an object already has stay in effect without a new check, so an operator can manage a service that an administrator
- * set up. Throws ShoalError `permission-denied`.
+ * Checks the fields of a change that require an additional permission. `before` is undefined for a new object, and
+ * `after` is undefined for a removal. Restricted settings that the object already has are not checked again, so an
+ * operator can manage a service that an administrator set up. Throws ShoalError `permission-denied`.
  */
 export function authorizeFields(
   request: Request,
@@ -29,7 +29,8 @@ export function authorizeFields(
   after: StoreObject | undefined,
 ): void {
   const { caller } = request;
-  // A service has no restrictions of the kind `object`.
+  // Removing a service needs no check. Only restrictions of the kind `object` apply to a removal, and services have no
+  // such restrictions.
   if (caller.role === 'admin' || (after === undefined && before?.kind?.$case === 'service')) return;
   const stored = findingsOf(request, before);
   const wanted = findingsOf(request, after);

@@ -25,7 +25,10 @@ const PRIVATE_RANGES = ['10.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16', 'fc00::
 /** A larger subnet would use up much of the address pool that all teams share. */
 const MIN_PREFIX = { 4: 16, 6: 48 } as const;
 
-/** The host forwards logs from its own network namespace, to its own sockets, and with its own credentials. */
+/**
+ * A log driver can require a permission, because the host forwards logs from its own network namespace, to its own
+ * sockets, and with its own credentials.
+ */
 export function logDriver(name: string): Restriction[] {
   return LOCAL_LOG_DRIVERS.includes(name) ? [] : [setting('hosts', `the log driver ${name}`)];
 }
@@ -35,7 +38,8 @@ export function logOptions(options: Strings, _: Context, driver: LogDriver): Res
   const restricted = Object.entries(options).filter(
     ([name]) => !isLogOption(name.replace(/^cache-/, '')) && !isTuningOption(name),
   );
-  // Removing one option changes the others: without splunk-token, the host's token is sent to splunk-url.
+  // Compare the options as a whole, because removing one option changes the effect of the others. For example, without
+  // splunk-token the host's own token is sent to splunk-url.
   const details = [driver.name, Object.fromEntries(restricted)];
   return restricted.map(([name]) => setting('hosts', `the log option ${name}`, details));
 }
@@ -55,7 +59,7 @@ export function ulimit({ name, soft, hard }: Ulimit): Restriction[] {
 
 export function subnet(text: string, { view }: Context): Restriction[] {
   const cidr = parseCidr(text);
-  if (cidr === undefined) return []; // Validation rejects it.
+  if (cidr === undefined) return []; // Spec validation rejects a malformed subnet.
   const restricted = (why: string) => [setting('hosts', `the subnet ${text}, which ${why}`)];
   if (cidr.prefix < MIN_PREFIX[cidr.family]) {
     return restricted(`is larger than /${MIN_PREFIX[cidr.family]}`);

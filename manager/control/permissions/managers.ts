@@ -23,8 +23,9 @@ type Source = Extract<NonNullable<AutoscaleMetric['kind']>['value'], { target: u
 type ServiceContext = Context<ServiceSpec>;
 
 /**
- * Managers connect from the host's network, so a source must be one of the caller's own services, under its full name in a
- * stack. Any other name falls back to DNS as soon as no such service publishes the port.
+ * Restricts the address of an autoscaling metric source. Managers connect from the host's network, so the source must
+ * be one of the caller's own services, given by its full name (`STACK_SERVICE`). Managers look up any other name in DNS
+ * as soon as no service of that name publishes the port.
  */
 export function metricSource(_: string, context: ServiceContext, source: Source): Restriction[] {
   const { view, spec } = context;
@@ -42,7 +43,10 @@ export function metricSource(_: string, context: ServiceContext, source: Source)
   return [setting('hosts', reason, requestOf(source, context))];
 }
 
-/** The secret is bound to the request that it was set up for. */
+/**
+ * Restricts the use of a secret by a metric source. The secret is checked again if the request that the managers send
+ * with it changes.
+ */
 export function sourceSecret(
   name: string,
   context: ServiceContext,
@@ -57,7 +61,10 @@ export function sourceSecret(
   );
 }
 
-/** Managers resolve host names to services first, so a new service can take over a connection that is configured elsewhere. */
+/**
+ * Managers resolve host names to services before they use DNS. A new service could therefore receive the managers'
+ * connections to an event sink, a backup target or another service's metric source.
+ */
 export function capturedConnections(context: ServiceContext): Restriction[] {
   const { view, spec } = context;
   const captured = (askedBy: string, addresses: readonly Address[]) =>
@@ -183,7 +190,7 @@ function parseAddresses(text: string, isRedis: boolean): Address[] {
   });
 }
 
-/** Returns everything that determines what a manager sends and reads. */
+/** Returns the settings of a metric source that determine which request a manager sends and which value it reads. */
 function requestOf(source: Source, { spec }: ServiceContext): unknown {
   // A name without dots is first looked up in the service's own stack.
   const isRelative = addressesOf(source).some(({ host }) => !/[.:]/.test(host));

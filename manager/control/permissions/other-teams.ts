@@ -4,7 +4,10 @@ import { STACK_LABEL } from '../../../shared/labels/names.ts';
 import { placementOf } from '../../model/placement-labels.ts';
 import { type Context, ownsService, type Restriction, setting } from './rules.ts';
 
-/** A label scope permits any name, but another team's next deployment would adopt an object that has a name of its stack. */
+/**
+ * Restricts names that start with the prefix of another team's stack. A scope that is based on labels permits any name,
+ * but that team's next deployment would adopt such an object.
+ */
 export function objectName(name: string, context: Context): Restriction[] {
   if (hasScopePrefix(context, name)) return [];
   const taken = [...foreignStacks(context)].find((each) => name.startsWith(`${each}_`));

@@ -32,7 +32,7 @@ export function publishedPort(
   if (listening !== undefined) {
     return restricted('hosts', `a process on node ${listening.description?.hostname} listens on`);
   }
-  // Validation rejects all other conflicts between services.
+  // Only host-mode ports need this check. Spec validation rejects all other port conflicts between services.
   if (port.publishMode !== 'host') return [];
   for (const other of view.all('service')) {
     const isShared = other.spec?.endpoint?.ports.some(
@@ -53,7 +53,8 @@ function clusterPorts({ description, managerStatus }: Node): number[] {
 function listensOn({ view, listeners }: Context, node: Node, key: string): boolean {
   if (listeners?.nodeId !== node.id) return node.description?.listeningPorts.includes(key) ?? false;
   if (!listeners.ports.includes(key)) return false;
-  // The daemon holds a socket for each host-mode port of its tasks. Nodes omit those from their reports.
+  // The daemon itself listens on each host-mode port of its tasks. Ignore those ports, as nodes do when they report
+  // their listening ports.
   return ![...view.tasksOfNode(node.id)].some(({ ports }) =>
     ports.some((port) => port.publishMode === 'host' && portKey(port) === key),
   );

@@ -31,12 +31,18 @@ export function networkUse(target: string, { view }: Context): readonly Finding[
   return use('network', findNetwork(view, target)?.spec ?? { name: target, labels: {} });
 }
 
-/** The labels of a volume come from the request and prove nothing, so only a prefix brings a volume into a scope. */
+/**
+ * Only a name prefix can put a volume into the caller's scope. The labels of a volume prove nothing, because they come
+ * from the request.
+ */
 export function volumeUse(name: string): Finding[] {
   return use('volume', { name, labels: {} });
 }
 
-/** Reports whether a template of the service can read its labels, which then control mounts, variables or files. */
+/**
+ * Reports whether a template in the service can read the service's labels. The labels then control mounts, environment
+ * variables or files.
+ */
 export function readsLabels({ view, spec }: Context<ServiceSpec>): boolean {
   if (spec.task?.container === undefined) return false;
   const { env, hostname, mounts, secrets, configs } = spec.task.container;
@@ -59,7 +65,7 @@ function findFile(view: ReadView, kind: 'secret' | 'config', id: string, name: s
   return view.get(kind, id) ?? view.byName(kind, name);
 }
 
-/** The workload value is the name, because clients send names where the store has ids. */
+/** Changes of the reference are detected by the object's name, because clients send names where the store has ids. */
 function use(kind: AccessKind, { name, labels }: Named): Finding[] {
   const object = { kind, name, labels };
   return [...workload(name), grant({ action: 'use', object }, `the ${kind} ${name}`)];

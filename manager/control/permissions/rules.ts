@@ -14,7 +14,7 @@ export type Permission =
   | 'admin'
   | Readonly<{ action: Action; object: AccessObject }>;
 
-/** An effect of a spec outside its own object, and the permission that it requires. */
+/** A setting in a spec that has an effect outside its own object, and the permission that the setting requires. */
 export type Restriction = Readonly<{
   permission: Permission;
   /** Completes the sentence "The service asks for ...". */
@@ -25,7 +25,9 @@ export type Restriction = Readonly<{
    * - `object`: checked for every update, and for the removal of the object.
    */
   kind: 'setting' | 'grant' | 'object';
-  /** Values that count as a change of the setting, in addition to `reason`. */
+  /**
+   * Additional values to compare. If they or `reason` differ from the stored object's, the setting counts as changed.
+   */
   details?: unknown;
 }>;
 
@@ -41,7 +43,10 @@ export type Context<Spec extends Named = Named> = Readonly<{
   caller: Caller;
   kind: 'service' | 'network' | 'secret' | 'config';
   spec: Spec;
-  /** Read on this manager's node for this request. Replaces the node's last report. */
+  /**
+   * The listening ports of this manager's node, read for this request. They replace the ports that the node last
+   * reported.
+   */
   listeners?: NodeListeners | undefined;
 }>;
 
@@ -99,7 +104,10 @@ export function ownsService({ caller }: Context, spec: Named | undefined): boole
   return can(caller, 'change', { kind: 'service', name, labels });
 }
 
-/** Applies a table to a message. Workload values are qualified with the path of their field. */
+/**
+ * Applies a table of rules to the fields of a message. Each resulting `WorkloadValue` is tagged with the path of its
+ * field.
+ */
 export function classify<Message, Spec extends Named>(
   table: Table<Message, Spec>,
   message: Message,

@@ -175,7 +175,7 @@ const MOUNT: OfService<Mount> = {
   target: workload,
   readOnly: workload,
   consistency: own,
-  // The type bind is restricted as a whole.
+  // These options need no restriction, because every bind mount is already restricted.
   bind: {
     propagation: workload,
     nonRecursive: workload,
@@ -201,7 +201,7 @@ const MOUNT: OfService<Mount> = {
 };
 
 const CONTAINER: OfService<ContainerSpec> = {
-  // A stored login does not follow the image to another repository: see ../registry-login.ts.
+  // A new image does not inherit the stored registry credentials of another repository. See ../registry-login.ts.
   image: workload,
   registryAuth: own,
   labels: labels(INERT_LABELS),
@@ -306,7 +306,10 @@ const SOURCE_AUTH: OfService<SourceAuth> = {
   certificateSecret: sourceSecret,
 };
 const TARGET: OfService<ExternalTarget> = { perReplica: own, activation: own };
-/** `metricSource` and `sourceSecret` treat a change of any field of a source, except its target, as a new request. */
+/**
+ * If any field of a metric source other than its target changes, `metricSource` and `sourceSecret` check the
+ * permissions again.
+ */
 const SOURCE = { auth: SOURCE_AUTH, target: TARGET };
 const REDIS = { ...SOURCE, address: metricSource, sentinel: metricSource, database: own, tls: own };
 const SCALING: OfService<ScalingRules> = {

@@ -131,7 +131,8 @@ function checkTmpfs({ source, target, tmpfs }: Mount): void {
   } catch (error) {
     throw invalid(`mount ${target}: ${messageOf(error)}`);
   }
-  // This option changes the propagation of the container's root, which requires the permission to use hosts.
+  // A propagation option would change the mount propagation of the container's root, which requires the permission to
+  // use hosts.
   const propagation = options.find(isPropagation);
   if (propagation !== undefined) {
     throw invalid(`mount ${target}: a tmpfs cannot have the option ${propagation}: remove it`);

@@ -22,7 +22,7 @@ import { checkAllowFrom } from '../../model/allow-from.ts';
 import { invalid, unimplemented } from '../../model/errors.ts';
 import { checkNetworkName } from './names.ts';
 
-/** The minimums that every host must support (RFC 791, RFC 8200). `MAX_MTU` is the limit of a network interface. */
+/** The minimum MTUs that every host must support (RFC 791, RFC 8200). `MAX_MTU` is the limit of a network interface. */
 const MIN_MTU = { ipv4: 576, ipv6: 1280 };
 const MAX_MTU = 65_535;
 /**

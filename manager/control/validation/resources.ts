@@ -2,7 +2,8 @@ import { MIB, NANO_CPUS_PER_CPU } from '../../../shared/docker/units.ts';
 import type { ResourceRequirements, Resources } from '../../../shared/gen/shoal/v1/objects.ts';
 import { invalid } from '../../model/errors.ts';
 
-// Swarm's minimums. Below them, the kernel's quota rounds to zero and the container does not start.
+// Swarm's minimum CPU and memory amounts. Below them, the kernel's quota rounds to zero and the container does not
+// start.
 const MIN_NANO_CPUS = 1_000_000;
 const MIN_MEMORY_BYTES = 4 * MIB;
 

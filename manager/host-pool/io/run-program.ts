@@ -5,8 +5,8 @@ import type { Log } from '../../../shared/log.ts';
 import type { HostProgram } from '../program.ts';
 
 /**
- * Timeout for the program, because provisioning takes minutes. A program can also return early and let the host join
- * later.
+ * Timeout for the provisioning executable. It is long because provisioning takes minutes. The executable can also
+ * return early and let the host join later.
  */
 const TIMEOUT_MS = 600_000;
 const MAX_OUTPUT_BYTES = 16 * 1024;

@@ -11,7 +11,8 @@ const CONNECT_TIMEOUT_MS = 2_000;
 export type RedisCall = (command: string, ...args: (string | number)[]) => Promise<unknown>;
 
 /**
- * Matches the client's errors for a lost connection. Before its `end` event, the message refers to client internals.
+ * Matches the Redis client's error messages for a lost connection. Until the client emits `end`, these messages refer
+ * to its internals.
  */
 const LOST = /^Connection is closed\.|^Stream isn't writeable/;
 

@@ -24,13 +24,13 @@ const MAX_PROPOSALS = 8_192;
 const MAX_PROPOSAL_BYTES = 16 << 20;
 const MAX_ADMIN_CALLS = 256;
 /**
- * The applied index is sent to the node with the next batch, or after this delay if there is none. The node needs it
- * only for flow control and snapshots, so no request waits for it.
+ * The applied index is sent to the Raft thread with the next batch, or after this delay if there is no batch. The Raft
+ * thread needs the index only for flow control and snapshots, so no request waits for it.
  */
 const REPORT_APPLIED_MS = 20;
 /**
- * The applied index is sent immediately after this many bytes. This is well below the node's apply window, so applying
- * never stalls on REPORT_APPLIED_MS.
+ * The applied index is sent to the Raft thread immediately after this many bytes have been applied. The value is well
+ * below the Raft thread's limit on unapplied bytes, so applying never stalls on REPORT_APPLIED_MS.
  */
 const REPORT_APPLIED_BYTES = 256 << 10;
 /** Interval of progress reports during a long batch or restore. A leader that makes no progress is replaced. */
@@ -51,8 +51,8 @@ export type ClientPorts = Readonly<{
 }>;
 
 /**
- * Implements `Consensus` in the state machine's thread and talks to the Raft node over a link. All calls made in one
- * turn of the event loop are sent as one batch.
+ * Implements `Consensus` in the state machine's thread, and exchanges messages with the Raft node in its own thread.
+ * All calls made in one turn of the event loop are sent as one batch.
  */
 export class ConsensusClient implements Consensus {
   readonly #ports: ClientPorts;
@@ -194,8 +194,8 @@ export class ConsensusClient implements Consensus {
 
   /**
    * Sets the key encryption key (KEK) of the log. Undefined selects a key stored next to the log. Rotation takes two
-   * calls. After the first, both keys unlock the log. After a second call with the same key, the old key no longer
-   * does.
+   * calls. After the first call, both the old and the new key unlock the log. After a second call with the new key, the
+   * old key no longer unlocks it.
    */
   setKek(kek: Uint8Array | undefined): void {
     this.#send({ kind: 'set-kek', kek });

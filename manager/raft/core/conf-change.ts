@@ -12,7 +12,10 @@ export function isJoint(conf: ConfState): boolean {
   return conf.votersOutgoing.length > 0;
 }
 
-/** Reports whether `id` is a voter. In a joint configuration, both halves count. */
+/**
+ * Reports whether `id` is a voter. In a joint configuration, the voters of both the old and the new configuration
+ * count.
+ */
 export function isVoter(conf: ConfState, id: RaftId): boolean {
   return conf.voters.includes(id) || conf.votersOutgoing.includes(id);
 }
@@ -47,10 +50,10 @@ export function changesOf(transition: ConfTransition): readonly ConfChange[] {
 }
 
 /**
- * Returns the configuration after a change. Returns the same object if the change is a no-op or is invalid, which means
- * that it would leave no voter, is blocked by a joint configuration, or leaves a joint configuration that does not
- * exist. The result depends only on the arguments, so all members agree even on a change that the leader should have
- * rejected.
+ * Returns the configuration after a change. Returns the same object if the change is a no-op or is invalid. A change is
+ * invalid if it would remove the last voter, if a joint configuration blocks it, or if it exits a joint configuration
+ * that does not exist. The result depends only on the arguments, so all members agree even on a change that the leader
+ * should have rejected.
  *
  * Old and new majorities always overlap, because a simple change affects at most one voter and a joint configuration
  * requires a majority of both halves.

@@ -35,7 +35,7 @@ export class Election {
 
   /**
    * Reports whether the minimum election timeout is still running. A voter that heard from its leader within this time
-   * ignores other candidates (see judgeVote).
+   * ignores other candidates (see `decideVote`).
    */
   withinShortestTimeout(): boolean {
     return this.#elapsed < this.#electionTicks;

@@ -44,8 +44,8 @@ export class ForwardedProposals {
   }
 
   /**
-   * Returns the number of ids issued since the oldest pending one. This must not exceed the number that the leader's
-   * SeenRequests retains.
+   * Returns the number of request ids issued since the oldest pending request. The result must not exceed the number of
+   * ids that the leader retains in `SeenRequests`.
    */
   #spread(): number {
     for (const oldest of this.#pending.keys()) return this.#nextId - oldest;
@@ -74,8 +74,8 @@ export class ForwardedProposals {
   }
 
   /**
-   * Resolves the proposals placed at or below `index`. If a snapshot has replaced their entries, the outcome cannot be
-   * determined and is `unknown`.
+   * Resolves the proposals whose log index is at or below `index`. If a snapshot has replaced their entries, the
+   * outcome cannot be determined and is `unknown`.
    */
   handedOut(index: number, log: RaftLog, output: Output): void {
     for (const [requestId, { place }] of this.#pending) {
@@ -106,9 +106,9 @@ export class ForwardedProposals {
 }
 
 /**
- * Deduplicates forwarded proposals. It holds the request ids from the last term in which this node received one as
+ * Deduplicates forwarded proposals. It holds the request ids of the last term in which this node received a proposal as
  * leader, and keeps them after the node steps down. A duplicate that is still in transit must be neither appended nor
- * refused, or `refused` would not be a reliable outcome.
+ * refused. Otherwise the outcome `refused` would not guarantee that the proposal is in no log.
  */
 export class SeenRequests {
   readonly #maxEach: number;

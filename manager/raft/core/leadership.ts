@@ -46,7 +46,7 @@ export class Leadership {
   readonly #lease: LeaderLease;
   readonly #replicator: Replicator;
   readonly #uncommitted: UncommittedBytes;
-  // A property rather than a closure per call, because it is used for every reply.
+  // A property rather than a closure that is allocated per call, because it is used for every reply.
   readonly #readAckOf = (id: RaftId): number =>
     id === this.#options.id ? this.#reads.seq : (this.#progress.get(id)?.readAck ?? 0);
   #conf: ConfState;
@@ -118,7 +118,7 @@ export class Leadership {
 
   #sendHeartbeats(): void {
     this.#heartbeatTicks = 0;
-    if (this.#options.readMode === 'lease') this.#reads.skipPosition(); // new seq for each round
+    if (this.#options.readMode === 'lease') this.#reads.skipPosition(); // a new sequence number per round
     this.#lease.sent(this.#reads.seq);
     for (const [id, progress] of this.#progress.all) {
       if (id === this.#options.id) continue;
@@ -237,7 +237,8 @@ export class Leadership {
   }
 
   #onRejected(progress: Progress, reply: AppendReply): void {
-    // Skip back past the hint's index and past all entries with a higher term. They cannot match.
+    // Move the next index back to the follower's hint, and then past all entries with a higher term than the hint's.
+    // Those entries cannot match the follower's log.
     const hint =
       reply.hintTerm > 0
         ? this.#log.findConflict(reply.hintIndex, reply.hintTerm).index
@@ -255,7 +256,7 @@ export class Leadership {
         if (progress.mayReplicate()) progress.becomeReplicate();
         break;
       case 'snapshot':
-        // Any snapshot from which log replication can resume is enough, not just the one sent.
+        // The member can have any snapshot from which log replication can resume, not just the snapshot that was sent.
         if (progress.match + 1 >= this.#log.firstIndex()) progress.becomeReplicate();
         break;
       case 'replicate':
@@ -296,7 +297,8 @@ export class Leadership {
     if (progress?.state !== 'snapshot') return;
     if (!ok) progress.pendingSnapshot = 0;
     progress.becomeProbe();
-    // After a success, wait for the acknowledgement. After a failure, retry after the next heartbeat.
+    // After a successful snapshot transfer, wait for the member's acknowledgement. After a failure, retry after the
+    // next heartbeat.
     progress.paused = true;
   }
 
@@ -316,7 +318,10 @@ export class Leadership {
 
   // --------------------------------------------------------------------------------------- reads
 
-  /** Invalidates the lease after a stall. Time passed without ticks here, but the other members may have counted it. */
+  /**
+   * Invalidates the lease after this process was paused. No ticks were counted here during the pause, but the election
+   * timers of the other members may have advanced.
+   */
   stalled(): void {
     this.#lease.lapse();
   }

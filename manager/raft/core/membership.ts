@@ -77,8 +77,8 @@ export class Membership {
 
   /**
    * Reports whether a snapshot can replace this node's state. A member that the leader still replicates to has not been
-   * removed, so it rejects a snapshot that omits it. A joining node accepts any snapshot, because it may not be in one
-   * yet.
+   * removed, so the member rejects a snapshot whose configuration omits it. A joining node accepts any snapshot,
+   * because the snapshot may predate the join.
    */
   accepts(snapshot: SnapshotMeta): boolean {
     return !isMember(this.#conf, this.#id) || isMember(snapshot.confState, this.#id);

@@ -9,8 +9,8 @@ import type {
 } from './types.ts';
 
 /**
- * Reports whether a message can be sent before this node's state is on disk. The other messages confirm a vote, entries
- * or a term, which must survive a crash. This includes vote requests, because they claim a last index and the votes
+ * Reports whether a message can be sent before this node's state is on disk. All other messages confirm a vote, entries
+ * or a term, which must survive a crash. Vote requests must wait too. They claim a last log index, and the votes that
  * they win could arrive after a crash has lost those entries.
  */
 function mayLeaveBeforeSync(message: Message): boolean {
@@ -84,7 +84,8 @@ export class Output {
     const readStates = this.#readStates;
     const droppedReads = this.#droppedReads;
     const forwarded = this.#forwarded;
-    // Most lists are usually empty. To avoid allocations, keep those and return a shared constant.
+    // Most lists are usually empty. To avoid allocations, keep an empty list for reuse and return a shared constant
+    // instead.
     if (messages.length > 0) this.#messages = [];
     if (messagesAfterSync.length > 0) this.#messagesAfterSync = [];
     if (readStates.length > 0) this.#readStates = [];

@@ -63,7 +63,7 @@ export class ReadyContract {
     return votesMoved;
   }
 
-  /** Checks rule 1: a message sent before the sync must not confirm state that a crash could lose. */
+  /** Checks rule 1 of `Ready`: a message sent before the sync must not confirm state that a crash could lose. */
   #checkBeforeSync(message: Message, votesMoved: boolean): void {
     switch (message.type) {
       case 'append-reply':
@@ -82,11 +82,12 @@ export class ReadyContract {
   }
 
   /**
-   * Checks rule 3: whatever a message confirms is in this `Ready` or already on disk.
+   * Checks rule 3 of `Ready`: whatever a message confirms is in this `Ready` or already on disk.
    *
-   * Replies to the leader of an earlier term are exempt, because the next leader may have replaced the entries in the
-   * same turn. This is safe. The next leader lacks those entries, so its voters had not acknowledged them before
-   * voting, and the members that had cannot form a majority.
+   * Replies to the leader of an earlier term are exempt, because the next leader may have replaced the acknowledged
+   * entries before this `Ready` was built. The exemption is safe. The next leader lacks those entries, so the members
+   * that elected it had not acknowledged them before voting. The members that did acknowledge them therefore cannot
+   * form a majority.
    */
   #checkAfterSync(message: Message): void {
     this.#checkTerm(message);
@@ -112,7 +113,7 @@ export class ReadyContract {
       );
   }
 
-  /** Checks rule 2: the entries are contiguous and replace nothing that may have been applied. */
+  /** Checks rule 2 of `Ready`: the entries are contiguous and replace nothing that may have been applied. */
   #checkEntries({ entries, snapshot }: Ready): void {
     const first = entries[0];
     if (first === undefined) return;
@@ -130,7 +131,8 @@ export class ReadyContract {
   }
 
   /**
-   * Checks rule 5: entries are handed out in order, exactly once, and only when they are committed and locally durable.
+   * Checks rule 5 of `Ready`: entries are handed out in order, exactly once, and only when they are committed and
+   * locally durable.
    */
   #checkCommitted({ committedEntries, snapshot }: Ready): void {
     if (snapshot !== undefined) this.#handedOut = snapshot.index;

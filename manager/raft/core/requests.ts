@@ -58,8 +58,8 @@ export class Requests {
 
   /**
    * Handles a forwarded proposal. Roles.step() has already filtered out requests from older terms, so this node was the
-   * leader in this term and may have appended an earlier copy. Because `refused` must be reliable, it replies only to a
-   * request that is certainly the first copy.
+   * leader in this term and may have appended an earlier copy of the proposal. The outcome `refused` must guarantee
+   * that the proposal is in no log, so this node replies only to a request that is certainly the first copy.
    */
   onPropose({ from, requestId, data }: ProposeRequest, { leadership, term }: Leading): void {
     if (leadership !== undefined) this.#seen.ledIn(term);

@@ -43,8 +43,8 @@ export class Roles {
   /** Set from the start of a campaign until a `Ready` picks up this node's own vote for writing. */
   #ownVoteTerm: number | undefined;
   /**
-   * Ticks during which this node grants no votes after a start in lease mode. It may have acknowledged a leader's lease
-   * before it restarted.
+   * Number of ticks after a start in lease mode during which this node grants no votes. The node may have acknowledged
+   * a leader's lease before it restarted.
    */
   #silentTicks: number;
 
@@ -359,8 +359,8 @@ export class Roles {
 
   /**
    * Advances the commit index from a vote reply. This is safe because logs with the same index and term are identical
-   * up to that entry. Without it, members that missed the commit of a removal could wait forever for the removed
-   * member's vote. That member has the longer log but can no longer campaign itself.
+   * up to that entry. Otherwise, members that missed the commit of a removal could wait forever for the removed
+   * member's vote. The removed member rejects them because its log is longer, but it can no longer campaign itself.
    */
   #learnCommit({ commit, commitTerm }: VoteReply): void {
     if (this.#leadership !== undefined || commit <= this.#log.commit) return;

@@ -5,8 +5,8 @@ const FORMAT = 1;
 const OPEN = 0;
 const WRITE = 1;
 /**
- * Minimum encoded sizes in a snapshot. A session has an id, a floor and a count. A write has a sequence number and an
- * index.
+ * Minimum encoded sizes in a snapshot. A session consists of its id, its `floor` and a count of writes. A write
+ * consists of a sequence number and an index.
  */
 const MIN_SESSION_BYTES = 3;
 const MIN_WRITE_BYTES = 2;
@@ -39,7 +39,7 @@ export type SessionVerdict =
 export type SessionLimits = Readonly<{
   /** At this limit, opening a session evicts the one that wrote least recently. */
   maxSessions: number;
-  /** Maximum distance between a session's floor and its newest write. */
+  /** Maximum distance between the sequence number of a session's newest write and the session's `floor`. */
   maxWritesAhead: number;
 }>;
 

@@ -3,7 +3,7 @@ import { LogKeys } from './log-keys.ts';
 import { WalLog } from './wal-log.ts';
 
 /**
- * Opens or creates the log in `folder`. `kek` is the key encryption key, which is needed only with autolock. Throws
+ * Opens or creates the log in `directory`. `kek` is the key encryption key, which is needed only with autolock. Throws
  * `failed-precondition` if the log is in use or `kek` does not unlock it.
  */
 export function openLog(directory: string, kek?: Uint8Array): WalLog {

@@ -124,7 +124,10 @@ export class PeerLink {
     this.#queuedBytes = 0;
   }
 
-  /** Closes the connection unless the pong is still in the socket buffer. After a pause, timers run before reads. */
+  /**
+   * Closes a connection that has not answered a ping, unless the pong is still unread in the socket buffer. After the
+   * process was paused, Node.js runs timers before it reads sockets.
+   */
   #doubt(): void {
     const socket = this.#socket;
     if (this.#doubted === socket) return;

@@ -148,7 +148,10 @@ class Incoming {
     socket.on('close', () => this.#abort());
   }
 
-  /** Closes the connection unless data is waiting to be read. After a pause, timers run before reads. */
+  /**
+   * Closes a silent connection unless data is waiting to be read. After the process was paused, Node.js runs timers
+   * before it reads sockets.
+   */
   #seemsSilent(): void {
     const reads = this.#reads;
     setImmediate(() => {
@@ -175,7 +178,8 @@ class Incoming {
     if (hello === undefined) {
       this.#greet(kind, payload);
     } else if (this.#ports.events.wasRemoved(hello.from as RaftId)) {
-      // The peer was removed after its hello. It sends a frame at least every 3 s, so it is notified promptly.
+      // The peer was removed from the cluster after it connected. It sends a frame at least every 3 s, so this reply
+      // notifies it promptly.
       this.#answer(FRAME.removed);
       this.#socket.end();
     } else if (kind === FRAME.ping) {

@@ -56,13 +56,13 @@ export class TlsPeerTransport implements PeerTransport {
   readonly #sending = new Set<Promise<void>>();
   #peers: ReadonlyMap<RaftId, RaftMember> = new Map();
   /**
-   * Managers that connected but are not yet in this node's membership, oldest first. One of them may have joined and
-   * become leader while this node was down, and it needs replies to bring this node up to date.
+   * Managers that connected but are not yet in this node's membership, oldest first. Such a manager may have joined and
+   * become leader while this node was down. This node must be able to reply to it in order to catch up.
    */
   readonly #introduced = new Map<RaftId, RaftMember>();
   /**
-   * Addresses that members announced and that differ from the Raft membership. Committing the new address may require
-   * that very member's vote.
+   * Addresses that members announced and that differ from the Raft membership. They are used before they are committed,
+   * because committing a new address may require the vote of the member that moved.
    */
   readonly #moved = new Map<RaftId, string>();
   #self: RaftId | undefined;

@@ -221,14 +221,15 @@ export class WalLog implements NodeStorage {
 
   /**
    * Does deferred work. After a tick without writes, it appends a marker record, so that damage to the preceding record
-   * cannot be mistaken for a torn write. Returns the result of a `setKek` that had to wait for disk space.
+   * cannot be mistaken for a torn write. Returns the result of a `setKek` call that had to wait for disk space.
    */
   idle(): boolean {
     this.#idles++;
     const quiet = !this.#wroteSinceIdle;
     this.#wroteSinceIdle = false;
     if (this.#spares.full && this.#idles % DISK_FULL_RETRY_IDLES === 0) {
-      // Use the smallest size, so that a little free space is enough to remove the service that filled the disk.
+      // Use the smallest segment size, so that a little free space is enough to log the removal of the service that
+      // filled the disk.
       this.#spares.prepare(FIRST_SEGMENT_BYTES);
     }
     const mustReplaceAll = this.#kekChange.idle();
@@ -393,5 +394,8 @@ export class WalLog implements NodeStorage {
   }
 }
 
-/** Key of the note that records that segments were created, so that losing all of them is detected. */
+/**
+ * Key of the note that records that log segments were created. The note makes it possible to detect that all segments
+ * were lost.
+ */
 const BEGUN = 'log-begun';

@@ -41,7 +41,7 @@ export function forceNewCluster(storage: NodeStorage, state: LoadedState, self: 
 export function forcedBatch(state: LoadedState, self: RaftMember): DurableBatch {
   const { hardState } = state;
   const { last, conf } = endFor(idOf(self), state);
-  // Use a new term, so that no entry in this log from the old cluster can have the same one.
+  // Use a new term, so that no entry that this log has from the old cluster can have the same term.
   const term = hardState.term + 1;
   const changes = forcedChanges(conf, self);
   return {

@@ -4,9 +4,9 @@ export type CompactionPolicy = Readonly<{
   /** Minimum number of applied entries between snapshots. */
   snapshotEveryEntries: number;
   /**
-   * Minimum size of those entries as a fraction of the last snapshot's size. Defaults to 1. A snapshot writes the whole
-   * state, so without this limit a large state would make snapshots cost more than processing the entries (twice as
-   * much, measured with 120,000 objects).
+   * Minimum size of the entries between two snapshots, as a fraction of the last snapshot's size. Defaults to 1. A
+   * snapshot writes the whole state, so without this limit a large state would make snapshots cost more than processing
+   * the entries (twice as much, measured with 120,000 objects).
    */
   leastLogRatio?: number;
   /** Number of entries kept before a snapshot, so that a slow member can catch up from the log. */

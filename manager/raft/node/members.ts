@@ -8,7 +8,7 @@ const FORMAT = 1;
 /** Number of most recently removed ids to keep, so that a member that was offline can be notified of its removal. */
 const MAX_REMOVED = 256;
 
-/** The members and their addresses. Every snapshot stores this before the state machine's chunks. */
+/** The members and their addresses. Every snapshot stores the directory before the state machine's chunks. */
 export type Directory = Readonly<{
   members: readonly RaftMember[];
   removed: readonly RaftId[];

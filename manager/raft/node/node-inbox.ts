@@ -32,7 +32,8 @@ export class NodeInbox {
 
   take(message: ToNode): void {
     const { storage, raft, proposals, admin, snapshots, applying, post } = this.#ports;
-    // Also check for a pause, because the disk may have free space but not enough for the pending write.
+    // Also check whether the node is paused for disk space. The disk may have free space, but not enough for the
+    // pending write.
     const hasNoRoom = storage.full || this.#ports.isParked();
     const refused = hasNoRoom ? diskFullRejection(message) : undefined;
     if (refused !== undefined) {

@@ -11,9 +11,9 @@ import type { NodeStorage, PeerTransport } from './ports.ts';
 import { SnapshotBackoff } from './snapshot-backoff.ts';
 
 /**
- * How long a commit-only append is held back so that the next append can replace it. With sequential writes, each
- * member then handles one message per write instead of two. The delay is shorter than the 5 ms for which the manager's
- * control loops batch changes.
+ * How long an append that only carries the commit index is held back, so that the next append can replace it. With
+ * sequential writes, each member then handles one message per write instead of two. The delay is shorter than the 5 ms
+ * for which the manager's control loops batch changes.
  */
 const LINGER_MS = 4;
 
@@ -43,7 +43,7 @@ export class NodeSender {
   readonly #held = new Map<RaftId, Message>();
   readonly #pace: SnapshotBackoff;
   #lingering: Timer | undefined;
-  /** The last message sent, if it was a heartbeat reply. */
+  /** The last message that this node sent, if that message was a heartbeat reply. */
   #answer: { reply: HeartbeatReply; atMs: number } | undefined;
 
   constructor(ports: SenderPorts) {
@@ -134,8 +134,8 @@ export class NodeSender {
 }
 
 /**
- * Reports whether a message can be held back. An empty append only carries the commit index, which only its receiver
- * waits for.
+ * Reports whether a message can be held back. An empty append only carries the commit index, so delaying it affects no
+ * member other than its receiver.
  */
 function canLinger(message: Message): boolean {
   return message.type === 'append' && message.entries.length === 0;

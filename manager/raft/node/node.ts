@@ -352,7 +352,10 @@ export class RaftNode {
     }
   }
 
-  /** Records a role change. A new leader appends immediately, so its first entry is in the same `Ready`. */
+  /**
+   * Records a role change. A new leader appends its no-op immediately, so the first entry of its term is in the same
+   * `Ready` as the role change.
+   */
   #noteRole(ready: Ready, entries: readonly Entry[]): void {
     const soft = ready.softState;
     if (soft === undefined) return;

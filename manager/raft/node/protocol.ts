@@ -126,8 +126,8 @@ export function unpack(lengths: readonly number[], bytes: Uint8Array): Uint8Arra
 }
 
 /**
- * Minimum size of a transferred buffer. A transfer costs 6 µs more than copying 400 bytes, which is as much as copying
- * 16 KiB.
+ * Minimum size of a buffer that is transferred between threads instead of copied. A transfer has a fixed overhead of
+ * about 6 µs, which is the time that it takes to copy 16 KiB. Smaller buffers are cheaper to copy.
  */
 const HAND_OVER_BYTES = 16 << 10;
 

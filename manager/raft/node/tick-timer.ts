@@ -1,8 +1,8 @@
 import type { Clock, Timer } from '../../../shared/clock.ts';
 
 /**
- * A tick that is late by more than this fraction of a tick counts as a stall and invalidates the lease. The lease has a
- * margin of only one tick each for phase and drift.
+ * A tick that is late by more than this fraction of a tick counts as a stall and invalidates the leader lease. The
+ * lease has a safety margin of only two ticks, one for members whose ticks are out of phase and one for clock drift.
  */
 const LATE_TICK = 0.25;
 
@@ -60,7 +60,8 @@ export class TickTimer {
       this.#events.stalled();
       return;
     }
-    // Leave the due tick to the timer, because this input may be what prevents its timeout.
+    // Do not deliver the tick that triggers an action. The timer delivers it later, because this input may prevent the
+    // timeout that the tick would cause.
     const untilMs = Math.min(nowMs, this.#dueMs - this.#tickMs);
     this.#give(Math.floor((untilMs - this.#lastMs) / this.#tickMs + ROUNDING));
   }
@@ -69,7 +70,7 @@ export class TickTimer {
   settle(): void {
     if (this.#isGiving || this.#dueMs === Number.POSITIVE_INFINITY) return;
     const laterMs = this.#nextDueMs() - this.#dueMs;
-    // Keep the timer if the deadline moved only slightly later. Under load, every message moves it.
+    // Keep the timer if its deadline moved only slightly later. Under load, every message moves the deadline.
     const isNear = laterMs < this.#tickMs * (this.#maxLate - ROUNDING);
     if (laterMs >= -this.#tickMs * ROUNDING && isNear) return;
     this.#timer?.cancel();

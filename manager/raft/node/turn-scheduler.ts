@@ -9,7 +9,10 @@ export type TurnPorts = Readonly<{
   fail: (error: unknown) => void;
 }>;
 
-/** Batches a node's work into turns. All input between two turns shares one append, one sync and one message. */
+/**
+ * Batches the work of a Raft node into turns. All input between two turns shares one log append, one disk sync and one
+ * message per member.
+ */
 export class TurnScheduler {
   readonly #ports: TurnPorts;
   #due = false;

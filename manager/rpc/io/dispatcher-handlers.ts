@@ -34,7 +34,8 @@ export const DISPATCHER_ON_SERVER = {
 } as const;
 
 /**
- * Lifetime of an image ticket, long enough to transfer a whole image over a slow link. Each task requests a new ticket.
+ * Lifetime of an image ticket, which allows a node to fetch an image from another node. It is long enough to transfer a
+ * whole image over a slow link. Each task requests a new ticket.
  */
 const TICKET_LIFETIME_MS = 4 * 3_600_000;
 

@@ -28,8 +28,8 @@ const RETIRE_AFTER_MS = 60_000;
 const RESPONSE_TIMEOUT_MS = 500;
 
 /**
- * Lazily opened connections to the other managers. Unary calls use a link, which in an idle cluster costs a tenth of
- * the CPU of gRPC. Streams use a gRPC channel.
+ * Lazily opened connections to the other managers. Unary calls use the lightweight link protocol
+ * (shared/rpc/link-frames.ts), which in an idle cluster costs a tenth of the CPU of gRPC. Streams use a gRPC channel.
  */
 export class ManagerChannels implements ReportCalls, PeerLogs {
   readonly #identity: IdentitySource;

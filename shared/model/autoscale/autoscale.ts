@@ -26,7 +26,7 @@ export const DECISION_INTERVAL_MS = 1_000;
  */
 export const METRIC_WINDOW_MS = 15_000;
 
-/** Default length of the fast window. Two samples are the minimum that shows a trend. */
+/** Default length of the fast window, which detects sudden load. Two samples are the minimum that shows a trend. */
 export const FAST_WINDOW_MS = 2_000;
 
 /** Maximum length of the fast window, which must be shorter than the stable window. */
@@ -44,14 +44,15 @@ const DEFAULT_MIN = 1;
 /** Default tolerance in both directions, as a fraction of the target (HPA: 0.1). */
 const DEFAULT_TOLERANCE = 0.1;
 /**
- * Load above this multiple of the target activates the fast window. Knative uses 2, but its metric is unbounded. CPU
- * usage that is limited to the reservation cannot exceed 1 / 0.7 = 1.43 times the target.
+ * If the load in the fast window exceeds this multiple of the target, the service scales on that window. Knative uses
+ * 2, but its metric is unbounded. CPU usage that is limited to the reservation cannot exceed 1 / 0.7 = 1.43 times the
+ * target.
  */
 const DEFAULT_FAST_THRESHOLD = 1.2;
 /**
- * Time after a task becomes ready during which its CPU usage is ignored (HPA: a whole metric window, 15 s or more).
- * Each doubling of a saturated service waits for the warm-up. With 8 s, a third more requests were late in the step
- * trace.
+ * Time after a task becomes ready during which its CPU usage is ignored (HPA: a whole metric window, 15 s or more). A
+ * saturated service can double its replica count only once per warm-up period. With 8 s, a third more requests were
+ * late in the simulation of a sudden load increase.
  */
 const DEFAULT_WARMUP_MS = 5_000;
 /** Time from the last observed load until the service scales from one task to zero (KEDA: 300 s). */
@@ -60,8 +61,9 @@ const DEFAULT_COOLDOWN_TO_ZERO_MS = 300_000;
 const DEFAULT_UP_STABILIZE_MS = 0;
 /**
  * Scaling down uses the highest recommendation within this window (HPA: 300 s). The fast window restores prematurely
- * removed tasks within seconds, so a longer window gains little. With 90 s, the traces used one third to two thirds of
- * HPA's task-seconds and had fewer late requests. With 120 s, they used more than HPA after a short spike.
+ * removed tasks within seconds, so a longer window gains little. With 90 s, the simulated services used one third to
+ * two thirds of the task run time that HPA used, and had fewer late requests. With 120 s, they used more run time than
+ * HPA after a short spike.
  */
 const DEFAULT_DOWN_STABILIZE_MS = 90_000;
 

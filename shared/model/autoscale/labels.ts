@@ -13,8 +13,8 @@ const ALIAS_SETTINGS: Readonly<Record<string, string>> = {
   [SWARM_AUTOSCALER_MAXIMUM_LABEL]: 'max',
 };
 /**
- * The CPU target used for the alias. The scripts add a task above 85% and remove one below 25%, which no single target
- * reproduces.
+ * The CPU target of a service that uses the `swarm.autoscaler` labels of third-party autoscaling scripts. Those scripts
+ * add a task above 85% and remove one below 25%, which no single target reproduces.
  */
 const ALIAS_CPU = '70%';
 

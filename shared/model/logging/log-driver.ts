@@ -91,7 +91,8 @@ export function isLogOption(name: string): boolean {
 }
 
 /**
- * Returns the log options to store in a container's configuration. Nothing is stored if they only set the retention.
+ * Returns the log options to store in a container's configuration. Nothing is stored if the options only control how
+ * much of the log is retained.
  */
 export function storedLogOptions(
   driver: LogDriverName,

@@ -9,7 +9,10 @@ import {
 } from '../../labels/names.ts';
 import { nearest } from '../../nearest.ts';
 
-/** Labels that are not part of a family such as `shoal.place-*`. Unknown members of a family are already rejected. */
+/**
+ * Shoal's service labels that do not belong to a group with a common prefix, such as `shoal.place-*`. Unknown labels
+ * with such a prefix are already rejected.
+ */
 const SINGLE_LABELS = [ALLOW_FROM_LABEL, PRE_STOP_LABEL, PARTITION_LABEL, DRAIN_DELAY_LABEL];
 const FAMILIES = [PLACE_PREFIX, UPDATE_PREFIX, REBALANCE_PREFIX];
 

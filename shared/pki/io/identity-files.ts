@@ -7,7 +7,7 @@ import { createIdentity } from './x509.ts';
 
 export const IDENTITY_FILE = 'node.pem';
 export const ROOTS_FILE = 'ca.crt';
-/** What to do if a file of the node's membership is damaged. */
+/** The advice in the error message if a file that stores the node's cluster membership is damaged. */
 export const REJOIN_REMEDY =
   'restore the file and restart shoald, or run "docker swarm leave --force" and join the swarm again';
 const BEGIN_CERTIFICATE = '-----BEGIN CERTIFICATE-----';

@@ -11,7 +11,10 @@ import type { Caller } from '../caller.ts';
 import { contextOptions } from './credentials.ts';
 import { LinkClient } from './link-client.ts';
 
-/** The ALPN protocol name with which a client requests a link instead of gRPC. */
+/**
+ * The ALPN protocol name with which a client requests the lightweight link protocol (shared/rpc/link-frames.ts) instead
+ * of gRPC.
+ */
 const LINK_PROTOCOL = 'shoal-calls';
 const GRPC_PROTOCOL = 'h2';
 /** The connect timeout. A host that is off or hung must not block a call until its deadline. */
@@ -92,7 +95,10 @@ function isAccepted(socket: TLSSocket, mayRecover: (certificatePem: string) => b
   return raw === undefined || mayRecover(toPem('CERTIFICATE', raw));
 }
 
-/** Returns a link to the manager at `address`. The server must have a manager certificate of the same cluster. */
+/**
+ * Returns a client of the link protocol for the manager at `address`. The server must have a manager certificate of the
+ * same cluster.
+ */
 export function clusterLink(address: string, identity: IdentitySource): LinkClient {
   return new LinkClient(() => {
     const { host, port } = parseTarget(address);

@@ -17,7 +17,7 @@ const HIGH_WATER_BYTES = 4 * 1024 * 1024;
 /** Maximum number of unread requests per streaming call. */
 const MAX_REQUESTS = 1_024;
 
-/** A method handler for links, which works on serialized messages. */
+/** A method handler for the link protocol, which works on serialized messages. */
 export type LinkMethod =
   | Readonly<{
       kind: 'unary';

@@ -66,7 +66,8 @@ export function redisSource(
           return await readAt(server, known, signal);
         } catch (error) {
           const elsewhere = movedTo(messageOf(error));
-          // An operator controls the responses of its own service, and must not direct a manager to another address.
+          // Do not follow a redirect from a stack service. Its operator controls the responses, and must not be able to
+          // direct a manager to another address.
           if (elsewhere === undefined || (!isSentinel && isStackServiceName(declared.host)))
             throw error;
           const { port } = elsewhere;

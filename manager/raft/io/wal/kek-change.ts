@@ -7,7 +7,7 @@ const DISK_FULL_RETRY_IDLES = 10;
 
 /**
  * Changes the key encryption key (KEK) of an open log, and retries if the disk is full. The previous KEK keeps working
- * until the new one is set a second time, which signals that the node's other secrets use it too.
+ * until the new KEK is set a second time. The second call signals that the node's other secrets use the new KEK too.
  */
 export class KekChange {
   readonly #keys: LogKeys;
@@ -26,8 +26,8 @@ export class KekChange {
   }
 
   /**
-   * Sets the KEK. Returns true if the existing data was readable without a key and must be replaced. If the disk is
-   * full, it returns false and `idle` returns the result later.
+   * Sets the key encryption key (KEK). Returns true if the existing log data was readable without an unlock key and
+   * must be rewritten. If the disk is full, this method returns false and `idle` returns the result later.
    */
   set(kek: Uint8Array | undefined): boolean {
     const before = this.#keys.kek;

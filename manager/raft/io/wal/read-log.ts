@@ -65,8 +65,9 @@ export function readLog(disk: Disk, keys: LogKeys): ReadLog {
 }
 
 /**
- * Splits the segments at the last gap in their sequence. Deletions can reach the disk in any order, so segments before
- * a gap were being deleted. Each segment starts with a state record, which reveals if a required one is missing.
+ * Splits the segments at the last gap in their sequence numbers. Deletions can reach the disk in any order, so the
+ * segments before a gap were being deleted. Each segment starts with a state record, which reveals if a required
+ * segment is missing.
  */
 function neededSegments(files: readonly string[]) {
   const all = segmentsOf(files);

@@ -43,8 +43,8 @@ export class SegmentWriter {
   }
 
   /**
-   * Opens a segment from an earlier run only to end it. A torn record may follow its last valid one, and writing at
-   * that offset again would reuse a nonce.
+   * Opens a segment from an earlier run of the process, only in order to close it. A torn record may follow the last
+   * valid record, and writing at that offset again would reuse an encryption nonce.
    */
   static ending(file: DiskFile, end: number, crc: number): SegmentWriter {
     return new SegmentWriter(file, undefined, end, end, crc);
