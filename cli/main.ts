@@ -14,7 +14,7 @@ async function run(args: readonly string[]): Promise<void> {
     return;
   }
   const { command, flags, rest } = request;
-  const { Engine } = await import('./engine/io/engine.ts'); // Lazy, because `--help` needs no HTTP client.
+  const { Engine } = await import('./engine/io/engine.ts'); // Imported lazily, because `--help` needs no HTTP client.
   const address = flags.host ?? process.env.DOCKER_HOST ?? DEFAULT_HOST;
   await command.run({ engine: new Engine(address, flags.stale === true), flags, rest });
 }

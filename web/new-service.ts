@@ -37,8 +37,8 @@ const parts = (text: string, by: RegExp) =>
 const given = (value: string) => (value.trim() === '' ? undefined : value.trim());
 
 /**
- * Converts the form to a Compose file, so that the Compose loader validates both. `$` is escaped to prevent variable
- * interpolation.
+ * Converts the form to a Compose file, so that the Compose loader also validates the form's input. `$` is escaped to
+ * prevent variable interpolation.
  */
 export function fileOfForm(form: ServiceForm): object {
   const plain = (text: string) => text.replaceAll('$', '$$$$');

@@ -62,7 +62,7 @@ import { volumeRoutes, volumeRoutesOfNodes } from './relay/volume-routes.ts';
 export const TASK_SERVER = token<TaskServer>('TaskServer');
 const KEPT_CONTEXTS = token<ContextCache>('KeptContexts');
 
-/** What this subsystem needs from the cluster subsystem above it. */
+/** The dependencies of the API subsystem that the cluster subsystem provides. */
 export type NodePorts = Readonly<{
   membership: Membership & ExamineDeps['membership'];
   /** Returns the cluster's users. Throws if they cannot be read. */

@@ -128,12 +128,12 @@ export type HistoryStep = Readonly<{
   createdBy: string;
   /** The step that created the entry's layer. Undefined if the instruction only changed the configuration. */
   step: number | undefined;
-  /** The instruction as written, for `Step 2/5 : ...`. */
+  /** The instruction as written, for the classic builder's `Step 2/5 : ...` output. */
   text: string;
   comment: string;
 }>;
 
-/** An instruction of any stage of the plan, FROM included, for `Step 2/5 : ...`. */
+/** An instruction of any stage of the plan, including FROM, for the classic builder's `Step 2/5 : ...` output. */
 export type PlannedInstruction = Readonly<{
   text: string;
   /** The step that executes the instruction. Undefined if it only changes the configuration. */

@@ -163,7 +163,8 @@ const COMMON: Readonly<Record<string, Reader>> = {
 };
 
 /**
- * Keys that are read only from Shoal's own file. In Docker's file, they refer to Docker's state directory and sockets.
+ * Keys that are read only from Shoal's own configuration file. In Docker's daemon.json, they refer to Docker's state
+ * directory and sockets.
  */
 const SHOAL_ONLY: Readonly<Record<string, Reader>> = {
   'data-root': (value) => ({ stateDir: absolutePath(value) }),
@@ -417,7 +418,7 @@ function bytes(value: unknown): number {
   throw new Error('expected a size, for example "64M"');
 }
 
-/** Reads a percentage such as "5%", 0, or an amount. */
+/** Parses a threshold, which is a percentage such as "5%", 0, or an absolute value that `amount` parses. */
 function threshold(value: unknown, amount: (value: unknown) => number): Threshold {
   if (value === 0 || value === '0') return { amount: 0 };
   if (typeof value !== 'string' || !value.endsWith('%')) return { amount: amount(value) };

@@ -1,4 +1,4 @@
-// Reads the settings and claims the directories. The other subsystems receive the result as a value.
+// Reads the daemon's settings and locks its directories. The other subsystems receive the settings as a plain value.
 
 import { homedir, hostname } from 'node:os';
 import { join } from 'node:path';

@@ -48,7 +48,7 @@ export function hostPaths(
     /** The Engine API socket for containers that bind-mount it. It stays open while shoald restarts. */
     keptSocket: run('docker.sock'),
 
-    // Programs.
+    // Paths of the helper binaries.
     datagramProgram: join(libDir, 'shoal-datagram'),
     fileTool: join(libDir, 'shoal-files'),
     logger: flags.loggerPath,

@@ -24,8 +24,8 @@ export function yamlHostConfig(
   const others: Record<string, unknown> = {};
   const names = FLAG_NAMES.filter((name) => !NOT_IN_FILES.includes(name));
   for (const [key, value] of Object.entries(parsed)) {
-    // A key without a value is a placeholder and is skipped. An empty image policy is not, because that would allow
-    // every image.
+    // Skip a key without a value, which is a placeholder. Do not skip an empty `image-policy`, because ignoring it
+    // would allow every image.
     if (value === null && key !== 'image-policy') continue;
     if (names.includes(key)) {
       flags[key] = flagValue(key, value, (reason) => fail(key, `"${key}": ${reason}`));

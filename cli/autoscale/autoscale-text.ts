@@ -111,7 +111,7 @@ function notAppliedNote({
   return isTold ? ` (recommends ${last.To})` : '';
 }
 
-// ---- parts ----------------------------------------------------------------------------------
+// Helpers that format parts of the output above.
 
 function headline(state: AutoscalingJson): string {
   const { min = '?', max = '?', mode = 'active' } = state.Effective ?? {};
@@ -178,7 +178,10 @@ function highestReading(readings: readonly ReadingJson[]): ReadingJson | undefin
   return [...readings].sort((a, b) => (b.Ratio ?? -1) - (a.Ratio ?? -1))[0];
 }
 
-/** Returns the number of replicas that share a reading: 1 for a per-task metric, otherwise all replicas. */
+/**
+ * Returns the number of replicas among which a metric's value is divided. That is 1 for a per-task metric, and
+ * otherwise the service's replica count.
+ */
 function sharedBy({ Counted: counted }: ReadingJson, { Last: last }: AutoscalingJson): number {
   return counted > 0 ? 1 : Math.max(1, last?.From ?? 1);
 }

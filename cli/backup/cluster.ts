@@ -17,7 +17,7 @@ export async function clusterBackup(
     const { clusterId, index, objects } = await writeBackup(file, passphrase, messages, progress);
     return `backed up ${objects} objects of cluster ${clusterId} at index ${index} to ${file}`;
   } finally {
-    answer.destroy(); // Otherwise the daemon would wait for the rest of the response to be read.
+    answer.destroy(); // Close the response. Otherwise the daemon would wait for the CLI to read the rest of it.
   }
 }
 

@@ -55,8 +55,8 @@ function utf16(text: string, isLittleEndian: boolean): Uint8Array {
 }
 
 /**
- * Encodes the text as Latin-1, if possible. Other single-byte code pages mostly give the same result when they are
- * decoded as UTF-8.
+ * Encodes the text as Latin-1, if possible. This also covers most other single-byte code pages, because older versions
+ * decoded the file as UTF-8, which maps their non-ASCII bytes to the same replacement character.
  */
 function singleBytes(text: string): Uint8Array[] {
   if (!/^[\0-\u00FF]*$/.test(text)) return [];

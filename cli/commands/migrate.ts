@@ -43,7 +43,8 @@ export const migrate = command({
       throw new UsageError(
         '--from is required: specify the Docker daemon, for example unix:///var/run/docker.sock',
       );
-    const { openMigration } = await import('../migrate/io/open.ts'); // Lazy, to keep `--help` fast.
+    // Imported lazily, so that `--help` starts quickly.
+    const { openMigration } = await import('../migrate/io/open.ts');
     const migration = await openMigration(engine, flags.from);
     const only = flags.service ?? [];
     const agreed = async (question: string) =>

@@ -129,9 +129,9 @@ export function convertContainer(
 }
 
 /**
- * Returns the hostname to request, or an empty string if the daemon must derive it. A generated hostname is kept, because
- * programs such as RabbitMQ find their data by it. The exception is a container with Docker's socket, which may use its hostname
- * as its ID.
+ * Returns the hostname to request, or an empty string if the daemon must derive it. A hostname that Docker generated is
+ * kept, because programs such as RabbitMQ store their data under the hostname. The exception is a container that mounts
+ * Docker's socket, because it may use its hostname as its container ID in API calls.
  */
 function hostnameOf(
   { Id, Config, HostConfig, Mounts }: ContainerInspectJson,
@@ -176,7 +176,8 @@ function convertEndpoint(
       `will not keep the address ${address}, because network ${name} gets a different subnet`,
     );
   const addresses = losesAddress ? { LinkLocalIPs: IPAMConfig?.LinkLocalIPs ?? [] } : IPAMConfig;
-  // Before version 28, Docker derives a MAC address with this prefix from the IP address.
+  // Do not keep a MAC address that starts with 02:42. Before version 28, Docker generated such addresses from the IP
+  // address.
   const keepsMac =
     MacAddress &&
     !MacAddress.startsWith('02:42:') &&

@@ -90,7 +90,7 @@ export function serviceDifferences(
     ...spec,
     TaskTemplate: {
       ...task,
-      Runtime: '', // Only `container` is migrated.
+      Runtime: '', // Ignore the runtime, because only services with the `container` runtime are migrated.
       Networks: task.Networks?.map((one) => ({
         ...one,
         Target: networkNames.get(one.Target) ?? one.Target,

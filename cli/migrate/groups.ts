@@ -1,4 +1,4 @@
-/** A named item, and the names of the resources or other items that it shares. */
+/** A named item. `shares` has the names of the resources that it uses and of the other items that it depends on. */
 export type Sharing = Readonly<{ name: string; shares: readonly string[] }>;
 
 /**

@@ -26,8 +26,8 @@ import type { DockerSnapshot, ShoalSnapshot } from './snapshots.ts';
 type Common = Sharing &
   Readonly<{
     /**
-     * The name shown to the user. `name` is prefixed with the kind, because a service and a container can have the same
-     * name.
+     * The name shown to the user. The `name` field is not suitable, because it has the kind as a prefix to distinguish
+     * a service from a container with the same name.
      */
     title: string;
     /** Whether the original is running. */
@@ -35,7 +35,7 @@ type Common = Sharing &
     volumes: readonly string[];
     images: readonly string[];
     networks: readonly string[];
-    /** Descriptions of the host ports that the member publishes, such as `port 80/tcp`. */
+    /** Descriptions of the host ports that the service or container publishes, such as `port 80/tcp`. */
     ports: readonly string[];
     notes: readonly string[];
     problems: readonly string[];
@@ -58,7 +58,10 @@ export type ContainerMember = Common &
     /** Whether an earlier run stopped the running container and did not start its replacement. */
     wasStopped: boolean;
   }>;
-/** A service or container that is a candidate for migration. */
+/**
+ * A service or container that is a candidate for migration. The migration code calls it a member, because it belongs to
+ * a group that moves together.
+ */
 export type Member = ServiceMember | ContainerMember;
 
 const volumeKey = (name: string) => `volume ${name}`;
@@ -190,7 +193,7 @@ export function wasStoppedForCopy(
   );
 }
 
-/** Returns the keys of the members that have a Docker volume mounted in a running container. */
+/** Returns the keys of the services and containers that have a Docker volume mounted in a running container. */
 export function usersOf(volume: string, containers: readonly ContainerInspectJson[]): string[] {
   return containers
     .filter((one) => one.State.Running && volumesOf(one).includes(volume))
@@ -201,8 +204,9 @@ export function usersOf(volume: string, containers: readonly ContainerInspectJso
 }
 
 /**
- * Classifies the Shoal object that has the member's name. It is `same` if it was migrated from the current original,
- * `changed` if from a different one, and `foreign` if the migration did not create it.
+ * Classifies the Shoal object that has the same name as the Docker service or container. It is `same` if it was
+ * migrated from the current original, `changed` if it was migrated from a different original, and `foreign` if the
+ * migration did not create it.
  */
 export function targetState(
   member: Member,

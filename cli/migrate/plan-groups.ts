@@ -27,7 +27,8 @@ export function planGroups(
       .filter((one) => targetState(one, now) !== 'foreign')
       .map(({ name }) => name),
   );
-  // A member that keeps running holds its volumes, which can block other members. Iterate until the set is stable.
+  // A service or container that keeps running in Docker still uses its volumes, which can block the migration of
+  // others. Iterate until the set of blocked volumes is stable.
   const blocked = new Map<string, Block>();
   for (let before = -1; before !== stopping.size; ) {
     before = stopping.size;
@@ -65,7 +66,7 @@ export function planGroups(
   return [...others.map((one) => ({ volumes: [one], services: [], containers: [] })), ...groups];
 }
 
-/** Returns the reasons why an otherwise migratable member must wait. */
+/** Returns the reasons why a service or container that could otherwise be migrated must wait for a later run. */
 function deferralReasons(
   member: Member,
   waiting: ReadonlySet<string>,

@@ -8,7 +8,10 @@ export type Options = Readonly<{
   stopOld: boolean;
   /** Copy volumes even while they are in use. */
   live: boolean;
-  /** The volumes of services on other hosts have already been copied on those hosts. */
+  /**
+   * Whether the user has already copied the volumes of services on other hosts, by running the migration on those
+   * hosts.
+   */
   volumesCopied: boolean;
   digest: (text: string) => string;
 }>;

@@ -10,7 +10,7 @@ export type Context = Readonly<{
   old: DockerSnapshot;
   now: ShoalSnapshot;
   options: Options;
-  /** Keys of the members that are stopped before their volumes are copied. */
+  /** Keys of the services and containers that are stopped before their volumes are copied. */
   stopping: ReadonlySet<string>;
 }>;
 
@@ -20,7 +20,10 @@ export type Context = Readonly<{
  */
 export type Block = 'busy' | 'used-here';
 
-/** Returns the volumes that cannot be copied now, by name. They block the migration of the members that use them. */
+/**
+ * Returns the volumes that cannot be copied now, by name. They block the migration of the services and containers that
+ * use them.
+ */
 export function blockedVolumes(context: Context): Map<string, Block> {
   return new Map(
     context.old.volumes.flatMap((volume) => {
@@ -101,7 +104,8 @@ function stateOf(volume: VolumeJson, context: Context): Block | 'make' | 'there'
   if (here !== undefined && !here.isEmpty) {
     const copy = here.labels[MIGRATE_COPY_LABEL];
     const isOutdated = copy === 'in-use' || wasUsedSince(volume, here, old.containers);
-    // This copy was left by a rollback. A replacement must not start on it while the original has newer files.
+    // This complete copy of the volume was left by a rollback. A migrated container must not start with the copy while
+    // the Docker volume has newer files.
     if (copy === 'whole' && isBusy && !here.isUsed) return options.live ? 'make' : 'busy';
     if (copy === undefined || isBusy || !isOutdated) return 'there';
     return here.isUsed ? 'used-here' : 'make';
@@ -131,7 +135,7 @@ function wasUsedSince(
   );
 }
 
-/** Returns the members that have the volume mounted in Docker and will not be stopped. */
+/** Returns the services and containers that have the volume mounted in Docker and will not be stopped. */
 function busyUsers({ Name }: VolumeJson, { old, stopping }: Context): string[] {
   return [...new Set(usersOf(Name, old.containers))].filter((name) => !stopping.has(name));
 }

@@ -68,8 +68,8 @@ function chosenMembers(
 }
 
 /**
- * Puts all members of a macvlan or ipvlan network into one group. If both engines used the network, they would assign
- * the same addresses on one LAN.
+ * Puts all services and containers on a macvlan or ipvlan network into one group. If both Docker and Shoal used the
+ * network, they would assign the same addresses on one LAN.
  */
 function withLans(member: Member, { networks }: DockerSnapshot): Member {
   const lans = networks
@@ -126,7 +126,7 @@ function chosenImages(
   });
 }
 
-/** Adds a problem to the member for each of its dependencies that cannot be migrated. */
+/** Adds a problem to the service or container for each of its dependencies that cannot be migrated. */
 function withCauses(member: Member, refused: readonly Item[]): Member {
   const needed = {
     network: member.networks,

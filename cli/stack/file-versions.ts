@@ -92,8 +92,8 @@ export async function matchingVersion(
 }
 
 /**
- * Returns the obsolete versions. These are all objects except `present` and except an object that has both the original
- * name and the desired content.
+ * Returns the obsolete versions of a secret or config. Every version is obsolete except the object whose ID is
+ * `present`, and an object that has both the original name and the desired content.
  */
 export function obsoleteVersions(
   { found, others }: FileVersion,

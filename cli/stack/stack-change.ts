@@ -242,7 +242,7 @@ async function withWantedImages(
         return isNamedSo ? withImage(spec, imageOf(now)) : spec;
       }
       const warn = (error: unknown) => {
-        // If the image name is new to the service, the daemon issues its own warning.
+        // If the service does not already use this image name, the daemon returns its own warning.
         if (!isNamedSo) return;
         warnings.push(
           `image ${image} could not be accessed on its registry: ${messageOf(error)}. The service keeps its current image, which may be outdated.`,

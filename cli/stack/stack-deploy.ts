@@ -36,7 +36,7 @@ export async function deploy(
     printLine(`${STEP_LABELS[step.kind][1]} ${step.name}`);
     try {
       const response = await applyStep(engine, step, false);
-      // Warnings about the compose file were printed before the deployment.
+      // Print only image warnings. Warnings about the Compose file were printed before the deployment.
       for (const warning of response?.Warnings ?? [])
         if (warning.startsWith('image ')) warn(warning);
     } catch (error) {

@@ -121,7 +121,7 @@ export function watchObjects(
   poll(round, signal, changes);
 }
 
-/** Follows the cluster's events, starting with those of the last hour. `tell` receives them newest first. */
+/** Follows the cluster's events, starting with those of the last hour. `onUpdate` receives them newest first. */
 export function watchEvents(
   onUpdate: (events: readonly EventRow[]) => void,
   signal: AbortSignal,
@@ -174,7 +174,7 @@ export function watchLogs(
     const query = 'follow=1&stdout=1&stderr=1&timestamps=1&details=1&tail=200';
     const { type, chunks } = await stream(`${path}/logs?${query}`, ended);
     const reader = new LogReader(type.includes('multiplexed'));
-    lines = []; // A reconnect sends the most recent lines again.
+    lines = []; // Clear the lines, because the server sends the most recent lines again after a reconnect.
     draw();
     for await (const chunk of chunks) {
       const fresh = reader.push(chunk).map((line) => ({ ...line, key: count++ }));

@@ -98,7 +98,8 @@ export function App() {
 
 function CreateButtons({ shared }: Readonly<{ shared: ViewContext }>) {
   const { session, navigate } = shared;
-  // If the user has a scope, check the permission with a service name inside that scope.
+  // If the user is restricted to certain name prefixes, check the create permission with a service name that has such a
+  // prefix.
   const [limit] = session.caller.scope;
   const name = limit?.prefixes[0] ?? '';
   const deniedReason = changeDeniedReason(session.caller, 'service', { name });

@@ -104,7 +104,7 @@ export function bytes(count: number): string {
     : `${Math.round(count / 2 ** 20)} MiB`;
 }
 
-/** A button that is disabled if `refusal` is set, and then shows the reason as a tooltip. */
+/** A button that is disabled if `deniedReason` is set, and then shows the reason as a tooltip. */
 export function ActionButton({
   label,
   deniedReason,

@@ -24,7 +24,7 @@ export type PasswordChange = Readonly<{ name: string; password: string; wanted: 
 /** The identity provider's sign-in page, to which the browser is redirected. */
 export type ProviderPage = Readonly<{
   url: string;
-  /** Store this value with `providerCookie` until the browser returns. */
+  /** Value that the `providerCookie` cookie must hold until the browser returns from the identity provider. */
   state: string;
 }>;
 

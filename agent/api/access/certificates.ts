@@ -5,7 +5,8 @@ import type { HostUsers } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 
 /**
  * Returns the caller for a client certificate with this name. If the cluster has no users, any certificate from the
- * trusted CA belongs to an administrator. Otherwise, throws ShoalError `permission-denied` if no user has the name.
+ * trusted CA belongs to an administrator. If the cluster has users and none of them has this name, throws ShoalError
+ * `permission-denied`.
  */
 export function callerWithCertificate(
   known: HostUsers | undefined,

@@ -4,7 +4,7 @@ import type { Log } from '../../../shared/log.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
 
 const INTERVAL_MS = 2_000;
-/** Bounds the size of the node object. The lowest ports are reported. */
+/** Maximum number of ports to report, which bounds the size of the node object. The lowest port numbers are kept. */
 const MAX_PORTS = 1_024;
 
 export type ListenerReportDeps = Readonly<{
@@ -22,8 +22,8 @@ export type ListenerReportDeps = Readonly<{
 }>;
 
 /**
- * Reports the host's listening ports whenever they change, so that managers can keep operators from publishing them.
- * Polls only while the cluster has users.
+ * Reports the host's listening ports to the managers whenever they change. The managers then stop users with the
+ * operator role from publishing those ports. Polls only while the cluster has users.
  */
 export async function reportListeners(
   deps: ListenerReportDeps,
@@ -37,7 +37,8 @@ export async function reportListeners(
       const hasUsers = deps.hasUsers();
       const current = hasUsers ? await deps.read() : [];
       const ports = current
-        // A UDP client looks like a server, but usually closes its socket before the next reading.
+        // A UDP client's socket looks like a listening socket but is usually short-lived. A UDP port is therefore
+        // reported only if the previous poll found it too.
         .filter((port) => !taskPorts.has(port) && (port.startsWith('tcp/') || previous.has(port)))
         .sort((a, b) => numberOf(a) - numberOf(b))
         .slice(0, MAX_PORTS);

@@ -19,8 +19,9 @@ export type OpenRequest = Readonly<{
 }>;
 
 /**
- * Authenticates a long-running request again every second, and disconnects the client if its credential is no longer valid or
- * has lost permissions. Managers close their own streams, but logs, events, execs and builds of a host never reach a manager.
+ * Authenticates a long-running request again every second, and disconnects the client if its credential is no longer
+ * valid or has lost permissions. Managers close revoked streams that they serve, but requests for a host's logs,
+ * events, execs and builds never reach a manager.
  */
 export function revalidate(clock: Clock, request: OpenRequest): void {
   const { caller, identify, signal, disconnect } = request;

@@ -16,7 +16,7 @@ const UNKNOWN = 2;
  */
 export function buildStatus(error: unknown): RpcStatus {
   const details = error instanceof BuildError ? sourceOf(error) : [];
-  // Clients prefix the message with the name of any code except UNKNOWN. Shoal's messages need no such prefix.
+  // Use the gRPC code UNKNOWN where possible. For any other code, clients put the code's name in front of the message.
   const code = isShoalError(error, 'cancelled') ? toStatus(error).code : UNKNOWN;
   return { code, message: buildkitMessage(error), details };
 }

@@ -31,7 +31,10 @@ import type { Session, Sessions } from './sessions.ts';
 import { WaitableMap } from './waitable-map.ts';
 
 const FRONTEND = 'dockerfile.v0';
-/** buildx names this frontend when `BUILDKIT_SYNTAX` is set. The option `source` has the image. */
+/**
+ * The frontend name that buildx sends when `BUILDKIT_SYNTAX` is set. The frontend option `source` then names the
+ * frontend's image.
+ */
 const GATEWAY_FRONTEND = 'gateway.v0';
 const CACHES: ReadonlySet<string> = new Set(['inline', 'registry', 'local']);
 const UNKNOWN = 2;
@@ -198,7 +201,7 @@ export class Builds {
   async return(ref: string, { result, error }: ReturnRequest, signal: AbortSignal): Promise<void> {
     const { returned } = await this.#builds.wait(ref, signal);
     if (error !== undefined && error.code !== 0) {
-      // The client's message already includes the name of the code.
+      // The message that the client sent already includes the name of the gRPC status code.
       returned.reject(new ClientFailure({ ...error, code: UNKNOWN }));
     } else returned.resolve(result);
   }
@@ -290,8 +293,8 @@ export class Builds {
   }
 
   /**
-   * Resolves a request without a frontend. Clients use such requests to pass an existing or empty result as a
-   * definition.
+   * Resolves a solve request that names no frontend. Clients send such a request to refer to an existing or empty build
+   * result through an LLB definition.
    */
   #known(definition: Definition | undefined): Result {
     if (definition === undefined || definition.ops.length === 0) return NO_RESULT;
@@ -317,7 +320,8 @@ export class Builds {
 
   async #export(build: Build, ids: readonly string[]): Promise<Exported> {
     const { request, signal, progress } = build;
-    // Pushes come last. Storing the image again would discard its registry digest, and the response must report that digest.
+    // Export the outputs that push to a registry last. Storing the image after a push would discard its registry
+    // digest, which the response must report.
     const wanted = build.outputs.toSorted((a, b) => Number(a.push) - Number(b.push));
     // An inline cache needs no export, because the image itself serves as the cache.
     const caches = (request.cache?.exports ?? []).filter(({ type }) => type !== 'inline');
@@ -379,7 +383,8 @@ function requestWarnings({ request, outputs }: Build): readonly string[] {
   const warnings = outputs.flatMap(({ ignored }) =>
     ignored.map((attribute) => `the output option ${attribute} is not supported and is ignored`),
   );
-  // buildx itself rejects a strict policy, because the capability is not advertised.
+  // buildx itself fails a build with a strict source policy, because Shoal does not advertise support for source
+  // policies. Other policies only cause a warning.
   if (request.sourcePolicySession !== '') {
     warnings.push('source policies are not supported: this build does not enforce its policy');
   }
@@ -414,7 +419,7 @@ function resultOf(ref: Ref): Result {
   return { result: { $case: 'ref', value: ref }, metadata: {} };
 }
 
-/** Older clients return plain ids; a list has one entry for each platform. */
+/** Returns the ids in a result, one for each platform. Older clients send plain ids instead of reference objects. */
 function refsOf(result: Result | undefined): readonly string[] {
   const given = result?.result;
   if (given === undefined) return [];

@@ -22,7 +22,8 @@ export function withCachedContexts(builder: Builder, contexts: CachedContexts): 
       const cacheBytes = all.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
       const diskFreeBytes = await contexts.diskFreeBytes();
       let excessBytes = cacheBytes - pruneTargetBytes(request, { cacheBytes, diskFreeBytes });
-      // Contexts are removed before steps, because sending a context again is cheaper than running a step.
+      // Remove cached contexts before cached build steps, because uploading a context again is cheaper than running a
+      // step again.
       const gone: CacheRecord[] = [];
       for (const record of kept.toSorted((a, b) => (a.lastUsedMs ?? 0) - (b.lastUsedMs ?? 0))) {
         if (excessBytes <= 0 || !isPrunable(record, request)) continue;

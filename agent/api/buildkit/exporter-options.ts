@@ -20,7 +20,10 @@ export type Output = Readonly<{
   rewritesTimes: boolean;
   /** The `source-date-epoch` attribute, in seconds. */
   epoch: string | undefined;
-  /** Whether exported files get a directory for each platform. By default, only if there are several. */
+  /**
+   * Whether exported files are placed in one directory per platform. By default, that happens only if the build has
+   * several platforms.
+   */
   splitsPlatforms: boolean | undefined;
   annotations: readonly Annotation[];
   /** Attributes that have no effect here, as `name=value`. The client receives a warning for each. */
@@ -36,7 +39,7 @@ const HINTS = new Set([
   ...['dest', 'context', 'mode', 'prefer-image-digest', 'unpack', 'dangling-name-prefix'],
   ...['buildinfo', 'buildinfo-attrs'],
 ]);
-/** Attributes whose value describes what the exporter does anyway. */
+/** Attribute values that request the exporter's default behavior, and so need no handling. */
 const DEFAULTS = new Set([
   ...['compression=gzip', 'force-compression=false', 'oci-mediatypes=true', 'oci-artifact=false'],
   ...['store=true', 'name-canonical=false', 'prefer-nondist-layers=false'],

@@ -153,7 +153,8 @@ function attestations(options: Options): FrontendOptions['attest'] {
     const given = text === undefined ? undefined : Object.fromEntries(list(text).map(pair));
     return given?.disabled === 'true' ? undefined : given;
   });
-  // Clients request inline-only provenance by default. It applies only if it would not change the image, so ignore it.
+  // Clients request inline-only provenance by default. That mode applies only where it would not change the image, so
+  // Shoal ignores the request.
   const asked = provenance?.['inline-only'] === 'true' ? undefined : provenance;
   if (sbom?.generator !== undefined) {
     throw notSupported('a custom SBOM generator: use --sbom=true for the built-in generator');

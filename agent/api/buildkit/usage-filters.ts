@@ -55,7 +55,7 @@ function conditionsOf(filter: string): Condition[] {
 function holds({ field, operator, value }: Condition, record: CacheRecord): boolean {
   const values = FIELDS[field]?.(record) ?? [];
   if (operator === '') return values.length > 0;
-  // `--filter shared=true` tests a field that has no value.
+  // Boolean fields such as `shared` are either present or absent, so `shared=true` tests whether the field is present.
   if (FLAGS.has(field)) return (values.length > 0 === (value !== 'false')) === (operator !== '!=');
   if (operator === '~=') return values.some((each) => each.includes(value));
   return values.includes(value) === (operator === '==');

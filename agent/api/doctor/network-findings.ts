@@ -4,7 +4,7 @@ import { ok, problem, warning } from './finding.ts';
 import type { Finding, NetworkCheck, TcpPath } from './types.ts';
 
 const VXLAN_OVERHEAD_BYTES = 50;
-/** Fewer lost segments, or a smaller share, also occur on a good link. */
+/** Minimum number and fraction of lost TCP segments for a warning. Smaller losses also occur on a healthy link. */
 const MIN_LOST_SEGMENTS = 3;
 const MIN_LOSS_RATIO = 0.005;
 

@@ -13,10 +13,11 @@ export function tcpPaths(listing: string, peers: readonly string[]): TcpPath[] {
     return {
       peer,
       roundTripMs: number(/\sminrtt:([\d.]+)/),
-      // A router that clamps the segment size hides the path MTU from TCP, but not from VXLAN.
+      // A router that clamps the TCP segment size prevents path MTU discovery, but VXLAN packets are still subject to
+      // the smaller MTU. Derive the MTU from the segment size too.
       mtu: Math.min(number(/\spmtu:(\d+)/), number(/\smss:(\d+)/) + headerBytes),
       sent: number(/\sdata_segs_out:(\d+)/),
-      // A duplicate that the peer reports was retransmitted but not lost.
+      // Do not count segments that the peer reported as duplicates (DSACK). They were retransmitted but not lost.
       lost: Math.max(0, number(/\sretrans:\d+\/(\d+)/) - number(/\sdsack_dups:(\d+)/)),
     };
   });

@@ -24,7 +24,10 @@ export type TcpPath = Readonly<{
 }>;
 
 export type NetworkCheck = Readonly<{
-  /** `router` is unrestricted forwarding that the settings ask for, and `open` is unrestricted forwarding otherwise. */
+  /**
+   * The IP forwarding state of each address family. `router` and `open` both mean unrestricted forwarding. The state is
+   * `router` if the daemon's settings request that, and `open` if they do not.
+   */
   forwarding: readonly Readonly<{
     family: 'ip' | 'ip6';
     state: 'unused' | 'disabled' | 'restricted' | 'router' | 'open';

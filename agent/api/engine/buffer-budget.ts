@@ -35,7 +35,8 @@ export class BufferBudget {
   }
 
   /**
-   * Closes connections until usage is within the limit. Skips the requesting allocation, whose size has its own limit.
+   * Closes connections until usage is within the limit. Never evicts the allocation that is growing, whose size is
+   * limited separately.
    */
   #evict(asking: object): void {
     for (const [key, { bytes, cut }] of this.#allocations) {

@@ -20,7 +20,7 @@ import { withDeadline } from './routes/common.ts';
 
 type Deps = Pick<EngineDeps, 'images' | 'membership' | 'clock' | 'log'>;
 type Resolved = Awaited<ReturnType<EngineDeps['images']['resolve']>>;
-/** `copy` is an image that a node pulled earlier. It may be outdated. */
+/** A failed image lookup. `copy` is an image with that name that a node pulled earlier, which may be outdated. */
 type Failure = Readonly<{ error: unknown; copy: FoundImage | undefined }>;
 type Lookup = Readonly<{ image: Resolved; isLocal?: boolean }> | Failure;
 type Request = Pick<Call, 'caller' | 'headers' | 'signal'>;
@@ -28,12 +28,15 @@ export type PinnedSpec = Readonly<{ spec: ServiceSpec; warnings: readonly string
 
 /** Time limit for the up to five requests that resolve a tag: challenge, token, HEAD, manifest and configuration. */
 const REGISTRY_MS = 20_000;
-/** Time limit if another node built or loaded an image with the name. Such a cluster may have no route to a registry. */
+/**
+ * Shorter time limit for the registry, used if another node has built or loaded an image with the same name. Such a
+ * cluster may have no route to a registry.
+ */
 const REGISTRY_BEFORE_LOCAL_MS = 3_000;
 
 /**
- * Resolves a name for the whole cluster. Throws if the registry fails and nodes have at most a pulled copy, because clients
- * take any result as current and only warn about an error.
+ * Resolves an image name to a digest for the whole cluster. If the registry lookup fails, this throws even if a node
+ * pulled the tag earlier. Clients treat any returned digest as current, whereas they only print a warning for an error.
  */
 export async function resolveImage(deps: Deps, name: string, call: Request): Promise<Resolved> {
   const lookup = await lookUp(
@@ -44,13 +47,14 @@ export async function resolveImage(deps: Deps, name: string, call: Request): Pro
   );
   if ('image' in lookup) {
     if (!lookup.isLocal || !comparesImages(call) || name.includes('@')) return lookup.image;
-    // As with dockerd, the client then sends the bare tag, and reads the same tag back.
+    // Fail as dockerd does for a local image. The client then sends the tag without a digest, and later reads the same
+    // tag back.
     throw new ShoalError(
       'not-found',
       `image ${name} was built or loaded in the cluster, not pulled from a registry`,
     );
   }
-  // A copy of a digest cannot be outdated.
+  // An image that is referenced by digest cannot be outdated, so a copy that a node pulled earlier is safe to use.
   if (lookup.copy !== undefined && digestOfName(name) !== undefined) return resolved(lookup.copy);
   throw lookup.error;
 }
@@ -156,11 +160,13 @@ async function isImageId({ images }: Deps, name: string): Promise<boolean> {
 }
 
 /**
- * Reports whether an update with an unchanged tag must keep the running image. That applies if the update scales the service,
- * or if the client reads the image without a digest and therefore sends the bare tag back with any change.
+ * Reports whether an update with an unchanged tag must keep the image that the tasks run. That is the case if the
+ * update scales the service. It is also the case if the client is shown the image without a digest, because it then
+ * sends the plain tag back with every update.
  */
 function keepsTasks(before: ServiceSpec, after: ServiceSpec, call: Request): boolean {
-  // Clients name networks that are stored by id, and add platforms when they resolve a tag.
+  // Ignore network targets and placement. Clients send network names where the stored spec has ids, and they add
+  // placement platforms when they resolve a tag.
   const comparable = ({ task }: ServiceSpec) =>
     task && {
       ...shownTaskSpec(task),
@@ -180,7 +186,10 @@ function taskCount({ mode }: ServiceSpec): number | undefined {
   return mode?.$case === 'replicated' ? mode.value.replicas : undefined;
 }
 
-/** Also keeps the platforms that a client recorded with the digest, because dropping them would replace the tasks. */
+/**
+ * Returns `spec` with the image of `before`. It also keeps the placement platforms that a client recorded with the
+ * digest, because dropping them would replace the tasks.
+ */
 function withImageOf(before: ServiceSpec, spec: ServiceSpec): ServiceSpec {
   const kept = withImage(spec, before.task?.container?.image ?? '');
   const platforms = before.task?.placement?.platforms ?? [];

@@ -44,7 +44,9 @@ export async function untilCondition(
         exitCode = end.exitCode;
         if (condition === 'next-exit') done.resolve(exitCode);
       },
-      () => undefined, // The wait was aborted, or the container was removed without running, which `destroy` reports.
+      // Either the wait was aborted, or the container was removed without running. The `destroy` event handles the
+      // removal.
+      () => undefined,
     );
   }
   const onAbort = () => done.reject(signal.reason);

@@ -120,7 +120,8 @@ function withRpcErrors(client: ControlClient, by: Reads | undefined): ControlCli
     nodeLoads: (signal) => client.nodeLoads(signal).catch(raise),
     issueServerCertificate: (csrPem, names) =>
       client.issueServerCertificate(csrPem, names).catch(raise),
-    // These errors concern a single host, so they keep the local format without the `rpc error` prefix.
+    // Errors of these two calls concern a single host, so they keep the format of local errors, without the `rpc error`
+    // prefix.
     findTaskContainer: (request, signal) => client.findTaskContainer(request, signal),
     findVolumeHost: (request, signal) => client.findVolumeHost(request, signal),
     unlockKey: (signal) => client.unlockKey(signal).catch(raise),

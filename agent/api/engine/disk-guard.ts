@@ -9,9 +9,9 @@ type Deps = Readonly<{ disk: Pick<DiskMonitor, 'ensureHeadroom' | 'explained'>; 
 /** Requests that stop workloads or free space. They are allowed to use the disk reserve. */
 const FREES_SPACE =
   /^DELETE |^POST .*\/(prune|stop|kill)$|^POST \/(services|nodes)\/\{id\}\/update$/;
-/** Requests that a manager with a full disk rejects without any effect. */
+/** Requests that are safe to retry, because a manager with a full disk rejects them without any effect. */
 const REPEATABLE = /^(DELETE|POST) \/(services|nodes)\/\{id\}(\/update)?$/;
-/** Raft notices free space within about a second. */
+/** Delay between retries. The manager's Raft node notices freed disk space within about a second. */
 const RETRY_MS = 1_000;
 const MAX_RETRIES = 3;
 

@@ -6,8 +6,8 @@ import { ShoalError } from '../../../shared/errors.ts';
 const HOST: AccessObject = { kind: 'host', name: '', labels: {} };
 
 /**
- * Routes that need no access to this host, because they are harmless or are cluster calls that the managers authorize.
- * Every other route requires permission to use hosts, so a new route is restricted by default.
+ * Routes that need no permission to use this host, because they are harmless or are cluster calls that the managers
+ * authorize. Every other route requires that permission, so a new route is restricted by default.
  */
 export const UNRESTRICTED_ROUTES: ReadonlySet<string> = new Set([
   'GET /_ping',
@@ -63,7 +63,7 @@ export const UNRESTRICTED_ROUTES: ReadonlySet<string> = new Set([
     `POST /${files}/{id}/update`,
     `DELETE /${files}/{id}`,
   ]),
-  // These routes are open for cluster networks only. The handlers check `usesHosts` for host-local networks.
+  // These routes are unrestricted only for cluster networks. The handlers check `usesHosts` for host-local networks.
   'GET /networks',
   'POST /networks/create',
   'GET /networks/{id}',
@@ -73,7 +73,7 @@ export const UNRESTRICTED_ROUTES: ReadonlySet<string> = new Set([
   'GET /plugins/{name*}/json',
 ]);
 
-/** Routes that make this host query a registry. Operators need them to deploy a service. */
+/** Routes that make this host query a registry. Users with the operator role need them to deploy a service. */
 const REGISTRY_ROUTES: ReadonlySet<string> = new Set([
   'GET /distribution/{name*}/json',
   'POST /auth',

@@ -10,19 +10,22 @@ export function comparesImages({ headers }: Pick<Call, 'headers'>): boolean {
   return headers['user-agent']?.startsWith('Go-http-client/') ?? false;
 }
 
-/** Records the name that the client sent, if `pinned` has another one. */
+/** Records the image name that the client sent in a service label, if the pinned spec has a different image name. */
 export function withRequestedImage(pinned: ServiceSpec, requested: string): ServiceSpec {
   if (pinned.task?.container?.image === requested) return pinned;
   return { ...pinned, labels: { ...pinned.labels, [REQUESTED_IMAGE_LABEL]: requested } };
 }
 
-/** Returns the recorded name, unless another client has changed the image since. */
+/** Returns the image name that the client originally sent, unless another client has changed the image since. */
 export function requestedImage({ labels, task }: ServiceSpec): string | undefined {
   const name = labels[REQUESTED_IMAGE_LABEL];
   return name && task?.container?.image.startsWith(`${withTag(name)}@`) ? name : undefined;
 }
 
-/** Returns the service with the recorded name in place of the pinned image and of the label. */
+/**
+ * Returns the service with the image name that the client originally sent instead of the digest-pinned name. Also
+ * removes the label that records that name.
+ */
 export function asRequested(service: Service): Service {
   const { spec } = service;
   if (spec?.task?.container === undefined || spec.labels[REQUESTED_IMAGE_LABEL] === undefined)

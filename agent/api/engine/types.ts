@@ -162,7 +162,7 @@ export interface ControlClient {
   create(object: StoreObject, signal?: AbortSignal): Promise<StoreObject>;
   update(request: UpdateRequest, signal?: AbortSignal): Promise<StoreObject>;
   remove(kind: ObjectKind, id: string, force: boolean, signal?: AbortSignal): Promise<void>;
-  /** Does not report the index of the read. */
+  /** Returns the cluster object. Unlike other reads, it does not report its store index to `reads`. */
   getCluster(signal?: AbortSignal, reads?: Pick<Reads, 'stale'>): Promise<ClusterInfo>;
   updateCluster(request: UpdateClusterRequest, signal?: AbortSignal): Promise<ClusterInfo>;
   /**

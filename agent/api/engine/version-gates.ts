@@ -6,8 +6,9 @@ import { HttpError } from '../http/http.ts';
 import type { ControlClient } from './types.ts';
 
 /**
- * Rejects a write that turns on or reconfigures a feature which a node lacks. A current leader does the same, but an
- * older leader would accept the write and then drop or ignore the settings. Other writes cause no additional request.
+ * Rejects a write that turns on or reconfigures a feature that some node's version lacks. A leader of the current
+ * version rejects such a write too, but an older leader would accept it and then drop or ignore the settings. Writes
+ * that use no such feature cause no additional request.
  */
 export async function checkVersionGates<K extends keyof Subjects>(
   control: Pick<ControlClient, 'list'>,

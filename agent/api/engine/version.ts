@@ -8,14 +8,17 @@ export const MIN_API_VERSION = `1.${MIN_MINOR}`;
 export const ENGINE_VERSION = '28.5.2';
 
 /**
- * Reports whether the response leaves out a field that Docker removed in API 1.`minor`. A request without a version keeps such
- * fields, so that scripts that read them do not break.
+ * Reports whether the response must omit a field that Docker removed in API 1.`minor`. A request without an API version
+ * in the path keeps such fields, so that scripts that read them do not break.
  */
 export function removedIn(call: Pick<Call, 'api' | 'hasVersion'>, minor: number): boolean {
   return call.hasVersion && call.api >= minor;
 }
 
-/** Splits `/v1.41/containers/json`. A path without a version uses the newest. Throws HttpError 400. */
+/**
+ * Splits a path such as `/v1.41/containers/json` into the API version and the rest. A path without a version uses the
+ * newest version. Throws HttpError 400.
+ */
 export function splitVersion(path: string): { api: number; path: string } {
   const match = /^\/v(\d+)\.(\d+)(\/.*)$/.exec(path);
   if (match === null) return { api: MAX_MINOR, path };

@@ -119,7 +119,8 @@ const CODES: Readonly<Record<ErrorCode, Readonly<{ status: number; rpc: string }
   'not-found': { status: 404, rpc: 'NotFound' },
   'already-exists': { status: 409, rpc: 'AlreadyExists' },
   'failed-precondition': { status: 400, rpc: 'FailedPrecondition' },
-  // Swarm has no dedicated code for this error. Clients match on the message to decide whether to re-read and retry.
+  // Swarm has no dedicated status code for a version conflict. Clients match on the message to decide whether to read
+  // the object again and retry.
   'out-of-sequence': { status: 500, rpc: 'Unknown' },
   'permission-denied': { status: 403, rpc: 'PermissionDenied' },
   unauthenticated: { status: 401, rpc: 'Unauthenticated' },

@@ -119,7 +119,7 @@ function withoutPlace(
   error: unknown,
 ): undefined {
   if (isShoalError(error, 'not-found')) return;
-  // A manager left running by an older shoald does not support this call.
+  // A manager process from an older release can still be running after an upgrade, and does not support this call.
   const isOld = isShoalError(error, 'unimplemented');
   const isNeeded = here === undefined && action !== '';
   if (!isOld && (isNeeded || isShoalError(error, 'permission-denied'))) throw error;
@@ -130,7 +130,7 @@ function withoutPlace(
   });
 }
 
-/** The newest API version that every release accepts. The relayed routes have not changed since. */
+/** The newest API version that every Shoal release accepts. The relayed routes have not changed since that version. */
 const RELAYED_API = 48;
 
 /** Converts a call to the form that is sent to another host. */

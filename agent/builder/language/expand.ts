@@ -24,7 +24,10 @@ const MAX_DEPTH = 50;
  * memory.
  */
 const MAX_CHARACTERS = 1024 ** 2;
-/** Matching a pattern takes up to its length times the value's length. */
+/**
+ * Maximum number of character comparisons for pattern matching. One match can take the pattern's length times the
+ * value's length.
+ */
 const MAX_COMPARISONS = 32_000_000;
 /** Maximum number of input characters quoted in an error message. */
 const MAX_QUOTED_CHARS = 200;

@@ -90,8 +90,9 @@ export function readSource(file: Readonly<{ name: string; content: Uint8Array }>
 }
 
 /**
- * Decodes a file leniently, because other builders do not validate the encoding. Comments in a legacy code page and
- * control characters that color an `echo` are harmless. Returns undefined if an instruction contains invalid UTF-8.
+ * Decodes a Dockerfile leniently, because other builders do not validate the encoding. It tolerates comments in a
+ * legacy code page, and control characters such as ANSI color codes in an `echo` command. Returns undefined if an
+ * instruction contains invalid UTF-8.
  */
 function decodeLeniently(bytes: Uint8Array): string | undefined {
   if (bytes.includes(0)) return undefined;

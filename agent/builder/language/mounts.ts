@@ -87,7 +87,7 @@ const ALL: readonly Kind[] = ['bind', 'cache', 'tmpfs', 'secret', 'ssh'];
 const CLIENTS: readonly Kind[] = ['secret', 'ssh'];
 const OWNED: readonly Kind[] = ['cache', ...CLIENTS];
 
-/** The mount types that accept each key. Keys that other builders ignore are accepted too. */
+/** The mount types that accept each key. A type also accepts the keys that other builders ignore for that type. */
 const KEYS: Readonly<Record<string, readonly Kind[]>> = {
   type: ALL,
   from: ['bind', 'cache', 'tmpfs', 'ssh'],

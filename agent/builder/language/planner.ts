@@ -121,8 +121,8 @@ export class Planner {
   }
 
   /**
-   * Returns the named context that the stage builds on, if any. A stage that is only used as a copy source needs no
-   * step, so it returns undefined.
+   * Returns the named context that the stage is based on, if the context must be copied into a layer. Returns undefined
+   * for a stage that is only used as a copy source, because such a stage needs no step.
    */
   #baseContextOf({ index, start, base, instructions }: Stage): ContextSource | undefined {
     if (start.kind !== 'context' || base !== undefined) return undefined;

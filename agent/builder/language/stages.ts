@@ -132,8 +132,8 @@ class Resolver {
   }
 
   /**
-   * Returns the properties of a stage's base. Finished builds come with the request, and the caller supplies images in
-   * `known`.
+   * Returns the properties of a stage's base, which is either a resolved image from the planner's inputs or a finished
+   * build from the request.
    */
   #base(start: Source): BaseImage | undefined {
     if (start.kind === 'image') return this.#inputs.images.get(imageKey(start));

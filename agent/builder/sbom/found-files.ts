@@ -1,8 +1,8 @@
 import type { FoundFile } from './types.ts';
 
 /**
- * Parses the output of the file tool's `find` command. Each record has a kind byte, the path, a NUL, the size, a NUL
- * and the content. The content is omitted if it is larger than `maxBytes`.
+ * Parses the output of `shoal-files find`, the helper binary that reads files from a mounted image. Each record has a
+ * kind byte, the path, a NUL, the size, a NUL and the content. The content is omitted if it is larger than `maxBytes`.
  */
 export async function* foundFiles(
   output: AsyncIterable<Uint8Array>,

@@ -8,7 +8,7 @@ export function npmLock(text: string): Package[] {
     return Object.entries(fieldsIn(lock.packages)).flatMap(([path, value]) => {
       const entry = fieldsIn(value);
       const marker = path.lastIndexOf('node_modules/');
-      // Entries outside node_modules and links are the project's own directories.
+      // Skip links and entries outside node_modules, which are the project's own directories.
       if (marker < 0 || entry.link === true) return [];
       return npmPackage(textIn(entry.name) ?? path.slice(marker + 13), entry);
     });

@@ -108,7 +108,7 @@ export class BuiltImage implements Built {
     });
   }
 
-  /** Returns the image id and chain ID. Call it after make(). */
+  /** Returns the image id and chain ID. Call it after writeImage(). */
   async unpacked(signal: AbortSignal): Promise<Readonly<{ id: string; chainId: string }>> {
     const { document, chainId } = await this.parts(signal);
     return { id: configOf(document).descriptor.digest, chainId };
@@ -311,7 +311,8 @@ export class BuiltImage implements Built {
     for (const { step, result } of this.#results()) {
       const layer = await this.#deps.layers.createClampedLayer(result, latestMs, signal);
       const planned = this.#plan.steps[step];
-      // The inputs of a step that mounts a stage include an id that changes between runs, so they are not reproducible.
+      // If a RUN step mounts another stage, its input digest includes an id that changes between runs. Omit the digest
+      // so that the image stays reproducible.
       const varies =
         planned?.work.kind === 'run' && needs(planned).some(({ kind }) => kind === 'step');
       dated.push({

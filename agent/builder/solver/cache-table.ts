@@ -19,8 +19,8 @@ export type CacheEntry = Readonly<{
   /** Undefined until the size has been measured. */
   sizeBytes?: number;
   /**
-   * Set once the step has been part of an image. `digest` refers to the uncompressed layer, and `snapshot` is then the
-   * chain ID.
+   * The step's layer, set once the step has been part of an image. `digest` refers to the uncompressed layer. The
+   * entry's `snapshot` is then the layer's chain ID.
    */
   layer?: Readonly<{ diffId: string; digest: string; sizeBytes: number; mediaType: string }>;
 }>;

@@ -2,8 +2,8 @@ import { record, text } from '../../image/manifest.ts';
 import type { ImportedStep } from './types.ts';
 
 /**
- * Field of the image configuration that lets other hosts use the image's layers as a cache. Its `from` is the number of
- * base image layers.
+ * Field of the image configuration that lets other hosts use the image's layers as a cache. The `from` property of its
+ * value is the number of base image layers.
  */
 const FIELD = 'shoal.build.steps';
 

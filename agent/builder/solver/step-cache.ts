@@ -38,7 +38,10 @@ export class StepCache {
   readonly #table = new CacheTable();
   /** The ids of the files that each open build needs. */
   readonly #needed = new Map<object, Set<string>>();
-  /** Blobs held for running builds, which are manifests of source images and layers that belong to no step. */
+  /**
+   * Blobs that are protected from garbage collection for running builds. They are the manifests of source images, and
+   * layers that belong to no step.
+   */
   readonly #blobs = new Set<string>();
   /** Keys whose last-used time has not been written to disk yet. */
   readonly #used = new Set<string>();

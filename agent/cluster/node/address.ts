@@ -43,7 +43,7 @@ export function currentAdvertiseAddress(
   flag: string,
   interfaces: readonly InterfaceAddress[],
 ): string {
-  if (found === undefined) return recorded; // The record is from a version that did not store this.
+  if (found === undefined) return recorded; // Older versions did not record how the address was chosen.
   if (flag !== '' && flag !== found.flag) return resolveAdvertised(flag, interfaces);
   const way = found.asked || flag;
   const isNamed = way !== '' && !interfaces.some(({ name }) => name === way);

@@ -51,7 +51,7 @@ export type ClusterMemberDeps = Readonly<{
   createManager(): LocalManager;
   /** Deletes the manager's data on disk. */
   clearManager(): Promise<void>;
-  /** The session target of the manager that `createManager` creates. */
+  /** The address at which the agent opens a session to the manager that `createManager` creates. */
   localTarget: string;
   identity: IdentityHolder;
   session: Session & { start(): void };
@@ -65,7 +65,7 @@ export type ClusterMemberDeps = Readonly<{
   /** Reports changes of this host's volume drivers, routes, disk pressure and listening ports to the managers, until the signal aborts. */
   followHost(signal: AbortSignal): Promise<void>;
   inbound: Pick<InboundMonitor, 'problem' | 'checked' | 'check' | 'run'>;
-  /** Samples the load of tasks and reports held connections to services without tasks. */
+  /** Samples the load of tasks, and reports connection attempts to services that are scaled to zero. */
   signals: { refresh(): void; close(): Promise<void> };
   certificates: Pick<CertificateRenewer, 'update' | 'refused' | 'run'>;
   /** Encrypts the TLS key on disk with `key`, or decrypts it if `key` is undefined. */
@@ -147,9 +147,9 @@ export class ClusterMember implements Member {
   async start(): Promise<void> {
     const { session, tasks, dataPlane, certificates, signals, identity, log } = this.#deps;
     if (this.#record.role === 'manager') {
-      // A worker certificate means that the leader has removed this node from the Raft group, and that shoald exited
-      // before it stopped the manager. If restarted, that manager could never rejoin, and the session would wait for
-      // it.
+      // If the record says manager but the certificate says worker, the leader has removed this node from the Raft
+      // group and shoald exited before it stopped the manager. Do not restart that manager. It could never rejoin, and
+      // the session would wait for it.
       if (identity.current().holder.role === 'manager') this.#runManager();
       else await this.#retireManager();
     }
@@ -251,8 +251,8 @@ export class ClusterMember implements Member {
 
   async resign(signal: AbortSignal): Promise<void> {
     if (this.#manager === undefined) return;
-    // Say goodbye first, while the session's manager is still a member. The node is then marked as down immediately
-    // instead of after a timeout.
+    // Notify the managers of the leave first, while the session's manager is still a Raft member. The node is then
+    // marked as down immediately instead of after a timeout.
     await this.#deps.session.goodbye('leaving the cluster');
     await this.#manager.resign(signal);
   }

@@ -5,7 +5,10 @@ import type { Log } from '../../../shared/log.ts';
 import { joinHostPort } from '../../../shared/model/network/host-port.ts';
 
 export type InboundDeps = Readonly<{
-  /** This node's advertised address and the port that every node listens on. Undefined if it does not listen. */
+  /**
+   * This node's advertised address and the port that every node listens on. Undefined if this node does not listen on
+   * that port.
+   */
   own: InboundCheck | undefined;
   /** Asks a manager on another host to connect to this node. Resolves to undefined if no manager can do that. */
   ask: (own: InboundCheck, signal: AbortSignal) => Promise<boolean | undefined>;

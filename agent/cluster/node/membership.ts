@@ -259,8 +259,8 @@ export class NodeMembership implements Membership {
   }
 
   /**
-   * Cleans up as for a leave after the cluster has removed this node. Does nothing during another operation, because
-   * the session reports the removal again on each attempt.
+   * Called when the cluster has removed this node. Performs the same cleanup as leaving the cluster. Does nothing while
+   * another membership operation runs, because the session reports the removal again on each connection attempt.
    */
   async onRemoved(): Promise<void> {
     const member = this.#member;

@@ -23,8 +23,8 @@ export type NodeRecord = Readonly<{
   listenAddress: string;
   advertiseAddress: string;
   /**
-   * The requested address and the daemon's flag at the time `advertiseAddress` was chosen. Each is empty if it was not
-   * set.
+   * The requested address and the daemon's `--advertise-address` flag at the time `advertiseAddress` was chosen. Each
+   * is empty if it was not set.
    */
   advertise?: Readonly<{ asked: string; flag: string }>;
   /** The IP address at which this node receives VXLAN packets. */

@@ -54,7 +54,8 @@ export function renewalReason(
   { signingRootPem, certificateValidityMs }: CertificateRequirements,
 ): 'root' | 'life' | undefined {
   if (signingRootPem !== '' && !isIssuedBy(signingRootPem)) return 'root';
-  // Only a lifetime that is too long needs action. A short one is extended by the next regular renewal.
+  // Renew early only if the certificate's lifetime is longer than the cluster allows. A shorter lifetime is extended by
+  // the next regular renewal.
   const livesMs = life.notAfterMs - life.notBeforeMs - BACKDATE_MS;
   const isTooLong =
     certificateValidityMs > 0 && livesMs > certificateValidityMs + LIFE_TOLERANCE_MS;

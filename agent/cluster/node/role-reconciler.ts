@@ -26,7 +26,8 @@ export type RoleReconcilerDeps = Readonly<{
   log: Log;
 }>;
 
-// Retry delays like those of Swarm's agents for a requested renewal, but with a shorter first delay.
+// Retry delays for a certificate renewal after a role change. They match those of Swarm's agents, except for a shorter
+// first delay.
 const RETRY = { firstMs: 500, lastMs: 10_000 };
 
 /** Applies the role changes that sessions report for this node. Tasks keep running during a change. */
@@ -84,7 +85,8 @@ export class RoleReconciler {
         case 'renew': {
           const fresh = await renew(signal);
           identity.replace(fresh);
-          if (fresh.holder.role === certificate) return; // The leader overrules the manager that reported the change.
+          // The leader issued a certificate with the old role, so the manager that reported the change had stale state.
+          if (fresh.holder.role === certificate) return;
           log.info('node role changed', { role: fresh.holder.role });
           break;
         }

@@ -31,25 +31,29 @@ export type OpenSessionDeps = Readonly<{
 
 const WELCOME_TIMEOUT_MS = 2_000;
 /**
- * Number of failed rounds after which the welcome timeout grows. Without a longer timeout, overloaded managers would
- * never complete a session. The first rounds use the short timeout, so that a powered-off manager does not delay trying
- * the next one.
+ * Number of failed rounds over all managers after which the timeout for a manager's welcome message grows. Without a
+ * longer timeout, overloaded managers would never complete a session. The first rounds use the short timeout, so that a
+ * powered-off manager does not delay trying the next one.
  */
 const ROUNDS_BEFORE_LONGER_TIMEOUT = 3;
 const MAX_WELCOME_MS = 5_000;
 /**
- * Number of silent heartbeat periods after which the manager is considered dead. Managers answer every heartbeat. With
- * two periods, the node can reach another manager before the third ends and it is marked as down. A manager that has
- * answered late before gets up to twice as long, and the leader grants nodes the same extension.
+ * Number of heartbeat periods without a message after which the manager is considered dead. Managers answer every
+ * heartbeat. The leader marks a node as down after three periods, so a limit of two leaves time to reach another
+ * manager. If the manager has answered late before, the timeout is extended up to twofold, and the leader grants nodes
+ * the same extension.
  */
 const SILENT_PERIODS = 2;
 /** Minimum silence timeout, so that a busy manager does not look dead when the heartbeat period is very short. */
 const MIN_SILENT_MS = 1_500;
-/** On a slow link, the agent waits for this many retransmissions. After more losses, a new connection is faster. */
+/**
+ * Number of TCP retransmissions that the agent waits for on a slow link. After more packet losses, opening a new
+ * connection is faster.
+ */
 const TOLERATED_LOSSES = 2;
 /**
- * Delay before an applied network revision is reported. It does not wait for the next heartbeat, because rolling
- * updates depend on it.
+ * Delay before the agent reports that it has applied a network revision. The report does not wait for the next regular
+ * heartbeat, because rolling updates depend on it.
  */
 const APPLIED_SOON_MS = 50;
 

@@ -1,7 +1,7 @@
 import type { TaskStatusReport } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import type { TaskStatusChange } from '../../../shared/gen/shoal/v1/store.ts';
 
-const MAX_BATCH = 1024; // The same as Swarm's agents.
+const MAX_BATCH = 1024; // The same batch size as in Swarm's agents.
 
 /**
  * Queues task statuses for the managers and keeps only the latest one per task. One batch is in flight at a time. It is

@@ -1,8 +1,8 @@
 import type { Knock, TaskSamples } from '../../../shared/gen/shoal/v1/autoscale.ts';
 
 /**
- * Merges two unsent messages. It keeps only the later samples, because samples go stale, and it sums the held
- * connection counts of both.
+ * Merges two unsent sample messages. It keeps only the later message's load samples, because samples go stale. It sums
+ * both messages' counts of connection attempts to services that are scaled to zero.
  */
 export function newest(earlier: TaskSamples | undefined, later: TaskSamples): TaskSamples {
   if (earlier === undefined) return later;

@@ -28,8 +28,8 @@ export type SessionDeps = OpenSessionDeps &
 // Like Swarm's agents, back off from 100 ms to 8 s. The delay applies only after all managers have been tried.
 const BACKOFF = { firstMs: 100, lastMs: 8_000 };
 /**
- * Maximum backoff on a host with its own manager. That manager is starting, and it needs no protection from a reconnect
- * storm.
+ * Maximum backoff on a host with its own manager. If that manager does not respond, it is starting, and a single local
+ * agent cannot overload it with reconnects.
  */
 const MAX_LOCAL_BACKOFF_MS = 200;
 /**
@@ -50,7 +50,7 @@ export class AgentSession implements Session {
   readonly #deps: SessionDeps;
   readonly #end = new AbortController();
   readonly #reports = new ReportQueue();
-  /** Outlives sessions, because a slow link also delays the next connection. */
+  /** The round-trip time estimate. It is kept across sessions, because a slow link also delays the next connection. */
   readonly #roundTrip = new RoundTrip();
   #description: NodeDescription;
   #applied = 0;
@@ -121,7 +121,7 @@ export class AgentSession implements Session {
   }
 
   async goodbye(reason: string): Promise<void> {
-    this.#isLeaving = true; // A new session would mark the node as ready again.
+    this.#isLeaving = true; // Stop reconnecting, because a new session would mark the node as ready again.
     const current = this.#current;
     if (current === undefined) return;
     const late = new AbortController();

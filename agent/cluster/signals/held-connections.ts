@@ -5,8 +5,8 @@ import type { Log } from '../../../shared/log.ts';
 import type { HeldConnections, TrafficMeter } from '../../network/model/types.ts';
 
 /**
- * A client retransmits its SYN after one second. The wake-up must be reported early in that second for a task to be
- * ready in time.
+ * Poll interval. A client retransmits its SYN after one second, so its connection attempt must be reported early in
+ * that second for a task to be ready for the retransmission.
  */
 const POLL_MS = 200;
 

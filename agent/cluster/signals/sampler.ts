@@ -71,7 +71,7 @@ export class Sampler {
     }
     this.#series.clear();
     this.#deps.reader.keepOnly(new Set());
-    // On shutdown, leave the kernel's counting rules in place.
+    // Remove the kernel rules that count requests, unless the daemon is shutting down.
     if (!signal.aborted) this.#count([]);
   }
 

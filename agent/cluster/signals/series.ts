@@ -12,7 +12,7 @@ export type Reading = Readonly<{
 export type Rates = Omit<TaskSample, 'taskId' | 'serviceId'>;
 
 const NS_PER_MS = 1e6;
-/** Decay factor per second for writes that have no matching write in the other direction. */
+/** Decay factor per second for client writes that have no matching write by the task, and vice versa. */
 const KEPT = 0.5;
 
 /** Converts the readings of one task to rates over the interval since the previous reading. */

@@ -18,8 +18,8 @@ export type AssignmentDiff = Readonly<{
 }>;
 
 /**
- * Keys that do not affect the network view. They are also not saved to disk, because secrets and configs are
- * confidential and sampling is pointless without a manager.
+ * Matches the keys of assignments that do not affect networking. These assignments are also not saved to disk, because
+ * secrets and configs are confidential and sampling is pointless without a manager.
  */
 const NOT_OF_NETWORKS = /^(secret|config|sampling)\//;
 
@@ -58,7 +58,8 @@ export class AssignmentSet {
         removedTasks.push(key.slice('task/'.length));
       }
     }
-    // The view includes the revision, so it changes even if none of its items did.
+    // The network view includes the revision number, so a new revision changes the view even if no network item
+    // changed.
     networkChanged ||= message.revision !== this.#revision;
     this.#revision = message.revision;
     return { tasks, removedTasks, networkChanged };
@@ -69,8 +70,8 @@ export class AssignmentSet {
   }
 
   /**
-   * Returns a description of the hosts that may still send the task new connections. It is empty unless they are slower
-   * than usual, and undefined if the task is not draining.
+   * Returns a description of the hosts that are unusually slow to stop sending the task new connections. Returns '' if
+   * the task is draining and no host is slow, and undefined if the task is not draining.
    */
   drainWaitsFor(taskId: string): string | undefined {
     const item = this.#items.get(`task/${taskId}`);

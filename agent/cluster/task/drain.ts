@@ -13,7 +13,7 @@ const MAX_UNREAD_MS = 2_000;
 const POLL_INTERVALS = { firstMs: 5, lastMs: 50 };
 
 export type DrainOptions = Readonly<{
-  /** Called with the hosts that are slower than usual to drain. */
+  /** Called with a description of the hosts that are unusually slow to stop sending the task new connections. */
   waits: (waitsFor: string) => void;
   /**
    * Waits until this host stops routing new connections to the task, which the managers may not track. Returns true if

@@ -21,8 +21,8 @@ export type HasUnread = (pid: number) => Promise<boolean>;
 const PUBLISHED_MS = 30_000;
 const EXPOSED_MS = 10_000;
 /**
- * Maximum wait if the task listens only on ports that the image does not expose. It may open those later, or be
- * configured differently.
+ * Maximum wait if the task listens only on ports that its image does not expose. The task may open the exposed ports
+ * later, or may be configured to use other ports.
  */
 const OTHER_PORT_MS = 5_000;
 /** Maximum wait if nothing indicates that the task will ever listen. */
@@ -41,7 +41,8 @@ const OWN_ADDRESS = /^(.{6}7F|0{24}01000000|0{16}FFFF0000.{6}7F)$/;
 
 /**
  * Returns the ports that a task should listen on. `exposed` uses the image format, "80/tcp" or "80". Returns undefined
- * if the check is meaningless, because the task shares the host's network with other listeners or is unreachable.
+ * if a port check is meaningless, either because the task shares the host's network with other listeners or because
+ * nothing can connect to the task.
  */
 export function expectedPorts(task: Task, exposed: readonly string[]): ExpectedPorts | undefined {
   if (usesHostNetwork(task)) return undefined;

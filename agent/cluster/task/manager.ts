@@ -65,8 +65,8 @@ export class TaskManager {
   #saving: Promise<void> = Promise.resolve();
   #synchronized = false;
   /**
-   * The network attachment tasks of standalone containers. They have no runner, because the code that creates the
-   * container requests them.
+   * The network attachment tasks of standalone containers. They have no `TaskRunner`, because the code that creates a
+   * standalone container manages its attachments.
    */
   #attachments = new Map<string, Task>();
 

@@ -202,7 +202,10 @@ function finish(...reports: Report[]): Transition {
   return to({ phase: 'detaching' }, ...reports);
 }
 
-/** An unhealthy task is drained only if a stop was requested, because the managers coordinate the drain. */
+/**
+ * Stops an unhealthy task. The task is drained first only if the managers requested the stop, because they coordinate
+ * the drain.
+ */
 function stopUnhealthy(pid: number, unhealthyOutput: string, isStopRequested: boolean): Transition {
   if (isStopRequested) return to({ phase: 'draining', pid, unhealthyOutput });
   return to({ phase: 'stopping', unhealthyOutput });

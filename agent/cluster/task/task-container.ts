@@ -203,7 +203,8 @@ export class TaskContainer {
     for (let failures = 1; ; failures += 1) {
       try {
         await removeWithVolumes(this.#deps, id);
-        // The container may have exited after the host networks adopted it but before this runner did.
+        // Detach explicitly. After a daemon restart, `HostNetworks` may have adopted the container's attachments
+        // although the container exited before this runner adopted it.
         await this.#deps.hostNetworks.detach(id);
         this.#deps.health.forget(id);
         return;

@@ -56,7 +56,8 @@ export class TaskProcess {
     this.#deps = deps;
     this.#options = options;
     this.#exit = this.#waitForExit().finally(() => this.#exited.abort());
-    // The operation that awaits the exit handles the rejection. There is none if the task has already failed.
+    // Prevent an unhandled rejection. Operations that await the exit receive the error, but nothing awaits it if the
+    // task has already failed.
     this.#exit.catch(() => undefined);
   }
 
@@ -99,11 +100,11 @@ export class TaskProcess {
         if (!healthy) return { kind: 'unhealthy', output };
         onProgress({ kind: 'healthy' });
       }
-      // No further verdict will come, so only an exit or a stop can end the race.
+      // No further health check result will arrive, so only an exit or a stop can end the race.
       return new Promise<never>(() => undefined);
     };
     const unhealthy = untilUnhealthy();
-    // The exit comes first, so that a process that has already exited is not drained or signalled.
+    // List the exit first in the race, so that a process that has already exited is not drained or signalled.
     return Promise.race<Result>([
       this.#exit.then((outcome) => ({ kind: 'exited', outcome })),
       aborted(stop).then(() => ({ kind: 'stop-requested' })),

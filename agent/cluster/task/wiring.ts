@@ -200,7 +200,7 @@ function joined(shared: TaskNetworking | undefined, own: HostNetworkStatus): Tas
     isIngress: false,
   }));
   if (shared !== undefined) return { ...shared, interfaces: [...shared.interfaces, ...added] };
-  // On a bridge with IPv6 each port is listed for both families.
+  // On a bridge with IPv6, each port is listed for both address families, so keep only one entry per port.
   const hostPorts = own.hostPorts.filter((_, index) => own.ports[index]?.hostAddress !== '::');
   return { ...own, hostPorts, interfaces: added };
 }
@@ -214,8 +214,9 @@ function isNodeLocalEnd({ endpointId }: ContainerEndpoint): boolean {
 }
 
 /**
- * Returns the interface name setting. `index` is the interface's position in a data plane namespace. If both arguments
- * are undefined, HostNetworks chooses the name.
+ * Returns the `interfaceName` setting of an attachment. It is the requested name, or else `eth` plus `index`, the
+ * interface's position in a namespace that the data plane owns. If both arguments are undefined, `HostNetworks` chooses
+ * the name.
  */
 function named(asked: string | undefined, index: number | undefined) {
   const interfaceName = asked ?? (index === undefined ? undefined : `eth${index}`);

@@ -4,12 +4,15 @@ import { syncDirectory } from '../../../shared/io/disk-sync.ts';
 import { removeTemporaryFiles } from '../../../shared/io/replace-file.ts';
 import type { Log } from '../../../shared/log.ts';
 
-/** Directories with state files that nothing else cleans. Those of containers and volumes are removed with their object. */
+/**
+ * Directories in which leftover temporary files must be removed at startup. Temporary files of a container or volume
+ * are deleted with that container or volume.
+ */
 const DIRECTORIES = ['.', 'certificates', 'containerd', 'signatures', 'tasks'];
 
 /**
- * Makes the state directory itself survive a power loss, and removes the writes that a crash interrupted. A failure is only logged,
- * because shoald must start on a read-only disk.
+ * Syncs the state directory's parent so that the directory survives a power loss, and removes temporary files left by a
+ * crash. A failure is only logged, because shoald must start on a read-only disk.
  */
 export async function prepareStateDirectory(stateDir: string, log: Log): Promise<void> {
   try {

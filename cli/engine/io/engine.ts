@@ -12,7 +12,10 @@ import {
 import { exactInteger, parseExactJson } from '../../../shared/json-integers.ts';
 import { imageOfCall } from '../registry-login.ts';
 
-/** The API version prefix for Shoal. Requests to other daemons omit the prefix, so they use their newest version. */
+/**
+ * The API version prefix for requests to Shoal. Requests to Docker daemons omit the prefix, so that they use the
+ * daemon's newest API version.
+ */
 const API = '/v1.44';
 const MULTIPLEXED_STREAM = 'application/vnd.docker.multiplexed-stream';
 
@@ -74,7 +77,10 @@ export class Engine {
     return (await this.#json('GET', `${path}${mark}${query}`)) as T;
   }
 
-  /** Reads an object that will be sent back. Integers beyond 2^53 stay exact, as values that only `JSON.stringify` can use. */
+  /**
+   * Reads an object that will be modified and sent back to the daemon. Integers beyond 2^53 are kept exact as opaque
+   * values, which can only be serialized with `JSON.stringify`.
+   */
   async getForUpdate<T>(path: string): Promise<T> {
     const text = await readAll(await this.#send('GET', path, {}, undefined));
     return parseExactJson(text, exactInteger) as T;
@@ -224,7 +230,7 @@ async function readAll(response: IncomingMessage): Promise<string> {
 function messageIn(text: string): string {
   try {
     const { message } = JSON.parse(text) as { message?: string };
-    // Strip the prefix, which exists only because Docker's clients match on it.
+    // Strip the `rpc error` prefix, which the daemon adds only because Docker's clients match on it.
     return (message ?? text).replace(/^rpc error: code = \w+ desc = /, '');
   } catch {
     // The body is not JSON, so use it as the message.

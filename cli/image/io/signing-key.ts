@@ -91,14 +91,16 @@ function parseEncryptedKey(body: string): EncryptedKey {
     throw new Error('unsupported encryption algorithm');
   const { N, r, p } = fields(params);
   const needsBytes = 128 * Number(N) * Number(r);
-  // Check the limit here. An error from OpenSSL's own check would be attributed to the next key that is read.
+  // Check the memory limit before calling scrypt. If OpenSSL's own check failed, its error would be reported for the
+  // next key that is read.
   if (!(needsBytes <= MAX_SCRYPT_BYTES / 2))
     throw new Error('the scrypt parameters require too much memory');
   const bytes = (value: unknown) => Buffer.from(String(value), 'base64');
   return {
     N: Number(N),
     r: Number(r),
-    p: Math.min(Number(p), 16), // p costs CPU time, which the memory limit does not bound.
+    // Cap scrypt's parallelization parameter `p`. It costs CPU time, which the memory limit does not bound.
+    p: Math.min(Number(p), 16),
     salt: bytes(salt),
     nonce: bytes(nonce),
     ciphertext: bytes(ciphertext),

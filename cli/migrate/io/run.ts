@@ -177,8 +177,8 @@ export class Migration {
         if (make.update === undefined) await verifyService(this.#engine, id, parked(make.body));
       });
       await each(volumes, (item) => this.#createVolume(item.job));
-      // A container holds its volumes from the moment it is created, and a volume in use cannot be filled. If there are
-      // volumes to copy, the containers are therefore created later.
+      // A container uses its volumes from the moment it is created, and files cannot be copied into a volume that is in
+      // use. If there are volumes to copy, the containers are therefore created later.
       if (volumes.length === 0) await createContainers();
       await each(services, async (item) => {
         const { stops, hosts } = item.job;
@@ -249,8 +249,8 @@ export class Migration {
   }
 
   /**
-   * Creates the volume with its labels before anything is stopped. A later run reads from the labels which containers
-   * were running.
+   * Creates the volume with its labels before anything is stopped. The labels record which containers were running, so
+   * that a later run of the migration can resume.
    */
   async #createVolume({ spec, replaces }: VolumeJob): Promise<void> {
     if (replaces) await this.#engine.remove(`/volumes/${encodeURIComponent(spec.Name)}`);

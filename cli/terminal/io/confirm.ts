@@ -11,7 +11,7 @@ export async function confirm(question: string, flag: string): Promise<boolean> 
   try {
     const answer = await new Promise<string>((resolve) => {
       lines.question(`${question} [y/N] `, resolve);
-      lines.once('close', () => resolve('')); // Ctrl-C, Ctrl-D
+      lines.once('close', () => resolve('')); // The input closes on Ctrl-C or Ctrl-D, which counts as an empty answer.
     });
     return /^y(es)?$/i.test(answer.trim());
   } finally {

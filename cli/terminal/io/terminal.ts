@@ -68,7 +68,7 @@ export async function attachStreams(
     if (isRaw) stdin.setRawMode(false);
     process.stdout.off('resize', resized);
     for (const name of SIGNALS) process.removeAllListeners(name);
-    stdin.destroy(); // Otherwise the CLI would wait for the end of input.
+    stdin.destroy(); // Close stdin. Otherwise the CLI would not exit until the end of its input.
   }
 }
 

@@ -21,8 +21,8 @@ const STOP_TIMEOUT_MS = 300_000;
 const POLL_MS = 500;
 const NOT_FOUND = 404;
 /**
- * Interval for renewing the hold on the tasks. A minute after the last renewal, the cluster resumes them on the source
- * node.
+ * Interval for renewing the hold that keeps the volume's tasks stopped. A minute after the last renewal, the cluster
+ * restarts them on the source node.
  */
 const RENEW_MS = 15_000;
 /** Number of nodes that are queried concurrently to find the volume. */
@@ -121,7 +121,8 @@ async function queryVolume(
   try {
     return { node, state: await engine.get<VolumeStateJson>(`${pathAt(node, volume)}/state`) };
   } catch (error) {
-    // A current node does not return 404 for a missing volume, so 404 means that it lacks this endpoint.
+    // This endpoint does not return 404 for a missing volume, so 404 means that the node runs an older version without
+    // the endpoint.
     const isOld = error instanceof EngineError && error.status === NOT_FOUND;
     if (isOld)
       return { node, error: 'the node runs Shoal 0.1.0, and moving volumes requires 0.2.0' };
@@ -177,7 +178,8 @@ async function whileHeld(
     await step('place', placed);
   } catch (error) {
     await step('release').catch(() => {
-      printNote('the stopped tasks will resume within a minute\n'); // The hold expires automatically.
+      // The hold that keeps the tasks stopped expires automatically.
+      printNote('the stopped tasks will resume within a minute\n');
     });
     if (isCopied && placed.length === 0) await engine.remove(pathAt(to, volume));
     throw error;

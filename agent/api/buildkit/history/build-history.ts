@@ -68,7 +68,7 @@ export class BuildHistory {
   readonly #active = new Map<string, BuildHistoryRecord>();
   #records: Map<string, BuildHistoryRecord> | undefined;
   readonly #listeners = new Set<Channel<BuildHistoryEvent>>();
-  /** Serializes operations. Each operation waits for the earlier ones. */
+  /** The most recent operation. Operations are serialized, so each one waits for the previous one. */
   #last: Promise<unknown> = Promise.resolve();
   #isClosed = false;
 

@@ -31,9 +31,9 @@ export class ContextCache {
   #number = 0;
 
   /**
-   * `root` must contain nothing else. `bootMarker` is a path on a tmpfs. Contexts are not synced, so after a power loss
-   * their files can be empty although the index lists them. If the marker is missing, the host has rebooted, and all
-   * contexts are discarded.
+   * `root` must contain only cached contexts. `bootMarker` is a path on a tmpfs, so a missing marker means that the
+   * host has rebooted. All contexts are then discarded, because they are not synced to disk and a power loss can leave
+   * their files empty.
    */
   constructor(root: string, clock: Clock, bootMarker?: string) {
     this.#bootMarker = bootMarker;
@@ -55,7 +55,8 @@ export class ContextCache {
     if (kept === undefined) await mkdir(path, { mode: 0o700 });
     else {
       idle.delete(kept.name);
-      // Rename it to a size of 0, so that it does not look complete if the daemon crashes during the build.
+      // Rename the directory so that its name records a size of 0. It then does not look complete if the daemon crashes
+      // during the build.
       await rename(join(this.#root, kept.name), path);
     }
     return path;

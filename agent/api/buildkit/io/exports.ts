@@ -84,7 +84,10 @@ export async function exportResult(
   }
 }
 
-/** Clients can use `digest` as the image id, so a stored image that is not pushed reports its id there. */
+/**
+ * Returns the exporter response for an image. Clients can use `digest` as the image id, so for an image that is stored
+ * but not pushed, `digest` is the image id.
+ */
 function imageResponse(imageId: string, digest: string, names: readonly string[]): Response {
   return {
     'containerimage.digest': digest,

@@ -32,7 +32,7 @@ export function gatewayService(builds: Builds, worker: WorkerRecord): readonly R
     );
   };
   return [
-    // Clients time out this call after 15 s, however busy the host is.
+    // Respond immediately. Clients time out a ping after 15 s, even if this host is busy.
     unary(LLBBridgeService.ping, async () => ({
       frontendCaps: GATEWAY_CAPABILITIES.map((id) => ({ id, enabled: true })),
       llbCaps: BUILDER_CAPABILITIES.map((id) => ({ id, enabled: true })),

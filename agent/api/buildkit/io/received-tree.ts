@@ -83,7 +83,9 @@ export class ReceivedTree {
     mkdirSync(this.#root, { recursive: true, mode: 0o755 });
     if (existsSync(this.#index)) {
       this.#old = new IndexReader(this.#index);
-      rmSync(this.#index); // The open reader still works, and a crash leaves the directory without an index.
+      // The open reader can still read the deleted index. If the daemon crashes, the missing index marks the directory
+      // as incomplete.
+      rmSync(this.#index);
     }
     this.#new = new IndexWriter(`${this.#index}.new`);
   }
@@ -146,7 +148,10 @@ export class ReceivedTree {
     this.#new.add(stat, kind === 'file');
   }
 
-  /** Returns the previous entry at this path. Removes earlier entries that the client no longer lists. */
+  /**
+   * Returns the entry that the previous transfer had at this path. Also removes the previous transfer's entries that
+   * sort before the path, because the client no longer lists them.
+   */
   #before(path: string): Stat | undefined {
     for (;;) {
       const stat = this.#old?.peek()?.stat;
@@ -191,8 +196,8 @@ export class ReceivedTree {
   }
 
   /**
-   * Returns the next file to request. Files that did not fit in memory wait until the listing, and thus the index, is
-   * complete.
+   * Returns the next file to request. Pending files that did not fit in memory are read back from the index, so they
+   * wait until the client's listing is complete.
    */
   #nextWanted(): Wanted | undefined {
     if (this.#wanted.length > 0 || this.#overflowStart === undefined || !this.#isListed) {

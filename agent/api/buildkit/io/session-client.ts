@@ -76,8 +76,9 @@ export class SessionClient implements ClientSecrets {
   }
 
   /**
-   * Returns the `registrytoken` of the client's configuration, which only FetchToken reveals. The request names no token
-   * server, so a client without such a token fails at once and contacts nothing.
+   * Returns the `registrytoken` value from the client's Docker configuration, which the client reveals only through the
+   * FetchToken call. The request names no token server, so a client without such a token returns an error immediately
+   * and makes no network request.
    */
   async #registryToken(host: string, signal: AbortSignal): Promise<RegistryAuth | undefined> {
     const request = FetchTokenRequest.encode({ host }).finish();
@@ -110,7 +111,8 @@ export class SessionClient implements ClientSecrets {
   async #openAgent(id: string, signal: AbortSignal): Promise<string | undefined> {
     const request = CheckAgentRequest.encode({ id }).finish();
     const answer = await this.#ask(CHECK_AGENT, request, signal).catch((error: unknown) => {
-      // buildx rejects an unknown agent without a specific status code.
+      // buildx rejects an unknown SSH agent id without a specific status code, so treat any error from the client as
+      // "no such agent".
       if (signal.aborted || this.#session.closed.aborted || !isShoalError(error)) throw error;
       return undefined;
     });

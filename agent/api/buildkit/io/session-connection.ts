@@ -169,6 +169,6 @@ function decoded(text: string): string {
   try {
     return decodeURIComponent(text);
   } catch {
-    return text; // An undecoded message is better than none.
+    return text; // If the message cannot be decoded, return it as it was received.
   }
 }

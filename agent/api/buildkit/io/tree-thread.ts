@@ -151,7 +151,7 @@ export class TreeThread {
       resourceLimits: { maxYoungGenerationSizeMb: 8 },
     });
     worker.on('message', (message: FromTreeThread) => this.#on(message));
-    // This must come after adding the listener, which would ref the worker again.
+    // Call unref() after adding the listener, because adding a listener refs the worker again.
     worker.unref();
     const end = (cause: unknown) => {
       if (this.#worker === worker) this.#worker = undefined;

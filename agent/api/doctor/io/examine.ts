@@ -66,7 +66,7 @@ export async function examineHost(deps: ExamineDeps, signal: AbortSignal): Promi
     clusterCheck(deps, objects, signal),
     attempt('cannot check the network', networkCheck(deps, objects, inbound)),
   ]);
-  // The inbound problem has a finding of its own.
+  // A failed inbound connection check is reported as a separate finding, so omit it from the membership warnings.
   const inboundProblem = await inbound;
   const { error, warnings: ofMembership } = deps.membership.localStatus();
   if (error !== undefined) failures.push(error);
@@ -92,7 +92,8 @@ async function clusterCheck(
   if (localState === 'locked' || own === undefined) {
     return { isLocked: true, managers: [], overlay: [], nodes: undefined };
   }
-  // Behind NAT a manager may be unable to reach its own advertised address, and it never needs to.
+  // Skip this host's own manager. Behind NAT, a manager may be unable to reach its own advertised address, and it never
+  // needs to.
   const addresses = remoteManagers
     .filter((manager) => manager.nodeId !== nodeId || isLocalAddress(manager.address))
     .map(({ address }) => address);
@@ -134,7 +135,7 @@ async function networkCheck(
     forwarding,
     dnsServers,
     hosts: [here, ...others.flatMap(({ description }) => description ?? [])],
-    // The ingress network hides no addresses from containers.
+    // Skip the ingress network. Containers can still reach external servers whose addresses are in its subnet.
     networks: (listed?.networks ?? deps.membership.networks())
       .filter(({ spec }) => !spec?.ingress)
       .map(({ spec, ipam }) => ({

@@ -34,7 +34,8 @@ async function reach(
       { signal, deadlineMs: TIMEOUT_MS },
     );
   try {
-    await ask(); // The first call also connects, which would distort the timing.
+    // The first call also opens the connection, which would distort the round-trip time, so it is not measured.
+    await ask();
     const sentAtMs = clock.monotonicMs();
     const { atMs } = await ask();
     const tookMs = clock.monotonicMs() - sentAtMs;

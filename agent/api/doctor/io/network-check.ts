@@ -8,12 +8,13 @@ import { isForwarding } from '../../../network/kernel/io/forwarding.ts';
 import { tcpPaths } from '../tcp-paths.ts';
 import type { NetworkCheck, TcpPath } from '../types.ts';
 
-/** Only these results mean that no response arrived. */
+/** The DNS error codes that mean that the server did not respond. Any other result proves that it is reachable. */
 const NO_RESPONSE = ['ETIMEOUT', 'ECONNREFUSED'];
 
 export function checkForwarding(settings: ForwardingSettings): Promise<NetworkCheck['forwarding']> {
   const stateOf = async (family: IptablesFamily) => {
-    // By default, forwarding is enabled with the first container.
+    // By default, Shoal enables IP forwarding when the first container starts, so forwarding can be off without being a
+    // problem.
     if (!(await isForwarding(family))) {
       return family === 'ip' && !settings.enable ? 'disabled' : 'unused';
     }
@@ -25,7 +26,10 @@ export function checkForwarding(settings: ForwardingSettings): Promise<NetworkCh
   );
 }
 
-/** Sends each server a query for a name that it does not have to forward. */
+/**
+ * Checks that each DNS server responds. It queries `localhost`, which a server can answer without contacting an
+ * upstream server.
+ */
 export function checkDnsServers(servers: readonly string[]): Promise<NetworkCheck['dnsServers']> {
   return Promise.all(
     servers.map(async (address) => {
@@ -43,7 +47,7 @@ export function checkDnsServers(servers: readonly string[]): Promise<NetworkChec
   );
 }
 
-/** Reads what the kernel has measured on this host's connections to the peers. It sends nothing. */
+/** Reads the kernel's statistics for this host's existing TCP connections to the peers. It sends no packets. */
 export async function measurePaths(peers: readonly string[]): Promise<TcpPath[]> {
   if (peers.length === 0) return [];
   return tcpPaths(await output('ss', ['-tinoH', 'state', 'established']), peers);

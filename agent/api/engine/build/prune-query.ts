@@ -19,7 +19,7 @@ export function parsePruneQuery(query: URLSearchParams, nowMs: number): PruneReq
   if (label.length > 0) return undefined;
   return {
     all: isTrue(query.get('all')),
-    // Older clients send only this limit, and call it `keep-storage`.
+    // Older clients send only the reserved space, in a parameter named `keep-storage`.
     ...bytesIn(query, query.has('reserved-space') ? 'reserved-space' : 'keep-storage', 'keepBytes'),
     ...bytesIn(query, 'max-used-space', 'mostBytes'),
     ...bytesIn(query, 'min-free-space', 'freeBytes'),

@@ -179,7 +179,7 @@ function isFailed({ error }: Vertex): boolean {
   return error !== undefined && !/^context cancell?ed$/.test(error);
 }
 
-/** `a1b2c3d4e5f6`, as `docker images` shows it. */
+/** Returns the 12-character id that `docker images` shows, such as `a1b2c3d4e5f6`. */
 function shortId(digest: string): string {
   return digest.replace(/^sha256:/, '').slice(0, 12);
 }

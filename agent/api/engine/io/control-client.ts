@@ -40,8 +40,9 @@ const MANAGER_UNAVAILABLE =
 export type ManagerControl = Readonly<{ by(caller: Caller): ControlClient; close(): void }>;
 
 /**
- * Returns a client factory for this host's manager, which listens on Unix sockets. Short calls use the link protocol,
- * and long-lived streams use gRPC. Connections are opened on first use and reopened after a failure.
+ * Returns a client factory for this host's manager, which listens on Unix sockets. Short calls use Shoal's lightweight
+ * RPC protocol (`shared/rpc/link-frames.ts`), and long-lived streams use gRPC. Connections are opened on first use and
+ * reopened after a failure.
  */
 export function managerControl(socketPath: string): ManagerControl {
   const link = new LinkClient(() => connect(linkPathOf(socketPath)), {
@@ -172,7 +173,7 @@ function controlClient(
         signal,
         metadata,
       });
-      // A manager that predates batching sends one line per message.
+      // A manager of an older version does not batch log lines, and sends one line per message.
       for await (const message of messages) yield message.batch?.messages ?? [message];
     },
   };

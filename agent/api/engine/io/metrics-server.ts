@@ -4,7 +4,7 @@ import type { Log } from '../../../../shared/log.ts';
 import type { TcpAddress } from '../../../settings/tcp-host.ts';
 import type { Dispatch } from '../dispatch.ts';
 
-// An import of node:http would cost 1 MiB. See `server.ts`.
+// An ESM import of node:http would cost 1 MiB of memory. See `server.ts`.
 const { createServer } = process.getBuiltinModule('node:http');
 
 const MAX_CONNECTIONS = 64;

@@ -21,8 +21,8 @@ export type KeeperOptions = Readonly<{
 }>;
 
 /**
- * Returns the descriptor of the listening socket at `path`, taking over the kept socket or creating one. Returns
- * undefined if the addon that takes over descriptors is unavailable.
+ * Returns the descriptor of the listening socket at `path`. It takes over the socket from the keeper process, or
+ * creates a new one. Returns undefined if the native addon that takes over descriptors is unavailable.
  */
 export async function openPersistentSocket(
   path: string,
@@ -45,8 +45,8 @@ export async function openPersistentSocket(
   try {
     await grantSocket(made);
     const [program, ...args] = options.place(['sh', '-c', KEEPER, path]);
-    // Rename before starting the keeper, which exits if the file is missing. Closing the server then unlinks only the
-    // old name.
+    // Rename the socket file before starting the keeper process, which exits if the file is missing. Closing the server
+    // then unlinks only the temporary name.
     await rename(made, path);
     const keeper = spawn(program, args, {
       detached: true,

@@ -25,18 +25,21 @@ import { readExactly, SocketInput } from './socket-input.ts';
 import { clientOf, openTcpListeners } from './tcp-listeners.ts';
 import { webSocketDuplex, webSocketHeaders } from './websocket.ts';
 
-// An ESM import of node:http evaluates all its exports, which loads fetch and WebSocket and costs 1 MiB.
+// An ESM import of node:http evaluates all its exports, which loads fetch and WebSocket and costs 1 MiB of memory.
 const { createServer, STATUS_CODES } = process.getBuiltinModule('node:http');
 
 export type EngineServerOptions = Readonly<{
   /** Path of the Unix socket, which is created with mode 0660. A stale socket from a dead daemon is replaced. */
   socketPath: string;
-  /** Descriptor of a second socket that is already listening (`persistent-socket.ts`). */
+  /**
+   * Descriptor of the socket that survives restarts of shoald, which is already listening. See `persistent-socket.ts`.
+   */
   keptSocket?: number | undefined;
   /** TCP addresses to serve in addition to the Unix socket. */
   tcpHosts?: readonly TcpHost[];
   /**
-   * Identifies clients that present a certificate. Without it, they are administrators like clients of the Unix socket.
+   * Identifies clients that present a certificate. If omitted, those clients are administrators, like clients of the
+   * Unix socket.
    */
   identify?: Identify;
   log: Log;
@@ -82,7 +85,10 @@ export class EngineServer {
   readonly #dispatch: Dispatch;
   readonly #options: EngineServerOptions;
   readonly #server: Server;
-  /** Like Node's HTTP server, it allows clients to half-close the connection. */
+  /**
+   * Server for the socket that survives restarts. Like Node's HTTP server, it allows clients to half-close the
+   * connection.
+   */
   readonly #persistent = createNetServer({ allowHalfOpen: true }, (socket) => this.accept(socket));
   #tcp: Awaited<ReturnType<typeof openTcpListeners>> | undefined;
   readonly #upgraded = new Set<NodeDuplex>();
@@ -366,7 +372,8 @@ export class EngineServer {
 
   #release(connection: PacedConnection): Socket {
     const socket = connection.release();
-    // The wrapper is destroyed with its socket, whose new owner reports the errors.
+    // Ignore errors on the wrapper. It is destroyed with its socket, and the HTTP/2 handler reports the socket's
+    // errors.
     connection.on('error', () => undefined);
     this.#upgraded.add(socket);
     socket.once('close', () => this.#upgraded.delete(socket));

@@ -50,7 +50,10 @@ const DEFAULT_TASK_HISTORY = 5;
 
 type CertExpiry = Pick<ClusterSpec, 'nodeCertExpiryNs' | 'longCertExpiryMs'>;
 
-/** In nanoseconds, a period of more than 104 days exceeds the safe integers. */
+/**
+ * Codec for the certificate lifetime. In nanoseconds, more than 104 days exceeds JavaScript's safe integer range, so
+ * longer lifetimes are stored in milliseconds.
+ */
 const certExpiry: Codec<CertExpiry> = {
   decode: (json, path) =>
     typeof json === 'bigint' && json > 0n && json < 2n ** 63n

@@ -11,7 +11,10 @@ import type { HostFacts } from '../types.ts';
 import { networkMode } from './container-networks.ts';
 import { portMapJson } from './ports.ts';
 
-/** Restores the digits of 64-bit integers in a stored `HostConfig`. */
+/**
+ * Codec that restores the exact values of 64-bit integers in a stored `HostConfig`, which JavaScript numbers would
+ * round.
+ */
 const exactHostConfig = withLargeIntegers<{ json: DockerJson }>({
   decode: (json) => ({ json: json as DockerJson }),
   encode: ({ json }) => json,
@@ -34,7 +37,7 @@ export function shownHostConfig(
   return {
     ...(exactHostConfig.encode({ json, largeIntegers: standalone?.largeIntegers }) as DockerJson),
     ConsoleSize: stored.consoleSize.length > 0 ? stored.consoleSize : [0, 0],
-    // On user-defined networks, links are listed with the endpoint.
+    // On user-defined networks, Docker lists links in the endpoint settings instead of in `HostConfig`.
     Links: hasLinks
       ? links.map(linkOf).map(([alias, target]) => `/${target}:/${config.name}/${alias}`)
       : null,
@@ -58,7 +61,7 @@ export function mountPointsJson({ mounts, standalone }: ContainerConfig) {
     const target = key(mount.target);
     const isDeclared = request === undefined || declared.has(target);
     if (mount.type === 'tmpfs' && !isDeclared) return [];
-    // Volumes that the request names are labelled as shared by default.
+    // Volumes that the create request lists get the mode `z` (shared SELinux label) by default.
     const isShared = mount.type === 'volume' && (isDeclared || modes.has(target));
     return mountPointJson(mount, modes.get(target) || (isShared ? 'z' : ''));
   });

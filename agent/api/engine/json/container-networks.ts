@@ -82,7 +82,8 @@ export function networksJson({ config, state }: Subject, api: number) {
         DNSNames: last === undefined ? null : dnsNames(config, last),
         ...requestedJson(standalone, name, last?.networkId ?? '', !hasRun),
       };
-      // Before API 1.45, which has `DNSNames` for it, the aliases include the short id and the host name.
+      // Before API 1.45, the aliases also include the container's short id and hostname. Later versions list them only
+      // in `DNSNames`.
       const more =
         api < 45 && shown.DNSNames !== null ? [config.id.slice(0, 12), config.hostname] : [];
       const Aliases =

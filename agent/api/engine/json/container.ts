@@ -164,7 +164,8 @@ export function containerJson(
     GraphDriver: { Name: 'overlayfs', Data: null },
     Mounts: mountPointsJson(config),
     Config: {
-      // Docker omits the default signal. Requests without a version have always received it.
+      // Docker omits the default stop signal. Requests without an API version in the path still receive it, as in
+      // earlier Shoal releases.
       ...(!version.hasVersion && { StopSignal: config.stopSignal }),
       ...(config.standalone?.config ?? taskConfigJson(config, image, health)),
       ...(macAddress && { MacAddress: macAddress }),

@@ -223,8 +223,8 @@ function allocatedOptions({ spec, vni }: Network): Record<string, string> {
 }
 
 /**
- * Returns a host-local network. With the `swarm` scope, which services reference, the id is the name and is thus the
- * same on every host.
+ * Returns the JSON of a host-local network. Services reference such a network with the `swarm` scope. In that scope the
+ * network's id is its name, so the id is the same on every host.
  */
 export function hostNetworkJson(
   network: HostNetwork,
@@ -232,8 +232,9 @@ export function hostNetworkJson(
   { hasVersion }: Pick<Call, 'hasVersion'>,
   scope: 'local' | 'swarm' = 'local',
 ) {
-  // Docker returns the pools as they were requested, and Terraform replaces a network whose pools differ.
-  // Requests without a version have always received the gateway.
+  // Docker returns the address pools as they were requested, and Terraform replaces a network whose pools differ, so
+  // omit a gateway that Shoal chose. Requests without an API version in the path still receive the gateway, as in
+  // earlier Shoal releases.
   const pools = network.pools.map((pool) =>
     ipamConfig.encode(pool.isGatewayChosen && hasVersion ? { ...pool, gateway: '' } : pool),
   );

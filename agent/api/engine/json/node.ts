@@ -77,7 +77,8 @@ export function nodeJson(node: Node, tls?: ClusterTls) {
     Status: {
       State: state.encode(node.status?.state ?? NodeState.UNKNOWN),
       ...(message && { Message: message }),
-      // Not in Docker's API. The state stays `ready`, because clients compare it with fixed values.
+      // Not in Docker's API. Disk pressure is a separate field and the node's state stays `ready`, because clients
+      // compare the state with fixed values.
       ...(pressure && { DiskPressure: true }),
       ...(description?.inboundProblem && { OutwardOnly: true }),
       Addr: node.status?.address ?? '',
@@ -93,9 +94,9 @@ export function nodeJson(node: Node, tls?: ClusterTls) {
 }
 
 /**
- * Returns a node's TLS information, which is empty if the node has not reported any. Values that match the cluster's
- * are copied from the cluster's, because the CLI compares the two to display "Ready" or "Needs Rotation" and to count
- * rotated nodes.
+ * Returns a node's TLS information, which is empty if the node has not reported any. If the node has the same
+ * certificates as the cluster, the cluster's values are returned verbatim. The CLI compares node and cluster values to
+ * display "Ready" or "Needs Rotation" and to count rotated nodes.
  *
  * After a rotation, a node that is down shows the cluster's values, which it receives when it returns. Rotation does
  * not wait for such a node, but `docker swarm ca --rotate` waits until every node shows these values.

@@ -25,7 +25,7 @@ export function shownSpec(spec: ServiceSpec): ServiceSpec {
   };
 }
 
-/** Returns the spec as a task shows it. Unlike a service, a task does not name its runtime. */
+/** Returns the task spec as task inspect shows it. Unlike the spec of a service, it omits the `Runtime` field. */
 export function shownTaskSpec(task: TaskSpec): TaskSpec {
   const { container, restart } = task;
   return {
@@ -44,7 +44,9 @@ export function shownTaskSpec(task: TaskSpec): TaskSpec {
   };
 }
 
-/** Returns the spec for `insertDefaults`, with the values that apply to the parts that it omits. */
+/**
+ * Returns the spec with default values for the fields that it omits, as the `insertDefaults` query parameter requests.
+ */
 export function withDefaults(spec: ServiceSpec): ServiceSpec {
   const task = spec.task ?? taskSpec.decode(undefined, '');
   const { container, restart } = task;

@@ -117,7 +117,7 @@ function memoryJson(stats: ContainerStats | undefined) {
   if (stats === undefined) return {};
   const counters = MEMORY_COUNTERS[stats.cgroupVersion].map((name) => {
     const value = stats.memoryStat.get(name) ?? 0;
-    // "No limit" is 2^63 less one page. JavaScript would print it with rounded digits.
+    // The kernel reports "no limit" as 2^63 minus one page, which JavaScript would print with rounded digits.
     return [name, Number.isSafeInteger(value) ? value : exactInteger(String(BigInt(value)))];
   });
   return {

@@ -3,7 +3,7 @@ import { withoutCredentials } from '../../../containers/volume/mount-line.ts';
 import type { Volume } from '../../../containers/volume/types.ts';
 import { rfc3339 } from './meta.ts';
 
-/** Returns the labels that clients see. Docker marks anonymous volumes with one. */
+/** Returns the labels that clients see. As in Docker, anonymous volumes get an additional label that marks them. */
 export function volumeLabels({ labels, anonymous }: Volume): Volume['labels'] {
   return anonymous ? { ...labels, [ANONYMOUS_VOLUME_LABEL]: '' } : labels;
 }

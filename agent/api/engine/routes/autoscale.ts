@@ -120,7 +120,10 @@ function withChanges(
   throw new ShoalError('invalid-argument', `autoscale: ${problems.join('; ')}`);
 }
 
-/** Throws if the spec cannot be expressed as settings, because changing any setting would then lose part of it. */
+/**
+ * Throws if the autoscaling spec cannot be expressed as key-value settings, because changing any setting would then
+ * lose part of the spec.
+ */
 function checkInSettings(spec: AutoscaleSpec): void {
   const said = parseSettings(settingsOf(spec));
   if (said.ok && said.spec.metrics.length < spec.metrics.length) {

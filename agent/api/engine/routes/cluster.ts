@@ -146,8 +146,8 @@ async function setBackupSchedule(deps: Deps, call: Call): Promise<Reply> {
 }
 
 /**
- * Requests a backup. Returns the value that the status's `Requests` counter reaches once the backup has succeeded or
- * failed.
+ * Requests a backup. Returns the sequence number of the request. The `Requests` counter in the backup status reaches
+ * that number when the backup has succeeded or failed.
  */
 async function runBackup(deps: Deps, call: Call): Promise<Reply> {
   let requests = 0;

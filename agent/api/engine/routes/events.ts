@@ -55,7 +55,7 @@ function events(deps: Deps, call: Call): Reply {
   const filters = parseFilters(call.query, EVENT_FILTERS);
   for (const [name, words] of Object.entries(EVENT_WORDS)) {
     const bad = valuesIn(filters, name).find((value) => !words.includes(value));
-    // Docker accepts an invalid value and then never sends an event.
+    // Reject an invalid filter value. Docker accepts it and then never sends an event.
     if (bad !== undefined) throw new HttpError(400, `invalid filter '${name}=[${bad}]'`);
   }
   const range = timeRange(call.query, deps.clock.now());
@@ -74,7 +74,7 @@ type Query = Readonly<{
   caller: Caller;
   filters: Filters;
   range: TimeRange;
-  /** The same bounds, for timers and for the manager. */
+  /** The bounds of `range` in milliseconds, for timers and for requests to the manager. */
   sinceMs: number | undefined;
   untilMs: number | undefined;
 }>;
@@ -159,7 +159,10 @@ async function sleepUntil(clock: Clock, atMs: number, signal: AbortSignal): Prom
 }
 
 type Told = Readonly<{
-  /** Receives the past events. Only the first call counts. The list is empty if this host has no available manager. */
+  /**
+   * Receives the past cluster events. Calls after the first are ignored. The list is empty if this host has no
+   * available manager.
+   */
   past: (events: readonly EngineEvent[]) => void;
   push: (event: EngineEvent) => void;
 }>;
@@ -208,9 +211,10 @@ async function watch(
       if (!signal.aborted) log.debug('cluster event watch failed', { error: messageOf(error) });
       const isLost =
         isShoalError(error, 'failed-precondition') || isShoalError(error, 'invalid-argument');
-      // A manager that still runs an earlier version supports fewer kinds.
+      // A manager that still runs an earlier version can watch fewer object kinds.
       if (isShoalError(error, 'invalid-argument')) kinds = OLD_KINDS;
-      if (isLost) start = 'now'; // The index is no longer retained, or belongs to a discarded state.
+      // The changes after the last index are no longer retained, or the index belongs to a discarded cluster state.
+      if (isLost) start = 'now';
     }
     told.past(past);
     if (isPast) start = 'now';

@@ -131,8 +131,9 @@ type StartOptions = Readonly<{
   tty: boolean;
   size: Size;
   /**
-   * Terminates the process when its client disconnects, unless the client detaches with the key sequence. Docker has no
-   * such option. Its CLI detects the sequence itself and then simply disconnects, so its processes keep running.
+   * Whether to terminate the process when its client disconnects without sending the detach key sequence. Docker has no
+   * such option. The docker CLI handles the detach keys itself and then disconnects, so by default the process must
+   * keep running.
    */
   hangsUp: boolean;
 }>;
@@ -151,7 +152,8 @@ async function start(
   const exec = execs.get(call.params.id ?? '');
   const container = await findContainer(deps.runtime, exec.containerId);
   requireRunning(container);
-  // The start's Tty decides, even if the process has a terminal. dockerd does the same, and docker-py relies on it.
+  // The `Tty` field of the start request decides whether output is multiplexed, even if the process has a terminal.
+  // dockerd does the same, and docker-py relies on it.
   const isFramed = !options.tty;
   const contentType = isFramed && call.api >= 42 ? MULTIPLEXED_STREAM : RAW_STREAM;
   if (exec.state !== 'created') {
@@ -236,7 +238,8 @@ async function finish(exec: Exec, process: ExecProcess): Promise<void> {
 
 /**
  * Copies data in both directions until the process exits or the client detaches. The exit code is recorded before the
- * connection closes. If `gone` is set, it aborts when the client disconnects, and the process is then hung up.
+ * connection closes. The optional signal `gone` aborts when the client disconnects, and the process then receives
+ * SIGHUP.
  */
 async function relayStreams(
   deps: Deps,

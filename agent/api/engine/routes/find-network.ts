@@ -24,8 +24,8 @@ export async function clusterNetworks(
 }
 
 /**
- * Returns the cluster networks that this host uses. No manager authorizes this read, so it requires permission to use
- * hosts.
+ * Returns the cluster networks that this host uses. The read does not go through a manager that could authorize it, so
+ * the caller needs permission to use hosts.
  */
 function knownHere({ membership }: Deps, { caller }: Pick<Call, 'caller'>) {
   return usesHosts(caller) ? membership.networks() : [];
@@ -38,7 +38,7 @@ export async function findNetwork(
   scope: string,
   call: Pick<Call, 'caller' | 'reads' | 'signal'>,
 ): Promise<FoundNetwork> {
-  // Services may use host and bridge; "none" is for standalone containers only.
+  // In the `swarm` scope, only the local networks `host` and `bridge` exist. `none` is for standalone containers only.
   const isOwn = (name: string) =>
     ['', 'local'].includes(scope) || (scope === 'swarm' && ['bridge', 'host'].includes(name));
   const own = deps.networks.list().filter(({ name }) => isOwn(name));

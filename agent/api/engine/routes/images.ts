@@ -281,7 +281,10 @@ async function remove(deps: Deps, call: Call): Promise<Reply> {
   return json(removedJson(removed));
 }
 
-/** An image is removed as a whole, so `platforms` must include every platform of it that this host has. */
+/**
+ * Checks that the `platforms` parameter includes every platform of the image that this host has, because Shoal can only
+ * remove an image as a whole.
+ */
 async function checkRemovedPlatforms(deps: Deps, { params, query }: Call): Promise<void> {
   const name = params.name ?? '';
   const platforms = query.getAll('platforms').flatMap((raw) => parsePlatformQuery(raw) ?? []);

@@ -45,7 +45,8 @@ function optionsOf(call: Call, nowMs: number): LogOptions {
     stderr,
     follow: flag('follow'),
     tail: /^\d+$/.test(tail) ? Number(tail) : -1, // As in Docker, any non-numeric value means all lines.
-    // Readers compare milliseconds, so their bounds are rounded outward. `within` applies the exact ones.
+    // Log readers compare whole milliseconds, so widen the time range to whole milliseconds. `within` then applies the
+    // exact range.
     sinceMs: Number((range.sinceNs ?? 0n) / 1_000_000n),
     untilMs: range.untilNs === undefined ? 0 : Number(range.untilNs / 1_000_000n) + 1,
     range,

@@ -190,7 +190,8 @@ async function createHere(deps: Deps, spec: HostNetworkSpec, call: Call): Promis
   const warning = spec.configOnly ? '' : optionsWarning(spec);
   const overlays = await clusterNetworks(deps, call);
   if (overlays.some((network) => network.spec?.name === spec.name)) throw nameTakenError(spec.name);
-  // A macvlan or ipvlan network is meant to share the subnet of its parent.
+  // Check only bridge networks for overlaps. A macvlan or ipvlan network is meant to share the subnet of its parent
+  // interface.
   const subnets =
     spec.driver === 'bridge' && !spec.configOnly ? spec.pools.map(({ subnet }) => subnet) : [];
   const overlaps = overlapWarnings(spec.name, subnets, [await deps.hostRoutes()]);
@@ -230,8 +231,9 @@ async function createInCluster(
   const network = await control
     .create({ kind: { $case: 'network', value: Network.fromPartial({ spec }) } })
     .catch((error: unknown) => {
-      // Docker reports a duplicate name with its local networks' message instead of the control plane's. A second
-      // ingress network fails with the same error code regardless of its name, so it keeps the original error.
+      // For a duplicate name, Docker returns the error message of local networks, not the control plane's message.
+      // Creating a second ingress network fails with the same error code regardless of its name, so keep the original
+      // error in that case.
       if (
         !spec.ingress &&
         error instanceof HttpError &&

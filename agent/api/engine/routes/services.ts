@@ -132,7 +132,10 @@ async function inspect(deps: Deps, rendered: JsonCache<Service>, call: Call): Pr
   );
 }
 
-/** Docker's defaults include no endpoint spec. Requests without a version keep it, as scripts may read it. */
+/**
+ * Adds an empty endpoint spec if the service has none. Docker's `insertDefaults` does not add one, but requests without
+ * an API version in the path still receive it, because scripts may read it.
+ */
 function withEndpointSpec(service: Service): Service {
   const { spec } = service;
   return {

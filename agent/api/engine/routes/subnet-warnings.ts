@@ -8,13 +8,16 @@ import type { EngineDeps } from '../deps.ts';
 
 type Deps = Pick<EngineDeps, 'access' | 'clock' | 'hostRoutes' | 'log'>;
 
-/** The leader allocates subnets right after the network is created. */
+/**
+ * Maximum number of polls for the new network's subnets, which the leader allocates right after the network is created.
+ */
 const ALLOCATION_POLLS = 40;
 const POLL_MS = 25;
 
 /**
- * Returns warnings for the subnets of a new overlay network that overlap a route of a node. The ingress network hides no addresses.
- * It never throws, because the network has been created.
+ * Returns warnings for the subnets of a new overlay network that overlap a route of a node. The ingress network is
+ * exempt, because containers can still reach external addresses in its subnet. Never throws, because the network has
+ * already been created.
  */
 export async function subnetWarnings(
   deps: Deps,
@@ -26,7 +29,7 @@ export async function subnetWarnings(
   const control = deps.access.control(caller);
   try {
     const { objects: nodes } = await control.list('node', {}, signal);
-    // Nodes report their routes with a delay, so this host's are read again.
+    // Nodes report their routes with a delay, so read this host's routes directly.
     const hosts = [
       await deps.hostRoutes(),
       ...nodes.flatMap(({ description }) => description ?? []),

@@ -97,7 +97,7 @@ async function join(deps: Deps, call: Call): Promise<Reply> {
       call.signal,
     ),
   );
-  // Docker's response is empty, and its clients ignore a body.
+  // Docker's response has no body and its clients ignore one, so a warning can safely be returned in the body.
   return warning === undefined ? empty() : json({ Warnings: [warning] });
 }
 

@@ -153,7 +153,8 @@ async function infoJson(deps: Deps, call: Call) {
     },
     ...host.limits,
     IPv4Forwarding: host.forwardsIpv4,
-    // Older CLIs warn if these are false. Shoal's bridges have their own rules and do not need the setting.
+    // Older CLIs print a warning if these fields are false. Shoal's bridges have their own firewall rules and do not
+    // need the bridge-nf-call sysctls.
     ...(!removedIn(call, 50) && { BridgeNfIptables: true, BridgeNfIp6tables: true }),
     Debug: false,
     NFd: 0,
@@ -266,7 +267,7 @@ async function swarmInfoJson(deps: Deps, localStatus: LocalNodeStatus, signal: A
   };
 }
 
-/** As in Docker, volumes with options are not counted: most are on other machines. */
+/** As in Docker, volumes with driver options are not counted, because most of them are stored on other machines. */
 const isHere = ({ driver, options }: Volume) =>
   driver === 'local' && Object.keys(options).length === 0;
 

@@ -56,7 +56,7 @@ export async function connectTask(
       await deps.networks.connect(config.id, { ...request, interfaceName }),
     );
   } catch (error) {
-    // The task can stop meanwhile, and then nothing else would release the attachment.
+    // If the task stopped in the meantime, detach now, because nothing else would release the attachment.
     if (!isAttached) await deps.networks.detach(config.id);
     throw error;
   }

@@ -102,7 +102,8 @@ function connected(socket: TLSSocket, signal: AbortSignal): Promise<void> {
   return new Promise((resolve, reject) => {
     const abort = () => reject(signal.reason);
     signal.addEventListener('abort', abort, { once: true });
-    socket.on('error', reject); // This also absorbs later errors, which the stream's reader reports.
+    // This listener also absorbs errors after the connection is established. The stream's reader reports those errors.
+    socket.on('error', reject);
     socket.once('secureConnect', () => {
       signal.removeEventListener('abort', abort);
       resolve();

@@ -6,7 +6,10 @@ import type { Client } from '../../engine/clients.ts';
 import type { Dispatch } from '../../engine/dispatch.ts';
 import { EngineServer } from '../../engine/io/server.ts';
 
-/** TCP keepalive detects a manager that lost power. Its terminal sessions close a few seconds after this delay. */
+/**
+ * TCP keepalive detects a manager that lost power. The terminal sessions that it relayed close a few seconds after this
+ * delay.
+ */
 const KEEP_ALIVE_AFTER_MS = 15_000;
 
 /** Serves the calls that managers relay to this host's tasks. The HTTP server is created on the first connection. */

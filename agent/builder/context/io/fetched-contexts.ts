@@ -150,7 +150,7 @@ class DirectoryContext implements FetchedContext {
   readonly #whole: string;
   readonly #createDirectory: string;
 
-  /** `folder` is the root of the context inside `whole`. close() removes `whole`. */
+  /** `directory` is the root of the context, which is `whole` or a subdirectory of it. close() removes `whole`. */
   constructor(whole: string, directory: string, identity?: string) {
     this.#whole = whole;
     this.#createDirectory = directory;

@@ -57,7 +57,7 @@ export type BuildStepsDeps = Readonly<{
 }>;
 
 type Inputs = Omit<StepWork, 'onOutput'>;
-/** Creates the layer of a draft whose files are complete. Further calls do nothing. */
+/** Creates the image layer for a writable snapshot whose files are complete. Further calls do nothing. */
 type CreateLayer = () => Promise<void>;
 type FileSource = Extract<CopySource, { kind: 'files' }>;
 
@@ -384,8 +384,9 @@ export class BuildSteps implements Steps {
 }
 
 /**
- * Reports whether a `COPY --link` can be built without its base. Resolving owner names requires the base. BuildKit does
- * not link with `--chmod` either, and the destination can then contain symlinks.
+ * Reports whether a `COPY --link` can be built without the base's files. That is not possible if `--chown` has names,
+ * which are resolved in the base. It is not done with `--chmod` either, because BuildKit ignores `--link` in that case
+ * and the destination path can then contain symlinks of the base.
  */
 function isIndependentOfBase({ isLinked, owner, mode }: CopyStep): boolean {
   return isLinked && mode === '' && /^[\d:]*$/.test(owner);
@@ -397,7 +398,7 @@ async function isArchive(directory: string, path: string): Promise<boolean> {
   return isTarFile(join(directory, place));
 }
 
-/** Returns the paths in `folder` that match a wildcard pattern. Symlinks are resolved inside the context. */
+/** Returns the paths in `directory` that match a wildcard pattern. Symlinks are resolved inside the context. */
 function namesBy(directory: string, pattern: string): readonly string[] {
   let found = [''];
   for (const part of pattern.split('/')) {

@@ -52,8 +52,8 @@ export class ImageLayers {
   }
 
   /**
-   * Creates the layer of a finished draft on top of the chain `below`. Also returns the chain ID, under which the draft
-   * must be committed for containers to find it.
+   * Creates the layer of a finished writable snapshot on top of the parent chain ID `below`. Also returns the new chain
+   * ID, under which the snapshot must be committed for containers to find it.
    */
   async createLayer(
     draft: Draft,
@@ -69,8 +69,8 @@ export class ImageLayers {
 
   async #layerOf(directory: string, signal: AbortSignal): Promise<Layer> {
     if (!(await this.#files.deletes(directory, signal))) {
-      // Letting containerd create the layer takes half the CPU time of uploading it. This method cannot represent
-      // deletions.
+      // Letting containerd's diff service create the layer takes half the CPU time of packing and uploading it. A diff
+      // against an empty directory cannot represent deletions, so this works only for a layer without them.
       const all = { type: 'bind', source: directory, target: '', options: ['ro', 'rbind'] };
       const { digest, size } = await this.#diff([], [all], signal);
       return plainLayer(digest, size);
@@ -142,9 +142,9 @@ export class ImageLayers {
   }
 
   /**
-   * Makes the step's snapshot available under its chain ID, which is how containers look it up, and returns that ID. A
-   * step that was not sealed is copied, and the cache keeps the copy. `below` is the parent chain ID, or '' if there is
-   * none.
+   * Makes the step's snapshot available under its chain ID, which is how containers look it up, and returns that ID. If
+   * the snapshot was committed under another name, it is copied and the cache keeps the copy. `below` is the parent
+   * chain ID, or '' if there is none.
    */
   async chain(result: Layered, below: string, signal: AbortSignal): Promise<string> {
     const name = chainId(below, result.layer);

@@ -25,15 +25,15 @@ export type CopyOptions = Readonly<{
 }>;
 
 /**
- * Reads and writes the files of snapshots through the file tool. The tool mounts them in a private mount namespace, so
- * no mounts leak regardless of how it exits.
+ * Reads and writes the files of snapshots through the helper binary `shoal-files`. The helper mounts the snapshots in a
+ * private mount namespace, so no mounts leak regardless of how it exits.
  */
 export class LayerFiles {
   readonly #tool: FileTool;
   readonly #source: string;
   readonly #target: string;
 
-  /** Mount points are created under `folder`. */
+  /** Mount points are created under `directory`. */
   constructor(tool: FileTool, directory: string) {
     this.#tool = tool;
     this.#source = join(directory, 'source');
@@ -60,8 +60,8 @@ export class LayerFiles {
   }
 
   /**
-   * Copies the selected files into a draft. `meanwhile` can read the copied files while the tool's unmount flushes them
-   * to disk.
+   * Copies the selected files into a writable snapshot. The callback `meanwhile` can read the copied files while
+   * `shoal-files` unmounts the snapshot, which flushes them to disk.
    */
   async copy(
     root: Root,
@@ -134,8 +134,8 @@ export class LayerFiles {
 }
 
 /**
- * Coalesces the stream into large chunks. The receiver acknowledges every chunk, and a pipe would yield 16 times as
- * many. Each chunk is valid only until the next one is requested.
+ * Coalesces the stream into large chunks. The receiver acknowledges every chunk, and reading directly from a pipe would
+ * yield 16 times as many chunks. Each chunk is valid only until the next one is requested.
  */
 async function* coalesceChunks(
   source: AsyncGenerator<Uint8Array, void, void>,
@@ -159,7 +159,7 @@ async function* coalesceChunks(
 const CHUNK_BYTES = 1 << 20;
 const MOUNT_ARGS = 5;
 
-/** Returns the arguments that make the file tool set up these mounts before it runs its command. */
+/** Returns the arguments that make the helper binary `shoal-files` set up these mounts before it runs its command. */
 export function within(mounts: readonly string[]): readonly string[] {
   return ['in', `${mounts.length / MOUNT_ARGS}`, ...mounts];
 }

@@ -45,7 +45,7 @@ export class RemoteSources {
   /** The last known version and digest of each URL, with the most recently used entry last. */
   readonly #versions = new Map<string, Readonly<{ version: UrlVersion; digest: string }>>();
 
-  /** `folder` is an on-disk directory for the exclusive use of this object. */
+  /** `directory` is an on-disk directory for the exclusive use of this object. */
   constructor(directory: string, downloads: Downloads, proxies: ProxySettings) {
     this.#directory = directory;
     this.#downloads = downloads;
@@ -54,7 +54,7 @@ export class RemoteSources {
   }
 
   /**
-   * Returns the digest of a source. Fetched files are kept until `endOf(build)`. Throws `invalid-argument` on a
+   * Returns the digest of a source. Fetched files are kept until `releaseBuild(build)`. Throws `invalid-argument` on a
    * checksum mismatch.
    */
   async digest(source: RemoteSource, build: Build, signal: AbortSignal): Promise<string> {

@@ -69,8 +69,8 @@ export class BuildSnapshots {
   }
 
   /**
-   * Commits a draft, by default under a unique name. If the name already exists, keeps the existing snapshot and
-   * discards the draft.
+   * Commits a writable snapshot, by default under a unique name. If the name already exists, keeps the existing
+   * snapshot and discards the writable one.
    */
   async #commit(draft: Draft, name = `${DONE}${randomUUID()}`): Promise<string> {
     const { snapshotter } = this;
@@ -233,8 +233,8 @@ export function isChain(name: string): boolean {
 }
 
 /**
- * Converts a mount to file tool arguments. Paths are relative to the snapshots' common directory, because the kernel
- * limits mount options to 4 KiB.
+ * Converts a mount to arguments for the helper binary `shoal-files`. Paths are relative to the snapshots' common
+ * directory, because the kernel limits mount options to 4 KiB.
  */
 export function toolMount({ type, source, options }: Mount, target: string): readonly string[] {
   if (type === 'bind') {

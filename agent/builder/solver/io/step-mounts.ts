@@ -25,7 +25,7 @@ export class StepMounter {
   readonly #files: LayerFiles;
   readonly #directory: string;
 
-  /** `folder` is an on-disk directory for writes to bind mounts, which are discarded after the command. */
+  /** `directory` is an on-disk directory for writes to bind mounts, which are discarded after the command. */
   constructor(caches: CacheMounts, files: LayerFiles, directory: string) {
     this.#caches = caches;
     this.#files = files;

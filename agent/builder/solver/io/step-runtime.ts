@@ -43,7 +43,7 @@ export type StepRuntimeOptions = Readonly<{
   /** Directory on a tmpfs for the exclusive use of this object. */
   runDir: string;
   stateDir: string;
-  /** Path of the file tool binary. */
+  /** Path of the helper binary `shoal-files`, which sets up the mounts of a step. */
   toolPath: string;
   loggerPath: string;
   cgroupParent: () => string;
@@ -58,7 +58,9 @@ export type StepRuntimeOptions = Readonly<{
 
 /** The mounts for one command. */
 export type StepMounts = Readonly<{
-  /** File tool arguments for the mounts that are created before the container starts. */
+  /**
+   * Arguments for the helper binary `shoal-files`, describing the mounts that it creates before the container starts.
+   */
   outside: readonly string[];
   inside: readonly OciMount[];
   env: readonly string[];
@@ -68,7 +70,10 @@ export type StepMounts = Readonly<{
 const MAX_OUTPUT_BYTES = 16 << 20;
 const CLIPPED = `\n[output clipped, log limit ${MAX_OUTPUT_BYTES >> 20}MiB reached]\n`;
 const KILLED = 137;
-/** The last process of a step may unmount its overlay as it exits, which waits for the whole disk. */
+/**
+ * Time limit for a step to exit. It is long because the step's last process may unmount the overlay as it exits, which
+ * flushes the whole disk.
+ */
 const EXIT_TIMEOUT_MS = 60_000;
 /** Matches the output of a step whose binary the kernel cannot execute. */
 const EXEC_FORMAT_ERROR = /^exec \S+: exec format error\s*$/;
@@ -116,9 +121,9 @@ export class StepRuntime {
   }
 
   /**
-   * Runs the step's command with the draft as its root file system. Returns the exit code after all of its processes
-   * have exited. Throws `invalid-argument` if the command cannot be started. `mounts` is called with a private
-   * directory on a tmpfs.
+   * Runs the step's command with the writable snapshot `draft` as its root file system. Returns the exit code after all
+   * of the command's processes have exited. Throws `invalid-argument` if the command cannot be started. `mounts` is
+   * called with a private directory on a tmpfs.
    */
   async run(
     step: RunStep,

@@ -10,7 +10,10 @@ import { clusterCredentials, openChannel, unary } from '../../../../shared/rpc/i
 const DEADLINE_MS = 8_000;
 const MAX_MANAGERS = 2;
 
-/** Asks the managers in turn to connect to this node. Resolves to undefined if there is none, or if they are too old. */
+/**
+ * Asks the managers in turn to connect to this node. Resolves to undefined if there is no manager to ask, or if the
+ * managers' version does not support the check.
+ */
 export async function checkInbound(
   managers: readonly string[],
   identity: IdentitySource,

@@ -39,7 +39,8 @@ export function restoreClusterIdentity(
   nowMs: number,
   validityMs: number,
 ): InitialIdentity {
-  checkRoot(root.certificatePem, root.keyPem, 0); // A user may have supplied the key. Any expiry date is accepted.
+  // Validate the root CA, because a user may have supplied its key. Any expiry date is accepted.
+  checkRoot(root.certificatePem, root.keyPem, 0);
   const nodeId = newId(random);
   const { clusterId } = root;
   const { keyPem, csrPem } = createKeyAndCsr();

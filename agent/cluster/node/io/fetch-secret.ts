@@ -13,8 +13,8 @@ import type { FetchSecret } from '../../task/driver-secrets.ts';
 const DEADLINE_MS = 40_000;
 
 /**
- * Returns a function that fetches a secret from each manager in turn, because one may lack the plugin or not have the
- * task yet. A rejection by the driver is final.
+ * Returns a function that fetches a secret from each manager in turn, because a manager may lack the secret plugin or
+ * may not have replicated the task yet. If the secret driver rejects the request, no other manager is tried.
  */
 export function secretFetcher(
   identity: IdentitySource,

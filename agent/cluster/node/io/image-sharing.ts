@@ -160,8 +160,8 @@ export class ImageSharing {
   }
 
   /**
-   * Asks the managers where a task's image is. Returns undefined if none answers, which includes managers of earlier
-   * versions.
+   * Asks the managers which nodes have a task's image. Returns undefined if no manager answers. Managers of earlier
+   * versions do not support the call.
    */
   async #locate(taskId: string, signal: AbortSignal): Promise<Located | undefined> {
     const { managers, identity, log } = this.#deps;

@@ -98,7 +98,8 @@ export function localManager(options: {
       // Stop supervising first. A removed member exits, and it would rejoin if it were restarted.
       await supervisor.release();
       const request = { nodeId: start.nodeId };
-      // The local manager may be starting or stopping, so also try the others, which forward the request too.
+      // The local manager may be starting or stopping, so also try the other managers. Any manager forwards the request
+      // to the leader.
       for (let last: unknown; ; ) {
         for (const target of ['', ...options.remotes()]) {
           const other =

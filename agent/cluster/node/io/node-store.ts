@@ -73,14 +73,17 @@ export class NodeStore {
     return join(this.#dir, 'manager');
   }
 
-  /** The policy of this node's cluster. Throws DamagedFileError if there is one but it cannot be read. */
+  /** The image policy of this node's cluster. Throws DamagedFileError if a policy exists but cannot be read. */
   get imagePolicy(): ImagePolicy | undefined {
     if (this.#damage !== undefined && existsSync(join(this.#dir, POLICY_MARKER)))
       throw this.#damage;
     return this.#imagePolicy;
   }
 
-  /** Undefined if no cluster has sent any. Throws DamagedFileError if they cannot be read, because no users means no restrictions. */
+  /**
+   * The cluster's users, or undefined if no cluster has sent any. Throws DamagedFileError if they cannot be read,
+   * because an empty result would lift all access restrictions.
+   */
   get hostUsers(): HostUsers | undefined {
     if (this.#damage !== undefined) throw this.#damage;
     return this.#hostUsers;
@@ -97,7 +100,7 @@ export class NodeStore {
     return this.#unlockKey;
   }
 
-  /** Loads the membership. The identity is undefined if it needs `unlock`. Throws DamagedFileError. */
+  /** Loads the membership. The identity is undefined while the TLS key is locked. Throws DamagedFileError. */
   async load(): Promise<{ record: NodeRecord; identity: TlsIdentity | undefined } | undefined> {
     const path = join(this.#dir, 'node.json');
     const record = await readStateFile<NodeRecord>(path, RECORD, REJOIN_REMEDY).catch(
@@ -109,7 +112,8 @@ export class NodeStore {
     if (record === undefined) return undefined;
     if (!this.#isLoaded) {
       this.#remember(record);
-      // Earlier versions wrote no marker. A full disk must not keep shoald from starting.
+      // Earlier versions wrote no image policy marker, so write it now. Ignore a failure, because a full disk must not
+      // keep shoald from starting.
       await Promise.allSettled([this.#markPolicy(record)]);
     }
     const needsKey = this.#unlockKey === undefined && (await isIdentityLocked(this.certificateDir));

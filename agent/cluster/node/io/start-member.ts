@@ -77,8 +77,8 @@ export async function startMember(
       .map(({ address }) => address);
   let firstMode: ManagerMode | undefined = mode;
   const createManager = () => {
-    // The requested mode applies only to the first manager. After a later promotion, the manager joins the current
-    // ones.
+    // The requested start mode applies only the first time that a manager process is created. After a later promotion,
+    // the new manager joins the existing managers.
     const begin = firstMode ?? { kind: 'run', remotes: remotes() };
     firstMode = undefined;
     return localManager({
@@ -157,7 +157,8 @@ export async function startMember(
   const followDisk = async (signal: AbortSignal) => {
     const describe = () => session.describe(description());
     const unsubscribe = parts.disk.onChange(describe);
-    describe(); // The pressure may have changed since the session was created.
+    // Report the node description again, because disk pressure may have changed since the session was created.
+    describe();
     await aborted(signal);
     unsubscribe();
   };

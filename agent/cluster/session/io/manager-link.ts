@@ -21,15 +21,15 @@ import type { ManagerLink, SessionStream } from '../link.ts';
  */
 const OWN_CONNECTION = { 'grpc.use_local_subchannel_pool': 1 };
 
-/** The interval can be long because a session has its own heartbeats. */
+/** Interval between keepalive pings. It can be long because a session has its own heartbeats. */
 const LINK_PING_MS = 30_000;
 /** The deadline allows for a leader election. */
 const CALL: RpcOptions = { deadlineMs: 10_000, mutates: true };
 const LOCAL = 'unix://';
 
 /**
- * Returns a `ManagerLink` that uses gRPC with mutual TLS for remote managers and the cheaper link protocol for the
- * local one.
+ * Returns a `ManagerLink` that uses gRPC with mutual TLS for remote managers. For the local manager it uses Shoal's
+ * lightweight RPC protocol (`shared/rpc/link-frames.ts`).
  */
 export function managerLink(identity: IdentitySource): ManagerLink {
   const credentials = clusterCredentials(identity);
