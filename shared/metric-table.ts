@@ -315,19 +315,19 @@ export const METRICS = {
     topic: 'pool',
     type: 'gauge',
     labels: ['state'],
-    help: 'Number of hosts in the host pool by state.',
+    help: 'Number of hosts that node autoscaling manages, by state.',
   },
   shoal_pool_hosts_max: {
     topic: 'pool',
     type: 'gauge',
     labels: [],
-    help: 'Maximum number of hosts in the host pool.',
+    help: 'Maximum number of hosts that node autoscaling can provision.',
   },
   shoal_pool_hosts_failing: {
     topic: 'pool',
     type: 'gauge',
     labels: [],
-    help: 'Number of hosts for which the last host-program call failed.',
+    help: 'Number of hosts for which the last attempt to provision or remove the host failed.',
   },
   shoal_pool_hosts_given_up_total: {
     topic: 'pool',

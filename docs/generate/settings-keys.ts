@@ -14,7 +14,7 @@ export const FLAG_DETAILS: Readonly<Partial<Record<(typeof FLAGS)[number][0], Fl
   socket: { key: 'hosts' },
   host: {
     key: 'hosts',
-    note: 'The key lists one `unix://` socket, and `tcp://` addresses for [remote access](../guides/remote-access.md).',
+    note: 'In a settings file, `hosts` can list one `unix://` socket, and `tcp://` addresses for [remote access](../guides/remote-access.md).',
   },
   tlsverify: { key: 'tlsverify' },
   tlscacert: { key: 'tlscacert' },
@@ -81,12 +81,12 @@ export const FILE_KEYS: Readonly<Record<string, KeyInfo>> = {
   'image-gc': {
     default: 'disabled',
     description:
-      '`{"keep-storage": "20g", "unused-for": "168h"}` removes pulled images while all images together use more than 20 GiB. It removes those that no container, task or build on this host has used for a week, least recently used first. Images that were built, loaded or committed on this host are kept. Shoal only.',
+      '`{"keep-storage": "20g", "unused-for": "168h"}` removes pulled images while all images together use more than 20 GiB. Shoal removes only images that no container, task or build on this host has used for a week, starting with the least recently used. Images that were built, loaded or committed on this host are kept. Shoal only.',
   },
   'disk-pressure': {
     default: '5%, but at most 2 GiB and 50,000 inodes',
     description:
-      '`{"min-free": "10g", "min-free-inodes": "2%"}` sets the thresholds below which this node [receives no new tasks](../guides/operations.md#disk-pressure). Each is an amount or a percentage, and 0 disables the check. Shoal only.',
+      '`{"min-free": "10g", "min-free-inodes": "2%"}` sets the thresholds below which this node [receives no new tasks](../guides/operations.md#disk-pressure). Each threshold is an amount or a percentage, and 0 disables the check. Shoal only.',
   },
   'image-policy': {
     description:

@@ -8,7 +8,7 @@ export const AUTOSCALE_LABELS: readonly Row[] = [
   ['`autoscale.max`', 'Maximum number of replicas, at least 1.', '**required**'],
   [
     '`autoscale.min`',
-    'Minimum number of replicas. 0 requires `requests`, `connections` or an external source.',
+    'Minimum number of replicas. A minimum of 0 requires the metric `requests` or `connections`, or an external source.',
     '1',
   ],
   ['`autoscale.enable`', '`false` disables autoscaling.', '`true`'],
@@ -17,27 +17,35 @@ export const AUTOSCALE_LABELS: readonly Row[] = [
     '`active`, `recommend` (records decisions without applying them) or `off`.',
     '`active`',
   ],
-  ['**Metrics**', 'The metric that proposes the most replicas wins.', '`autoscale.cpu=70%`'],
+  [
+    '**Metrics**',
+    'With several metrics, the autoscaler uses the one that requires the most replicas.',
+    '`autoscale.cpu=70%`',
+  ],
   [
     '`autoscale.cpu`',
-    "A percentage of the task's reservation, or of its limit if it has no reservation (`70%`), or an amount (`0.5`, `500m`, `12 cores`).",
+    "Target CPU usage per task, as an amount (`0.5`, `500m`, `12 cores`) or a percentage (`70%`). A percentage refers to the task's reservation, or to its limit if it has no reservation.",
     '',
   ],
   [
     '`autoscale.memory`',
-    "A percentage of the task's reservation, or of its limit if it has no reservation (`80%`), or a size (`512MiB`).",
+    "Target memory usage per task, as a size (`512MiB`) or a percentage (`80%`). A percentage refers to the task's reservation, or to its limit if it has no reservation.",
     '',
   ],
-  ['`autoscale.network`', 'Traffic per task in both directions, such as `10MiB/s`.', ''],
-  ['`autoscale.pids`', 'Number of processes and threads per task.', ''],
+  [
+    '`autoscale.network`',
+    'Target network traffic per task, sent plus received, such as `10MiB/s`.',
+    '',
+  ],
+  ['`autoscale.pids`', 'Target number of processes and threads per task.', ''],
   [
     '`autoscale.requests`',
-    "Requests to the service's address per task, such as `200/s`. `/m` and `/h` also work.",
+    "Target rate of requests per task, such as `200/s`, counted at the service's address. Rates per minute (`/m`) and per hour (`/h`) also work.",
     '',
   ],
   [
     '`autoscale.connections`',
-    "New connections to the service's address per task, such as `50/s`.",
+    "Target rate of new connections per task, such as `50/s`, counted at the service's address.",
     '',
   ],
   [
@@ -82,17 +90,17 @@ export const AUTOSCALE_LABELS: readonly Row[] = [
   ['**Scaling behavior**', '', ''],
   [
     '`autoscale.tolerance`',
-    'The count does not change while the load is this close to the target. `.tolerance.up` and `.tolerance.down` set one direction.',
+    'The replica count does not change while the load is within this percentage of the target. `.tolerance.up` and `.tolerance.down` set separate tolerances for scaling up and down.',
     '10%',
   ],
   [
     '`autoscale.up.stabilize`',
-    'Scale up to the lowest recommendation within this window, such as `30s`.',
+    'Stabilization window for scaling up, such as `30s`. The service scales up only to the lowest replica count that was recommended during the window.',
     '0s',
   ],
   [
     '`autoscale.down.stabilize`',
-    'Scale down to the highest recommendation within this window.',
+    'Stabilization window for scaling down. The service scales down only to the highest replica count that was recommended during the window.',
     '1m30s',
   ],
   [
@@ -103,12 +111,12 @@ export const AUTOSCALE_LABELS: readonly Row[] = [
   ['`autoscale.down.policies`', 'Maximum decrease per period, in the same format.', '`100%/15s`'],
   [
     '`autoscale.up.select`, `.down.select`',
-    'Which of several policies applies, `max` or `min`. `disabled` prevents scaling in that direction.',
+    'Selects the policy that allows the largest change (`max`) or the smallest change (`min`). `disabled` prevents scaling in that direction.',
     '`max`',
   ],
   [
     '`autoscale.fast.window`',
-    'Length of a second, short window that only scales up, from 1s to 14s.',
+    'Length of the fast window, from 1s to 14s. This short averaging window detects load spikes and only scales up.',
     '2s',
   ],
   [
@@ -129,18 +137,18 @@ export const AUTOSCALE_LABELS: readonly Row[] = [
   ],
   [
     '`autoscale.on-error.after`, `.replicas`',
-    'After this many consecutive failed readings, scale to this many replicas.',
+    'If reading a metric fails `.after` times in a row, the service scales to `.replicas` replicas.',
     'keep the current count',
   ],
   ['**Schedules**', '', ''],
   [
     '`autoscale.schedule.NAME.cron`, `.for`, `.min`',
-    'A start time, a duration, and the minimum during that period, such as `0 8 * * 1-5`, `10h` and `5`.',
+    'A start time in cron syntax, a duration, and the minimum number of replicas during that period, such as `0 8 * * 1-5`, `10h` and `5`.',
     '',
   ],
   [
     '`autoscale.schedule.NAME.max`, `.timezone`',
-    'The maximum during that period, and an IANA time zone name.',
+    'The maximum number of replicas during the scheduled period, and the IANA time zone of the schedule.',
     '`autoscale.max`, UTC',
   ],
 ];

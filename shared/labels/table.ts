@@ -320,7 +320,7 @@ export const LABELS: Readonly<Record<LabelName, LabelInfo>> = {
     topic: 'internal',
     objects: ['node'],
     setBy: 'Shoal',
-    format: "The host's name in the host program",
+    format: 'The name under which the host was provisioned',
     description: 'Marks a node that node autoscaling provisioned.',
   },
   [names.REQUESTED_IMAGE_LABEL]: {
@@ -337,7 +337,7 @@ export const LABELS: Readonly<Record<LabelName, LabelInfo>> = {
     setBy: 'Shoal',
     format: '`true`',
     description:
-      'Marks an image name in containerd that was pulled from or pushed to the registry in that name.',
+      'Marks an image in containerd that was pulled from, or pushed to, the registry that its name refers to.',
   },
   [names.LOCAL_MANIFEST_LABEL]: {
     topic: 'internal',
@@ -345,6 +345,6 @@ export const LABELS: Readonly<Record<LabelName, LabelInfo>> = {
     setBy: 'Shoal',
     format: '`true`',
     description:
-      'Marks a manifest in containerd that was created on this host, so that a push is allowed to change its digest.',
+      'Marks an image manifest in containerd that was created on this host. A push is allowed to rewrite such a manifest, which changes its digest.',
   },
 };
