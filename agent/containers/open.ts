@@ -68,7 +68,10 @@ const LOG_FORWARDERS = token<LogForwarders>('LogForwarders');
 const MOUNTED_VOLUMES = token<MountedVolumes>('MountedVolumes');
 const PENDING_OPERATIONS = token<PendingOperationFiles>('PendingOperations');
 
-/** Shim group owner for standalone containers. Tasks are grouped by service instead. */
+/**
+ * The owner name under which standalone containers share containerd shims. The containers of tasks share shims per
+ * service.
+ */
 const STANDALONE_SHIMS = 'standalone';
 
 type Context = OpenContext<
@@ -97,9 +100,12 @@ type Context = OpenContext<
   | 'volumes'
 >;
 
-/** What this subsystem needs from the subsystems above it. */
+/** Callbacks into higher-level subsystems, which this module cannot import. */
 type ContainersPorts = Readonly<{
-  /** Returns the attachment of a task's container to the host's own networks, if it has one. */
+  /**
+   * Returns the settings with which a task's container is attached to host-local networks, or undefined if it uses
+   * none.
+   */
   taskAttachment: (config: ContainerConfig) => HostAttachment | undefined;
   /** Waits until the state disk is writable, and reports the reason to clients in the meantime. */
   waitForWritableDisk: () => Promise<void>;
@@ -142,8 +148,8 @@ export function openContainers(context: Context, ports: ContainersPorts) {
     },
 
     /**
-     * Adopts the network attachments of running containers. A failure is only logged, because the networks are repaired
-     * within a minute, and a host without its daemon would be worse.
+     * Adopts the network attachments of running containers. A failure is logged but does not stop the daemon from
+     * starting, because the periodic network check repairs the attachments within a minute.
      */
     adoptAttachments: (): Promise<void> =>
       resolve(CONNECTIONS)
@@ -280,7 +286,7 @@ function registerStorage({ flags, paths, log }: Context): void {
     () =>
       new MountedVolumes({
         folders: resolve(VOLUMES),
-        // The runtime is created with this object, to mount volumes, so it does not exist yet.
+        // Resolve the runtime lazily. It needs this object to mount volumes, so it does not exist yet.
         containers: () => resolve(RUNTIME).list(),
         log,
       }),
@@ -339,7 +345,8 @@ function registerStandalone({ flags, paths, log }: Context): void {
   });
   provide(STANDALONE, () => {
     const runtime = resolve(RUNTIME);
-    // Read these once. Reading them per container would get slower as each running container adds mounts.
+    // Read the host's cgroup limits and security modules only once. Reading them for each container would get slower
+    // over time, because every running container adds mounts.
     const facts = { limits: limitFacts(cgroupMounts()), confinement: hostConfinement() };
     return new StandaloneContainers({
       runtime,

@@ -1,4 +1,5 @@
-// Registers the clients for this machine's containerd and file tool, and defines what all open.ts files share.
+// Registers the containerd client and the helper for container files as components. Also defines the dependency
+// injection functions that the open.ts file of every subsystem uses.
 
 import 'reflect-metadata'; // tsyringe does not load without it
 import { container, type InjectionToken, instanceCachingFactory } from 'tsyringe';

@@ -13,7 +13,10 @@ export type NamedImage = Readonly<{
   name: string;
   targetDigest: string;
   imageId: string;
-  /** Whether the image came from the registry in its name. If so, `repository@digest` also refers to it. */
+  /**
+   * Whether the image was pulled from the registry that `name` refers to. If so, `repository@digest` also refers to the
+   * image.
+   */
   pulled: boolean;
 }>;
 
@@ -59,7 +62,7 @@ export function findImage(nameOrId: string, all: readonly NamedImage[]): NamedIm
   const id = nameOrId.startsWith('sha256:') ? nameOrId.slice('sha256:'.length) : nameOrId;
   const byId = (prefix: string) => all.filter(({ imageId }) => imageId.startsWith(prefix));
   if (/^[0-9a-f]{64}$/.test(id)) {
-    // After a push, build clients can use the manifest digest as the image id.
+    // Also match the manifest digest, because build clients can use it as the image id after a push.
     return (
       byId(`sha256:${id}`)[0] ?? all.find(({ targetDigest }) => targetDigest === `sha256:${id}`)
     );
@@ -203,8 +206,8 @@ export function planRemoval(
 }
 
 /**
- * Returns the containerd names that are removed with a reference. As in dockerd, the last tag of a repository also
- * removes the image's digest names in that repository. `own` holds all names of the image.
+ * Returns the containerd image names to delete when a reference is removed. As in dockerd, removing an image's last tag
+ * in a repository also removes its `repository@digest` names there. `own` holds all names of the image.
  */
 function removedNames(raw: string, found: NamedImage, own: readonly NamedImage[]): string[] {
   const wanted = parseReference(raw);
@@ -213,7 +216,7 @@ function removedNames(raw: string, found: NamedImage, own: readonly NamedImage[]
     .map(({ name }) => ({ name, ...parseReference(name) }))
     .filter(({ domain, path }) => domain === wanted.domain && path === wanted.path);
   if (wanted.digest !== undefined) {
-    // A digest also matches a tag, so prefer the digest name if there is one.
+    // A reference by digest also matches the image's tags, so prefer its `repository@digest` name if it has one.
     return [inRepository.find(({ digest }) => digest === wanted.digest)?.name ?? found.name];
   }
   const others = inRepository.filter(({ name }) => name !== found.name);

@@ -4,7 +4,10 @@ export type RawChallenge = Readonly<{ scheme: string; parameters: ReadonlyMap<st
 const TOKEN = "[!#$%&'*+.^_`|~0-9A-Za-z-]+";
 /** Unquoted values may contain more than RFC 9110 allows, because some registries do not quote URLs. */
 const PARAMETER = new RegExp(`(${TOKEN})\\s*=\\s*(?:"((?:[^"\\\\]|\\\\.)*)"|([^\\s,"]*))`, 'ys');
-/** A scheme, with the token68 that schemes such as Negotiate have in place of parameters. */
+/**
+ * Matches an authentication scheme. Schemes such as Negotiate are followed by an opaque value (token68 in RFC 9110)
+ * instead of parameters.
+ */
 const SCHEME = new RegExp(`(${TOKEN})(?:\\s+[\\w.~+/-]+=*(?=\\s*(?:,|$)))?`, 'y');
 
 /**

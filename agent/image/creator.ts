@@ -76,8 +76,8 @@ export class ImageCreator {
   }
 
   /**
-   * Calls `write` to write an image to the store under a lease, then tags it. Without references, the image is kept as a
-   * dangling image.
+   * Calls `write` to write an image to the store under a containerd lease, and then tags it with `references`. If there
+   * are none, the image is kept as a dangling image.
    */
   async add(
     references: readonly string[],

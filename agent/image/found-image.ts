@@ -6,6 +6,6 @@ export type FoundImage = Readonly<{
   architecture: string;
   os: string;
   createdAt: string;
-  /** Whether the image came from the registry in its name. */
+  /** Whether the image was pulled from the registry that its name refers to. */
   isPulled: boolean;
 }>;

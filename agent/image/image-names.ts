@@ -62,7 +62,7 @@ export class ImageNames {
       displaced !== undefined &&
       displaced.target.digest !== target.digest &&
       others.length === 0 &&
-      // After a push, the same image can have a different manifest.
+      // Compare the image ids too, because the same image can have a different manifest after a push.
       displaced.id !== (await this.#store.describe(target))?.id
     ) {
       await this.#store.setName(danglingName(displaced.target.digest), displaced.target, {});
@@ -71,7 +71,10 @@ export class ImageNames {
     this.changed();
   }
 
-  /** Removes the dangling placeholder of an image that has been given a name. */
+  /**
+   * Removes the placeholder name that protected an untagged image from garbage collection, now that the image has a
+   * real name.
+   */
   async dropDangling(targetDigest: string): Promise<void> {
     const name = danglingName(targetDigest);
     const { named } = await this.read();

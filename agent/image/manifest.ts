@@ -44,8 +44,8 @@ export function parseManifest(bytes: Uint8Array): Manifest | Index {
 }
 
 /**
- * Returns the media type of a manifest or index. The document's own field takes precedence over the Content-Type header
- * `output`, which some registries get wrong. Throws if the document is invalid.
+ * Returns the media type of a manifest or index. `output` is the Content-Type of the response. The document's own
+ * `mediaType` field takes precedence, because some registries send a wrong header. Throws if the document is invalid.
  */
 export function mediaTypeOf(bytes: Uint8Array, output = ''): string {
   const fallback = isIndexDocument(parseManifest(bytes)) ? OCI_INDEX : OCI_MANIFEST;
@@ -127,8 +127,8 @@ export type ConfigDocument = Readonly<{
 }>;
 
 /**
- * Parses an image configuration. Fields of the wrong type are treated as absent, because the layer digests are what
- * verify that it matches the layers.
+ * Parses an image configuration. Fields of the wrong type are treated as absent. Lenient parsing is safe, because the
+ * layer digests are still verified against the configuration.
  */
 export function parseConfig(bytes: Uint8Array): ConfigDocument {
   const raw = record(parseJson(bytes, 'image configuration'));

@@ -40,7 +40,7 @@ type Context = OpenContext<
   'signatures' | 'imageUses'
 >;
 
-/** What this subsystem needs from the subsystems above it. */
+/** Callbacks into higher-level subsystems, which this module cannot import. */
 type ImagePorts = Readonly<{
   /** Returns the cluster's image policy. Throws if there is one but it cannot be read. */
   clusterImagePolicy: () => ClusterImagePolicy | undefined;

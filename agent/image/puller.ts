@@ -38,7 +38,7 @@ type ImagePullerDeps = Readonly<{
   unpacker: ImageUnpacker;
 }>;
 
-/** Maximum delay that updating a tag adds to the start of a task. */
+/** Timeout for checking an image's tag with the registry, which delays the start of a task. */
 const CONFIRM_TAG_MS = 3_000;
 
 /** Pulls images from registries and from other nodes. */
@@ -159,7 +159,7 @@ export class ImagePuller {
                   : new ClusterSource({ digest, neighbours, registry, transfer, clock });
               return pullImage(source, this.#store, { ...work, transfer });
             });
-      // The cache may hold a different platform of the same index.
+      // Discard the cached description of the image, which may be for a different platform of the same index.
       this.#store.forget(pulled.target.digest);
       await this.#names.set(name, pulled.target, { [PULLED_LABEL]: 'true' }, lease);
       if (neighbours !== undefined)
@@ -177,8 +177,8 @@ export class ImagePuller {
   }
 
   /**
-   * Gives the image of a task its tag as well, as a pull of the bare tag would, if the registry confirms the tag. An image that
-   * was built or loaded here keeps its name.
+   * After a task's image was pulled as `name:tag@digest`, also tags it locally as `name:tag`, if the registry confirms
+   * that the tag still has this digest. The tag is not taken away from an image that was built or loaded on this host.
    */
   async #updateTag(
     reference: Reference,

@@ -18,7 +18,10 @@ type RegistriesDeps = Readonly<{
   options: RegistryOptions;
 }>;
 
-/** Opens repositories with this host's registry settings, and runs the requests that store nothing locally. */
+/**
+ * Opens repositories with this host's registry settings. Also runs the registry requests that store nothing locally,
+ * such as search and login.
+ */
 export class Registries {
   readonly #store: ImageStore;
   readonly #names: ImageNames;
@@ -77,7 +80,10 @@ export class Registries {
     return { mediaType, digest, sizeBytes: size, platforms };
   }
 
-  /** Opens a repository. If this host has none of its images, a HEAD request would only cost time and is omitted. */
+  /**
+   * Opens a repository. If this host already has images from it, a HEAD request checks whether a stored manifest is
+   * current. Otherwise, that request is skipped.
+   */
   async repository(
     reference: Reference,
     auth: RegistryAuth | undefined,

@@ -44,13 +44,13 @@ export interface BlobTarget {
   ): Promise<void>;
 }
 
-/** Layers that belong to no image, with a document that describes them. */
+/** Layers that belong to no image, such as a build cache, with a configuration document that describes them. */
 export type LooseLayers = Readonly<{
   layers: readonly Descriptor[];
   config: Readonly<{ mediaType: string; bytes: Uint8Array }>;
 }>;
 
-/** A registry reference or any other destination. */
+/** The destination for layers that belong to no image. It is a registry reference or a custom `BlobTarget`. */
 export type LayersTarget =
   | Readonly<{ reference: string; auth: RegistryAuth | undefined }>
   | BlobTarget;

@@ -19,8 +19,8 @@ export class Transfer {
   }
 
   /**
-   * Records the progress of the host that this one is waiting for. The values are never summed, so two hosts that wait
-   * for each other show no progress.
+   * Records the progress of the host that this host is waiting for. The maximum is kept rather than a sum, so two hosts
+   * that wait for each other do not appear to make progress.
    */
   othersReached(bytes: number): void {
     this.#fromOthersBytes = Math.max(this.#fromOthersBytes, bytes);

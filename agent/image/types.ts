@@ -78,7 +78,7 @@ export type PushedImage = Readonly<{
   mediaType: string;
   digest: string;
   sizeBytes: number;
-  /** The local index, if only one of its images was pushed. */
+  /** The local multi-platform index, if only one of its platforms was pushed. */
   partOf?: PushedImage;
 }>;
 

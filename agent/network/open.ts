@@ -24,7 +24,7 @@ type Context = OpenContext<
   'runDir' | 'networkDefinitions' | 'ruleWatchProgram'
 >;
 
-/** What this subsystem needs from the subsystems above it. */
+/** Callbacks into higher-level subsystems, which this module cannot import. */
 type NetworkPorts = Readonly<{
   /** Returns the subnets of the overlay networks on this host, which a new bridge must avoid. */
   overlaySubnets: () => readonly string[];

@@ -6,7 +6,7 @@ import type { Runtime } from '../runtime/types.ts';
 export type ExecResult =
   | Readonly<{ kind: 'ended'; exitCode: number; output: string }>
   | Readonly<{ kind: 'late' }>
-  /** The command could not be run, or the signal aborted. */
+  /** The command could not be run, or the caller's AbortSignal cancelled it. */
   | Readonly<{ kind: 'failed'; message: string }>;
 
 /**

@@ -25,8 +25,8 @@ export type HealthState = Readonly<{
 
 /**
  * Returns the state after a probe, and a verdict if the health status changed. A container becomes healthy on the first
- * success and unhealthy after `retries` consecutive failures. Failures in the start period do not count until it has
- * been healthy once.
+ * success and unhealthy after `retries` consecutive failures. Failures in the start period do not count until the
+ * container has been healthy once.
  */
 export function afterProbe(
   state: HealthState,
@@ -54,9 +54,11 @@ function isStarting(state: HealthState, check: Healthcheck, nowMs: number): bool
 }
 
 /**
- * Yields the health status changes of a running container. Without a health check, it yields one healthy verdict after
- * `up` resolves, or immediately if checks are disabled with `NONE`. It ends when the signal aborts, or after the first
- * unhealthy verdict unless `goesOn` is set.
+ * Yields the health status changes of a running container.
+ *
+ * A container without a health check is reported as healthy once, after `up` resolves. If checks are disabled with
+ * `NONE`, it is reported as healthy immediately. The generator ends when `signal` aborts. It also ends after the first
+ * unhealthy result, unless `goesOn` is set.
  */
 export async function* monitorHealth(options: {
   runtime: Pick<Runtime, 'exec' | 'get'>;
@@ -131,7 +133,7 @@ async function sleepUnlessAborted(
     await sleep(clock, delayMs, signal);
     return true;
   } catch {
-    // The signal aborted because the container has exited or is being stopped.
+    // The sleep was aborted, because the container has exited or is being stopped.
     return false;
   }
 }

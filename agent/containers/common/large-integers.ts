@@ -35,7 +35,8 @@ export function withLargeIntegers<T extends object>(inner: Codec<T>): Codec<With
       });
       const decoded = inner.decode(capped, path);
       if (sent.size === 0) return decoded;
-      // The codec ignores unknown fields, and their digits must not count as a change of the spec.
+      // Keep the exact digits only for fields that the codec knows. A large number in an unknown field would otherwise
+      // count as a change of the spec.
       const digits: Record<string, string> = {};
       mapLeaves(inner.encode(decoded), '', (_, key) => {
         const value = sent.get(key);

@@ -56,7 +56,8 @@ export function resolvConf(
   if (isOnlyOnDefaultBridge(networking) && !hasLinks) {
     const upstream = host.upstreamResolvConf ? parseResolvConf(host.upstreamResolvConf) : ofHost;
     const direct = merged(reachableFrom(networking, upstream));
-    // If no server is left, Docker falls back to Google's. The embedded server can reach the host's own.
+    // If the container can reach none of the host's DNS servers, Docker falls back to Google's public DNS. Shoal falls
+    // back to its embedded DNS server instead, which can reach the host's servers.
     if (direct.nameservers.length > 0) return formatResolvConf(direct);
   }
   return formatEmbedded({ ...merged(ofHost), nameservers: networking.nameservers });
@@ -79,7 +80,10 @@ function isOnlyOnDefaultBridge({ interfaces }: TaskNetworking): boolean {
   return interfaces.length > 0 && interfaces.every(isDefault);
 }
 
-/** Removes the host's servers that a container cannot reach. A zone names an interface of the host. */
+/**
+ * Removes the DNS servers that a container cannot reach: loopback addresses, IPv6 addresses if the container has no
+ * IPv6, and addresses with a zone (`%eth0`), which names an interface of the host.
+ */
 function reachableFrom({ interfaces }: TaskNetworking, file: ResolvConf): ResolvConf {
   const hasIpv6 = interfaces.some(({ address6 }) => address6);
   const isReachable = (server: string) =>

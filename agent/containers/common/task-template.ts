@@ -44,7 +44,8 @@ export function templateData(task: Task, host: HostFacts): Fields {
 /** Throws ShoalError `invalid-argument` if a template would cause every task of the service to be rejected. */
 export function checkTemplates({ name, labels, task }: ServiceSpec): void {
   const { hostname = '', env = [], mounts = [] } = task?.container ?? {};
-  // Use placeholders of the maximum hostname length, because templates can slice them.
+  // Test with placeholder values that are as long as the longest hostname, because a template can take a substring of
+  // them.
   const any = 'x'.repeat(64);
   const data = templateData(
     Task.fromPartial({
@@ -135,8 +136,8 @@ export function specOf(
 }
 
 /**
- * Returns Swarm's template functions. `env` reads a variable of the service, and `secret` and `config` read its files
- * by target name.
+ * Returns Swarm's template functions. `env` reads an environment variable of the service. `secret` and `config` read
+ * one of the service's secrets or configs by its target name.
  */
 function functionsOf(
   task: Task,

@@ -15,7 +15,7 @@ import {
 
 /** Space that is set aside, so that containers and images can be removed from a full disk. */
 export interface Reserve {
-  /** Allocates what is missing, if the disk has enough free space. */
+  /** Grows the reserve back to its full size, if the disk has enough free space. */
   replenish(): Promise<void>;
   /** Releases a part of the reserve if the disk is too full for small writes. */
   ensureHeadroom(): void;
@@ -33,7 +33,7 @@ export type DiskMonitorDeps = Readonly<{
 }>;
 
 const POLL_MS = 3_000;
-/** Node.js names no file in the error of a write to an open file. */
+/** Matches the Node.js error for a failed write to an open file descriptor. That error does not include a path. */
 const UNNAMED_WRITE = /, (write|fsync|fdatasync|close)$/;
 
 /** Watches the disks that hold this host's state, and reports when they are under pressure. */
@@ -95,12 +95,16 @@ export class DiskMonitor {
     this.#deps.reserve.ensureHeadroom();
   }
 
-  /** Adds the disk and the remedy to the message of an error that a state disk caused. Returns other messages unchanged. */
+  /**
+   * If an error was caused by a disk that holds Shoal's state, adds the disk's usage and a remedy to its message.
+   * Returns other messages unchanged.
+   */
   explain(message: string): string {
     if (!isDiskFault(message)) return message;
     const disks = this.check();
-    // The same errors also come from a container's tmpfs or read-only root, and from kernel limits.
-    // A failed operation may have released its space already, so a path in the message counts too.
+    // Find the state disk that caused the error, if any. A container's tmpfs, a read-only root file system and kernel
+    // limits cause the same errors. A disk whose path is in the message counts even if it is no longer full, because
+    // the failed operation may already have freed the space that it used.
     const disk = isOutOfSpace(message)
       ? (disks.find(({ causes }) => causes.length > 0) ??
         disks.findLast(({ path }) => message.includes(path)) ??
@@ -110,7 +114,10 @@ export class DiskMonitor {
     return `${message} (${usageText(disk)}: ${remedyFor(disk)})`;
   }
 
-  /** Returns `error` with the message of `explain`. An error that no state disk caused is returned as it is. */
+  /**
+   * Applies `explain` to the message of `error`. Returns the error unchanged if it was not caused by a disk that holds
+   * Shoal's state.
+   */
   explained(error: unknown): unknown {
     const message = this.explain(messageOf(error));
     if (message === messageOf(error)) return error;

@@ -26,7 +26,10 @@ export type DiskStatus = DiskUsage & Readonly<{ causes: readonly PressureCause[]
 const DEFAULT_PERCENT = 5;
 const DEFAULT_MAX_BYTES = 2 * 1024 ** 3;
 const DEFAULT_MAX_INODES = 50_000;
-/** Pressure ends at this multiple of the threshold, so that usage near the threshold does not make it flap. */
+/**
+ * Disk pressure ends only when the free space exceeds this multiple of the threshold. This keeps the status from
+ * flapping.
+ */
 const RECOVERY_FACTOR = 1.25;
 
 const FREE_SPACE_REMEDY =

@@ -21,8 +21,8 @@ export function containerEvent(
 }
 
 /**
- * Returns event attributes with the name and address of a caller that did not use the local socket. Docker's events do
- * not have them.
+ * Returns the event attributes that identify a remote API caller by name and address. They are empty for a caller on
+ * the local socket. Docker's events do not have these attributes.
  */
 export function doneBy({ name, way, from }: Caller): Readonly<Record<string, string>> {
   return way === 'socket' && from === '' ? {} : { by: name, from };
@@ -45,8 +45,8 @@ export async function publishHealth(
 }
 
 /**
- * Publishes container start and exit events until the signal aborts. They come from the runtime, which is the only
- * source of their correct order.
+ * Publishes container start and exit events until the signal aborts. The events are taken from the container runtime,
+ * because only the runtime has them in the correct order.
  */
 export async function publishLifecycleEvents(
   { runtime, events }: Readonly<{ runtime: Pick<Runtime, 'events'>; events: EventBus }>,
@@ -69,7 +69,10 @@ export async function publishLifecycleEvents(
   }
 }
 
-/** Returns the events of the volumes that a container uses, and of the network `host` or `none`, which needs no set-up. */
+/**
+ * Returns the volume and network events for a container's start or exit. Only the networks `host` and `none` are
+ * covered here, because they need no setup that would publish an event.
+ */
 function attachmentEvents(
   { id, mounts, network }: ContainerConfig,
   at: 'start' | 'exit',

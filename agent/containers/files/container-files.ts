@@ -18,7 +18,9 @@ export type ContainerFilesOptions = Readonly<{
 export type UnpackOptions = Readonly<{
   /** Whether to reject replacing a directory with a non-directory, or the reverse. */
   keepKinds: boolean;
-  /** Whether the container's user, if one is configured, owns all files instead of the owners in the archive. */
+  /**
+   * Whether to give all files to the container's configured user, if it has one, instead of the owners in the archive.
+   */
   asUser: boolean;
 }>;
 
@@ -106,8 +108,8 @@ export class ContainerFiles {
   }
 
   /**
-   * Runs the file tool and returns the result of `open`. The container's root stays mounted until all output has been
-   * read.
+   * Runs the helper binary in `agent/host/file-tool` and returns the result of `open`. The container's root stays
+   * mounted until all output has been read.
    */
   async #stream<T>(
     id: string,

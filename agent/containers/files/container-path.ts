@@ -1,8 +1,8 @@
 import { ShoalError } from '../../../shared/errors.ts';
 
 /**
- * Normalizes an API path like Docker does, to an absolute path without `..`. A trailing `/` or `/.` is preserved. Both
- * follow a final symlink, and `/.` selects the contents of the directory.
+ * Normalizes an API path like Docker does, to an absolute path without `..`. A trailing `/` or `/.` is preserved.
+ * Either suffix causes a final symlink to be followed, and `/.` also selects the contents of the directory.
  */
 export function absolutePath(path: string): string {
   if (path === '')

@@ -25,7 +25,10 @@ const GO_BITS = [
   [0o1000, 2 ** 20], // sticky
 ] as const;
 
-/** Parses the file tool's stat output, which has the format `MODE SIZE SECONDS NANOSECONDS TARGET`. */
+/**
+ * Parses the stat output of the helper binary in `agent/host/file-tool`. The format is `MODE SIZE SECONDS NANOSECONDS
+ * TARGET`.
+ */
 export function parsePathStat(line: string): PathStat {
   const [, mode = '', size = '', seconds = '', nanoseconds = '', linkTarget = ''] =
     /^([0-7]+) (\d+) (-?\d+) (\d+) ([\s\S]*)$/.exec(line) ?? [];

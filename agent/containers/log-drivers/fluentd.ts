@@ -7,7 +7,8 @@ const CHUNK_CHARS = 24;
 
 /**
  * Returns an encoder for Fluentd's forward protocol, where a message is the MessagePack array [tag, time, record]. If
- * `newChunk` is set, a fourth element requests an acknowledgement under the 24-character chunk id that it returns.
+ * `newChunk` is set, each message gets a fourth element that requests an acknowledgement. `newChunk` returns the
+ * 24-character chunk id for that request.
  */
 export function fluentdEncoder(
   origin: Origin,

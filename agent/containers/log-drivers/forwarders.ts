@@ -23,7 +23,8 @@ const POLL = { firstMs: 50, lastMs: 1_000 };
 const SAVE_EVERY_MS = 1_000;
 const RETRY = { firstMs: 200, lastMs: 15_000 };
 /**
- * How long to retry the last lines of a removed container. STOP_TIMEOUT_MS is the limit for all containers at daemon shutdown.
+ * How long to keep trying to send the last log lines of a removed container. At daemon shutdown, STOP_TIMEOUT_MS
+ * applies instead, to all containers together.
  */
 const REMOVED_GRACE_MS = 60_000;
 const STOP_TIMEOUT_MS = 3_000;
@@ -159,7 +160,7 @@ class Forwarder {
     await this.#flush(to);
   }
 
-  /** Sends the lines of one read. Returns false if the forwarder gave up. */
+  /** Sends one batch of lines that was read from the log. Returns false if the forwarder gave up. */
   async #sendBatch(
     to: Destination,
     lines: readonly LogLine[],
@@ -167,8 +168,9 @@ class Forwarder {
   ): Promise<boolean> {
     const events = to.joiner?.push(lines) ?? lines.map((line) => this.#parts.mark(line));
     if (!(await this.#send(to, events))) return false;
-    // Keep the saved position before a buffered event so that a crash does not lose it. If an earlier event was
-    // completed, the buffered one began in this read.
+    // While a multiline event is buffered, the saved position must stay before its first line, or a crash would lose
+    // the event. If this batch completed an earlier event, the buffered event began in this batch, so the position can
+    // advance to the start of the batch.
     if (!to.joiner?.isHolding) this.#advance(place);
     else if (events.length > 0) this.#advance(this.#readTo);
     const from = this.#readTo?.inode === place.inode ? this.#readTo.offset : 0;
@@ -208,7 +210,8 @@ class Forwarder {
         const why = { ...about, error: messageOf(error) };
         if (failures === 1) log.warn('failed to read container log, retrying', why);
         if (this.#isStopped || this.#isExpired()) return 'failed';
-        // Close the files so that the next read reopens them, unless the container has been removed.
+        // Close the log files so that the next read reopens them. The files of a removed container cannot be reopened,
+        // so they stay open.
         if (this.#removedAtMs === undefined) await this.#tail.close();
         await this.#pause(backoffMs(failures, RETRY, random));
       }
@@ -258,8 +261,8 @@ class Forwarder {
   }
 
   /**
-   * Saves the log position. If that fails, for example on a full disk, forwarding continues and a crash causes more
-   * duplicates.
+   * Saves the log position. If that fails, for example on a full disk, forwarding continues, but more lines are sent
+   * twice after a crash.
    */
   #save(): void {
     if (this.#isSaved || this.#position === undefined) return;

@@ -52,7 +52,7 @@ export function gelfEncoder(origin: Origin, { transport, compress, random }: Gel
 function chunksOf(message: Uint8Array, random: Random): Uint8Array[] {
   if (message.length <= CHUNK_BYTES) return [message];
   const count = Math.ceil(message.length / CHUNK_BYTES);
-  if (count > MAX_CHUNKS) return []; // GELF allows no more chunks. A 16 KiB line never reaches this limit.
+  if (count > MAX_CHUNKS) return []; // Drop a message that needs more chunks than GELF allows. A 16 KiB line never reaches this limit.
   const id = Uint8Array.from({ length: 8 }, () => Math.floor(random.next() * 256));
   return Array.from({ length: count }, (_, index) => {
     const part = message.subarray(index * CHUNK_BYTES, (index + 1) * CHUNK_BYTES);

@@ -7,7 +7,8 @@ export type LogMessage = LogLine & Readonly<{ part?: Part }>;
 
 /**
  * Adds Docker's partial-message metadata to the parts of long lines, so that receivers can reassemble them. All parts
- * get the timestamp of the first. As in Docker, output that ends without a newline is a part that is not the last.
+ * get the timestamp of the first. As in Docker, output that ends without a newline is marked as partial, and no part is
+ * marked as the last.
  */
 export class LineParts {
   readonly #random: Random;

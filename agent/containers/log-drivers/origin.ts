@@ -105,7 +105,10 @@ function chosenEnv({ env }: ContainerConfig, options: Readonly<Record<string, st
   return chosen(Object.fromEntries(variables), 'env', options);
 }
 
-/** Returns the entries that the option `kind` lists or `kind`-regex matches. A pattern that exceeds its time limit selects nothing. */
+/**
+ * Returns the labels or environment variables that the log options select, either by name (`labels`, `env`) or by
+ * pattern (`labels-regex`, `env-regex`). A pattern that exceeds its time limit selects nothing.
+ */
 function chosen(
   values: Readonly<Record<string, string>>,
   kind: 'labels' | 'env',

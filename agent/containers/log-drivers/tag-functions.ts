@@ -3,7 +3,10 @@ import { FUNCTIONS, type Functions, textArgument } from '../../host/template/fun
 import { Fields, sortedEntries, typeOf, type Value } from '../../host/template/values.ts';
 import { bytesOf, textOf } from './encoder.ts';
 
-/** Limits counts and repeated separators, which could otherwise exhaust the daemon's memory. */
+/**
+ * Upper limit for the count arguments of template functions, and for the total length of the separators that `join`
+ * inserts. Without it, a template could exhaust the daemon's memory.
+ */
 const MAX_LENGTH = 1 << 20;
 
 /** The template functions that Docker provides for the `tag` log option, in addition to Go's built-in ones. */

@@ -32,7 +32,8 @@ export function apparmorProfile(
     `  ptrace (trace,read,tracedby,readby) peer=${APPARMOR_PROFILE},`,
     '  deny mount,',
     deny('@{PROC}/*', 'w'),
-    // Process directories start with a digit. All other directories except "sys" belong to the host.
+    // Deny writes to the subdirectories of /proc, which belong to the host. The exceptions are process directories,
+    // which start with a digit, and "sys", which the next rules cover.
     deny('@{PROC}/{[^1-9s]*,s[^y]*,sy[^s]*,sys?*}/**', 'w'),
     ...allBut('@{PROC}/sys', 'kernel/shm').map((path) => deny(path, 'w')),
     deny('@{PROC}/sysrq-trigger', 'rwklx'),

@@ -40,8 +40,9 @@ export function capabilitiesIn(mask: string): readonly string[] {
 }
 
 /**
- * Returns the capability sets for any user, as in Docker. The kernel clears the permitted and effective sets when a user other than root
- * runs a program, except for the file's own capabilities. With no_new_privs, those must have been permitted before.
+ * Returns the capability sets of a process. As in Docker, they are the same for root and other users. When a non-root
+ * user runs a program, the kernel clears the permitted and effective sets, except for the program's file capabilities.
+ * With no_new_privs, file capabilities only take effect if they were already in the permitted set.
  */
 export function capabilitySets(held: readonly string[]): OciCapabilities {
   return { bounding: held, effective: held, permitted: held };

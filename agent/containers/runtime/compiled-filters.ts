@@ -6,7 +6,10 @@ import { BY_ARCHITECTURE } from './seccomp-table.ts';
 const ANNOTATION = 'run.oci.seccomp_bpf_data';
 const MAX_CACHED = 32;
 
-/** Compiles seccomp profiles for crun. The cache is in memory only, so a program never outlives the version that compiled it. */
+/**
+ * Compiles seccomp profiles to BPF programs for crun. The programs are cached in memory only, so one Shoal version
+ * never uses a program that another version compiled.
+ */
 export class CompiledFilters {
   readonly #native: string;
   readonly #byProfile = new Map<string, string | undefined>();
@@ -16,7 +19,7 @@ export class CompiledFilters {
     this.#native = BY_ARCHITECTURE[architecture]?.architectures[0] ?? '';
   }
 
-  /** Returns the specification with the compiled form of its profile. */
+  /** Returns the OCI spec with its compiled seccomp profile added as an annotation. */
   applyTo(spec: OciSpec): OciSpec {
     const { seccomp } = spec.linux;
     if (seccomp === undefined) return spec;

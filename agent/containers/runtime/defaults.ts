@@ -86,7 +86,7 @@ export const DEVICE_RULES: readonly OciDeviceRule[] = [
   character(1, 8), // random
   character(5, 0), // tty
   character(5, 1), // console
-  character(10, 200), // tun, which runc allows for every container and crun 1.8 does not
+  character(10, 200), // tun. runc allows it for every container, but crun 1.8 does not.
   { ...character(10, 229), allow: false }, // fuse
 ];
 

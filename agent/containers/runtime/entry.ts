@@ -6,7 +6,7 @@ import type { ContainerConfig, ContainerExit, ContainerState } from './types.ts'
 
 type Waiter = Readonly<{ resolve: (end: ContainerExit) => void; reject: (error: unknown) => void }>;
 
-/** In-memory state of one container. All changes run inside `serial`, one at a time. */
+/** In-memory state of one container. All changes go through the queue `serial`, so they run one at a time. */
 export class Entry {
   config: ContainerConfig;
   /** Cgroup path relative to each hierarchy. It is fixed at creation, even if the default parent changes later. */
@@ -28,7 +28,10 @@ export class Entry {
   taskLeft = false;
   /** Whether containerd confirmed deleting the last task, so that no cgroup or OCI runtime state remains. */
   isClean = false;
-  /** Execs with a terminal start one at a time, because the terminal's owner is set in a file of the container. */
+  /**
+   * Starts execs that have a terminal one at a time. crun reads the terminal's owner from a file that all execs of the
+   * container share (see `setTerminalOwner`).
+   */
   readonly terminalStarts = new Limiter(1);
   /** Whether all output has been written to the log. */
   logsDone = true;
@@ -36,7 +39,10 @@ export class Entry {
   isSpecified = false;
   /** Clients that attached before the container started. */
   readonly waiting = new Set<Attachment>();
-  /** True during a start once the task is created, so that clients can attach before the process runs. */
+  /**
+   * Whether a start in progress has created the containerd task. From then on, clients can attach, even before the
+   * process runs.
+   */
   hasStreams = false;
   /** The most recently requested terminal size. */
   terminalSize: Readonly<{ width: number; height: number }> | undefined;
@@ -68,7 +74,7 @@ export class Entry {
     this.wasKilled = false;
     this.taskLeft = true;
     this.logsDone = false;
-    this.removing = false; // An earlier removal must have failed.
+    this.removing = false; // The container runs again, so any earlier removal has failed.
   }
 
   paused(isPaused: boolean): void {

@@ -15,7 +15,10 @@ export function containerEnv(config: ContainerConfig, tty: boolean): string[] {
   );
 }
 
-/** Sets HOME if it is missing or empty, as runc does. crun 1.8 leaves it unset for a user without an entry in /etc/passwd. */
+/**
+ * Sets HOME if it is missing or empty, as runc does. crun 1.8 would leave HOME unset for a user without an entry in
+ * /etc/passwd.
+ */
 export function withHome(env: readonly string[], home: string): readonly string[] {
   const isSet = env.some((entry) => /^HOME=./s.test(entry));
   return isSet ? env : mergeEnv(env, [`HOME=${home}`]);

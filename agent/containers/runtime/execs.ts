@@ -23,7 +23,10 @@ export type ExecDeps = Readonly<{
   log: Log;
 }>;
 
-/** Maximum number of cached runs. Health checks and users tend to exec into the same containers repeatedly. */
+/**
+ * Maximum number of running containers whose process spec and shim endpoint are cached. Health checks and users tend to
+ * exec into the same containers repeatedly.
+ */
 const MAX_CACHED = 32;
 
 /** The init process spec and the shim endpoint of one run of a container. */

@@ -17,7 +17,7 @@ export type LogSupervisorDeps = Readonly<{
 
 type Supervision = { stop: AbortController; keepsStdin: boolean; pipes?: ContainerPipes };
 
-/** Maximum time for which a stalled helper delays a container's start. */
+/** Maximum time that a container's start waits for an unresponsive log helper. */
 const GREETING_TIMEOUT_MS = 2_000;
 const RESTART_BACKOFF = { firstMs: 50, lastMs: 5_000 };
 /** Maximum number of consecutive restarts. The count is reset when a helper has run for `STABLE_MS`. */
@@ -35,7 +35,10 @@ export class LogSupervisor {
     this.#deps = deps;
   }
 
-  /** Supervises the helper of the container's current run. Resolves once the helper's death can no longer harm the container. */
+  /**
+   * Starts monitoring the log helper of a running container. Resolves once the container would survive a crash of the
+   * helper.
+   */
   async supervise(id: string): Promise<void> {
     const { logHelper, clock, log } = this.#deps;
     if (this.#isClosed || !logHelper.servesClients) return;
@@ -58,7 +61,10 @@ export class LogSupervisor {
     await within(clock, GREETING_TIMEOUT_MS, held.promise);
   }
 
-  /** Call this before a client attaches that closes the container's stdin when it is done. */
+  /**
+   * Closes shoald's copy of the container's stdin. Call this before attaching a client whose end of input must close
+   * the container's stdin.
+   */
   releaseStdin(id: string): void {
     const supervision = this.#supervised.get(id);
     if (supervision === undefined) return;
@@ -97,7 +103,7 @@ export class LogSupervisor {
     }
   }
 
-  /** Runs new helpers until one reads the container's output to its end. */
+  /** Starts a new log helper, and repeats that until a helper has read all of the container's output. */
   async #replace(id: string, pipes: ContainerPipes, signal: AbortSignal): Promise<void> {
     const { logHelper, clock, log } = this.#deps;
     for (let restarts = 1; restarts <= MAX_RESTARTS; restarts++) {

@@ -75,10 +75,10 @@ function defaultMounts(config: ContainerConfig, sharedMemory: string | undefined
     }
     if (destination !== SHARED_MEMORY) return [mount];
     if (namespaces.ipc === 'none') return [];
-    // The host's own directory, for `--ipc host`, may allow execution.
+    // With `--ipc host`, mount the host's /dev/shm without adding `noexec`, because the host may allow execution there.
     if (sharedMemory === SHARED_MEMORY) return [bind(sharedMemory, SHARED_MEMORY, false)];
     if (sharedMemory !== undefined) {
-      // crun clears the source's flags on a bind mount unless they are repeated.
+      // Repeat the mount flags of the source, because crun would otherwise clear them on the bind mount.
       const shared = bind(sharedMemory, SHARED_MEMORY, false);
       return [{ ...shared, options: [...shared.options, 'nosuid', 'noexec', 'nodev'] }];
     }

@@ -1,7 +1,10 @@
 /** A host mount point and its propagation tags from mountinfo, such as `shared` or `master`. */
 type HostMount = Readonly<{ target: string; peers: readonly string[] }>;
 
-/** For each requested propagation mode, the mountinfo tags of which the source mount needs at least one. */
+/**
+ * Maps each propagation mode to mountinfo tags. To support the mode, the host mount of the source must have at least
+ * one of the tags.
+ */
 const NEEDS: Readonly<Record<string, readonly string[]>> = {
   shared: ['shared'],
   rshared: ['shared'],

@@ -24,7 +24,10 @@ export const INITIAL_STATUS: StatusRecord = {
   error: '',
 };
 
-/** Reports whether a container's files must survive a power loss. A container of `docker run --rm` is removed after one. */
+/**
+ * Reports whether a container's files must survive a power loss. That is not necessary for a `docker run --rm`
+ * container, which is removed after a reboot.
+ */
 export function survivesReboot(config: ContainerConfig): boolean {
   return config.standalone?.autoRemove !== true;
 }

@@ -79,7 +79,7 @@ export type RuntimeOptions = Readonly<{
   containerdState?: string | undefined;
   /** Absolute path of the log helper built by `logger/build.sh`. */
   loggerPath: string;
-  /** Absolute path of the file tool built by `agent/host/file-tool/build.sh`. */
+  /** Absolute path of the helper binary that accesses files in containers, built by `agent/host/file-tool/build.sh`. */
   fileToolPath: string;
   /** An OCI runtime with a runc-compatible command line. Defaults to crun if it is installed, and otherwise to runc. */
   ociRuntime?: string;
@@ -104,7 +104,8 @@ export type RuntimeOptions = Readonly<{
   volumes?: VolumeMounter;
   logFollower?: LogFollower;
   /**
-   * Maximum number of concurrent starts. Defaults to two per core, because in measurements more only slowed each start.
+   * Maximum number of concurrent container starts. Defaults to two per core. In measurements, a higher limit only made
+   * each start slower.
    */
   startConcurrency?: number;
   /**
@@ -311,7 +312,8 @@ export class ContainerdRuntime implements Runtime {
         entry.isClean = true;
         this.#followLog(config);
       } catch (error) {
-        // If the rollback fails because containerd is down, the next resync finds the leftovers.
+        // If the rollback fails because containerd is down, the leftovers are found when the containers are next listed
+        // from containerd.
         await this.#discard(entry).catch(() => undefined);
         this.#table.drop(entry);
         throw error;
@@ -331,7 +333,7 @@ export class ContainerdRuntime implements Runtime {
     try {
       return await entry.serial.run(() =>
         this.#starts.run(() => {
-          // The change is persisted together with the OCI spec, which the start regenerates.
+          // Apply the configuration change in memory only. The start regenerates the OCI spec and stores both together.
           if (change !== undefined && !entry.alive) this.#change(entry, change);
           return this.#starter.start(entry, signal);
         }, signal),

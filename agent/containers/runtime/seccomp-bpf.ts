@@ -42,20 +42,25 @@ const RESULTS: ReadonlyMap<string, number> = new Map([
 ]);
 const OPERATOR = /^SCMP_CMP_(EQ|NE|LT|LE|GT|GE|MASKED_EQ)$/;
 
-/** x32 and ARM have private calls above this number. Their numbers do not indicate when they were added. */
+/**
+ * On x32 and ARM, architecture-specific system calls have numbers from here on. Unlike lower numbers, these do not show
+ * how new a call is.
+ */
 const FIRST_PRIVATE_NUMBER = 512;
-/** The number with which a tracer skips a system call. */
+/** The system call number (-1) that a ptrace tracer sets to skip a call. */
 const SKIPPED_CALL = 0xffffffff;
 
 /**
- * Compiles a profile that denies by default into a BPF program for crun.
+ * Compiles a seccomp profile that denies by default into a BPF program for crun. `native` is the host's ABI, which is
+ * always included.
  *
- * The program has the same effect as the one from libseccomp, with two exceptions. A system call that is newer than every call in the
- * profile, or that does not exist, fails with ENOSYS, so that programs fall back to an older call. runc does this itself, but crun does
- * not. The program also covers calls that are newer than the host's libseccomp.
+ * The program has the same effect as the one from libseccomp, with two exceptions. First, a system call that is newer
+ * than every call in the profile, or that does not exist, fails with ENOSYS, so that programs fall back to an older
+ * call. runc does this itself, but crun does not. Second, the program also covers calls that are newer than the host's
+ * libseccomp.
  *
- * Returns undefined if the OCI runtime should compile the profile: it allows by default, it is too large, or it is invalid and the
- * runtime has to report the error. `native` is the host's ABI, which is always included.
+ * Returns undefined if the OCI runtime should compile the profile instead. That is the case if the profile allows calls
+ * by default, if it is too large, or if it is invalid and the runtime has to report the error.
  */
 export function compileSeccomp(profile: OciSeccomp, native: string): Uint8Array | undefined {
   const fallback = resultOf(profile.defaultAction, profile.defaultErrnoRet);
@@ -206,7 +211,10 @@ function merged(ranges: readonly Range[]): Range[] {
   return ranges.filter((range, at) => result(range) !== result(ranges[at - 1]));
 }
 
-/** Returns a binary search for the range of the loaded number. */
+/**
+ * Returns BPF code that uses binary search to find the range that contains the system call number, and then runs that
+ * range's code.
+ */
 function search(ranges: readonly Range[]): readonly Instruction[] {
   if (ranges.length === 1) return ranges[0]?.code ?? [];
   const middle = ranges.length >> 1;

@@ -24,7 +24,8 @@ export function shimGroups(
   return (config) => {
     const owner = ownerOf(config);
     if (owner === undefined) return undefined;
-    // An evicted owner that returns starts above all of its earlier groups, so that no group is filled twice.
+    // If an owner was evicted and comes back, its numbering restarts above all of its earlier groups, so that no group
+    // is filled twice.
     const number = created.get(owner) ?? forgotten;
     created.delete(owner);
     created.set(owner, number + 1);

@@ -26,13 +26,13 @@ export type SpecBuilderDeps = Readonly<{
 }>;
 
 /**
- * Container state that persists when the spec is rebuilt. The shim group is kept so that a rebuild does not use up
- * another slot.
+ * The container state that stays the same when the OCI spec is rebuilt. The shim group is kept so that the container
+ * does not count twice toward a group's size limit.
  */
 type BuiltSpec = {
   readonly cgroup: string;
   shimGroup: string | undefined;
-  /** The root file system, once it exists. */
+  /** The mounts of the container's root file system, or undefined until its snapshot exists. */
   readonly mounts: readonly Mount[] | undefined;
 };
 

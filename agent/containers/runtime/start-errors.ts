@@ -2,7 +2,10 @@ const EXECVE_FAILED =
   /^exec(?: container process [^`]*`(.*)`)?: (No such file or directory|Exec format error|Permission denied|Operation not permitted)(\r?\n)$/;
 const MOUNT_HINT =
   'Are you trying to mount a directory onto a file (or vice-versa)? Check if the specified host path exists and is the expected type';
-/** crun applies the container's limits to itself before it writes the filter to a file. */
+/**
+ * Replacement for an unclear crun error. crun applies the container's ulimits to itself before it writes the seccomp
+ * filter to a file, so a small fsize limit makes that write fail.
+ */
 const FILTER_TOO_LARGE =
   'cannot write the seccomp filter: the fsize ulimit is too small (use at least 32768), or the runtime directory is full';
 
@@ -13,7 +16,7 @@ const FILTER_TOO_LARGE =
 export function startErrorMessage(message: string, program: string): string {
   const text = inRuncWording(message, program);
   if (/permission denied/i.test(text)) return text;
-  // dockerd appends these texts. The first one makes the CLI exit with 126.
+  // Append the same hints as dockerd. The "permission denied" suffix makes the docker CLI exit with 126.
   if (/is a directory/i.test(text)) return `${text}: permission denied`;
   return /not a directory/i.test(text) ? `${text}: ${MOUNT_HINT}` : text;
 }
@@ -28,7 +31,10 @@ function inRuncWording(message: string, program: string): string {
   return `${before}${verb}: unable to start container process: ${own}: unknown`;
 }
 
-/** Errors of crun 1.8 and of crun 1.21 or later for a program that cannot be run. The group is the text of errno. */
+/**
+ * Matches the errors that crun 1.8 and crun 1.21 or later report for a program that cannot be run. The capture group is
+ * the errno description.
+ */
 const BAD_PROGRAM =
   /^(?:executable file `.*` not found[^:]*|cannot find `` in \$PATH|open executable|open `(?:.*)`|the path `.*` (?:exists but it is not executable|is not a regular file)): ([^:]*)$/s;
 
@@ -40,7 +46,7 @@ function crunReason(reason: string, program: string): string | undefined {
     return `chdir to cwd ("${folder}") set in config.json failed: ${why.toLowerCase()}`;
   }
   const errno = BAD_PROGRAM.exec(reason)?.[1]?.trim().toLowerCase();
-  // crun reports other files than the program with the same message.
+  // crun uses the same message for any file that it cannot open, so check that the message names the program.
   const name = program.split('/').at(-1);
   if (errno === undefined || (reason.startsWith('open `') && !reason.includes(`${name}\``))) {
     return undefined;
@@ -54,8 +60,8 @@ function crunReason(reason: string, program: string): string | undefined {
 }
 
 /**
- * Replaces crun's message about a failed execve with runc's message. Returns undefined for any other output. crun does not name the
- * program of an exec, so `program` is used there.
+ * Replaces crun's message about a failed execve with runc's message. Returns undefined for any other output. For an
+ * exec, crun's message omits the program's path, so `program` is inserted.
  */
 export function plainExecError(output: string, program = ''): string | undefined {
   const [, path = program, reason, end] = EXECVE_FAILED.exec(output) ?? [];

@@ -43,7 +43,8 @@ export class ContainerStreams {
   }
 
   /**
-   * Sets up a container's streams for the duration of `create`. All processes have opened them by the time it returns.
+   * Sets up a container's I/O streams, calls `create` with them, and then releases the temporary stdin links and FIFO.
+   * All processes have opened the streams by the time `create` returns.
    */
   async during(
     config: ContainerConfig,

@@ -1,6 +1,7 @@
 /**
- * System call numbers of Linux 7.1, for the ABIs that containers can use on amd64 and arm64 hosts. Each list is in numeric order,
- * and a `NUMBER:` prefix restarts the count.
+ * System call numbers of Linux 7.1, for the ABIs that containers can use on amd64 and arm64 hosts. Each list names the
+ * calls in numeric order. A name has the number of its predecessor plus one, unless a `NUMBER:` prefix sets another
+ * number.
  */
 
 /** Calls added in Linux 5.1 or later, which have the same number in every ABI. */
@@ -216,7 +217,7 @@ export type Abi = Readonly<{
   base: number;
   has64BitArguments: boolean;
   numbers: Numbers;
-  /** Operations by the name of the system call that multiplexes them. */
+  /** The sub-operations of multiplexing system calls such as `socketcall`, keyed by the name of the system call. */
   multiplexers: Readonly<Record<string, Numbers>>;
 }>;
 

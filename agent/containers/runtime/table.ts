@@ -213,7 +213,8 @@ export class ContainerTable {
     for (const [id, record] of records) {
       if (record === undefined) continue;
       const known = this.#entries.get(id);
-      // The container was either removed during the listing or left by a creation with an unknown outcome.
+      // Check that an unknown container still exists. It was either removed during the listing, or left by a create
+      // call that got no response.
       if (known === undefined && !first && !(await store.exists(id))) continue;
       const { config, cgroup = this.#options.cgroupOf(id) } = record;
       const entry = known ?? new Entry(config, this.#options.folders.readStatus(id), cgroup);
@@ -230,7 +231,8 @@ export class ContainerTable {
         if (certain) await this.#reconcile(entry, listed);
         else await this.refresh(entry);
       });
-      // Do not wait for a busy entry, because its current operation may be waiting for this resync.
+      // Do not wait for a container with an operation in progress, because that operation may itself be waiting for
+      // this resync.
       if (!busy) turns.push(turn);
     }
     await Promise.all(turns);
@@ -329,7 +331,8 @@ export class ContainerTable {
         if (entry.unresolved) {
           const end = this.#outageWatcher.exitOf(entry.config.id);
           entry.oomSeen ||= end?.oomKilled === true;
-          // A container that this process saw running cannot have been lost in a reboot.
+          // If this shoald process saw the container running, the host has not rebooted since, so the shim must have
+          // died.
           const error = end === undefined && entry.alive ? SHIM_DIED : '';
           if (end === undefined && !entry.alive) {
             log.warn(
@@ -415,8 +418,8 @@ export class ContainerTable {
   }
 
   /**
-   * Deletes the task, which frees the shim's memory and waits for the log helper to flush. Pass `kill` if a start with
-   * an unknown outcome may have left the task running.
+   * Deletes the containerd task, which frees the shim's memory and waits for the log helper to flush. Pass `kill` if a
+   * start call got no response and may have left the task running.
    */
   async dropTask(entry: Entry, how: 'ended' | 'kill' = 'ended'): Promise<void> {
     const { id } = entry.config;

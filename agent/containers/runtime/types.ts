@@ -251,7 +251,7 @@ export interface LogFollower {
 export type Container = Readonly<{ config: ContainerConfig; state: ContainerState }>;
 
 export type RuntimeEvent =
-  /** Includes the configuration, because the container may be removed before the event is read. */
+  /** An exit event. It includes the configuration, because the container may be removed before the event is read. */
   | Readonly<{
       kind: 'exit';
       id: string;
@@ -320,7 +320,10 @@ export type PortLink = Readonly<{
  */
 export type AttachedStreams = Omit<ExecProcess, 'wait' | 'kill'> &
   Readonly<{
-    /** Time from which logged output is also delivered to this client. 0 until the container has started. */
+    /**
+     * Time from which this client receives the container's output live. Earlier output is only in the log. 0 until the
+     * container has started.
+     */
     attachedAtMs: number;
   }>;
 
@@ -472,8 +475,8 @@ export interface Runtime {
    * Calls `use` with a directory that contains the file system of a running or stopped container, including its
    * volumes. The directory is writable unless the container's root is read-only.
    *
-   * The container controls the symlinks in it. If the kernel follows an absolute symlink, it resolves against the
-   * host's root.
+   * The container controls the symlinks in this directory. Do not let the kernel follow them, because an absolute
+   * symlink would resolve against the host's root.
    */
   withRoot<T>(id: string, use: (root: string) => Promise<T>): Promise<T>;
   /**

@@ -55,8 +55,8 @@ export class StandaloneContainers {
   /** Maps names to ids for containers that are being created or renamed, so that no two get the same name. */
   readonly #names = new Map<string, string>();
   /**
-   * Containers whose creation is incomplete. The state is `left` if the creation failed because containerd was
-   * unavailable.
+   * Containers whose creation is incomplete. The value is `making` while the creation is in progress, and `left` if it
+   * failed because containerd was unavailable.
    */
   readonly #incomplete = new Map<string, 'making' | 'left'>();
 
@@ -106,7 +106,8 @@ export class StandaloneContainers {
   }: ReturnType<PendingOperations['leftovers']>[number]) {
     const { runtime, volumes, volumeClaims, pendingOperations } = this.#deps;
     const startedAtMs = (await runtime.get(id))?.state.startedAtMs ?? 0;
-    // Keep a container that was started after the marker was written. Its removal failed, and the user got that error.
+    // Do not remove a container that was started after the operation was recorded. In that case, the removal failed,
+    // and the user has already received that error.
     if (startedAtMs <= sinceMs) {
       await runtime.remove(id, { force: true });
       await volumes.removeAnonymous(own);
@@ -197,7 +198,7 @@ export class StandaloneContainers {
         return [name, await this.#deps.images.get(name)] as const;
       } catch (error) {
         if (!isShoalError(error, 'not-found')) throw error;
-        // Do not return 404, because clients would respond by pulling the container's own image.
+        // Do not return 404 for a missing mount image. Clients would respond by pulling the container's main image.
         throw new ShoalError('invalid-argument', error.message, { cause: error });
       }
     };
@@ -275,7 +276,7 @@ export class StandaloneContainers {
   ): Promise<T> {
     const wanted = requested === '' ? '' : checkName(requested);
     const all = await this.#deps.runtime.list();
-    // There must be no await between here and the reservation.
+    // Do not await between this check and reserving the name, or two containers could get the same name.
     const holders = new Map([...all.map(({ config }) => [config.name, config.id] as const)]);
     for (const [name, id] of this.#names) holders.set(name, id);
     const holder = holders.get(wanted);

@@ -54,7 +54,7 @@ export class Lifecycle implements RemovalGuard {
     const running = all.filter(isUp);
     for (const { config } of running) this.#supervisor(config.id).adoptRunning(config);
     for (const { config } of running) {
-      // The container is still running, so any recorded stop did not complete.
+      // The container is still running, so an earlier `docker stop` did not complete. Clear its `stopped` flag.
       await this.#records.setStopped(config.id, false);
       this.#handleExitInBackground(config.id);
     }

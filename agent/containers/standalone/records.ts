@@ -23,7 +23,10 @@ export class ContainerRecords {
   readonly #deps: RecordsDeps;
   /** Serializes the updates of each container. It only has entries for updates in progress. */
   readonly #locks = new Map<string, Limiter>();
-  /** Containers that a user stopped while the disk could not record it, with the timer of the next attempt. */
+  /**
+   * Containers that a user stopped while the stop could not be saved to disk. Each maps to the timer for the next
+   * attempt to save it.
+   */
   readonly #unsavedStops = new Map<string, Timer>();
   #isClosed = false;
 
@@ -51,7 +54,7 @@ export class ContainerRecords {
     }
   }
 
-  /** Records a start by a user, which clears the stop and the restart count. */
+  /** Records that a user started the container. This clears the `stopped` flag and resets the restart count. */
   reset(id: string): Promise<void> {
     this.#forgetUnsavedStop(id);
     return this.update(id, { stopped: false, restartCount: 0 });
@@ -68,7 +71,7 @@ export class ContainerRecords {
     }
   }
 
-  /** Returns a record that also reflects a stop that could not be saved yet. */
+  /** Returns the record with `stopped` set if the container was stopped but that could not be saved to disk yet. */
   withUnsavedStop(id: string, record: StandaloneRecord): StandaloneRecord {
     return this.#unsavedStops.has(id) ? { ...record, stopped: true } : record;
   }

@@ -43,7 +43,8 @@ export async function removeStandalone(
     try {
       pendingOperations.begin({ id, volumes: own });
     } catch (error) {
-      // The marker only matters after a crash, and this removal may be the way to free space.
+      // Continue if the disk is too full to record the pending removal. The record only matters after a crash, and the
+      // user may be removing the container to free space.
       if (!isOutOfSpace(error)) throw error;
     }
     await runtime.remove(id, { force: options.force });

@@ -6,7 +6,7 @@ export type RestartState = Pick<StandaloneRecord, 'restartPolicy' | 'restartCoun
 export type Run = Readonly<{
   exitCode: number;
   ranMs: number;
-  /** The delay before this run, or 0 if a user started it. */
+  /** The restart delay that preceded this run of the container, or 0 if a user started it. */
   lastPauseMs: number;
 }>;
 

@@ -21,8 +21,8 @@ export type Restart = Readonly<{ id: number; isDaemonStart: boolean }>;
 export type LifecycleState = Readonly<{
   phase: Phase;
   /**
-   * The restart that is scheduled or in progress. It is independent of the phase, because a user can cancel it at any
-   * time, and because a restart with an unknown outcome is followed by another one.
+   * The automatic restart that is scheduled or in progress. It is tracked separately from `phase` for two reasons. A
+   * user can cancel it in any phase, and a restart that got no response from containerd is followed by another restart.
    */
   restart: Restart | undefined;
   lastRestartId: number;
@@ -50,11 +50,14 @@ export type LifecycleEvent = Readonly<
   /** `config` is undefined if the container no longer exists. */
   | { kind: 'exited'; config: ContainerConfig | undefined }
   | { kind: 'detached' }
-  /** Follows `detached`, unless the exit was handled in order to start or remove the container. */
+  /**
+   * Sent after `detached` to apply `--rm` or the restart policy. It is not sent if the exit was handled in order to
+   * start or remove the container.
+   */
   | { kind: 'run-finished'; policy: ExitPolicy; exitCode: number; ranMs: number }
   | { kind: 'restart-due'; id: number }
   | { kind: 'restart-failed'; id: number; policy: ExitPolicy }
-  /** The restart succeeded, or the container could not be read. */
+  /** The restart succeeded, or it was abandoned because the container's state could not be read. */
   | { kind: 'restart-finished'; id: number }
   | { kind: 'restart-cancelled' }
   | { kind: 'policy-suspended' }
@@ -71,13 +74,16 @@ export type Effect = Readonly<
 
 /** An asynchronous action, which follows the effects. The comments name the events that it causes. */
 export type Operation = Readonly<
-  /** Resets the record and starts the container. Causes `started` or `start-failed`. */
+  /** Clears the container's `stopped` flag and restart count, and starts it. Causes `started` or `start-failed`. */
   | { kind: 'start' }
-  /** Counts the restart and starts the container. Also causes `restart-finished` or `restart-failed`. */
+  /**
+   * Updates the restart count and starts the container. Causes the same events as `start`, followed by
+   * `restart-finished` or `restart-failed`.
+   */
   | { kind: 'restart'; restart: Restart }
   /** Detaches the networks. Causes `detached`. */
   | { kind: 'detach'; config: ContainerConfig | undefined }
-  /** Clears the recorded stop. Causes `stop-cleared`. */
+  /** Clears the `stopped` flag in the container's record. Causes `stop-cleared`. */
   | { kind: 'clear-stop' }
   /** Removes the container and its anonymous volumes. */
   | { kind: 'remove' }
@@ -146,7 +152,7 @@ export function step(state: LifecycleState, event: LifecycleEvent): Transition {
       if (event.policy.autoRemove) return { state, operation: { kind: 'remove' } };
       return applyRestartPolicy(state, event.policy, event);
 
-    // The restart policy acts. An event is ignored if its restart was cancelled or replaced.
+    // Automatic restarts. An event is ignored if its restart was cancelled or replaced.
     case 'restart-due':
       if (state.restart?.id !== event.id || state.isDaemonStopping) return { state };
       return { state, operation: { kind: 'restart', restart: state.restart } };

@@ -133,14 +133,15 @@ export class ContainerSupervisor {
         ranMs: finishedAtMs - startedAtMs,
       });
     });
-    // A removal acquires the lock itself.
+    // Perform the operation outside the lock, because removing the container acquires the lock again.
     if (operation !== undefined) await this.#perform(operation);
   }
 
   /** Cancels a scheduled restart and waits for one that is in progress. */
   async cancelRestart(): Promise<void> {
     this.#dispatch({ kind: 'restart-cancelled' });
-    // The exit handling that holds the lock can schedule another restart.
+    // Cancel again under the lock, because an exit handler that was holding the lock may have scheduled another
+    // restart.
     await this.#lock.run(() => this.#handle({ kind: 'restart-cancelled' }));
   }
 
@@ -218,7 +219,10 @@ export class ContainerSupervisor {
     }
   }
 
-  /** Reports whether there was an unhandled exit. The container's actual state decides, so a missed event loses nothing. */
+  /**
+   * Releases the container's resources if it has exited, and reports whether it did so. This checks the container's
+   * actual state, so it also works if the exit event was missed.
+   */
   async #releaseIfExited(): Promise<boolean> {
     if (this.#state.phase === 'stopped') return false;
     const container = await this.#deps.runtime.get(this.#id);

@@ -12,7 +12,7 @@ export type Volume = Readonly<{
   createdAtMs: number;
   /** Whether the volume was created without a name for one container, and is removed with that container. */
   anonymous: boolean;
-  /** Set in a list if the volume's record cannot be read. Only `name` is known then. */
+  /** Set by `list` if the volume's metadata cannot be read. Only `name` is valid in that case. */
   damage?: string;
 }>;
 

@@ -1,4 +1,7 @@
-/** Passes `source` through and reports its own errors. Errors that a consumer throws into the generator are not reported. */
+/**
+ * Yields the chunks of `source`, and calls `onBroken` if reading from `source` fails. `onBroken` is not called for
+ * errors that the consumer throws into this generator.
+ */
 export async function* watchedFor(
   source: AsyncIterable<Uint8Array>,
   onBroken: (error: unknown) => void,

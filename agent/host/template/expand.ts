@@ -14,7 +14,10 @@ import { Fields, fieldOf, isTrue, sortedEntries, textOf, type Value } from './va
 // Templates run in the daemon, so these limits keep them from exhausting its CPU or memory.
 const MAX_STEPS = 200_000;
 const MAX_DEPTH = 200;
-/** Bounds the total time of all expansions that share one data object. The unit is one processed character. */
+/**
+ * Work budget for all template expansions that share one data object, in processed characters. It limits their total
+ * CPU time.
+ */
 const MAX_WORK = 16 * 1024 * 1024;
 const STEP_WORK = 32;
 
@@ -24,7 +27,7 @@ const budgets = new WeakMap<object, Budget>();
 /**
  * Evaluates a template in Go's text/template language, with `functions` in addition to the built-in ones. Throws
  * ShoalError `invalid-argument` with a line number if parsing or evaluation fails. Calls with the same `data` object
- * share one work budget, so that a spec cannot multiply the limits by containing many templates.
+ * share one work budget, so a service spec cannot get around the limits by containing many templates.
  */
 export function expand(text: string, data: Value, functions: Functions = {}): string {
   if (!text.includes('{{')) return text;

@@ -15,7 +15,7 @@ const DIFF_DEADLINE_MS = 1_800_000;
 
 /**
  * Creates an image from the layers of a container's image plus one layer with the container's changes. The caller must
- * name it before the lease ends.
+ * give the image a name before the lease ends, or it is garbage collected.
  */
 export async function commitContainer(
   parent: ImageContent,

@@ -63,18 +63,20 @@ export class ContentStore {
   }
 
   /**
-   * Adds a blob (type `content`) or a snapshot (type `snapshots/NAME`) to a lease, whether or not it exists yet.
-   * containerd only adds the objects that a call creates, and an existing object may have just lost its last lease.
-   * Call this before checking whether the object exists.
+   * Adds a blob (type `content`) or a snapshot (type `snapshots/NAME`) to a lease, whether or not it exists yet. Call
+   * this before checking whether the object exists. containerd only adds an object to a lease automatically when it
+   * creates the object, so an existing object could be garbage collected right after the check.
    */
   async hold(lease: string, type: string, id: string): Promise<void> {
     await this.#client.call(LeasesService.addResource, { id: lease, resource: { type, id } });
   }
 
   /**
-   * Stores a blob, and containerd verifies its digest. `open` returns the data from the requested offset or an earlier
-   * one, which it reports in `from`. It is not called if the blob already exists. If the data does not match the
-   * descriptor, it is discarded and `invalid-argument` is thrown. After any other error, the upload can be resumed.
+   * Stores a blob. containerd verifies its digest.
+   *
+   * `open` returns the data, starting at the requested offset or an earlier one, and reports the actual offset in
+   * `from`. `open` is not called if the blob already exists. If the data does not match the descriptor, the data is
+   * discarded and `invalid-argument` is thrown. After any other error, the upload can be resumed.
    */
   async write(
     blob: NewBlob,
@@ -136,7 +138,8 @@ export class ContentStore {
       }
       return { digest, sizeBytes: offset };
     } catch (error) {
-      // The initial STAT found the blob. It added the blob to the lease but did not set the labels.
+      // containerd already has the blob. The write stream's first request (STAT) added the blob to the lease but did
+      // not set the labels.
       if (isShoalError(error, 'already-exists') && expected !== '') {
         await this.label(expected, labels);
         return { digest: expected, sizeBytes: total };
@@ -233,7 +236,7 @@ export class ContentStore {
     await this.discard(ref);
   }
 
-  /** Deletes the data of an unfinished upload. If that fails, the data stays until its lease releases it. */
+  /** Deletes the data of an unfinished upload. If that fails, the data stays until its lease is deleted or expires. */
   async discard(ref: string): Promise<void> {
     // containerd releases an upload shortly after its stream ends, so retry.
     for (let tries = 0; tries < 20; tries += 1) {

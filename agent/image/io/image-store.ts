@@ -45,8 +45,8 @@ export type LayerWork = Readonly<{
 
 const MAX_CACHED = 512;
 /**
- * Maximum length of the digest prefix for splitting the image list. The resulting 4096 parts are more than any host
- * needs.
+ * Maximum number of hex digits in the digest prefix by which a large image list is split. Three digits give 4096 parts,
+ * which is more than any host needs.
  */
 const MAX_PREFIX = 3;
 /** Matches unpack errors that the host causes. All other errors are attributed to the layer's content. */
@@ -197,8 +197,9 @@ export class ImageStore {
   }
 
   /**
-   * Restores the files of layers that are unpacked but damaged, for example by a power loss under a version that did not sync them.
-   * Layers are repaired in place, because other images and containers may be based on them. The blobs must be in the store.
+   * Restores the files of unpacked layers that are damaged. For example, earlier Shoal versions did not sync layers, so
+   * a power loss could damage them. Layers are repaired in place, because other images and containers may be based on
+   * them. The blobs must be in the content store.
    */
   async repair(
     { layers }: Manifest,
@@ -236,7 +237,10 @@ export class ImageStore {
     return 0;
   }
 
-  /** Returns the directories of a committed snapshot, the topmost first, or none if it does not exist. The lease keeps them. */
+  /**
+   * Returns the layer directories of a committed snapshot, topmost first, or an empty array if it does not exist.
+   * `lease` protects the snapshot from garbage collection.
+   */
   async #directoriesOf(parent: string | undefined, lease: string): Promise<string[]> {
     if (parent === undefined) return [];
     const { snapshotter } = this;
@@ -244,7 +248,7 @@ export class ImageStore {
     const request = { snapshotter, key: `check-${randomUUID()}`, parent, labels: {} };
     const view = () => this.#client.call(SnapshotsService.view, request, { lease });
     const { mounts } = await view().catch(async (error: unknown) => {
-      // containerd reveals a lost directory only in this message.
+      // If a layer's directory is missing, containerd reports its path only in the error message.
       const [, lost] = LOST_DIRECTORY.exec(messageOf(error)) ?? [];
       if (lost === undefined) {
         if (isShoalError(error, 'not-found')) return { mounts: [] };

@@ -6,7 +6,10 @@ import { sha256 } from './digest.ts';
 import type { ImageStore } from './image-store.ts';
 import { storeManifest } from './load.ts';
 
-/** Creates a single-layer image from a root file system archive. The caller must name it before the lease ends. */
+/**
+ * Creates a single-layer image from a root file system archive. The caller must give the image a name before the lease
+ * ends, or it is garbage collected.
+ */
 export async function importRootfs(
   tar: AsyncIterable<Uint8Array>,
   store: ImageStore,

@@ -8,8 +8,9 @@ const DU_TIMEOUT_MS = 600_000;
 const SLASH = Buffer.from('/');
 
 /**
- * Reports whether a layer's directory occupies less disk space than containerd measured when the layer was committed. A layer
- * never changes, so it has then lost files or their content. A missing directory is created again.
+ * Reports whether a layer's directory occupies less disk space than containerd measured when the layer was committed.
+ * Layers are immutable, so a smaller size means that files or their content were lost. Recreates the directory if it is
+ * missing.
  */
 export async function hasShrunk(directory: string, committedBytes: number): Promise<boolean> {
   if ((await mkdir(directory, { recursive: true, mode: 0o755 })) !== undefined) return true;
@@ -20,8 +21,9 @@ export async function hasShrunk(directory: string, committedBytes: number): Prom
 }
 
 /**
- * Moves each entry of `fresh` that is missing or different in `damaged` over there. Other entries are left alone, because
- * containers may have the layer mounted. Symbolic links are never followed. Paths are buffers because names need not be UTF-8.
+ * Repairs the directory `damaged` from the newly extracted copy `fresh`, by moving over each entry that is missing or
+ * different. Other entries are left alone, because containers may have the layer mounted. Symbolic links are never
+ * followed. Paths are buffers because names need not be UTF-8.
  */
 export async function restoreFiles(fresh: Buffer, damaged: Buffer): Promise<void> {
   const { atimeMs, mtimeMs } = await lstat(fresh);

@@ -4,7 +4,10 @@ import { isShoalError } from '../../../shared/errors.ts';
 import { LeasesService } from '../../../shared/gen/containerd/leases.ts';
 import type { ContainerdClient } from '../../host/containerd/io/containerd.ts';
 
-/** The same as in containerd's own client, because a large image over a slow link takes hours. */
+/**
+ * Lifetime of a lease. It is one day, as in containerd's own client, because pulling a large image over a slow link
+ * takes hours.
+ */
 const LEASE_MS = 86_400_000;
 const RETRY_MS = 5_000;
 /** Matches the leases that `withLease` creates. */
@@ -53,7 +56,7 @@ async function deleteLease(client: ContainerdClient, id: string): Promise<void> 
   }
 }
 
-/** Retries while containerd is down or cannot write its database, at most until the lease expires. */
+/** Deletes a lease. While containerd is down or cannot write its database, this retries until the lease expires. */
 async function deleteLater(client: ContainerdClient, id: string): Promise<void> {
   for (let waitedMs = 0; waitedMs < LEASE_MS; waitedMs += RETRY_MS) {
     await delay(RETRY_MS, undefined, { ref: false });

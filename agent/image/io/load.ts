@@ -37,7 +37,10 @@ export type Loaded = Readonly<{ target: Descriptor; names: readonly string[]; id
 export type ArchiveStore = Pick<ImageStore, 'snapshotter' | 'unpack' | 'repair'> &
   Readonly<{ content: BlobStore }>;
 
-/** Loads a docker-archive or an OCI layout. The caller must name the images before the lease ends. */
+/**
+ * Loads a docker-archive or an OCI layout. The caller must give the images names before the lease ends, or they are
+ * garbage collected.
+ */
 export async function loadArchive(
   tar: AsyncIterable<Uint8Array>,
   store: ArchiveStore,
@@ -46,7 +49,8 @@ export async function loadArchive(
   const files = await storeArchive(tar, store.content, options.lease, options.signal);
   const docker = files.get('manifest.json');
   const layout = files.get('index.json');
-  // manifest.json lists only one platform of each image.
+  // Use the OCI layout when a specific platform is requested, because manifest.json lists only one platform of each
+  // image.
   const usesLayout = layout !== undefined && options.prefersLayout === true;
   if (docker !== undefined && !usesLayout) return loadDocker(docker, files, store, options);
   if (layout !== undefined) return loadLayout(layout, files, store, options);

@@ -28,7 +28,10 @@ const MAX_SOURCES = 32;
 
 export type Pulled = Readonly<{ target: Descriptor; document: ConfigDocument }>;
 
-/** Downloads and unpacks the image of `source` under `lease`. The caller must name it before the lease ends. */
+/**
+ * Downloads and unpacks the image of `source` under `lease`. The caller must give the image a name before the lease
+ * ends, or it is garbage collected.
+ */
 export async function pullImage(
   source: ImageSource,
   store: ImageStore,

@@ -139,7 +139,8 @@ export class PushRepository implements BlobTarget {
     const response = await this.#send(url, { signal });
     response.body.resume();
     const last = Number(/^(?:bytes=)?0-(\d+)$/.exec(response.headers.range ?? '')?.[1] ?? 0);
-    // The range "0-0" is ambiguous between one byte and none.
+    // The range "0-0" can mean that the registry has received one byte or none, so the upload cannot be resumed from
+    // it.
     if (response.status !== 204 || last === 0) return undefined;
     return { url: locationOf(response) ?? url, offset: last + 1 };
   }

@@ -16,8 +16,8 @@ type Authorization = {
   accepted: boolean;
 };
 /**
- * The result of authenticating. `refusal` is the token server's response, which is more informative than the
- * registry's. Undefined means that no credentials are left to try.
+ * The result of authenticating with a registry. `refusal` is the token server's error response, which is more
+ * informative than the registry's. Undefined means that no credentials are left to try.
  */
 type Outcome = Authorization | Readonly<{ refusal: HttpResponse }> | undefined;
 

@@ -47,7 +47,10 @@ export class Repository implements ImageSource {
   #originSession: Promise<RegistrySession> | undefined;
   #hasServedTop = false;
 
-  /** With `stored`, unchanged documents are not downloaded again. Docker Hub counts a GET of a manifest as a pull, but not a HEAD. */
+  /**
+   * `stored` looks up local manifests and configurations, so that they are not downloaded again if they are unchanged.
+   * This saves quota, because Docker Hub counts a GET of a manifest as a pull, but not a HEAD.
+   */
   constructor(
     reference: Reference,
     auth: RegistryAuth | undefined,
@@ -75,7 +78,10 @@ export class Repository implements ImageSource {
     return top;
   }
 
-  /** Reports whether the tag of a `name:tag@digest` still has that digest. Sends no request unless `top` has succeeded. */
+  /**
+   * For a reference `name:tag@digest`, reports whether the tag still points to that digest in the registry. Returns
+   * false without a request unless `top` has already fetched the manifest from this repository.
+   */
   async confirmsTag(signal: AbortSignal): Promise<boolean> {
     const { tag, digest } = this.#reference;
     if (!this.#hasServedTop || tag === undefined || digest === undefined) return false;
@@ -166,7 +172,7 @@ export class Repository implements ImageSource {
     const response = await this.#get(session, `manifests/${name}`, { accept: ACCEPT }, signal);
     const bytes = await readBody(response, MAX_DOCUMENT_BYTES);
     const digest = sha256(bytes);
-    // The header may use another algorithm.
+    // Verify only against a SHA-256 digest. The Docker-Content-Digest header may use another hash algorithm.
     const claimed = [name, String(response.headers['docker-content-digest'])];
     const expected = claimed.find((each) => each.startsWith('sha256:')) ?? digest;
     if (digest !== expected) {

@@ -56,7 +56,8 @@ async function fill(
       return { digest, size: Buffer.byteLength(body) };
     };
     const { images: parts, index } = await storedParts(store.content, image);
-    // The stored manifest keeps its digest. It is missing only if the layers are incomplete.
+    // Prefer the stored manifest, so that the image keeps its digest. That manifest is unavailable only if some layers
+    // are missing.
     const [stored] = parts.filter(({ manifest }) => manifest.config.digest === config.digest);
     const body = stored?.bytes ?? Buffer.from(manifestDocument(image.manifest).bytes);
     const own = {

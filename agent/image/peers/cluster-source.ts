@@ -8,17 +8,23 @@ import type { ImagePeers, Located, PeerRequest, PeerResponse } from './types.ts'
 
 /** Maximum time without progress from a host that is still receiving the image. */
 const STALLED_MS = 20_000;
-/** Maximum wait for the designated puller to start. It may receive its task later than this host. */
+/**
+ * Maximum wait for the host that the managers chose to pull from the registry to start its pull. That host may receive
+ * its task later than this host.
+ */
 const NOT_STARTED_MS = 5_000;
 const RELOCATE_MS = 250;
 /** How long to wait for unreachable holders of the image to return, so that the transfer can resume. */
 const UNREACHABLE_MS = 60_000;
 const UNREACHABLE_RETRY_MS = 1_000;
-/** A manager node refers to a node that has the image, and that node makes no further referral. */
+/**
+ * Maximum number of referrals to follow. A manager node refers the caller to a node that has the image, and that node
+ * makes no further referral.
+ */
 const MAX_REFERRALS = 2;
 /**
- * Maximum number of hosts to try for one blob. It exceeds the depth of a tree of 10,000 hosts, allowing for some
- * failures.
+ * Maximum number of hosts to try for one blob. Hosts pass blobs on in a tree. This limit exceeds the depth of that tree
+ * for 10,000 hosts, and leaves a margin for failed hosts.
  */
 const MAX_HOPS = 64;
 
@@ -105,7 +111,10 @@ export class ClusterSource implements ImageSource {
     }
   }
 
-  /** Requests a blob from the holders. Follows referrals, and returns to the referring host if they fail. */
+  /**
+   * Requests a blob from the hosts that have the image. If a host refers to other hosts and those fail, the referring
+   * host is asked again.
+   */
   async #fromHolders(
     digest: string,
     offset: number,
@@ -131,7 +140,7 @@ export class ClusterSource implements ImageSource {
     return undefined;
   }
 
-  /** Repeats a request for as long as the host's own transfer is making progress. */
+  /** Repeats a request to another host for as long as that host is still receiving the image and making progress. */
   async #requestWhileProgressing(
     address: string,
     what: Pick<PeerRequest, 'kind' | 'digest' | 'offset'>,
@@ -151,7 +160,10 @@ export class ClusterSource implements ImageSource {
     }
   }
 
-  /** Waits for the designated puller to serve the manifest. Returns undefined if it fails or takes too long. */
+  /**
+   * Waits until the host that pulls from the registry can serve the manifest. Returns undefined if that host fails or
+   * takes too long.
+   */
   async #afterPuller(puller: string, signal: AbortSignal): Promise<FetchedManifest | undefined> {
     const { clock, digest } = this.#deps;
     const beganMs = clock.monotonicMs();

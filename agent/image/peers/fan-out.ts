@@ -1,6 +1,9 @@
 /** Number of hosts that one host sends a blob to. Those hosts pass it on. */
 const FAN_OUT = 2;
-/** How long receivers are remembered. After that they may have removed the blob, so this host serves it again. */
+/**
+ * How long this host remembers which hosts it sent a blob to. After that time they may have removed the blob, so this
+ * host serves it again instead of referring to them.
+ */
 const RECEIVER_TTL_MS = 600_000;
 const MAX_BLOBS = 4_096;
 
@@ -12,9 +15,9 @@ export type FanOutDecision =
 type Receiver = { address: string; atMs: number; referred: number };
 
 /**
- * Chooses the hosts that this host sends each blob to. The first two requesters get it, and later ones are referred to
- * those two, which do the same. This forms a tree in which each link carries a blob once. A requester is not referred
- * to a host that it reports as failed.
+ * Chooses the hosts that this host sends each blob to. The first two requesters get the blob. Later requesters are
+ * referred to those two, which apply the same rule. This forms a tree in which each link carries a blob once. A
+ * requester is not referred to a host that it has reported as failed.
  */
 export class FanOutLimiter {
   readonly #receivers = new Map<string, Receiver[]>();

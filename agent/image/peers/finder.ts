@@ -9,8 +9,8 @@ const CONCURRENCY = 32;
 /** How long to cache that no node has an image, so that many tasks do not trigger repeated searches. */
 const MISS_TTL_MS = 60_000;
 /**
- * How long to cache signatures. Many nodes that start an image at once share one search, but a newly signed image can
- * still run soon.
+ * How long to cache an image's signatures. The time is long enough for nodes that start the image together to share one
+ * search, and short enough that a new signature takes effect soon.
  */
 const SIGNATURES_TTL_MS = 10_000;
 const MAX_CACHED = 1_024;

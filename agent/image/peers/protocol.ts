@@ -19,7 +19,7 @@ export const BLOBS = '/v1/blobs/';
 export const DOCUMENTS = '/v1/documents/';
 export const NAMES = '/v1/names/';
 export const SIGNATURES = '/v1/signatures/';
-/** A base64-encoded ImageTicket. */
+/** A base64-encoded ImageTicket, which a manager issues to authorize a node to read one image. */
 export const TICKET_HEADER = 'x-shoal-ticket';
 /** The port on which the calling host serves images. */
 export const PORT_HEADER = 'x-shoal-port';

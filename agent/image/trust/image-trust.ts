@@ -188,7 +188,7 @@ export class ImageTrust implements ImageGate {
       return await this.#deps.remote.read(registry, digest, auth, signal);
     } catch (error) {
       signal.throwIfAborted();
-      // The image may have another registry that is reachable.
+      // Do not throw, because the image may also be in another registry that is reachable.
       return { signatures: [], missing: messageOf(error) };
     }
   }

@@ -114,8 +114,8 @@ export class BridgeConfigurator {
   }
 
   async detach({ attachment, places }: AttachedContainer): Promise<void> {
-    // The kernel destroys a namespace asynchronously. Until then, these links would answer for addresses that may be
-    // reassigned.
+    // Delete macvlan and ipvlan links explicitly. The kernel destroys a namespace asynchronously, and until then these
+    // links would respond on addresses that may already be reassigned.
     const inside = places.filter(isDirect);
     if (inside.length > 0) {
       await this.#removeContainerLink(namespaceOf(attachment), inside);
@@ -220,7 +220,7 @@ export class BridgeConfigurator {
     for (const container of containers) {
       const { containerId, name, sharedNamespace } = container.attachment;
       for (const place of container.places) {
-        if (isDirect(place)) continue; // The link has no end on the host.
+        if (isDirect(place)) continue; // Skip macvlan and ipvlan links, which have no peer in the host's namespace.
         const plan = linkPlan(containerId, place);
         const link = found.get(plan.name);
         found.delete(plan.name);

@@ -20,7 +20,7 @@ export type NamedContainer = Readonly<{
   containerId: string;
   name: string;
   nameservers: readonly string[] | undefined;
-  /** Set for a task, whose queries go to the DNS server of the data plane. */
+  /** Set for a task on overlay networks. Its queries go to the DNS server that the overlay data plane runs. */
   sharedNamespace?: string | undefined;
   /** Whether the container is only on internal networks. Its DNS queries must then not reach the outside either. */
   isInside: boolean;

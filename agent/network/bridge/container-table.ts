@@ -84,8 +84,9 @@ export class ContainerTable {
   }
 
   /**
-   * Adopts a running container from its links. They take precedence over its attach request, because it may have joined
-   * or left a network since. If a link is missing, a new endpoint is allocated.
+   * Adopts a running container, reading its endpoints from its links in the kernel. The links take precedence over the
+   * attach request, because the container may have joined or left a network since it started. If a link is missing, a
+   * new endpoint is allocated.
    */
   async adopt(
     attachment: HostAttachment,
@@ -103,7 +104,7 @@ export class ContainerTable {
     for (const link of links) {
       if (link.containerId !== containerId.slice(0, SHORT_ID)) continue;
       const network = networks.find(({ id }) => id.startsWith(link.networkId));
-      if (network === undefined) continue; // The link is later removed as a stray.
+      if (network === undefined) continue; // The network is unknown. Reconciliation removes the link later.
       place(
         adoptedEndpoint(network, requestFor(network) ?? { network: network.id }, attachment, link),
       );

@@ -133,7 +133,10 @@ export function gatewayOf(
     .sort((a, b) => priority(b) - priority(a) || (a.network.name < b.network.name ? -1 : 1))[0];
 }
 
-/** Returns the hidden network that provides egress, if the container's cluster networks allow egress and no other network provides it. */
+/**
+ * Returns the hidden bridge network that provides egress, if the container needs it. That is the case if the
+ * container's cluster networks allow egress and none of its other networks provides it.
+ */
 export function hiddenNetworksFor(
   places: readonly BridgeEndpoint[],
   cluster: HostAttachment['cluster'],
@@ -143,8 +146,8 @@ export function hiddenNetworksFor(
 }
 
 /**
- * Returns the endpoint that published ports forward to. macvlan and ipvlan have none, because the container is directly
- * reachable.
+ * Returns the endpoint that published ports forward to. Returns undefined if the default route uses macvlan or ipvlan,
+ * because the container is then directly reachable.
  */
 export function publishedEndpoint(
   places: readonly BridgeEndpoint[],

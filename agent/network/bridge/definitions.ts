@@ -91,7 +91,10 @@ function subnetOf(address: string): string {
   return cidr === undefined ? '' : formatCidr(cidr);
 }
 
-/** Earlier versions reached the DNS server through this hidden network. Containers that they started keep the link until they stop. */
+/**
+ * A hidden network through which containers reached the DNS server in earlier Shoal versions. Containers started by
+ * those versions stay connected to it until they stop.
+ */
 export const DNS_NETWORK: HostNetwork = {
   id: 'b4'.repeat(32),
   name: '',
@@ -134,7 +137,10 @@ export function isPredefined({ id }: Pick<HostNetwork, 'id'>): boolean {
   return id === BRIDGE_ID || id === HOST_ID || id === NONE_ID;
 }
 
-/** Reports whether a network is this host's instance of a node-local cluster network. */
+/**
+ * Reports whether a network is this host's copy of a network that the cluster defines but that each node creates
+ * locally, such as a swarm-scoped bridge.
+ */
 export function isClusterScoped({ id }: Pick<HostNetwork, 'id'>): boolean {
   return isId(id);
 }
@@ -263,7 +269,7 @@ function choosePools(spec: HostNetworkSpec, context: DefinitionContext): Address
     if (chosen.some(({ subnet }) => parseCidr(subnet)?.family === family)) continue;
     const subnet = freeSubnet(rangesOf(context, family), [...own, ...context.used]);
     if (subnet === undefined) throw subnetsExhaustedError();
-    // The other fields are empty, because validation rejects a gateway or range without a subnet.
+    // The request cannot have a gateway or an address range here, because validation rejects those without a subnet.
     chosen.push({ subnet, gateway: firstAddress(subnet), range: '', auxAddresses: {} });
   }
   return chosen;

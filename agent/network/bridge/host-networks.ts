@@ -47,8 +47,8 @@ import type {
 } from './types.ts';
 
 /**
- * Verification interval, because other programs can change the kernel state at any time. Without containers,
- * verification waits for the next attach.
+ * Interval for checking the kernel's network state, which other programs can change at any time. While no container
+ * runs, the check is postponed until the next attach.
  */
 const VERIFY_MS = 60_000;
 
@@ -123,8 +123,8 @@ export class HostNetworkController implements HostNetworks {
       try {
         await this.#begin();
       } catch (error) {
-        // This must not make the host leave its cluster. The next operation on these networks retries and reports the
-        // error.
+        // Only log the error, because throwing at startup would make the host leave its cluster. The next operation on
+        // these networks retries and reports the error.
         const reason = messageOf(error);
         this.#deps.log.error('local networks are not initialized yet', { error: reason });
       }
@@ -428,7 +428,7 @@ export class HostNetworkController implements HostNetworks {
       await this.#configurator.leave(container, place);
       await this.#syncRulesAndNames();
     } catch (error) {
-      // The next verification removes the leftovers.
+      // The next periodic check of the kernel state removes the leftovers.
       this.#deps.log.warn('failed to disconnect a container from a network', {
         container: container.attachment.name,
         network: place.network.name,
@@ -459,7 +459,7 @@ export class HostNetworkController implements HostNetworks {
       await this.#configurator.detach(container);
       for (const network of this.#unusedClusterNetworks()) await this.#removeNetwork(network);
     } catch (error) {
-      // The next verification removes the leftovers.
+      // The next periodic check of the kernel state removes the leftovers.
       this.#deps.log.warn('failed to remove the network attachments of a container', {
         container: name,
         error: messageOf(error),
@@ -470,7 +470,7 @@ export class HostNetworkController implements HostNetworks {
   }
 
   async #reconcile(state: HostState): Promise<void> {
-    // Their links are removed below, as strays.
+    // Forget the unused cluster networks. Their links then belong to no network and are removed below.
     for (const network of this.#unusedClusterNetworks()) await this.#networks.remove(network);
     const containers = this.#containers.all;
     const used = new Set(

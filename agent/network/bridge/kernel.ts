@@ -10,12 +10,14 @@ export interface BridgeKernel {
   run(lines: readonly string[]): Promise<void>;
   /** Like `run`, but for removals. It ignores errors about objects that no longer exist. */
   undo(lines: readonly string[]): Promise<void>;
-  /** Applies the sysctls of bridges, which allow published ports on 127.0.0.1 and optionally enable IPv6. */
+  /** Sets the sysctls of bridges, to allow published ports on 127.0.0.1 and optionally to enable IPv6. */
   tune(bridges: readonly string[], ipv6: boolean): Promise<void>;
   /** Lists the container namespaces that this module created. */
   namespaces(): Promise<string[]>;
   removeNamespaces(names: readonly string[]): Promise<void>;
-  /** Returns Shoal's links inside a namespace, for link types that have no end on the host. */
+  /**
+   * Returns Shoal's macvlan and ipvlan links inside a namespace. These links are not visible from the host's namespace.
+   */
   readContainerLinks(namespace: string): Promise<readonly LinkState[]>;
   /** Runs `ip -batch` lines in a container's namespace and ignores "already exists" errors. */
   configureContainer(namespace: string, lines: readonly string[]): Promise<void>;

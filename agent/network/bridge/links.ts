@@ -2,8 +2,9 @@ import { formatCidr, parseCidr, withoutPrefix } from '../../../shared/model/netw
 import type { TableState } from '../kernel/state.ts';
 import { gatewayMac } from '../model/names.ts';
 
-// Each of Shoal's links records its purpose in its alias, so nothing has to be stored on disk. After a crash, the
-// aliases show which container has which address. Links without such an alias are never touched.
+// Each link that Shoal creates records its purpose in its interface alias (`ip link set alias`), so nothing has to be
+// stored on disk. After a crash, the aliases show which container has which address. Links without an alias with this
+// prefix are never touched.
 
 const ALIAS_PREFIX = 'shoal';
 /** First routing table ID for this module. The data plane numbers its tables from 100. */
@@ -182,11 +183,11 @@ export type InterfacePlan = Readonly<{
   address6: string;
   /** Additional link-local addresses in CIDR notation. */
   linkLocal: readonly string[];
-  /** The link's alias. Empty if the link has an end on the host, which then carries the alias. */
+  /** The interface alias that identifies the link. Empty for a veth pair, whose end on the host carries the alias. */
   alias: string;
   /**
-   * The network's gateways. On a bridge, this is the host, even for an internal network. Empty if routes point directly
-   * at the link.
+   * The network's IPv4 and IPv6 gateway addresses. On a bridge network, the gateway is the host, even if the network is
+   * internal. Empty if routes use the link directly, without a gateway.
    */
   host: string;
   host6: string;
@@ -219,8 +220,8 @@ export function containerCommands(
 }
 
 /**
- * Returns routes for a namespace that the data plane also manages. Replies leave through the interface that received
- * the request. Other traffic uses this interface only if there is no other default route.
+ * Returns the routes for a container that is also on overlay networks. Replies leave through the interface that
+ * received the request. Other traffic uses this interface only if there is no other default route.
  */
 function secondaryRoutes(link: InterfacePlan, index: number): string[] {
   const { name, address, host, host6, isInternal, isGateway, isGateway6 } = link;
@@ -248,7 +249,8 @@ export function routeCommands(interfaces: readonly InterfacePlan[]): string[] {
     lines.push(`route replace default${viaOf(gateway.host)} dev ${gateway.name}`);
   }
   if (gateway6 !== undefined) {
-    // Without a gateway, "default" would mean IPv4, and a batch cannot have the option -6.
+    // Without a gateway address, `ip` would take "default" to mean IPv4, and a line in a batch cannot use the option
+    // -6.
     const destination = gateway6.host6 === '' ? '::/0' : 'default';
     lines.push(`route replace ${destination}${viaOf(gateway6.host6)} dev ${gateway6.name}`);
   }

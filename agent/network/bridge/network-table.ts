@@ -114,8 +114,8 @@ export class NetworkTable {
   }
 
   /**
-   * Chooses the host's address on the default bridge. It prefers the address that containers are using, then the
-   * configured one, then the existing one, and then a free one.
+   * Chooses the host's address on the default bridge. In order of preference, that is the address that running
+   * containers use, the configured address, the bridge's current address, or a free address.
    */
   #chooseDefault(state: HostState): void {
     const { bridgeAddress, pools } = this.#settings;

@@ -18,7 +18,10 @@ export type PortRules = Readonly<{
   defaultAddresses: readonly string[];
   /** Returns the container's current address, for relaying connections that the kernel cannot translate. */
   relayTo: () => string | undefined;
-  /** Reports whether the container's network is routed for the family of a host address. No host port is held then. */
+  /**
+   * Reports whether the container's network uses the `routed` gateway mode for the IP family of this host address. In
+   * that case, no host port is reserved.
+   */
   isRouted?: (address: string) => boolean;
 }>;
 

@@ -44,7 +44,8 @@ export const BRIDGE_SHAPE = shape(
     'set subnets6 { type ipv6_addr; flags interval; }',
     'set egress { type ipv4_addr; flags interval; }',
     'set egress6 { type ipv6_addr; flags interval; }',
-    // Direct routing: bridges that allow it from all interfaces, and pairs of a trusted interface and a bridge.
+    // These sets allow access to containers at their own addresses (direct routing). One lists the bridges that allow
+    // it from all interfaces, and the other lists pairs of a trusted interface and a bridge.
     'set direct { type ifname; }',
     'set trusted { type ifname . ifname; }',
     ...FAMILIES.flatMap(({ version, suffix }) => [
@@ -66,11 +67,12 @@ export const BRIDGE_SHAPE = shape(
     },
     {
       name: 'pre',
-      // This runs before the rules for cluster services, because a service that is created later publishes its port on
-      // this host too.
+      // This priority puts the chain before the rules for cluster services. A service that is created later can publish
+      // the same port on this host, and the container must keep the port.
       hook: 'type nat hook prerouting priority -101',
       rules: [
-        // A container's 127.0.0.1 is its own loopback, so it must not reach ports published on the host's.
+        // A container must not reach ports that are published only on the host's 127.0.0.1. For the container, that
+        // address means its own loopback interface.
         'iifname @bridges ip daddr 127.0.0.0/8 return',
         'fib daddr type local jump published',
       ],
@@ -78,7 +80,8 @@ export const BRIDGE_SHAPE = shape(
     {
       name: 'out',
       hook: 'type nat hook output priority -101',
-      // The kernel does not route packets from ::1 beyond `lo`, so the socket that reserves the port relays them.
+      // The kernel does not route packets from ::1 beyond `lo`, so skip NAT for them. shoald relays these connections
+      // through the socket that reserves the port.
       rules: ['ip6 daddr ::1 return', 'fib daddr type local jump published'],
     },
     {
@@ -98,8 +101,9 @@ export const BRIDGE_SHAPE = shape(
       name: 'transit',
       hook: 'type filter hook forward priority 0',
       rules: [
-        // The host's own connections are not forwarded, so this is another machine that sends to 127.0.0.1 through the host.
-        // loopback0 is the Windows side of WSL 2 with mirrored networking.
+        // Drop packets that another machine sends to 127.0.0.1 through this host. The host's own connections never
+        // reach the forward hook. loopback0 is exempt, because it is the Windows side of WSL 2 with mirrored
+        // networking.
         'oifname @bridges iifname != "loopback0" ct direction original ct original ip daddr 127.0.0.0/8 drop',
         'ct state established,related accept',
         // This includes traffic within one bridge, if the kernel passes bridged packets to netfilter.

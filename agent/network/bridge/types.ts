@@ -107,8 +107,8 @@ export type HostAttachment = Readonly<{
   /** Set if the container is also on cluster networks. `open` means that at least one of them allows egress. */
   cluster?: 'open' | 'internal' | undefined;
   /**
-   * For a task that is also on overlay networks, its namespace under /run/netns. Its DNS server and default route are
-   * left unchanged.
+   * Set for a task that is also on overlay networks. It names the task's existing namespace under /run/netns. The DNS
+   * server and the default route in that namespace are left unchanged.
    */
   sharedNamespace?: string | undefined;
   /** For a running container, the endpoints in its stored configuration. */
@@ -148,7 +148,10 @@ export type HostNetworkStatus = TaskNetworking &
 /** One container on a network, as `docker network inspect` shows it. */
 export type HostMember = Readonly<{ containerId: string; name: string; endpoint: HostEndpoint }>;
 
-/** A user action, for `docker events`. The code that starts and stops containers emits the events for those. */
+/**
+ * A network change that a user requested, for `docker events`. Connects and disconnects that result from starting or
+ * stopping a container are published by the container lifecycle code instead.
+ */
 export type NetworkChange = Readonly<{
   action: 'create' | 'destroy' | 'connect' | 'disconnect';
   network: HostNetwork;
@@ -171,9 +174,9 @@ export type NamedNetworkChange = Pick<NetworkChange, 'action' | 'containerId'> &
  */
 export interface HostNetworks {
   /**
-   * Adopts the running containers, each with the request of its last `attach`. Their network setup is kept and all
-   * other leftovers are removed. Call this first at startup. It never rejects, because the next operation retries after
-   * a failure.
+   * Adopts the running containers, each with the request of its last `attach`. Their network setup is kept, and
+   * anything else that a previous shoald process left is removed. Call this first at startup. It never rejects, because
+   * the next operation retries after a failure.
    */
   adopt(running: readonly HostAttachment[]): Promise<void>;
   /**

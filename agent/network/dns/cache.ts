@@ -1,7 +1,7 @@
 import type { Clock } from '../../../shared/clock.ts';
 import type { MessageInfo } from './wire.ts';
 
-/** Maximum time in the cache, which bounds how long a container can miss an external change. */
+/** Maximum time that a response is cached. This limits how long a container can see an outdated DNS record. */
 const MAX_TTL_SECONDS = 60;
 /** TTL for NXDOMAIN and NODATA responses that do not specify one. */
 const NEGATIVE_TTL_SECONDS = 5;

@@ -32,8 +32,8 @@ export interface NameSource {
 }
 
 /**
- * Resolves a task's query on the host-local networks. For other names, it returns `forward` if one of these networks
- * gives the task outbound access, and otherwise undefined.
+ * Resolves a task's query on its host-local networks. For a name that is not on those networks, it returns `forward` if
+ * one of them gives the task outbound access, and undefined otherwise.
  */
 export type LocalNames = (
   taskId: string,
@@ -109,7 +109,7 @@ export class Directory implements NameSource {
     question: Readonly<{ name: string; type: string }>,
   ): DnsAnswer {
     const { taskId, nameservers, attachments, isBridged, guest } = task;
-    // The bridge module decides where a standalone container's other queries go.
+    // For a standalone container, `agent/network/bridge` decides whether and where external queries are forwarded.
     if (guest !== undefined) return { kind: 'forward' };
     const local = this.#localNames(taskId, question);
     if (local !== undefined && local.kind !== 'forward') return local;
@@ -220,8 +220,9 @@ function find(zones: readonly Zone[], name: string) {
 }
 
 /**
- * Returns the answer for a name that is not on a container's networks. A container that is only on internal networks must not reach
- * the outside through the host's servers. Its own servers are queried from its namespace, so they need no such restriction.
+ * Returns the answer for a name that is not on a container's networks. A container that is only on internal networks
+ * must not reach the outside through the host's DNS servers. Servers set with `--dns` need no such restriction, because
+ * they are queried from the container's own namespace.
  */
 export function externalAnswer(
   nameservers: readonly string[] | undefined,

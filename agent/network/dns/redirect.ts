@@ -77,8 +77,9 @@ export function tableRequest(): Uint8Array {
 }
 
 /**
- * Earlier versions routed 127.0.0.11 out of the container. Returns a request that replaces this route with a local route, and fails
- * with ENOENT if the container has neither. The local route thus marks an old container across restarts of the daemon.
+ * Earlier Shoal versions routed 127.0.0.11 out of the container. Returns a netlink request that replaces this route
+ * with a local route. The request fails with ENOENT if the container has neither the old route nor its replacement. The
+ * replacement therefore identifies a container from an earlier version, even after the daemon restarts.
  */
 export function legacyRouteReplacement(): Uint8Array {
   const [newRoute, localTable, bootProtocol, hostScope, localType] = [24, 255, 3, 254, 2];

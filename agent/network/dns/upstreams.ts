@@ -15,9 +15,10 @@ export function hostUpstreams(resolvConf: string): Upstream[] {
 }
 
 /**
- * Returns the servers that a container was given with `--dns`, or undefined if it uses the host's. They are queried from the
- * container's namespace. `isLegacy` is set for a container that an earlier version started. That version queried all servers from the
- * host, so a loopback address keeps referring to the host until the container restarts.
+ * Returns the DNS servers that a container was given with `--dns`, or undefined if it uses the host's servers. They are
+ * queried from the container's namespace. `isLegacy` is set for a container that an earlier Shoal version started. That
+ * version queried all servers from the host, so a loopback address keeps referring to the host until the container
+ * restarts.
  */
 export function containerUpstreams(
   { nameservers, isInternal = false }: Extract<DnsAnswer, { kind: 'forward' }>,

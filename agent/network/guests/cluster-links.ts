@@ -20,7 +20,10 @@ import type { DataPlane, LocalTask } from '../model/types.ts';
 
 type AttachRequest = Readonly<{ name: string; type: string }>;
 
-/** The operations that this host's cluster membership provides to standalone containers. */
+/**
+ * The cluster operations that standalone containers need in order to use cluster networks. They are available while
+ * this host is in a cluster.
+ */
 export interface ClusterPlane {
   attachNetwork(request: AttachNetworkRequest): Promise<AttachNetworkResponse>;
   detachNetwork(request: DetachNetworkRequest): Promise<void>;
@@ -42,7 +45,10 @@ export type ClusterLink = Readonly<{
 
 type Entry = {
   link: ClusterLink;
-  /** Store index at which the managers created the attachment. Reports from this index on must include it. */
+  /**
+   * The Raft store index at which the managers created the attachment. Every attachment list from the managers with
+   * this index or a later one must include it.
+   */
   revision: number;
 };
 
@@ -395,7 +401,7 @@ export class ClusterLinks {
       this.#deps.log.info('reattached a container to its overlay network', fields);
     } catch (error) {
       if (TRANSIENT_CODES.some((code) => isShoalError(error, code))) throw error;
-      if (isShoalError(error, 'unimplemented')) throw error; // The leader runs an older version.
+      if (isShoalError(error, 'unimplemented')) throw error; // The cluster's leader runs an older version that does not implement this request.
       if (this.#links.get(id) !== entry) return;
       // Another container may have been given the address, so remove the interface.
       this.#links.delete(id);

@@ -48,7 +48,7 @@ export class ContainerNetworks implements HostNetworks {
     for (const attachment of running) {
       for (const endpoint of attachment.joined ?? []) {
         const { networkId, networkName } = endpoint;
-        if (!isId(networkId)) continue; // Host-local networks have longer IDs.
+        if (!isId(networkId)) continue; // Skip host-local networks, whose IDs are longer than cluster IDs.
         const isIts = ({ network }: EndpointRequest) => [networkId, networkName].includes(network);
         const request = attachment.endpoints.find(isIts) ?? { network: networkId };
         this.#links.adopt(attachment, request, endpoint);

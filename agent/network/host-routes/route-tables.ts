@@ -2,7 +2,10 @@ import { formatCidr } from '../../../shared/model/network/cidr.ts';
 import { isOwnBridge } from '../bridge/names.ts';
 import { HOST_LINK_PREFIX } from '../model/names.ts';
 
-/** Shorter prefixes are default routes. VPN clients split the default route into two /1 routes. */
+/**
+ * Routes with a shorter prefix are treated as default routes. For example, VPN clients split the default route into two
+ * /1 routes.
+ */
 const MIN_PREFIX = 8;
 const MAX_ROUTES = 128;
 

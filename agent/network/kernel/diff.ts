@@ -28,7 +28,10 @@ export type Changes = Readonly<{
   table: TableChange;
   table6?: TableChange;
   cut: readonly StaleFlow[];
-  /** Subnets whose connections must be marked before `after` removes their routes (see `legacy-flows.ts`). */
+  /**
+   * Subnets whose routes leave the host's main routing table during an upgrade. Their open connections must be marked
+   * before the `after` lines remove the routes. See `legacy-flows.ts`.
+   */
   pinned?: readonly string[];
   /** Lines for `ip -batch` to run after the table change. */
   after: readonly string[];
@@ -138,9 +141,9 @@ function diffLinks(actual: NamespaceState, desired: NamespaceState): LinkChanges
   }
   for (const [name, found] of actual.links) {
     if (desired.links.has(name)) continue;
-    // Deleting a link waits for a kernel grace period, measured at 22 ms. A container link is therefore only set down,
-    // and is deleted with its namespace, where many deletions share one wait. It is deleted explicitly only if it is
-    // left behind.
+    // Deleting a link blocks for a kernel grace period, measured at 22 ms. A container link is therefore only set down.
+    // It is deleted later together with its namespace, where many deletions share one grace period. The link is deleted
+    // explicitly only if it is left behind.
     if (isContainerLink(name) && found.up) changes.after.push(`link set ${name} down`);
     else changes.after.push(`link del ${name}`);
   }
@@ -226,9 +229,11 @@ export function diffTable(
 }
 
 /**
- * Returns the pairs of service and backend that were removed, whatever the size of the slot table. A UDP port that gets its
- * first backend is returned with the backend '': flows that the namespace itself answered so far would otherwise stay with it
- * for as long as the client keeps sending.
+ * Returns the pairs of service and backend that were removed, even if the service's slot table changed size.
+ *
+ * A UDP port that gets its first backend is also returned, with the backend ''. Until now, the namespace itself
+ * answered flows to that port. Their conntrack entries would bypass the new backend for as long as the client keeps
+ * sending.
  */
 function staleFlows(actual: TableState, desired: TableState): StaleFlow[] {
   const cut: StaleFlow[] = [];
@@ -247,7 +252,10 @@ function staleFlows(actual: TableState, desired: TableState): StaleFlow[] {
   return cut;
 }
 
-/** Returns the backends by service: those of UDP ports, and those of the slot tables that differ in `other`. */
+/**
+ * Returns the backends of each service in `table`. It covers all UDP ports, but only those slot tables that differ from
+ * the ones in `other`.
+ */
 function backendsByKey(table: TableState, other: TableState): Map<string, Set<string>> {
   const found = new Map<string, Set<string>>();
   const add = (key: string, backends: readonly string[]) => {

@@ -12,16 +12,19 @@ export type ForwardChain = ForwardPolicy | 'missing';
 /** The state of one address family. */
 export type ForwardingState = Readonly<{
   isForwarding: boolean;
-  /** Undefined unless Shoal has set the drop policy since the host booted. */
+  /**
+   * The current state of the FORWARD chain if Shoal has set its drop policy since the host booted, and undefined
+   * otherwise.
+   */
   ownChain: ForwardChain | undefined;
 }>;
 
 /**
- * Returns the policy to set, and whether to enable forwarding after that.
+ * Returns the policy to set on the FORWARD chain, and whether to enable IP forwarding after that.
  *
- * As in Docker, the drop policy is set only together with forwarding, so a host that already forwards remains a router, and an
- * administrator can change the policy afterwards. Unlike Docker, Shoal restores its policy if the chain was deleted, and reverts
- * it when `ip-forward-no-drop` is set later.
+ * As in Docker, the drop policy is set only when Shoal enables forwarding. A host that already forwards therefore
+ * remains a router, and an administrator can change the policy afterwards. Unlike Docker, Shoal restores its policy if
+ * the chain was deleted, and reverts the policy when `ip-forward-no-drop` is set later.
  */
 export function forwardingSteps(
   { enable, noDrop }: ForwardingSettings,

@@ -6,18 +6,30 @@ import { NETWORK_LINK_PREFIX } from '../model/names.ts';
 import type { Connection } from './conntrack.ts';
 import type { NamespaceState } from './state.ts';
 
-// Earlier versions routed overlay subnets in the host's main table. The conntrack entries of connections from that time contain
-// task addresses, and their translation cannot be changed. When a host is converted, these connections get a mark and the routes
-// move to a table that only marked packets use. The table stays until the network leaves the host or the host reboots.
+// Keeps connections alive across an upgrade from the Shoal versions that routed overlay subnets in the host's main
+// routing table. A connection that was opened before that upgrade is called a legacy connection. Its conntrack entry
+// contains a task's address, and that translation cannot be changed.
+//
+// During the upgrade, these connections get a conntrack mark, and the routes move to a separate routing table that only
+// marked packets use. That table stays until the network leaves the host or the host reboots.
 
 export const LEGACY_TABLE = 21335;
-/** Bit in the conntrack mark. */
+/** The bit in the conntrack mark that identifies a connection opened before the upgrade. */
 export const LEGACY_FLOW_BIT = 0x2000;
-/** Compared as a whole: VXLAN packets of the ingress network carry the address of a peer as their mark. */
+/**
+ * The packet mark that selects LEGACY_TABLE. Rules compare the whole mark instead of one bit, because VXLAN packets of
+ * the ingress network use a peer's IP address as their mark, which can have any bit set.
+ */
 const PACKET_MARK = '0x53';
-/** Directly before the main table, so that other policy rules keep their precedence. */
+/**
+ * The policy routing rule for marked packets. It comes directly before the rule for the main table, so that other rules
+ * keep their precedence.
+ */
 export const LEGACY_RULE = `pref 32765 fwmark ${PACKET_MARK} lookup ${LEGACY_TABLE}`;
-/** Set of the UDP ports and their backends. No rule uses it: it lets `diff` find the flows to cut when a backend is removed. */
+/**
+ * Name of the nftables set that lists UDP ports and their backends. No rule uses the set. It lets `diff` find the
+ * conntrack entries to delete when a backend is removed.
+ */
 export const LEGACY_BACKENDS = 'legacybackends';
 
 /** Reports whether the host's nft table was written by a version that routed overlay subnets. */
@@ -36,7 +48,7 @@ export function isRoutedIn(
   );
 }
 
-/** Returns the subnets whose routes move from the main table to the legacy table. */
+/** Returns the subnets whose routes move from the main routing table to LEGACY_TABLE. */
 export function movedSubnets(actual: NamespaceState, desired: NamespaceState): string[] {
   const prefix = `${LEGACY_TABLE} `;
   return [...desired.routes.keys()]
@@ -46,8 +58,9 @@ export function movedSubnets(actual: NamespaceState, desired: NamespaceState): s
 }
 
 /**
- * Reports whether a connection depends on the route to one of the subnets. UDP that the host addresses directly does not count:
- * it is meant for a server that the subnet has hidden, and its flow might never end.
+ * Reports whether a connection depends on the host's route to one of the subnets. UDP that the host sends directly to
+ * an address in a subnet does not count. Such traffic is meant for an external server whose address overlaps the
+ * subnet, and the flow might never end.
  */
 export function isLegacyConnection(
   { isTcp, source, destination, replySource }: Connection,
@@ -66,7 +79,7 @@ export function legacySets({ addressType }: Family): string[] {
   ];
 }
 
-/** Chains of the host's table that mark the packets of legacy connections. */
+/** Returns the chains of the host's table that mark the packets of connections opened before the upgrade. */
 export function legacyChains({ ip }: Family) {
   const marking = ['original', 'reply'].map(
     (direction) =>
@@ -77,7 +90,8 @@ export function legacyChains({ ip }: Family) {
       name: 'legacyin',
       hook: 'type filter hook prerouting priority -140',
       rules: [
-        // The network's namespace does not translate a flow that it tracked before the conversion.
+        // Also mark flows that still arrive with a task's address. The network's namespace does not translate a flow
+        // that it began to track before the upgrade.
         `iifname "${NETWORK_LINK_PREFIX}*" ct state new ${ip} saddr @legacy ct mark set ct mark | ${LEGACY_FLOW_BIT}`,
         ...marking,
       ],

@@ -45,8 +45,8 @@ export function parseHost(dump: Dump, rules: number): NamespaceState {
 }
 
 /**
- * `rules` is the expected number of rules in Shoal's table. If the count differs, the fingerprint is treated as
- * unknown.
+ * `rules` is the expected number of rules in Shoal's nftables table. If the count differs, the table's fingerprint is
+ * treated as unknown, so the table is replaced.
  */
 function parse(dump: Dump, rules: number, ours: (device: string) => boolean): NamespaceState {
   const { ipv6 } = dump;
@@ -157,7 +157,10 @@ function parseRules(json: string): Set<string> {
   return rules;
 }
 
-/** Parses `nft -j list table`. If the number of rules is not `rulesExpected`, the fingerprint is treated as unknown. */
+/**
+ * Parses `nft -j list table`. If the number of rules is not `rulesExpected`, the table's fingerprint is treated as
+ * unknown, so the table is replaced.
+ */
 export function parseTable(json: string, rulesExpected: number): TableState | undefined {
   if (json.trim() === '') return undefined;
   const items = array(object(JSON.parse(json)).nftables).map(object);

@@ -47,9 +47,9 @@ export function policySets({ addressType }: Family): string[] {
 }
 
 /**
- * Returns the chain that enforces policies. It checks every packet to a task, so a policy change also ends existing
- * connections. Packets from an unknown source are dropped rather than rejected, because a retry may succeed once this
- * host learns about the sender.
+ * Returns the chain that enforces network policies. It checks every packet to a task, so a policy change also ends
+ * existing connections. Packets from an unknown source are dropped rather than rejected, so that the client
+ * retransmits. A later packet may be allowed once this host has received the sender's address from the managers.
  */
 export function policyChain({ ip }: Family, refuse: string) {
   return {

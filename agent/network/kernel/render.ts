@@ -28,7 +28,7 @@ export function tableTransactions(
       const lines = [
         ...elements('delete', shape, change.remove),
         ...elements('add', shape, change.add),
-        // Deletions refer to elements by key only, so the old revision does not need to be known.
+        // nft deletes elements by key, so the revision can be replaced without reading its old value.
         ...revisionLines(shape, revision),
       ];
       return [lines.join('\n')];
@@ -64,9 +64,10 @@ function replacement(shape: TableShape, desired: TableState, revision: number): 
       [tableText(shape), ...elements('add', shape, [...slots, ...others, ...marks])].join('\n'),
     ];
   }
-  // The table is too large for one transaction, so split it in a safe order. Policy elements go with the rules, which
-  // would otherwise accept everything. Slots precede the verdicts that use them. The fingerprint is last, so an
-  // interrupted table is detected as outdated.
+  // The table is too large for one transaction, so split it in a safe order:
+  // 1. The rules, together with the policy elements, because the rules would otherwise accept everything.
+  // 2. The backend slots, before the verdict map entries that use them.
+  // 3. The fingerprint, so that a partially written table is detected as outdated.
   const isPolicy = ({ set }: ElementChange) => POLICY_SETS.some((name) => name === set);
   const first = [tableText(shape), ...elements('add', shape, others.filter(isPolicy))].join('\n');
   const rest = others.filter((element) => !isPolicy(element));
@@ -78,8 +79,9 @@ function replacement(shape: TableShape, desired: TableState, revision: number): 
 }
 
 /**
- * Returns the commands that store the revision. The deletion cannot fail, because Shoal's tables always have both
- * elements. It takes two elements because a mark has 32 bits and a revision has up to 53.
+ * Returns the commands that store the revision in the map `gen`. The revision is split into two elements, because a map
+ * value has 32 bits and a revision has up to 53. Deleting the old elements cannot fail, because Shoal's tables always
+ * have both.
  */
 function revisionLines({ family, name }: TableShape, revision: number): string[] {
   const [low, high] = [revision % 2 ** 32, Math.floor(revision / 2 ** 32)];
@@ -112,8 +114,9 @@ function elements(
  */
 export function createVxlanCommand(name: string, namespace: string, link: LinkState): string {
   const { vni = 0, port = 0, local = '' } = link.vxlan ?? {};
-  // Linux NAT corrupts the outer checksum of a tunnel packet whose inner checksum is still offloaded, as it is on virtual links.
-  // RFC 7348 recommends a zero checksum, and the inner packet has its own.
+  // Disable the outer UDP checksum on a host behind NAT. Linux NAT corrupts that checksum if the inner packet's
+  // checksum is still offloaded, as it is on virtual links. This is safe, because RFC 7348 recommends a zero checksum
+  // and the inner packet has its own.
   const source = local === '' ? ' noudpcsum' : ` local ${local}`;
   return `link add ${name} netns ${namespace} address ${link.mac} mtu ${link.mtu} type vxlan id ${vni} dstport ${port}${source} nolearning`;
 }

@@ -2,7 +2,10 @@ import { hash32 } from '../model/hash.ts';
 
 export type Backend = Readonly<{ taskId: string; address: string }>;
 
-/** Possible sizes of a service's slot table. Each size has its own nftables map and chain. */
+/**
+ * Possible sizes of a service's slot table, the load-balancing table that maps a hash of the connection to a backend.
+ * Each size has its own nftables map and chain.
+ */
 export const SLOT_COUNTS = [16, 64, 256, 1024, 4096] as const;
 export type SlotCount = (typeof SLOT_COUNTS)[number];
 

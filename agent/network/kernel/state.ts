@@ -35,8 +35,8 @@ export type TableState = Readonly<{
   /** Elements by set or map name and then by key. Set elements have an empty value. */
   sets: ReadonlyMap<string, ReadonlyMap<string, string>>;
   /**
-   * Maps `MAP KEY` to the values by slot number. A missing slot is an empty string. The map's name ends in the slot
-   * count.
+   * The load-balancing tables. The key is `MAP KEY`, and the value lists the backend of each slot, or an empty string
+   * for a missing slot. The name of each nftables map ends in its number of slots.
    */
   slots: ReadonlyMap<string, readonly string[]>;
 }>;

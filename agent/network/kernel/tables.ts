@@ -49,7 +49,7 @@ const FROM_HOST = `iifname "${GATEWAY_LINK}"`;
 const TO_HOST = `oifname "${GATEWAY_LINK}"`;
 const FROM_TASK = `iifname "${CONTAINER_LINK_PREFIX}*"`;
 
-/** Slot tables exist for virtual addresses and, on the ingress network, for published ports. */
+/** Load-balancing slot tables exist for VIPs and, on the ingress network, for published ports. */
 export type SlotKind = 'vip' | 'port';
 
 /** Returns the chain name for a slot table. Chain `s64` uses map `m64`, and chain `ps64` uses map `pm64`. */
@@ -128,7 +128,7 @@ export function networkTable(kind: {
           ...rejectOrHold('refuse', family),
         ],
       },
-      // ICMP errors of this namespace, such as "fragmentation needed", follow the replies.
+      // Route ICMP errors that this namespace generates, such as "fragmentation needed", the same way as replies.
       { name: 'errors', hook: 'type route hook output priority -150', rules: [markReplies] },
       {
         name: 'pre',
@@ -145,9 +145,11 @@ export function networkTable(kind: {
         rules: [
           'snat to oifname map @outbound',
           newConnection(family),
-          // A task drops packets from its own addresses, which an outside client may have too.
+          // An outside client can have the same address as the task. Rewrite the source, because a task drops packets
+          // that come from its own address.
           `ct mark != 0 ${ip} saddr . ${ip} daddr @hairpin snat to ${hostInner}`,
-          // A UDP server would send its reply into its other network.
+          // Rewrite the source if the client's address lies in the subnet of another network of the task. A UDP server
+          // would otherwise send its reply into that network.
           `ct mark != 0 meta l4proto udp oifname "${CONTAINER_LINK_PREFIX}*" ${ip} saddr @othersubnets snat to ${hostInner}`,
           // A task that reaches itself through a VIP sees the VIP as the client. A reply to its own address would stay
           // inside the container, and a reply to an address outside the subnet would leave through another interface.
@@ -198,8 +200,8 @@ function ingressChains(family: Family): TableShape['chains'] {
     })),
     peerZoneChain(),
     {
-      // Tasks do not opt in to the ingress network, so its subnet must not hide external servers that use the same
-      // addresses.
+      // Marks traffic to ingress subnet addresses as outbound, unless it is for a service's target port. Tasks join the
+      // ingress network implicitly, so its subnet must not hide external servers that use the same addresses.
       name: 'outside',
       rules: [
         `${ip} daddr . ${protocol} . th dport @targets return`,
@@ -216,14 +218,16 @@ function ingressGuards({ ip, protocol }: Family, published: string): string[] {
     `iifname "${VXLAN_LINK}" ct direction original ct mark set ether saddr map @vtep`,
     `${FROM_TASK} ct state new ${ip} daddr @subnets jump outside`,
     `ct mark ${OUTBOUND_MARK} ct direction original meta mark set ${HOST_MARK} accept`,
-    // The host holds connections to this port, but its table is updated after this one. Drop them in the meantime.
+    // This port's service has no task, so new connections must wait. The host's table does that, but it is updated
+    // after this table. Drop the packets in the meantime, so that clients retransmit them.
     `ct state new ${protocol} . th dport @held ${published} drop`,
   ];
 }
 
 /**
- * Replaces the `unreachable` route that other networks have for their subnet. With that route, the kernel could not send
- * ICMP errors to clients whose address lies in the subnet.
+ * Returns the rule that rejects packets to ingress subnet addresses that have no task. Other networks use an
+ * `unreachable` route for this. On the ingress network, that route would keep the kernel from sending ICMP errors to
+ * clients whose address lies in the subnet.
  */
 function rejectWithoutTask({ ip, icmp, version }: Family): string {
   const type = version === 4 ? 'host-unreachable' : 'addr-unreachable';
@@ -231,9 +235,12 @@ function rejectWithoutTask({ ip, icmp, version }: Family): string {
 }
 
 /**
- * Returns the chain that assigns a conntrack zone per peer host. Two flows can differ only in the host that the client
- * contacted. Linux reuses a source port for different destinations, and traffic from 127.0.0.1 gets the same source
- * address on every host. Conntrack would merge such flows and send all replies through the most recent host.
+ * Returns the chain that assigns a conntrack zone per peer host.
+ *
+ * Two flows can have identical addresses and ports, and differ only in the host that the client contacted. This happens
+ * because Linux reuses a source port for different destinations, and because traffic from 127.0.0.1 gets the same
+ * source address on every host. Without zones, conntrack would merge such flows and send all replies through the most
+ * recent host.
  *
  * The zone applies only to the original direction. The flows still collide in the reply direction, so the second one
  * gets a different source port towards the task.
@@ -282,7 +289,8 @@ export function hostTable(kind: { dataPathPort: number; family?: Family }): Tabl
               name: 'rawin',
               hook: 'type filter hook prerouting priority -300',
               rules: [
-                // These links have route_localnet, which turns off the kernel's own check.
+                // Drop packets with a loopback source address. The kernel does not do that on Shoal's links, because
+                // they have route_localnet set.
                 `iifname ${ours} ip saddr ${loopback} drop`,
                 `udp dport ${kind.dataPathPort} notrack`,
               ],
@@ -321,11 +329,13 @@ export function hostTable(kind: { dataPathPort: number; family?: Family }): Tabl
           // Rewrite the source if the reply would bypass this host or would be indistinguishable from the host's own
           // traffic.
           `oifname ${ours} ${ip} saddr ${loopback} ${toInner}`,
-          // A NAT address is local to this host and is not valid on the backend's host.
+          // Rewrite the source of traffic from one network to a published port. The network's NAT address exists only
+          // on this host, so the backend's host could not reply to it.
           `iifname "${NETWORK_LINK_PREFIX}*" oifname ${ours} ${DNAT_FLOWS} ${toInner}`,
           `iifname . oifname @loops ${DNAT_FLOWS} ${toInner}`,
           `oifname @closed ${DNAT_FLOWS} ${toInner}`,
-          // A UDP server that shares another network with the client would reply through that network.
+          // Rewrite the source of UDP between local containers. A server that shares another network with the client
+          // would otherwise reply through that network.
           `${protocol} udp iifname ${ours} oifname ${ours} ${DNAT_FLOWS} ${toInner}`,
           `iifname ${ours} oifname != ${ours} ${ip} saddr @egress masquerade`,
         ],

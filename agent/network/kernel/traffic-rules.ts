@@ -1,14 +1,15 @@
 import type { Family } from '../model/family.ts';
 
-// nftables rules that count traffic and hold connections to services without tasks. They use sets with per-element
-// counters. Looking up a packet's address increments its counter, so one rule serves all tasks.
+// nftables rules that count traffic, and that make connections to a service without tasks wait ("hold" them) until a
+// task starts. The rules use sets with per-element counters. Looking up a packet's address increments its counter, so
+// one rule serves all tasks.
 
 /** The counters of a task. Each is the name of a set of task addresses. */
 export const TASK_COUNTERS = ['requests', 'replies', 'connections'] as const;
 export type TaskCounter = (typeof TASK_COUNTERS)[number];
 /**
- * The set that counts held connection attempts. It contains VIPs in a network's table and published ports in the host's
- * table.
+ * Name of the set that counts connection attempts to services that have no tasks. It contains VIPs in a network's table
+ * and published ports in the host's table.
  */
 export const WAKEUP_SET = 'knocks';
 
@@ -51,9 +52,10 @@ export function countChain({ ip }: Family) {
 }
 
 /**
- * Returns the rules for VIPs without backends, for a filter chain before DNAT. A connection is held by dropping its
- * first packet, which the client retransmits after a second and again later. The dropped packet leaves no conntrack
- * entry that would keep the retransmission from a backend. A packet that does not open a connection is always rejected.
+ * Returns the rules that reject or hold connections to VIPs without backends, for a filter chain before DNAT. A
+ * connection is held by dropping its first packet, which the client retransmits after a second and again later. The
+ * dropped packet leaves no conntrack entry, so a retransmission can reach a backend that has started since. A packet
+ * that does not open a connection is always rejected.
  */
 export function rejectOrHold(refuse: string, { ip }: Family): string[] {
   return [
@@ -82,9 +84,10 @@ export function holdPorts(family: Family) {
 }
 
 /**
- * Returns rules that exempt local traffic to held ports from conntrack. Such a packet is dropped when it comes back in
- * through `lo`, because a drop in the output hook would return an error to the sender. If it were tracked on output, it
- * would leave an entry that makes the host itself the server.
+ * Returns rules that exempt traffic from conntrack if the host itself sends it to a published port whose service has no
+ * tasks. A conntrack entry would send the retransmissions to the host instead of a task that starts later. The packet
+ * itself is dropped when it comes back in through `lo`, because a drop in the output hook would return an error to the
+ * sender.
  */
 export function leaveHeldUntracked(family: Family): string[] {
   return [

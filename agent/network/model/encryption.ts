@@ -58,9 +58,9 @@ export function planTunnel(
 }
 
 /**
- * Returns the keys of the peers to start a handshake with immediately. Of two hosts, the one that applies a new key
- * last must initiate, whether the key is its own or the peer's. The other host's earlier attempt was rejected and is
- * retried only after several seconds.
+ * Returns the keys of the peers to start a WireGuard handshake with immediately. After either of two hosts changes its
+ * key, the host that applies the new key last must start the handshake. The other host's earlier attempt was rejected,
+ * and WireGuard retries it only after several seconds.
  */
 export function unmetPeers(before: KnownKeys | undefined, { own, peers }: KnownKeys): Set<string> {
   if (before?.own !== own) return new Set(peers);

@@ -73,7 +73,8 @@ export function disjoint(subnets: Iterable<string>): string[] {
 /** Returns a network's MTU, which is the cluster's MTU or the driver option if that is smaller. */
 export function networkMtu(network: Network, clusterMtu: number): number {
   const carried = isEncryptedNetwork(network) ? clusterMtu - WIREGUARD_OVERHEAD_BYTES : clusterMtu;
-  // The kernel disables IPv6 on a link with a smaller MTU. The hosts fragment the VXLAN packets instead.
+  // With IPv6, never go below IPv6's minimum MTU, because the kernel would disable IPv6 on the link. If that MTU is too
+  // large for the underlay, the hosts fragment the VXLAN packets.
   const most = hasIpv6(network) ? Math.max(carried, MIN_IPV6_MTU) : carried;
   const requested = Number(network.spec?.driverOptions[MTU_OPTION] ?? Number.NaN);
   return Number.isInteger(requested) && requested >= MIN_MTU ? Math.min(requested, most) : most;

@@ -44,7 +44,10 @@ export const IPV4: Family = {
   rulePrefix: '',
 };
 
-/** The inner addresses come from the subnet that network number 0 would get. No network has that number. */
+/**
+ * `hostInner` and `networkInner` come from the IPv6 subnet that the allocator would assign to network number 0. No
+ * network has that number, so they cannot conflict.
+ */
 export const IPV6: Family = {
   version: 6,
   ip: 'ip6',

@@ -33,11 +33,14 @@ export const EGRESS_NETWORK = 'bridge';
 /** Address pool for tasks on direct links to the host. */
 export const EGRESS_POOL = '172.26.0.0/16';
 /**
- * The address at which the host reaches a network's namespace. All namespaces use the same one, because routes name the
- * device.
+ * The address at which the host reaches a network's namespace. All namespaces can use the same address, because each
+ * route on the host also specifies the device.
  */
 export const NETWORK_INNER_ADDRESS = '169.254.64.2';
-/** Packet mark, conntrack mark and routing table that lead from a network's namespace to the host. Peers use their addresses. */
+/**
+ * The packet mark, conntrack mark and routing table ID for traffic from a network's namespace to the host. Traffic to a
+ * peer host uses that host's IPv4 address as its mark and table ID instead.
+ */
 export const HOST_MARK = 1;
 /** TCP port that `shoal doctor` connects to on other tasks. The ingress network forwards it although it is not published. */
 export const PROBE_PORT = 1;

@@ -96,11 +96,11 @@ export type HeldConnections = Readonly<{ key: string; serviceId: string; total: 
 
 /** Traffic counters of the data plane. */
 export interface TrafficMeter {
-  /** Sets the tasks whose traffic is counted, starting with the next round. */
+  /** Sets the tasks whose traffic is counted. The change takes effect with the next reconciliation. */
   count(taskIds: ReadonlySet<string>): void;
   /** Returns the counters of all counted tasks that could be read. */
   traffic(): Promise<ReadonlyMap<string, TaskTraffic>>;
-  /** Whether this host currently holds connections for any service. */
+  /** Whether this host currently makes connections wait for any service that has no tasks. */
   readonly isHolding: boolean;
   heldConnections(): Promise<readonly HeldConnections[]>;
 }
@@ -139,11 +139,11 @@ export interface DataPlane {
    * known at that time.
    */
   adopt(tasks: readonly LocalTask[]): Promise<void>;
-  /** Registers already attached tasks before `adopt`, as if they were passed to it. */
+  /** Registers tasks that are already attached. The next call of `adopt` treats them as part of its argument. */
   expect(tasks: readonly LocalTask[]): void;
   /** Removes all of the data plane's kernel state when the host leaves a cluster. */
   removeAll(): Promise<void>;
-  /** Returns the outer interface of a task's attachment, for reading its counters. */
+  /** Returns the end of a task's veth pair that is outside the container, for reading its traffic counters. */
   hostInterface(taskId: string, networkId: string): { netnsPath: string; name: string } | undefined;
   close(): Promise<void>;
 }

@@ -32,18 +32,24 @@ import { TaskAttacher } from './task-attacher.ts';
 import { type Entry, rejectAll, release, TaskTable, type Waiter } from './task-table.ts';
 import { TrafficReader } from './traffic.ts';
 
-/** Delay that batches a burst of changes into one round. A rolling update sends several views within this time. */
+/**
+ * Delay that batches a burst of changes into one reconciliation round. During a rolling update, the managers send
+ * several network views within this time.
+ */
 const COALESCE_MS = 10;
 /**
  * Delay that batches tasks that start together into one round. It is short so that a single task does not wait long.
  */
 const ATTACH_COALESCE_MS = 2;
 const VERIFY_MS = 60_000;
-/** Verification interval while no task or service uses a network, when other tools can break very little. */
+/**
+ * Interval for checking the kernel state while no task or service uses a network. It is long because changes by other
+ * tools then do little harm.
+ */
 const VERIFY_UNUSED_MS = 600_000;
 /**
- * Minimum ratio of the verification interval to its duration. This limits verification to 2% of the time for large
- * tables.
+ * The interval between checks of the kernel state is at least this many times the duration of one check. With large
+ * tables, this limits the checks to 2% of the time.
  */
 const VERIFY_SHARE = 50;
 const RETRY = { firstMs: 100, lastMs: 30_000 };
@@ -67,9 +73,9 @@ export type DataPlaneDeps = Readonly<{
 }>;
 
 /**
- * The data plane of a host. It reconciles the kernel with the view and the local tasks in rounds. Attach, detach and
- * new views only record the desired state and request a round. One round runs at a time and makes all changes, so there
- * are no races.
+ * The overlay data plane of a host. It reconciles the kernel with the managers' network view and the local tasks in
+ * rounds. `attach`, `detach` and `setView` only record the desired state and request a round. One round runs at a time
+ * and makes all changes, so there are no races.
  */
 export class NetworkController implements DataPlane, TrafficMeter {
   readonly #deps: DataPlaneDeps;

@@ -3,7 +3,10 @@ import type { Backend } from '../kernel/slots.ts';
 import { addressIn, type Family, IPV4 } from '../model/family.ts';
 import type { NetworkSlice } from '../model/view.ts';
 
-/** Maps elements of the nftables set `knocks` to the ID of the service whose connections they hold. */
+/**
+ * Maps each VIP or published port in the nftables set `WAKEUP_SET` to the ID of its service. Connections to these wait
+ * until the service has a task.
+ */
 export type HeldServices = ReadonlyMap<string, string>;
 
 const NOTHING: HeldServices = new Map();
@@ -13,7 +16,7 @@ const addresses = {
 };
 const ports = new WeakMap<NetworkSlice, HeldServices>();
 
-/** Ready back-ends by service. */
+/** Returns the ready backends of each service. */
 export function readyByService(
   endpoints: readonly Endpoint[],
   family: Family = IPV4,

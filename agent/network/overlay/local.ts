@@ -36,7 +36,10 @@ export type Interface = Readonly<{
   cidr6?: string | undefined;
   mac: string;
   mtu: number;
-  /** The other end of the veth pair, and its namespace. Undefined means the host's namespace. */
+  /**
+   * The other end of the veth pair, and the namespace that it is in. An undefined `peerNamespace` means the host's
+   * namespace.
+   */
   peer: string;
   peerNamespace: string | undefined;
   subnets: readonly string[];
@@ -52,8 +55,8 @@ export type ContainerPlan = Readonly<{
   /** The interface with the IPv6 default route. It differs from `gateway` if that interface has no IPv6. */
   gateway6?: Interface | undefined;
   /**
-   * Whether the namespace belongs to a standalone container. The bridge driver then creates it and sets its default
-   * route.
+   * Whether the namespace belongs to a standalone container. In that case, `agent/network/bridge` creates the namespace
+   * and sets its default route.
    */
   isGuest?: boolean;
 }>;
@@ -161,7 +164,8 @@ export function containerCommands(
     lines.push(
       `link add ${name} address ${mac} mtu ${mtu} type veth peer name ${peer} address ${CONTAINER_GATEWAY_MAC} mtu ${mtu} netns ${place}`,
       `link set ${name} addrgenmode none`,
-      // Programs read the prefix to find their subnet, but all packets are routed by the gateway.
+      // Assign the address with its prefix, which programs read to find their subnet. Do not add a route for the
+      // prefix, because all packets must go through the gateway.
       `addr replace ${link.cidr} dev ${name} noprefixroute`,
       `link set ${name} up`,
       `neigh replace ${CONTAINER_GATEWAY} lladdr ${CONTAINER_GATEWAY_MAC} dev ${name} nud permanent`,

@@ -110,7 +110,10 @@ export class Namespaces {
     return this.#host.state;
   }
 
-  /** Returns the entries of the map `ports` in all namespaces. */
+  /**
+   * Returns the port forwardings that exist in the kernel, which are the entries of the nftables map `ports` in all
+   * namespaces.
+   */
   boundPorts(): (readonly [string, string])[] {
     return [this.#host, ...this.#networks.values()].flatMap(({ state }) => [
       ...(state?.table?.sets.get('ports') ?? []),
@@ -197,7 +200,8 @@ export class Namespaces {
     if (view !== undefined && !sameHosts(this.#hosts, view.hosts)) this.#hosts = view.hosts;
     const host = this.#host.state;
     if (host === undefined) return false;
-    // The table of an earlier version keeps working, and cannot be converted without a view.
+    // Before the first view arrives, leave a table from an earlier Shoal version unchanged. It keeps working, and
+    // migrating it requires the view.
     if (view === undefined && hasLegacyTable(host)) return true;
     const networks = this.slices().map(({ network }) => network);
     const natIndexes = assignNatIndexes(networks, host.routes);
@@ -214,7 +218,10 @@ export class Namespaces {
       });
       return good;
     };
-    // A conversion loses no packet in this order: networks accept their NAT address, the host uses it, networks send from it.
+    // Migrate the networks that an earlier Shoal version routed on the host. This order loses no packets:
+    // 1. Each network's namespace starts to accept traffic for its NAT address.
+    // 2. The host starts to forward traffic to that address.
+    // 3. Each namespace starts to use that address as the source of outbound traffic.
     const converting = new Set(
       networks.filter((network) => isRoutedIn('main', host, network)).map(({ id }) => id),
     );
@@ -297,7 +304,8 @@ export class Namespaces {
       const missing = new Set(missingLinks(state, wanted));
       // Both ends of a veth pair are created and deleted together, so an end without its peer is stale.
       if (!host.links.has(networkLink(id))) missing.add(GATEWAY_LINK);
-      // `apply` then reports the missing device as a failure of this network only.
+      // Without WireGuard, skip the VXLAN device of an encrypted network. `apply` then reports the missing device as a
+      // failure of this network only.
       if (isEncryptedNetwork(space.slice.network) && !canEncrypt) missing.delete(VXLAN_LINK);
       if (missing.size === 0) continue;
       const stale = [...missing].filter((name) => state.links.has(name));

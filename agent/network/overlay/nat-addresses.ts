@@ -11,7 +11,7 @@ import { ipv4Number, isIpv4, networkLink } from '../model/names.ts';
 /** 169.254.96.0/19, which contains none of the link-local addresses that cloud providers use. */
 const FIRST_IPV4 = ipv4Number('169.254.96.0');
 const COUNT = 8192;
-/** fd53:686f:6100::1:0, next to the inner addresses in `family.ts`. */
+/** fd53:686f:6100::1:0, which has the same prefix as `hostInner` and `networkInner` in `../model/family.ts`. */
 const FIRST_IPV6 = (0xfd53_686f_6100n << 80n) | 0x1_0000n;
 
 /** Returns the NAT address with the given index. */
@@ -44,7 +44,10 @@ export function assignNatIndexes(
   return indexes;
 }
 
-/** Starts at the VXLAN id, so that a network usually gets the same address again if its route is lost. */
+/**
+ * Returns a free index for a NAT address. The search starts at the VXLAN id, so that a network usually gets the same
+ * address again if its route is lost.
+ */
 function freeIndex(vni: number, taken: ReadonlySet<number>): number {
   for (let offset = 0; offset < COUNT; offset++) {
     const index = (vni + offset) % COUNT;

@@ -39,7 +39,10 @@ export type HostSettings = Readonly<{
   nodeId: string;
   /** Underlay address of this host, as the other hosts see it. */
   hostAddress: string;
-  /** No interface has `hostAddress`. The kernel then chooses the source address of VXLAN packets. */
+  /**
+   * Whether the host is behind NAT, so that none of its interfaces has `hostAddress`. The kernel then chooses the
+   * source address of VXLAN packets.
+   */
   isBehindNat?: boolean;
   dataPathPort: number;
   /** Largest inner packet that every host of the cluster can carry. */
@@ -53,7 +56,10 @@ export type NetworkInputs = Readonly<{
   /** Host-mode ports of the tasks on this network. */
   hostPorts: readonly HostPort[];
   natIndex: number;
-  /** The host is being converted and cannot route the NAT address yet, so egress keeps the addresses of tasks. */
+  /**
+   * Set while an upgrade moves the network's routes off the host. The host cannot route the NAT address yet, so
+   * outbound traffic keeps the tasks' own source addresses.
+   */
   isNatDeferred?: boolean;
 }>;
 
@@ -217,9 +223,12 @@ export type HostInputs = Readonly<{
   networks: readonly Network[];
   hosts: ReadonlyMap<string, Host>;
   ingress: NetworkSlice | undefined;
-  /** By network id. */
+  /** The index of each network's NAT address, by network id. */
   natIndexes: ReadonlyMap<string, number>;
-  /** Ids of the networks that can have connections from before the host was converted. */
+  /**
+   * Ids of the networks that can still have connections from a version that routed overlay subnets on the host. See
+   * `../kernel/legacy-flows.ts`.
+   */
   legacy?: ReadonlySet<string>;
   egressLinks: readonly EgressLink[];
   /** Subnet for containers that have no networks. */
@@ -294,7 +303,7 @@ function hostPart(
     if (network.spec?.internal === true) closed.set(link, '');
     else egress.push(`${nat}/${bits}`, ...legacySubnets);
     for (const [key, targets] of portTargets(network, inputs, family)) {
-      // The network's namespace chooses the task.
+      // Forward the port to the network's NAT address. The rules in the network's namespace then choose the task.
       ports.set(key, `${nat} . ${key.split(' . ')[1]}`);
       if (legacySubnets.length === 0 || !key.startsWith('udp ')) continue;
       legacyBackends.push(...targets.map((target) => `${key} . ${target}`));
@@ -323,7 +332,10 @@ function hostPart(
   };
 }
 
-/** Returns the ports that lead into a network, each with its targets. A host-mode port takes precedence. */
+/**
+ * Returns the published ports that forward into a network, each with its targets. A host-mode port takes precedence
+ * over an ingress port with the same number.
+ */
 function portTargets(
   network: Network,
   { ingress, hostPorts }: HostInputs,

@@ -49,7 +49,8 @@ export class TaskAttacher {
       if (entry.state === 'attaching' || !whole) todo.push({ entry, plan });
     }
     if (todo.length === 0) return;
-    // This includes tasks under repair. A new namespace does not help a running container, but it is harmless.
+    // This also recreates missing namespaces of running tasks whose links are being repaired. A running container
+    // cannot use a new namespace, but creating it is harmless.
     await kernel.createNamespaces(
       todo.flatMap(({ plan }) => (plan.isGuest ? [] : [plan.namespace])),
     );

@@ -22,7 +22,7 @@ export type Waiter = {
 
 export type Entry = {
   task: LocalTask;
-  /** `making` until the task is first attached. `broken` if its attachment could not be repaired. */
+  /** `attaching` until the task is first attached. `broken` if its attachment could not be repaired. */
   state: 'attaching' | 'attached' | 'broken';
   waiters: Set<Waiter>;
   failures: number;
@@ -40,7 +40,10 @@ export type AttachContext = Readonly<{
   mtu: number;
   /** The host's kernel state, which shows the addresses that a previous shoald process assigned. */
   host: NamespaceState | undefined;
-  /** Returns the entries of the map `ports` in all namespaces. */
+  /**
+   * Returns the port forwardings that exist in the kernel, which are the entries of the nftables map `ports` in all
+   * namespaces.
+   */
   boundPorts: () => Iterable<readonly [string, string]>;
 }>;
 
@@ -161,7 +164,7 @@ export class TaskTable {
     for (const { plan, hostPorts } of this.#entries.values()) {
       if (plan === undefined || plan.interfaces.length === 0) continue;
       const wanted = portAddresses(plan);
-      // The addresses of the two families can be on different networks.
+      // The IPv4 and IPv6 target addresses can be on different networks, so check each interface.
       for (const { networkId, ...link } of plan.interfaces) {
         const address = link.address === wanted.address ? link.address : '';
         const address6 = link.address6 === wanted.address6 ? link.address6 : undefined;

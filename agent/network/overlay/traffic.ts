@@ -86,8 +86,8 @@ export class TrafficReader {
 }
 
 /**
- * Returns the tables in which held connections are counted. Published ports can be reached on every host. VIPs can be
- * reached only from tasks on their network, and `used` lists the networks with local tasks.
+ * Returns the nftables tables that count connection attempts to services without tasks. Published ports can be reached
+ * on every host. VIPs can be reached only from tasks on their network, and `used` lists the networks with local tasks.
  */
 function heldLocations(
   slices: readonly NetworkSlice[],

@@ -361,7 +361,7 @@ export interface Raft {
   ready(): Ready;
   /** Reports that the outstanding `Ready` is durable and has been added to the `LogView`. */
   advance(): void;
-  /** Reports that entries up to `index` are in the state machine, and thus in its next snapshot. */
+  /** Firewall change notifications. Without them, changes are only detected by the check that runs once a minute. */
   applied(index: number): void;
   status(): RaftStatus;
 }

@@ -18,26 +18,29 @@ import { CONTAINERD_DATABASE, diskUsage, RESERVE_FILE } from './usage.ts';
 
 const DATABASES = [CONTAINERD_DATABASE, 'io.containerd.snapshotter.v1.overlayfs/metadata.db'];
 const MAX_RESERVE_BYTES = 16 * MIB;
-/** The reserve takes at most this share of a small disk. */
+/** Maximum fraction of a disk that the reserved space can take. This limit matters on small disks. */
 const MAX_RESERVE_RATIO = 1 / 16;
 const RESERVE_INODES = 64;
-/** Free space and inodes for the writes of one removal, or for a new Raft segment. */
+/** Free space and inodes that are enough to remove one container or image, or to create a new Raft log segment. */
 const HEADROOM_BYTES = MIB;
 const HEADROOM_INODES = 8;
 const INODE_PREFIX = 'inode-';
 /** Unit of `Stats.blocks`. */
 const BLOCK_BYTES = 512;
-/** Delay after an allocation that failed or had no effect, as on a file system without fallocate(2). */
+/**
+ * Delay before retrying a preallocation that failed or had no effect, for example on a file system without
+ * fallocate(2).
+ */
 const RETRY_MS = 600_000;
 
 /**
- * Keeps removals working on a full disk, in two ways.
+ * Makes sure that containers and images can still be removed when the disk is full. It does so in two ways.
  *
- * containerd must write to its databases before it deletes anything. Blocks beyond the end of those files are
+ * containerd must write to its databases before it deletes anything. Blocks beyond the end of the database files are
  * preallocated, so a container that keeps filling the disk cannot take them.
  *
- * All other writes use a reserve of blocks and inodes in `<state>/reserve`. It is released on demand and in
- * parts, because such a container takes whatever is released.
+ * All other writes use a reserve of blocks and inodes in `<state>/reserve`. The reserve is released on demand and in
+ * small parts, because a container that keeps filling the disk takes whatever is released.
  */
 export class DiskReserve implements Reserve {
   readonly #stateDir: string;
@@ -59,7 +62,7 @@ export class DiskReserve implements Reserve {
     try {
       await this.#replenish();
     } catch (error) {
-      // The disk filled up or failed meanwhile, which the monitor reports.
+      // The disk filled up or failed in the meantime. DiskMonitor reports that.
       if (isDiskFault(error)) return;
       this.#retryAtMs = this.#clock.monotonicMs() + RETRY_MS;
       throw error;
@@ -75,7 +78,7 @@ export class DiskReserve implements Reserve {
         truncateSync(this.#file, Math.max(0, statSync(this.#file).size - HEADROOM_BYTES));
       }
     } catch (error) {
-      // The operation that needs the headroom reports its own failure.
+      // Ignore disk errors here. The operation that needs the free space fails as well and reports the error.
       if (!isDiskFault(error)) throw error;
     }
   }
@@ -100,7 +103,7 @@ export class DiskReserve implements Reserve {
     if (existsSync(this.#directory)) await this.#allocate(this.#file, reserveBytes, []);
   }
 
-  /** Allocates the first `bytes` of a file, unless that would use up the headroom. */
+  /** Preallocates the first `bytes` of a file, unless that would leave too little free space on the disk. */
   async #allocate(path: string, bytes: number, flags: readonly string[]): Promise<void> {
     const missingBytes = () =>
       bytes - (statSync(path, { throwIfNoEntry: false })?.blocks ?? 0) * BLOCK_BYTES;

@@ -43,8 +43,8 @@ export function splunkEncoder({ tag: given, extra, hostname }: Origin, options: 
 }
 
 /**
- * Adds a field with raw JSON to an object, because parsing it would round numbers beyond 2^53. `rest` must have at
- * least one field.
+ * Adds a field to a JSON object. The value `json` is inserted as text, because parsing it would round numbers beyond
+ * 2^53. `rest` must have at least one field.
  */
 function withField(name: string, json: string, rest: object): string {
   return `{"${name}":${json},${JSON.stringify(rest).slice(1)}`;
@@ -52,7 +52,7 @@ function withField(name: string, json: string, rest: object): string {
 
 /**
  * Encodes a line as CloudWatch Logs events. Drops empty events and splits oversized ones. The size is measured after
- * decoding, which expands each invalid byte to three.
+ * UTF-8 decoding, which replaces each invalid byte with a three-byte character.
  */
 export const awsEncoder: Encoder = ({ data, at }) => {
   const bytes = bytesOf(textOf(data));

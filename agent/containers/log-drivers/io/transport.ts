@@ -21,7 +21,7 @@ export function udpTransport(host: string, port: number): Transport {
   const open = () => {
     const created = createSocket(isIP(host) === 6 ? 'udp6' : 'udp4');
     created.unref();
-    created.on('error', () => undefined); // Each send reports its own error.
+    created.on('error', () => undefined); // Ignore errors here, because each `send` call reports its own error.
     return created;
   };
   let socket: ReturnType<typeof open> | undefined;
@@ -44,12 +44,15 @@ export function udpTransport(host: string, port: number): Transport {
 /** Returns the acknowledgement that the receiver will send for a packet. */
 export type ExpectedAck = (packet: Uint8Array) => string;
 
-/** Size of the acknowledgement buffer. It exceeds the acknowledgements for any single read of a log. */
+/**
+ * Maximum size of the buffer for acknowledgements. It is large enough for the acknowledgements of any one batch of log
+ * lines.
+ */
 const MAX_ACK_CHARS = 1 << 20;
 
 /**
- * Sends packets in order over one connection. With `answerTo`, a send completes only after every packet is
- * acknowledged.
+ * Sends packets in order over one connection. If `answerTo` is set, a send completes only after the receiver has
+ * acknowledged every packet.
  */
 function streamTransport(
   connect: () => Socket,
@@ -201,7 +204,7 @@ function startSender(program: string, path: string) {
         return [length, packet];
       });
       child.stdin.write(Buffer.concat(framed));
-      // The helper blocks if the receiver stops reading.
+      // Use a timeout, because the datagram subprocess blocks if the receiver stops reading.
       const timer = setTimeout(() => {
         finish.reject(timeoutError(SEND_TIMEOUT_MS));
         child.kill('SIGKILL');

@@ -71,6 +71,7 @@ async function prepareBind(mount: Bind, selinux: Contexts | undefined): Promise<
     const { files } = relabel === 'private' ? selinux.own : selinux.ofAll;
     await run('chcon', ['--recursive', '--', files, source], { timeout: RELABEL_MS });
   }
-  // A file has no submounts, and with `rro` crun would treat its mount point as a directory.
+  // A file has no submounts. It must not get the `rro` (recursive read-only) option, because crun would then treat its
+  // mount point as a directory.
   return statSync(source).isDirectory() ? mount : { ...mount, submounts: 'writable' };
 }

@@ -20,8 +20,8 @@ export function cgroupMounts(): CgroupMounts {
 
 /**
  * Reads and writes the cgroup files of containers. Reads are synchronous on purpose, because cgroupfs never waits for a
- * disk. A read from an open descriptor is also far cheaper than a promise-based readFile (2 to 4 ms instead of 130 ms
- * for 200 containers).
+ * disk. The files are kept open, because reading 200 containers then takes 2 to 4 ms, compared with 130 ms for the
+ * promise-based readFile.
  */
 export class CgroupFiles {
   readonly version: 1 | 2;
@@ -119,7 +119,7 @@ export class CgroupFiles {
       try {
         fds.set(name, openSync(file, 'r'));
       } catch {
-        // A controller that the host lacks reads as zero.
+        // The host lacks this cgroup controller, so its counters are reported as zero.
       }
     };
     for (const { name, controller, file } of STATS_FILES[this.version]) {
@@ -155,7 +155,10 @@ function removeOrKill(directory: string): boolean {
   return false;
 }
 
-/** Returns the mount points of all hierarchies on a v1 host, including named ones. runc creates a cgroup in each. */
+/**
+ * Returns the mount points of all cgroup hierarchies on a cgroup v1 host, including named hierarchies. runc creates a
+ * container's cgroup in each of them.
+ */
 function cgroupV1Roots(): string[] {
   return readFileSync('/proc/self/mountinfo', 'utf8')
     .split('\n')

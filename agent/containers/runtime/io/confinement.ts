@@ -31,8 +31,9 @@ export class ApparmorHost {
   }
 
   /**
-   * Returns the name of the profile, and loads the profile if the host's tools have unloaded it. The first call replaces a profile that an
-   * earlier version loaded, unless the administrator provides one in /etc/apparmor.d.
+   * Returns the name of the default AppArmor profile, and loads the profile if the host's tools have unloaded it. The
+   * first call also replaces the profile that an earlier Shoal version loaded, unless the administrator provides one in
+   * /etc/apparmor.d.
    */
   profile(): string | undefined {
     if (!this.#isOn || this.#failed) return undefined;
@@ -95,7 +96,10 @@ export function selinuxHost(log: Log): SelinuxContexts | undefined {
   }
 }
 
-/** Labels directories so that containers can access files that are later created in them, which inherit the label. */
+/**
+ * Sets the SELinux label for containers on directories. Files that are later created in them inherit the label, so
+ * containers can access those files.
+ */
 export function labelForContainers(
   { files }: SelinuxContexts,
   directories: readonly string[],

@@ -162,11 +162,14 @@ export class ContainerDirectories {
     }
   }
 
-  /** Saves the record, durably unless the container is removed after a power loss anyway. */
+  /**
+   * Saves a container's start and exit status. The file is synced to disk, except for a `--rm` container, which is
+   * removed after a power loss anyway.
+   */
   async storeStatus(config: ContainerConfig, status: StatusRecord): Promise<void> {
     const path = join(this.directory(config.id), 'life.json');
     if (survivesReboot(config)) await replaceFile(path, JSON.stringify(status));
-    // In place, because ext4 starts writing a file to the disk when it is renamed over another.
+    // Overwrite the file in place. Renaming a new file over it would make ext4 write to the disk immediately.
     else writeFileSync(path, JSON.stringify(status), { mode: 0o600 });
   }
 

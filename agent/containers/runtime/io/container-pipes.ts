@@ -5,13 +5,14 @@ import { ShoalError } from '../../../../shared/errors.ts';
 import { commandLine } from '../../../host/process/io/processes.ts';
 import type { LogHelperProcess } from './log-helper-watch.ts';
 
-/** Descriptors of a log helper. See `logger/logger.c`. */
+/** The descriptor numbers on which the log helper process reads the container's output. See `logger/logger.c`. */
 const STDOUT = 3;
 const STDERR = 4;
 
 /**
- * A second set of descriptors for the pipes between a container and its log helper. They are never read. While they are
- * open, the container gets no SIGPIPE when the helper dies, and its output waits in the pipes for the next helper.
+ * Holds duplicate descriptors for the pipes between a container and its log helper process, without ever reading from
+ * them. If the helper dies, the open descriptors keep the container from getting SIGPIPE, and its output stays in the
+ * pipes until a new helper reads it.
  */
 export class ContainerPipes {
   readonly #fds: number[] = [];
@@ -37,10 +38,14 @@ export class ContainerPipes {
     }
   }
 
-  /** Runs a new log helper on the pipes, and resolves with its exit code. The helper outlives this process and `signal`. */
+  /**
+   * Starts a new log helper process on the pipes, and resolves with its exit code. The helper keeps running if shoald
+   * exits or `signal` aborts.
+   */
   async runHelper(program: string, signal: AbortSignal): Promise<number | null> {
     const [stdout, stderr, ...stdin] = this.#fds;
-    // The helper closes its third descriptor to report that it is ready, so any descriptor will do there.
+    // The log helper closes descriptor 5 to report that it is ready, and does not use it otherwise. It only has to be
+    // open, so stdout is passed a second time.
     const child = spawn(program, [...this.#args, ...stdin.map(() => 'stdin')], {
       detached: true,
       stdio: ['ignore', 'ignore', 'ignore', stdout, stderr, stdout, ...stdin],

@@ -34,7 +34,10 @@ import { withShim } from './shim-client.ts';
 const RUNTIME = 'io.containerd.runc.v2';
 const SPEC_TYPE = 'types.containerd.io/opencontainers/runtime-spec/1/Spec';
 const RESOURCES_TYPE = 'types.containerd.io/opencontainers/runtime-spec/1/LinuxResources';
-/** Minimum age at which a shim can count as idle. A shim starts before its address is recorded in the bundle. */
+/**
+ * Minimum age at which a containerd shim can count as idle. A new shim would look unused, because it starts before its
+ * address is recorded in the task's bundle directory.
+ */
 const MIN_SHIM_AGE_MS = 1_500;
 /** Creating a task takes 60 ms on an idle host, but several seconds when 100 are created at once. */
 const CREATE_DEADLINE_MS = 120_000;
@@ -46,7 +49,10 @@ const GET_CONCURRENCY = 16;
 export type TaskStreams = Readonly<{
   output: string;
   tty: boolean;
-  /** Path of the stdin FIFO for a terminal. containerd does not support a stdin FIFO with a log helper otherwise. */
+  /**
+   * Path of the stdin FIFO, for a container with a terminal. Without a terminal, containerd cannot combine a stdin FIFO
+   * with a logging binary.
+   */
   stdin: string;
 }>;
 
@@ -235,10 +241,11 @@ export class ContainerStore {
   async stopIdleShims(): Promise<readonly Readonly<{ pid: number; why: string }>[]> {
     const isIdle = ({ ageMs, sockets }: Shim) => {
       const shims = this.bundles().map(({ shim }) => shim);
-      // If a bundle has an unknown format, any shim could belong to it.
+      // If a task's bundle has an unknown format, any shim could belong to that task, so none counts as idle.
       if (shims.some(({ kind }) => kind === 'unknown')) return false;
       const used = new Set(shims.flatMap((shim) => (shim.kind === 'socket' ? [shim.path] : [])));
-      // Every shim has a socket from the start. If none was found, the lookup failed.
+      // Every shim has a socket as soon as it starts. If no socket was found, the lookup failed, and the shim does not
+      // count as idle.
       return (
         ageMs > MIN_SHIM_AGE_MS && sockets.length > 0 && !sockets.some((path) => used.has(path))
       );
@@ -313,8 +320,8 @@ export class ContainerStore {
         client.start(id),
       );
     } catch (error) {
-      // Report `internal`, as containerd would. `unavailable` means that containerd is down and the container may be
-      // running.
+      // Report an unreachable shim as `internal`, as containerd would. Callers take `unavailable` to mean that
+      // containerd is down and that the container may be running.
       if (!isShoalError(error, 'unavailable')) throw error;
       throw new ShoalError('internal', error.message, { cause: error });
     }

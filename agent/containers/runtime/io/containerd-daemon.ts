@@ -55,7 +55,7 @@ export function containerdCommand(
   }
   const programs = join(paths.root, 'bin');
   mkdirSync(programs, { recursive: true, mode: 0o711 });
-  // See logger/as-shim.c.
+  // The log helper binary also serves as a wrapper for containerd's shim. See logger/as-shim.c.
   if (new LogHelper(loggerPath).servesClients) link(loggerPath, join(programs, SHIM));
   else rmSync(join(programs, SHIM), { force: true });
   const text = [
@@ -63,8 +63,9 @@ export function containerdCommand(
     `root = ${JSON.stringify(paths.root)}`,
     `state = ${JSON.stringify(paths.state)}`,
     `disabled_plugins = ${JSON.stringify(DISABLED_PLUGINS)}`,
-    // Run garbage collection once a second. The default interval is 50 times the duration of a collection, which is 0.3
-    // ms on a host with few images. That means up to 60 runs per second and a constant 1% of a core.
+    // Run containerd's garbage collection once a second. By default, containerd waits 50 times as long as the last
+    // collection took. On a host with few images, a collection takes 0.3 ms, so it would run up to 60 times per second
+    // and constantly use 1% of a core.
     '[plugins."io.containerd.gc.v1.scheduler"]',
     '  pause_threshold = 0.0',
     '[grpc]',
@@ -78,15 +79,18 @@ export function containerdCommand(
     '  level = "warn"',
     '',
   ].join('\n');
-  // Not below `root`, because containerd must start when that disk is full.
+  // Write the configuration to the state directory on tmpfs. containerd must be able to start when the disk of its root
+  // directory is full.
   const config = join(paths.state, 'config.toml');
   replaceFileSync(config, text);
   return {
     argv: ['containerd', '--config', config],
     env: {
-      // containerd finds the shim through PATH, and so does the shim with runc. Debian installs runc in /usr/sbin.
+      // containerd finds the shim through PATH, and the shim finds runc the same way. Debian installs runc in
+      // /usr/sbin.
       PATH: `${programs}:${process.env.PATH ?? '/usr/bin:/bin'}:/usr/local/sbin:/usr/sbin:/sbin`,
-      // Use the same setting as the shims. It saves 1.8 MiB after an image import and 2.8 MiB with 50 containers.
+      // Run Go's garbage collector as often as the shims do. This reduces containerd's memory by 1.8 MiB after an image
+      // import, and by 2.8 MiB with 50 containers.
       GOGC: process.env.GOGC ?? '40',
     },
   };

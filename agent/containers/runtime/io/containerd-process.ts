@@ -27,7 +27,10 @@ type Options = Readonly<{
 
 type Argv = readonly [string, ...string[]];
 
-/** The containerd process of this host. It is external unless `supervise` is called. */
+/**
+ * The containerd process of this host. shoald only starts and restarts it if `supervise` is called. Otherwise,
+ * containerd is managed externally.
+ */
 export class ContainerdProcess {
   readonly #options: Options;
   readonly #usesScope: boolean;
@@ -50,7 +53,8 @@ export class ContainerdProcess {
       paths.logger,
     );
     const check = () => checkTakeover(paths.containerdRun, env.PATH);
-    // The supervisor checks before each start. Check here too, so that shoald fails immediately with the reason.
+    // The supervisor runs this check before each start of containerd. Run it here too, so that shoald fails immediately
+    // with the reason.
     if (!isRunning) await check();
     this.#supervisor = new Supervisor(
       {

@@ -16,8 +16,9 @@ export function isRunByCrun(directory: string): boolean {
 }
 
 /**
- * Corrects a container's first process after its creation and before its program runs. crun gives /dev/null to the container's user.
- * A container that was created without the wrapper also has the OOM score of its shim.
+ * Corrects two crun side effects after a container's init process is created and before its program runs. crun makes
+ * the container's user the owner of /dev/null, so root ownership is restored. If crun ran without Shoal's wrapper, the
+ * process also inherited the OOM score of its shim, so the configured score is set.
  */
 export function correctFirstProcess(pid: number, oomScoreAdj: number): void {
   const path = `/proc/${pid}/root/dev/null`;
@@ -30,8 +31,9 @@ export function correctFirstProcess(pid: number, oomScoreAdj: number): void {
 }
 
 /**
- * Sets the owner of the terminal of the next exec. crun takes the owner from its saved copy of the container's specification instead
- * of the exec's user, and no longer reads that field for anything else. `directory` is the runtime's state of the container.
+ * Sets the user that will own the terminal of the next exec. crun ignores the exec's user for this, and takes the owner
+ * from its saved copy of the container's OCI spec. This function edits that copy, which is safe because crun reads the
+ * field for nothing else after the start. `directory` is crun's state directory for the container.
  */
 export function setTerminalOwner(directory: string, uid: number): void {
   const path = join(directory, SAVED_SPEC);

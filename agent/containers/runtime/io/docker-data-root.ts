@@ -9,9 +9,10 @@ export const MOUNT_ID_FILE = 'mount-id';
 type Bind = Readonly<{ source: string; readOnly: boolean }>;
 
 /**
- * Redirects a bind mount of Docker's data directory to Shoal's (`own`) on a host without Docker. Monitoring tools read
- * the whole directory. Backup tools and dashboards read the volumes, which have the same layout in `own`. A writable
- * bind of the whole directory is not redirected, because an engine in a container would overwrite Shoal's state.
+ * Redirects a bind mount of Docker's data directory to Shoal's data directory `own`, on a host without Docker.
+ * Monitoring tools mount the whole directory. Backup tools and dashboards mount the volumes, which have the same layout
+ * in Shoal's directory. A writable mount of the whole directory is not redirected, because a Docker daemon in the
+ * container would overwrite Shoal's state.
  */
 export function dockerDataRootSource(
   { source, readOnly }: Bind,

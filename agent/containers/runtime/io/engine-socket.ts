@@ -4,8 +4,9 @@ import { existsSync, realpathSync } from 'node:fs';
 const DOCKER_SOCKETS = ['/var/run/docker.sock', '/run/docker.sock'];
 
 /**
- * Redirects a bind mount of the daemon's socket to `kept`, which survives a restart of shoald, or to `own` if `kept`
- * does not exist. Returns any other source unchanged, including the socket of another daemon.
+ * Returns the host path to use for a bind mount of the API socket. That is the socket path `kept`, which stays valid
+ * when shoald restarts, or shoald's regular socket `own` if `kept` does not exist. Any other source is returned
+ * unchanged, including the socket of another daemon.
  */
 export function engineSocketSource(
   source: string,

@@ -38,8 +38,9 @@ const TIMEOUT_MS = 30_000;
 const RETRY_MS = 100;
 
 /**
- * Returns the operations for an exec, which call the shim directly if its address is known. containerd would proxy all
- * four calls and query the process state before three of them, which is a third of an exec's CPU cost.
+ * Returns the operations for an exec. They call the shim directly if its address is known, which saves a third of an
+ * exec's CPU cost. Otherwise, containerd proxies all four calls and also queries the process state before three of
+ * them.
  */
 export function execCalls(client: ContainerdClient, shim: ShimEndpoint, name: ExecName): ExecCalls {
   return shim.kind === 'socket'

@@ -16,9 +16,12 @@ const KILLED = 128 + SIGKILL;
 
 /** Polling interval for output after the process has exited. Reads and EOF wake the loop immediately. */
 const POLL_MS = 50;
-/** Time after the exit for which the pipes can be idle before they are closed. A child process may keep them open. */
+/**
+ * How long the output pipes can be idle after the process has exited before they are closed. A child process may keep
+ * them open.
+ */
 const LINGER_MS = 1_000;
-/** Time after the exit for which the output is kept if no reader has started. */
+/** How long to keep the output after the process has exited, if no client has started to read it. */
 const UNREAD_MS = 10_000;
 const MAX_ERROR_BYTES = 100;
 const PROCESS_TYPE = 'types.containerd.io/opencontainers/runtime-spec/1/Process';
@@ -118,7 +121,8 @@ class Exec implements ExecProcess {
     }
     if (this.#paths.stdin !== undefined) {
       this.#stdin = openWriter(this.#paths.stdin);
-      // Writers see a failure to open the pipe. It is not an error if the process exits without reading its input.
+      // If the pipe cannot be opened, each write reports that error. It is not an error if the process exits without
+      // reading its input.
       this.#stdin.then((socket) => socket.on('error', () => undefined)).catch(() => undefined);
     }
     this.#exit = this.#run();
@@ -155,7 +159,8 @@ class Exec implements ExecProcess {
   }
 
   async closeStdin(): Promise<void> {
-    // Close the pipe first, because CloseIO would overtake the data that is still in it.
+    // Close the pipe first. Otherwise, the shim's CloseIO call could take effect before the data in the pipe is
+    // delivered.
     const socket = await this.#stdin;
     if (socket === undefined || socket.destroyed) return;
     await new Promise<void>((resolve) => socket.once('close', resolve).end(() => socket.destroy()));

@@ -19,9 +19,7 @@ export class Fifos {
   readonly #spare: string[] = [];
   #creating: Promise<void> | undefined;
 
-  /**
-   * Empties `directory`, because FIFOs from a previous shoald process are no longer connected to anything on this side.
-   */
+  /** Empties `directory`. FIFOs that a previous shoald process left there have no reader or writer in this process. */
   constructor(directory: string) {
     this.#directory = directory;
     rmSync(directory, { recursive: true, force: true });

@@ -19,7 +19,7 @@ export function fileLimits(pid: number): FileLimits | undefined {
 /**
  * Returns an exec spec with both open-file limits set to the container's soft limit. runc before 1.2 raises an exec's
  * soft limit to the hard limit, which can be a million. Programs that close or list all descriptors then take seconds.
- * Call `restoreHardLimit` after the start.
+ * Call `restoreHardLimit` after the exec has started.
  */
 export function withSoftLimit(process: OciProcess, { soft }: FileLimits): OciProcess {
   const others = (process.rlimits ?? []).filter(({ type }) => type !== TYPE);

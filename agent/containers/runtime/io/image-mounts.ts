@@ -69,7 +69,7 @@ export class ImageMounts {
       const view = { snapshotter, key, parent, labels };
       return (await this.#client.call(SnapshotsService.view, view)).mounts;
     } catch (error) {
-      // The view is left over from a start before the last reboot.
+      // The snapshot view still exists from a container start before the last reboot.
       if (!isShoalError(error, 'already-exists')) throw error;
       return (await this.#client.call(SnapshotsService.mounts, { snapshotter, key })).mounts;
     }

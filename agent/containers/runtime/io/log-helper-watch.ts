@@ -2,7 +2,10 @@ import { closeSync, constants, openSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
 import { FrameReader } from '../../../../shared/stream-frames.ts';
 
-/** First byte of a client that only watches the log helper, and the frames it receives. See `logger/attach.c`. */
+/**
+ * Protocol values from `logger/attach.c`. A client that only monitors the log helper sends WATCHES as its first byte.
+ * The other values are the types of the frames that it receives.
+ */
 const WATCHES = 32;
 const GREETING = 0;
 const FINISHED = 3;
@@ -11,9 +14,14 @@ const FINISHED = 3;
 export type LogHelperProcess = Readonly<{ pid: number; input: number }>;
 
 export type LogHelperWatch = Readonly<{
-  /** `absent`: no helper answers. `outdated`: the helper belongs to an earlier version and cannot be watched. */
+  /**
+   * Resolves with the log helper's process. `absent` means that no helper responds. `outdated` means that the helper is
+   * from an earlier Shoal version and cannot be monitored.
+   */
   process: Promise<LogHelperProcess | 'absent' | 'outdated'>;
-  /** Resolves when the connection closes. `died`: the helper exited before the container's output ended. */
+  /**
+   * Resolves when the connection closes. `died` means that the log helper exited before the container's output ended.
+   */
   end: Promise<'finished' | 'died'>;
   close(): void;
 }>;

@@ -11,7 +11,8 @@ import {
 import { join } from 'node:path';
 
 /**
- * File names in a container's directory that `logger/` uses to select its mode and to find the OCI runtime and stdin.
+ * Names of symlinks in a container's directory. The log helper binary in `logger/` uses them to select its mode, and to
+ * find the OCI runtime and the container's stdin.
  */
 const WITH_STDIN = 'with-stdin';
 const OCI_RUNTIME = 'oci-runtime';
@@ -25,16 +26,25 @@ export type LogRotation = Readonly<{
   maxFiles: number;
   /** Whether rotated files are compressed. */
   compress: boolean;
-  /** Buffer size for non-blocking logging. With 0, the container blocks on the disk. */
+  /**
+   * Buffer size for non-blocking logging. With 0, the container blocks until its output has been written to the log
+   * file.
+   */
   bufferBytes: number;
 }>;
 
 /** Describes the log helper binary, which runs once per container to write logs and serve attached clients. */
 export class LogHelper {
   readonly path: string;
-  /** Whether the helper supports attaching. The shell script and earlier versions only write logs. */
+  /**
+   * Whether clients can attach through the log helper. The shell script variant and the binaries of earlier versions
+   * only write logs.
+   */
   readonly servesClients: boolean;
-  /** Whether the helper can wrap crun on any host. Earlier versions can only on hosts with both cgroup versions. */
+  /**
+   * Whether the log helper can act as crun's wrapper on any host. Earlier versions can do so only on hosts that use
+   * both cgroup v1 and v2.
+   */
   readonly wrapsCrun: boolean;
   /** Whether the helper supports compression and buffering. */
   readonly #keepsFiles: boolean;
@@ -64,7 +74,10 @@ export class LogHelper {
     return join(directory, WITH_STDIN);
   }
 
-  /** Sets the stdin of the next start. A terminal reads the named pipe `pipe`. Otherwise the helper creates an anonymous pipe, if it can. */
+  /**
+   * Creates the symlinks that select the container's stdin for its next start. A container with a terminal reads the
+   * named pipe `pipe`. For other containers, the log helper creates an anonymous pipe if its version supports that.
+   */
   linkStdin(directory: string, pipe: string, ociRuntime: string, tty: boolean): void {
     link(this.path, join(directory, WITH_STDIN));
     link(ociRuntime, join(directory, OCI_RUNTIME));

@@ -38,8 +38,8 @@ function crunVersion(): number[] {
 }
 
 /**
- * Reports whether a cgroup v1 host also has controllers in a v2 hierarchy. crun rejects such hosts unless the wrapper
- * hides it.
+ * Reports whether a cgroup v1 host also has controllers in a v2 hierarchy. crun refuses to run on such a host unless
+ * Shoal's wrapper hides the v2 hierarchy.
  */
 function isMixed(): boolean {
   try {

@@ -91,7 +91,8 @@ export async function cleanUpTask(bundle: Bundle, owner: TaskOwner): Promise<voi
   if (running !== undefined) {
     throw new ShoalError('failed-precondition', `container process ${running} is still running`);
   }
-  // Stop the process that is becoming the shim or creating the container, so that it cannot continue after the cleanup.
+  // Stop the process that is still starting the shim or creating the container, so that it cannot continue after the
+  // cleanup.
   if (shim.kind === 'none') {
     const own = shimProcesses(owner).filter((shim) => shim.id === id);
     await killTree(own.map(({ pid }) => pid));

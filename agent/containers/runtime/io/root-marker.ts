@@ -35,14 +35,15 @@ export function markRoot(mounts: readonly Mount[]): void {
 function linkMountTable(own: string, lower: readonly string[]): void {
   const stat = (layer: string, path: string) =>
     lstatSync(join(layer, path), { throwIfNoEntry: false });
-  // In a layer that is not empty, or an image whose /etc is a link, the path could lead to the host.
+  // Give up if the writable layer already has /etc, or if the image's /etc is not a directory. A symlink there could
+  // redirect the write to the host.
   if (stat(own, 'etc') !== undefined) return;
   const original = lower.map((layer) => stat(layer, 'etc')).find((found) => found !== undefined);
   if (original !== undefined && !original.isDirectory()) return;
   const etc = join(own, 'etc');
   mkdirSync(etc);
   symlinkSync('/proc/mounts', join(etc, 'mtab'));
-  // The upper directory hides the attributes of the image's directory.
+  // The new /etc in the writable layer hides the owner, mode and times of the image's /etc, so copy them.
   chownSync(etc, original?.uid ?? 0, original?.gid ?? 0);
   chmodSync(etc, original?.mode ?? 0o755);
   if (original !== undefined) utimesSync(etc, original.atime, original.mtime);

@@ -36,7 +36,7 @@ export async function* taskEvents(
   const publish = () =>
     client
       .call(EventsService.publish, { topic: MARK_TOPIC, event: { typeUrl: 'mark', value: mark } })
-      .catch(() => undefined); // The subscription fails too and reports the error.
+      .catch(() => undefined); // If publishing fails, the subscription fails too and reports the error.
   const timer = setInterval(publish, MARK_INTERVAL_MS);
   let subscribed = false;
   try {

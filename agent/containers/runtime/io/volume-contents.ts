@@ -21,9 +21,10 @@ const COPYING = '.copying';
  * paths are relative because the kernel limits mount options to 4 KiB. Existing files in the volume are never replaced.
  * The volume's root gets the owner and mode from the image.
  *
- * Containers that share the volume can insert symlinks. Top-level entries are therefore renamed into place, or unpacked
- * by the file tool if the volume is on another file system. Afterwards, only the attributes of the root directory are
- * changed. Files are synced before they are moved, because a non-empty volume is never populated again.
+ * Containers that share the volume can insert symlinks. Top-level entries are therefore renamed into place. If the
+ * volume is on another file system, the helper binary in `agent/host/file-tool` unpacks them instead. Afterwards, only
+ * the attributes of the root directory are changed. Files are synced before they are moved, because a non-empty volume
+ * is never populated again.
  */
 const COPY = `set -e
 cd "$1"
@@ -56,7 +57,8 @@ export class VolumeContents {
   readonly #locks = new Limiter(1);
 
   /**
-   * Takes exclusive ownership of `directory`, which is only used as a mount point. `tool` is the path of the file tool.
+   * Takes exclusive ownership of `directory`, which is only used as a mount point. `tool` is the path of the binary
+   * built from `agent/host/file-tool`.
    */
   constructor(directory: string, tool: string) {
     this.#view = directory;

@@ -136,7 +136,9 @@ function checkStorage(options: HostConfigRequest['storageOpt']): void {
   }
 }
 
-/** Both names select the host's runtime, because clients request `runc` when they mean the default. */
+/**
+ * Either name selects whichever OCI runtime this host uses, because clients request `runc` when they mean the default.
+ */
 const OCI_RUNTIMES = ['runc', 'crun'];
 
 /** Docker log drivers that Shoal lacks. They are rejected as unsupported instead of unknown. */

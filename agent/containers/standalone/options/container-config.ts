@@ -172,7 +172,10 @@ function containerConfigOf(
   };
 }
 
-/** Returns `Config.Env` as Docker stores it: the request's entries, then those of the image that the request does not name. */
+/**
+ * Returns `Config.Env` as Docker stores it. The request's variables come first, followed by the image's variables that
+ * the request does not set.
+ */
 function inspectEnv(own: readonly string[], ofImage: readonly string[]): string[] {
   const nameOf = (entry: string) => entry.split('=', 1)[0];
   const named = new Set(own.map(nameOf));

@@ -43,7 +43,10 @@ export function nullable<T>(item: Codec<T>): Codec<T[]> {
   };
 }
 
-/** Returns `encoded` with each of the named collections that is empty replaced by the empty one in `sent`, or else by null. */
+/**
+ * Returns `encoded` with its empty lists and maps in the form that the client used. Each empty field in `names` becomes
+ * `[]` or `{}` if the original request `sent` had it that way, and null otherwise.
+ */
 export function withEmptiesOf(
   sent: unknown,
   encoded: unknown,

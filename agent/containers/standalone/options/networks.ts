@@ -148,8 +148,8 @@ function endpointsOf({ config, hostConfig, networking }: NetworkOptions): Endpoi
 }
 
 /**
- * Returns the networks in `NetworkingConfig`. If there are none, returns the one from `--network`, unless the container
- * was disconnected from it.
+ * Returns the networks in `NetworkingConfig`. If there are none, returns the network from `--network`, unless the
+ * container was disconnected from that network.
  */
 function namedEndpoints(
   { networkMode }: HostConfigRequest,
@@ -197,7 +197,8 @@ export function withEndpoint<T extends NetworkOptions>(
 /** Parses a link of the form `CONTAINER[:NAME]`, where NAME is the alias. */
 export function linkOf(link: string): [name: string, container: string] {
   const [container = '', name = container] = link.split(':');
-  // Inspect returns the form `/db:/web/alias`, and clients that copy a container send it back.
+  // Also accept the form `/db:/web/alias`. Inspect returns links in that form, and clients that copy a container send
+  // them back unchanged.
   return [name.slice(name.lastIndexOf('/') + 1), container.replace(/^\//, '')];
 }
 

@@ -96,7 +96,10 @@ const HOST_COLLECTIONS = [
   ],
 ];
 
-/** Encodes a `HostConfig`. Its empty collections take their form from `sent`, an earlier JSON form of it. */
+/**
+ * Encodes a `HostConfig`. `sent` is an earlier JSON form of the same value. It determines whether an empty list or map
+ * is encoded as empty or as null.
+ */
 export function hostConfigJson(value: HostConfigRequest, sent: unknown): DockerJson {
   return withEmptiesOf(sent, hostConfig.encode(value), HOST_COLLECTIONS);
 }

@@ -158,7 +158,8 @@ export class LocalVolumes implements Volumes, VolumeMounts {
         `remove ${name}: volume is in use - [${options.users.join(', ')}]`,
       );
     }
-    // A device may be mounted on it, and that device's files must not be deleted.
+    // Unmount a volume whose record is unreadable. It may have a device mounted, and that device's files must not be
+    // deleted.
     if (volume.damage !== undefined) await this.unmount(name);
     else if (!isPlainDirectory(volume)) {
       try {

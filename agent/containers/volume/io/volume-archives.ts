@@ -11,7 +11,7 @@ import type { Volume } from '../types.ts';
 import { isPlainDirectory, type LocalVolumes } from './local-volumes.ts';
 
 export type VolumeArchivesDeps = Readonly<{
-  /** The directory in which `volumes` stores its volumes. */
+  /** The directory that contains this host's local volumes. */
   directory: string;
   volumes: LocalVolumes;
   tool: FileTool;
@@ -35,8 +35,8 @@ const TOP = 'data';
 const UNFINISHED = '.restore-';
 
 /**
- * Exports and restores volumes as tar streams. The file tool changes its root before it reads or writes, so neither
- * symlinks nor archive paths can escape the volume.
+ * Exports and restores volumes as tar streams. The helper binary in `agent/host/file-tool` chroots into the volume
+ * before it reads or writes, so neither symlinks nor archive paths can escape the volume.
  */
 export class VolumeArchives {
   readonly #deps: VolumeArchivesDeps;

@@ -25,7 +25,7 @@ type Duplex<Request, Response> = Method<Request, Response> &
 export type ContainerdCall = Readonly<{
   /** The lease that owns the objects created by the call. */
   lease?: string | undefined;
-  /** Defaults to 30 s. Use 0 for no deadline, as Wait requires. */
+  /** Defaults to 30 s. Use 0 for no deadline, which containerd's Wait call requires. */
   deadlineMs?: number;
   /** Cancels the call. Work that containerd has already started is not undone. */
   signal?: AbortSignal | undefined;

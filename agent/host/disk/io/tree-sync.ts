@@ -6,7 +6,10 @@ import { promisify } from 'node:util';
 import { messageOf, ShoalError } from '../../../../shared/errors.ts';
 import { SyncBatches } from '../../../../shared/sync-batches.ts';
 
-/** Up to this size, one `fsync` for each entry is faster than `syncfs`, which also waits for the writes of all containers. */
+/**
+ * For a tree with up to this many entries, one `fsync` per entry is faster than `syncfs`, which also waits for the
+ * writes of all containers.
+ */
 const SMALL_TREE_ENTRIES = 64;
 const SYNC_TIMEOUT_MS = 600_000;
 

@@ -4,7 +4,7 @@ import { pipeline } from 'node:stream/promises';
 import { type ErrorCode, ShoalError } from '../../../../shared/errors.ts';
 import { watchedFor } from '../watched-source.ts';
 
-/** Error codes for the tool's exit codes, which `../tool.h` defines. */
+/** Maps the helper binary's exit codes, which `../tool.h` defines, to ShoalError codes. */
 const CODES: Readonly<Record<number, ErrorCode>> = {
   3: 'not-found',
   4: 'invalid-argument',
@@ -21,7 +21,10 @@ export type ToolRun = Readonly<{
   ended: Promise<void>;
 }>;
 
-/** Runs the file tool, which reads and writes a container's files from inside its root. */
+/**
+ * Runs the helper binary in `agent/host/file-tool`, which reads and writes a container's files from inside the
+ * container's root.
+ */
 export class FileTool {
   readonly #path: string;
 

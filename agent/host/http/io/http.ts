@@ -150,7 +150,7 @@ export async function readBody(response: HttpResponse, maxBytes: number): Promis
   try {
     return await readLimited(bodyOf(response), maxBytes);
   } catch (error) {
-    // bodyOf wraps all other errors, including the idle timeout.
+    // `bodyOf` has already converted all other errors, including the idle timeout, to ShoalError.
     if (!(error instanceof HttpLimitError)) throw error;
     throw new ShoalError('invalid-argument', `${response.url}: more than ${maxBytes} bytes`);
   }

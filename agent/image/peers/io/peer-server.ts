@@ -45,7 +45,10 @@ export type PeerServerDeps = Readonly<{
   finder: () => Pick<Finder, 'signatures'> | undefined;
   /** Reports whether a node is currently a manager. A manager certificate stays valid after a demotion. */
   isManager: (nodeId: string) => boolean;
-  /** Receives the connections of managers that negotiate the ALPN protocol `protocol`, which are not for images. */
+  /**
+   * Handler for other traffic on the same port. `accept` receives the connections from managers that negotiate the ALPN
+   * protocol `protocol` instead of requesting images.
+   */
   managers?: Readonly<{ protocol: string; accept: (socket: TLSSocket) => void }>;
   clock: Clock;
   log: Log;
@@ -59,7 +62,10 @@ export class PeerServer {
   readonly #deps: PeerServerDeps;
   readonly #server: Server;
   readonly #unfollow: () => void;
-  /** Connections passed to `managers`. The HTTP server does not track them, but cannot close until they are gone. */
+  /**
+   * Connections that were handed to the `managers` handler. They are tracked here because the HTTP server does not
+   * close them, but its shutdown waits for them.
+   */
   readonly #managerConnections = new Set<TLSSocket>();
   #port = 0;
 

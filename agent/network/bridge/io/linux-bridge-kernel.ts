@@ -71,7 +71,8 @@ export class LinuxBridgeKernel implements BridgeKernel {
 
   async tune(bridges: readonly string[], ipv6: boolean): Promise<void> {
     await this.#kernel.tune(undefined, bridges);
-    // Otherwise a container could announce itself as the host's IPv6 router.
+    // Ignore router advertisements on the bridges. Otherwise, a container could announce itself as the host's IPv6
+    // router.
     for (const bridge of bridges.filter(isOwnBridge)) {
       await writeSetting(`ipv6/conf/${bridge}/accept_ra`, '0');
     }

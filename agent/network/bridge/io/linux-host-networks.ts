@@ -16,13 +16,13 @@ export type LinuxHostNetworksOptions = DnsResolversOptions &
     forwarding: HostForwarding;
     /** Port reservations, shared with everything else that publishes ports on this host. */
     ports?: SocketPortReserver | undefined;
-    /** Firewall change notifications. Without them, changes are detected by the verification once a minute. */
+    /** Firewall change notifications. Without them, changes are only detected by the check that runs once a minute. */
     rules?: RuleChanges | undefined;
     settings?: NetworkSettings | undefined;
     overlaySubnets?: (() => readonly string[]) | undefined;
     /** Path of the file that stores user-defined networks. */
     definitionFile: string;
-    /** Receives the names of the containers. The data plane reads it too. */
+    /** The table to store the containers' DNS names in. The overlay data plane also reads it. */
     names?: ContainerNames | undefined;
   }>;
 
@@ -52,7 +52,7 @@ export class LinuxHostNetworks extends HostNetworkController {
         const running = new Set(dns.clients);
         const started: Promise<void>[] = [];
         for (const { containerId: id, sharedNamespace } of containers) {
-          // The data plane runs the server in a namespace that it owns.
+          // Skip tasks on overlay networks. The overlay data plane owns their namespaces and runs their DNS servers.
           if (sharedNamespace !== undefined || running.delete(id)) continue;
           started.push(dns.adopt(id, containerNamespace(id)));
         }
@@ -76,7 +76,8 @@ export class LinuxHostNetworks extends HostNetworkController {
     const networking = await super.attach(attachment, signal);
     if (sharedNamespace !== undefined) return networking;
     try {
-      // `onNames` only reports a failure, but a new container must not start without its DNS server.
+      // Start the DNS server here so that a failure fails the attach. The `onNames` callback also starts servers, but
+      // it only reports failures, and a new container must not start without DNS.
       await this.#dns.start(containerId, containerNamespace(containerId));
     } catch (error) {
       await this.detach(containerId);

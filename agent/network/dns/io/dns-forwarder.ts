@@ -16,9 +16,9 @@ const RELOAD_MS = 10_000;
 
 export type ForwarderOptions = Readonly<{
   clock: Clock;
-  /** Replaces the servers in the host's /etc/resolv.conf. */
+  /** Upstream DNS servers to use instead of those in the host's /etc/resolv.conf. */
   servers?: readonly string[] | undefined;
-  /** Replaces port 53, for tests. */
+  /** The port of the upstream servers. Defaults to 53, and only tests change it. */
   port?: number | undefined;
 }>;
 

@@ -25,7 +25,10 @@ const closeAsync = promisify(close);
 
 /** Only the start of each reply is needed. The kernel discards the rest. */
 const replyBuffer = new Uint8Array(32);
-/** The last transaction that was encoded. Nearly all containers have the same ports. */
+/**
+ * Caches the last encoded nftables transaction. It can usually be reused, because nearly all containers have the same
+ * DNS listener ports.
+ */
 let encoded: (ListenerPorts & { transaction: Uint8Array }) | undefined;
 
 export type DnsRedirectDeps = Readonly<{
@@ -55,7 +58,7 @@ export class DnsRedirect {
     this.#watch(ports);
   }
 
-  /** Leaves the rules in place. */
+  /** Stops watching the container's ruleset. The redirect rules stay in place. */
   async close(): Promise<void> {
     this.#isClosed = true;
     this.#cancel?.();
@@ -87,7 +90,8 @@ export class DnsRedirect {
   async #restore(ports: ListenerPorts): Promise<void> {
     const { netnsPath, netfilter } = this.#deps;
     readReplies(netfilter);
-    // On the subscribed socket, notifications could displace the replies.
+    // Use a new socket. On the socket that is subscribed to nftables changes, notifications could fill the buffer and
+    // cause replies to be dropped.
     const [fd] = openSockets(netnsPath, ['netfilter']);
     try {
       if ((await request(fd, tableRequest())) === NOT_FOUND) await addRules(fd, ports);
@@ -102,7 +106,10 @@ export class DnsRedirect {
   }
 }
 
-/** Converts the DNS route of a container that an earlier version started, and reports whether there was one. Closes the route socket `fd`. */
+/**
+ * Earlier Shoal versions routed 127.0.0.11 out of the container. Replaces that route with a local one, and reports
+ * whether the container was started by such a version. Closes the route socket `fd`.
+ */
 export async function convertLegacyRoute(fd: number): Promise<boolean> {
   try {
     const errno = await request(fd, legacyRouteReplacement());

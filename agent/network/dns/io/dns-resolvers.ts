@@ -19,27 +19,30 @@ export type DnsResolversOptions = Readonly<{
   clock: Clock;
   random: Random;
   log: Log;
-  /** Replaces the servers in the host's /etc/resolv.conf. */
+  /** Upstream DNS servers to use instead of those in the host's /etc/resolv.conf. */
   dnsForwarders?: readonly string[] | undefined;
-  /** Replaces port 53 of upstream servers, for tests. */
+  /** The port of the upstream servers. Defaults to 53, and only tests change it. */
   dnsForwarderPort?: number | undefined;
 }>;
 
 type Resolver = Readonly<{
-  /** Identifies the namespace. */
+  /** The inode number of the network namespace, which identifies it. */
   inode: number;
   server: DnsServer;
   redirect: DnsRedirect;
   ready: Promise<void>;
 }>;
 
-/** Runs a DNS server on 127.0.0.11 in the network namespace of each container. A client is a container's id in the name source. */
+/**
+ * Runs a DNS server on 127.0.0.11 in the network namespace of each container. In the methods, `client` is the id under
+ * which the `NameSource` lists the container.
+ */
 export class DnsResolvers {
   readonly #names: NameSource;
   readonly #options: DnsResolversOptions;
   readonly #forwarder: DnsForwarder;
   readonly #resolvers = new Map<string, Resolver>();
-  /** The adopted clients that have no server. */
+  /** The adopted containers whose DNS server failed to start. */
   readonly #failures = new Map<string, Readonly<{ namespace: string; error: string }>>();
 
   constructor(names: NameSource, options: DnsResolversOptions) {
@@ -49,7 +52,7 @@ export class DnsResolvers {
     this.#forwarder = new DnsForwarder({ clock, servers, port });
   }
 
-  /** The clients that were started or adopted, and not stopped. */
+  /** The ids of the containers that were passed to `start` or `adopt`, and not yet to `stop`. */
   get clients(): string[] {
     return [...this.#resolvers.keys(), ...this.#failures.keys()];
   }

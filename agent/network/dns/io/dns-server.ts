@@ -20,7 +20,7 @@ import { FrameReader, frame } from './dns-frames.ts';
 const MAX_FORWARDED = 1024;
 const QUEUE_TIMEOUT_MS = 4_000;
 const MAX_QUEUED = 1024;
-/** Real queries are far smaller. The limit bounds the memory of pending ones. */
+/** Maximum size of a query, which limits the memory that pending queries use. Real queries are far smaller. */
 const MAX_QUERY_BYTES = 4096;
 /** Docker's limits for the four sections of a query. They bound the time that decoding takes. */
 const MAX_SECTION_COUNTS = [1, 1, 1, 2];
@@ -100,7 +100,7 @@ export class DnsServer {
           idle = closeWhenIdle();
           if (response === undefined || socket.destroyed) return;
           await new Promise((written) => socket.write(frame(response), written));
-          // Without this, a client that pipelines queries would delay the rest of the daemon.
+          // Yield to the event loop. Otherwise, a client that pipelines queries would delay the rest of the daemon.
           await new Promise(setImmediate);
         }
       }
@@ -115,7 +115,7 @@ export class DnsServer {
 
   async #respond(query: Uint8Array, transport: 'udp' | 'tcp'): Promise<Uint8Array | undefined> {
     const { client, names, upstreamsOf, random } = this.#deps;
-    // Answering a response could start an endless exchange.
+    // Ignore messages that are DNS responses. Replying to one could start an endless exchange between two servers.
     if (isResponse(query)) return undefined;
     try {
       const packet = decodeQuery(query);

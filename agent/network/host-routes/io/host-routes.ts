@@ -4,7 +4,7 @@ import { hostResolvers } from '../../dns/io/host-resolvers.ts';
 import { parseResolvConf } from '../../dns/resolv-conf.ts';
 import { parseRoutes } from '../route-tables.ts';
 
-/** A host that takes part in BGP can have a million routes. */
+/** Maximum amount to read from a routing table. A host that takes part in BGP can have a million routes. */
 const MAX_TABLE_BYTES = 64 * 1024;
 
 /** Reads the routes and DNS servers of this host. */

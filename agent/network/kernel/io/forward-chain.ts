@@ -3,8 +3,9 @@ import type { ForwardChain, ForwardPolicy } from '../forwarding.ts';
 import { listChains, nft, output } from './firewalls.ts';
 import { run } from './run.ts';
 
-// The chain FORWARD of iptables. Other tools add their own exceptions to this chain, which would have no effect on a drop in a
-// separate nftables table. The chain is changed with nft, unless the host's iptables uses the legacy backend.
+// Reads and sets the policy of the iptables FORWARD chain. Shoal uses this chain instead of its own nftables table,
+// because other tools add their accept rules here, and those rules could not override a drop in another table. The
+// chain is changed with nft, unless the host's iptables uses the legacy backend.
 
 const TOOLS = { ip: 'iptables', ip6: 'ip6tables' };
 const WAIT_FOR_LOCK = ['-w', '5'];

@@ -6,7 +6,10 @@ import type { PortReservation, PortReserver, Relay } from '../ports.ts';
 /** Maximum number of connections that shoald relays per port. */
 const RELAYED_CONNECTIONS = 256;
 
-/** Reserves host ports by listening on them. A connection that reaches the socket despite NAT is relayed or closed. */
+/**
+ * Reserves host ports by listening on them. NAT rules normally redirect connections before they reach the socket. A
+ * connection that does reach it is relayed to the container or closed.
+ */
 export class SocketPortReserver implements PortReserver {
   /** Ports that are published by nftables rules without a socket, in the form `tcp 80`. */
   #reserved: ReadonlySet<string> = new Set();

@@ -111,7 +111,8 @@ export class LinuxKernel implements Kernel {
       for (const link of links) {
         // Allow published ports on 127.0.0.1. The rules in tables.ts restrict this.
         await writeSetting(`ipv4/conf/${link}/route_localnet`, '1');
-        // The reverse path of a legacy connection depends on its mark.
+        // Make reverse path filtering use the packet mark. Connections that were opened before an upgrade are routed by
+        // their mark (see ../legacy-flows.ts).
         await writeSetting(`ipv4/conf/${link}/src_valid_mark`, '1');
         if (ipv6) await writeSetting(`ipv6/conf/${link}/disable_ipv6`, '0');
       }
@@ -201,7 +202,7 @@ export class LinuxKernel implements Kernel {
       const answer = answers[index];
       if (answer === undefined) return 'the shell exited before completing the commands';
       const errors = lineErrors(answer, lines.length, 0);
-      // Output that belongs to no line means that the namespace could not be entered.
+      // If there is output but no command failed, the namespace could not be entered.
       if (errors.length === 0) return answer.trim() === '' ? undefined : answer.trim();
       const real = errors.filter(
         ({ index: at, message }) =>
@@ -222,7 +223,8 @@ export class LinuxKernel implements Kernel {
     await this.#runIp(namespace, changes.before, /File exists/);
     check(changes.forwarding, await bridge.run(changes.forwarding), /No such file/);
     const { pinned = [] } = changes;
-    // The new table marks connections at once, so the routes for marked packets must be complete before it is applied.
+    // The new nftables table starts to mark connections immediately, so add all routes for marked packets before
+    // applying it.
     for (const subnet of pinned) await exemptNarrowerRoutes(subnet);
     for (const transaction of transactions) await nft.apply(transaction);
     await this.#deleteFlows(namespace, changes.cut);
@@ -230,7 +232,10 @@ export class LinuxKernel implements Kernel {
     await this.#runIp(namespace, changes.after, NOT_FOUND_PATTERN);
   }
 
-  /** A failure interrupts old connections, but must not prevent the conversion. */
+  /**
+   * Marks the open connections to subnets that are leaving the host's main routing table. A failure interrupts those
+   * connections, but is only logged, because the routes must still be migrated.
+   */
   async #pin(subnets: readonly string[]): Promise<void> {
     if (subnets.length === 0) return;
     this.#log.info('removing overlay subnets from the routing table of the host', {
@@ -273,7 +278,8 @@ export class LinuxKernel implements Kernel {
       ...[IPV4, IPV6].map(({ hostInner, bits }) => `addr del ${hostInner}/${bits} dev lo`),
     ];
     check(lines, await ip.run(lines), NOT_FOUND_PATTERN);
-    // Most hosts have neither the rule nor the table, so ignore the exit status.
+    // Remove the routing rule and table that an upgrade may have added (see ../legacy-flows.ts). Most hosts have
+    // neither, so ignore the exit status.
     const legacy = `rule del ${LEGACY_RULE}\nroute flush table ${LEGACY_TABLE}\n`;
     for (const family of ['-4', '-6']) await run('ip', [family, '-force', '-batch', '-'], legacy);
     await removeFromFirewalls(OVERLAY_LINKS);
@@ -318,7 +324,8 @@ export class LinuxKernel implements Kernel {
   async #conntrack(namespace: Namespace, calls: readonly string[][]): Promise<string> {
     const enter = namespace === undefined ? [] : ['nsenter', `--net=${NETNS_DIR}/${namespace}`];
     const [only, ...others] = calls;
-    // A single call needs no shell. This is the common case of one backend leaving one service.
+    // A single conntrack command runs directly, without a shell. This is the common case of one backend leaving one
+    // service.
     const [command = '', ...args] =
       others.length === 0 ? [...enter, 'conntrack', ...(only ?? [])] : [...enter, 'sh'];
     const script = calls

@@ -44,8 +44,8 @@ export function openSockets<const Kinds extends readonly Kind[]>(
 }
 
 /**
- * Subscribes a `netfilter` socket to the nftables changes in its namespace, and calls `listener` once when the socket is readable.
- * Returns a function that cancels the call. Cancel before you close the socket.
+ * Subscribes a `netfilter` socket to the nftables changes in its namespace, and calls `listener` once when the socket
+ * becomes readable. Returns a function that unregisters the listener. Call that function before you close the socket.
  */
 export function onNftablesChange(fd: number, listener: () => void): () => void {
   listeners ??= startWatcher();

@@ -5,7 +5,7 @@ import { messageOf } from '../../../../shared/errors.ts';
 import type { Log } from '../../../../shared/log.ts';
 import { HOST_TABLE, NETWORK_TABLE } from '../../model/names.ts';
 
-/** The history file in which nft, without a home directory, recorded all commands from earlier Shoal versions. */
+/** The file in which nft recorded all commands from earlier Shoal versions, which ran it without a home directory. */
 const OLD_HISTORY = '/.nft.history';
 const LIBEDIT_HEADER = '_HiStOrY_V2_';
 const MARKER = /^list map ip shoal sync\d+$/;

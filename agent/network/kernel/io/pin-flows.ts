@@ -14,10 +14,13 @@ const DATAGRAM_BYTES = 65_536;
 const readAsync = promisify(read);
 const writeAsync = promisify(write);
 
-/** Marks the host's current connections with these subnets, so that they outlive the routes in the main table. */
+/**
+ * Sets a conntrack mark on the host's open connections to these subnets, so that they keep working after the subnets'
+ * routes are removed from the main routing table.
+ */
 export async function pinFlows(subnets: readonly string[]): Promise<void> {
   const cidrs = subnets.flatMap((subnet) => parseCidr(subnet) ?? []);
-  // Nothing reads the errors of `updates`: they report connections that have closed since the dump.
+  // Errors on the `updates` socket are not read. They only report connections that have closed since they were listed.
   const [dump, updates] = openSockets('/proc/self/ns/net', ['netfilter', 'netfilter']);
   try {
     await writeAsync(dump, dumpRequest());
@@ -38,7 +41,10 @@ export async function pinFlows(subnets: readonly string[]): Promise<void> {
   }
 }
 
-/** A narrower route of the host took precedence over the subnet, and must do so for marked connections as well. */
+/**
+ * Exempts the host's more specific routes inside `subnet` from the routing table for marked connections. Those routes
+ * took precedence over the subnet's route in the main table, and must continue to do so.
+ */
 export async function exemptNarrowerRoutes(subnet: string): Promise<void> {
   const family = subnet.includes(':') ? '6' : '4';
   const listed = await ip(family, ['-j', 'route', 'show', 'root', subnet]);

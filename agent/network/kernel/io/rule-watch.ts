@@ -9,8 +9,8 @@ import { RuleChanges } from '../rule-changes.ts';
 const RETRY = { firstMs: 1_000, lastMs: 600_000 };
 
 /**
- * Reports changes that other programs make to the host's firewall, using a small child process that the kernel
- * notifies. If that process fails, changes are detected by the verification once a minute.
+ * Reports changes that other programs make to the host's firewall. A small child process receives the kernel's
+ * notifications. If that process fails, changes are only detected by the check that runs once a minute.
  */
 export class RuleWatch extends RuleChanges {
   readonly #program: string;

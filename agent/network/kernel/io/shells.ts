@@ -36,7 +36,7 @@ abstract class Shell {
   #stdout = '';
   #waiting: { done: () => boolean; reject: (error: Error) => void } | undefined;
   #idle: Timer | undefined;
-  /** Never rejects. */
+  /** The end of the queue of batches. This promise never rejects. */
   #queue: Promise<void> = Promise.resolve();
   #sequence = 0;
   /** Number of lines sent to the current process. `ip` reports line numbers relative to its start. */

@@ -19,7 +19,7 @@ export type LinuxDataPlaneOptions = DnsResolversOptions &
     forwarding: HostForwarding;
     /** Port reservations, shared with everything else that publishes ports on this host. */
     ports?: SocketPortReserver | undefined;
-    /** Firewall change notifications. Without them, changes are detected by the verification once a minute. */
+    /** Firewall change notifications. Without them, changes are only detected by the check that runs once a minute. */
     rules?: RuleChanges | undefined;
     localNames?: LocalNames | undefined;
     /** Subnet for containers without networks. It is host-local, so all hosts can use the same one. */

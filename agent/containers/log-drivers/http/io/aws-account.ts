@@ -15,8 +15,8 @@ export type AwsAccount = Readonly<{ keys: Expiring<AwsKeys>; region: Expiring<st
 const VALID_MS = 600_000;
 const ROLES = 'iam/security-credentials/';
 /**
- * Profile settings that cause an error. Ignoring them would write logs under a different identity than the configured
- * one.
+ * AWS profile settings that Shoal does not support and rejects. Ignoring them would write logs under a different
+ * identity than the configured one.
  */
 const UNSUPPORTED = ['role_arn', 'credential_process', 'sso_session', 'sso_start_url'];
 

@@ -17,7 +17,10 @@ export type HttpLogHost = Readonly<{
   log: Log;
 }>;
 
-/** The dependencies of an HTTP log driver. `remote` uses the configured proxy, and `metadata` never does. */
+/**
+ * The dependencies of an HTTP log driver. Requests through `remote` use the configured proxy. Requests to the cloud's
+ * metadata service through `metadata` never use a proxy.
+ */
 export type CloudHost = HttpLogHost & Readonly<{ remote: Exchange; metadata: Exchange }>;
 
 export const REJECTED = 'dropped log lines that the logging service rejected';

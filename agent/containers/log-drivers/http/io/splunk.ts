@@ -26,7 +26,7 @@ export function splunk(
   let kept: Exchange | undefined;
   const post = async (events: Buffer): Promise<void> => {
     const exchange = kept ?? exchangeBy(clock, { proxies, tls: await tlsOf(options) });
-    kept = undefined; // After a failure, the CA file is read again.
+    kept = undefined; // Keep the HTTP client only if the request succeeds, so that the CA file is read again after a failure.
     const answer = await exchange(url, {
       method: 'POST',
       headers: {
