@@ -70,7 +70,7 @@ test("a service with expired credentials pulls with the host's credentials and g
     h1,
     'grep',
     '-c',
-    'without effect.*storage-driver',
+    'have no effect.*storage-driver',
     `${FOLDER}/h1/shoald.log`,
   );
   t.is(log.stdout.trim(), '1');
