@@ -155,3 +155,10 @@ compare('volumes, disk usage and their events match Docker', async (engine) => {
     await engine.observe('prune', 'POST /volumes/prune?filters={"all":["true"]}', { unordered });
   });
 });
+
+compare('events since 0 include the buffered events, as in Docker', async (engine) => {
+  await engine.ok('volume create buffered');
+  const query = `since=0&until=${Date.now() / 1000}&filters={"volume":["buffered"]}`;
+  await engine.observe('event', `GET /events?${query}`, { label: 'since=0' });
+  await engine.ok('volume rm buffered');
+});

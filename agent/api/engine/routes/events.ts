@@ -58,7 +58,9 @@ function events(deps: Deps, call: Call): Reply {
     // Reject an invalid filter value. Docker accepts it and then never sends an event.
     if (bad !== undefined) throw new HttpError(400, `invalid filter '${name}=[${bad}]'`);
   }
-  const range = timeRange(call.query, deps.clock.now());
+  const parsed = timeRange(call.query, deps.clock.now());
+  // For logs, `since=0` is the same as no value. For events, it requests all buffered events.
+  const range = call.query.get('since') === '0' ? { ...parsed, sinceNs: 0n } : parsed;
   const [sinceMs, untilMs] = [range.sinceNs, range.untilNs].map((ns) =>
     ns === undefined ? undefined : Number(ns / 1000n) / 1000,
   );
