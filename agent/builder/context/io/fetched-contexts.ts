@@ -148,21 +148,21 @@ export class FetchedContexts implements Contexts {
 class DirectoryContext implements FetchedContext {
   readonly identity?: string;
   readonly #whole: string;
-  readonly #createDirectory: string;
+  readonly #directory: string;
 
   /** `directory` is the root of the context, which is `whole` or a subdirectory of it. close() removes `whole`. */
   constructor(whole: string, directory: string, identity?: string) {
     this.#whole = whole;
-    this.#createDirectory = directory;
+    this.#directory = directory;
     if (identity !== undefined) this.identity = identity;
   }
 
   async folder(): Promise<string> {
-    return this.#createDirectory;
+    return this.#directory;
   }
 
   async read(path: string): Promise<Uint8Array | undefined> {
-    const found = await contextPath(this.#createDirectory, path);
+    const found = await contextPath(this.#directory, path);
     if (found === undefined) return undefined;
     const file = await stat(found);
     if (!file.isFile()) throw new ShoalError('invalid-argument', `${path} is not a file`);
