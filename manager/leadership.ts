@@ -61,11 +61,16 @@ async function guarded(
   while (!signal.aborted) {
     try {
       await run(signal);
-      if (!signal.aborted) log.error('leader loop exited unexpectedly', { loop: name });
+      if (!signal.aborted)
+        log.error('a control loop of the leader exited unexpectedly', { loop: name });
     } catch (error) {
       if (signal.aborted) return;
       const stack = error instanceof Error ? error.stack : undefined;
-      log.error('leader loop failed', { loop: name, error: messageOf(error), stack });
+      log.error('a control loop of the leader failed', {
+        loop: name,
+        error: messageOf(error),
+        stack,
+      });
     }
     await sleep(clock, RESTART_AFTER_MS, signal).catch(() => undefined); // The loop condition handles an abort.
   }

@@ -64,7 +64,7 @@ export function headerLength(preamble: Uint8Array): number {
     );
   }
   const length = view.getUint32(10);
-  if (length > MAX_HEADER_BYTES) throw damaged('its header is too long');
+  if (length > MAX_HEADER_BYTES) throw damaged('the backup header is too long');
   return length;
 }
 
@@ -73,7 +73,7 @@ export function decodeHeader(bytes: Uint8Array): FileHeader {
   try {
     value = JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(bytes));
   } catch (error) {
-    throw damaged('its header cannot be read', error);
+    throw damaged('the backup header cannot be read', error);
   }
   const header = value as FileHeader;
   const { kdf } = header;
@@ -84,10 +84,10 @@ export function decodeHeader(bytes: Uint8Array): FileHeader {
     Number.isSafeInteger(header.objects) &&
     kdf?.name === 'scrypt' &&
     typeof kdf.salt === 'string';
-  if (!isWhole) throw damaged('its header is incomplete');
+  if (!isWhole) throw damaged('the backup header is incomplete');
   // The header is used before it is authenticated, so limit its parameters to prevent memory exhaustion.
   if (kdf.N > 1 << 20 || kdf.r > 16 || kdf.p > 16)
-    throw damaged('its key derivation parameters are out of range');
+    throw damaged('the key derivation parameters are out of range');
   return header;
 }
 

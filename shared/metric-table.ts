@@ -308,7 +308,7 @@ export const METRICS = {
     topic: 'autoscaling',
     type: 'gauge',
     labels: ['service', 'service_id', 'metric'],
-    help: 'Whether a metric could not be read: 1 or 0.',
+    help: 'Whether an autoscaling metric could not be read: 1 or 0.',
   },
 
   shoal_pool_hosts: {

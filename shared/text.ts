@@ -19,12 +19,12 @@ const MARKS: readonly (readonly [TextEncoding, readonly number[]])[] = [
 export function decodeText(bytes: Uint8Array): DecodedText {
   const encoding = encodingOf(bytes);
   const decoded = decodeAs(encoding, bytes);
-  if (decoded === undefined) throw refused(`it is damaged: not valid ${nameOf(encoding)}`);
+  if (decoded === undefined) throw refused(`the text is damaged: not valid ${nameOf(encoding)}`);
   if (UNPRINTABLE.test(decoded))
-    throw refused('it contains control characters: it is not plain text');
-  if (decoded.startsWith('{\\rtf')) throw refused('it is rich text (RTF), not plain text');
+    throw refused('the file contains control characters, so it is not plain text');
+  if (decoded.startsWith('{\\rtf')) throw refused('the file is rich text (RTF), not plain text');
   if (encoding === 'windows-1252' && UNLIKELY_WESTERN.some((pattern) => pattern.test(decoded))) {
-    throw refused('it is neither UTF-8 nor UTF-16, and its code page cannot be detected');
+    throw refused('the file is neither UTF-8 nor UTF-16, and its code page cannot be detected');
   }
   return { text: decoded.replace(/\r\n?/g, '\n'), encoding };
 }
@@ -69,7 +69,7 @@ const UNLIKELY_WESTERN = [
 
 function encodingOf(bytes: Uint8Array): TextEncoding {
   if (startsWith(bytes, [0xff, 0xfe, 0, 0]) || startsWith(bytes, [0, 0, 0xfe, 0xff])) {
-    throw refused('it is UTF-32');
+    throw refused('the file is UTF-32');
   }
   const marked = MARKS.find(([, mark]) => startsWith(bytes, mark));
   if (marked !== undefined) return marked[0];
@@ -92,7 +92,7 @@ function unmarkedUtf16(bytes: Uint8Array): TextEncoding {
     return decoded !== undefined && !UNPRINTABLE.test(decoded) && !/[\p{Cn}\p{Co}]/u.test(decoded);
   };
   const [isLittle, isBig] = [isText('utf-16le'), isText('utf-16be')];
-  if (isLittle === isBig) throw refused('it contains NUL bytes: it is not plain text');
+  if (isLittle === isBig) throw refused('the file contains NUL bytes, so it is not plain text');
   return isLittle ? 'utf-16le' : 'utf-16be';
 }
 

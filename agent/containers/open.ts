@@ -131,7 +131,10 @@ export function openContainers(context: Context, ports: ContainersPorts) {
     startRuntime: () => startRuntime(context, ports),
 
     monitorDisk(): void {
-      lifetime.background(resolve(DISK).run(signal), 'cannot monitor the state disk');
+      lifetime.background(
+        resolve(DISK).run(signal),
+        'cannot monitor the free space of the state directory',
+      );
     },
 
     /** Publishes the runtime's events, and unmounts the volumes of containers that exit. */

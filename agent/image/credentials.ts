@@ -44,7 +44,8 @@ export function helperFor(
 export function credentialsFrom(helper: CredentialHelper, output: string): RegistryAuth {
   if (helper.kind === 'command') {
     const password = output.trim();
-    if (password === '') throw new ShoalError('unavailable', 'the output contains no password');
+    if (password === '')
+      throw new ShoalError('unavailable', 'the command output contains no password');
     return { username: helper.username, password, identityToken: '' };
   }
   let answer: { Username?: unknown; Secret?: unknown } | null = null;

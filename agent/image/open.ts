@@ -57,7 +57,7 @@ export function openImage(context: Context, ports: ImagePorts) {
     releaseAbandonedLeases(): void {
       lifetime.background(
         releaseAbandonedLeases(resolve(CONTAINERD)),
-        'cannot release the space of interrupted pulls and loads',
+        'cannot free the disk space used by interrupted pulls and loads',
       );
     },
 

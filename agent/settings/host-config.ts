@@ -346,7 +346,7 @@ function imagePolicy(value: Readonly<Record<string, unknown>>): ImagePolicy {
   const wrong = policy.for.find((pattern) => !isImagePattern(pattern));
   if (wrong !== undefined) {
     throw new Error(
-      `"${wrong}" is not a valid repository pattern: expected one such as "registry.example/*"`,
+      `"${wrong}" is not a valid repository pattern: expected a pattern such as "registry.example/*"`,
     );
   }
   if (command !== undefined) absolutePath(policy.command[0]);
@@ -356,7 +356,7 @@ function imagePolicy(value: Readonly<Record<string, unknown>>): ImagePolicy {
 function subnet(value: unknown, family: 4 | 6): string {
   if (parseCidr(text(value))?.family === family) return text(value);
   const example = family === 4 ? '192.168.1.0/24' : 'fd00::/64';
-  throw new Error(`"${value}" is not an IPv${family} subnet: expected one such as ${example}`);
+  throw new Error(`"${value}" is not an IPv${family} subnet: expected a subnet such as ${example}`);
 }
 
 function isInside(part: string, whole: string): boolean {
@@ -459,7 +459,7 @@ function mirror(value: string): string {
     return value.replace(/\/+$/, '');
   }
   throw new Error(
-    `"${value}" is not a valid mirror URL: expected one such as https://mirror.example`,
+    `"${value}" is not a valid mirror URL: expected a URL such as https://mirror.example`,
   );
 }
 

@@ -62,7 +62,11 @@ export const FLAGS = [
   ],
   ['raft-port', 'PORT', 'Port for Raft traffic between managers (default: 7946)'],
   ['ip-forward', 'true|false', 'Enable IP forwarding, which containers need (default: true)'],
-  ['ip-forward-no-drop', '', 'Also forward traffic that does not belong to containers'],
+  [
+    'ip-forward-no-drop',
+    '',
+    'Let this host forward traffic that is not to or from a container, as a router does',
+  ],
   [
     'allow-direct-routing',
     '',

@@ -75,7 +75,7 @@ export function hostPoolText(pool: HostPoolJson, nowMs: number): string {
     State,
     ageText(nowMs - Date.parse(Since)),
     NodeID,
-    error === '' ? Reason : `${Reason}; the host program failed: ${error}`,
+    error === '' ? Reason : `${Reason}; the host provisioning program failed: ${error}`,
   ]);
   const hosts =
     rows.length === 0 ? '' : `\n${table(['HOST', 'STATE', 'FOR', 'NODE', 'WHY'], rows)}`;

@@ -164,7 +164,8 @@ const HOST_FLAGS = {
   },
   pack: {
     value: 'yes|no',
-    about: 'Move tasks to hosts with spare capacity, so that a host can be removed (default: no)',
+    about:
+      'Move tasks to hosts with spare capacity, so that underused hosts can be removed (default: no)',
   },
 } as const satisfies Flags;
 

@@ -30,7 +30,8 @@ export const migrate = command({
         'Confirm that the volumes on other hosts have been copied, and start the services that use them',
     },
     rollback: {
-      about: 'Restart what --stop-old stopped in Docker, and remove the replacements from Shoal',
+      about:
+        'Restart the Docker services and containers that --stop-old stopped, and remove their replacements from Shoal',
     },
   },
   examples: [

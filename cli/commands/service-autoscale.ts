@@ -108,7 +108,7 @@ export const autoscale = command({
     'fast-threshold': {
       value: 'PERCENT',
       about:
-        'Load, as a percentage of the target, at which the short window triggers a scale-up (default: 120%)',
+        'Load, as a percentage of the target, at which the short averaging window (--fast-window) triggers a scale-up (default: 120%)',
     },
     'cooldown-to-zero': {
       value: 'DURATION',
@@ -129,7 +129,10 @@ export const autoscale = command({
       about: 'Replace all settings with those in a YAML file in x-autoscale format',
     },
     off: { about: 'Disable autoscaling for the service' },
-    replay: { about: 'Replay the recorded decisions, and compare the results with the originals' },
+    replay: {
+      about:
+        'Recompute the recorded scaling decisions from their inputs, and report any that differ',
+    },
   },
   examples: [
     'shoal service autoscale web --max 20 --cpu 70%',

@@ -175,7 +175,7 @@ export function containerMember(
     notes: converted.notes,
     problems: [
       ...converted.problems,
-      ...(image === undefined ? ['its image no longer exists in Docker'] : []),
+      ...(image === undefined ? ['the image no longer exists in Docker'] : []),
     ],
     old,
     converted,

@@ -77,11 +77,11 @@ function deferralReasons(
   const ports = beside && member.runs && !options.stopOld ? member.ports : [];
   return [
     ...(ports.length > 0
-      ? [`uses ${ports.join(', ')} in Docker: use --stop-old to stop it there first`]
+      ? [`uses ${ports.join(', ')} in Docker: use --stop-old to stop the Docker original first`]
       : []),
     ...member.volumes
       .filter((name) => waiting.has(name))
-      .map((name) => `its volume ${name} cannot be copied yet`),
+      .map((name) => `the volume ${name} cannot be copied yet`),
   ];
 }
 

@@ -81,7 +81,7 @@ export function planFile(
   const same = here.find((other) => other.Spec.Name === Spec.Name);
   if (Spec.Driver && !same?.Spec.Driver) {
     const notes = [
-      `its content comes from the driver "${Spec.Driver.Name}": run the plugin on the Shoal managers, and create the secret with "docker secret create --driver"`,
+      `the secret's content comes from the driver "${Spec.Driver.Name}": run the plugin on the Shoal managers, and create the secret with "docker secret create --driver"`,
     ];
     return { ...item, verdict: 'no', notes };
   }

@@ -48,7 +48,7 @@ export function planVolume(
     case 'there':
       return { ...item, verdict: 'there', notes: [] };
     case 'busy': {
-      const way = old.role === 'worker' ? 'stop its service on a Docker manager' : 'use --stop-old';
+      const way = old.role === 'worker' ? 'stop the service on a Docker manager' : 'use --stop-old';
       const notes = [
         `in use by ${busy}: ${way}, or use --live and accept a possibly inconsistent copy`,
       ];

@@ -68,7 +68,7 @@ export function checkMove(volume: string, from: VolumeQueryResult, to: VolumeQue
   const { Empty, Folder, Users, FreeBytes } = to.state;
   if (!Empty || !Folder) {
     throw new Error(
-      `volume ${volume} already exists on node ${target} and is not empty: remove it there first`,
+      `volume ${volume} already exists on node ${target} and is not empty: remove the volume from that node first`,
     );
   }
   if (Users.length > 0) {

@@ -54,7 +54,7 @@ export async function updateUser(
   const stored = findUser(store, reference);
   const spec = given === undefined ? stored.spec : checkedSpec(given);
   if (spec?.name !== stored.spec?.name) {
-    throw invalid('users cannot be renamed: add a new one, and remove the old one');
+    throw invalid('users cannot be renamed: add a new user, and remove the old one');
   }
   if (password !== undefined && password !== '') checkPassword(password);
   const passwordHash =

@@ -100,7 +100,10 @@ async function createBackup(
     try {
       const run = { clusterId: id, limits: schedule, writtenForMs: forMs, nowMs: clock.now() };
       const locked = await applyRetention(files, run, signal);
-      if (locked.length > 0) log.info('expired backups are still locked', { count: locked.length });
+      if (locked.length > 0)
+        log.info('cannot remove expired backups yet: the backup store has locked them', {
+          count: locked.length,
+        });
     } catch (error) {
       const message = `backup ${name} was created, but older backups cannot be removed: ${messageOf(error)}`;
       return () => ({ ...made, ...failed(new Error(message)) });

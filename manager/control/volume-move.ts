@@ -65,7 +65,7 @@ async function tryStep(
   signal?: AbortSignal,
 ): Promise<string> {
   const service = find(store, 'service', reference);
-  if (wanted === undefined) throw invalid('volume_move is missing');
+  if (wanted === undefined) throw invalid('the request has no volume_move field');
   const move = { ...wanted, untilMs: clock.now() + HOLD_MS };
   const before = service.volumeMove;
   const isSame = before !== undefined && isSameMove(before, move);
@@ -74,7 +74,7 @@ async function tryStep(
   if (step === 'hold') checkHold(service, move);
   else if (!isSame) {
     throw precondition(
-      `the hold on service ${name} for moving volume ${move.volume} has expired: start the move again`,
+      `the temporary stop of service ${name} for moving volume ${move.volume} has expired: start the move again`,
     );
   }
   const volumeMove = step === 'hold' || step === 'renew' ? move : undefined;

@@ -153,9 +153,12 @@ export class DrainRelease {
       try {
         return await awaitApplied(request, signal);
       } catch (error) {
-        log.debug('failed to ask the leader which nodes have applied the update', {
-          error: messageOf(error),
-        });
+        log.debug(
+          'failed to ask the leader which nodes have stopped routing connections to the tasks',
+          {
+            error: messageOf(error),
+          },
+        );
         await sleep(clock, RETRY_MS, signal).catch(() => undefined);
       }
     }

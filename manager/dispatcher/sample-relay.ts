@@ -95,7 +95,9 @@ export class SampleRelay {
         }
       } catch (error) {
         if (signal.aborted) return;
-        log.debug('failed to send load samples to the leader', { error: messageOf(error) });
+        log.debug('failed to send autoscaling metric samples to the leader', {
+          error: messageOf(error),
+        });
         // Wait a full period even if wake-ups are pending, because a new leader will not be available within 5 ms.
         await sleep(clock, BATCH_PERIOD_MS, signal).catch(() => undefined);
         this.#requeue(taken.slice(sent));

@@ -54,7 +54,9 @@ export class Position {
         await writer.write([action], signal);
       } catch (error) {
         if (signal.aborted) return;
-        log.debug('failed to store the event sink position, retrying', { error: messageOf(error) });
+        log.debug('failed to store the delivery position of an event sink, retrying', {
+          error: messageOf(error),
+        });
         this.#wakeup.notify();
       }
     }

@@ -85,7 +85,7 @@ async function forget(
     );
   } catch (error) {
     if (!signal.aborted)
-      log.debug('failed to remove the positions of deleted event sinks', {
+      log.debug('failed to remove the delivery positions of deleted event sinks', {
         error: messageOf(error),
       });
   }

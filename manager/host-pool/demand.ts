@@ -80,7 +80,7 @@ export function demandOf(view: DemandView): Demand {
     note:
       unhelped.length === 0 || hosts === adding + most
         ? ''
-        : `a new pool host could not run tasks of ${listed(names(unhelped))}: ${refusal}`,
+        : `a newly provisioned host could not run tasks of ${listed(names(unhelped))}: ${refusal}`,
   };
 }
 

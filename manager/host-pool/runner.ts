@@ -149,7 +149,7 @@ class PoolLoop implements LoopBody {
     this.#consumedResults = 0;
     for (const report of this.#reports) {
       if (report.kind !== 'report') continue;
-      this.#deps.log[report.level]('host pool event', {
+      this.#deps.log[report.level]('node autoscaling event', {
         host: report.host,
         message: report.message,
       });

@@ -113,7 +113,7 @@ class Step {
       const failures = host.failures + 1;
       this.#hosts.set(name, { ...host, failures, error, failedAtMs: this.#view.nowMs });
       const what = action === 'add' ? 'provision the host' : 'remove the host';
-      this.#report('warn', host, `the host program failed to ${what}: ${error}`);
+      this.#report('warn', host, `the host provisioning program failed to ${what}: ${error}`);
     } else if (action === 'add') {
       this.#hosts.set(name, { ...host, accepted: true, failures: 0, error: '' });
     } else {
@@ -186,7 +186,8 @@ class Step {
     const waits = this.#pool.lastGivenUpAtMs + nsToMs(spec.coolDownNs);
     const isPaused = wanted > 0 && this.#pool.lastGivenUpAtMs > 0 && !this.#hasPassed(waits);
     for (let made = 0; made < count && !isPaused; made += 1) {
-      const reason = demand.hosts > made ? demand.reason : `fewer than ${spec.min} hosts`;
+      const reason =
+        demand.hosts > made ? demand.reason : `the pool has fewer than ${spec.min} hosts`;
       const host: PoolHost = {
         name: newName(),
         state: 'adding',

@@ -196,7 +196,7 @@ export class LogBroker {
     const { store, sessions, log } = this.#deps;
     const clock = stallAwareClock(this.#deps.clock);
     if (this.#open.size >= SUBSCRIPTIONS_MAX || this.#open.has(request.id)) {
-      const why = `too many open log subscriptions on this manager (${this.#open.size}): close some and try again`;
+      const why = `too many open log subscriptions on this manager (${this.#open.size}): close unused log streams and try again`;
       throw new ShoalError('resource-exhausted', why);
     }
     const selector = request.selector ?? { serviceIds: [], taskIds: [] };

@@ -70,7 +70,8 @@ export class Members {
       );
     }
     for (const [what, value] of Object.entries({ address, raftAddress })) {
-      if (value === '') throw new ShoalError('invalid-argument', `${what}: host:port expected`);
+      if (value === '')
+        throw new ShoalError('invalid-argument', `${what} is empty: host:port expected`);
     }
     const isMove = request.raftId !== '';
     const raftId = isMove ? request.raftId : newId(random);

@@ -58,7 +58,7 @@ function stepsOfManager(node: Node, own: readonly MemberView[]): MemberStep[] {
 
 function orphanReason(view: MemberView, named: MemberView | undefined): string | undefined {
   if (view.silentMs < ORPHAN_AFTER_MS) return undefined;
-  if (view.learner) return 'the learner never caught up and is unreachable';
+  if (view.learner) return 'the Raft learner never caught up and is unreachable';
   if (named !== undefined && named !== view) return 'the node rejoined with a new Raft ID';
   return undefined;
 }

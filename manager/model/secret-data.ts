@@ -9,6 +9,6 @@ export function secretData(view: Pick<ReadView, 'byName'>, name: string): Uint8A
   const spec = view.byName('secret', name)?.spec;
   if (spec?.driver === undefined) return spec?.data;
   throw precondition(
-    `secret ${name} comes from the driver ${spec.driver.name}, which serves only tasks: use a secret without a driver`,
+    `secret ${name} comes from the driver ${spec.driver.name}, which provides secrets only to tasks: use a secret without a driver`,
   );
 }

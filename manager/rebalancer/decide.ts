@@ -37,7 +37,7 @@ export function immovableReason({ spec }: Service): string | undefined {
     return 'tasks are pinned to their local volumes: set the label shoal.place-volume to ignore to move tasks without their data';
   }
   if (rules?.order === 'pack') {
-    return 'the label shoal.place-order packs tasks onto as few nodes as possible: set it to spread';
+    return 'the label shoal.place-order packs tasks onto as few nodes as possible: set the label to spread';
   }
   if (spec.task?.restart?.condition === 'none') {
     return 'tasks are not restarted (--restart-condition none)';
@@ -76,7 +76,7 @@ export function decideRebalance(
   const fixed = immovableReason(service);
   if (fixed !== undefined) return { kind: 'held', reason: fixed };
   if (store.cluster()?.spec?.hostPool?.pack === true) {
-    return { kind: 'held', reason: 'the host pool packs tasks onto as few nodes as possible' };
+    return { kind: 'held', reason: 'node autoscaling packs tasks onto as few nodes as possible' };
   }
   const state = service.updateStatus?.state ?? '';
   if (state !== '' && !state.endsWith('completed')) {

@@ -42,7 +42,7 @@ export function nextNode(cluster: ClusterView, group: Group): Node | undefined {
 /** Explains whether the scheduler would place an assigned task on the same node again, and if not, why. */
 export function explainPlacement(cluster: ClusterView, group: Group, task: Task): string {
   const own = cluster.node(task.nodeId);
-  if (own === undefined) return 'its node was removed from the cluster';
+  if (own === undefined) return "the task's node was removed from the cluster";
   const without = withoutTask(cluster, task);
   const [verdict] = evaluateNodes(without, { ...group, nodeId: own.id });
   if (verdict?.refusal !== undefined) {

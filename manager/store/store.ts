@@ -167,7 +167,7 @@ export class Store implements WatchableStore, StateMachine {
       if (batch === 'gone') {
         throw new ShoalError(
           'resource-exhausted',
-          'the watcher is too slow: its unread changes are no longer kept; list again',
+          'the watcher is too slow: its unread changes are no longer kept; list again and start a new watch',
         );
       }
       if (batch === undefined) {

@@ -133,7 +133,8 @@ class Draft {
   }
 
   #create({ kind }: StoreObject): Rejection | undefined {
-    if (kind === undefined) return reject('invalid-argument', 'the action has no object to create');
+    if (kind === undefined)
+      return reject('invalid-argument', 'the store action has no object to create');
     const { $case: table, value: object } = kind;
     if (object.id === '')
       return reject('invalid-argument', `cannot create a ${table} without an ID`);
@@ -156,7 +157,8 @@ class Draft {
   }
 
   #update({ kind }: StoreObject): Rejection | undefined {
-    if (kind === undefined) return reject('invalid-argument', 'the action has no object to update');
+    if (kind === undefined)
+      return reject('invalid-argument', 'the store action has no object to update');
     const { $case: table, value: object } = kind;
     const stored = this.#get(table, object.id);
     if (stored === undefined) return reject('not-found', `${table} ${object.id} not found`);

@@ -164,7 +164,8 @@ function encodeAction(action: StoreAction): Uint8Array {
 function encodeWhole(transaction: StoreTransaction): Uint8Array {
   for (const { action } of transaction.actions) {
     // An unknown action stops every replica, so it must never reach the log.
-    if (action === undefined) throw new ShoalError('internal', 'cannot write an empty action');
+    if (action === undefined)
+      throw new ShoalError('internal', 'cannot write an empty action to the store');
   }
   return encodeWith(StoreTransaction, transaction);
 }

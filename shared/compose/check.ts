@@ -76,7 +76,7 @@ export function check(file: Node): Findings {
           idle.push({
             place,
             path,
-            text: `is the number ${value}: put "${node.written}" in quotes to keep it`,
+            text: `is the number ${value}: put "${node.written}" in quotes to keep it as written`,
           });
         }
         const remark = shape.remark?.(String(value));

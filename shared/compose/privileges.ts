@@ -66,7 +66,7 @@ export function readSwap(
   if (memoryBytes === 0 || total.bytes < memoryBytes) {
     throw invalidValue(
       total.path,
-      'the total of memory and swap: also set mem_limit, and keep it at or below this value',
+      'the total of memory and swap: also set mem_limit, to no more than this total',
       total.value,
     );
   }

@@ -134,7 +134,7 @@ const service = keys({
   cpu_shares: ignored(RESOURCES),
   cpus: number,
   cpuset: ignored(RESOURCES),
-  credential_spec: ignored('it applies only to Windows'),
+  credential_spec: ignored('the option applies only to Windows'),
   depends_on: either(
     list(text),
     map(
@@ -170,7 +170,7 @@ const service = keys({
   image: text,
   init: flag,
   ipc: ignored(),
-  isolation: ignored('it applies only to Windows'),
+  isolation: ignored('the option applies only to Windows'),
   label_file: texts,
   labels: pairs,
   links: ignored(SERVICE_DISCOVERY_HINT),

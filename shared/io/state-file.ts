@@ -36,9 +36,9 @@ export async function readStateFile<T>(
 ): Promise<T | undefined> {
   const text = await readStateText(path, remedy);
   if (text === undefined) return undefined;
-  if (text === '') throw new DamagedFileError(path, 'it is empty', remedy);
+  if (text === '') throw new DamagedFileError(path, 'the file is empty', remedy);
   const json = parseJson(text);
-  if (json === undefined) throw new DamagedFileError(path, 'it is not valid JSON', remedy);
+  if (json === undefined) throw new DamagedFileError(path, 'the file is not valid JSON', remedy);
   if (shape(json)) return json as T;
   throw new DamagedFileError(path, 'a field is missing or has the wrong type', remedy);
 }

@@ -27,7 +27,7 @@ async function readAll(stream: NodeJS.ReadableStream): Promise<Uint8Array> {
     const bytes = Buffer.from(chunk);
     length += bytes.length;
     if (length > TEXT_MAX_BYTES) {
-      throw new ShoalError('invalid-argument', 'it exceeds the 16 MiB limit for text files');
+      throw new ShoalError('invalid-argument', 'the file exceeds the 16 MiB limit for text files');
     }
     chunks.push(bytes);
   }

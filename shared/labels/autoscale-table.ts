@@ -121,7 +121,7 @@ export const AUTOSCALE_LABELS: readonly Row[] = [
   ],
   [
     '`autoscale.fast.threshold`',
-    'Load above this percentage of the target activates the fast window.',
+    'Load above this percentage of the target during the fast window triggers a scale-up.',
     '120%',
   ],
   ['`autoscale.fast.disable`', '`true` disables the fast window.', '`false`'],

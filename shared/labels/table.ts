@@ -271,23 +271,24 @@ export const LABELS: Readonly<Record<LabelName, LabelInfo>> = {
   [names.MIGRATE_SOURCE_LABEL]: {
     ...migration('service', 'container'),
     format: "A digest of a service's spec, a container ID, or `parked` after a rollback",
-    description: 'Identifies the original of a migrated object.',
+    description: 'Identifies the Docker object from which this object was migrated.',
   },
   [names.MIGRATE_STARTS_LABEL]: {
     ...migration('container'),
     format: 'Empty',
     description:
-      'Marks a container whose original was running, so that a resumed migration starts it.',
+      'Marks a migrated container that was running in Docker, so that a resumed migration starts the container.',
   },
   [names.MIGRATE_COPY_LABEL]: {
     ...migration('volume'),
     format: '`whole`, or `in-use` if the files could change during the copy',
-    description: 'Marks a copied volume.',
+    description: 'Marks a volume that was copied from Docker.',
   },
   [names.MIGRATE_STOPPED_LABEL]: {
     ...migration('volume'),
     format: 'Comma-separated container names',
-    description: 'Lists the running containers that were stopped for the copy.',
+    description:
+      'Lists the running containers that were stopped so that the volume could be copied.',
   },
   [names.MIGRATE_BEFORE_LABEL]: {
     ...migration('service'),

@@ -34,7 +34,7 @@ function parse(path: string, text: string): Record<string, unknown> {
   } catch {
     // Invalid JSON gets the same error below as JSON that is not an object.
   }
-  throw unreadable(path, 'it is not a JSON object');
+  throw unreadable(path, 'the content is not a JSON object');
 }
 
 function addressOf(path: string, address: string, tls: PluginTls | undefined): PluginAddress {

@@ -50,7 +50,9 @@ export async function scanned(
           `packages of ${ecosystem} not checked (${count}): the database has no advisories for them`,
       ),
       ...(foreign > 0
-        ? [`packages not checked (${foreign}): advisories of their distribution are not supported`]
+        ? [
+            `packages not checked (${foreign}): advisories for this Linux distribution are not supported`,
+          ]
         : []),
       ...(unrated > 0
         ? [`findings without a severity not shown (${unrated}): omit --severity to see them`]

@@ -181,7 +181,8 @@ const TABLE = {
     requiredInLog: true,
     network: {
       capability: 'encrypted',
-      remedy: 'install wireguard-tools on it, and also wireguard-go if its kernel lacks WireGuard',
+      remedy:
+        'install wireguard-tools on the node, and also wireguard-go if its kernel lacks WireGuard',
     },
   },
   'network-policies': {

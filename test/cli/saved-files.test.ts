@@ -40,7 +40,7 @@ test('env files, Compose files and JSON bodies are read regardless of how an edi
   await writeFile(join(folder, 'rich.env'), '{\\rtf1 A=1}');
   await writeFile(file, 'services: {api: {image: "api:1", env_file: rich.env}}');
   await t.throwsAsync(shoal('stack', 'diff', '-c', file, 'shop'), {
-    message: /cannot read \S*rich\.env: it is rich text/,
+    message: /cannot read \S*rich\.env: the file is rich text/,
   });
 
   const answer = await fetchOn(host, Buffer.from('\uFEFF{"Name":"net","Driver":"overlay"}\r\n'));
@@ -52,7 +52,7 @@ test('env files, Compose files and JSON bodies are read regardless of how an edi
 
   await writeFile(file, Buffer.from('{\\rtf1 SWMTKN}'));
   await t.throwsAsync(shoal('swarm', 'join', '--token-file', file, 'h1:2377'), {
-    message: /file cannot be read: it is rich text \(RTF\), not plain text\. Save it/,
+    message: /file cannot be read: the file is rich text \(RTF\), not plain text\. Save it/,
   });
 });
 

@@ -58,7 +58,7 @@ test.serial(
     await cluster.ok(h1, 'service create -d --name web', image);
     const reason = await until('the reason of the refusal', async () => {
       const tasks = await cluster.ok(h1, 'service ps --no-trunc --format {{.Error}} web');
-      return /rejected by the image policy.*all of its signatures are from other keys/.exec(
+      return /rejected by the image policy.*all signatures of the image are from other keys/.exec(
         tasks,
       )?.[0];
     });

@@ -7,7 +7,7 @@ import type { StackRow } from '../stacks.ts';
 import { change, cluster, remove } from './api.ts';
 
 export function scale({ id, name, wanted }: ServiceRow, isScaled: boolean): Action {
-  const byLoad = isScaled ? ' Autoscaling may change the count again.' : '';
+  const byLoad = isScaled ? ' Autoscaling may change the replica count again.' : '';
   return {
     title: `Scale ${name}`,
     count: wanted,

@@ -48,7 +48,7 @@ export function Objects({
     if (page === 'containers') {
       return canUseHosts(session.caller)
         ? undefined
-        : 'This requires the permission to use hosts (--use-hosts)';
+        : 'Your user needs the host access permission (--use-hosts)';
     }
     const kind = page === 'networks' ? 'network' : page === 'volumes' ? 'volume' : row.kind;
     return changeDeniedReason(session.caller, kind as 'network', row);

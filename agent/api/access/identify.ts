@@ -21,7 +21,10 @@ export function requestAuthenticator(
   ): Caller | Promise<Caller> => {
     const { certificateName, address, expiresAtMs } = client;
     if (expiresAtMs !== undefined && expiresAtMs < clock.now()) {
-      throw new ShoalError('unauthenticated', 'the client certificate has expired: use a new one');
+      throw new ShoalError(
+        'unauthenticated',
+        'the client certificate has expired: use a new certificate',
+      );
     }
     const users = hostUsers();
     const secret = bearerIn(authorization);

@@ -27,7 +27,7 @@ export class ListingCheck {
     const depth = names.length - 1;
     const parent = names.slice(0, depth).join('/');
     if (depth > 0 && this.#directories[depth - 1] !== parent) {
-      throw invalidEntry(path, 'its parent is not a directory');
+      throw invalidEntry(path, 'the parent path is not a directory');
     }
     this.#directories.length = depth;
     if (kindOf(mode) === 'folder') this.#directories.push(path);

@@ -59,7 +59,9 @@ function clock({ isClockSynchronized, cluster }: HostCheck): Finding {
   }
   return ok(
     'clock',
-    apart === undefined ? 'no manager to compare the clock with' : 'in sync with the managers',
+    apart === undefined
+      ? 'no manager to compare the clock with'
+      : 'the clock is in sync with the managers',
   );
 }
 

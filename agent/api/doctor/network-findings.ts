@@ -34,7 +34,7 @@ export function networkFindings(check: NetworkCheck): Finding[] {
       problem(
         'inbound',
         `node ${hostname} can only connect outward: it is not reachable at ${address}`,
-        "open the cluster's ports in its firewall or, behind one-to-one NAT, join it with its public address as --advertise-addr",
+        "open the cluster's ports in the node's firewall or, behind one-to-one NAT, rejoin the node with its public address as --advertise-addr",
       ),
     ),
     ...check.paths.flatMap((path) => [...pathMtu(path, check.overlayMtu), ...linkQuality(path)]),
@@ -95,7 +95,7 @@ function linkQuality({ peer, roundTripMs, sent, lost }: TcpPath): Finding[] {
     warning(
       'link',
       `the link to ${peer} ${faults.join(' and ')}`,
-      'keep a majority of the managers on one side of it; if healthy nodes are declared down, raise --dispatcher-heartbeat',
+      'keep a majority of the managers on one side of this link; if healthy nodes are declared down, raise --dispatcher-heartbeat',
     ),
   ];
 }

@@ -23,7 +23,7 @@ export async function inventoryOf(files: AsyncIterable<FoundFile>): Promise<Inve
   for await (const file of files) {
     totalBytes += file.content?.length ?? 0;
     if (totalBytes > MAX_TOTAL_BYTES || found.size >= MAX_PACKAGES) {
-      gaps.unshift(`/${file.path} and all later files: the scan limit was reached`);
+      gaps.unshift(`/${file.path} and all later files were skipped: the scan limit was reached`);
       break;
     }
     try {

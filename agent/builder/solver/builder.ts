@@ -208,7 +208,7 @@ export class EngineBuilder implements Builder {
     // Build commands control the contents of a cache mount. One that cannot be measured must not prevent pruning.
     return cache.measure((mount) =>
       folders.sizeBytes(mount).catch((error: unknown) => {
-        log.warn('failed to measure a cache mount', {
+        log.warn('failed to measure the disk usage of a cache mount', {
           mount: mount.description,
           error: messageOf(error),
         });

@@ -67,7 +67,10 @@ export class LogPublisher {
     session
       .publishLogs(id, readAll(open), resume !== undefined, open.end.signal)
       .catch((error) =>
-        log.warn('cannot publish logs', { subscription: id, error: messageOf(error) }),
+        log.warn('cannot send task logs to the manager', {
+          subscription: id,
+          error: messageOf(error),
+        }),
       )
       .finally(() => {
         open.end.abort();

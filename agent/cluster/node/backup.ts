@@ -22,12 +22,12 @@ export async function readBackup(messages: AsyncIterable<Uint8Array>): Promise<B
       header = checkedHeader(message.value);
       continue;
     }
-    if (message?.$case !== 'chunk') throw invalid('it contains an unknown message type');
+    if (message?.$case !== 'chunk') throw invalid('the backup contains an unknown message type');
     bytes += message.value.length;
-    if (bytes > MAX_BACKUP_BYTES) throw invalid('it is too large');
+    if (bytes > MAX_BACKUP_BYTES) throw invalid('the backup is too large');
     chunks.push(message.value);
   }
-  if (header === undefined || chunks.length === 0) throw invalid('it is empty');
+  if (header === undefined || chunks.length === 0) throw invalid('the backup is empty');
   return { header, chunks };
 }
 
@@ -35,7 +35,7 @@ function decode(encoded: Uint8Array): BackupMessage {
   try {
     return BackupMessage.decode(encoded);
   } catch (error) {
-    throw invalid('it contains a message that cannot be decoded', error);
+    throw invalid('the backup contains a message that cannot be decoded', error);
   }
 }
 
@@ -53,7 +53,7 @@ function checkedHeader(header: BackupHeader): BackupHeader {
   if (rootKeyPem === '') {
     throw new ShoalError(
       'invalid-argument',
-      'this cluster uses an external CA, so the backup has no root key: pass the key with --ca-key. It is used to sign one certificate and is not stored',
+      'this cluster uses an external CA, so the backup has no root key: pass the key with --ca-key. The key is used to sign one certificate and is not stored',
     );
   }
   return header;

@@ -58,7 +58,9 @@ export class InboundMonitor {
     this.#hasFailed = false;
     const isReachable = await ask(own, signal).catch((error: unknown) => {
       this.#hasFailed = true;
-      log.debug('cannot check inbound connections', { error: messageOf(error) });
+      log.debug('cannot check whether other nodes can connect to this node', {
+        error: messageOf(error),
+      });
       return undefined;
     });
     if (isReachable === undefined || isReachable === (this.#problem === undefined)) return;

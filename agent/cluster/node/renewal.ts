@@ -112,7 +112,7 @@ export class CertificateRenewer {
           log.info('certificate renewed');
         } catch (error) {
           if (signal.aborted) return;
-          log.warn('cannot renew the certificate', {
+          log.warn('cannot renew the node certificate', {
             error: messageOf(error),
             againInMs: backoff.delayMs,
           });
@@ -138,7 +138,7 @@ export class CertificateRenewer {
       log.info('trusted root certificates updated');
     } catch (error) {
       log.debug(
-        'cannot trust the new root certificates yet: they do not verify the node certificate',
+        'cannot trust the new root certificates yet: the node certificate is not signed by any of them',
         { error: messageOf(error) },
       );
     }

@@ -30,7 +30,10 @@ export async function followUnlockKey(deps: UnlockKeyDeps, signal: AbortSignal):
       if (keys === undefined) await setUnlockKey(undefined);
       else for await (const { key } of keys) await setUnlockKey(key.length > 0 ? key : undefined);
     } catch (error) {
-      if (!signal.aborted) log.debug('failed to watch the unlock key', { error: messageOf(error) });
+      if (!signal.aborted)
+        log.debug("failed to watch for changes to the cluster's unlock key", {
+          error: messageOf(error),
+        });
     }
     try {
       await sleep(clock, RETRY_MS, signal);

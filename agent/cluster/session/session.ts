@@ -135,7 +135,7 @@ export class AgentSession implements Session {
       ).then(() => {
         throw new ShoalError(
           'deadline-exceeded',
-          'timed out waiting for the manager to acknowledge',
+          'timed out waiting for the manager to acknowledge a message',
         );
       }),
     ]).catch((error) =>

@@ -82,7 +82,7 @@ export class Drain {
     this.#changed = () => undefined;
     if (!isInTime)
       this.#log.warn(
-        'timed out waiting for the managers to confirm that the task is drained, stopping it',
+        'timed out waiting for the managers to confirm that no node routes connections to the task, stopping the task anyway',
         { task: task.id },
       );
     if (isInTime && (await end) === 'exit') return true;

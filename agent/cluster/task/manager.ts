@@ -293,11 +293,11 @@ export class TaskManager {
   #saveSoon(): void {
     this.#save ??= this.#deps.clock.after(SAVE_AFTER_MS, () => {
       this.#save = undefined;
-      this.#saving = this.#deps.file
-        .save(this.#set.forDisk())
-        .catch((error) =>
-          this.#deps.log.error('cannot save the assignments', { error: messageOf(error) }),
-        );
+      this.#saving = this.#deps.file.save(this.#set.forDisk()).catch((error) =>
+        this.#deps.log.error('cannot save the task assignments of this node to disk', {
+          error: messageOf(error),
+        }),
+      );
     });
   }
 }

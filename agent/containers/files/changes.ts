@@ -14,7 +14,7 @@ export function parseChanges(text: string): Change[] {
     .map((record) => {
       const kind = KINDS[record[0] ?? ''];
       if (kind === undefined)
-        throw new TypeError(`cannot parse change record from the file tool: "${record}"`);
+        throw new TypeError(`cannot parse change record from the shoal-files helper: "${record}"`);
       return { kind, path: record.slice(1) };
     });
 }

@@ -32,7 +32,7 @@ const GO_BITS = [
 export function parsePathStat(line: string): PathStat {
   const [, mode = '', size = '', seconds = '', nanoseconds = '', linkTarget = ''] =
     /^([0-7]+) (\d+) (-?\d+) (\d+) ([\s\S]*)$/.exec(line) ?? [];
-  if (mode === '') throw new TypeError(`cannot parse output of the file tool: "${line}"`);
+  if (mode === '') throw new TypeError(`cannot parse output of the shoal-files helper: "${line}"`);
   const fraction = nanoseconds.padStart(9, '0').replace(/0+$/, '');
   const whole = new Date(Number(seconds) * 1_000).toISOString().slice(0, 19);
   return {

@@ -5,7 +5,7 @@ export async function splitOnNul(
   let held = new Uint8Array();
   for (;;) {
     const { done, value } = await source.next();
-    if (done) throw new TypeError('cannot parse output of the file tool: unexpected EOF');
+    if (done) throw new TypeError('cannot parse output of the shoal-files helper: unexpected EOF');
     held = held.length === 0 ? Uint8Array.from(value) : joined(held, value);
     const zero = held.indexOf(0);
     if (zero < 0) continue;

@@ -70,7 +70,7 @@ class Evaluation {
   charge(work: number): void {
     this.#budget.work += work;
     if (this.#budget.work > MAX_WORK)
-      throw templateError('evaluation takes too long: simplify the templates');
+      throw templateError('template evaluation takes too long: simplify the templates');
   }
 
   run(data: Value): string {
@@ -258,7 +258,7 @@ class Evaluation {
 
   #step(): void {
     if (++this.#steps > MAX_STEPS)
-      throw templateError(`evaluation exceeds the limit of ${MAX_STEPS} steps`);
+      throw templateError(`template evaluation exceeds the limit of ${MAX_STEPS} steps`);
     this.charge(STEP_WORK);
   }
 }

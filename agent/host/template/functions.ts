@@ -73,7 +73,7 @@ const MAX_CHARACTERS = 4 * 1024 * 1024;
 /** Throws if a value or the output of a template is too long. */
 export function checkLength(characters: number): void {
   if (characters > MAX_CHARACTERS)
-    throw templateError(`output exceeds ${MAX_CHARACTERS} characters`);
+    throw templateError(`template output exceeds ${MAX_CHARACTERS} characters`);
 }
 
 export function textArgument(name: string, value: Value): string {

@@ -112,7 +112,7 @@ export class ImageTrust implements ImageGate {
     if (neighbours && (await keepsGood(await neighbours.signatures(digest, signal)))) return;
     const why =
       count > 0
-        ? 'all of its signatures are from other keys'
+        ? 'all signatures of the image are from other keys'
         : ['no signature found', ...reasons].join(': ');
     throw new ShoalError(
       'permission-denied',

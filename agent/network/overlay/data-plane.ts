@@ -488,10 +488,13 @@ export class NetworkController implements DataPlane, TrafficMeter {
     for (const [index, problem] of problems.entries()) {
       if (problem === undefined) continue;
       // Usually the container has exited and the link was deleted with its namespace.
-      this.#deps.log.debug('network interface was not removed, it is probably already gone', {
-        ...guests[index],
-        problem,
-      });
+      this.#deps.log.debug(
+        'failed to remove a network interface, which probably no longer exists',
+        {
+          ...guests[index],
+          problem,
+        },
+      );
     }
   }
 

@@ -86,7 +86,8 @@ export class BackupReader {
       const length = head.readUInt32BE(1);
       isLast = head.readUInt8(0) === 1;
       at += SEGMENT_HEAD_BYTES;
-      if (length < TAG_BYTES || at + length > this.#end) throw damaged('a segment is missing');
+      if (length < TAG_BYTES || at + length > this.#end)
+        throw damaged('an encrypted segment is missing');
       const sealed = await readAt(this.#file, at, length);
       at += length;
       const open = (by: Uint8Array) => this.#open(by, segment, isLast, sealed);

@@ -213,7 +213,7 @@ async function verifyConsistent(engine: Engine, route: Route, signal: AbortSigna
   await engine.remove(pathAt(to, volume));
   signal.throwIfAborted();
   const why =
-    error ?? `${users.join(', ')} started using it on ${hostnameOf(from)} during the copy`;
+    error ?? `${users.join(', ')} started using the volume on ${hostnameOf(from)} during the copy`;
   throw new Error(`volume ${volume} was not moved: ${why}`);
 }
 

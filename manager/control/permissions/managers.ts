@@ -69,7 +69,8 @@ export function capturedConnections(context: ServiceContext): Restriction[] {
   const { view, spec } = context;
   const captured = (askedBy: string, addresses: readonly Address[]) =>
     addresses.filter((address) => changesResolution(view, spec, askedBy, address));
-  const reason = ({ host, port }: Address) => `the managers' connections to ${host}:${port}`;
+  const reason = ({ host, port }: Address) =>
+    `a name or port that would redirect the managers' connections to ${host}:${port}`;
   const restrictions = captured('', clusterAddresses(view)).map((address) =>
     setting('admin', reason(address)),
   );

@@ -31,7 +31,7 @@ export function versionOf(name: string, context: Context): Restriction[] {
   const first = kind === 'secret' ? view.byName('secret', name) : view.byName('config', name);
   const object = { kind, name, labels: (first?.spec ?? spec).labels };
   return [
-    setting({ action: 'change', object }, `a label that marks it as a version of ${name}`),
+    setting({ action: 'change', object }, `a label that marks the object as a version of ${name}`),
     ...objectName(name, context),
   ];
 }

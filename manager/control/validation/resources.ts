@@ -22,7 +22,9 @@ export function checkResources(requirements: ResourceRequirements | undefined): 
   if (limits !== undefined) {
     checkAmounts(limits);
     if (limits.generic.length > 0) {
-      throw invalid('TaskSpec: resources.limits.generic: generic resources can only be reserved');
+      throw invalid(
+        'TaskSpec: resources.limits.generic: generic resources can only be reserved, not limited',
+      );
     }
     if (limits.pids < -1) {
       throw invalid(
@@ -41,7 +43,7 @@ export function checkResources(requirements: ResourceRequirements | undefined): 
       }
     }
     if (reservations.pids !== 0) {
-      throw invalid('TaskSpec: resources.reservations.pids: pids can only be limited');
+      throw invalid('TaskSpec: resources.reservations.pids: PIDs can be limited, but not reserved');
     }
   }
 }

@@ -41,7 +41,7 @@ export class ServerSink implements Sink {
 
   async send(events: readonly CloudEvent[], signal: AbortSignal): Promise<void> {
     const server = this.#servers[this.#attempt % this.#servers.length];
-    if (server === undefined) throw new TypeError('a sink must have at least one server');
+    if (server === undefined) throw new TypeError('an event sink must have at least one server');
     let credentials: Credentials | undefined;
     const onAbort = () => this.close(); // otherwise an unanswered call would hang forever
     signal.addEventListener('abort', onAbort, { once: true });

@@ -47,7 +47,9 @@ export function hostProgram(path: string, log: Log, withinMs = TIMEOUT_MS): Host
       });
       // The program does not have to read its input. Only its exit code counts.
       child.stdin.on('error', (error) =>
-        log.debug('failed to write to the stdin of the host program', { error: messageOf(error) }),
+        log.debug('failed to write to the stdin of the host provisioning program', {
+          error: messageOf(error),
+        }),
       );
       child.stdin.end(text);
       const why = await ended;
@@ -65,7 +67,10 @@ export function hostProgram(path: string, log: Log, withinMs = TIMEOUT_MS): Host
       };
       const lines = (clean(output.stdout) + clean(output.stderr)).split('\n').filter(isText);
       for (const line of lines.slice(0, MAX_LINES)) {
-        log.info('host program output', { action, line: line.slice(0, MAX_LINE_LENGTH) });
+        log.info('output of the host provisioning program', {
+          action,
+          line: line.slice(0, MAX_LINE_LENGTH),
+        });
       }
       if (killedBy !== '') return killedBy;
       const last = clean(output.stderr).split('\n').filter(isText).at(-1);

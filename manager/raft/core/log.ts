@@ -60,7 +60,7 @@ export class RaftLog {
     const last = view.lastIndex();
     if (commit > last) {
       throw invariantViolation(
-        `the log ends at ${last} but ${commit} was committed: the tail of the log is lost`,
+        `the log ends at ${last} but entry ${commit} was committed: the tail of the log is lost`,
       );
     }
     if (applied < first - 1 || applied > Math.max(commit, first - 1)) {
@@ -187,7 +187,7 @@ export class RaftLog {
     if (index <= this.#commit) return;
     if (index > this.lastIndex()) {
       throw invariantViolation(
-        `${index} is committed but the log ends at ${this.lastIndex()}: acknowledged entries are lost`,
+        `entry ${index} is committed but the log ends at ${this.lastIndex()}: acknowledged entries are lost`,
       );
     }
     this.#commit = index;

@@ -71,7 +71,9 @@ export class Membership {
   checkApplied(index: number): void {
     const first = this.#out[0];
     if (first !== undefined && first <= index) {
-      throw invariantViolation(`applied up to ${index} without the membership change at ${first}`);
+      throw invariantViolation(
+        `entries were applied up to ${index} without the membership change at ${first}`,
+      );
     }
   }
 

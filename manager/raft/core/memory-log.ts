@@ -20,7 +20,7 @@ export class MemoryLog implements LogView {
     const first = this.#entries[0];
     if (first !== undefined && first.index !== this.#compacted.index + 1) {
       throw invariantViolation(
-        `the log starts at ${first.index}, compacted at ${this.#compacted.index}`,
+        `the log starts at ${first.index}, but was compacted at ${this.#compacted.index}`,
       );
     }
   }
@@ -81,10 +81,15 @@ export class MemoryLog implements LogView {
   compact(toIndex: number): void {
     if (toIndex <= this.#compacted.index) return;
     if (toIndex > (this.#snapshot?.index ?? 0)) {
-      throw invariantViolation(`compacting to ${toIndex}, beyond the newest snapshot`);
+      throw invariantViolation(
+        `cannot compact the log to index ${toIndex}, which is beyond the newest snapshot`,
+      );
     }
     const term = this.term(toIndex);
-    if (term === undefined) throw invariantViolation(`compacting to ${toIndex}, not in the log`);
+    if (term === undefined)
+      throw invariantViolation(
+        `cannot compact the log to index ${toIndex}, which is not in the log`,
+      );
     // Copy the remaining entries so that the dropped ones, which may be large, are freed at once. The copy is cheap
     // because few entries remain and compaction is rare.
     this.#entries = this.#entries.slice(this.#position(toIndex) + 1);

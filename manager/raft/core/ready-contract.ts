@@ -46,14 +46,14 @@ export class ReadyContract {
       throw invariantViolation(`the term decreased from ${this.#term} to ${term}`);
     if (term === this.#term && this.#vote !== undefined && vote !== this.#vote) {
       throw invariantViolation(
-        `a second vote in term ${term}: for ${this.#vote}, then for ${vote}`,
+        `this member cast a second vote in term ${term}: for ${this.#vote}, then for ${vote}`,
       );
     }
     if (commit < this.#commit)
       throw invariantViolation(`the commit index decreased from ${this.#commit} to ${commit}`);
     if (commit > this.#log.lastIndex()) {
       throw invariantViolation(
-        `${commit} is committed but the log ends at ${this.#log.lastIndex()}`,
+        `entry ${commit} is committed but the log ends at ${this.#log.lastIndex()}`,
       );
     }
     const votesMoved = term !== this.#term || vote !== this.#vote;
@@ -68,7 +68,9 @@ export class ReadyContract {
     switch (message.type) {
       case 'append-reply':
         if (!message.rejected && message.index > this.#log.stableIndex()) {
-          throw invariantViolation(`${message.index} would be acknowledged before it is on disk`);
+          throw invariantViolation(
+            `entry ${message.index} would be acknowledged before it is on disk`,
+          );
         }
         break;
       case 'vote':
@@ -95,7 +97,7 @@ export class ReadyContract {
     if (message.type === 'append-reply' && !message.rejected) {
       if (message.index > this.#log.lastIndex()) {
         throw invariantViolation(
-          `${message.index} would be acknowledged, but is beyond the end of the log`,
+          `entry ${message.index} would be acknowledged, but is beyond the end of the log`,
         );
       }
     } else if (message.type === 'vote-reply' && message.granted) {
@@ -155,6 +157,6 @@ export class ReadyContract {
       term = entry.term;
     }
     if (index !== last + 1)
-      throw invariantViolation(`entries end at ${index - 1} and not at ${last}`);
+      throw invariantViolation(`the entries of a Ready end at ${index - 1} and not at ${last}`);
   }
 }

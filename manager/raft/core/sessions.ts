@@ -154,7 +154,7 @@ export function encodeSessionCommand(command: SessionCommand): Uint8Array {
 /** Decodes a command. Throws ShoalError `invalid-argument` if the input is malformed. */
 export function decodeSessionCommand(bytes: Uint8Array): SessionCommand {
   const reader = new Reader(bytes);
-  if (reader.byte() !== FORMAT) throw malformed('unknown command format');
+  if (reader.byte() !== FORMAT) throw malformed('unknown command format in a Raft entry');
   const command = readCommand(reader);
   reader.end();
   return command;

@@ -80,7 +80,8 @@ export class LogKeys {
 
   get current(): DataKey {
     const key = this.#keys.at(-1);
-    if (key === undefined) throw new ShoalError('internal', 'the Raft log has no data key');
+    if (key === undefined)
+      throw new ShoalError('internal', 'the Raft log has no data encryption key');
     return key;
   }
 

@@ -88,7 +88,9 @@ export class SnapshotFiles {
       const meta = reader.meta();
       while (reader.chunk() !== undefined);
       if (meta.index !== name.index || meta.term !== name.term) {
-        throw reader.damaged(`its header specifies index ${meta.index} of term ${meta.term}`);
+        throw reader.damaged(
+          `the snapshot header specifies index ${meta.index} of term ${meta.term}`,
+        );
       }
       return meta;
     } finally {
@@ -237,10 +239,10 @@ class FileReader {
     this.#file = this.#openFile(disk, name);
     try {
       const head = this.#take(HEAD_BYTES);
-      if (numberAt(head, 0) !== MAGIC) throw this.damaged('it has an invalid magic number');
+      if (numberAt(head, 0) !== MAGIC) throw this.damaged('the file has an invalid magic number');
       this.keyId = Buffer.from(head.subarray(4, 4 + KEY_ID_BYTES)).toString('hex');
       const key = keys.get(this.keyId);
-      if (key === undefined) throw this.damaged('its encryption key is missing');
+      if (key === undefined) throw this.damaged("the snapshot's encryption key is missing");
       this.#cipher = new FileCipher(key, head.subarray(4 + KEY_ID_BYTES), PURPOSE);
     } catch (error) {
       this.#file.close();
@@ -250,11 +252,11 @@ class FileReader {
 
   meta(): SnapshotMeta {
     const bytes = this.#unseal();
-    if (bytes === undefined) throw this.damaged('it has no header');
+    if (bytes === undefined) throw this.damaged('the file has no header');
     try {
       return decodeSnapshotMeta(bytes);
     } catch (error) {
-      throw this.damaged('its header is invalid', error);
+      throw this.damaged('the snapshot header is invalid', error);
     }
   }
 
@@ -263,10 +265,10 @@ class FileReader {
     const chunk = this.#unseal();
     if (chunk !== undefined && chunk.length > 0) return chunk;
     if (chunk === undefined || numberAt(this.#take(4), 0) !== 0) {
-      throw this.damaged('its end marker is missing');
+      throw this.damaged("the file's end marker is missing");
     }
     const computed = this.#crc;
-    if (numberAt(this.#take(4), 0) !== computed) throw this.damaged('its checksum is wrong');
+    if (numberAt(this.#take(4), 0) !== computed) throw this.damaged("the file's checksum is wrong");
     return undefined;
   }
 
@@ -285,9 +287,10 @@ class FileReader {
   #unseal(): Uint8Array | undefined {
     const length = numberAt(this.#take(4), 0);
     if (length === 0) return undefined;
-    if (length > MAX_CHUNK_BYTES + TAG_BYTES) throw this.damaged('a chunk is too long');
+    if (length > MAX_CHUNK_BYTES + TAG_BYTES) throw this.damaged('a snapshot chunk is too long');
     const plain = this.#cipher.open(this.#number++, NOTHING, this.#take(length));
-    if (plain === undefined) throw this.damaged(`its checksum is wrong before byte ${this.#at}`);
+    if (plain === undefined)
+      throw this.damaged(`the file's checksum is wrong before byte ${this.#at}`);
     return plain;
   }
 
@@ -296,7 +299,7 @@ class FileReader {
     try {
       file = disk.open(name);
     } catch (error) {
-      throw this.damaged('it cannot be opened', error);
+      throw this.damaged('the file cannot be opened', error);
     }
     if (file === undefined) throw this.damaged('the file does not exist');
     return file;
@@ -304,7 +307,7 @@ class FileReader {
 
   #take(length: number): Uint8Array {
     const bytes = new Uint8Array(length);
-    if (this.#file.read(bytes, this.#at) < length) throw this.damaged('it is truncated');
+    if (this.#file.read(bytes, this.#at) < length) throw this.damaged('the file is truncated');
     this.#at += length;
     this.#crc = crc32(bytes, this.#crc);
     return bytes;

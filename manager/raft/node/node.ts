@@ -191,7 +191,8 @@ export class RaftNode {
       unreachable: (id) => this.#turns.guard(() => this.#raft.reportUnreachable(id)),
       snapshotSent: (id, ok) => this.#sender.snapshotSent(id, ok),
       receiveSnapshot: (message) => this.#receiveSnapshot(message),
-      removed: () => this.#turns.guard(() => this.#becomeRemoved('reported by another member')),
+      removed: () =>
+        this.#turns.guard(() => this.#becomeRemoved('another member reported the removal')),
       wasRemoved: (id) => this.#members.wasRemoved(id),
     });
     this.#ticking.start();

@@ -27,7 +27,7 @@ export async function prepareRaftStart(
     if (owner === undefined || owner.removed) {
       throw new ShoalError(
         'failed-precondition',
-        'this node has no Raft log of a current manager: run --force-new-cluster on another manager',
+        'this node has no Raft log, or was removed from the managers: run --force-new-cluster on another manager',
       );
     }
     return { kind: 'force-new', member: memberOf(start, owner.raftId) };

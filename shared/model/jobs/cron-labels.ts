@@ -110,7 +110,7 @@ export function parseCronLabels(labels: Labels): CronResult | undefined {
 
 function readSchedule(text: string | undefined, errors: string[]): ZonedCron['cron'] | undefined {
   if (text === undefined) {
-    errors.push('cron.schedule is missing: specify one, for example "0 3 * * *"');
+    errors.push('cron.schedule is missing: specify a schedule, for example "0 3 * * *"');
     return undefined;
   }
   const cron = parseCron(text);

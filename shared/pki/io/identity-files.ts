@@ -44,11 +44,11 @@ export async function isIdentityLocked(certificateDir: string): Promise<boolean>
 /** Returns the text of a file that must contain a certificate. Throws DamagedFileError if it does not. */
 async function readPem(path: string): Promise<string> {
   const text = await readStateText(path, REJOIN_REMEDY);
-  if (text === undefined) throw new DamagedFileError(path, 'it is missing', REJOIN_REMEDY);
+  if (text === undefined) throw new DamagedFileError(path, 'the file is missing', REJOIN_REMEDY);
   try {
     new X509Certificate(text);
   } catch (error) {
-    throw new DamagedFileError(path, 'it has no valid certificate', REJOIN_REMEDY, {
+    throw new DamagedFileError(path, 'the file has no valid certificate', REJOIN_REMEDY, {
       cause: error,
     });
   }

@@ -31,14 +31,14 @@ export function readImageTicket(
     const { nodeId, role, clusterId, notAfterMs } = parseCertificate(certificatePem);
     const isManager = role === 'manager' && clusterId === identity.holder.clusterId;
     if (!isManager || notAfterMs < nowMs || !isIssuedByAny(certificatePem, identity.rootsPem)) {
-      throw new Error('its certificate does not belong to a manager of this cluster');
+      throw new Error('the signing certificate does not belong to a manager of this cluster');
     }
     const key = new X509Certificate(certificatePem).publicKey;
     if (!verify('sha256', statement(claim), { key, dsaEncoding: 'der' }, signature)) {
-      throw new Error('its signature is invalid');
+      throw new Error('the ticket signature is invalid');
     }
     const granted = ImageClaim.decode(claim);
-    if (granted.untilMs < nowMs) throw new Error('it has expired');
+    if (granted.untilMs < nowMs) throw new Error('the ticket has expired');
     return { claim: granted, managerId: nodeId };
   } catch (error) {
     const why = `invalid image transfer ticket: ${messageOf(error)}`;

@@ -75,15 +75,16 @@ export function checkRoot(certificatePem: string, keyPem: string, nowMs: number)
   } catch (error) {
     throw refuse(messageOf(error), error);
   }
-  if (splitPem(certificatePem).length !== 1) throw refuse('it must be a single root certificate');
+  if (splitPem(certificatePem).length !== 1)
+    throw refuse('the PEM data must be a single root certificate');
   if (!certificate.ca || !certificate.verify(certificate.publicKey)) {
-    throw refuse('it is not a self-signed CA certificate');
+    throw refuse('the certificate is not a self-signed CA certificate');
   }
   const { asymmetricKeyType, asymmetricKeyDetails } = certificate.publicKey;
   if (asymmetricKeyType !== 'ec' || asymmetricKeyDetails?.namedCurve !== 'prime256v1') {
-    throw refuse('its key must be ECDSA on P-256');
+    throw refuse('the certificate key must be ECDSA on P-256');
   }
   if (Date.parse(certificate.validTo) < nowMs + MIN_ROOT_VALIDITY_MS) {
-    throw refuse('it expires in less than a year');
+    throw refuse('the certificate expires in less than a year');
   }
 }

@@ -114,12 +114,12 @@ const BROKEN: readonly [json: string, message: string][] = [
   ],
   [
     '{"registry-mirrors": ["mirror.example"]}',
-    'line 1: "registry-mirrors": "mirror.example" is not a valid mirror URL: expected one such as https://mirror.example',
+    'line 1: "registry-mirrors": "mirror.example" is not a valid mirror URL: expected a URL such as https://mirror.example',
   ],
   ['{"default-ulimits": {"nofile": 5}}', 'line 1: "default-ulimits": expected an object'],
   [
     '{"bip": "fd00::1/64"}',
-    'line 1: "bip": "fd00::1/64" is not an IPv4 subnet: expected one such as 192.168.1.0/24',
+    'line 1: "bip": "fd00::1/64" is not an IPv4 subnet: expected a subnet such as 192.168.1.0/24',
   ],
   [
     '{"bip": "10.1.0.1/24",\n"fixed-cidr": "10.2.0.0/25"}',

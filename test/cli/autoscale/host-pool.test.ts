@@ -46,7 +46,7 @@ test('hostPoolText() shows each host and the reason why no host is being provisi
       '2 hosts were abandoned because they did not join in time',
       '',
       'HOST     STATE   FOR        NODE  WHY',
-      'shoal-1  adding  5 minutes        insufficient capacity for tasks of web; the host program failed: quota exceeded',
+      'shoal-1  adding  5 minutes        insufficient capacity for tasks of web; the host provisioning program failed: quota exceeded',
       '',
     ].join('\n'),
   );

@@ -80,7 +80,9 @@ for (const [title, old, now, options, expected] of [
     { services: [web] },
     {},
     {},
-    ['service web wait: uses port 80/tcp in Docker: use --stop-old to stop it there first'],
+    [
+      'service web wait: uses port 80/tcp in Docker: use --stop-old to stop the Docker original first',
+    ],
   ],
   [
     '--stop-old frees the published port of a service',
@@ -152,7 +154,7 @@ for (const [title, old, now, options, expected] of [
     {},
     [
       'volume data wait: in use by service db: use --stop-old, or use --live and accept a possibly inconsistent copy',
-      'service db wait: its volume data cannot be copied yet',
+      'service db wait: the volume data cannot be copied yet',
     ],
   ],
   [
@@ -194,7 +196,7 @@ for (const [title, old, now, options, expected] of [
     {},
     [
       'volume data wait: in use by service db: use --stop-old, or use --live and accept a possibly inconsistent copy',
-      'service db wait: its volume data cannot be copied yet',
+      'service db wait: the volume data cannot be copied yet',
     ],
   ],
   [
@@ -233,7 +235,7 @@ for (const [title, old, now, options, expected] of [
     STOP,
     [
       'volume data wait: changed in Docker since it was copied: remove the Shoal containers that use the outdated copy',
-      'service db wait: its volume data cannot be copied yet',
+      'service db wait: the volume data cannot be copied yet',
     ],
   ],
   [
@@ -312,7 +314,7 @@ for (const [title, old, now, options, expected] of [
     {},
     [
       'network front no: the IPAM driver "other" is not supported',
-      'service api no: its network front cannot be migrated',
+      'service api no: the required network front cannot be migrated',
     ],
   ],
   [
@@ -338,7 +340,7 @@ for (const [title, old, now, options, expected] of [
     {},
     STOP,
     [
-      'volume data wait: in use by service db: stop its service on a Docker manager, or use --live and accept a possibly inconsistent copy',
+      'volume data wait: in use by service db: stop the service on a Docker manager, or use --live and accept a possibly inconsistent copy',
     ],
   ],
   [
@@ -450,7 +452,7 @@ test('macvlan services migrate together, after their config network and after th
   t.deepEqual(planned(old, {}, { only: ['a'] }), [
     'network range make',
     'network lan make: requires the configuration network range on every host: run this command on each host first',
-    'service a wait: uses addresses on network lan in Docker: use --stop-old to stop it there first',
+    'service a wait: uses addresses on network lan in Docker: use --stop-old to stop the Docker original first',
   ]);
   const { groups, networks } = plan({ ...OLD, ...old }, NEW, { ...OPTIONS, ...STOP });
   t.deepEqual(

@@ -56,7 +56,7 @@ test('only a node can fetch a secret value, and only for a task that should run 
   for (const who of [['n2'], ['n1', 'old'], ['n1', 'none'], ['n1', 't1', 'other']]) {
     await t.throwsAsync(ask(never, ...who), { code: 'permission-denied' });
   }
-  t.throws(() => secretData(store, 'mine'), { message: /serves only tasks/ });
+  t.throws(() => secretData(store, 'mine'), { message: /provides secrets only to tasks/ });
 });
 
 test('an invalid plugin response is a permanent error, and a missing plugin is retryable', async (t) => {

@@ -132,6 +132,6 @@ test('a service that no new host could run is reported with the reason, and no h
   t.deepEqual(demand, {
     hosts: 0,
     reason: '',
-    note: 'a new pool host could not run tasks of train: insufficient gpu (needs 1, 0 free)',
+    note: 'a newly provisioned host could not run tasks of train: insufficient gpu (needs 1, 0 free)',
   });
 });

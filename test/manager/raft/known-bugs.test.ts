@@ -73,7 +73,7 @@ test('a member refuses to start when its commit index is beyond its log', (t) =>
   const hardState = { term: 1, vote: undefined, commit: 4 };
   const confState = { ...EMPTY_CONF, voters: ['a', 'b'].map(raftId) };
   t.throws(() => new Member('a', { entries: logOf(1, 1, 1), hardState, confState }), {
-    message: /ends at 3 but 4 was committed/,
+    message: /ends at 3 but entry 4 was committed/,
   });
 });
 

@@ -181,7 +181,7 @@ test('all errors are reported together, and ignored keys are reported with their
   });
   t.deepEqual(notes.map(noteText), [
     'a.yaml:4: services.a.privileged has no effect in a cluster: list the required capabilities in cap_add',
-    'a.yaml:6: services.a.environment.PIN is the number 83: put "0123" in quotes to keep it',
+    'a.yaml:6: services.a.environment.PIN is the number 83: put "0123" in quotes to keep it as written',
     'a.yaml:7: services.a.ports[0] specifies a host address, which has no effect in a cluster: the port is open on all addresses of all hosts',
     'a.yaml:8: networks.n.driver is a single-host driver: an overlay network is created instead',
   ]);

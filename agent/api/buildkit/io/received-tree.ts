@@ -254,7 +254,7 @@ export class ReceivedTree {
     if (bavail >= blocks * MIN_FREE_SHARE) return;
     throw new ShoalError(
       'resource-exhausted',
-      `not enough free space for the build context: the disk of ${this.#root} is nearly full`,
+      `not enough free space for the build context: the disk that holds ${this.#root} is nearly full`,
     );
   }
 

@@ -70,7 +70,7 @@ export async function openPersistentSocket(
 /** Returns a server's file descriptor, for which Node has no public API. */
 function descriptorOf(server: Server): number {
   const { _handle: handle } = server as Server & { _handle?: { fd?: number } };
-  if (handle?.fd === undefined) throw new TypeError('the server has no file descriptor');
+  if (handle?.fd === undefined) throw new TypeError('the API server socket has no file descriptor');
   return handle.fd;
 }
 

@@ -306,7 +306,7 @@ export class EngineServer {
     signal: AbortSignal,
   ): ReturnType<Dispatch> {
     if (this.#isRefused(request) && request.url?.endsWith('/_ping') !== true) {
-      const message = `too many API connections (the limit is ${this.#maxConnections}): close some, or try again later`;
+      const message = `too many API connections (the limit is ${this.#maxConnections}): close unused connections, or try again later`;
       return { reply: json({ message }, 503) };
     }
     const connection = pacedConnection(request);

@@ -130,7 +130,7 @@ async function buildAndTag(deps: BuildDeps, job: Job, onEvent: OnEvent): Promise
     // Clean up in the background, so that the client does not wait.
     close().catch((error: unknown) => {
       deps.log.warn(
-        'failed to remove temporary build files, they will be removed at the next start',
+        'failed to remove temporary build files: shoald removes them when it next starts',
         { error: messageOf(error) },
       );
     });

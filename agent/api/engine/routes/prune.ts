@@ -180,7 +180,10 @@ async function unlessUsed(deps: Deps, id: string, remove: () => Promise<void>) {
       cause instanceof ShoalError &&
       (cause.code === 'failed-precondition' || cause.code === 'not-found');
     if (!isLeft) throw error;
-    deps.log.debug('skipped an object during prune', { id, error: cause.message });
+    deps.log.debug('prune skipped an object that is in use or already removed', {
+      id,
+      error: cause.message,
+    });
   }
 }
 

@@ -269,7 +269,8 @@ async function changeRollout(deps: Deps, call: Call): Promise<Reply> {
 /** Rebalances at most `?budget=N` tasks, and returns the ids of the tasks that move. */
 async function rebalance(deps: Deps, call: Call): Promise<Reply> {
   const budget = Number(call.query.get('budget') ?? Number.NaN);
-  if (!Number.isSafeInteger(budget)) throw new HttpError(400, 'budget: expected a number of tasks');
+  if (!Number.isSafeInteger(budget))
+    throw new HttpError(400, 'invalid budget: expected the maximum number of tasks to move');
   const { moves } = await actOn(deps, call, { serviceAction: 'rebalance', budget });
   return json({ Tasks: moves?.taskIds ?? [] });
 }

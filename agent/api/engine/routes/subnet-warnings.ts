@@ -42,7 +42,10 @@ export async function subnetWarnings(
       await sleep(deps.clock, POLL_MS, signal);
     }
   } catch (error) {
-    deps.log.debug('cannot compare subnets with routes', { id, error: messageOf(error) });
+    deps.log.debug('cannot check whether the subnets of a network overlap host routes', {
+      id,
+      error: messageOf(error),
+    });
   }
   return [];
 }

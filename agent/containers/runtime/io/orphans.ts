@@ -70,7 +70,8 @@ export async function waitViaShim(
   owner: TaskOwner,
   signal: AbortSignal,
 ): Promise<Readonly<{ exitCode: number; atMs: number }>> {
-  if (shim.kind !== 'socket') throw new ShoalError('unavailable', 'the shim address is unknown');
+  if (shim.kind !== 'socket')
+    throw new ShoalError('unavailable', 'the address of the containerd shim is unknown');
   return withShim(optionsOf(shim, owner), async (client) => {
     const { exitStatus, exitedAt } = await client.wait(id, '', signal);
     return { exitCode: exitStatus, atMs: toMs(exitedAt) };

@@ -143,7 +143,7 @@ function handleResponse({ resolve, fail }: Waiter, body: Uint8Array): void {
     if (code === 0) resolve(payload);
     else fail(containerdError({ code, details: message }));
   } catch (error) {
-    fail(unavailableError(`cannot decode the response: ${messageOf(error)}`));
+    fail(unavailableError(`cannot decode the ttrpc response: ${messageOf(error)}`));
   }
 }
 

@@ -39,7 +39,7 @@ if [ "$(stat -c %d "$6")" = "$(stat -c %d "$5")" ]; then
   [ -z "$(ls -A "$6")" ] || sync -f "$6"
   find "$6" -mindepth 1 -maxdepth 1 -exec mv -n -t "$5" {} +
 else
-  [ -x "$7" ] || { echo "copying to another file system requires the file tool: install gcc and libc6-dev, then run shoal setup" >&2; exit 1; }
+  [ -x "$7" ] || { echo "copying to another file system requires the shoal-files helper: install gcc and libc6-dev, then run shoal setup" >&2; exit 1; }
   "$7" export "$6" 0 | "$7" unpack "$5" / k -
   sync -f "$5"
 fi

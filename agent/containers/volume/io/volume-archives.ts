@@ -138,7 +138,7 @@ export class VolumeArchives {
     if (holding.length > 0) {
       throw restoreError(
         name,
-        `it is in use by ${holding.join(', ')}: remove these containers first`,
+        `the volume is in use by ${holding.join(', ')}: remove these containers first`,
       );
     }
     if (volume === undefined) return undefined;
@@ -146,7 +146,7 @@ export class VolumeArchives {
     if ((await readdir(volume.mountpoint)).length > 0) {
       throw restoreError(
         name,
-        'it is not empty: remove the volume first, or restore under another name',
+        'the volume is not empty: remove it first, or restore under another name',
       );
     }
     return volume;

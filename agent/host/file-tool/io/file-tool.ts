@@ -127,12 +127,15 @@ function waitForExit(child: ChildProcess, signal: AbortSignal): Promise<void> {
 
 function failure(code: number | null, stderr: string): ShoalError {
   const known = code === null ? undefined : CODES[code];
-  return new ShoalError(known ?? 'internal', stderr || `the file tool exited with code ${code}`);
+  return new ShoalError(
+    known ?? 'internal',
+    stderr || `the shoal-files helper exited with code ${code}`,
+  );
 }
 
 function toolMissingError(): ShoalError {
   return new ShoalError(
     'unimplemented',
-    'cannot access container files: the file tool is not built on this host: install gcc and libc6-dev, then run "shoal setup"',
+    'cannot access container files: the shoal-files helper is not built on this host: install gcc and libc6-dev, then run "shoal setup"',
   );
 }

@@ -152,7 +152,10 @@ export async function readBody(response: HttpResponse, maxBytes: number): Promis
   } catch (error) {
     // `bodyOf` has already converted all other errors, including the idle timeout, to ShoalError.
     if (!(error instanceof HttpLimitError)) throw error;
-    throw new ShoalError('invalid-argument', `${response.url}: more than ${maxBytes} bytes`);
+    throw new ShoalError(
+      'invalid-argument',
+      `${response.url}: the response is more than ${maxBytes} bytes`,
+    );
   }
 }
 

@@ -198,7 +198,7 @@ export class PeerServer {
     if (claim.nodeId === caller.nodeId && isManager(managerId)) return claim.digest;
     throw new ShoalError(
       'permission-denied',
-      'the image ticket was issued for another node, or was not issued by a manager',
+      'the image download ticket was issued for another node, or was not issued by a manager',
     );
   }
 
@@ -220,7 +220,10 @@ export class PeerServer {
     const { signatures, finder } = this.#deps;
     const isManagers = this.#isManager(caller);
     if (!isManagers && this.#grantedTo(caller, request) !== digest) {
-      throw new ShoalError('permission-denied', 'the image ticket was issued for another image');
+      throw new ShoalError(
+        'permission-denied',
+        'the image download ticket was issued for another image',
+      );
     }
     if (!/^sha256:[0-9a-f]{64}$/.test(digest)) throw new ShoalError('not-found', 'invalid digest');
     const own = await signatures(digest);
@@ -260,7 +263,7 @@ function ticketIn(text: string): ImageTicket {
   try {
     return ImageTicket.decode(Buffer.from(text, 'base64'));
   } catch (error) {
-    throw new ShoalError('permission-denied', 'malformed image ticket', { cause: error });
+    throw new ShoalError('permission-denied', 'malformed image download ticket', { cause: error });
   }
 }
 

@@ -25,15 +25,16 @@ export function classifyDamage(bytes: Uint8Array, at: number): Damage {
   const torn: Damage = { kind: 'torn', end };
   const head = readHead(bytes, at);
   if (head === undefined) {
-    if (validRecordAfter(bytes, at, end)) return corrupt('valid records follow it');
+    if (validRecordAfter(bytes, at, end))
+      return corrupt('valid records follow the unreadable record');
     if (end < at + HEADER_BYTES || lacksSector(bytes, at, at + HEADER_BYTES)) return torn;
-    return corrupt('its header is damaged');
+    return corrupt('the record header is damaged');
   }
   const expectedEnd = at + recordBytes(head.length);
-  if (expectedEnd > bytes.length) return corrupt('it extends beyond the end of the file');
-  if (end > expectedEnd) return corrupt('more data follows it');
+  if (expectedEnd > bytes.length) return corrupt('the record extends beyond the end of the file');
+  if (end > expectedEnd) return corrupt('more data follows the record');
   if (end < expectedEnd || lacksSector(bytes, at, expectedEnd)) return torn;
-  return corrupt('its checksum is wrong');
+  return corrupt('the record checksum is wrong');
 }
 
 function corrupt(why: string): Damage {

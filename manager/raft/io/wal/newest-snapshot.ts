@@ -18,7 +18,7 @@ export function newestSnapshot(
   files.pruneFinished(({ index }) => index <= (recorded?.index ?? 0));
   if (recorded === undefined) {
     if (compacted.index === 0) return undefined;
-    throw refuse('the log begins after a snapshot, but none is recorded');
+    throw refuse('the log begins after a snapshot, but no snapshot is recorded');
   }
   let why: unknown;
   for (const name of files.list()) {

@@ -66,7 +66,7 @@ export class SegmentWriter {
   write(type: RecordType, index: number, term: number, plain: Uint8Array): void {
     const cipher = this.#cipher;
     if (cipher === undefined)
-      throw new RangeError('cannot append to a segment from a previous run');
+      throw new RangeError('cannot append to a Raft log segment that an earlier process wrote');
     const at = this.#at;
     const total = sealedRecordBytes(plain.length);
     const bytes = memoryFor(total);

@@ -130,7 +130,7 @@ for (const [path, text, expected] of [
     '{"Name":"a","Addr":"https://a.example:9","TLSConfig":{"CAFile":"/ca.pem"}}',
     { kind: 'tcp', host: 'a.example', port: 9, tls: { ...TLS, caFile: '/ca.pem' } },
   ],
-  ['a.json', '[]', /a\.json: it is not a JSON object$/],
+  ['a.json', '[]', /a\.json: the content is not a JSON object$/],
   ['a.json', '{"Addr":7}', /"" is not a valid address/],
   ['a.spec', 'unix://host/x', /"unix:\/\/host\/x" is not a valid address: use unix:\/\/\/PATH/],
   ['a.spec', 'file:///etc/passwd', /is not a valid address/],

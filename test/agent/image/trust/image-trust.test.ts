@@ -43,7 +43,7 @@ test('the signature of an image without a registry is stored on this host', asyn
   t.is(parts.pushed.size, 0);
   await t.notThrowsAsync(trust.verify(candidate, [other.publicPem, ci.publicPem], signal));
   await t.throwsAsync(trust.verify(candidate, [other.publicPem], signal), {
-    message: /is not signed by a trusted key: all of its signatures are from other keys/,
+    message: /is not signed by a trusted key: all signatures of the image are from other keys/,
   });
   t.deepEqual(await trust.list(candidate, signal), {
     repository: 'registry.example/web',
@@ -58,7 +58,7 @@ test('a signature from another node is accepted and stored locally', async (t) =
   const among = (...signatures: (typeof good)[]) => ({ signatures: async () => signatures });
   const candidate = { image: made, name: NAME };
   await t.throwsAsync(trust.admit({ ...candidate, neighbours: among(wrong) }, signal), {
-    message: /all of its signatures are from other keys$/,
+    message: /all signatures of the image are from other keys$/,
   });
   await t.notThrowsAsync(trust.admit({ ...candidate, neighbours: among(wrong, good) }, signal));
   t.deepEqual(await trust.localSignatures(made.targetDigest), [good]);

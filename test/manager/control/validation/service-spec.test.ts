@@ -307,7 +307,7 @@ const refused: [ServiceSpec, string, ErrorCode?][] = [
   ],
   [
     withTask({ resources: { reservations: { pids: 1 } } }),
-    'TaskSpec: resources.reservations.pids: pids can only be limited',
+    'TaskSpec: resources.reservations.pids: PIDs can be limited, but not reserved',
   ],
   [
     withTask({ resources: { reservations: { generic: [{ kind: 'gpu' }] } } }),

@@ -100,7 +100,11 @@ const broken: [rule: RegExp, Partial<Ready>, unstable?: readonly Entry[]][] = [
     [entry(5, 2), entry(6, 2)],
   ],
   [/out of order/, { entries: [entry(5, 3)], mustSync: true }, [entry(5, 3)]],
-  [/entries end at/, { entries: [entry(5, 2)], mustSync: true }, [entry(5, 2), entry(6, 2)]],
+  [
+    /entries of a Ready end at/,
+    { entries: [entry(5, 2)], mustSync: true },
+    [entry(5, 2), entry(6, 2)],
+  ],
   [/before it is committed/, { committedEntries: [entry(2, 1), entry(3, 2)] }],
   [/out of order/, { committedEntries: [entry(1, 1)] }],
   [

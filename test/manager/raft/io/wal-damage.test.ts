@@ -107,7 +107,7 @@ test('a torn record that is followed by other records is rejected', (t) => {
     content.fill(0, from + 40, to);
     content.set(content.slice(from, from + 20), to);
   });
-  t.regex(refusal(copy), /more data follows it/);
+  t.regex(refusal(copy), /more data follows the record/);
 });
 
 test('records that are swapped or come from another log are rejected', (t) => {

@@ -42,7 +42,7 @@ test("cron labels define a job's schedule, and omitted labels have defaults", (t
 });
 
 const WRONG: readonly [Record<string, string>, RegExp][] = [
-  [{ suspend: 'true' }, /^cron\.schedule is missing: specify one/],
+  [{ suspend: 'true' }, /^cron\.schedule is missing: specify a schedule/],
   [{ schedule: '* * * *' }, /^cron\.schedule "\* \* \* \*" is not valid: use five fields/],
   [{ schedule: '@reboot' }, /^cron\.schedule "@reboot" is not valid/],
   [{ schedule: 'constructor' }, /^cron\.schedule "constructor" is not valid/],

@@ -101,7 +101,9 @@ class LogStream {
     const answer = await remote(url.href, { method: 'POST', headers, body });
     const { __type, rejectedLogEventsInfo: rejected } = answer.fields;
     if (rejected)
-      log.warn(REJECTED, { error: 'the timestamps are too far in the past or in the future' });
+      log.warn(REJECTED, {
+        error: 'the log event timestamps are too far in the past or in the future',
+      });
     const type = textOf(__type).replace(/^.*#/, '');
     if (answer.status === 200 || type === EXISTS) return undefined;
     if (answer.status === 403 || /Token|Signature|Client|Denied/.test(type))

@@ -55,7 +55,8 @@ async function findToken(host: CloudHost): Promise<Lease<string>> {
       ? tokenFromFile(host, path)
       : instanceMetadata(host, 'instance/service-accounts/default/token'));
     const value = textOf(fields.access_token);
-    if (value === '') throw new ShoalError('unavailable', 'the response contains no access token');
+    if (value === '')
+      throw new ShoalError('unavailable', 'the OAuth response contains no access token');
     return { value, validMs: (Number(fields.expires_in) || HOUR_S) * 1_000 };
   } catch (cause) {
     const what = path

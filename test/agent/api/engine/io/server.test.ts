@@ -120,7 +120,7 @@ test('requests beyond the connection limit are rejected, except /_ping', async (
   for (const socket of sockets) socket.write(head('GET', '/hang'));
   const refused = await get(socketPath, '/v1.41/info');
   t.is(refused.status, 503);
-  t.regex(refused.body, /too many API connections \(the limit is 2\): close some/);
+  t.regex(refused.body, /too many API connections \(the limit is 2\): close unused connections/);
   t.deepEqual(await get(socketPath, '/_ping'), { status: 200, body: 'fine' });
   for (const socket of sockets) socket.destroy();
   // The connection slots are freed once the daemon notices the disconnects.
