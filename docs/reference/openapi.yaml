@@ -141,7 +141,7 @@ paths:
               - previous
         - name: registryAuthFrom
           in: query
-          description: As in Docker's service update.
+          description: Has the same meaning as in Docker's service update.
           required: false
           schema:
             type: string
@@ -192,7 +192,7 @@ paths:
             format: int64
         - name: action
           in: query
-          description: '`promote` continues after a canary.'
+          description: '`promote` accepts a canary and updates the remaining tasks.'
           required: true
           schema:
             type: string
@@ -406,7 +406,7 @@ paths:
                   additionalProperties:
                     type: string
                 Unset:
-                  description: Settings to remove, with the keys below them. `*` removes all settings.
+                  description: Settings to remove. A prefix such as `up` also removes the keys that start with it. `*` removes all settings.
                   type: array
                   items:
                     type: string
@@ -595,7 +595,7 @@ paths:
                         type: integer
                         format: int64
                       Requests:
-                        description: All requests up to this number have been handled.
+                        description: Number of requests for an immediate backup that have been handled.
                         type: integer
                         format: int64
                         minimum: 0
@@ -1126,7 +1126,7 @@ paths:
             type: string
       responses:
         '201':
-          description: The secret is returned only this once.
+          description: The secret, which cannot be retrieved again.
           content:
             application/json:
               schema:
@@ -1262,7 +1262,7 @@ paths:
               additionalProperties: false
       responses:
         '201':
-          description: The secret is returned only this once.
+          description: The secret, which cannot be retrieved again.
           content:
             application/json:
               schema:
@@ -1985,9 +1985,9 @@ paths:
             type: string
       responses:
         '101':
-          description: The stream follows, if the client requested an upgrade.
+          description: The client requested an upgrade, and the connection is now a raw stream.
         '200':
-          description: The stream follows.
+          description: The connection is now a raw stream.
           content:
             application/vnd.docker.raw-stream: {}
         default:
@@ -2927,7 +2927,7 @@ components:
                     type: number
                 additionalProperties: false
               Requests:
-                description: Requests per second, counted as writes by the client.
+                description: Requests per second. Each write by a client counts as one request.
                 type: object
                 properties:
                   PerReplica:
@@ -2990,7 +2990,7 @@ components:
                     description: The amount that one replica handles.
                     type: number
                   Activation:
-                    description: The service counts as active while the value is above this threshold.
+                    description: A service with zero replicas starts one when the value exceeds this threshold.
                     type: number
                 additionalProperties: false
               RedisStream:
@@ -3044,7 +3044,7 @@ components:
                     description: The amount that one replica handles.
                     type: number
                   Activation:
-                    description: The service counts as active while the value is above this threshold.
+                    description: A service with zero replicas starts one when the value exceeds this threshold.
                     type: number
                 additionalProperties: false
               Nats:
@@ -3087,7 +3087,7 @@ components:
                     description: The amount that one replica handles.
                     type: number
                   Activation:
-                    description: The service counts as active while the value is above this threshold.
+                    description: A service with zero replicas starts one when the value exceeds this threshold.
                     type: number
                 additionalProperties: false
               Prometheus:
@@ -3127,7 +3127,7 @@ components:
                     description: The amount that one replica handles.
                     type: number
                   Activation:
-                    description: The service counts as active while the value is above this threshold.
+                    description: A service with zero replicas starts one when the value exceeds this threshold.
                     type: number
                 additionalProperties: false
               HTTP:
@@ -3167,7 +3167,7 @@ components:
                     description: The amount that one replica handles.
                     type: number
                   Activation:
-                    description: The service counts as active while the value is above this threshold.
+                    description: A service with zero replicas starts one when the value exceeds this threshold.
                     type: number
                 additionalProperties: false
             additionalProperties: false
@@ -3379,7 +3379,7 @@ components:
           type: integer
           format: int64
         Held:
-          description: Whether the decision was not applied.
+          description: True if the decision was recorded but not applied.
           type: boolean
         Replay:
           description: Present only with `replay`.
@@ -3652,7 +3652,7 @@ components:
       type: object
       properties:
         Autoscale:
-          description: Takes precedence over the `autoscale.*` labels. An update without this field keeps it, and null removes it.
+          description: Takes precedence over the `autoscale.*` labels. An update that omits this field keeps the current settings, and null removes them.
           anyOf:
             - $ref: '#/components/schemas/AutoscaleSpec'
             - type: 'null'

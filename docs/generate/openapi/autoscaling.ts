@@ -30,10 +30,10 @@ const SPEC = fromCodec(autoscaleSpec, {
   Average: 'Target mean per task.',
   Network: 'Bytes per second, sent plus received.',
   Pids: 'Number of processes and threads.',
-  Requests: 'Requests per second, counted as writes by the client.',
+  Requests: 'Requests per second. Each write by a client counts as one request.',
   Connections: 'New connections per second.',
   PerReplica: 'The amount that one replica handles.',
-  Activation: 'The service counts as active while the value is above this threshold.',
+  Activation: 'A service with zero replicas starts one when the value exceeds this threshold.',
   RedisList: 'Length of a Redis list.',
   RedisStream: 'Backlog of a Redis stream.',
   Address: 'Comma-separated `host:port` or `rediss://host:port`. The host can be a service name.',
@@ -116,7 +116,7 @@ export const AUTOSCALING: Section = {
       Proposed: integer('The largest count that a metric proposed.'),
       Stabilized: integer('The count after stabilization.'),
       Limited: integer('The count after the rate policies.'),
-      Held: boolean('Whether the decision was not applied.'),
+      Held: boolean('True if the decision was recorded but not applied.'),
       'Replay?': object(
         {
           'Again?': ref('ScaleRecord', 'The result of the replay.'),
@@ -165,7 +165,8 @@ export const AUTOSCALING: Section = {
         schema: fromCodec(changeRequest, {
           Autoscale: nullable(ref('AutoscaleSpec'), 'Replaces all settings. Null removes them.'),
           Set: 'Settings to change, as labels without the prefix `autoscale.`, such as `{"max": "20"}`.',
-          Unset: 'Settings to remove, with the keys below them. `*` removes all settings.',
+          Unset:
+            'Settings to remove. A prefix such as `up` also removes the keys that start with it. `*` removes all settings.',
         }),
       },
       responses: returns(

@@ -34,7 +34,7 @@ const SCHEDULE = fromCodec(scheduleJson, {
 
 const STATUS = fromCodec(statusJson, {
   DoneUntilMs: 'All scheduled times up to this Unix time in milliseconds have been handled.',
-  Requests: 'All requests up to this number have been handled.',
+  Requests: 'Number of requests for an immediate backup that have been handled.',
   MadeAtMs: 'Unix time of the last successful backup, in milliseconds.',
   Name: 'Name of the last successful backup.',
   Bytes: 'Size of the last successful backup.',

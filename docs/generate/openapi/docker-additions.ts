@@ -67,7 +67,7 @@ export const DOCKER_ADDITIONS: Section = {
     ServiceSpec: openObject({
       'Autoscale?': nullable(
         ref('AutoscaleSpec'),
-        'Takes precedence over the `autoscale.*` labels. An update without this field keeps it, and null removes it.',
+        'Takes precedence over the `autoscale.*` labels. An update that omits this field keeps the current settings, and null removes them.',
       ),
       'Cron?': nullable(
         ref('Cron'),

@@ -53,8 +53,10 @@ export const HOST: Section = {
       description:
         "The port does not have to be published. The connection becomes a raw stream, as in Docker's attach. A manager also reaches tasks on other nodes.",
       responses: {
-        101: { description: 'The stream follows, if the client requested an upgrade.' },
-        200: { description: 'The stream follows.', type: RAW_STREAM },
+        101: {
+          description: 'The client requested an upgrade, and the connection is now a raw stream.',
+        },
+        200: { description: 'The connection is now a raw stream.', type: RAW_STREAM },
       },
     },
     'GET /exec/{id}/ws': {

@@ -82,7 +82,7 @@ export const SERVICES: Section = {
       query: {
         version: VERSION,
         'rollback?': oneOf(['none', 'previous'], '`previous` previews a rollback.'),
-        'registryAuthFrom?': string("As in Docker's service update."),
+        'registryAuthFrom?': string("Has the same meaning as in Docker's service update."),
       },
       headers: REGISTRY_AUTH,
       body: { schema: ref('ServiceSpec') },
@@ -94,7 +94,10 @@ export const SERVICES: Section = {
       ...CHANGES,
       query: {
         version: VERSION,
-        action: oneOf(['pause', 'resume', 'promote'], '`promote` continues after a canary.'),
+        action: oneOf(
+          ['pause', 'resume', 'promote'],
+          '`promote` accepts a canary and updates the remaining tasks.',
+        ),
       },
       responses: DONE,
     },

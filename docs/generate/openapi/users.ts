@@ -39,7 +39,11 @@ const USER = object({
   CreatedAt: nullable(time()),
 });
 
-const CREDENTIAL = returns('The secret is returned only this once.', ref('NewCredential'), 201);
+const CREDENTIAL = returns(
+  'The secret, which cannot be retrieved again.',
+  ref('NewCredential'),
+  201,
+);
 
 export const USERS: Section = {
   name: 'Users',
