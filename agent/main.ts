@@ -48,7 +48,7 @@ async function run(context: DaemonContext): Promise<void> {
   await prepareStateDirectory(paths.stateDir, log);
 
   const runtime = await containers.startRuntime();
-  const keptSocket = await api.keepSocket();
+  const persistentSocket = await api.keepSocket();
   containers.monitorDisk();
   image.releaseAbandonedLeases();
   containers.followRuntime();
@@ -66,7 +66,7 @@ async function run(context: DaemonContext): Promise<void> {
   builder.start();
   containers.removeInterruptedRestores();
 
-  await api.serve({ node, runtime, keptSocket });
+  await api.serve({ node, runtime, keptSocket: persistentSocket });
   trimWhenIdle(builder.isBuilding);
   const hosts = flags.tcpHosts.map(tcpHostUrl).join(', ') || undefined;
   log.info('shoald is up', { socket: paths.apiSocket, hosts, version: SHOAL_VERSION });

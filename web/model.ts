@@ -162,8 +162,8 @@ function unavailableReason(tasks: readonly Task[]): string {
     return isWanted && state === 'pending' && reason !== '';
   });
   const counts = [...Map.groupBy(waiting, ({ reason }) => reason)];
-  const [most] = counts.sort(([, a], [, b]) => b.length - a.length);
-  if (most !== undefined) return `${most[1].length} pending: ${most[0]}`;
+  const [mostCommon] = counts.sort(([, a], [, b]) => b.length - a.length);
+  if (mostCommon !== undefined) return `${mostCommon[1].length} pending: ${mostCommon[0]}`;
   const failures = tasks.filter(({ state, reason }) => FAILED.has(state) && reason !== '');
   const last = failures.reduce<Task | undefined>(
     (latest, task) => (latest === undefined || task.at > latest.at ? task : latest),
@@ -224,10 +224,10 @@ export function imageName(image: string): string {
 /** Sorts tasks. Tasks that should be running come first, by service and slot. The others follow, newest first. */
 export function sortedTasks(tasks: readonly Task[], names: ReadonlyMap<string, string>): Task[] {
   const name = ({ serviceId }: Task) => names.get(serviceId) ?? serviceId;
-  const byPlace = (a: Task, b: Task) => collator.compare(name(a), name(b)) || a.slot - b.slot;
+  const byNameAndSlot = (a: Task, b: Task) => collator.compare(name(a), name(b)) || a.slot - b.slot;
   const byAge = (a: Task, b: Task) => (a.at < b.at ? 1 : a.at > b.at ? -1 : 0);
   return [
-    ...tasks.filter(({ isWanted }) => isWanted).sort(byPlace),
+    ...tasks.filter(({ isWanted }) => isWanted).sort(byNameAndSlot),
     ...tasks.filter(({ isWanted }) => !isWanted).sort(byAge),
   ];
 }

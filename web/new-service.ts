@@ -34,7 +34,7 @@ const parts = (text: string, by: RegExp) =>
     .map((part) => part.trim())
     .filter((part) => part !== '');
 
-const given = (value: string) => (value.trim() === '' ? undefined : value.trim());
+const nonEmpty = (value: string) => (value.trim() === '' ? undefined : value.trim());
 
 /**
  * Converts the form to a Compose file, so that the Compose loader also validates the form's input. `$` is escaped to
@@ -46,14 +46,14 @@ export function fileOfForm(form: ServiceForm): object {
   return {
     services: {
       [form.name.trim()]: {
-        image: given(form.image),
-        command: given(plain(form.command)),
+        image: nonEmpty(form.image),
+        command: nonEmpty(plain(form.command)),
         ports: parts(form.ports, /[\s,]+/),
         environment: parts(form.environment, /\n/).map(plain),
         ...(form.network !== '' && { networks: [form.network] }),
         deploy: {
-          ...(form.isGlobal ? { mode: 'global' } : { replicas: given(form.replicas) }),
-          resources: { limits: { memory: given(form.memory), cpus: given(form.cpus) } },
+          ...(form.isGlobal ? { mode: 'global' } : { replicas: nonEmpty(form.replicas) }),
+          resources: { limits: { memory: nonEmpty(form.memory), cpus: nonEmpty(form.cpus) } },
           ...(constraints.length > 0 && { placement: { constraints } }),
         },
       },

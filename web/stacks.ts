@@ -19,14 +19,14 @@ export function stacksOf({ services }: Cluster): readonly StackRow[] {
   const rows = [...groups].map(([name, members]): StackRow => {
     const level =
       LEVELS_BY_SEVERITY.find((each) => members.some((member) => member.level === each)) ?? 'off';
-    const troubled = members.find((member) => member.level === 'bad');
+    const failing = members.find((member) => member.level === 'bad');
     return {
       name,
       services: members,
       running: members.reduce((sum, { running }) => sum + running, 0),
       wanted: members.reduce((sum, { wanted }) => sum + wanted, 0),
       level,
-      reason: troubled === undefined ? '' : `${troubled.name}: ${troubled.reason}`,
+      reason: failing === undefined ? '' : `${failing.name}: ${failing.reason}`,
     };
   });
   const order = (row: StackRow) => (row.level === 'bad' ? 0 : 1);

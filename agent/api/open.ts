@@ -60,7 +60,7 @@ import { taskRoutes } from './relay/task-routes.ts';
 import { volumeRoutes, volumeRoutesOfNodes } from './relay/volume-routes.ts';
 
 export const TASK_SERVER = token<TaskServer>('TaskServer');
-const KEPT_CONTEXTS = token<ContextCache>('KeptContexts');
+const CONTEXT_CACHE = token<ContextCache>('KeptContexts');
 
 /** The dependencies of the API subsystem that the cluster subsystem provides. */
 export type NodePorts = Readonly<{
@@ -85,7 +85,7 @@ export function openApi(context: DaemonContext) {
   const { flags, paths, lifetime, log } = context;
   provide(TASK_SERVER, () => new TaskServer(log.with({ part: 'relay' })));
   provide(
-    KEPT_CONTEXTS,
+    CONTEXT_CACHE,
     () => new ContextCache(paths.keptContexts, clock, paths.keptContextsMarker),
   );
   return {
@@ -116,7 +116,7 @@ export function openApi(context: DaemonContext) {
       }),
 
     pruneCachedContexts(): void {
-      lifetime.background(resolve(KEPT_CONTEXTS).sweep(), 'cannot prune cached build contexts');
+      lifetime.background(resolve(CONTEXT_CACHE).sweep(), 'cannot prune cached build contexts');
     },
 
     serve: (options: ServeOptions) => serve(context, options),
@@ -194,7 +194,7 @@ async function engineDeps(
 ): Promise<EngineDeps> {
   const runtime = resolve(RUNTIME);
   const contexts = resolve(CONTEXTS);
-  const keptContexts = resolve(KEPT_CONTEXTS);
+  const contextCache = resolve(CONTEXT_CACHE);
   const networks = resolve(HOST_NETWORKS);
   const { address, namespace } = resolve(CONTAINERD);
   const namedRoutes = async () => ({ ...(await hostRoutes()), hostname: flags.hostname });
@@ -220,7 +220,7 @@ async function engineDeps(
   };
   return {
     membership: node.membership,
-    builder: withCachedContexts(resolve(BUILDER), keptContexts),
+    builder: withCachedContexts(resolve(BUILDER), contextCache),
     access,
     people: (caller) => authenticator.by(caller),
     images: resolve(IMAGES),
@@ -252,7 +252,7 @@ async function engineDeps(
     examine: (signal) => examineHost(doctor, signal),
     sessionInputs: openSessionInputs({
       contexts,
-      folders: keptContexts,
+      folders: contextCache,
       runDir: paths.buildRun,
       clock,
       log,

@@ -181,11 +181,11 @@ export function planRemoval(
     };
   }
   if (container !== undefined && (container.isRunning || !force)) {
-    const [why, how] = container.isRunning
+    const [why, state] = container.isRunning
       ? ['cannot be forced', 'running']
       : ['must be forced', 'stopped'];
     throw conflict(
-      `unable to delete ${short} (${why}) - image is being used by ${how} container ${container.id.slice(0, 12)}`,
+      `unable to delete ${short} (${why}) - image is being used by ${state} container ${container.id.slice(0, 12)}`,
     );
   }
   const named = own.filter(({ name }) => !isDangling(name)).map(({ name }) => parseReference(name));

@@ -35,7 +35,7 @@ export function helperFor(
   const names = host === 'docker.io' ? [host, HUB_URL, 'index.docker.io'] : [host];
   for (const name of names) if (Object.hasOwn(helpers, name)) return helpers[name];
   const patterns = Object.keys(helpers)
-    .filter((key) => key.includes('*') && isLike(key, host))
+    .filter((key) => key.includes('*') && matchesPattern(key, host))
     .sort((a, b) => b.length - a.length);
   return helpers[patterns[0] ?? ''];
 }
@@ -67,6 +67,6 @@ export function credentialsFrom(helper: CredentialHelper, output: string): Regis
     : { username, password: secret, identityToken: '' };
 }
 
-function isLike(pattern: string, host: string): boolean {
+function matchesPattern(pattern: string, host: string): boolean {
   return linearRegExp(`^${pattern.split('*').map(quoteRegExp).join('.*')}$`).test(host);
 }

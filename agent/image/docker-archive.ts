@@ -14,7 +14,7 @@ export function parseDockerList(bytes: Uint8Array): readonly DockerItem[] {
   if (!Array.isArray(items)) throw invalid('manifest.json is not a list');
   return items.map((item: unknown, at) => {
     const { Config: config, RepoTags: names, Layers: layers } = record(item);
-    if (typeof config !== 'string' || !isTexts(names ?? []) || !isTexts(layers ?? [])) {
+    if (typeof config !== 'string' || !isStringArray(names ?? []) || !isStringArray(layers ?? [])) {
       throw invalid(
         `manifest.json, image ${at + 1}: expected {"Config": "...", "RepoTags": ["..."], "Layers": ["..."]}`,
       );
@@ -59,13 +59,13 @@ export function legacyConfig(steps: readonly LegacyStep[], diffIds: readonly str
     rootfs: { type: 'layers', diff_ids: diffIds },
     history: steps.map(({ raw }) => {
       const command = record(raw.container_config).Cmd;
-      const created_by = isTexts(command) ? command.join(' ') : '';
+      const created_by = isStringArray(command) ? command.join(' ') : '';
       return { created: raw.created, created_by, comment: raw.comment };
     }),
   };
 }
 
-function isTexts(value: unknown): value is readonly string[] {
+function isStringArray(value: unknown): value is readonly string[] {
   return Array.isArray(value) && value.every((each) => typeof each === 'string');
 }
 

@@ -57,15 +57,15 @@ export class ImageNames {
     const { named, contents } = await this.read();
     const before = named.find((each) => each.name === name);
     const others = named.filter((each) => each.name !== name && each.imageId === before?.imageId);
-    const displaced = before && contents.get(before.targetDigest);
+    const replaced = before && contents.get(before.targetDigest);
     if (
-      displaced !== undefined &&
-      displaced.target.digest !== target.digest &&
+      replaced !== undefined &&
+      replaced.target.digest !== target.digest &&
       others.length === 0 &&
       // Compare the image ids too, because the same image can have a different manifest after a push.
-      displaced.id !== (await this.#store.describe(target))?.id
+      replaced.id !== (await this.#store.describe(target))?.id
     ) {
-      await this.#store.setName(danglingName(displaced.target.digest), displaced.target, {});
+      await this.#store.setName(danglingName(replaced.target.digest), replaced.target, {});
     }
     await this.#store.setName(name, target, labels, lease);
     this.changed();

@@ -44,14 +44,14 @@ export function parseManifest(bytes: Uint8Array): Manifest | Index {
 }
 
 /**
- * Returns the media type of a manifest or index. `output` is the Content-Type of the response. The document's own
+ * Returns the media type of a manifest or index. `contentType` is the Content-Type of the response. The document's own
  * `mediaType` field takes precedence, because some registries send a wrong header. Throws if the document is invalid.
  */
-export function mediaTypeOf(bytes: Uint8Array, output = ''): string {
+export function mediaTypeOf(bytes: Uint8Array, contentType = ''): string {
   const fallback = isIndexDocument(parseManifest(bytes)) ? OCI_INDEX : OCI_MANIFEST;
   const { mediaType } = record(parseJson(bytes, 'manifest'));
   if (typeof mediaType === 'string') return mediaType;
-  const [type = ''] = output.split(';');
+  const [type = ''] = contentType.split(';');
   return type.startsWith('application/vnd.') ? type.trim() : fallback;
 }
 
@@ -134,7 +134,7 @@ export function parseConfig(bytes: Uint8Array): ConfigDocument {
   const raw = record(parseJson(bytes, 'image configuration'));
   const config = record(raw.config);
   return {
-    diffIds: texts(record(raw.rootfs).diff_ids),
+    diffIds: stringArray(record(raw.rootfs).diff_ids),
     parent: text(raw.parent),
     image: {
       architecture: text(raw.architecture),
@@ -151,9 +151,9 @@ export function parseConfig(bytes: Uint8Array): ConfigDocument {
           comment: text(step.comment),
         })),
       config: {
-        env: texts(config.Env),
-        entrypoint: texts(config.Entrypoint),
-        cmd: texts(config.Cmd),
+        env: stringArray(config.Env),
+        entrypoint: stringArray(config.Entrypoint),
+        cmd: stringArray(config.Cmd),
         workingDir: text(config.WorkingDir),
         user: text(config.User),
         exposedPorts: Object.keys(record(config.ExposedPorts)),
@@ -163,8 +163,8 @@ export function parseConfig(bytes: Uint8Array): ConfigDocument {
         ),
         stopSignal: text(config.StopSignal),
         healthcheck: parseHealthcheck(record(config.Healthcheck)),
-        ...(texts(config.Shell).length > 0 && { shell: texts(config.Shell) }),
-        ...(texts(config.OnBuild).length > 0 && { onBuild: texts(config.OnBuild) }),
+        ...(stringArray(config.Shell).length > 0 && { shell: stringArray(config.Shell) }),
+        ...(stringArray(config.OnBuild).length > 0 && { onBuild: stringArray(config.OnBuild) }),
         ...(config.ArgsEscaped === true && { argsEscaped: true }),
       },
     },
@@ -172,7 +172,7 @@ export function parseConfig(bytes: Uint8Array): ConfigDocument {
 }
 
 function parseHealthcheck(raw: Readonly<Record<string, unknown>>): ImageConfig['healthcheck'] {
-  const test = texts(raw.Test);
+  const test = stringArray(raw.Test);
   if (test.length === 0) return undefined;
   return {
     test: [...test],
@@ -193,7 +193,7 @@ function list(value: unknown): readonly unknown[] {
   return Array.isArray(value) ? value : [];
 }
 
-function texts(value: unknown): readonly string[] {
+function stringArray(value: unknown): readonly string[] {
   return list(value).filter((each) => typeof each === 'string');
 }
 

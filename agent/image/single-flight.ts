@@ -30,8 +30,8 @@ export class SingleFlight<T> {
   }
 
   #begin(key: string, work: (signal: AbortSignal) => Promise<T>) {
-    const giveUp = new AbortController();
-    const running = { result: work(giveUp.signal), wanted: 0, giveUp };
+    const controller = new AbortController();
+    const running = { result: work(controller.signal), wanted: 0, giveUp: controller };
     this.#running.set(key, running);
     running.result
       .catch(() => undefined)

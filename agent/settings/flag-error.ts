@@ -10,8 +10,8 @@ export function flagErrorText(error: unknown, known: readonly string[]): string 
     /'((?:-\w, )?-{1,2}([^' ]*)[^']*)'/.exec(error.message) ?? [];
   switch (error.code) {
     case 'ERR_PARSE_ARGS_UNKNOWN_OPTION': {
-      const meant = nearest(name, known);
-      return `unknown flag ${given}${meant === undefined ? '' : `: did you mean --${meant}?`}`;
+      const suggestion = nearest(name, known);
+      return `unknown flag ${given}${suggestion === undefined ? '' : `: did you mean --${suggestion}?`}`;
     }
     case 'ERR_PARSE_ARGS_INVALID_OPTION_VALUE':
       return error.message.includes('does not take')

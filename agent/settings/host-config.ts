@@ -69,9 +69,9 @@ type Reader = (value: unknown, ignore: (part: string) => void) => Partial<HostSe
 /** Keys that have the same meaning for Docker and Shoal. */
 const COMMON: Readonly<Record<string, Reader>> = {
   'insecure-registries': (value) => ({
-    insecureRegistries: texts(value).map((entry) => entry.replace(/^https?:\/\/|\/$/g, '')),
+    insecureRegistries: stringArray(value).map((entry) => entry.replace(/^https?:\/\/|\/$/g, '')),
   }),
-  'registry-mirrors': (value) => ({ registryMirrors: texts(value).map(mirror) }),
+  'registry-mirrors': (value) => ({ registryMirrors: stringArray(value).map(mirror) }),
   'credential-helpers': (value) => ({ credentialHelpers: mapOf(value, credentialHelper) }),
   proxies: (value, ignore) => {
     const names = { 'http-proxy': 'http', 'https-proxy': 'https', 'no-proxy': 'except' } as const;
@@ -105,11 +105,13 @@ const COMMON: Readonly<Record<string, Reader>> = {
     };
   },
   'image-policy': (value) => ({ imagePolicy: imagePolicy(object(value)) }),
-  labels: (value) => ({ labels: texts(value).map(label) }),
-  'node-generic-resources': (value) => ({ genericResources: parseGenericResources(texts(value)) }),
-  dns: (value) => ({ taskDefaults: { nameservers: texts(value) } }),
-  'dns-opts': (value) => ({ taskDefaults: { dnsOptions: texts(value) } }),
-  'dns-search': (value) => ({ taskDefaults: { dnsSearch: texts(value) } }),
+  labels: (value) => ({ labels: stringArray(value).map(label) }),
+  'node-generic-resources': (value) => ({
+    genericResources: parseGenericResources(stringArray(value)),
+  }),
+  dns: (value) => ({ taskDefaults: { nameservers: stringArray(value) } }),
+  'dns-opts': (value) => ({ taskDefaults: { dnsOptions: stringArray(value) } }),
+  'dns-search': (value) => ({ taskDefaults: { dnsSearch: stringArray(value) } }),
   'host-gateway-ip': (value) => ({ hostGateway: address(text(value)) }),
   'default-ulimits': (value) => ({
     taskDefaults: {
@@ -170,7 +172,7 @@ const SHOAL_ONLY: Readonly<Record<string, Reader>> = {
   'data-root': (value) => ({ stateDir: absolutePath(value) }),
   'exec-root': (value) => ({ runDir: absolutePath(value) }),
   hosts: (value, ignore) => {
-    const hosts = texts(value);
+    const hosts = stringArray(value);
     const socket = hosts.find((host) => host.startsWith('unix://'));
     const tcpHosts = hosts.filter((host) => !/^(unix|fd):/.test(host));
     for (const host of hosts) if (host !== socket && !tcpHosts.includes(host)) ignore(host);
@@ -319,7 +321,7 @@ function bridgeOption(name: string, value: unknown): Partial<HostSettings> {
  */
 function imagePolicy(value: Readonly<Record<string, unknown>>): ImagePolicy {
   const { 'signed-by': signedBy, for: patterns, command, ...rest } = value;
-  const { 'vulnerability-db': db, 'least-severity': least, ...others } = rest;
+  const { 'vulnerability-db': db, 'least-severity': minSeverity, ...others } = rest;
   const [unknown] = Object.keys(others);
   if (unknown !== undefined) {
     throw new Error(
@@ -331,16 +333,16 @@ function imagePolicy(value: Readonly<Record<string, unknown>>): ImagePolicy {
       'expected at least one of "signed-by" (public key files), "vulnerability-db" and "command"',
     );
   }
-  const severity = least === undefined ? 'unknown' : severityNamed(text(least));
-  if (severity === undefined || (least !== undefined && db === undefined)) {
+  const severity = minSeverity === undefined ? 'unknown' : severityNamed(text(minSeverity));
+  if (severity === undefined || (minSeverity !== undefined && db === undefined)) {
     throw new Error(
       '"least-severity" must be low, medium, high or critical, and requires "vulnerability-db"',
     );
   }
   const policy = {
     signedBy: signedBy === undefined ? [] : list(signedBy).map(absolutePath),
-    for: patterns === undefined ? [] : texts(list(patterns)),
-    command: command === undefined ? [] : texts(list(command)),
+    for: patterns === undefined ? [] : stringArray(list(patterns)),
+    command: command === undefined ? [] : stringArray(list(command)),
     ...(db !== undefined && { scan: { db: absolutePath(db), least: severity } }),
   };
   const wrong = policy.for.find((pattern) => !isImagePattern(pattern));
@@ -396,7 +398,7 @@ function text(value: unknown): string {
   throw new Error('expected a string');
 }
 
-function texts(value: unknown): string[] {
+function stringArray(value: unknown): string[] {
   if (Array.isArray(value) && value.every((each) => typeof each === 'string')) return value;
   throw new Error('expected a list of strings: ["...", "..."]');
 }
@@ -467,7 +469,7 @@ function mirror(value: string): string {
 function credentialHelper(value: unknown): CredentialHelper {
   if (typeof value === 'string' && value !== '') return { kind: 'helper', name: value };
   if (isObject(value)) {
-    const command = texts(value.command);
+    const command = stringArray(value.command);
     if (command.length > 0) return { kind: 'command', username: text(value.username), command };
   }
   throw new Error(

@@ -32,10 +32,10 @@ export function yamlHostConfig(
       flagLines[key] = lineOf(key);
     } else if (KNOWN_KEYS.includes(key)) others[key] = value;
     else {
-      const near = nearest(key, [...names, ...KNOWN_KEYS]);
+      const suggestion = nearest(key, [...names, ...KNOWN_KEYS]);
       throw fail(
         key,
-        `unknown key "${key}"${near === undefined ? '' : `: did you mean "${near}"?`}`,
+        `unknown key "${key}"${suggestion === undefined ? '' : `: did you mean "${suggestion}"?`}`,
       );
     }
   }

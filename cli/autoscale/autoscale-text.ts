@@ -102,22 +102,23 @@ export function topText(states: readonly AutoscalingJson[]): string {
 
 /** Returns a note if the decision was not applied, because the count was set manually or the mode is `recommend`. */
 function notAppliedNote({
-  SetByHand: isByHand,
+  SetByHand: isManual,
   Effective: effective,
   Last: last,
 }: AutoscalingJson): string {
-  if (isByHand) return ' (set manually)';
-  const isTold = effective?.mode === 'recommend' && last !== undefined && last.To !== last.From;
-  return isTold ? ` (recommends ${last.To})` : '';
+  if (isManual) return ' (set manually)';
+  const hasRecommendation =
+    effective?.mode === 'recommend' && last !== undefined && last.To !== last.From;
+  return hasRecommendation ? ` (recommends ${last.To})` : '';
 }
 
 // Helpers that format parts of the output above.
 
 function headline(state: AutoscalingJson): string {
   const { min = '?', max = '?', mode = 'active' } = state.Effective ?? {};
-  const byHand = state.SetByHand ? ', set manually' : '';
+  const manualNote = state.SetByHand ? ', set manually' : '';
   const only = mode === 'recommend' ? ', recommendations only' : '';
-  return `${state.ServiceName}: ${countOf(state)} (${state.ReadyTasks} ready), between ${min} and ${max}${only}${byHand}`;
+  return `${state.ServiceName}: ${countOf(state)} (${state.ReadyTasks} ready), between ${min} and ${max}${only}${manualNote}`;
 }
 
 function countOf({ Replicas: count }: AutoscalingJson): string {
@@ -167,10 +168,10 @@ function historyText(records: readonly ScaleRecordJson[]): string {
   return table(['TIME', 'COUNT', 'REASON', 'WHY'], rows);
 }
 
-function rulesText(effective: Effective, way: 'up' | 'down'): string {
-  if (effective[`${way}.select`] === 'disabled') return 'never';
-  const policies = (effective[`${way}.policies`] ?? '').replaceAll(',', ' or ');
-  return `at most ${policies}, stabilized over ${effective[`${way}.stabilize`] ?? '0s'}`;
+function rulesText(effective: Effective, direction: 'up' | 'down'): string {
+  if (effective[`${direction}.select`] === 'disabled') return 'never';
+  const policies = (effective[`${direction}.policies`] ?? '').replaceAll(',', ' or ');
+  return `at most ${policies}, stabilized over ${effective[`${direction}.stabilize`] ?? '0s'}`;
 }
 
 /** Returns the reading with the highest ratio of load to target, which determines the replica count. */

@@ -69,7 +69,10 @@ export async function composeAutoscale(file: string): Promise<Output> {
   if (Object.keys(labels).length === 0)
     throw new Error(`${file}: no service has an x-autoscale key`);
   const services = Object.fromEntries(
-    Object.entries(labels).map(([name, said]) => [name, { deploy: { labels: said } }]),
+    Object.entries(labels).map(([name, serviceLabels]) => [
+      name,
+      { deploy: { labels: serviceLabels } },
+    ]),
   );
   return { json: { services }, text: await yamlText({ services }) };
 }

@@ -7,10 +7,10 @@ export type Passphrase = Readonly<{ value: string; legacyVariants: readonly stri
 
 /** Returns the passphrase for a string that was typed or read from the environment. */
 export function passphraseOf(given: string): Passphrase {
-  const value = firstLine(given.replace(/^\uFEFF/, ''));
+  const passphrase = firstLine(given.replace(/^\uFEFF/, ''));
   return {
-    value,
-    legacyVariants: others(value, [given, ...encodedVariants(value).map(legacyDecoding)]),
+    value: passphrase,
+    legacyVariants: others(passphrase, [given, ...encodedVariants(passphrase).map(legacyDecoding)]),
   };
 }
 
@@ -22,8 +22,8 @@ export function passphraseOfFile(text: string, bytes: Uint8Array): Passphrase {
 
 const firstLine = (text: string) => text.split(/\r?\n|\r/, 1)[0] ?? '';
 
-const others = (value: string, readings: readonly string[]) =>
-  [...new Set(readings)].filter((reading) => reading !== value && reading !== '');
+const others = (passphrase: string, readings: readonly string[]) =>
+  [...new Set(readings)].filter((reading) => reading !== passphrase && reading !== '');
 
 function legacyDecoding(bytes: Uint8Array): string {
   return new TextDecoder('utf-8', { ignoreBOM: true }).decode(bytes).split('\n', 1)[0] ?? '';
@@ -33,9 +33,9 @@ function legacyDecoding(bytes: Uint8Array): string {
  * Encodes the passphrase with all common encodings and line endings. The file that was used to encrypt a backup may be
  * lost, and the user may type the passphrase instead.
  */
-function encodedVariants(value: string): Uint8Array[] {
+function encodedVariants(passphrase: string): Uint8Array[] {
   return ['\r\n', '', '\n'].flatMap((end) => {
-    const line = value + end;
+    const line = passphrase + end;
     return [
       new TextEncoder().encode(line),
       new TextEncoder().encode(`\uFEFF${line}`),

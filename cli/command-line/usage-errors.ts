@@ -43,8 +43,8 @@ function hintFor(
   entries: readonly Entry[],
 ): string {
   if (name === 'stale') return ` for "${path}": only list commands accept --stale`;
-  const meant = nearest(name, known);
-  if (meant !== undefined) return `: did you mean --${meant}?`;
+  const suggestion = nearest(name, known);
+  if (suggestion !== undefined) return `: did you mean --${suggestion}?`;
   const owners = entries.flatMap((entry) =>
     ('commands' in entry ? entry.commands : [entry])
       .filter(({ flags = {} }) => Object.hasOwn(flags, name))
@@ -64,11 +64,11 @@ export function unknownCommand(
   const typed = [noun, verb].filter((word) => word !== undefined).join(' ');
   const [given = '', known] =
     group !== undefined && 'commands' in group ? [verb, group.commands] : [noun, entries];
-  const meant = nearest(
+  const suggestion = nearest(
     given,
     known.map(({ name }) => name),
   );
   const path = group === undefined ? '' : `${noun} `;
-  const hint = meant === undefined ? '' : `: did you mean "shoal ${path}${meant}"?`;
+  const hint = suggestion === undefined ? '' : `: did you mean "shoal ${path}${suggestion}"?`;
   return new UsageError(`unknown command "${typed}"${hint}`);
 }

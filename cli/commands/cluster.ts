@@ -130,13 +130,13 @@ const policy = command({
 });
 
 function policyText(policy: Policy): string {
-  const { Keys, Repositories, VulnerabilityDb: db = '', LeastSeverity: least = '' } = policy;
+  const { Keys, Repositories, VulnerabilityDb: db = '', LeastSeverity: minSeverity = '' } = policy;
   if (Keys.length === 0 && db === '') return 'no image policy is set: all images are allowed\n';
-  const which = Repositories.length === 0 ? 'all images' : Repositories.join(', ');
-  const above = least === '' ? '' : ` of severity ${least} or above`;
-  const scan = db === '' ? '' : `${which}: must have no vulnerabilities${above} listed in ${db}\n`;
+  const scope = Repositories.length === 0 ? 'all images' : Repositories.join(', ');
+  const above = minSeverity === '' ? '' : ` of severity ${minSeverity} or above`;
+  const scan = db === '' ? '' : `${scope}: must have no vulnerabilities${above} listed in ${db}\n`;
   if (Keys.length === 0) return scan;
-  return `${scan}${which}: must be signed by one of these keys\n${Keys.join('\n')}\n`;
+  return `${scan}${scope}: must be signed by one of these keys\n${Keys.join('\n')}\n`;
 }
 
 const HOST_FLAGS = {

@@ -93,17 +93,17 @@ const scan = command({
     const name = oneArgument(rest, 'an image');
     const { findingRows, scanned, severityNamed } = await import('../../shared/scan/scan.ts');
     const { osvRecords } = await import('../../shared/scan/io/osv-file.ts');
-    const least = severityNamed(flags.severity ?? 'unknown');
+    const minSeverity = severityNamed(flags.severity ?? 'unknown');
     if (flags.db === undefined)
       throw new UsageError(
         '--db is required: specify a vulnerability database, for example a zip file from osv.dev',
       );
-    if (least === undefined)
+    if (minSeverity === undefined)
       throw new UsageError(
         `invalid --severity "${flags.severity}": expected low, medium, high or critical`,
       );
     const sbom = await engine.get<SbomJson>(sbomPath(name));
-    const { findings, notes } = await scanned(sbom, osvRecords(flags.db), least);
+    const { findings, notes } = await scanned(sbom, osvRecords(flags.db), minSeverity);
     for (const note of notes) warn(note);
     if (findings.length > 0) process.exitCode = 1;
     printList(flags, findings, findingRows(findings));
@@ -136,8 +136,8 @@ const generateKey = command({
   async run({ flags }) {
     const prefix = flags.output ?? 'cosign';
     const { newSigningKey } = await keys();
-    const words = await keyPassphrase(flags['passphrase-file'], true);
-    const { privatePem, publicPem } = newSigningKey(words);
+    const passphrase = await keyPassphrase(flags['passphrase-file'], true);
+    const { privatePem, publicPem } = newSigningKey(passphrase);
     await createFile(`${prefix}.key`, privatePem, 0o600);
     await createFile(`${prefix}.pub`, publicPem, 0o644);
     printLine(
@@ -160,8 +160,8 @@ const sign = command({
     if (flags.key === undefined)
       throw new UsageError('--key is required: specify the private key, for example cosign.key');
     const { text } = await inputFile(flags.key);
-    const words = () => keyPassphrase(flags['passphrase-file'], false);
-    printLine(await (await signatures()).signImage(engine, name, text, words));
+    const passphrase = () => keyPassphrase(flags['passphrase-file'], false);
+    printLine(await (await signatures()).signImage(engine, name, text, passphrase));
   },
 });
 

@@ -65,7 +65,7 @@ export const migrate = command({
       volumesCopied: flags['volumes-copied'] === true,
     });
     printOutput(flags, { json: plan, text: planText(plan) });
-    const isAnything = itemsOf(plan).some(({ job }) => job !== undefined);
-    if (isAnything && (await agreed('Start the migration?'))) await migration.run(plan);
+    const hasJobs = itemsOf(plan).some(({ job }) => job !== undefined);
+    if (hasJobs && (await agreed('Start the migration?'))) await migration.run(plan);
   },
 });

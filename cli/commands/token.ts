@@ -35,20 +35,20 @@ const create = command({
     const name = oneArgument(rest, 'a name');
     if (flags.user === undefined)
       throw new UsageError('--user is required: specify the user who owns the token');
-    const lifeMs = flags.expires === undefined ? 0 : parseDuration(flags.expires);
-    if (lifeMs === undefined || (flags.expires !== undefined && lifeMs < 1)) {
+    const lifetimeMs = flags.expires === undefined ? 0 : parseDuration(flags.expires);
+    if (lifetimeMs === undefined || (flags.expires !== undefined && lifetimeMs < 1)) {
       throw new UsageError(
         `invalid --expires "${flags.expires}": expected a duration, for example 720h`,
       );
     }
-    const made = await engine.post<{ Secret: string }>('/tokens/create', {
+    const created = await engine.post<{ Secret: string }>('/tokens/create', {
       User: flags.user,
       Name: name,
       Role: flags.role ?? '',
       ...scopeBody(flags),
-      LifeMs: Math.ceil(lifeMs),
+      LifeMs: Math.ceil(lifetimeMs),
     });
-    printLine(made.Secret);
+    printLine(created.Secret);
   },
 });
 

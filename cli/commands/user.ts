@@ -46,15 +46,15 @@ const add = command({
   async run({ engine, flags, rest }) {
     const name = oneArgument(rest, 'a name');
     const file = flags['password-file'];
-    const made = await engine.post<User>('/users/create', {
+    const created = await engine.post<User>('/users/create', {
       Name: name,
       Role: flags.role ?? 'viewer',
       ...scopeBody(flags),
       Hosts: flags['use-hosts'] ?? false,
       ...(file !== undefined && { Password: await readToken(file) }),
     });
-    printLine(made.Name);
-    if (made.IsFirst === true) {
+    printLine(created.Name);
+    if (created.IsFirst === true) {
       warn('access control is now enabled: the name in a client certificate must match a user');
     }
   },
@@ -136,11 +136,11 @@ const link = command({
   takes: 'NAME',
   examples: ['shoal user link ann'],
   async run({ engine, rest }) {
-    const made = await engine.post<{ Secret: string; ExpiresAt: string }>(
+    const created = await engine.post<{ Secret: string; ExpiresAt: string }>(
       `${path(oneArgument(rest, 'a name'))}/link`,
     );
-    printLine(made.Secret);
-    warn(`this secret can be used once, until ${timeText(made.ExpiresAt)}`);
+    printLine(created.Secret);
+    warn(`this secret can be used once, until ${timeText(created.ExpiresAt)}`);
   },
 });
 

@@ -8,8 +8,9 @@ const DOCKER_HUB = 'https://index.docker.io/v1/';
  * requests.
  */
 export function imageOfCall(path: string, body: unknown): string | undefined {
-  const asked = /^\/distribution\/(.+)\/json$/.exec(path)?.[1];
-  if (asked !== undefined || !/^\/services\/(create$|[^/]+\/update\?)/.test(path)) return asked;
+  const requested = /^\/distribution\/(.+)\/json$/.exec(path)?.[1];
+  if (requested !== undefined || !/^\/services\/(create$|[^/]+\/update\?)/.test(path))
+    return requested;
   const at = (value: unknown, key: string) => (isTree(value) ? value[key] : undefined);
   const image = at(at(at(body, 'TaskTemplate'), 'ContainerSpec'), 'Image');
   return typeof image === 'string' ? image : undefined;

@@ -62,8 +62,11 @@ export function convertNetwork(
     return { body: { ...common, ConfigFrom }, problems, notes };
   }
   const isBridge = Driver === 'bridge';
-  const asked = (IPAM?.Config ?? []).filter(({ Subnet = '' }) => !isAllocatedSubnet(Subnet, pools));
-  const Config = isBridge && sharesHost ? [] : Driver === 'overlay' ? asked : (IPAM?.Config ?? []);
+  const requested = (IPAM?.Config ?? []).filter(
+    ({ Subnet = '' }) => !isAllocatedSubnet(Subnet, pools),
+  );
+  const Config =
+    isBridge && sharesHost ? [] : Driver === 'overlay' ? requested : (IPAM?.Config ?? []);
   const left = isBridge && sharesHost ? [ALLOCATED, BRIDGE_NAME] : [ALLOCATED];
   const options = Object.entries(network.Options ?? {}).filter(([key]) => !left.includes(key));
   for (const [option, value] of options) {

@@ -27,16 +27,16 @@ export function groupsOf<T extends Sharing>(all: readonly T[]): T[][] {
 function inOrder<T extends Sharing>(members: readonly T[]): T[] {
   const byName = new Map(members.map((one) => [one.name, one]));
   const placed = new Set<T>();
-  const place = (one: T) => {
+  const visit = (one: T) => {
     if (placed.has(one)) return;
     placed.add(one);
     for (const name of one.shares) {
       const other = byName.get(name);
-      if (other !== undefined) place(other);
+      if (other !== undefined) visit(other);
     }
     ordered.push(one);
   };
   const ordered: T[] = [];
-  for (const one of members) place(one);
+  for (const one of members) visit(one);
   return ordered;
 }

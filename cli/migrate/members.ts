@@ -71,33 +71,34 @@ const ALL_PORTS = 'all ports of its host';
 
 export function serviceMember(
   old: ServiceJson,
-  world: DockerSnapshot,
+  snapshot: DockerSnapshot,
   now: ShoalSnapshot,
   options: Options,
 ): ServiceMember {
   const { Spec } = old;
   const spec = restarted(Spec);
-  const hosts = previousStateOf(Spec)?.hosts ?? world.hostsOf.get(old.ID) ?? [];
+  const hosts = previousStateOf(Spec)?.hosts ?? snapshot.hostsOf.get(old.ID) ?? [];
   const volumes = localVolumes(
     spec,
-    world.volumes.map(({ Name }) => Name),
+    snapshot.volumes.map(({ Name }) => Name),
   );
   const digest = options.digest(canonical(spec));
   const names = {
-    networks: world.networkNames,
-    nodes: new Map(world.nodes.map(({ ID, Description }) => [ID, Description.Hostname])),
+    networks: snapshot.networkNames,
+    nodes: new Map(snapshot.nodes.map(({ ID, Description }) => [ID, Description.Hostname])),
     here: new Set(now.nodes.map(({ Description }) => Description.Hostname)),
   };
-  const homes = volumes.length > 0 && world.nodes.length > 1 ? hosts : undefined;
-  const converted = convertService(Spec, names, digest, homes);
+  const volumeHosts = volumes.length > 0 && snapshot.nodes.length > 1 ? hosts : undefined;
+  const converted = convertService(Spec, names, digest, volumeHosts);
   const networks = (converted.body.TaskTemplate.Networks ?? []).map(({ Target }) => Target);
   const ports = (spec.EndpointSpec?.Ports ?? [])
     .filter(({ PublishedPort }) => PublishedPort)
     .map(({ PublishedPort, Protocol = 'tcp' }) => `port ${PublishedPort}/${Protocol}`);
   const { ReplicatedJob, GlobalJob } = spec.Mode ?? {};
-  const changesLogDriver = !spec.TaskTemplate.LogDriver?.Name && world.logDriver !== now.logDriver;
-  const logNote = `will use Shoal's default log driver ${now.logDriver} instead of Docker's default ${world.logDriver}`;
-  const isAsked = options.only.includes(Spec.Name);
+  const changesLogDriver =
+    !spec.TaskTemplate.LogDriver?.Name && snapshot.logDriver !== now.logDriver;
+  const logNote = `will use Shoal's default log driver ${now.logDriver} instead of Docker's default ${snapshot.logDriver}`;
+  const isRequested = options.only.includes(Spec.Name);
   return {
     kind: 'service',
     name: serviceKey(Spec.Name),
@@ -110,7 +111,7 @@ export function serviceMember(
     ports: networks.includes('host') ? [ALL_PORTS] : ports,
     notes: [...converted.notes, ...(changesLogDriver ? [logNote] : [])],
     problems:
-      (ReplicatedJob ?? GlobalJob) && !isAsked
+      (ReplicatedJob ?? GlobalJob) && !isRequested
         ? [`migrating a job runs it again: to migrate it anyway, use --service ${Spec.Name}`]
         : converted.problems,
     old,

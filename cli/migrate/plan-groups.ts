@@ -70,11 +70,11 @@ export function planGroups(
 function deferralReasons(
   member: Member,
   waiting: ReadonlySet<string>,
-  beside: boolean,
+  sharesHost: boolean,
   context: MemberContext,
 ) {
   const { options } = context;
-  const ports = beside && member.runs && !options.stopOld ? member.ports : [];
+  const ports = sharesHost && member.runs && !options.stopOld ? member.ports : [];
   return [
     ...(ports.length > 0
       ? [`uses ${ports.join(', ')} in Docker: use --stop-old to stop the Docker original first`]
@@ -115,9 +115,9 @@ function planService(
   }
   const reasons = deferralReasons(member, waiting, sharesAnyHost, context);
   if (reasons.length > 0) return { ...item, verdict: 'wait', notes: reasons };
-  const elsewhere = member.volumes.length > 0 ? hosts.filter((one) => one !== old.hostname) : [];
-  if (elsewhere.length > 0 && !options.volumesCopied) {
-    const next = `run this command on ${elsewhere.join(', ')} to copy its volumes, then on this host with --volumes-copied`;
+  const otherHosts = member.volumes.length > 0 ? hosts.filter((one) => one !== old.hostname) : [];
+  if (otherHosts.length > 0 && !options.volumesCopied) {
+    const next = `run this command on ${otherHosts.join(', ')} to copy its volumes, then on this host with --volumes-copied`;
     if (stops === undefined && member.runs) {
       return { ...item, verdict: 'wait', notes: [`use --stop-old; then ${next}`] };
     }

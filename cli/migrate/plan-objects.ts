@@ -16,13 +16,13 @@ export function planNode(node: NodeJson, { nodes }: ShoalSnapshot): Item<NodeJob
   const name = node.Description.Hostname;
   const item = { kind: 'node', name } as const;
   const here = nodes.find(({ Description }) => Description.Hostname === name);
-  const words = [
+  const unmet = [
     ...labels.map(([key, value]) => `label ${key}=${value}`),
     ...(Availability === 'active' ? [] : [`availability ${Availability}`]),
   ];
   if (here === undefined) {
     const notes = [
-      `${words.join(', ')}: no Shoal node has this hostname; run this command again after the node joins`,
+      `${unmet.join(', ')}: no Shoal node has this hostname; run this command again after the node joins`,
     ];
     return { ...item, verdict: 'wait', notes };
   }
@@ -33,7 +33,7 @@ export function planNode(node: NodeJson, { nodes }: ShoalSnapshot): Item<NodeJob
     return { ...item, verdict: 'there', notes: [] };
   }
   const job = { id: here.ID, labels: { ...own, ...Labels }, availability };
-  return { ...item, verdict: 'make', notes: [words.join(', ')], job };
+  return { ...item, verdict: 'make', notes: [unmet.join(', ')], job };
 }
 
 export function planImage(image: ImageJson, { images }: ShoalSnapshot): Item<ImageJob> {

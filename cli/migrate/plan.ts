@@ -155,14 +155,16 @@ function filesOf(member: Member, kind: 'config' | 'secret'): string[] {
 }
 
 function sharesNodes(old: DockerSnapshot, now: ShoalSnapshot): boolean {
-  const places = (world: Pick<DockerSnapshot, 'nodes'>) =>
-    world.nodes.flatMap(({ Description, Status, ManagerStatus }) => [
+  const addressesOf = (snapshot: Pick<DockerSnapshot, 'nodes'>) =>
+    snapshot.nodes.flatMap(({ Description, Status, ManagerStatus }) => [
       Description.Hostname,
       Status.Addr ?? '',
       (ManagerStatus?.Addr ?? '').replace(/:\d+$/, ''),
     ]);
-  const ours = new Set(places(now));
-  return places(old).some((place) => !['', '0.0.0.0'].includes(place) && ours.has(place));
+  const ours = new Set(addressesOf(now));
+  return addressesOf(old).some(
+    (address) => !['', '0.0.0.0'].includes(address) && ours.has(address),
+  );
 }
 
 function notesOf(

@@ -65,9 +65,9 @@ export function plansOutput(plans: readonly PlanJson[]): Output {
 
 function planText({ ServiceName, Tasks, Displaced = [], MoreTasks, Kept, Note }: PlanJson): string {
   const count = Tasks.length + MoreTasks;
-  const kept = Kept === 0 ? '' : `, ${Kept} ${Kept === 1 ? 'is unchanged' : 'are unchanged'}`;
+  const unchanged = Kept === 0 ? '' : `, ${Kept} ${Kept === 1 ? 'is unchanged' : 'are unchanged'}`;
   const lines = [
-    `${ServiceName}: ${count} ${count === 1 ? 'task changes' : 'tasks change'}${kept}`,
+    `${ServiceName}: ${count} ${count === 1 ? 'task changes' : 'tasks change'}${unchanged}`,
   ];
   if (Tasks.length > 0) {
     const rows = Tasks.map(({ Name, From = '-', To, Reason }) => [

@@ -35,7 +35,7 @@ export function serviceState(service: ServiceJson, tasks: readonly TaskJson[]): 
   const job = completions(service);
   const desired = ServiceStatus?.DesiredTasks ?? 0;
   const wanted = Spec.Mode.Replicated?.Replicas ?? desired;
-  const isAllThere = running >= Math.min(wanted, desired) && (desired > 0 || wanted === 0);
+  const hasAllTasks = running >= Math.min(wanted, desired) && (desired > 0 || wanted === 0);
   const hasEnded = states.length > 0 && states.every((state) => ENDED.includes(state));
   const isDone = job
     ? job.total > 0 && job.done >= job.total
@@ -44,7 +44,7 @@ export function serviceState(service: ServiceJson, tasks: readonly TaskJson[]): 
   const isStopped = STOPPED.includes(UpdateStatus?.State ?? '');
   const isReady = job
     ? isDone || hasSchedule
-    : (isAllThere && !isBusy(UpdateStatus?.State)) || isDone;
+    : (hasAllTasks && !isBusy(UpdateStatus?.State)) || isDone;
   return {
     name: Spec.Name,
     text: job ? `${job.done}/${job.total} completed` : `${running}/${wanted} tasks running`,

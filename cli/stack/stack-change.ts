@@ -235,23 +235,23 @@ async function withWantedImages(
     after.services.map(async (spec) => {
       const image = imageOf(spec);
       const now = live.get(spec.Name);
-      const isNamedSo =
+      const hasSameImage =
         now !== undefined &&
         [imageOf(now), withoutDigest(imageOf(now))].some((name) => isSameImageName(name, image));
-      if (resolve === 'never' || (resolve === 'changed' && isNamedSo)) {
-        return isNamedSo ? withImage(spec, imageOf(now)) : spec;
+      if (resolve === 'never' || (resolve === 'changed' && hasSameImage)) {
+        return hasSameImage ? withImage(spec, imageOf(now)) : spec;
       }
       const warn = (error: unknown) => {
         // If the service does not already use this image name, the daemon returns its own warning.
-        if (!isNamedSo) return;
+        if (!hasSameImage) return;
         warnings.push(
           `image ${image} could not be accessed on its registry: ${messageOf(error)}. The service keeps its current image, which may be outdated.`,
         );
       };
-      const asked = images.get(image) ?? findImage(engine, image, warn);
-      images.set(image, asked);
-      const found = await asked;
-      if (isNamedSo && (found === undefined || isSameImageName(found.name, imageOf(now)))) {
+      const lookup = images.get(image) ?? findImage(engine, image, warn);
+      images.set(image, lookup);
+      const found = await lookup;
+      if (hasSameImage && (found === undefined || isSameImageName(found.name, imageOf(now)))) {
         return withImage(spec, imageOf(now));
       }
       return found === undefined ? spec : withFoundImage(spec, found);
@@ -269,12 +269,15 @@ function jobRerunSteps(
   live: readonly ServiceSpecJson[],
 ): readonly Step[] {
   const done = new Set(steps.map(({ name }) => name));
-  const there = new Set(live.map(({ Name }) => Name));
+  const existing = new Set(live.map(({ Name }) => Name));
   return after.services
     .filter(({ Name, Mode, Labels }) => {
       const isJob = Mode?.ReplicatedJob !== undefined || Mode?.GlobalJob !== undefined;
       return (
-        isJob && there.has(Name) && !done.has(Name) && Labels?.[CRON_SCHEDULE_LABEL] === undefined
+        isJob &&
+        existing.has(Name) &&
+        !done.has(Name) &&
+        Labels?.[CRON_SCHEDULE_LABEL] === undefined
       );
     })
     .map(({ Name }) => ({ kind: 'update', name: Name, replaces: true, change: (spec) => spec }));
@@ -294,7 +297,7 @@ async function fileChange(
   specs: readonly ServiceSpecJson[],
   reading: Project['reading'],
   variables: Project['variables'],
-  mayWrite: boolean,
+  canWrite: boolean,
 ): Promise<FileChange> {
   const steps: Step[] = [];
   const names = new Map<string, string>();
@@ -310,20 +313,22 @@ async function fileChange(
       const version = await fileVersion(wanted, objects);
       const first = objects.find(({ Spec }) => Spec.Name === file.name);
       const isUsed = ({ Spec }: FileJson) => used.has(`${kind} ${Spec.Name}`);
-      const isOpen = !mayWrite && version.found.length === 0 && version.isUnknown;
-      const kept = isOpen ? first : await matchingVersion(engine, kind, version, file.name, isUsed);
+      const isOpen = !canWrite && version.found.length === 0 && version.isUnknown;
+      const existing = isOpen
+        ? first
+        : await matchingVersion(engine, kind, version, file.name, isUsed);
       if (isOpen) {
         notes.push(
           `${kind} ${file.name}: cannot determine before deployment whether its content changes`,
         );
       }
-      const name = kept?.Spec.Name ?? (first ? `${file.name}.${version.version}` : file.name);
+      const name = existing?.Spec.Name ?? (first ? `${file.name}.${version.version}` : file.name);
       names.set(`${kind} ${file.name}`, name);
-      if (kept === undefined)
+      if (existing === undefined)
         steps.push({ kind: `create-${kind}`, name, file: version.body(name) });
       // Remove only versions that the stack created. A manually created object could be the user's only copy of the
       // data.
-      const earlier = obsoleteVersions(version, file.name, kept?.ID).filter(
+      const earlier = obsoleteVersions(version, file.name, existing?.ID).filter(
         ({ Spec }) => Spec.Labels?.[STACK_LABEL] === file.labels[STACK_LABEL],
       );
       outdated.push({ kind, objects: earlier });

@@ -29,22 +29,22 @@ export const isDirectory = ({ mode }: PathStat) => Math.floor(mode / DIRECTORY_B
 export const isContent = (path: string) => /(^|\/)\.\/?$/.test(path);
 
 /**
- * Returns the destination directory in the container and the name that the copied file or directory gets in it. `there`
+ * Returns the destination directory in the container and the name that the copied file or directory gets in it. `existing`
  * describes the existing destination, if any. An empty name means that only the directory's contents are copied. Throws
  * in the same cases as `docker cp`.
  */
 export function resolveDestination(
   path: string,
-  there: PathStat | undefined,
+  existing: PathStat | undefined,
   source: Readonly<{ name: string; isDirectory: boolean; isContent: boolean }>,
 ): Readonly<{ directory: string; name: string }> {
-  if (there !== undefined && isDirectory(there)) {
+  if (existing !== undefined && isDirectory(existing)) {
     return { directory: path, name: source.isContent ? '' : source.name };
   }
-  if (there !== undefined && source.isDirectory) {
+  if (existing !== undefined && source.isDirectory) {
     throw new Error(`cannot copy a directory to ${path}: the destination is a file`);
   }
-  if (there === undefined && !source.isDirectory && path.endsWith('/')) {
+  if (existing === undefined && !source.isDirectory && path.endsWith('/')) {
     throw new Error(`cannot copy to ${path}: no such directory`);
   }
   const plain = path.replace(/\/+$/, '');

@@ -31,22 +31,22 @@ export function chooseTask(
   const hostOf = ({ NodeID }: TaskJson) =>
     nodes.find(({ ID }) => ID === NodeID)?.Description.Hostname ?? NodeID ?? '';
   const slotOf = (each: TaskJson) => (each.Slot ? String(each.Slot) : hostOf(each));
-  const isMeant = (each: TaskJson) =>
+  const matches = (each: TaskJson) =>
     (task === '' || each.ID === task) &&
     (slot === '' || slotOf(each) === slot || (!each.Slot && each.NodeID === slot));
   const rank = ({ Status }: TaskJson) => (Status.State === 'running' ? 0 : 1);
-  const meant = tasks.filter(isMeant).sort(
+  const matching = tasks.filter(matches).sort(
     (a, b) =>
       rank(a) - rank(b) ||
       // Choose deterministically among running tasks, so that consecutive commands reach the same container.
       (rank(a) === 0 ? slotOf(a).localeCompare(slotOf(b), 'en', { numeric: true }) : 0) ||
       Date.parse(b.Status.Timestamp) - Date.parse(a.Status.Timestamp),
   );
-  const withContainer = meant.find(({ Status }) => Status.ContainerStatus?.ContainerID);
+  const withContainer = matching.find(({ Status }) => Status.ContainerStatus?.ContainerID);
   const id = withContainer?.Status.ContainerStatus?.ContainerID;
   if (withContainer !== undefined && id) return { id, name: `${service}.${slotOf(withContainer)}` };
   const wanted = slot === '' ? service : `${service}.${slot}`;
-  const [newest] = meant;
+  const [newest] = matching;
   if (newest !== undefined) {
     const { State, Err } = newest.Status;
     throw new Error(`${wanted} has no container yet: the task is ${State}${Err ? `: ${Err}` : ''}`);

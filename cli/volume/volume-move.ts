@@ -36,16 +36,16 @@ export function findNode(nodes: readonly NodeJson[], reference: string): NodeJso
 /** Returns the node that has the volume. Throws unless exactly one node has it. */
 export function chooseSource(
   volume: string,
-  asked: readonly VolumeQueryResult[],
+  results: readonly VolumeQueryResult[],
 ): VolumeQueryResult {
-  const having = asked.filter(({ state }) => state?.Present);
+  const having = results.filter(({ state }) => state?.Present);
   const [first] = having;
-  const silent = asked.flatMap(({ node, error }) =>
+  const silent = results.flatMap(({ node, error }) =>
     error === undefined ? [] : [`${hostnameOf(node)} (${error})`],
   );
   if (first === undefined) {
-    const but = silent.length === 0 ? '' : `; these nodes did not respond: ${silent.join(', ')}`;
-    throw new Error(`volume ${volume} not found on any other node${but}`);
+    const caveat = silent.length === 0 ? '' : `; these nodes did not respond: ${silent.join(', ')}`;
+    throw new Error(`volume ${volume} not found on any other node${caveat}`);
   }
   if (having.length === 1) return first;
   const names = having.map(({ node }) => hostnameOf(node)).join(', ');

@@ -79,10 +79,10 @@ const PATHS = { secret: 'secrets', config: 'configs' } as const;
 
 export function removeObject(page: 'networks' | 'volumes' | 'secrets', row: ObjectRow): Action {
   const path = page === 'secrets' ? PATHS[row.kind as keyof typeof PATHS] : page;
-  const loses = page === 'networks' ? '' : ' Its data will be permanently deleted.';
+  const dataWarning = page === 'networks' ? '' : ' Its data will be permanently deleted.';
   return {
     title: `Remove ${row.name}`,
-    effect: () => `It can only be removed if it is not in use.${loses}`,
+    effect: () => `It can only be removed if it is not in use.${dataWarning}`,
     button: 'Remove',
     isDanger: true,
     run: () => remove(`${path}/${encodeURIComponent(row.id)}`),

@@ -21,7 +21,7 @@ export async function findReachableManager(
   while (!signal.aborted) {
     for (const other of others) {
       const within = AbortSignal.any([signal, AbortSignal.timeout(PROBE_TIMEOUT_MS)]);
-      const isThere = await fetch(`${other.url}/ready`, {
+      const isReachable = await fetch(`${other.url}/ready`, {
         mode: 'no-cors',
         cache: 'no-store',
         credentials: 'omit',
@@ -30,7 +30,7 @@ export async function findReachableManager(
         () => true,
         () => false,
       );
-      if (isThere && !signal.aborted) return other;
+      if (isReachable && !signal.aborted) return other;
     }
     await pause(PROBE_INTERVAL_MS, none, signal);
   }

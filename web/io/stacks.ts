@@ -87,9 +87,9 @@ function read(
     variables: {},
     profiles: [],
     files: NO_FILES,
-    unset: (variable, place) => {
+    unset: (variable, location) => {
       throw errorAt(
-        place,
+        location,
         `variable ${variable} is not set in the dashboard: replace it with a value, or add a default with \${${variable}:-value}`,
       );
     },

@@ -35,7 +35,7 @@ export function Editor({ stack, service, taken, close }: Props) {
   const [original, setOriginal] = useState<Original>();
   const [text, setText] = useState(isNew ? EXAMPLE : '');
   const [problem, setProblem] = useState('');
-  const [doing, setDoing] = useState<Step>();
+  const [activeStep, setActiveStep] = useState<Step>();
   useEffect(() => {
     loadOriginal({ stack, service }).then(
       (found) => {
@@ -59,17 +59,17 @@ export function Editor({ stack, service, taken, close }: Props) {
     plan.steps.length > 0;
   const submit = async (event: Event) => {
     event.preventDefault();
-    if (!canApply || doing !== undefined) return;
+    if (!canApply || activeStep !== undefined) return;
     setProblem('');
     try {
-      await apply(plan.steps, setDoing);
+      await apply(plan.steps, setActiveStep);
       close();
     } catch (error) {
       setProblem(messageOf(error));
       // The steps before the failure were applied, so reload the state that the next diff is based on.
       const now = await loadOriginal({ stack: name, service }).catch(() => original);
       setOriginal(now);
-      setDoing(undefined);
+      setActiveStep(undefined);
     }
   };
   const title = isNew ? 'Deploy a stack' : `Edit ${stack || service}`;
@@ -111,7 +111,7 @@ export function Editor({ stack, service, taken, close }: Props) {
         [nameProblem, fault, problem]
           .filter((each) => each !== '')
           .map((each) => h('p', { key: each, class: 'problem', role: 'alert' }, each)),
-        fault === '' && plan && h(Steps, { plan, doing }),
+        fault === '' && plan && h(Steps, { plan, doing: activeStep }),
         fault === '' &&
           plan &&
           !isNew &&
@@ -124,12 +124,12 @@ export function Editor({ stack, service, taken, close }: Props) {
         h('button', { type: 'button', onClick: close }, 'Cancel'),
         h(
           'button',
-          { type: 'submit', class: 'main', disabled: !canApply || doing !== undefined },
-          doing === undefined
+          { type: 'submit', class: 'main', disabled: !canApply || activeStep !== undefined },
+          activeStep === undefined
             ? isNew
               ? 'Deploy'
               : 'Apply'
-            : `${VERBS[doing.kind].now} ${doing.name}…`,
+            : `${VERBS[activeStep.kind].now} ${activeStep.name}…`,
         ),
       ),
     ),

@@ -10,9 +10,9 @@ import { ActionButton, Age, Panel, StatusDot, type ViewContext } from './parts.t
 
 export type ObjectPage = 'networks' | 'volumes' | 'secrets' | 'containers';
 
-type Texts = Readonly<{ title: string; empty: string; isLocal: boolean }>;
+type PageLabels = Readonly<{ title: string; empty: string; isLocal: boolean }>;
 
-const TEXTS: Readonly<Record<ObjectPage, Texts>> = {
+const PAGE_LABELS: Readonly<Record<ObjectPage, PageLabels>> = {
   networks: { title: 'Networks', empty: 'No networks.', isLocal: false },
   volumes: { title: 'Volumes', empty: 'No volumes on this host.', isLocal: true },
   secrets: { title: 'Secrets and configs', empty: 'No secrets or configs.', isLocal: false },
@@ -40,7 +40,7 @@ export function Objects({
     watchObjects(page, (found, why) => setFound({ rows: found, problem: why }), stop.signal);
     return () => stop.abort();
   }, [page]);
-  const { title, empty, isLocal } = TEXTS[page];
+  const { title, empty, isLocal } = PAGE_LABELS[page];
   const found = (rows ?? []).filter(({ name, kind, stack, details }) =>
     matches(query, name, kind, stack, details),
   );

@@ -10,10 +10,10 @@ export function PasswordForm({ name, close }: Readonly<{ name: string; close: ()
   const submit = async (event: Event) => {
     event.preventDefault();
     const given = new FormData(event.currentTarget as HTMLFormElement);
-    const [current, wanted, again] = ['current', 'wanted', 'again'].map((key) =>
+    const [current, wanted, confirmation] = ['current', 'wanted', 'again'].map((key) =>
       String(given.get(key) ?? ''),
     );
-    if (wanted !== again) return setProblem('The new passwords do not match.');
+    if (wanted !== confirmation) return setProblem('The new passwords do not match.');
     setBusy(true);
     try {
       await changePassword(current ?? '', wanted ?? '');

@@ -60,21 +60,21 @@ function Chart({ samples, name }: Readonly<{ samples: readonly Sample[]; name: s
   useEffect(() => {
     const element = box.current;
     if (element === null) return;
-    const made = new uPlot(options(element.clientWidth), [[], [], []], element);
-    plot.current = made;
+    const chart = new uPlot(options(element.clientWidth), [[], [], []], element);
+    plot.current = chart;
     const observer = new ResizeObserver(() =>
-      made.setSize({ width: element.clientWidth, height: HEIGHT }),
+      chart.setSize({ width: element.clientWidth, height: HEIGHT }),
     );
     observer.observe(element);
     const scheme = matchMedia('(prefers-color-scheme: dark)');
-    const redraw = () => made.redraw();
+    const redraw = () => chart.redraw();
     scheme.addEventListener('change', redraw);
     themeChanges.addEventListener('change', redraw);
     return () => {
       scheme.removeEventListener('change', redraw);
       themeChanges.removeEventListener('change', redraw);
       observer.disconnect();
-      made.destroy();
+      chart.destroy();
     };
   }, []);
   useEffect(() => {
@@ -115,8 +115,8 @@ function options(width: number): uPlot.Options {
     legend: { show: false },
     cursor: { drag: { x: false, y: false }, points: { show: false } },
     scales: {
-      tasks: { range: (_, __, most) => [0, Math.max(2, Math.ceil((most ?? 1) * 1.15))] },
-      load: { range: (_, __, most) => [0, Math.max(120, (most ?? 0) * 1.1)] },
+      tasks: { range: (_, __, max) => [0, Math.max(2, Math.ceil((max ?? 1) * 1.15))] },
+      load: { range: (_, __, max) => [0, Math.max(120, (max ?? 0) * 1.1)] },
     },
     axes: [
       { ...axis, grid: { show: false }, values: '{HH}:{mm}:{ss}', space: 70, size: 24 },

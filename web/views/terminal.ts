@@ -85,9 +85,9 @@ function withNonce(open: () => void): void {
   const nonce = document.querySelector<HTMLScriptElement>('script[nonce]')?.nonce;
   const create = document.createElement;
   document.createElement = ((...args: Parameters<typeof create>) => {
-    const made = create.apply(document, args);
-    if (made instanceof HTMLStyleElement && nonce) made.nonce = nonce;
-    return made;
+    const created = create.apply(document, args);
+    if (created instanceof HTMLStyleElement && nonce) created.nonce = nonce;
+    return created;
   }) as typeof create;
   try {
     open();

@@ -28,8 +28,8 @@ export function isSameOrigin({ method, host, origin, site }: BrowserOrigin): boo
 }
 
 /** Returns the `Set-Cookie` value for a session. Scripts cannot read the cookie. An empty secret deletes it. */
-export function sessionCookie(secret: string, lifeMs: number): string {
-  const seconds = secret === '' ? 0 : Math.max(0, Math.floor(lifeMs / 1_000));
+export function sessionCookie(secret: string, lifetimeMs: number): string {
+  const seconds = secret === '' ? 0 : Math.max(0, Math.floor(lifetimeMs / 1_000));
   return `${COOKIE}=${secret}; Path=/; Max-Age=${seconds}; Secure; HttpOnly; SameSite=Strict`;
 }
 

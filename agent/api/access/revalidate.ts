@@ -57,11 +57,11 @@ async function verify(
 ): Promise<'valid' | 'revoked' | 'unknown'> {
   try {
     const now = await identify();
-    const keepsPermissions =
+    const permissionsUnchanged =
       hasRole(now.role, before.role) &&
       (now.mayUseHosts || !before.mayUseHosts) &&
       (now.scope.length === 0 || sameValue(now.scope, before.scope));
-    return keepsPermissions ? 'valid' : 'revoked';
+    return permissionsUnchanged ? 'valid' : 'revoked';
   } catch (error) {
     const isRejected =
       isShoalError(error, 'unauthenticated') || isShoalError(error, 'permission-denied');

@@ -256,23 +256,23 @@ export class Builds {
     const rewritesTimes = outputs.some((output) => output.rewritesTimes);
     const [epoch] = outputs.flatMap((output) => output.epoch ?? []);
     const args = { ...options.args, ...(epoch !== undefined && { SOURCE_DATE_EPOCH: epoch }) };
-    const asked = { ...inputs.request, args, client, isForFiles, rewritesTimes };
+    const callRequest = { ...inputs.request, args, client, isForFiles, rewritesTimes };
     for (const message of optionWarnings(options, outputs)) {
       onEvent({ kind: 'warning', vertex: '', message });
     }
     try {
       if (options.call !== undefined) {
         const plan = (each: BuildRequest) => builder.plan(each, onEvent, signal);
-        return { ...NO_RESULT, metadata: await answerCall(options.call, asked, plan) };
+        return { ...NO_RESULT, metadata: await answerCall(options.call, callRequest, plan) };
       }
       if (options.platforms.length < 2) {
-        return resultOf(keep(await builder.build(asked, onEvent, signal)));
+        return resultOf(keep(await builder.build(callRequest, onEvent, signal)));
       }
       const failed = new AbortController();
       const all = AbortSignal.any([signal, failed.signal]);
       const building = options.platforms.map(async (platform) => {
         const label = ofPlatform(platform, digest);
-        const request = { ...asked, platform };
+        const request = { ...callRequest, platform };
         try {
           return await builder.build(request, (event) => onEvent(label(event)), all);
         } catch (error) {
@@ -333,28 +333,28 @@ export class Builds {
       .toSorted((a, b) => order.indexOf(a) - order.indexOf(b))
       .map((id) => this.result(id));
     const [first, ...others] = parts;
-    const isAlone =
+    const isSinglePart =
       others.length === 0 &&
       !build.options.some(({ attest, forcesIndex }) => attest || forcesIndex) &&
       !wanted.some(({ annotations }) => annotations.some(({ level }) => level !== 'manifest'));
-    const built = isAlone ? first : this.#deps.builder?.join(parts);
+    const built = isSinglePart ? first : this.#deps.builder?.join(parts);
     if (built === undefined) return NOTHING;
     const origins = request.internal ? [] : await built.origins(signal);
     if (wanted.length + caches.length === 0) return { told: {}, origins };
     const session = await this.#deps.sessions.wait(request.session, signal);
-    const told: Record<string, string> = {};
+    const exportResponse: Record<string, string> = {};
     const onEvent = (event: BuildEvent) => progress.add(event);
     const target = { session, onEvent, signal };
     for (const output of wanted)
-      Object.assign(told, await this.#deps.export(built, output, target));
+      Object.assign(exportResponse, await this.#deps.export(built, output, target));
     for (const cache of caches) {
       try {
-        Object.assign(told, await this.#deps.exportCache(built, cache, target));
+        Object.assign(exportResponse, await this.#deps.exportCache(built, cache, target));
       } catch (error) {
         if (signal.aborted || cache.attrs['ignore-error'] !== 'true') throw error;
       }
     }
-    return { told, origins };
+    return { told: exportResponse, origins };
   }
 
   async #close(build: Build): Promise<void> {

@@ -17,15 +17,15 @@ export function withCachedContexts(builder: Builder, contexts: CachedContexts): 
     join: (parts) => builder.join(parts),
     usage: async () => [...(await builder.usage()), ...(await contexts.usage())],
     prune: async (request) => {
-      const kept = await contexts.usage();
-      const all = [...kept, ...(await builder.usage())];
+      const cached = await contexts.usage();
+      const all = [...cached, ...(await builder.usage())];
       const cacheBytes = all.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
       const diskFreeBytes = await contexts.diskFreeBytes();
       let excessBytes = cacheBytes - pruneTargetBytes(request, { cacheBytes, diskFreeBytes });
       // Remove cached contexts before cached build steps, because uploading a context again is cheaper than running a
       // step again.
       const gone: CacheRecord[] = [];
-      for (const record of kept.toSorted((a, b) => (a.lastUsedMs ?? 0) - (b.lastUsedMs ?? 0))) {
+      for (const record of cached.toSorted((a, b) => (a.lastUsedMs ?? 0) - (b.lastUsedMs ?? 0))) {
         if (excessBytes <= 0 || !isPrunable(record, request)) continue;
         gone.push(record);
         excessBytes -= record.sizeBytes;

@@ -155,19 +155,19 @@ function attestations(options: Options): FrontendOptions['attest'] {
   });
   // Clients request inline-only provenance by default. That mode applies only where it would not change the image, so
   // Shoal ignores the request.
-  const asked = provenance?.['inline-only'] === 'true' ? undefined : provenance;
+  const requested = provenance?.['inline-only'] === 'true' ? undefined : provenance;
   if (sbom?.generator !== undefined) {
     throw notSupported('a custom SBOM generator: use --sbom=true for the built-in generator');
   }
-  if (asked?.version !== undefined && asked.version !== 'v0.2') {
-    throw notSupported(`provenance version ${asked.version}: use v0.2`);
+  if (requested?.version !== undefined && requested.version !== 'v0.2') {
+    throw notSupported(`provenance version ${requested.version}: use v0.2`);
   }
-  if (asked === undefined && sbom === undefined) return undefined;
+  if (requested === undefined && sbom === undefined) return undefined;
   const vcs = below(options, 'vcs:');
   return {
-    provenance: asked && (asked.mode === 'max' ? 'max' : 'min'),
+    provenance: requested && (requested.mode === 'max' ? 'max' : 'min'),
     sbom: sbom !== undefined,
-    builderId: asked?.['builder-id'] ?? '',
+    builderId: requested?.['builder-id'] ?? '',
     vcs: Object.keys(vcs).length === 0 ? undefined : vcs,
   };
 }

@@ -35,8 +35,8 @@ export class ListedFiles {
 
   /** Finds a file, resolving symlinks as if the directory were `/`. Returns undefined if the path does not exist. */
   async find(path: string): Promise<ListedFile | undefined> {
-    const found = await followLinks(path, async (place) => {
-      const file = this.#files.get(place.join('/'));
+    const found = await followLinks(path, async (segments) => {
+      const file = this.#files.get(segments.join('/'));
       return file?.kind === 'symlink' ? file.linkname : file && null;
     });
     return found && this.#files.get(found.join('/'));

@@ -91,16 +91,16 @@ export class ProgressLog {
     return new Promise((resolve) => {
       const settle = () => {
         timer?.cancel();
-        this.#watchers.delete(look);
+        this.#watchers.delete(check);
         signal.removeEventListener('abort', settle);
         resolve();
       };
       let timer: ReturnType<Clock['after']> | undefined;
-      const look = () => {
+      const check = () => {
         if (this.#hasEnded) settle();
         else timer ??= this.#clock.after(GATHER_MS, settle);
       };
-      this.#watchers.add(look);
+      this.#watchers.add(check);
       signal.addEventListener('abort', settle);
       if (signal.aborted) settle();
     });

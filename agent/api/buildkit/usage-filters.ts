@@ -25,7 +25,8 @@ const FLAGS: ReadonlySet<string> = new Set(['inuse', 'shared', 'private', 'mutab
 export function parseUsageFilters(filters: readonly string[]): (record: CacheRecord) => boolean {
   const all = filters.filter(Boolean).map(conditionsOf);
   return (record) =>
-    all.length === 0 || all.some((conditions) => conditions.every((each) => holds(each, record)));
+    all.length === 0 ||
+    all.some((conditions) => conditions.every((each) => matchesCondition(each, record)));
 }
 
 export function pruneRequestOf(request: WirePruneRequest, nowMs: number): PruneRequest {
@@ -52,7 +53,7 @@ function conditionsOf(filter: string): Condition[] {
   });
 }
 
-function holds({ field, operator, value }: Condition, record: CacheRecord): boolean {
+function matchesCondition({ field, operator, value }: Condition, record: CacheRecord): boolean {
   const values = FIELDS[field]?.(record) ?? [];
   if (operator === '') return values.length > 0;
   // Boolean fields such as `shared` are either present or absent, so `shared=true` tests whether the field is present.

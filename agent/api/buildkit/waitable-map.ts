@@ -42,10 +42,10 @@ export class WaitableMap<T> {
     return new Promise((resolve, reject) => {
       const settle = () => {
         timer.cancel();
-        signal.removeEventListener('abort', look);
-        this.#waiting.delete(look);
+        signal.removeEventListener('abort', check);
+        this.#waiting.delete(check);
       };
-      const look = () => {
+      const check = () => {
         const value = this.#present.get(id);
         if (signal.aborted) reject(signal.reason);
         else if (value !== undefined) resolve(value);
@@ -56,9 +56,9 @@ export class WaitableMap<T> {
         settle();
         reject(new ShoalError('not-found', this.#missing(id)));
       });
-      this.#waiting.add(look);
-      signal.addEventListener('abort', look);
-      look();
+      this.#waiting.add(check);
+      signal.addEventListener('abort', check);
+      check();
     });
   }
 }

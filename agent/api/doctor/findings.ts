@@ -45,13 +45,13 @@ function disk({ disk: { path, freeBytes, totalBytes, freeFilesRatio } }: HostChe
 
 function clock({ isClockSynchronized, cluster }: HostCheck): Finding {
   const remedy = 'run chrony or systemd-timesyncd on each host';
-  const apart = (cluster?.managers ?? [])
+  const largestSkew = (cluster?.managers ?? [])
     .map((manager) => ({ ...manager, byMs: minClockSkewMs(manager) }))
     .sort((a, b) => b.byMs - a.byMs)[0];
-  if (apart !== undefined && apart.byMs >= CLOCK_WARNING_MS) {
-    const seconds = (Math.abs(apart.clockAheadMs ?? 0) / 1000).toFixed(1);
-    const text = `the clocks of this host and ${apart.address} differ by ${seconds} s`;
-    const level = apart.byMs >= CLOCK_PROBLEM_MS ? problem : warning;
+  if (largestSkew !== undefined && largestSkew.byMs >= CLOCK_WARNING_MS) {
+    const seconds = (Math.abs(largestSkew.clockAheadMs ?? 0) / 1000).toFixed(1);
+    const text = `the clocks of this host and ${largestSkew.address} differ by ${seconds} s`;
+    const level = largestSkew.byMs >= CLOCK_PROBLEM_MS ? problem : warning;
     return level('clock', text, remedy);
   }
   if (isClockSynchronized === false) {
@@ -59,7 +59,7 @@ function clock({ isClockSynchronized, cluster }: HostCheck): Finding {
   }
   return ok(
     'clock',
-    apart === undefined
+    largestSkew === undefined
       ? 'no manager to compare the clock with'
       : 'the clock is in sync with the managers',
   );
@@ -104,8 +104,8 @@ function overlay({ host, isOpen, isEncrypted }: OverlayPath): Finding {
 function nodeFindings(nodes: readonly ClusterNode[]): Finding[] {
   const found: Finding[] = [];
   const managers = nodes.filter(({ isManager }) => isManager);
-  const away = managers.filter(({ isReachable }) => !isReachable);
-  const spare = Math.floor((managers.length - 1) / 2) - away.length;
+  const unreachable = managers.filter(({ isReachable }) => !isReachable);
+  const spare = Math.floor((managers.length - 1) / 2) - unreachable.length;
   const names = (some: readonly ClusterNode[]) => some.map(({ hostname }) => hostname).join(', ');
   if (managers.length === 1) {
     const text =
@@ -123,9 +123,9 @@ function nodeFindings(nodes: readonly ClusterNode[]): Finding[] {
       ),
     );
   } else {
-    const missing = away.length > 0 ? `, ${names(away)} cannot be reached` : '';
+    const missing = unreachable.length > 0 ? `, ${names(unreachable)} cannot be reached` : '';
     const remedy =
-      away.length > 0
+      unreachable.length > 0
         ? 'restore the unreachable manager, or demote and remove it'
         : 'promote another node';
     found.push(
@@ -171,9 +171,9 @@ function consistencyFinding(
 
 function isBefore(version: string, oldest: readonly number[]): boolean {
   const parts = (/^\d+(\.\d+)*/.exec(version)?.[0] ?? '').split('.').map(Number);
-  for (const [index, least] of oldest.entries()) {
+  for (const [index, minimum] of oldest.entries()) {
     const part = parts[index] ?? 0;
-    if (part !== least) return part < least;
+    if (part !== minimum) return part < minimum;
   }
   return false;
 }

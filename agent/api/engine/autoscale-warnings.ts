@@ -60,20 +60,24 @@ function countWarning(
   before: Service | undefined,
   spec: ServiceSpec,
 ): string | undefined {
-  const asked = explicitReplicas(given);
+  const requested = explicitReplicas(given);
   const set = replicasOf(spec);
   const wasScaled = before?.spec !== undefined && followsLoad(before.spec);
   if (!wasScaled) {
-    return asked === undefined || asked === set
+    return requested === undefined || requested === set
       ? undefined
-      : `autoscaling is active: the service starts with ${set} replicas instead of ${asked}, to stay within min and max`;
+      : `autoscaling is active: the service starts with ${set} replicas instead of ${requested}, to stay within min and max`;
   }
-  if (asked === undefined || asked === replicasOf(before.spec) || asked === before.declaredReplicas)
+  if (
+    requested === undefined ||
+    requested === replicasOf(before.spec) ||
+    requested === before.declaredReplicas
+  )
     return undefined;
   // A count of 0 pauses autoscaling, unless the minimum is 0 and the autoscaler could have chosen that count itself.
   if (set === 0 && effectiveAutoscale(spec)?.min !== 0) {
     return 'autoscaling is paused while the service is scaled to 0: set a nonzero replica count to resume it';
   }
-  const within = asked === set ? '' : ` (${asked} is not within min and max)`;
+  const within = requested === set ? '' : ` (${requested} is not within min and max)`;
   return `autoscaling is active: the replica count is now ${set}${within} and is held for ${HELD_MINUTES} minutes, then autoscaling resumes. To keep a fixed count, disable autoscaling`;
 }

@@ -38,10 +38,10 @@ export class BufferBudget {
    * Closes connections until usage is within the limit. Never evicts the allocation that is growing, whose size is
    * limited separately.
    */
-  #evict(asking: object): void {
+  #evict(requester: object): void {
     for (const [key, { bytes, cut }] of this.#allocations) {
       if (this.#bytes <= this.#maxBytes) return;
-      if (key === asking || bytes === 0) continue;
+      if (key === requester || bytes === 0) continue;
       this.#release(key);
       cut();
     }

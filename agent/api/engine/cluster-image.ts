@@ -86,7 +86,7 @@ async function pin(
   if (name === '' || name.includes('@') || !canQueryRegistries(caller)) return unchanged;
   const current = before?.task?.container?.image ?? '';
   const isSameTag = isSameImageName(withoutDigest(current), name);
-  if (before !== undefined && isSameTag && keepsTasks(before, spec, call)) {
+  if (before !== undefined && isSameTag && preservesTasks(before, spec, call)) {
     return { spec: withImageOf(before, spec), warnings: [] };
   }
   let lookup: Lookup;
@@ -164,7 +164,7 @@ async function isImageId({ images }: Deps, name: string): Promise<boolean> {
  * update scales the service. It is also the case if the client is shown the image without a digest, because it then
  * sends the plain tag back with every update.
  */
-function keepsTasks(before: ServiceSpec, after: ServiceSpec, call: Request): boolean {
+function preservesTasks(before: ServiceSpec, after: ServiceSpec, call: Request): boolean {
   // Ignore network targets and placement. Clients send network names where the stored spec has ids, and they add
   // placement platforms when they resolve a tag.
   const comparable = ({ task }: ServiceSpec) =>
@@ -191,13 +191,14 @@ function taskCount({ mode }: ServiceSpec): number | undefined {
  * digest, because dropping them would replace the tasks.
  */
 function withImageOf(before: ServiceSpec, spec: ServiceSpec): ServiceSpec {
-  const kept = withImage(spec, before.task?.container?.image ?? '');
+  const withOldImage = withImage(spec, before.task?.container?.image ?? '');
   const platforms = before.task?.placement?.platforms ?? [];
   const given = spec.task?.placement;
   const isPinned = digestOfName(before.task?.container?.image ?? '') !== undefined;
-  if (!isPinned || platforms.length === 0 || (given?.platforms.length ?? 0) > 0) return kept;
+  if (!isPinned || platforms.length === 0 || (given?.platforms.length ?? 0) > 0)
+    return withOldImage;
   const placement = { constraints: [], spreadOver: [], maxReplicasPerNode: 0, ...given, platforms };
-  return { ...kept, task: { ...kept.task, placement } } as ServiceSpec;
+  return { ...withOldImage, task: { ...withOldImage.task, placement } } as ServiceSpec;
 }
 
 function resolved({ mediaType, digest, sizeBytes, architecture, os }: FoundImage): Resolved {

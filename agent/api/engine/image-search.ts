@@ -26,11 +26,11 @@ export function filterFound(
     if (/^\d+$/.test(value)) return Number(value);
     throw new HttpError(400, `invalid filter 'stars=[${value}]'`);
   });
-  const least = Math.max(0, ...stars);
+  const minStars = Math.max(0, ...stars);
   return found.filter(
     (each) =>
       (isOfficial === undefined || each.isOfficial === isOfficial) &&
       (isAutomated === undefined || each.isAutomated === isAutomated) &&
-      each.stars >= least,
+      each.stars >= minStars,
   );
 }

@@ -14,7 +14,7 @@ const MAX_CACHED_BYTES = 4 * 1024 * 1024;
  */
 export class JsonCache<T extends Versioned> {
   readonly #render: (object: T) => unknown;
-  readonly #texts = new Map<string, Readonly<{ version: number; text: Buffer }>>();
+  readonly #entries = new Map<string, Readonly<{ version: number; text: Buffer }>>();
   #bytes = 0;
 
   constructor(render: (object: T) => unknown) {
@@ -27,13 +27,13 @@ export class JsonCache<T extends Versioned> {
 
   /** Like `textOf`, but calls `object` to obtain the object only on a cache miss. */
   text({ id, version }: Head, object: () => T): Buffer {
-    const known = this.#texts.get(id);
+    const known = this.#entries.get(id);
     if (known?.version === version) return known.text;
     const text = Buffer.from(JSON.stringify(this.#render(object())));
     this.#evict(id);
-    this.#texts.set(id, { version, text });
+    this.#entries.set(id, { version, text });
     this.#bytes += text.length;
-    for (const oldest of this.#texts.keys()) {
+    for (const oldest of this.#entries.keys()) {
       if (this.#bytes <= MAX_CACHED_BYTES) break;
       this.#evict(oldest);
     }
@@ -41,7 +41,7 @@ export class JsonCache<T extends Versioned> {
   }
 
   #evict(id: string): void {
-    this.#bytes -= this.#texts.get(id)?.text.length ?? 0;
-    this.#texts.delete(id);
+    this.#bytes -= this.#entries.get(id)?.text.length ?? 0;
+    this.#entries.delete(id);
   }
 }

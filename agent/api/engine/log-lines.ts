@@ -4,7 +4,7 @@ import type { LogMessage } from '../../../shared/gen/shoal/v1/logs.ts';
  * Maximum bytes buffered for one incomplete line and for all of them. Beyond either limit, a line is emitted in pieces.
  */
 const LINE_BYTES_MAX = 1 << 20;
-const HELD_BYTES_MAX = 8 << 20;
+const MAX_BUFFERED_BYTES = 8 << 20;
 
 type Open = { readonly first: LogMessage; readonly parts: Uint8Array[]; bytes: number };
 
@@ -15,7 +15,7 @@ type Open = { readonly first: LogMessage; readonly parts: Uint8Array[]; bytes: n
  */
 export class LineJoiner {
   readonly #open = new Map<string, Open>();
-  #heldBytes = 0;
+  #bufferedBytes = 0;
 
   /** Returns the line or piece that this message completes, or undefined if the line is still incomplete. */
   push(message: LogMessage): LogMessage | undefined {
@@ -25,14 +25,14 @@ export class LineJoiner {
     const line = open ?? { first: message, parts: [], bytes: 0 };
     line.parts.push(message.data);
     line.bytes += message.data.length;
-    this.#heldBytes += message.data.length;
-    const hasRoom = line.bytes < LINE_BYTES_MAX && this.#heldBytes < HELD_BYTES_MAX;
-    if (message.partial && hasRoom) {
+    this.#bufferedBytes += message.data.length;
+    const hasCapacity = line.bytes < LINE_BYTES_MAX && this.#bufferedBytes < MAX_BUFFERED_BYTES;
+    if (message.partial && hasCapacity) {
       this.#open.set(key, line);
       return undefined;
     }
     this.#open.delete(key);
-    this.#heldBytes -= line.bytes;
+    this.#bufferedBytes -= line.bytes;
     return { ...line.first, data: Buffer.concat(line.parts), partial: message.partial };
   }
 
@@ -43,7 +43,7 @@ export class LineJoiner {
       data: Buffer.concat(parts),
     }));
     this.#open.clear();
-    this.#heldBytes = 0;
+    this.#bufferedBytes = 0;
     return lines;
   }
 }

@@ -25,7 +25,7 @@ export async function* withStallTimeout(
   let bytes = 0;
   try {
     for (;;) {
-      const beganMs = clock.monotonicMs();
+      const startMs = clock.monotonicMs();
       const next = await within(chunks.next(), leftMs, clock);
       if (next === undefined) {
         isStalled = true;
@@ -35,7 +35,7 @@ export async function* withStallTimeout(
         );
       }
       if (next.done) return;
-      leftMs -= clock.monotonicMs() - beganMs;
+      leftMs -= clock.monotonicMs() - startMs;
       bytes += next.value.length;
       if (bytes >= leastBytes) {
         leftMs = withinMs;

@@ -24,17 +24,17 @@ export function splitVersion(path: string): { api: number; path: string } {
   if (match === null) return { api: MAX_MINOR, path };
   const major = Number(match[1]);
   const minor = Number(match[2]);
-  const asked = `${major}.${minor}`;
+  const requested = `${major}.${minor}`;
   if (major > 1 || (major === 1 && minor > MAX_MINOR)) {
     throw new HttpError(
       400,
-      `client version ${asked} is too new. Maximum supported API version is ${API_VERSION}`,
+      `client version ${requested} is too new. Maximum supported API version is ${API_VERSION}`,
     );
   }
   if (major < 1 || minor < MIN_MINOR) {
     throw new HttpError(
       400,
-      `client version ${asked} is too old. Minimum supported API version is ${MIN_API_VERSION}, please upgrade your client to a newer version`,
+      `client version ${requested} is too old. Minimum supported API version is ${MIN_API_VERSION}, please upgrade your client to a newer version`,
     );
   }
   return { api: minor, path: match[3] ?? '/' };

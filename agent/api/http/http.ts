@@ -153,8 +153,8 @@ export function errorResponse(error: unknown): { status: number; message: string
 export function rpcError(error: unknown): unknown {
   if (!isShoalError(error)) return error;
   const { status, rpc } = CODES[error.code];
-  const words = error.code === 'out-of-sequence' ? 'update out of sequence' : error.message;
-  return new HttpError(status, `rpc error: code = ${rpc} desc = ${words}`, { cause: error });
+  const message = error.code === 'out-of-sequence' ? 'update out of sequence' : error.message;
+  return new HttpError(status, `rpc error: code = ${rpc} desc = ${message}`, { cause: error });
 }
 
 export function notSupported(what: string): ShoalError {

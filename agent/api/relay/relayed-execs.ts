@@ -12,12 +12,12 @@ type Entry = { readonly place: TaskContainer; readers: number };
 export class RelayedExecs {
   readonly #entries = new Map<string, Entry>();
 
-  add(id: string, place: TaskContainer): void {
+  add(id: string, location: TaskContainer): void {
     if (this.#entries.size >= MAX_ENTRIES) this.#evictOne();
-    this.#entries.set(id, { place, readers: 0 });
+    this.#entries.set(id, { place: location, readers: 0 });
   }
 
-  placeOf(id: string): TaskContainer | undefined {
+  locationOf(id: string): TaskContainer | undefined {
     return this.#entries.get(id)?.place;
   }
 

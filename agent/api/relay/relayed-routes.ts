@@ -26,7 +26,7 @@ export type RelayedCall = Readonly<{
 /** Sends calls to other hosts in the cluster. */
 export interface TaskHosts {
   /** Throws ShoalError `unavailable` if the host is unreachable, or `unimplemented` if it runs an older version. */
-  send(place: TaskContainer, call: RelayedCall): Promise<Reply>;
+  send(location: TaskContainer, call: RelayedCall): Promise<Reply>;
 }
 
 export type RelayDeps = Readonly<{
@@ -57,10 +57,10 @@ async function atExec(
   call: Call,
 ): Promise<Reply> {
   const id = call.params.id ?? '';
-  const place = execs.placeOf(id);
-  if (place === undefined) return handler(call);
+  const location = execs.locationOf(id);
+  if (location === undefined) return handler(call);
   const body = call.method === 'POST' ? await call.optionalJson() : undefined;
-  const reply = await hosts.send(place, relayed(call, pattern, call.path, textOf(body)));
+  const reply = await hosts.send(location, relayed(call, pattern, call.path, textOf(body)));
   if (reply.kind !== 'hijack') return reply;
   // An attached client will later resize the exec and request its exit code.
   const release = execs.hold(id);
@@ -87,7 +87,7 @@ async function atContainer(
   const request = { container, action, command: detailOf(call, body) };
   const found = await control
     .findTaskContainer(request, call.signal)
-    .catch((error: unknown) => withoutPlace(deps, here, action, error));
+    .catch((error: unknown) => withoutLocation(deps, here, action, error));
   if (here !== undefined || found === undefined) return handler(call);
   const path = `/containers/${found.containerId}${call.path.replace(/^\/containers\/[^/]+/, '')}`;
   const sent = pattern.startsWith('PUT ') ? call.body : textOf(body);
@@ -112,7 +112,7 @@ async function localContainer(
  * looks up every name as a container first and needs a 404 to continue. Only actions on a remote container report that
  * the manager is unavailable.
  */
-function withoutPlace(
+function withoutLocation(
   { log }: RelayDeps,
   here: Container | undefined,
   action: string,
@@ -155,11 +155,15 @@ function detailOf({ params, query }: Call, body: unknown): string {
 }
 
 /** Records the node of a new exec under the id in the reply, so that later calls can be routed to it. */
-async function recordExec(execs: RelayedExecs, place: TaskContainer, reply: Reply): Promise<Reply> {
+async function recordExec(
+  execs: RelayedExecs,
+  location: TaskContainer,
+  reply: Reply,
+): Promise<Reply> {
   if (reply.kind !== 'stream' || reply.status !== 201) return reply;
   const parts: Uint8Array[] = [];
   for await (const part of reply.chunks) parts.push(Buffer.from(part));
   const body = JSON.parse(Buffer.concat(parts).toString()) as { Id: string };
-  execs.add(body.Id, place);
+  execs.add(body.Id, location);
   return json(body, 201);
 }

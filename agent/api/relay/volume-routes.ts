@@ -47,9 +47,9 @@ async function atNode(
   }
   const { node = '', name: volume = '' } = call.params;
   const request = { node, volume, action: VOLUME_CALLS[pattern] ?? '' };
-  const place: TaskContainer = await manager.findVolumeHost(request, call.signal);
-  if (place.nodeId === nodeId()) return handler(call);
+  const location: TaskContainer = await manager.findVolumeHost(request, call.signal);
+  if (location.nodeId === nodeId()) return handler(call);
   const path = call.path.replace(/^\/nodes\/[^/]+/, '');
   const body = pattern.startsWith('POST ') ? call.body : undefined;
-  return hosts.send(place, relayed(call, pattern, path, body));
+  return hosts.send(location, relayed(call, pattern, path, body));
 }

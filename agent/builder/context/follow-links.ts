@@ -4,7 +4,7 @@ const MAX_LINKS = 40;
 /**
  * Returns the target of the symlink at a path, null if the file is not a symlink, or undefined if it does not exist.
  */
-export type LinkAt = (place: readonly string[]) => Promise<string | null | undefined>;
+export type LinkAt = (segments: readonly string[]) => Promise<string | null | undefined>;
 
 /**
  * Resolves a path inside a directory and returns its components, or undefined if it does not exist. Symlinks are

@@ -39,8 +39,8 @@ const MAX_SUGGESTION_LENGTH = 200;
 
 /** Returns a hint such as ` (did you mean RUN?)`, or '' if no known word is similar. */
 export function didYouMean(word: string, known: readonly string[]): string {
-  const near = nearest(word, known.slice(0, MAX_SUGGESTION_LENGTH));
-  return near === undefined || near === word ? '' : ` (did you mean ${near}?)`;
+  const suggestion = nearest(word, known.slice(0, MAX_SUGGESTION_LENGTH));
+  return suggestion === undefined || suggestion === word ? '' : ` (did you mean ${suggestion}?)`;
 }
 
 function textOfFlag(name: string, value: string | undefined): string {

@@ -1,6 +1,6 @@
 import type { BuildRequest } from '../types.ts';
 import type { Dockerfile } from './dockerfile.ts';
-import { givenArg } from './global-args.ts';
+import { buildArg } from './global-args.ts';
 import { atLines, dockerfileError, TOP } from './source.ts';
 
 /** Matches `docker/dockerfile:1` and its variants, including copies on a registry mirror. */
@@ -8,7 +8,7 @@ const BUILT_IN = /(^|\/)docker\/dockerfile(-upstream)?([:@].*)?$/;
 
 /** Throws BuildError if the Dockerfile requests a custom frontend with `# syntax=`. */
 export function checkFrontend(file: Dockerfile, request: BuildRequest): void {
-  const [name = ''] = (givenArg(request, 'BUILDKIT_SYNTAX') || file.syntax).split(/\s/, 1);
+  const [name = ''] = (buildArg(request, 'BUILDKIT_SYNTAX') || file.syntax).split(/\s/, 1);
   if (name === '' || BUILT_IN.test(name)) return;
   atLines(file.source, TOP, () => {
     throw dockerfileError(

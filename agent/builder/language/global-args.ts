@@ -15,12 +15,12 @@ export function globalArgs(
   const args = new Map(platformArgs(host, targetPlatform(file, request, known)));
   args.set('TARGETSTAGE', request.target || file.stages.at(-1)?.from.name || 'default');
   for (const name of args.keys()) {
-    const given = givenArg(request, name);
+    const given = buildArg(request, name);
     if (given !== undefined) args.set(name, given);
   }
   for (const instruction of file.args) {
     for (const { name, value } of instruction.args) {
-      const given = givenArg(request, name);
+      const given = buildArg(request, name);
       const chosen =
         given === undefined && value !== undefined
           ? atLines(file.source, instruction, () => expand(value, (other) => args.get(other), file))
@@ -41,6 +41,6 @@ export function targetPlatform(
 }
 
 /** Returns the request's value for a build argument, or undefined if the argument is absent or has no value. */
-export function givenArg({ args }: BuildRequest, name: string): string | undefined {
+export function buildArg({ args }: BuildRequest, name: string): string | undefined {
   return Object.hasOwn(args, name) ? (args[name] ?? undefined) : undefined;
 }

@@ -44,10 +44,10 @@ export function readLines(source: SourceText): FileText {
       continue;
     }
     const joined = join(lines, at, directives.escapeChar);
-    const place = { firstLine: at + 1, lastLine: joined.end };
+    const location = { firstLine: at + 1, lastLine: joined.end };
     const marks = atLines(
       source,
-      place,
+      location,
       () => heredocsOf(joined.text, directives.escapeChar),
       parseErrorAt(at + 1),
     );
@@ -156,10 +156,10 @@ function readHeredocs(
     const isLast = (line: string) =>
       (mark.stripsTabs ? line.replace(/^\t+/, '') : line) === mark.name;
     while (end < lines.length && !isLast(lines[end] ?? '')) end++;
-    const place = { firstLine, lastLine: Math.min(end + 1, lines.length) };
+    const location = { firstLine, lastLine: Math.min(end + 1, lines.length) };
     atLines(
       source,
-      place,
+      location,
       () => {
         if (end >= lines.length)
           throw dockerfileError(`unterminated heredoc: missing closing delimiter "${mark.name}"`);

@@ -8,7 +8,7 @@ import { expand } from './expand.ts';
 import { didYouMean } from './flags.ts';
 import { globalArgs } from './global-args.ts';
 import type { Instruction, InstructionOf } from './instructions.ts';
-import { placeOf } from './lint.ts';
+import { locationOf } from './lint.ts';
 import type { Stage } from './stages.ts';
 import type { Warnings } from './warnings.ts';
 
@@ -27,7 +27,7 @@ export function lintFrom(
       if (declared.has(name)) continue;
       const hint = didYouMean(name, [...declared]);
       const text = `FROM argument '${name}' is not declared${hint}`;
-      warnings.add('UndefinedArgInFrom', text, placeOf(from));
+      warnings.add('UndefinedArgInFrom', text, locationOf(from));
     }
     const isNamed = ifPossible(() =>
       parseReference(expand(from.image, (name) => defaults?.get(name), file)),
@@ -36,7 +36,7 @@ export function lintFrom(
       warnings.add(
         'InvalidDefaultArgInFrom',
         `Default value for ARG ${from.image} results in empty or invalid base image name`,
-        placeOf(from),
+        locationOf(from),
       );
     }
     if (from.platform !== undefined) lintPlatform(from, from.platform, warnings);
@@ -67,7 +67,7 @@ function lintPlatform(from: InstructionOf<'from'>, platform: string, warnings: W
     warnings.add(
       'RedundantTargetPlatform',
       `Setting platform to predefined ${platform} in FROM is redundant as this is the default behavior`,
-      placeOf(from),
+      locationOf(from),
     );
   }
   // A constant platform is intentional if the stage name mentions it, as in `FROM --platform=linux/arm64 alpine AS
@@ -77,7 +77,7 @@ function lintPlatform(from: InstructionOf<'from'>, platform: string, warnings: W
   warnings.add(
     'FromPlatformFlagConstDisallowed',
     `FROM --platform flag should not use constant value "${platform}"`,
-    placeOf(from),
+    locationOf(from),
   );
 }
 

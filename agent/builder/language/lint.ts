@@ -14,32 +14,32 @@ export function lintFile(file: Dockerfile, warnings: Warnings): void {
   lintCasing(all, warnings);
   const names = new Set<string>();
   for (const { from } of file.stages) {
-    const place = placeOf(from);
+    const location = locationOf(from);
     const { name } = from;
     if (name === '') continue;
     const [as = '', given = ''] = from.text.trim().split(/\s+/).slice(-2);
     if (given !== name) {
-      warnings.add('StageNameCasing', `Stage name '${given}' should be lowercase`, place);
+      warnings.add('StageNameCasing', `Stage name '${given}' should be lowercase`, location);
     }
     if (isOneCase(from.word) && isLower(as) !== isLower(from.word)) {
       warnings.add(
         'FromAsCasing',
         `'${as}' and '${from.word}' keywords' casing do not match`,
-        place,
+        location,
       );
     }
     if (name === 'scratch' || name === 'context') {
       warnings.add(
         'ReservedStageName',
         `Stage name should not use the same name as reserved stage "${name}"`,
-        place,
+        location,
       );
     }
     if (names.has(name)) {
       warnings.add(
         'DuplicateStageName',
         `Duplicate stage name "${name}", stage names should be unique`,
-        place,
+        location,
       );
     }
     names.add(name);
@@ -49,7 +49,7 @@ export function lintFile(file: Dockerfile, warnings: Warnings): void {
     warnings.add(
       'MaintainerDeprecated',
       'Maintainer instruction is deprecated in favor of using label',
-      placeOf(instruction),
+      locationOf(instruction),
     );
   }
 }
@@ -82,11 +82,11 @@ function lintBase({ start, base, text }: Stage, warnings: Warnings): void {
   warnings.add(
     'InvalidBaseImagePlatform',
     `Base image ${start.reference} was pulled with platform "${base.platform}", expected "${start.platform}" for current build`,
-    placeOf(text.from),
+    locationOf(text.from),
   );
 }
 
-export const placeOf = ({ firstLine, comments }: Instruction) => ({ line: firstLine, comments });
+export const locationOf = ({ firstLine, comments }: Instruction) => ({ line: firstLine, comments });
 
 function lintCasing(all: readonly Instruction[], warnings: Warnings): void {
   const clear = all.map(({ word }) => word).filter(isOneCase);
@@ -99,7 +99,7 @@ function lintCasing(all: readonly Instruction[], warnings: Warnings): void {
     warnings.add(
       'ConsistentInstructionCasing',
       `Command '${word}' should match the case of the command majority (${casing})`,
-      placeOf(instruction),
+      locationOf(instruction),
     );
   }
 }
@@ -111,7 +111,7 @@ function lintRepeated(before: Instruction, warnings: Warnings): void {
   warnings.add(
     'MultipleInstructionsDisallowed',
     `Multiple ${before.word} instructions should not be used in the same stage because only the last one will be used`,
-    placeOf(before),
+    locationOf(before),
   );
 }
 
@@ -120,7 +120,7 @@ function lintShellForm(instruction: InstructionOf<'cmd' | 'entrypoint'>, warning
   warnings.add(
     'JSONArgsRecommended',
     `JSON arguments recommended for ${instruction.word} to prevent unintended behavior related to OS signals`,
-    placeOf(instruction),
+    locationOf(instruction),
   );
 }
 
@@ -130,7 +130,7 @@ function lintPairs(instruction: InstructionOf<'env' | 'label'>, warnings: Warnin
   warnings.add(
     'LegacyKeyValueFormat',
     `"${word} key=value" should be used instead of legacy "${word} key value" format`,
-    placeOf(instruction),
+    locationOf(instruction),
   );
 }
 
@@ -144,7 +144,7 @@ function lintSecrets(
     warnings.add(
       'SecretsUsedInArgOrEnv',
       `Do not use ARG or ENV instructions for sensitive data (${instruction.word.toUpperCase()} "${name}")`,
-      placeOf(instruction),
+      locationOf(instruction),
     );
   }
 }
@@ -156,14 +156,14 @@ function lintPorts(instruction: InstructionOf<'expose'>, warnings: Warnings): vo
       warnings.add(
         'ExposeProtoCasing',
         `Defined protocol '${port}' in EXPOSE instruction should be lowercase`,
-        placeOf(instruction),
+        locationOf(instruction),
       );
     }
     if (/^[\d.]+:\d/.test(port)) {
       warnings.add(
         'ExposeInvalidFormat',
         `EXPOSE instruction should not define an IP address or host-port mapping, found '${port}'`,
-        placeOf(instruction),
+        locationOf(instruction),
       );
     }
   }
@@ -182,7 +182,7 @@ function lintSources(
     warnings.add(
       'CopyIgnoredFile',
       `Attempting to ${instruction.isAdd ? 'Add' : 'Copy'} file "${path}" that is excluded by .dockerignore`,
-      placeOf(instruction),
+      locationOf(instruction),
     );
   }
 }

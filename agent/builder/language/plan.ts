@@ -4,7 +4,7 @@ import type { BuildRequest } from '../types.ts';
 import type { NeededImage, PlanInputs } from './base-images.ts';
 import type { Dockerfile } from './dockerfile.ts';
 import { checkFrontend } from './frontend.ts';
-import { givenArg, targetPlatform } from './global-args.ts';
+import { buildArg, targetPlatform } from './global-args.ts';
 import { lintFile, lintStage } from './lint.ts';
 import { lintFrom, unusedArgs } from './lint-args.ts';
 import { Planner } from './planner.ts';
@@ -39,7 +39,7 @@ export function planBuild(file: Dockerfile, request: BuildRequest, known: PlanIn
       );
     });
   }
-  const check = givenArg(request, 'BUILDKIT_DOCKERFILE_CHECK') ?? file.check;
+  const check = buildArg(request, 'BUILDKIT_DOCKERFILE_CHECK') ?? file.check;
   const warnings = atLines(file.source, TOP, () => new Warnings(check));
   const plan = new Planner(file, request, known, stages, warnings).plan();
   lintFile(file, warnings);
@@ -63,7 +63,7 @@ function createdAt(
   request: BuildRequest,
   args: ReadonlyMap<string, string>,
 ): { createdMs?: number } {
-  const text = givenArg(request, 'SOURCE_DATE_EPOCH') ?? args.get('SOURCE_DATE_EPOCH') ?? '';
+  const text = buildArg(request, 'SOURCE_DATE_EPOCH') ?? args.get('SOURCE_DATE_EPOCH') ?? '';
   if (text === '') return {};
   return atLines(source, TOP, () => {
     if (!/^\d{1,12}$/.test(text)) {

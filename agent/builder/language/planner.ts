@@ -15,9 +15,9 @@ import { declaredArg, declaredArgs } from './declared-args.ts';
 import type { Dockerfile } from './dockerfile.ts';
 import { expand, type Lookup } from './expand.ts';
 import { didYouMean } from './flags.ts';
-import { givenArg } from './global-args.ts';
+import { buildArg } from './global-args.ts';
 import type { Instruction, InstructionOf } from './instructions.ts';
-import { placeOf } from './lint.ts';
+import { locationOf } from './lint.ts';
 import { mountSource, parseMount } from './mounts.ts';
 import { inDirectory } from './paths.ts';
 import { parsePlatform, platformName } from './platform.ts';
@@ -234,7 +234,7 @@ export class Planner {
   #arg(state: StageState, instruction: InstructionOf<'arg'>, lookup: Lookup): string {
     const shown = instruction.args.map(({ name, value }) => {
       const chosen =
-        givenArg(this.#request, name) ??
+        buildArg(this.#request, name) ??
         (value === undefined ? this.#stages.args.get(name) : expand(value, lookup, this.#file));
       if (chosen !== undefined) state.variables.set(name, chosen);
       state.args.set(name, chosen ?? '');
@@ -247,16 +247,16 @@ export class Planner {
   #warnUnset(name: string, { variables }: StageState, instruction: Instruction): void {
     // Special parameters such as `$?` belong to the shell.
     if (!/^[a-z_]/i.test(name)) return;
-    const near = didYouMean(name, [...variables.keys()]).replace('mean ', 'mean $');
-    const text = `Usage of undefined variable '$${name}'${near}`;
-    this.#warnings.add('UndefinedVar', text, placeOf(instruction));
+    const suggestion = didYouMean(name, [...variables.keys()]).replace('mean ', 'mean $');
+    const text = `Usage of undefined variable '$${name}'${suggestion}`;
+    this.#warnings.add('UndefinedVar', text, locationOf(instruction));
   }
 
   #warnRelative(path: string, instruction: Instruction): void {
     this.#warnings.add(
       'WorkdirRelativePath',
       `Relative workdir "${path}" can have unexpected results if the base image changes`,
-      placeOf(instruction),
+      locationOf(instruction),
     );
   }
 

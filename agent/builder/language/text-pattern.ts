@@ -53,7 +53,7 @@ export function replaced(
 ): string {
   const characters = [...text];
   const parts: string[] = [];
-  let kept = 0;
+  let copiedUpTo = 0;
   let at = 0;
   while (at < characters.length) {
     const end = matchEnd(characters, at, pattern, true);
@@ -62,12 +62,12 @@ export function replaced(
       at++;
       continue;
     }
-    parts.push(characters.slice(kept, at).join(''), replacement);
-    kept = end;
+    parts.push(characters.slice(copiedUpTo, at).join(''), replacement);
+    copiedUpTo = end;
     at = end;
     if (!isForAll) break;
   }
-  return parts.join('') + characters.slice(kept).join('');
+  return parts.join('') + characters.slice(copiedUpTo).join('');
 }
 
 /**

@@ -13,11 +13,11 @@ export class Titles {
   readonly #escapeChar: string;
   #number = 0;
 
-  constructor(stage: Stage, isOnlyStage: boolean, isFolder: boolean, escapeChar: string) {
+  constructor(stage: Stage, isOnlyStage: boolean, isDirectory: boolean, escapeChar: string) {
     const { index, text, start, instructions } = stage;
     this.#prefix = isOnlyStage ? '' : `${text.from.name || `stage-${index}`} `;
     const steps = instructions.filter(({ kind }) => FILE_INSTRUCTIONS.has(kind)).length;
-    this.#count = steps + (start.kind === 'image' || isFolder ? 1 : 0);
+    this.#count = steps + (start.kind === 'image' || isDirectory ? 1 : 0);
     this.#escapeChar = escapeChar;
   }
 

@@ -15,7 +15,7 @@ export type Reader =
 const text = (read: (text: string) => readonly Package[]): Reader => ({ kind: 'text', read });
 const RPM_DIRS = ['var/lib/rpm', 'usr/lib/sysimage/rpm', 'usr/share/rpm'];
 const inRpmDirs = (name: string, reader: Reader) =>
-  RPM_DIRS.map((folder): readonly [string, Reader] => [`${folder}/${name}`, reader]);
+  RPM_DIRS.map((directory): readonly [string, Reader] => [`${directory}/${name}`, reader]);
 
 /**
  * Maps path patterns to readers. `*` matches part of a name and `**` matches any number of directories. Directories

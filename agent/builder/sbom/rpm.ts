@@ -73,12 +73,12 @@ function fieldsOf(header: Buffer): Map<number, string | number> {
     const tag = header.readUInt32BE(at);
     if (!wanted.has(tag)) continue;
     const kind = header.readUInt32BE(at + 4);
-    const place = values + header.readUInt32BE(at + 8);
-    if (kind === NUMBER) fields.set(tag, header.readUInt32BE(place));
+    const offset = values + header.readUInt32BE(at + 8);
+    if (kind === NUMBER) fields.set(tag, header.readUInt32BE(offset));
     else if (TEXTS.includes(kind)) {
-      const end = header.indexOf(0, place);
+      const end = header.indexOf(0, offset);
       if (end < 0) throw new Error('the rpm database contains a corrupt package header');
-      fields.set(tag, header.toString('utf8', place, end));
+      fields.set(tag, header.toString('utf8', offset, end));
     }
   }
   return fields;

@@ -43,10 +43,10 @@ export class SqliteFile {
       const cells = page.readUInt16BE(start + 3);
       if (kind !== LEAF && kind !== INNER) throw new Error('the SQLite database is corrupt');
       const first = start + (kind === LEAF ? 8 : 12);
-      const places = Array.from({ length: cells }, (_, at) => page.readUInt16BE(first + at * 2));
-      if (kind === LEAF) for (const place of places) yield valuesOf(this.#payload(page, place));
+      const offsets = Array.from({ length: cells }, (_, at) => page.readUInt16BE(first + at * 2));
+      if (kind === LEAF) for (const offset of offsets) yield valuesOf(this.#payload(page, offset));
       else {
-        const below = [...places.map((at) => page.readUInt32BE(at)), page.readUInt32BE(start + 8)];
+        const below = [...offsets.map((at) => page.readUInt32BE(at)), page.readUInt32BE(start + 8)];
         left.push(...below.reverse());
       }
     }
@@ -59,15 +59,15 @@ export class SqliteFile {
   }
 
   /** Returns the record of a row, including any part stored in overflow pages. */
-  #payload(page: Buffer, place: number): Buffer {
-    const size = varint(page, place);
+  #payload(page: Buffer, offset: number): Buffer {
+    const size = varint(page, offset);
     const { end } = varint(page, size.end);
     if (size.value > this.#bytes.length) throw new Error('the SQLite database is corrupt');
     const usable = this.#usableBytes;
     if (size.value <= usable - 35) return page.subarray(end, end + size.value);
-    const least = Math.floor(((usable - 12) * 32) / 255) - 23;
-    const wished = least + ((size.value - least) % (usable - 4));
-    const here = wished <= usable - 35 ? wished : least;
+    const minLocal = Math.floor(((usable - 12) * 32) / 255) - 23;
+    const localSize = minLocal + ((size.value - minLocal) % (usable - 4));
+    const here = localSize <= usable - 35 ? localSize : minLocal;
     const parts = [page.subarray(end, end + here)];
     let next = page.readUInt32BE(end + here);
     for (let left = size.value - here; left > 0; left -= usable - 4) {

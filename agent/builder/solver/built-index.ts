@@ -65,12 +65,12 @@ export class BuiltIndex implements Built {
       const image = await images.add(names, async (store, lease) => {
         const [manifests, documents]: [Descriptor[], Descriptor[]] = [[], []];
         for (const part of this.#parts) {
-          const created = await part.writeImage(store, lease, show, annotations, signal);
+          const written = await part.writeImage(store, lease, show, annotations, signal);
           const { variant, ...platform } = parsePlatform(part.platform, part.platform);
           const isAttested = part.request.attest !== undefined;
           // Attestations reference the manifest by digest. Compress the layers now so that a push does not change that
           // digest.
-          const sent = isAttested ? await images.compressed(created, lease, signal) : created;
+          const sent = isAttested ? await images.compressed(written, lease, signal) : written;
           manifests.push({
             ...sent,
             platform: { ...platform, ...(variant && { variant }) },

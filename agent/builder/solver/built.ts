@@ -153,9 +153,9 @@ export class BuiltImage implements Built {
       const below = await this.#below(steps[index]?.base, chains, signal);
       const result = cache.byId(this.#steps[index]?.id ?? '');
       if (below === undefined || result === undefined) continue;
-      const { layer, ...made } = await layers.blobOf(result, signal);
-      chains.set(index, await layers.chain({ ...made, layer }, below, signal));
-      const { inputs, createdMs } = made;
+      const { layer, ...blob } = await layers.blobOf(result, signal);
+      chains.set(index, await layers.chain({ ...blob, layer }, below, signal));
+      const { inputs, createdMs } = blob;
       shared.push({ below, inputs, createdMs, ...layerOf(layer) });
     }
     return shared;

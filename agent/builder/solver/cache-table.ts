@@ -50,11 +50,11 @@ export class CacheTable {
 
   /**
    * Returns the entries to evict so that at most `keepBytes` and `keepCount` remain. The least recently used entries
-   * come first, but an entry is never evicted before its children. `isKept` protects entries that running builds need.
+   * come first, but an entry is never evicted before its children. `isProtected` protects entries that running builds need.
    */
   evictionCandidates(
     keepBytes: number,
-    isKept: (result: CacheEntry) => boolean,
+    isProtected: (result: CacheEntry) => boolean,
     isWanted: (result: CacheEntry) => boolean = () => true,
     keepCount = Number.POSITIVE_INFINITY,
   ): readonly CacheEntry[] {
@@ -71,7 +71,7 @@ export class CacheTable {
       for (const result of oldestFirst) {
         if (!isOver()) break;
         if (!left.has(result.key) || (above.get(result.id) ?? 0) > 0) continue;
-        if (isKept(result) || !isWanted(result)) continue;
+        if (isProtected(result) || !isWanted(result)) continue;
         left.delete(result.key);
         above.set(result.base, (above.get(result.base) ?? 1) - 1);
         bytes -= result.sizeBytes ?? 0;

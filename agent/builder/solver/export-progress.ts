@@ -14,11 +14,11 @@ export async function withExportProgress<T>(
 ): Promise<T> {
   const vertex = { id, inputs: [], name: 'exporting to image', startedMs: clock.now() };
   onEvent({ kind: 'vertex', vertex });
-  const part: ExportSubstep = async (name, doPart) => {
+  const part: ExportSubstep = async (name, runSubstep) => {
     const startedMs = clock.now();
     const transfer = { vertex: id, id: name, name, current: 0, total: 0, startedMs } as const;
     onEvent({ kind: 'transfer', ...transfer });
-    const done = await doPart();
+    const done = await runSubstep();
     onEvent({ kind: 'transfer', ...transfer, completedMs: clock.now() });
     return done;
   };

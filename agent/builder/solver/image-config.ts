@@ -27,9 +27,9 @@ export function imageConfig(
   const oldHistory = Array.isArray(old.history) ? old.history : [];
   const oldDiffIds = record(old.rootfs).diff_ids;
   const created = new Map(layers.map(({ step, createdMs }) => [step, createdMs]));
-  const begun = Date.parse(typeof old.created === 'string' ? old.created : '') || 0;
+  const baseCreatedMs = Date.parse(typeof old.created === 'string' ? old.created : '') || 0;
   // Instructions before the first new layer get the time of that layer, as in BuildKit.
-  let lastMs = Math.max(begun, layers[0]?.createdMs ?? 0);
+  let lastMs = Math.max(baseCreatedMs, layers[0]?.createdMs ?? 0);
   const fixed = result.createdMs;
   const history = result.history.map(({ createdBy, step, comment }) => {
     const ownMs = step === undefined ? undefined : created.get(step);

@@ -3,13 +3,13 @@ export class RecentCache<T> {
   readonly #maxEntries: number;
   readonly #values = new Map<string, T>();
 
-  constructor(most: number) {
-    this.#maxEntries = most;
+  constructor(maxEntries: number) {
+    this.#maxEntries = maxEntries;
   }
 
-  /** Returns the cached value, or calls `make` to compute it. Failures are not cached. */
-  async get(key: string, make: () => Promise<T>): Promise<T> {
-    const value = this.#values.get(key) ?? (await make());
+  /** Returns the cached value, or calls `create` to compute it. Failures are not cached. */
+  async get(key: string, create: () => Promise<T>): Promise<T> {
+    const value = this.#values.get(key) ?? (await create());
     this.#values.delete(key);
     this.#values.set(key, value);
     const [oldest] = this.#values.keys();

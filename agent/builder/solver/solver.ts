@@ -64,18 +64,18 @@ export class Solver {
   async solve(job: Job, signal: AbortSignal): Promise<Solved> {
     const failed = new AbortController();
     const all = AbortSignal.any([signal, failed.signal]);
-    const begun = new Set<Promise<unknown>>();
+    const started = new Set<Promise<unknown>>();
     const run = new Run(job, this.#deps, (key, step, work) => {
       const output = this.#outputs.get(key.text) ?? new SharedOutput();
       this.#outputs.set(key.text, output);
       const leave = output.join(work.onOutput);
       const shared = (own: AbortSignal) => {
-        const doing = this.#deps.limiter.run(
+        const running = this.#deps.limiter.run(
           () => this.#deps.steps.run(step, key, { ...work, onOutput: output.write, signal: own }),
           own,
         );
-        begun.add(doing);
-        return doing;
+        started.add(running);
+        return running;
       };
       return this.#running.run(key.text, shared, work.signal).finally(() => {
         leave();
@@ -94,18 +94,18 @@ export class Solver {
       const result = await run.files(job.plan.result.files, signal);
       return { steps: await Promise.all(steps), result };
     } finally {
-      await Promise.allSettled(begun);
+      await Promise.allSettled(started);
     }
   }
 }
 
-type Do = (key: StepKey, step: Step, work: StepWork) => Promise<Files>;
+type StepRunner = (key: StepKey, step: Step, work: StepWork) => Promise<Files>;
 
 /** The execution state of one build. */
 class Run {
   readonly #job: Job;
   readonly #deps: SolverDeps;
-  readonly #do: Do;
+  readonly #runStep: StepRunner;
   readonly #steps: (Promise<Files> | undefined)[] = [];
   readonly #images = new Map<string, Promise<Files>>();
   readonly #ids: readonly string[];
@@ -113,10 +113,10 @@ class Run {
   /** Steps that become layers of the image. */
   readonly #layers: ReadonlySet<number>;
 
-  constructor(job: Job, deps: SolverDeps, doStep: Do) {
+  constructor(job: Job, deps: SolverDeps, runStep: StepRunner) {
     this.#job = job;
     this.#deps = deps;
-    this.#do = doStep;
+    this.#runStep = runStep;
     this.#ids = vertexIds(job.plan.steps);
     this.#instructions = instructions(job.plan);
     const { squash, isForFiles } = job.request;
@@ -135,9 +135,9 @@ class Run {
   step(index: number, signal: AbortSignal): Promise<Files> {
     const known = this.#steps[index];
     if (known !== undefined) return known;
-    const doing = this.#run(index, signal);
-    this.#steps[index] = doing;
-    return doing;
+    const running = this.#run(index, signal);
+    this.#steps[index] = running;
+    return running;
   }
 
   async #run(index: number, signal: AbortSignal): Promise<Files> {
@@ -159,7 +159,7 @@ class Run {
       const key = await steps.key(step, work);
       const found = step.ignoresCache ? undefined : await steps.find(step, key, work);
       if (found === undefined) await this.#job.beforeRun();
-      const files = found ?? (await this.#do(key, step, work));
+      const files = found ?? (await this.#runStep(key, step, work));
       onFiles(files);
       signal.throwIfAborted();
       const times = { startedMs, completedMs: clock.now() };

@@ -63,8 +63,8 @@ export class StepCache {
   /** Loads the cache. Drops entries whose snapshot is missing, and releases resources that no entry references. */
   async open(): Promise<void> {
     for (const result of this.#files.read()) {
-      const isThere = result.snapshot === '' || (await this.#snapshots.exists(result.snapshot));
-      if (isThere) this.#table.set(result);
+      const exists = result.snapshot === '' || (await this.#snapshots.exists(result.snapshot));
+      if (exists) this.#table.set(result);
       else this.#files.remove(result.key);
     }
     const used = this.#table.all.flatMap(({ snapshot, layer }) => [snapshot, layer?.digest ?? '']);
@@ -84,8 +84,8 @@ export class StepCache {
     const times = { createdMs: nowMs, lastUsedMs: nowMs, useCount: 0 };
     const before = this.#table.set({ ...times, ...result, kind: 'regular' });
     const { key, id, snapshot } = result;
-    const kept = this.#table.get(key);
-    if (kept !== undefined) this.#files.write(kept);
+    const cached = this.#table.get(key);
+    if (cached !== undefined) this.#files.write(cached);
     if (before !== undefined) this.#replaced.push(before);
     return { id, snapshot };
   }

@@ -8,15 +8,15 @@ export function linesAfter(
   seen: LogPosition | undefined,
 ): (line: { readonly at: string }) => boolean {
   if (seen === undefined) return () => true;
-  let isBehind = false;
+  let isPastSeen = false;
   let sameTime = seen.messages;
   return ({ at }) => {
-    if (isBehind || at < seen.at) return isBehind;
+    if (isPastSeen || at < seen.at) return isPastSeen;
     if (at === seen.at && sameTime > 0) {
       sameTime -= 1;
       return false;
     }
-    isBehind = true;
+    isPastSeen = true;
     return true;
   };
 }

@@ -4,12 +4,15 @@ import { ShoalError } from '../../../shared/errors.ts';
 export type InterfaceAddress = Readonly<{ name: string; address: string; internal: boolean }>;
 
 /**
- * Resolves the address to advertise. `asked` is an IP address, an interface name, or empty to use the host's only
+ * Resolves the address to advertise. `requested` is an IP address, an interface name, or empty to use the host's only
  * address. Throws `invalid-argument` with Docker's message if the choice is invalid or ambiguous.
  */
-export function resolveAdvertised(asked: string, interfaces: readonly InterfaceAddress[]): string {
+export function resolveAdvertised(
+  requested: string,
+  interfaces: readonly InterfaceAddress[],
+): string {
   const outside = interfaces.filter(({ internal }) => !internal);
-  if (asked === '') {
+  if (requested === '') {
     const [only, ...others] = outside;
     if (only !== undefined && others.length === 0) return only.address;
     throw new ShoalError(
@@ -21,12 +24,12 @@ export function resolveAdvertised(asked: string, interfaces: readonly InterfaceA
             .join(', ')}) - specify one with --advertise-addr`,
     );
   }
-  const named = interfaces.find(({ name }) => name === asked);
+  const named = interfaces.find(({ name }) => name === requested);
   if (named !== undefined) return named.address;
-  if (/^[\d.]+$|:/.test(asked)) return asked;
+  if (/^[\d.]+$|:/.test(requested)) return requested;
   throw new ShoalError(
     'invalid-argument',
-    `advertise address must be a non-zero IP address or network interface, "${asked}" is neither`,
+    `advertise address must be a non-zero IP address or network interface, "${requested}" is neither`,
   );
 }
 
@@ -45,8 +48,8 @@ export function currentAdvertiseAddress(
 ): string {
   if (found === undefined) return recorded; // Older versions did not record how the address was chosen.
   if (flag !== '' && flag !== found.flag) return resolveAdvertised(flag, interfaces);
-  const way = found.asked || flag;
-  const isNamed = way !== '' && !interfaces.some(({ name }) => name === way);
+  const requested = found.asked || flag;
+  const isNamed = requested !== '' && !interfaces.some(({ name }) => name === requested);
   if (isNamed || interfaces.some(({ address }) => address === recorded)) return recorded;
-  return resolveAdvertised(way, interfaces);
+  return resolveAdvertised(requested, interfaces);
 }

@@ -22,15 +22,15 @@ export function requestedAddresses(
   { flag, interfaces }: HostAddresses,
 ): NodeAddresses {
   const listen = splitHostPort(request.listenAddress || '0.0.0.0', CONTROL_PORT);
-  const asked = splitHostPort(request.advertiseAddress, listen.port);
-  const isAnywhere = listen.host === '0.0.0.0' || listen.host === '::';
+  const requested = splitHostPort(request.advertiseAddress, listen.port);
+  const isWildcard = listen.host === '0.0.0.0' || listen.host === '::';
   // A node that listens on one address is reachable only there, so advertise that address by default.
-  const host = resolveAdvertised(asked.host || (isAnywhere ? flag : listen.host), interfaces);
-  const listenHost = isAnywhere ? listen.host : resolveAdvertised(listen.host, interfaces);
+  const host = resolveAdvertised(requested.host || (isWildcard ? flag : listen.host), interfaces);
+  const listenHost = isWildcard ? listen.host : resolveAdvertised(listen.host, interfaces);
   return {
     listenAddress: joinHostPort(listenHost, listen.port),
-    advertiseAddress: joinHostPort(host, asked.port),
-    advertise: { asked: asked.host, flag },
+    advertiseAddress: joinHostPort(host, requested.port),
+    advertise: { asked: requested.host, flag },
     dataPathAddress:
       request.dataPathAddress === ''
         ? host

@@ -231,9 +231,9 @@ export class NodeMembership implements Membership {
   }
 
   async *backup(signal: AbortSignal): AsyncGenerator<Uint8Array> {
-    const messages = this.#member?.backup(signal);
-    if (messages === undefined) throw new ShoalError('unavailable', NOT_A_MANAGER);
-    for await (const message of messages) yield BackupMessage.encode(message).finish();
+    const chunks = this.#member?.backup(signal);
+    if (chunks === undefined) throw new ShoalError('unavailable', NOT_A_MANAGER);
+    for await (const message of chunks) yield BackupMessage.encode(message).finish();
   }
 
   leave(force: boolean, signal: AbortSignal): Promise<void> {

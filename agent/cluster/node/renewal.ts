@@ -31,7 +31,7 @@ const MAX_URGENT_RETRY_MS = 10_000;
 /** Long sleeps are split into days, because setTimeout accepts at most 2^31 ms. */
 const MAX_SLEEP_MS = 24 * 3_600_000;
 /** Tolerance for comparing lifetimes, because certificate times are in whole seconds. */
-const LIFE_TOLERANCE_MS = 60_000;
+const VALIDITY_TOLERANCE_MS = 60_000;
 
 /**
  * Returns the time at which to renew a certificate. `share` is a random number in [0, 1) that spreads out the nodes'
@@ -49,16 +49,16 @@ export type CertificateRequirements = Pick<
 
 /** Returns the reason why the cluster's settings require a new certificate, or undefined if they do not. */
 export function renewalReason(
-  life: CertificateValidity,
+  validity: CertificateValidity,
   isIssuedBy: (rootPem: string) => boolean,
   { signingRootPem, certificateValidityMs }: CertificateRequirements,
 ): 'root' | 'life' | undefined {
   if (signingRootPem !== '' && !isIssuedBy(signingRootPem)) return 'root';
   // Renew early only if the certificate's lifetime is longer than the cluster allows. A shorter lifetime is extended by
   // the next regular renewal.
-  const livesMs = life.notAfterMs - life.notBeforeMs - BACKDATE_MS;
+  const lifetimeMs = validity.notAfterMs - validity.notBeforeMs - BACKDATE_MS;
   const isTooLong =
-    certificateValidityMs > 0 && livesMs > certificateValidityMs + LIFE_TOLERANCE_MS;
+    certificateValidityMs > 0 && lifetimeMs > certificateValidityMs + VALIDITY_TOLERANCE_MS;
   return isTooLong ? 'life' : undefined;
 }
 
@@ -71,7 +71,7 @@ export class CertificateRenewer {
   #requirements: CertificateRequirements | undefined;
   #isRefused = false;
   #plan: { identity: TlsIdentity; dueMs: number } | undefined;
-  #asked: { identity: TlsIdentity; dueMs: number } | undefined;
+  #requested: { identity: TlsIdentity; dueMs: number } | undefined;
   #wake: () => void = () => undefined;
 
   constructor(deps: CertificateRenewerDeps) {
@@ -103,7 +103,7 @@ export class CertificateRenewer {
           await this.#pause(Math.min(dueMs - clock.now(), MAX_SLEEP_MS), signal);
           continue;
         }
-        const isUrgent = this.#isRefused || this.#asked !== undefined;
+        const isUrgent = this.#isRefused || this.#requested !== undefined;
         try {
           const fresh = await this.#deps.renew(signal);
           this.#isRefused = false;
@@ -150,18 +150,18 @@ export class CertificateRenewer {
     const current = identity.current();
     if (this.#plan?.identity.certificatePem !== current.certificatePem) {
       const { notBeforeMs, notAfterMs } = life(current);
-      const madeMs = Math.min(notBeforeMs + BACKDATE_MS, notAfterMs);
-      this.#plan = { identity: current, dueMs: renewAt(madeMs, notAfterMs, random.next()) };
+      const issuedMs = Math.min(notBeforeMs + BACKDATE_MS, notAfterMs);
+      this.#plan = { identity: current, dueMs: renewAt(issuedMs, notAfterMs, random.next()) };
     }
     const requirements = this.#requirements;
     const reason =
       requirements && renewalReason(life(current), (pem) => isIssuedBy(current, pem), requirements);
-    if (requirements === undefined || reason === undefined) this.#asked = undefined;
-    else if (this.#asked?.identity.certificatePem !== current.certificatePem) {
+    if (requirements === undefined || reason === undefined) this.#requested = undefined;
+    else if (this.#requested?.identity.certificatePem !== current.certificatePem) {
       const dueMs = clock.now() + random.next() * requirements.renewWithinMs;
-      this.#asked = { identity: current, dueMs };
+      this.#requested = { identity: current, dueMs };
     }
-    return Math.min(this.#plan.dueMs, this.#asked?.dueMs ?? Number.POSITIVE_INFINITY);
+    return Math.min(this.#plan.dueMs, this.#requested?.dueMs ?? Number.POSITIVE_INFINITY);
   }
 
   /** Sleeps for `ms`, or until an event wakes the loop. */

@@ -55,11 +55,11 @@ export class RoleReconciler {
     const { clock, log } = this.#deps;
     const backoff = new Backoff(RETRY);
     while (!signal.aborted) {
-      const news = this.#pendingUpdate;
+      const update = this.#pendingUpdate;
       this.#pendingUpdate = undefined;
       try {
-        if (news === undefined) await this.#nextUpdate(signal);
-        else await this.#follow(news, signal);
+        if (update === undefined) await this.#nextUpdate(signal);
+        else await this.#follow(update, signal);
         backoff.reset();
       } catch (error) {
         if (signal.aborted) return;
@@ -67,17 +67,17 @@ export class RoleReconciler {
           error: messageOf(error),
           againInMs: backoff.delayMs,
         });
-        this.#pendingUpdate ??= news;
+        this.#pendingUpdate ??= update;
         await sleep(clock, backoff.next(), signal).catch(() => undefined);
       }
     }
   }
 
-  async #follow(news: Pick<RoleView, 'wanted' | 'isMember'>, signal: AbortSignal): Promise<void> {
+  async #follow(update: Pick<RoleView, 'wanted' | 'isMember'>, signal: AbortSignal): Promise<void> {
     const { identity, manager, renew, log } = this.#deps;
     for (;;) {
       const certificate = identity.current().holder.role;
-      const step = nextRoleStep({ ...news, certificate, runsManager: manager.isRunning });
+      const step = nextRoleStep({ ...update, certificate, runsManager: manager.isRunning });
       switch (step) {
         case 'none':
         case 'await-removal': // A later session update reports the removal.

@@ -55,7 +55,7 @@ const TOLERATED_LOSSES = 2;
  * Delay before the agent reports that it has applied a network revision. The report does not wait for the next regular
  * heartbeat, because rolling updates depend on it.
  */
-const APPLIED_SOON_MS = 50;
+const APPLIED_HEARTBEAT_DELAY_MS = 50;
 
 /** One session with one manager, from the hello message until the stream ends. */
 export class OpenSession {
@@ -70,17 +70,17 @@ export class OpenSession {
   #samples: TaskSamples | undefined;
   #isSampling = false;
   #sending: Promise<void> = Promise.resolve();
-  #beat: Timer | undefined;
-  #soonBeat: Timer | undefined;
+  #heartbeatTimer: Timer | undefined;
+  #earlyHeartbeatTimer: Timer | undefined;
   #watchdog: Timer | undefined;
   #periodMs = 1_000;
   readonly #ownTime: Clock;
-  readonly #rhythm = new AdaptiveTimeout();
+  readonly #adaptiveTimeout = new AdaptiveTimeout();
   readonly #roundTrip: RoundTrip;
   /** Time of the last message from the manager. It uses `#ownTime`, which advances only while this process runs. */
   #lastMessageMs: number;
   /** Send time of the oldest heartbeat that the manager has not answered. */
-  #askedMs: number | undefined;
+  #unansweredSinceMs: number | undefined;
   /**
    * Send time of the oldest unacknowledged heartbeat on the host's clock, which also advances while this process is
    * paused.
@@ -127,8 +127,8 @@ export class OpenSession {
       throw this.#failure ?? error;
     } finally {
       this.#isOver = true;
-      this.#beat?.cancel();
-      this.#soonBeat?.cancel();
+      this.#heartbeatTimer?.cancel();
+      this.#earlyHeartbeatTimer?.cancel();
       this.#watchdog?.cancel();
       this.#stream.cancel();
       this.#reports.restart();
@@ -240,15 +240,15 @@ export class OpenSession {
 
   /** Schedules an early heartbeat. Multiple requests are coalesced. */
   beatSoon(): void {
-    if (!this.wasWelcome || this.#isOver || this.#soonBeat !== undefined) return;
-    this.#soonBeat = this.#deps.clock.after(APPLIED_SOON_MS, () => {
-      this.#soonBeat = undefined;
+    if (!this.wasWelcome || this.#isOver || this.#earlyHeartbeatTimer !== undefined) return;
+    this.#earlyHeartbeatTimer = this.#deps.clock.after(APPLIED_HEARTBEAT_DELAY_MS, () => {
+      this.#earlyHeartbeatTimer = undefined;
       this.#sendHeartbeat();
     });
   }
 
   #scheduleHeartbeat(): void {
-    this.#beat = this.#deps.clock.after(this.#periodMs, () => {
+    this.#heartbeatTimer = this.#deps.clock.after(this.#periodMs, () => {
       this.#sendHeartbeat();
       this.#scheduleHeartbeat();
       // Rearm the watchdog on each heartbeat, so that its timer causes no extra wake-ups while the manager responds.
@@ -259,12 +259,12 @@ export class OpenSession {
 
   #onMessage(): void {
     this.#lastMessageMs = this.#ownTime.monotonicMs();
-    this.#askedMs = undefined;
-    this.#rhythm.heard(this.#lastMessageMs, this.#periodMs);
+    this.#unansweredSinceMs = undefined;
+    this.#adaptiveTimeout.heard(this.#lastMessageMs, this.#periodMs);
   }
 
   #sendHeartbeat(): void {
-    this.#askedMs ??= this.#ownTime.monotonicMs();
+    this.#unansweredSinceMs ??= this.#ownTime.monotonicMs();
     this.#beatMs ??= this.#deps.clock.monotonicMs();
     const roundTripMs = this.#roundTrip.slowMs;
     this.send({
@@ -277,12 +277,13 @@ export class OpenSession {
 
   #watch(): void {
     const periodMs = this.#periodMs;
-    const leastMs = Math.max(MIN_SILENT_MS, SILENT_PERIODS * periodMs);
-    const silentMostMs = this.#rhythm.timeoutMs(leastMs, periodMs) + this.#slowLinkMs();
+    const minSilenceMs = Math.max(MIN_SILENT_MS, SILENT_PERIODS * periodMs);
+    const maxSilenceMs =
+      this.#adaptiveTimeout.timeoutMs(minSilenceMs, periodMs) + this.#slowLinkMs();
     const nowMs = this.#ownTime.monotonicMs();
     // If this process sent a heartbeat late, the manager still gets a full period to answer it.
-    const answerByMs = (this.#askedMs ?? nowMs) + periodMs;
-    const leftMs = Math.max(this.#lastMessageMs + silentMostMs, answerByMs) - nowMs;
+    const answerByMs = (this.#unansweredSinceMs ?? nowMs) + periodMs;
+    const leftMs = Math.max(this.#lastMessageMs + maxSilenceMs, answerByMs) - nowMs;
     if (leftMs <= 0) {
       this.#fail(`no message from the manager for ${Math.round(nowMs - this.#lastMessageMs)} ms`);
       return;

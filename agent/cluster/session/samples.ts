@@ -6,11 +6,11 @@ import type { Knock, TaskSamples } from '../../../shared/gen/shoal/v1/autoscale.
  */
 export function newest(earlier: TaskSamples | undefined, later: TaskSamples): TaskSamples {
   if (earlier === undefined) return later;
-  const knocks = new Map<string, Knock>();
-  for (const knock of [...earlier.knocks, ...later.knocks]) {
-    const connections = (knocks.get(knock.serviceId)?.connections ?? 0) + knock.connections;
-    knocks.set(knock.serviceId, { ...knock, connections });
+  const heldByService = new Map<string, Knock>();
+  for (const held of [...earlier.knocks, ...later.knocks]) {
+    const connections = (heldByService.get(held.serviceId)?.connections ?? 0) + held.connections;
+    heldByService.set(held.serviceId, { ...held, connections });
   }
   const samples = later.samples.length > 0 ? later.samples : earlier.samples;
-  return { samples, knocks: [...knocks.values()] };
+  return { samples, knocks: [...heldByService.values()] };
 }

@@ -161,8 +161,8 @@ export class AgentSession implements Session {
     let lost: string | undefined;
     const localOnlyUntilMs = clock.monotonicMs() + LOCAL_START_MS;
     while (!this.#isOver()) {
-      let wasWelcome = false;
-      const beganMs = clock.monotonicMs();
+      let wasWelcomed = false;
+      const startMs = clock.monotonicMs();
       const localOnly = lost === undefined && clock.monotonicMs() < localOnlyUntilMs;
       for (const target of managers.targets(lost, localOnly)) {
         if (this.#isOver()) return;
@@ -192,21 +192,21 @@ export class AgentSession implements Session {
         if (!session.wasWelcome) continue;
         handler.connected(false);
         periodMs = session.periodMs;
-        wasWelcome = true;
+        wasWelcomed = true;
         lost = target;
         break;
       }
-      const mostMs = managers.hasLocal
+      const maxDelayMs = managers.hasLocal
         ? MAX_LOCAL_BACKOFF_MS
         : Math.min(BACKOFF.lastMs, MAX_BACKOFF_PERIODS * periodMs);
-      failures = wasWelcome || localOnly ? 0 : failures + 1;
-      const pauseMs = wasWelcome
+      failures = wasWelcomed || localOnly ? 0 : failures + 1;
+      const pauseMs = wasWelcomed
         ? randomInt(random, 0, SPREAD_MS)
         : randomInt(random, backoff.delayMs / 2, backoff.delayMs);
-      if (wasWelcome) backoff.reset();
-      else backoff.next(mostMs);
+      if (wasWelcomed) backoff.reset();
+      else backoff.next(maxDelayMs);
       // Subtract the time spent on unresponsive managers, so that a manager that returns is found quickly.
-      const spentMs = wasWelcome ? 0 : clock.monotonicMs() - beganMs;
+      const spentMs = wasWelcomed ? 0 : clock.monotonicMs() - startMs;
       if (this.#isOver()) return;
       try {
         await sleep(clock, Math.max(0, pauseMs - spentMs), this.#end.signal);

@@ -85,6 +85,6 @@ export function newConnections(
     const more = total >= last ? total - last : total;
     if (more > 0) services.set(serviceId, (services.get(serviceId) ?? 0) + more);
   }
-  const knocks = [...services].map(([serviceId, connections]) => ({ serviceId, connections }));
-  return { totals, knocks };
+  const held = [...services].map(([serviceId, connections]) => ({ serviceId, connections }));
+  return { totals, knocks: held };
 }

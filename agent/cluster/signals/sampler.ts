@@ -80,7 +80,7 @@ export class Sampler {
     this.#count(tasks);
     const traffic = this.#counted.size > 0 ? await meter.traffic() : undefined;
     const samples: TaskSample[] = [];
-    let turn = 0;
+    let tick = 0;
     for (const task of tasks) {
       const resources = await this.#resources(task);
       const rates = this.#seriesOf(task.taskId).next({
@@ -91,8 +91,8 @@ export class Sampler {
       if (rates !== undefined) {
         samples.push({ taskId: task.taskId, serviceId: task.serviceId, ...rates });
       }
-      turn += 1;
-      if (turn % READ_AT_ONCE === 0) await sleep(clock, 0);
+      tick += 1;
+      if (tick % READ_AT_ONCE === 0) await sleep(clock, 0);
     }
     const ids = new Set(tasks.map(({ taskId }) => taskId));
     for (const taskId of this.#series.keys()) if (!ids.has(taskId)) this.#series.delete(taskId);
@@ -106,7 +106,7 @@ export class Sampler {
   async #resources({ containerId, resources }: MeasuredTask): Promise<Resources | undefined> {
     const { reader, pidOf } = this.#deps;
     if (!resources || containerId === undefined) return undefined;
-    if (!reader.knows(containerId)) {
+    if (!reader.hasContainer(containerId)) {
       const pid = await pidOf(containerId);
       if (pid === undefined) return undefined;
       reader.open(containerId, pid);

@@ -13,7 +13,7 @@ export type Rates = Omit<TaskSample, 'taskId' | 'serviceId'>;
 
 const NS_PER_MS = 1e6;
 /** Decay factor per second for client writes that have no matching write by the task, and vice versa. */
-const KEPT = 0.5;
+const DECAY_FACTOR = 0.5;
 
 /** Converts the readings of one task to rates over the interval since the previous reading. */
 export class TaskSeries {
@@ -48,13 +48,13 @@ export class TaskSeries {
   }
 
   #requests(last: TaskTraffic | undefined, now: TaskTraffic | undefined): number | undefined {
-    const asked = growth(last?.requests, now?.requests);
+    const requests = growth(last?.requests, now?.requests);
     const answered = growth(last?.replies, now?.replies);
-    if (asked === undefined || answered === undefined) {
+    if (requests === undefined || answered === undefined) {
       this.#unmatched = NONE;
       return undefined;
     }
-    const { matched, unmatched } = match(this.#unmatched, { asked, answered });
+    const { matched, unmatched } = match(this.#unmatched, { asked: requests, answered });
     this.#unmatched = unmatched;
     return matched;
   }
@@ -72,17 +72,17 @@ export function match(
   waiting: Unmatched,
   fresh: Unmatched,
 ): { matched: number; unmatched: Unmatched } {
-  const asked = waiting.asked + fresh.asked;
+  const requests = waiting.asked + fresh.asked;
   const answered = waiting.answered + fresh.answered;
-  const matched = Math.min(asked, answered);
-  const rest = (total: number, fresher: number) => {
+  const matched = Math.min(requests, answered);
+  const rest = (total: number, latest: number) => {
     const left = total - matched;
-    const young = Math.min(left, fresher);
-    return young + (left - young) * KEPT;
+    const recent = Math.min(left, latest);
+    return recent + (left - recent) * DECAY_FACTOR;
   };
   return {
     matched,
-    unmatched: { asked: rest(asked, fresh.asked), answered: rest(answered, fresh.answered) },
+    unmatched: { asked: rest(requests, fresh.asked), answered: rest(answered, fresh.answered) },
   };
 }
 

@@ -25,7 +25,7 @@ export type Resources = Readonly<{
 
 /** Reads the kernel's counters for containers. It is synchronous because these reads never touch a disk. */
 export interface ResourceReader {
-  knows(containerId: string): boolean;
+  hasContainer(containerId: string): boolean;
   /** Opens a container's counter files. `pid` is its main process. */
   open(containerId: string, pid: number): void;
   /** Returns the current values. If the container is gone, closes its files and returns undefined. */

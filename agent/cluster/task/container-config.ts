@@ -233,8 +233,8 @@ export function containerSpec(task: Task): ContainerSpec {
 }
 
 function hostnameOf(task: Task, host: HostFacts, containerId: string): string {
-  const asked = containerSpec(task).hostname;
-  if (asked !== '') return expand(asked, templateData(task, host));
+  const requested = containerSpec(task).hostname;
+  if (requested !== '') return expand(requested, templateData(task, host));
   return usesHostNetwork(task) ? host.hostname : containerId.slice(0, 12);
 }
 
@@ -266,14 +266,14 @@ function mountsOf(spec: ContainerSpec, inputs: ConfigInputs, context: Fields): C
           ...(mount.readOnly && { submounts: submountsOf(mount.bind) }),
         };
       case 'volume': {
-        const made = inputs.volumes[volume++];
-        if (made === undefined)
+        const volumeInfo = inputs.volumes[volume++];
+        if (volumeInfo === undefined)
           throw new ShoalError('internal', `no volume was created for mount target ${target}`);
         const subpath = mount.volume?.subpath ?? '';
         return {
           type: 'volume',
-          name: made.name,
-          source: subpath === '' ? made.mountpoint : `${made.mountpoint}/${subpath}`,
+          name: volumeInfo.name,
+          source: subpath === '' ? volumeInfo.mountpoint : `${volumeInfo.mountpoint}/${subpath}`,
           target,
           readOnly: mount.readOnly,
           driver: mount.volume?.driver || 'local',
@@ -300,8 +300,8 @@ function mountsOf(spec: ContainerSpec, inputs: ConfigInputs, context: Fields): C
 }
 
 function filesOf(spec: ContainerSpec, contents: readonly FileContent[]): ContainerFile[] {
-  const absolute = (name: string, folder: string) =>
-    name.startsWith('/') ? name : `${folder}${name}`;
+  const absolute = (name: string, directory: string) =>
+    name.startsWith('/') ? name : `${directory}${name}`;
   const owner = (id: string | undefined) => Number.parseInt(id || '0', 10) || 0;
   return [
     ...spec.secrets.map(

@@ -46,7 +46,7 @@ export class Drain {
   }
 
   /** Stops waiting, because the task is no longer assigned to this node. */
-  giveUp(): void {
+  cancel(): void {
     this.set(undefined);
     this.#unlisted.abort();
   }
@@ -100,9 +100,9 @@ export class Drain {
   async #untilRead(hasUnread: () => Promise<boolean>): Promise<void> {
     const untilMs = this.#clock.monotonicMs() + MAX_UNREAD_MS;
     const { signal } = this.#unlisted;
-    for (let looks = 1; !signal.aborted && this.#clock.monotonicMs() < untilMs; looks += 1) {
+    for (let polls = 1; !signal.aborted && this.#clock.monotonicMs() < untilMs; polls += 1) {
       if (!(await hasUnread())) return;
-      await sleep(this.#clock, doubledMs(looks, POLL_INTERVALS), signal).catch(() => undefined);
+      await sleep(this.#clock, doubledMs(polls, POLL_INTERVALS), signal).catch(() => undefined);
     }
   }
 }

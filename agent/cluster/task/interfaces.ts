@@ -21,18 +21,18 @@ export function interfaceNames(task: Task): InterfaceNames | undefined {
       .map(({ networkId }) => networkId);
   const hasEgress = task.networks.length === 0 || isAlsoOnBridge(task.spec?.networks);
   const ids = [...idsOf(true), ...(hasEgress ? [EGRESS_NETWORK] : []), ...idsOf(false)];
-  const asked = ids.map((id) => optionsOf(task, id)[INTERFACE_OPTION]);
-  if (asked.every((name) => name === undefined)) return undefined;
-  const free = ids.map((_, index) => `eth${index}`).filter((name) => !asked.includes(name));
-  return Object.fromEntries(ids.map((id, index) => [id, asked[index] ?? free.shift()]));
+  const requested = ids.map((id) => optionsOf(task, id)[INTERFACE_OPTION]);
+  if (requested.every((name) => name === undefined)) return undefined;
+  const free = ids.map((_, index) => `eth${index}`).filter((name) => !requested.includes(name));
+  return Object.fromEntries(ids.map((id, index) => [id, requested[index] ?? free.shift()]));
 }
 
 export function interfaceSysctls(
   task: Task,
-  wiring: TaskNetworking | undefined,
+  networking: TaskNetworking | undefined,
 ): TaskNetworking['sysctls'] {
   return Object.fromEntries(
-    (wiring?.interfaces ?? []).flatMap(({ networkId, name }) =>
+    (networking?.interfaces ?? []).flatMap(({ networkId, name }) =>
       Object.entries(sysctlsOn(name, endpointSysctls(optionsOf(task, networkId)))),
     ),
   );

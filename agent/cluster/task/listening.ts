@@ -114,7 +114,7 @@ export function hasUnreadInput(table: string): boolean {
  * `silent` if the process is not listening then. Calls `notYet` once if the process is not ready at the first check.
  */
 export async function untilReady(
-  look: () => Promise<ReadonlySet<string>>,
+  readPorts: () => Promise<ReadonlySet<string>>,
   expected: ExpectedPorts,
   options: Readonly<{
     clock: Clock;
@@ -126,13 +126,13 @@ export async function untilReady(
 ): Promise<'listening' | 'silent'> {
   const { clock, signal, ranMs, notYet } = options;
   const sinceMs = clock.monotonicMs() - ranMs;
-  for (let looks = 1; ; looks += 1) {
-    const open = await look();
+  for (let polls = 1; ; polls += 1) {
+    const open = await readPorts();
     const isOver =
       signal.aborted || clock.monotonicMs() - sinceMs >= readinessDelayMs(open, expected);
     if (isOver) return isListening(open, expected) ? 'listening' : 'silent';
-    if (looks === 1) notYet();
+    if (polls === 1) notYet();
     // After an abort, check one last time.
-    await sleep(clock, doubledMs(looks, POLL_INTERVALS), signal).catch(() => undefined);
+    await sleep(clock, doubledMs(polls, POLL_INTERVALS), signal).catch(() => undefined);
   }
 }

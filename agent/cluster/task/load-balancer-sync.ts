@@ -26,11 +26,11 @@ export class LoadBalancerSync {
   /** Records that a complete assignment set arrived with this revision. The tables may be stale until it is applied. */
   renewed(revision: number): void {
     const shown = Promise.withResolvers<void>();
-    const look = (applied: number) => {
+    const check = (applied: number) => {
       if (applied >= revision) shown.resolve();
     };
-    const unsubscribe = this.#dataPlane.onApplied(look);
-    look(this.#dataPlane.appliedRevision);
+    const unsubscribe = this.#dataPlane.onApplied(check);
+    check(this.#dataPlane.appliedRevision);
     const renewal = within(this.#clock, SYNC_TIMEOUT_MS, shown.promise).then(() => {
       unsubscribe();
       if (this.#renewal === renewal) this.#renewal = undefined;

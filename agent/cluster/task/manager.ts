@@ -21,7 +21,7 @@ import { DriverSecrets, type FetchSecret } from './driver-secrets.ts';
 import { LoadBalancerSync } from './load-balancer-sync.ts';
 import { PartitionGuard } from './partition-guard.ts';
 import { type RunnerDeps, TaskRunner } from './runner.ts';
-import { isOnNodeLocalAlone, unwireTask, wiredTask } from './wiring.ts';
+import { attachedTask, detachTask, hasOnlyNodeLocalNetworks } from './wiring.ts';
 
 /** Persists the latest assignments, without secrets, across restarts. */
 export interface AssignmentFile {
@@ -110,12 +110,12 @@ export class TaskManager {
         if (!isOnDataPlane(container)) return [];
         const task = named.get(id);
         return task === undefined
-          ? wiredTask(id, container.config)
+          ? attachedTask(id, container.config)
           : localTask(task, host, container.config.id);
       }),
     );
     for (const task of kept) this.#add(task);
-    this.#guard.look();
+    this.#guard.check();
   }
 
   /** Records that the managers confirmed this host as alive at the given monotonic time. */
@@ -151,7 +151,7 @@ export class TaskManager {
       for (const [id, runner] of this.#runners) if (!listed.has(id)) runner.remove();
       void this.#dropOrphans();
     }
-    this.#guard.look();
+    this.#guard.check();
     this.#saveSoon();
   }
 
@@ -226,14 +226,14 @@ export class TaskManager {
    */
   #adoptNamed(tasks: readonly Task[]): void {
     const { dataPlane, host, log } = this.#deps;
-    const wired = tasks.flatMap((task) => {
+    const attached = tasks.flatMap((task) => {
       const container = this.#orphans.get(task.id);
       return container !== undefined && isOnDataPlane(container)
         ? localTask(task, host, container.config.id)
         : [];
     });
-    if (wired.length === 0) return;
-    dataPlane.adopt(wired).catch((error) =>
+    if (attached.length === 0) return;
+    dataPlane.adopt(attached).catch((error) =>
       log.warn('failed to restore the network attachments of running tasks', {
         error: messageOf(error),
       }),
@@ -279,7 +279,7 @@ export class TaskManager {
     const removals = orphans.map(([taskId, container]) =>
       Promise.all([
         removeWithVolumes(this.#deps, container.config.id),
-        unwireTask(this.#deps, taskId, container.config.id),
+        detachTask(this.#deps, taskId, container.config.id),
       ]).catch((error) =>
         log.warn('failed to remove an orphaned container', {
           container: container.config.id,
@@ -303,5 +303,5 @@ export class TaskManager {
 }
 
 function isOnDataPlane({ state, config }: Container): boolean {
-  return ['running', 'created'].includes(state.status) && !isOnNodeLocalAlone(config);
+  return ['running', 'created'].includes(state.status) && !hasOnlyNodeLocalNetworks(config);
 }

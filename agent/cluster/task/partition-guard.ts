@@ -31,7 +31,7 @@ export class PartitionGuard {
   }
 
   /** Stops overdue tasks and schedules the next check. Call it when tasks are added. */
-  look(): void {
+  check(): void {
     this.#timer?.cancel();
     this.#timer = undefined;
     const nowMs = this.#clock.monotonicMs();
@@ -44,7 +44,7 @@ export class PartitionGuard {
       else nextMs = Math.min(nextMs, dueMs);
     }
     if (nextMs !== Number.POSITIVE_INFINITY) {
-      this.#timer = this.#clock.after(nextMs - nowMs, () => this.look());
+      this.#timer = this.#clock.after(nextMs - nowMs, () => this.check());
     }
   }
 

@@ -26,7 +26,7 @@ export async function runPreStop(
   const graceMs = grace === undefined ? GRACE_MS : nsToMs(grace);
   const startedAtMs = deps.clock.monotonicMs();
   const over = new AbortController();
-  const ran = execInContainer(
+  const execution = execInContainer(
     deps,
     containerId,
     command,
@@ -34,9 +34,9 @@ export async function runPreStop(
     over.signal,
   );
   // If the command makes the main process exit, the command may be killed before it finishes.
-  await Promise.race([ran, exit]);
+  await Promise.race([execution, exit]);
   over.abort();
-  const result = await Promise.race([ran, exit.then(() => undefined)]);
+  const result = await Promise.race([execution, exit.then(() => undefined)]);
   if (result !== undefined && (result.kind !== 'ended' || result.exitCode !== 0)) {
     deps.log.warn('pre-stop command failed', { task: task.id, ...result });
   }

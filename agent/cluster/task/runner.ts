@@ -81,7 +81,7 @@ export class TaskRunner {
 
   /** Stops the task and removes its container, because it is no longer assigned to this node. */
   remove(): void {
-    this.#drain.giveUp();
+    this.#drain.cancel();
     this.#stop.abort(new ShoalError('cancelled', 'the task was removed'));
     this.#removal.abort();
     this.#onUpdate();
@@ -163,7 +163,7 @@ export class TaskRunner {
   #monitor(pid: number): Promise<Result> {
     const adopted = this.#existing?.state;
     const wasStarted = adopted !== undefined && adopted.status !== 'created';
-    const ranMs = wasStarted ? Math.max(0, this.#deps.clock.now() - adopted.startedAtMs) : 0;
+    const uptimeMs = wasStarted ? Math.max(0, this.#deps.clock.now() - adopted.startedAtMs) : 0;
     this.#process = new TaskProcess(this.#deps, {
       containerId: required(this.#container.id),
       pid,
@@ -171,7 +171,7 @@ export class TaskRunner {
       drain: this.#drain,
       onProgress: (event) => this.#dispatch(event),
     });
-    return this.#process.monitor(ranMs, this.#stop.signal);
+    return this.#process.monitor(uptimeMs, this.#stop.signal);
   }
 
   #report({ state, message, err = '', pid = 0, exitCode = 0, healthy = false }: Report): void {

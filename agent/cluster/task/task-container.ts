@@ -32,11 +32,11 @@ import {
 import type { DriverSecrets } from './driver-secrets.ts';
 import { type Note, Preparation } from './preparation.ts';
 import {
+  type AttachableContainer,
+  type AttachDeps,
+  attachTask,
   boundPorts,
-  unwireTask,
-  type WiredContainer,
-  type WiringDeps,
-  wireTask,
+  detachTask,
 } from './wiring.ts';
 
 export type TaskContainerDeps = Readonly<{
@@ -44,7 +44,7 @@ export type TaskContainerDeps = Readonly<{
   images: Images;
   gate: ImageGate;
   dataPlane: DataPlane;
-  hostNetworks: WiringDeps['hostNetworks'];
+  hostNetworks: AttachDeps['hostNetworks'];
   volumes: VolumeSource;
   volumeClaims: VolumeClaims;
   health: HealthStore;
@@ -53,7 +53,7 @@ export type TaskContainerDeps = Readonly<{
   secret(id: string): Secret | undefined;
   config(id: string): Config | undefined;
   driverSecrets: Pick<DriverSecrets, 'get'>;
-  network: WiringDeps['network'];
+  network: AttachDeps['network'];
   newContainerId(): string;
   registryAuth(encoded: string): RegistryAuth | undefined;
   /** Returns the other hosts that may have the task's image. If omitted, there are none. */
@@ -134,7 +134,7 @@ export class TaskContainer {
         ),
       );
     try {
-      const [image, wiring, volumes] = await Promise.all([
+      const [image, networking, volumes] = await Promise.all([
         // Do not retry the pull. The operator must see an unreachable registry, and the restart policy decides whether
         // a replacement task tries again.
         steps.during(`pulling image ${spec.image}`, async () => {
@@ -156,7 +156,7 @@ export class TaskContainer {
         nowMs: deps.clock.now(),
         host: deps.host,
         image,
-        wiring,
+        wiring: networking,
         volumes,
         files,
         networkName: (networkId) => deps.network(networkId)?.spec?.name ?? networkId,
@@ -186,7 +186,7 @@ export class TaskContainer {
     if (this.#attachedId === undefined) return;
     this.#detached.abort(new ShoalError('cancelled', 'the task has terminated'));
     try {
-      await unwireTask(this.#deps, this.#task().id, this.#attachedId);
+      await detachTask(this.#deps, this.#task().id, this.#attachedId);
     } catch (error) {
       // This does not fail the task. Reconciliation removes any leftovers.
       this.#deps.log.warn('failed to detach the networks of a task', {
@@ -218,16 +218,16 @@ export class TaskContainer {
     }
   }
 
-  async #attach(container: WiredContainer): Promise<TaskNetworking | undefined> {
+  async #attach(container: AttachableContainer): Promise<TaskNetworking | undefined> {
     const networks = this.#task().spec?.networks ?? [];
     if (networks.some(({ target }) => target === 'host' || target === 'none')) return undefined;
     // Another preparation step can fail concurrently. Do not attach networks after the task has been detached.
     const signal = AbortSignal.any([this.#stop, this.#detached.signal]);
     signal.throwIfAborted();
     this.#attachedId = container.id;
-    const wiring = await wireTask(this.#deps, this.#task(), container, signal);
-    this.#ports = wiring.hostPorts;
-    return wiring;
+    const networking = await attachTask(this.#deps, this.#task(), container, signal);
+    this.#ports = networking.hostPorts;
+    return networking;
   }
 
   #files(note: Note): Promise<FileContent[]> {

@@ -67,10 +67,10 @@ export class TaskProcess {
   }
 
   /**
-   * Runs the readiness and health checks until the process exits, `stop` aborts or the task becomes unhealthy. `ranMs`
+   * Runs the readiness and health checks until the process exits, `stop` aborts or the task becomes unhealthy. `uptimeMs`
    * is how long the process has already been running.
    */
-  async monitor(ranMs: number, stop: AbortSignal): Promise<Result> {
+  async monitor(uptimeMs: number, stop: AbortSignal): Promise<Result> {
     const { runtime, clock, openPorts } = this.#deps;
     const { containerId, pid, task, onProgress } = this.#options;
     const signal = AbortSignal.any([this.#exited.signal, stop]);
@@ -83,12 +83,13 @@ export class TaskProcess {
       up: async () => {
         const expected = expectedPorts(task(), image?.exposedPorts ?? []);
         if (expected === undefined) return;
-        const notYet = () => onProgress({ kind: 'not-listening', ports: [...expected.ports] });
+        const reportNotListening = () =>
+          onProgress({ kind: 'not-listening', ports: [...expected.ports] });
         const readiness = await untilReady(() => openPorts(pid), expected, {
           clock,
           signal,
-          ranMs,
-          notYet,
+          ranMs: uptimeMs,
+          notYet: reportNotListening,
         });
         this.#isSilent = readiness === 'silent';
       },

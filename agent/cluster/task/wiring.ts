@@ -25,7 +25,7 @@ import { EGRESS_NETWORK, taskNamespace } from '../../network/model/names.ts';
 import type { DataPlane, LocalTask, TaskNetworking } from '../../network/model/types.ts';
 import { localTask } from './container-config.ts';
 
-export type WiringDeps = Readonly<{
+export type AttachDeps = Readonly<{
   dataPlane: DataPlane;
   hostNetworks: Pick<HostNetworks, 'attach' | 'detach'>;
   host: HostFacts;
@@ -33,17 +33,17 @@ export type WiringDeps = Readonly<{
 }>;
 
 /** The container to attach. An existing container keeps its addresses, because its hosts file refers to them. */
-export type WiredContainer = Pick<ContainerConfig, 'id'> &
+export type AttachableContainer = Pick<ContainerConfig, 'id'> &
   Partial<Pick<ContainerConfig, 'network'>>;
 
 /**
  * Attaches a task to its networks. It is idempotent. Throws ShoalError `unavailable` if this host has not received a
  * network yet.
  */
-export async function wireTask(
-  deps: WiringDeps,
+export async function attachTask(
+  deps: AttachDeps,
   task: Task,
-  container: WiredContainer,
+  container: AttachableContainer,
   signal: AbortSignal,
 ): Promise<TaskNetworking> {
   const local = localTask(task, deps.host, container.id);
@@ -75,8 +75,8 @@ export async function wireTask(
 }
 
 /** Detaches a task from its networks. Does nothing if it is not attached. */
-export async function unwireTask(
-  deps: Pick<WiringDeps, 'dataPlane' | 'hostNetworks'>,
+export async function detachTask(
+  deps: Pick<AttachDeps, 'dataPlane' | 'hostNetworks'>,
   taskId: string,
   containerId: string,
 ): Promise<void> {
@@ -96,7 +96,7 @@ export function boundPorts({ ports = [] }: ContainerConfig): PortConfig[] {
 }
 
 /** Reports whether a container only has node-local networks, so that the data plane is not involved. */
-export function isOnNodeLocalAlone(config: ContainerConfig): boolean {
+export function hasOnlyNodeLocalNetworks(config: ContainerConfig): boolean {
   const endpoints = endpointsOf(config);
   return endpoints.length > 0 && endpoints.every(isNodeLocalEnd);
 }
@@ -106,7 +106,7 @@ export function isOnNodeLocalAlone(config: ContainerConfig): boolean {
  * because they are written half a second after a change and can be unreadable. Without this, the running task would
  * lose its network.
  */
-export function wiredTask(taskId: string, config: ContainerConfig): LocalTask | [] {
+export function attachedTask(taskId: string, config: ContainerConfig): LocalTask | [] {
   const { network, hostname, labels } = config;
   if (network.mode !== 'netns') return [];
   const endpoints = network.endpoints.filter((endpoint) => !isNodeLocalEnd(endpoint));
@@ -142,7 +142,7 @@ export function nodeLocalAttachment(config: ContainerConfig): HostAttachment | u
   const taskId = labels[TASK_ID_LABEL];
   if (taskId === undefined || network.mode !== 'netns') return undefined;
   if (!network.endpoints.some(isNodeLocalEnd)) return undefined;
-  const isShared = !isOnNodeLocalAlone(config);
+  const isShared = !hasOnlyNodeLocalNetworks(config);
   return {
     containerId: id,
     name,
@@ -205,7 +205,7 @@ function joined(shared: TaskNetworking | undefined, own: HostNetworkStatus): Tas
   return { ...own, hostPorts, interfaces: added };
 }
 
-function endpointsOf({ network }: WiredContainer): readonly ContainerEndpoint[] {
+function endpointsOf({ network }: AttachableContainer): readonly ContainerEndpoint[] {
   return network?.mode === 'netns' ? network.endpoints : [];
 }
 
@@ -218,8 +218,8 @@ function isNodeLocalEnd({ endpointId }: ContainerEndpoint): boolean {
  * interface's position in a namespace that the data plane owns. If both arguments are undefined, `HostNetworks` chooses
  * the name.
  */
-function named(asked: string | undefined, index: number | undefined) {
-  const interfaceName = asked ?? (index === undefined ? undefined : `eth${index}`);
+function named(requested: string | undefined, index: number | undefined) {
+  const interfaceName = requested ?? (index === undefined ? undefined : `eth${index}`);
   return interfaceName === undefined ? {} : { interfaceName };
 }
 

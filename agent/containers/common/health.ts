@@ -147,11 +147,11 @@ async function runProbe(
   signal: AbortSignal,
 ): Promise<Probe> {
   const limits = { timeoutMs, outputBytes: OUTPUT_BYTES };
-  const ran = await execInContainer({ runtime, clock }, containerId, cmd, limits, signal);
-  if (ran.kind === 'failed') return { ok: false, output: ran.message, exitCode: -1 };
-  if (ran.kind === 'late') {
+  const execution = await execInContainer({ runtime, clock }, containerId, cmd, limits, signal);
+  if (execution.kind === 'failed') return { ok: false, output: execution.message, exitCode: -1 };
+  if (execution.kind === 'late') {
     const output = `Health check exceeded timeout (${timeoutMs} ms)`;
     return { ok: false, output, exitCode: -1 };
   }
-  return { ok: ran.exitCode === 0, output: ran.output, exitCode: ran.exitCode };
+  return { ok: execution.exitCode === 0, output: execution.output, exitCode: execution.exitCode };
 }

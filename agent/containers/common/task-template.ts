@@ -57,11 +57,11 @@ export function checkTemplates({ name, labels, task }: ServiceSpec): void {
     }),
     { nodeId: any, hostname: any, architecture: any, os: any, address: any },
   );
-  const check = (place: string, ...texts: string[]) => {
+  const check = (field: string, ...texts: string[]) => {
     try {
       for (const text of texts) expand(text, data);
     } catch (cause) {
-      throw new ShoalError('invalid-argument', `cannot expand ${place}: ${messageOf(cause)}`, {
+      throw new ShoalError('invalid-argument', `cannot expand ${field}: ${messageOf(cause)}`, {
         cause,
       });
     }

@@ -7,7 +7,7 @@ import type { EventBus } from './events.ts';
  * `publishLifecycleEvents`.
  */
 export function eventedRuntime(runtime: Runtime, events: EventBus): Runtime {
-  const tell = async (id: string, action: string, extra: Readonly<Record<string, string>> = {}) => {
+  const emit = async (id: string, action: string, extra: Readonly<Record<string, string>> = {}) => {
     const container = await runtime.get(id);
     if (container !== undefined) events.publish(containerEvent(container.config, action, extra));
   };
@@ -19,7 +19,7 @@ export function eventedRuntime(runtime: Runtime, events: EventBus): Runtime {
     start: (id, signal, change) => runtime.start(id, signal, change),
     async kill(id, signal) {
       await runtime.kill(id, signal);
-      await tell(id, 'kill', { signal: String(signal) });
+      await emit(id, 'kill', { signal: String(signal) });
     },
     async remove(id, options) {
       const container = await runtime.get(id);
@@ -35,15 +35,15 @@ export function eventedRuntime(runtime: Runtime, events: EventBus): Runtime {
     resize: (id, width, height) => runtime.resize(id, width, height),
     async pause(id) {
       await runtime.pause(id);
-      await tell(id, 'pause');
+      await emit(id, 'pause');
     },
     async unpause(id) {
       await runtime.unpause(id);
-      await tell(id, 'unpause');
+      await emit(id, 'unpause');
     },
     async update(id, resources) {
       await runtime.update(id, resources);
-      await tell(id, 'update');
+      await emit(id, 'update');
     },
     configure: (id, change) => runtime.configure(id, change),
     withRoot: (id, use) => runtime.withRoot(id, use),

@@ -46,17 +46,17 @@ export class LogForwarders {
   follow(config: ContainerConfig, directory: string): void {
     if (!isForwarding(config.logDriver ?? '') || this.#all.has(config.id)) return;
     const { log } = this.#options;
-    const about = { container: config.id, driver: config.logDriver };
+    const logFields = { container: config.id, driver: config.logDriver };
     try {
       const forwarder = new Forwarder(config, directory, this.#options);
       this.#all.set(config.id, forwarder);
       const work = forwarder.run().catch((error: unknown) => {
-        log.error('log forwarding stopped unexpectedly', { ...about, error: messageOf(error) });
+        log.error('log forwarding stopped unexpectedly', { ...logFields, error: messageOf(error) });
       });
       this.#running.add(work);
       void work.then(() => this.#running.delete(work));
     } catch (error) {
-      log.error('failed to start log forwarding', { ...about, error: messageOf(error) });
+      log.error('failed to start log forwarding', { ...logFields, error: messageOf(error) });
     }
   }
 
@@ -164,20 +164,20 @@ class Forwarder {
   async #sendBatch(
     to: Destination,
     lines: readonly LogLine[],
-    place: LogPosition,
+    position: LogPosition,
   ): Promise<boolean> {
     const events = to.joiner?.push(lines) ?? lines.map((line) => this.#parts.mark(line));
     if (!(await this.#send(to, events))) return false;
     // While a multiline event is buffered, the saved position must stay before its first line, or a crash would lose
     // the event. If this batch completed an earlier event, the buffered event began in this batch, so the position can
     // advance to the start of the batch.
-    if (!to.joiner?.isHolding) this.#advance(place);
+    if (!to.joiner?.isHolding) this.#advance(position);
     else if (events.length > 0) this.#advance(this.#readTo);
-    const from = this.#readTo?.inode === place.inode ? this.#readTo.offset : 0;
-    this.#readTo = place;
-    const isSmall = place.offset - from < BLOCK_BYTES / 2 && !this.#tail.hasNewerFile;
-    const isEnding = this.#isStopped || this.#removedAtMs !== undefined;
-    if (to.gatherMs && isSmall && !isEnding) await this.#pause(to.gatherMs);
+    const from = this.#readTo?.inode === position.inode ? this.#readTo.offset : 0;
+    this.#readTo = position;
+    const isSmall = position.offset - from < BLOCK_BYTES / 2 && !this.#tail.hasNewerFile;
+    const isStopping = this.#isStopped || this.#removedAtMs !== undefined;
+    if (to.gatherMs && isSmall && !isStopping) await this.#pause(to.gatherMs);
     return true;
   }
 
@@ -189,8 +189,8 @@ class Forwarder {
     return isSent;
   }
 
-  #advance(place: LogPosition | undefined): void {
-    this.#position = place;
+  #advance(position: LogPosition | undefined): void {
+    this.#position = position;
     this.#isSaved = false;
     if (this.#options.clock.monotonicMs() - this.#savedAtMs >= SAVE_EVERY_MS) this.#save();
   }
@@ -200,14 +200,14 @@ class Forwarder {
    */
   async #read(): Promise<Awaited<ReturnType<LogTail['next']>> | 'failed'> {
     const { random, log } = this.#options;
-    const about = { container: this.#config.id, driver: this.#config.logDriver };
+    const logFields = { container: this.#config.id, driver: this.#config.logDriver };
     for (let failures = 1; ; failures += 1) {
       try {
         const next = await this.#tail.next();
-        if (failures > 1) log.info('container log is readable again', about);
+        if (failures > 1) log.info('container log is readable again', logFields);
         return next;
       } catch (error) {
-        const why = { ...about, error: messageOf(error) };
+        const why = { ...logFields, error: messageOf(error) };
         if (failures === 1) log.warn('failed to read container log, retrying', why);
         if (this.#isStopped || this.#isExpired()) return 'failed';
         // Close the log files so that the next read reopens them. The files of a removed container cannot be reopened,
@@ -231,14 +231,14 @@ class Forwarder {
   async #send({ encode, transport }: Destination, lines: readonly LogLine[]): Promise<boolean> {
     const packets = lines.flatMap(encode);
     const { random, log } = this.#options;
-    const about = { container: this.#config.id, driver: this.#config.logDriver };
+    const logFields = { container: this.#config.id, driver: this.#config.logDriver };
     for (let failures = 1; ; failures += 1) {
       try {
         await transport.send(packets);
-        if (failures > 1) log.info('log forwarding resumed', about);
+        if (failures > 1) log.info('log forwarding resumed', logFields);
         return true;
       } catch (error) {
-        const why = { ...about, error: messageOf(error) };
+        const why = { ...logFields, error: messageOf(error) };
         if (failures === 1) log.warn('failed to forward container log, retrying', why);
         if (this.#isStopped) return false;
         if (this.#isExpired()) {
@@ -248,7 +248,10 @@ class Forwarder {
         if (this.#bufferBytes !== undefined) {
           const skipped = await this.#tail.skipTo(this.#bufferBytes);
           if (skipped > 0)
-            log.warn('dropped log lines because the buffer is full', { ...about, bytes: skipped });
+            log.warn('dropped log lines because the buffer is full', {
+              ...logFields,
+              bytes: skipped,
+            });
         }
         await this.#pause(backoffMs(failures, RETRY, random));
       }

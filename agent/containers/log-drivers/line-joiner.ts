@@ -13,8 +13,8 @@ const NEWLINE = Uint8Array.of(10);
 export class LineJoiner {
   readonly #maxBytes: number;
   readonly #starts: EventStarts | undefined;
-  #held: LogLine[] = [];
-  #heldBytes = 0;
+  #buffered: LogLine[] = [];
+  #bufferedBytes = 0;
 
   constructor(maxBytes: number, starts?: EventStarts) {
     this.#maxBytes = maxBytes;
@@ -22,7 +22,7 @@ export class LineJoiner {
   }
 
   get isHolding(): boolean {
-    return this.#held.length > 0;
+    return this.#buffered.length > 0;
   }
 
   /** Returns the completed events. The last event stays buffered while more lines could belong to it. */
@@ -30,12 +30,15 @@ export class LineJoiner {
     const starts = this.#starts?.(lines);
     const events: LogLine[] = [];
     for (const [index, line] of lines.entries()) {
-      const last = this.#held.at(-1);
-      const goesOn = last?.partial ? last.stream === line.stream : starts?.[index] === false;
+      const last = this.#buffered.at(-1);
+      const isContinuation = last?.partial
+        ? last.stream === line.stream
+        : starts?.[index] === false;
       const data = starts === undefined || line.partial ? line.data : joined(line.data, NEWLINE);
-      if (!goesOn || this.#heldBytes + data.length > this.#maxBytes) events.push(...this.flush());
-      this.#held.push({ ...line, data });
-      this.#heldBytes += data.length;
+      if (!isContinuation || this.#bufferedBytes + data.length > this.#maxBytes)
+        events.push(...this.flush());
+      this.#buffered.push({ ...line, data });
+      this.#bufferedBytes += data.length;
       if (starts === undefined && !line.partial) events.push(...this.flush());
     }
     return events;
@@ -43,10 +46,10 @@ export class LineJoiner {
 
   /** Completes and returns the buffered event, if any. */
   flush(): LogLine[] {
-    const [first] = this.#held;
-    const data = Buffer.concat(this.#held.map((line) => line.data));
-    this.#held = [];
-    this.#heldBytes = 0;
+    const [first] = this.#buffered;
+    const data = Buffer.concat(this.#buffered.map((line) => line.data));
+    this.#buffered = [];
+    this.#bufferedBytes = 0;
     return first === undefined ? [] : [{ ...first, data, partial: false }];
   }
 }

@@ -35,10 +35,10 @@ export function apparmorProfile(
     // Deny writes to the subdirectories of /proc, which belong to the host. The exceptions are process directories,
     // which start with a digit, and "sys", which the next rules cover.
     deny('@{PROC}/{[^1-9s]*,s[^y]*,sy[^s]*,sys?*}/**', 'w'),
-    ...allBut('@{PROC}/sys', 'kernel/shm').map((path) => deny(path, 'w')),
+    ...allExcept('@{PROC}/sys', 'kernel/shm').map((path) => deny(path, 'w')),
     deny('@{PROC}/sysrq-trigger', 'rwklx'),
     deny('@{PROC}/kcore', 'rwklx'),
-    ...allBut('/sys', 'fs/cgroup').map((path) => deny(path, 'wklx')),
+    ...allExcept('/sys', 'fs/cgroup').map((path) => deny(path, 'wklx')),
     deny('/sys/firmware/**', 'rwklx'),
     deny('/sys/devices/virtual/powercap/**', 'rwklx'),
     deny('/sys/kernel/security/**', 'rwklx'),
@@ -51,7 +51,7 @@ export function apparmorProfile(
  * Returns patterns that match every path under `directory` that does not start with `prefix`. There is one pattern for
  * each position at which a path can differ from the prefix.
  */
-function allBut(directory: string, prefix: string): string[] {
+function allExcept(directory: string, prefix: string): string[] {
   return [...prefix].map((letter, index) =>
     index === 0
       ? `${directory}/[^${letter}]**`

@@ -48,15 +48,15 @@ export interface CgroupProbe {
  * Detects the supported limits. On v2, a controller provides all of its limits. On v1, the kernel may be built without
  * some of them.
  */
-export function cgroupLimits(mounts: CgroupMounts, look: CgroupProbe): CgroupLimits {
+export function cgroupLimits(mounts: CgroupMounts, probe: CgroupProbe): CgroupLimits {
   if (mounts.version === 2) {
     const { root } = mounts;
-    const controllers = new Set(look.controllers(root).split(/\s+/));
+    const controllers = new Set(probe.controllers(root).split(/\s+/));
     const cpu = controllers.has('cpu');
     return {
       MemoryLimit: controllers.has('memory'),
       // The root cgroup has no memory.swap.max file, so check its children.
-      SwapLimit: look.groups(root).some((name) => look.exists(`${root}/${name}/memory.swap.max`)),
+      SwapLimit: probe.groups(root).some((name) => probe.exists(`${root}/${name}/memory.swap.max`)),
       OomKillDisable: false,
       CpuCfsPeriod: cpu,
       CpuCfsQuota: cpu,
@@ -67,7 +67,7 @@ export function cgroupLimits(mounts: CgroupMounts, look: CgroupProbe): CgroupLim
   }
   const { roots } = mounts;
   const has = (controller: string, file: string) =>
-    roots[controller] !== undefined && look.exists(`${roots[controller]}/${file}`);
+    roots[controller] !== undefined && probe.exists(`${roots[controller]}/${file}`);
   return {
     MemoryLimit: has('memory', 'memory.limit_in_bytes'),
     SwapLimit: has('memory', 'memory.memsw.limit_in_bytes'),
@@ -80,10 +80,10 @@ export function cgroupLimits(mounts: CgroupMounts, look: CgroupProbe): CgroupLim
   };
 }
 
-export function cgroupSupport(mounts: CgroupMounts, look: CgroupProbe): CgroupSupport {
-  const limits = cgroupLimits(mounts, look);
+export function cgroupSupport(mounts: CgroupMounts, probe: CgroupProbe): CgroupSupport {
+  const limits = cgroupLimits(mounts, probe);
   if (mounts.version === 2) {
-    const hasIo = look.controllers(mounts.root).split(/\s+/).includes('io');
+    const hasIo = probe.controllers(mounts.root).split(/\s+/).includes('io');
     return {
       ...limits,
       MemoryReservation: limits.MemoryLimit,
@@ -96,7 +96,7 @@ export function cgroupSupport(mounts: CgroupMounts, look: CgroupProbe): CgroupSu
   }
   const { roots } = mounts;
   const has = (controller: string, ...files: string[]) =>
-    files.some((file) => look.exists(`${roots[controller] ?? '/nonexistent'}/${file}`));
+    files.some((file) => probe.exists(`${roots[controller] ?? '/nonexistent'}/${file}`));
   return {
     ...limits,
     MemoryReservation: has('memory', 'memory.soft_limit_in_bytes'),

@@ -50,11 +50,11 @@ export class Entry {
   removing = false;
   readonly #waiters = new Set<Waiter>();
 
-  constructor(config: ContainerConfig, life: StatusRecord, cgroup: string) {
+  constructor(config: ContainerConfig, status: StatusRecord, cgroup: string) {
     this.config = config;
     this.cgroup = cgroup;
-    this.life = life;
-    this.state = stoppedState(life);
+    this.life = status;
+    this.state = stoppedState(status);
   }
 
   get alive(): boolean {
@@ -81,9 +81,9 @@ export class Entry {
     if (this.alive) this.state = { ...this.state, status: isPaused ? 'paused' : 'running' };
   }
 
-  markExited(life: StatusRecord): void {
-    this.life = life;
-    this.state = { ...stoppedState(life), status: 'exited' };
+  markExited(status: StatusRecord): void {
+    this.life = status;
+    this.state = { ...stoppedState(status), status: 'exited' };
     const end = this.end();
     for (const waiter of this.#waiters) waiter.resolve(end);
     this.#waiters.clear();

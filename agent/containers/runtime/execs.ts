@@ -83,8 +83,8 @@ export class Execs {
   }
 
   async #run(id: string, pid: number): Promise<Run> {
-    const kept = this.#runs.get(id);
-    if (kept?.pid === pid) return kept;
+    const existing = this.#runs.get(id);
+    if (existing?.pid === pid) return existing;
     const { store } = this.#deps;
     const run = { pid, process: await store.firstProcess(id), shim: store.shimOf(id) };
     this.#runs.delete(id);

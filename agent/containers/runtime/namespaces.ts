@@ -15,7 +15,7 @@ export function namespaces(
   config: Pick<ContainerConfig, 'network' | 'namespaces'>,
   host: Host,
 ): OciSpec['linux']['namespaces'] {
-  const { network, namespaces: asked = {} } = config;
+  const { network, namespaces: requested = {} } = config;
   const own = (type: string, file: string, mode = '') => {
     if (mode === 'host') return [];
     const [, other] = /^container:(.+)$/.exec(mode) ?? [];
@@ -23,13 +23,13 @@ export function namespaces(
       ? [{ type }]
       : [{ type, path: `/proc/${host.processOf(other)}/ns/${file}` }];
   };
-  const usual = host.cgroupVersion === 2 ? 'private' : 'host';
+  const defaultMode = host.cgroupVersion === 2 ? 'private' : 'host';
   return [
     { type: 'mount' },
-    ...own('uts', 'uts', asked.uts),
-    ...own('pid', 'pid', asked.pid),
-    ...own('ipc', 'ipc', asked.ipc),
-    ...own('cgroup', 'cgroup', asked.cgroup ?? usual),
+    ...own('uts', 'uts', requested.uts),
+    ...own('pid', 'pid', requested.pid),
+    ...own('ipc', 'ipc', requested.ipc),
+    ...own('cgroup', 'cgroup', requested.cgroup ?? defaultMode),
     ...(network.mode === 'none' ? [{ type: 'network' }] : []),
     ...(network.mode === 'netns' ? [{ type: 'network', path: network.path }] : []),
   ];

@@ -5,7 +5,7 @@ type HostMount = Readonly<{ target: string; peers: readonly string[] }>;
  * Maps each propagation mode to mountinfo tags. To support the mode, the host mount of the source must have at least
  * one of the tags.
  */
-const NEEDS: Readonly<Record<string, readonly string[]>> = {
+const REQUIRED_PROPAGATION: Readonly<Record<string, readonly string[]>> = {
   shared: ['shared'],
   rshared: ['shared'],
   slave: ['shared', 'master'],
@@ -21,7 +21,7 @@ export function propagationProblem(
   propagation: string,
   mountinfo: string,
 ): string | undefined {
-  const needed = NEEDS[propagation];
+  const needed = REQUIRED_PROPAGATION[propagation];
   if (needed === undefined) return undefined;
   const { target, peers } = mountOf(source, mountinfo);
   if (peers.some((peer) => needed.includes(peer))) return undefined;
@@ -34,9 +34,9 @@ function mountOf(path: string, mountinfo: string): HostMount {
   for (const line of mountinfo.split('\n')) {
     const [left = ''] = line.split(' - ');
     const [, , , , target = '', , ...optional] = left.split(' ');
-    const holds = path === target || path.startsWith(target === '/' ? '/' : `${target}/`);
+    const contains = path === target || path.startsWith(target === '/' ? '/' : `${target}/`);
     // If several mounts have the same mount point, the last one is visible.
-    if (target === '' || !holds || target.length < found.target.length) continue;
+    if (target === '' || !contains || target.length < found.target.length) continue;
     found = { target, peers: optional.map((field) => field.split(':')[0] ?? '') };
   }
   return found;

@@ -81,24 +81,24 @@ const STATUS_SCHEMA = objectWith({
 
 /** A container whose record is missing or damaged counts as never started. */
 export function decodeStatus(text: string | undefined): StatusRecord {
-  const life = parseJson(text ?? '{}');
-  return STATUS_SCHEMA(life)
-    ? { ...INITIAL_STATUS, ...(life as Partial<StatusRecord>) }
+  const status = parseJson(text ?? '{}');
+  return STATUS_SCHEMA(status)
+    ? { ...INITIAL_STATUS, ...(status as Partial<StatusRecord>) }
     : INITIAL_STATUS;
 }
 
 /** Returns the state of a container that has no task, because it has exited or was never started. */
-export function stoppedState(life: StatusRecord): ContainerState {
-  return { ...life, status: life.startedAtMs > 0 ? 'exited' : 'created', pid: 0 };
+export function stoppedState(status: StatusRecord): ContainerState {
+  return { ...status, status: status.startedAtMs > 0 ? 'exited' : 'created', pid: 0 };
 }
 
 /**
  * Returns Docker's exit code for a failed start, which is 126 for "cannot execute", 127 for "not found", or
- * `otherwise`.
+ * `fallback`.
  */
-export function startFailureCode(message: string, otherwise = 128): number {
+export function startFailureCode(message: string, fallback = 128): number {
   if (/permission denied|is a directory|exec format error/i.test(message)) return 126;
   if (/executable file not found|no such file or directory|not a directory/i.test(message))
     return 127;
-  return otherwise;
+  return fallback;
 }

@@ -35,26 +35,26 @@ export function parseSeccomp(
   }
   const [native = ''] = BY_ARCHITECTURE[host.architecture]?.architectures ?? [];
   const mapped = archMap.find(({ architecture }) => architecture === native);
-  const holds = (condition: Condition) => ({
+  const evaluate = (condition: Condition) => ({
     arch: condition.arches?.includes(DOCKER_ARCHITECTURES[host.architecture] ?? ''),
     caps: condition.caps?.map((name) => held.includes(name)),
     kernel: condition.minKernel && isAtLeast(host.kernelVersion, condition.minKernel),
   });
   const applies = ({ includes = {}, excludes = {} }: Rule) => {
-    const [wanted, unwanted] = [holds(includes), holds(excludes)];
+    const [wanted, excluded] = [evaluate(includes), evaluate(excludes)];
     return (
       wanted.arch !== false &&
       wanted.caps?.includes(false) !== true &&
       wanted.kernel !== false &&
-      !unwanted.arch &&
-      !unwanted.caps?.includes(true) &&
-      !unwanted.kernel
+      !excluded.arch &&
+      !excluded.caps?.includes(true) &&
+      !excluded.kernel
     );
   };
   const { defaultErrnoRet, flags, listenerPath, listenerMetadata } = profile;
   return {
     defaultAction,
-    ...given({ defaultErrnoRet, flags, listenerPath, listenerMetadata }),
+    ...omitUndefined({ defaultErrnoRet, flags, listenerPath, listenerMetadata }),
     architectures:
       mapped === undefined
         ? architectures
@@ -65,7 +65,7 @@ export function parseSeccomp(
           "both 'name' and 'names' are specified in the seccomp profile, use either 'name' or 'names'",
         );
       }
-      return { names: name ? [name] : names, action, ...given({ errnoRet, args }) };
+      return { names: name ? [name] : names, action, ...omitUndefined({ errnoRet, args }) };
     }),
   };
 }
@@ -80,12 +80,12 @@ function decode(text: string): Profile {
   throw invalidProfile('Decoding seccomp profile failed: expected an object');
 }
 
-type Given<T> = { [K in keyof T]?: Exclude<T[K], undefined> };
+type Defined<T> = { [K in keyof T]?: Exclude<T[K], undefined> };
 
 /** Returns `fields` without the undefined values. */
-function given<T extends object>(fields: T): Given<T> {
+function omitUndefined<T extends object>(fields: T): Defined<T> {
   const entries = Object.entries(fields).filter(([, value]) => value !== undefined);
-  return Object.fromEntries(entries) as Given<T>;
+  return Object.fromEntries(entries) as Defined<T>;
 }
 
 function invalidProfile(message: string): ShoalError {

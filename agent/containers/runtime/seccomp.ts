@@ -29,7 +29,7 @@ export function seccompProfile(
   for (const capability of held) {
     for (const name of ALLOWED_BY_CAPABILITY[capability] ?? []) allowed.add(name);
   }
-  const mayMakeNamespaces = held.includes('CAP_SYS_ADMIN');
+  const canCreateNamespaces = held.includes('CAP_SYS_ADMIN');
   return {
     defaultAction: 'SCMP_ACT_ERRNO',
     architectures: nativeOnly ? specific.architectures.slice(0, 1) : specific.architectures,
@@ -46,7 +46,7 @@ export function seccompProfile(
         action: ALLOW,
         args: [{ index: 0, value, op: 'SCMP_CMP_EQ' }],
       })),
-      ...(mayMakeNamespaces
+      ...(canCreateNamespaces
         ? []
         : [
             {

@@ -70,7 +70,7 @@ export function buildSpec(
   users: UserFiles,
   annotations: Readonly<Record<string, string>> = {},
 ): OciSpec {
-  const { security = {}, namespaces: asked = {} } = config;
+  const { security = {}, namespaces: requested = {} } = config;
   const { privileged = false } = security;
   const held = privileged
     ? host.capabilities
@@ -79,7 +79,7 @@ export function buildSpec(
   const selinux = containerContexts(host.selinux, config);
   const isOfHost = config.network.mode === 'host';
   // In a shared PID namespace, the init process would not be PID 1 and would reap nothing.
-  const hasInit = config.init && asked.pid === undefined;
+  const hasInit = config.init && requested.pid === undefined;
   const init = hasInit ? { source: host.initPath, target: INIT_TARGET } : undefined;
   const allMounts = mounts(config, { ...paths, init });
   const propagation = rootPropagation(allMounts);
@@ -92,7 +92,7 @@ export function buildSpec(
       ...(selinux === undefined ? {} : { selinuxLabel: selinux.process }),
     },
     root: { path: 'rootfs', readonly: config.readOnly },
-    hostname: asked.uts === 'host' ? '' : hostnameOf(config),
+    hostname: requested.uts === 'host' ? '' : hostnameOf(config),
     mounts: allMounts,
     annotations: { ...config.annotations, ...annotations },
     linux: {

@@ -41,9 +41,9 @@ const BAD_PROGRAM =
 /** Returns undefined for a message that needs no translation. */
 function crunReason(reason: string, program: string): string | undefined {
   if (reason.startsWith('write to seccomp fd')) return FILTER_TOO_LARGE;
-  const [, folder, why] = /^chdir(?: to)? `(.*)`: (.*)$/.exec(reason) ?? [];
-  if (folder !== undefined && why !== undefined) {
-    return `chdir to cwd ("${folder}") set in config.json failed: ${why.toLowerCase()}`;
+  const [, directory, why] = /^chdir(?: to)? `(.*)`: (.*)$/.exec(reason) ?? [];
+  if (directory !== undefined && why !== undefined) {
+    return `chdir to cwd ("${directory}") set in config.json failed: ${why.toLowerCase()}`;
   }
   const errno = BAD_PROGRAM.exec(reason)?.[1]?.trim().toLowerCase();
   // crun uses the same message for any file that it cannot open, so check that the message names the program.

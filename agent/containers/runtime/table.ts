@@ -209,7 +209,7 @@ export class ContainerTable {
     for (const id of await this.#options.folders.removeOthers(known)) {
       log.warn('ignoring a running container that containerd has no record of', { id });
     }
-    const turns: Promise<void>[] = [];
+    const pending: Promise<void>[] = [];
     for (const [id, record] of records) {
       if (record === undefined) continue;
       const known = this.#entries.get(id);
@@ -220,22 +220,22 @@ export class ContainerTable {
       const entry = known ?? new Entry(config, this.#options.folders.readStatus(id), cgroup);
       if (known === undefined) this.add(entry);
       const { busy } = entry.serial;
-      const turn = this.#enqueue(entry, async () => {
+      const queued = this.#enqueue(entry, async () => {
         const listed = tasks.get(id);
         // The list omits tasks whose shims responded slowly, and it is stale if the container started or exited in the
         // meantime. Query the task again in both cases.
-        const certain =
+        const isCurrent =
           known === undefined
             ? listed !== undefined || !entry.unresolved
-            : !busy && agrees(entry, listed);
-        if (certain) await this.#reconcile(entry, listed);
+            : !busy && matchesState(entry, listed);
+        if (isCurrent) await this.#reconcile(entry, listed);
         else await this.refresh(entry);
       });
       // Do not wait for a container with an operation in progress, because that operation may itself be waiting for
       // this resync.
-      if (!busy) turns.push(turn);
+      if (!busy) pending.push(queued);
     }
-    await Promise.all(turns);
+    await Promise.all(pending);
     // Sweep orphaned tasks in the background. The sweep runs twice, because a task that was being created when
     // containerd died can appear a moment later.
     for (const timer of this.#sweeps) timer.cancel();
@@ -261,13 +261,13 @@ export class ContainerTable {
     if (bundles.length > 0) {
       const tasks = await store.tasks(bundles.map(({ id }) => id));
       const lost = bundles.filter(({ id }) => !tasks.has(id));
-      const turns = lost.map(({ id }) => {
+      const pending = lost.map(({ id }) => {
         const entry = this.#entries.get(id);
         return entry === undefined
           ? this.killOrphan(id)
           : this.#enqueue(entry, () => this.killOrphan(id));
       });
-      await Promise.all(turns);
+      await Promise.all(pending);
     }
     for (const { pid, why } of await store.stopIdleShims()) {
       log.warn('cannot safely stop an orphaned shim, leaving it running', { pid, why });
@@ -363,11 +363,11 @@ export class ContainerTable {
 
   #refreshLater(entry: Entry): void {
     if (this.#closing.signal.aborted || this.#refreshRetries.has(entry)) return;
-    const look = () => {
+    const check = () => {
       this.#refreshRetries.delete(entry);
       if (this.holds(entry)) void this.#enqueue(entry, () => this.refresh(entry));
     };
-    this.#refreshRetries.set(entry, this.#options.clock.after(REFRESH_RETRY_MS, look));
+    this.#refreshRetries.set(entry, this.#options.clock.after(REFRESH_RETRY_MS, check));
   }
 
   /** Records a start. Must be called inside `entry.serial`, so that the start event precedes the exit event. */
@@ -421,10 +421,10 @@ export class ContainerTable {
    * Deletes the containerd task, which frees the shim's memory and waits for the log helper to flush. Pass `kill` if a
    * start call got no response and may have left the task running.
    */
-  async dropTask(entry: Entry, how: 'ended' | 'kill' = 'ended'): Promise<void> {
+  async dropTask(entry: Entry, mode: 'ended' | 'kill' = 'ended'): Promise<void> {
     const { id } = entry.config;
     const drop = () =>
-      how === 'kill'
+      mode === 'kill'
         ? this.#options.store.killAndDeleteTask(id)
         : this.#options.store.deleteTask(id);
     try {
@@ -454,7 +454,7 @@ export function noSuchContainer(id: string): ShoalError {
 }
 
 /** Reports whether a listed task matches the entry's state. */
-function agrees(entry: Entry, task: TaskProcess | undefined): boolean {
+function matchesState(entry: Entry, task: TaskProcess | undefined): boolean {
   return task?.status === TaskStatus.RUNNING || task?.status === TaskStatus.PAUSED
     ? entry.alive && entry.state.pid === task.pid
     : task === undefined && !entry.unresolved;

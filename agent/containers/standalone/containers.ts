@@ -207,7 +207,7 @@ export class StandaloneContainers {
 
   async rename(id: string, requested: string): Promise<void> {
     const { runtime, events } = this.#deps;
-    const { config } = await this.#need(id);
+    const { config } = await this.#require(id);
     rejectIfTask(config, 'rename');
     if (requested === '' || requested === '/') {
       throw new ShoalError('invalid-argument', 'Neither old nor new names may be empty');
@@ -230,7 +230,7 @@ export class StandaloneContainers {
   async update(id: string, body: unknown): Promise<string[]> {
     const { runtime, lifecycle, events } = this.#deps;
     return lifecycle.change(id, async () => {
-      const { config } = await this.#need(id);
+      const { config } = await this.#require(id);
       const { resources, standalone } = config;
       if (standalone === undefined) throw taskContainerError(config, 'update');
       const { limits } = await this.#deps.host();
@@ -255,7 +255,7 @@ export class StandaloneContainers {
     const found = finder(await runtime.list())(name);
     if (found === undefined) throw new ShoalError('not-found', `No such container: ${link}`);
     await lifecycle.change(found.id, async () => {
-      const { standalone } = (await this.#need(found.id)).config;
+      const { standalone } = (await this.#require(found.id)).config;
       const links = standalone === undefined ? [] : requestOf(standalone).hostConfig.links;
       const left = links.filter((each) => linkOf(each)[0] !== alias);
       if (left.length === links.length) {
@@ -290,7 +290,7 @@ export class StandaloneContainers {
     }
   }
 
-  async #need(id: string): Promise<Container> {
+  async #require(id: string): Promise<Container> {
     const container = await this.#deps.runtime.get(id);
     if (container !== undefined) return container;
     throw new ShoalError('not-found', `No such container: ${id}`);

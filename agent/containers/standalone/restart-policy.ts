@@ -16,8 +16,8 @@ const MAX_DELAY_MS = 60_000;
 const STABLE_AFTER_MS = 10_000;
 
 /** Returns the delay before an exited container is restarted, or undefined if it should not be restarted. */
-export function restartDelayMs(kept: RestartState, run: Run): number | undefined {
-  if (kept.stopped || !shouldRestart(kept, run.exitCode)) return undefined;
+export function restartDelayMs(state: RestartState, run: Run): number | undefined {
+  if (state.stopped || !shouldRestart(state, run.exitCode)) return undefined;
   if (run.lastPauseMs === 0 || run.ranMs >= STABLE_AFTER_MS) return INITIAL_DELAY_MS;
   return Math.min(run.lastPauseMs * 2, MAX_DELAY_MS);
 }
@@ -26,9 +26,9 @@ export function restartDelayMs(kept: RestartState, run: Run): number | undefined
  * Reports whether a stopped container should start when the daemon starts. Unlike `unless-stopped`, `always` also
  * starts a container that the user stopped.
  */
-export function startsWithDaemon(kept: RestartState, exitCode: number): boolean {
-  if (kept.restartPolicy.name === 'always') return true;
-  return !kept.stopped && shouldRestart(kept, exitCode);
+export function startsWithDaemon(state: RestartState, exitCode: number): boolean {
+  if (state.restartPolicy.name === 'always') return true;
+  return !state.stopped && shouldRestart(state, exitCode);
 }
 
 /**

@@ -84,12 +84,12 @@ export class MountedVolumes implements VolumeMounter {
   }
 
   async #withLock(name: string, work: () => Promise<void>): Promise<void> {
-    const turns = this.#locks.get(name) ?? new Limiter(1);
-    this.#locks.set(name, turns);
+    const lock = this.#locks.get(name) ?? new Limiter(1);
+    this.#locks.set(name, lock);
     try {
-      await turns.run(work);
+      await lock.run(work);
     } finally {
-      if (!turns.busy) this.#locks.delete(name);
+      if (!lock.busy) this.#locks.delete(name);
     }
   }
 }

@@ -157,14 +157,14 @@ class Evaluation {
   }
 
   /**
-   * Evaluates a pipeline. With `keeps`, its variables are not assigned, because a range loop assigns them for each
+   * Evaluates a pipeline. With `skipAssignment`, its variables are not assigned, because a range loop assigns them for each
    * element.
    */
-  #pipe(pipe: Pipe, dot: Value, keeps = false): Value {
+  #pipe(pipe: Pipe, dot: Value, skipAssignment = false): Value {
     let last: { value: Value } | undefined;
     for (const command of pipe.commands) last = { value: this.#command(command, dot, last) };
     const value = last?.value;
-    if (!keeps) for (const name of pipe.variables) this.#set(name, value, pipe.declares);
+    if (!skipAssignment) for (const name of pipe.variables) this.#set(name, value, pipe.declares);
     return value;
   }
 

@@ -28,8 +28,8 @@ export const FUNCTIONS: Functions = {
   },
   print: (...args) =>
     args.reduce<string>((text, value, i) => {
-      const isApart = i > 0 && typeof value !== 'string' && typeof args[i - 1] !== 'string';
-      return `${text}${isApart ? ' ' : ''}${textOf(value)}`;
+      const needsSpace = i > 0 && typeof value !== 'string' && typeof args[i - 1] !== 'string';
+      return `${text}${needsSpace ? ' ' : ''}${textOf(value)}`;
     }, ''),
   println: (...args) => `${args.map(textOf).join(' ')}\n`,
   printf: (format, ...args) => printf(textArgument('printf', format), args),

@@ -121,10 +121,10 @@ class Reader {
     return { kind, line, pipe, body, otherwise: this.#body('else', end.line).nodes };
   }
 
-  #body(of: string, line: number, mayElse = false): { nodes: Node[]; end: End } {
+  #body(of: string, line: number, allowsElse = false): { nodes: Node[]; end: End } {
     const { nodes, end } = this.#deeper(line, () => this.list());
     if (end === undefined) throw templateError(`line ${line}: {{${of}}} has no {{end}}`);
-    if (end.word === 'else' && !mayElse)
+    if (end.word === 'else' && !allowsElse)
       throw templateError(`line ${end.line}: unexpected {{else}}`);
     if (end.word === 'end') end.rest.done();
     return { nodes, end };
@@ -200,7 +200,7 @@ class Tokens {
         operands.push(next);
       if (operands.length === 0) throw this.#syntaxError('missing value for command');
       commands.push(operands);
-    } while (this.#takes('|'));
+    } while (this.#accept('|'));
     return { variables, declares, commands };
   }
 
@@ -213,10 +213,10 @@ class Tokens {
       if (token?.kind !== 'variable') break;
       variables.push(token.text);
       this.#at += 1;
-    } while (variables.length < 2 && this.#takes(','));
+    } while (variables.length < 2 && this.#accept(','));
     if (variables.length > 0) {
-      if (this.#takes(':=')) return { variables, declares: true };
-      if (this.#takes('=')) return { variables, declares: false };
+      if (this.#accept(':=')) return { variables, declares: true };
+      if (this.#accept('=')) return { variables, declares: false };
     }
     this.#at = start;
     return { variables: [], declares: false };
@@ -260,12 +260,12 @@ class Tokens {
     if (++this.#nested > MAX_DEPTH)
       throw this.#syntaxError(`more than ${MAX_DEPTH} nested parentheses`);
     const pipe = this.#pipe();
-    if (!this.#takes(')')) throw this.#syntaxError('unclosed left parenthesis');
+    if (!this.#accept(')')) throw this.#syntaxError('unclosed left parenthesis');
     this.#nested -= 1;
     return { kind: 'pipe', pipe };
   }
 
-  #takes(symbol: string): boolean {
+  #accept(symbol: string): boolean {
     const token = this.#tokens[this.#at];
     if (token?.kind !== 'symbol' || token.text !== symbol) return false;
     this.#at += 1;

@@ -89,9 +89,9 @@ export class ContentStore {
       const base = { ref, total, expected, data: Buffer.alloc(0), labels: {} };
       const stat = { ...base, action: WriteAction.STAT, offset: 0 };
       if (expected !== '') await this.hasIntact(expected);
-      const begun = await this.#begin(stat, lease);
-      upload = begun.upload;
-      let { offset } = begun;
+      const started = await this.#begin(stat, lease);
+      upload = started.upload;
+      let { offset } = started;
       const hash = expected === '' ? createHash('sha256') : undefined;
       if (expected === '' || offset < total) {
         const source = await open(offset);

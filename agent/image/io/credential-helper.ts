@@ -38,7 +38,7 @@ function run([program = '', ...args]: readonly string[], input: string): Promise
     // Do not use spawn's `timeout` option, because Node leaks its timer if the binary is missing.
     const late = setTimeout(() => child.kill('SIGKILL'), HELPER_TIMEOUT_MS);
     const output: Buffer[] = [];
-    const complaints: Buffer[] = [];
+    const stderrChunks: Buffer[] = [];
     const keep = (chunks: Buffer[]) => {
       let length = 0;
       return (chunk: Buffer) => {
@@ -47,7 +47,7 @@ function run([program = '', ...args]: readonly string[], input: string): Promise
       };
     };
     child.stdout.on('data', keep(output));
-    child.stderr.on('data', keep(complaints));
+    child.stderr.on('data', keep(stderrChunks));
     child.on('error', reject);
     // A helper that needs no input may close stdin or exit early.
     child.stdin.on('error', () => undefined);
@@ -59,7 +59,7 @@ function run([program = '', ...args]: readonly string[], input: string): Promise
       else if (signal !== null) reject(new Error(`timed out after ${HELPER_TIMEOUT_MS / 1000} s`));
       // Helpers print errors to either stream. Quoting stdout is safe, because a helper only prints a secret when it
       // exits with 0.
-      else reject(new Error(`${Buffer.concat(complaints)}${text}`.trim() || `exit code ${code}`));
+      else reject(new Error(`${Buffer.concat(stderrChunks)}${text}`.trim() || `exit code ${code}`));
     });
   });
 }

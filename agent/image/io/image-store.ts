@@ -212,17 +212,17 @@ export class ImageStore {
     const directories = await this.#directoriesOf(chain[depth - 1], lease);
     // Only the overlay snapshotter keeps each layer in a directory of its own.
     if (directories.length !== depth) return;
-    for (const [index, folder] of directories.toReversed().entries()) {
+    for (const [index, directory] of directories.toReversed().entries()) {
       const [name, layer, diffId] = [chain[index], layers[index], diffIds[index]];
       if (name === undefined || layer === undefined || diffId === undefined) return;
       await this.serialize(name, signal, async () => {
         const request = { snapshotter: this.snapshotter, key: name };
         const { size } = await this.#client.call(SnapshotsService.usage, request);
-        if (!(await hasShrunk(folder, size))) return;
+        if (!(await hasShrunk(directory, size))) return;
         const work = { name, parent: chain[index - 1] ?? '', layer, diffId, lease };
         await this.#extract(work, async (key, fresh) => {
-          await restoreFiles(Buffer.from(fresh), Buffer.from(folder));
-          await syncLayer(folder);
+          await restoreFiles(Buffer.from(fresh), Buffer.from(directory));
+          await syncLayer(directory);
           await this.#client.call(SnapshotsService.remove, { ...request, key });
         });
       });
@@ -337,12 +337,12 @@ export class ImageStore {
 
   /** Serializes work on one blob or chain. A second caller waits and then finds the work already done. */
   async serialize<T>(digest: string, signal: AbortSignal, work: () => Promise<T>): Promise<T> {
-    const turn = this.#inProgress.get(digest) ?? new Limiter(1);
-    this.#inProgress.set(digest, turn);
+    const lock = this.#inProgress.get(digest) ?? new Limiter(1);
+    this.#inProgress.set(digest, lock);
     try {
-      return await turn.run(work, signal);
+      return await lock.run(work, signal);
     } finally {
-      if (!turn.busy) this.#inProgress.delete(digest);
+      if (!lock.busy) this.#inProgress.delete(digest);
     }
   }
 

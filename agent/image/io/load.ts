@@ -160,7 +160,7 @@ async function readableManifest(
   content: BlobStore,
   options: Options,
 ): Promise<Manifest> {
-  const need = ({ digest }: Descriptor) => {
+  const requireBlob = ({ digest }: Descriptor) => {
     const file = files.withDigest(digest);
     if (file === undefined)
       throw invalid(
@@ -168,12 +168,12 @@ async function readableManifest(
       );
     return file;
   };
-  need(manifest.config);
+  requireBlob(manifest.config);
   const layers: Descriptor[] = [];
   for (const layer of manifest.layers) {
-    const file = need(layer);
-    const [output = 'none'] = /gzip$|zstd$/.exec(layer.mediaType) ?? [];
-    layers.push(output === file.compression ? layer : await layerOf(file, content, options));
+    const file = requireBlob(layer);
+    const [compression = 'none'] = /gzip$|zstd$/.exec(layer.mediaType) ?? [];
+    layers.push(compression === file.compression ? layer : await layerOf(file, content, options));
   }
   const isSame = layers.every((layer, at) => layer === manifest.layers[at]);
   return isSame ? manifest : { config: manifest.config, layers };

@@ -47,20 +47,20 @@ export async function pushImage(
   // The first failure cancels the other uploads, so that none continues after the response has ended.
   const stop = new AbortController();
   const signal = AbortSignal.any([options.signal, stop.signal]);
-  const send = async (blob: Descriptor, tell: (line: ImageProgress) => void) => {
+  const send = async (blob: Descriptor, report: (line: ImageProgress) => void) => {
     const id = shortId(blob.digest);
     if (await repository.has(blob.digest, signal)) {
-      tell({ id, status: 'Layer already exists' });
+      report({ id, status: 'Layer already exists' });
       return;
     }
     const mountFrom = mounts.get(blob.digest);
     const mounted = await repository.upload(blob, {
       mountFrom,
       read: (offset) => content.read(blob.digest, signal, offset),
-      onOffset: blobProgress(blob, 'Pushing', tell),
+      onOffset: blobProgress(blob, 'Pushing', report),
       signal,
     });
-    tell({ id, status: mounted ? `Mounted from ${mountFrom}` : 'Pushed' });
+    report({ id, status: mounted ? `Mounted from ${mountFrom}` : 'Pushed' });
   };
   const sending = layers.map((layer) => {
     if (uploads.isFull) onProgress({ id: shortId(layer.digest), status: 'Waiting' });

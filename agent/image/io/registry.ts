@@ -121,10 +121,10 @@ export class Repository implements ImageSource {
       const range: Record<string, string> = offset > 0 ? { range: `bytes=${offset}-` } : {};
       const response = await this.#get(session, `blobs/${digest}`, range, signal);
       const from = response.status === 206 ? offset : 0;
-      const giveUp = () => {
+      const abort = () => {
         this.#mirrors = Promise.resolve([]);
       };
-      return { from, data: bodyOf(response), giveUp: isMirror ? giveUp : undefined };
+      return { from, data: bodyOf(response), giveUp: isMirror ? abort : undefined };
     });
   }
 

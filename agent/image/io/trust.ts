@@ -67,8 +67,8 @@ async function readCertificates(
     if (text.includes('-----BEGIN ')) return text;
     throw unreadable(path, new Error('no PEM certificate or key found'));
   };
-  const ending = (suffix: string) => names.filter((name) => name.endsWith(suffix));
-  const partner = (name: string, from: string, to: string) => {
+  const withSuffix = (suffix: string) => names.filter((name) => name.endsWith(suffix));
+  const counterpart = (name: string, from: string, to: string) => {
     const other = name.slice(0, -from.length) + to;
     if (!names.includes(other))
       throw unreadable(
@@ -77,9 +77,12 @@ async function readCertificates(
       );
     return other;
   };
-  const pairs = ending('.cert').map((cert) => ({ cert, key: partner(cert, '.cert', '.key') }));
-  for (const key of ending('.key')) partner(key, '.key', '.cert');
-  const authorities = await Promise.all(ending('.crt').map(read));
+  const pairs = withSuffix('.cert').map((cert) => ({
+    cert,
+    key: counterpart(cert, '.cert', '.key'),
+  }));
+  for (const key of withSuffix('.key')) counterpart(key, '.key', '.cert');
+  const authorities = await Promise.all(withSuffix('.crt').map(read));
   return {
     // In Node, `ca` replaces the system's CA certificates, but Docker adds to them.
     ...(authorities.length > 0 && { ca: [...(await hostRoots()), ...authorities] }),

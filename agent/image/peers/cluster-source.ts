@@ -62,9 +62,9 @@ export class ClusterSource implements ImageSource {
     if (this.#located === undefined) return registry.top(signal);
     const { holders, managers, puller } = this.#located;
     const { finder } = neighbours;
-    const sure = [...holders, ...(finder?.known(digest) ?? [])];
+    const knownHolders = [...holders, ...(finder?.known(digest) ?? [])];
     const found =
-      (await this.#document(digest, [...sure, ...managers], signal)) ??
+      (await this.#document(digest, [...knownHolders, ...managers], signal)) ??
       (puller === '' ? undefined : await this.#afterPuller(puller, signal));
     if (found !== undefined) return found;
     try {
@@ -78,8 +78,8 @@ export class ClusterSource implements ImageSource {
         late ??= await this.#document(digest, [manager], signal, { searches: true });
       }
       if (late !== undefined) return late;
-      const away = sure.filter((holder) => this.#unreachable.has(holder));
-      throw away.length === 0 ? noPeerError(error) : unreachableError(away, error);
+      const unreachable = knownHolders.filter((holder) => this.#unreachable.has(holder));
+      throw unreachable.length === 0 ? noPeerError(error) : unreachableError(unreachable, error);
     }
   }
 
@@ -166,14 +166,14 @@ export class ClusterSource implements ImageSource {
    */
   async #afterPuller(puller: string, signal: AbortSignal): Promise<FetchedManifest | undefined> {
     const { clock, digest } = this.#deps;
-    const beganMs = clock.monotonicMs();
-    let hasBegun = false;
-    while (clock.monotonicMs() - beganMs < (hasBegun ? STALLED_MS : NOT_STARTED_MS)) {
+    const startMs = clock.monotonicMs();
+    let hasStarted = false;
+    while (clock.monotonicMs() - startMs < (hasStarted ? STALLED_MS : NOT_STARTED_MS)) {
       const question = { kind: 'document', digest, offset: 0, waits: true } as const;
       const answer = await this.#request(puller, question, signal);
       if (answer.kind === 'data') return this.#read(puller, digest, answer);
-      if (answer.kind === 'wait') hasBegun = true;
-      else if (hasBegun || this.#unreachable.has(puller)) return undefined;
+      if (answer.kind === 'wait') hasStarted = true;
+      else if (hasStarted || this.#unreachable.has(puller)) return undefined;
       else await sleep(clock, RELOCATE_MS, signal);
     }
     return undefined;

@@ -45,7 +45,7 @@ export class ImageFinder implements Finder {
     string,
     Readonly<{ signatures: readonly PeerSignature[]; atMs: number }>
   >();
-  readonly #turn = new Limiter(1);
+  readonly #queue = new Limiter(1);
 
   constructor(deps: ImageFinderDeps) {
     this.#deps = deps;
@@ -116,11 +116,11 @@ export class ImageFinder implements Finder {
     );
   }
 
-  async #queryNodes(signal: AbortSignal, ask: (address: string) => Promise<void>): Promise<void> {
-    await this.#turn.run(async () => {
+  async #queryNodes(signal: AbortSignal, query: (address: string) => Promise<void>): Promise<void> {
+    await this.#queue.run(async () => {
       const width = new Limiter(CONCURRENCY);
       const nodes = await this.#deps.nodes(signal);
-      await Promise.all(nodes.map((address) => width.run(() => ask(address), signal)));
+      await Promise.all(nodes.map((address) => width.run(() => query(address), signal)));
     }, signal);
   }
 

@@ -28,7 +28,7 @@ export class HostImages implements SharedImages {
   }
 
   async sizeOf(image: string, digest: string): Promise<number | undefined> {
-    return (await this.#belongs(image, digest)) ? this.#content.sizeOf(digest) : undefined;
+    return (await this.#belongsToImage(image, digest)) ? this.#content.sizeOf(digest) : undefined;
   }
 
   read(digest: string, offset: number, signal: AbortSignal): AsyncIterable<Uint8Array> {
@@ -39,7 +39,7 @@ export class HostImages implements SharedImages {
     return this.#transfers.of(image);
   }
 
-  async #belongs(image: string, digest: string): Promise<boolean> {
+  async #belongsToImage(image: string, digest: string): Promise<boolean> {
     if (image === digest || this.#digestsByImage.get(image)?.has(digest)) return true;
     const parts = new Set<string>();
     await this.#collect(image, parts);

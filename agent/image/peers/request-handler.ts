@@ -40,7 +40,7 @@ export class PeerRequestHandler {
     for (;;) {
       signal.throwIfAborted();
       const transfer = images.transfer(image);
-      const news = transfer?.nextChange; // Subscribe before the lookup so that no change is missed.
+      const changed = transfer?.nextChange; // Subscribe before the lookup so that no change is missed.
       const sizeBytes = await images.sizeOf(image, digest);
       if (sizeBytes === undefined && transfer === undefined)
         return this.#referral(question, signal);
@@ -55,7 +55,7 @@ export class PeerRequestHandler {
       const leftMs = untilMs - clock.monotonicMs();
       const reachedBytes = transfer?.reachedBytes ?? 0;
       if (leftMs <= 0) return { kind: 'wait', reachedBytes };
-      await this.#within(leftMs, news, signal);
+      await this.#within(leftMs, changed, signal);
     }
   }
 
@@ -68,11 +68,15 @@ export class PeerRequestHandler {
     return peers.length > 0 ? { kind: 'elsewhere', peers } : { kind: 'none' };
   }
 
-  async #within(ms: number, news: Promise<void> | undefined, signal: AbortSignal): Promise<void> {
+  async #within(
+    ms: number,
+    changed: Promise<void> | undefined,
+    signal: AbortSignal,
+  ): Promise<void> {
     const late = Promise.withResolvers<void>();
     const timer = this.#deps.clock.after(ms, late.resolve);
     signal.addEventListener('abort', () => late.resolve(), { once: true });
-    await Promise.race([news, late.promise]);
+    await Promise.race([changed, late.promise]);
     timer.cancel();
   }
 }

@@ -89,27 +89,27 @@ export class ImageTrust implements ImageGate {
   async verify(candidate: Candidate, keys: readonly string[], signal: AbortSignal): Promise<void> {
     const { image, name, auth, neighbours } = candidate;
     const digest = image.targetDigest;
-    const isGood = ({ payload, signature }: Signature) =>
+    const isValid = ({ payload, signature }: Signature) =>
       signedDigest(payload) === digest &&
       keys.some((key) => this.#deps.isSignedBy(key, payload, signature));
     const local = await this.#deps.local.load(digest);
-    if (local.some(isGood)) return;
+    if (local.some(isValid)) return;
     const reasons: string[] = [];
     let count = local.length;
     /** Caches valid signatures so that the image can still run while the registry or the other node is unavailable. */
-    const keepsGood = async (found: readonly Signature[]) => {
+    const cacheIfValid = async (found: readonly Signature[]) => {
       count += found.length;
-      const good = found.filter(isGood);
+      const good = found.filter(isValid);
       if (good.length === 0) return false;
       await this.#deps.local.save(digest, [...local, ...good].slice(-MAX_SIGNATURES));
       return true;
     };
     for (const registry of registriesOf(image, name)) {
       const found = await this.#read(registry, digest, auth, signal);
-      if (await keepsGood(found.signatures)) return;
+      if (await cacheIfValid(found.signatures)) return;
       if (found.missing !== undefined) reasons.push(found.missing);
     }
-    if (neighbours && (await keepsGood(await neighbours.signatures(digest, signal)))) return;
+    if (neighbours && (await cacheIfValid(await neighbours.signatures(digest, signal)))) return;
     const why =
       count > 0
         ? 'all signatures of the image are from other keys'
@@ -197,11 +197,11 @@ export class ImageTrust implements ImageGate {
 /** Returns the repositories that contain the image, starting with the one that `name` refers to. */
 function registriesOf({ repoDigests, targetDigest }: Image, name: string): readonly Reference[] {
   const all = repoDigests.map(parseReference).filter(({ digest }) => digest === targetDigest);
-  const isAsked = (reference: Reference) => {
+  const isRequested = (reference: Reference) => {
     const repository = familiarRepository(reference);
     return (
       name === repository || name.startsWith(`${repository}:`) || name.startsWith(`${repository}@`)
     );
   };
-  return [...all.filter(isAsked), ...all.filter((each) => !isAsked(each))];
+  return [...all.filter(isRequested), ...all.filter((each) => !isRequested(each))];
 }

@@ -61,13 +61,13 @@ export function freeAddress(pool: AddressPool, taken: ReadonlySet<string>): stri
   const subnet = parseCidr(pool.subnet);
   const range = parseCidr(pool.range || pool.subnet);
   if (subnet === undefined || range === undefined) return undefined;
-  const kept = new Set([pool.gateway, ...Object.values(pool.auxAddresses)]);
+  const reserved = new Set([pool.gateway, ...Object.values(pool.auxAddresses)]);
   const end = range.base + (1n << BigInt(bitsOf(range.family) - range.prefix));
   for (let value = range.base; value < end; value++) {
     const ip: IpAddress = { family: range.family, value };
     if (!isHostAddress(subnet, ip)) continue;
     const address = formatIp(ip);
-    if (!kept.has(address) && !taken.has(address)) return address;
+    if (!reserved.has(address) && !taken.has(address)) return address;
   }
   return undefined;
 }

@@ -90,7 +90,7 @@ export class BridgeConfigurator {
   async attach(container: AttachedContainer): Promise<void> {
     const { attachment, places } = container;
     const namespace = namespaceOf(attachment);
-    const plans = places.map((place) => linkPlan(attachment.containerId, place));
+    const plans = places.map((endpoint) => linkPlan(attachment.containerId, endpoint));
     await this.#kernel.run([
       ...(attachment.sharedNamespace === undefined ? [`netns add ${namespace}`] : []),
       ...plans.flatMap((plan) => linkCommands(plan, namespace)),
@@ -99,17 +99,17 @@ export class BridgeConfigurator {
   }
 
   /** Adds one link to a container that may be running, and updates its routes for all of its networks. */
-  async join(container: AttachedContainer, place: BridgeEndpoint): Promise<void> {
+  async join(container: AttachedContainer, endpoint: BridgeEndpoint): Promise<void> {
     const { attachment } = container;
     const namespace = namespaceOf(attachment);
-    await this.#kernel.run(linkCommands(linkPlan(attachment.containerId, place), namespace));
+    await this.#kernel.run(linkCommands(linkPlan(attachment.containerId, endpoint), namespace));
     await this.#kernel.configureContainer(namespace, commandsOf(container));
   }
 
-  async leave(container: AttachedContainer, place: BridgeEndpoint): Promise<void> {
+  async leave(container: AttachedContainer, endpoint: BridgeEndpoint): Promise<void> {
     const namespace = namespaceOf(container.attachment);
-    if (isDirect(place)) await this.#removeContainerLink(namespace, [place]);
-    else await this.#kernel.undo([`link del ${hostLinkOf(place.endpoint.endpointId)}`]);
+    if (isDirect(endpoint)) await this.#removeContainerLink(namespace, [endpoint]);
+    else await this.#kernel.undo([`link del ${hostLinkOf(endpoint.endpoint.endpointId)}`]);
     await this.#kernel.configureContainer(namespace, commandsOf(container));
   }
 
@@ -130,8 +130,11 @@ export class BridgeConfigurator {
     ]);
   }
 
-  async #removeContainerLink(namespace: string, places: readonly BridgeEndpoint[]): Promise<void> {
-    const lines = places.map(({ endpoint }) => `link del ${endpoint.interfaceName}`);
+  async #removeContainerLink(
+    namespace: string,
+    endpoints: readonly BridgeEndpoint[],
+  ): Promise<void> {
+    const lines = endpoints.map(({ endpoint }) => `link del ${endpoint.interfaceName}`);
     await this.#kernel.configureContainer(namespace, lines).catch((error) => {
       // Usually the namespace was deleted manually, together with its links.
       this.#log.warn('failed to remove the network interfaces of a container', {
@@ -219,9 +222,9 @@ export class BridgeConfigurator {
     const found = new Map(state.links.map((link) => [link.name, link]));
     for (const container of containers) {
       const { containerId, name, sharedNamespace } = container.attachment;
-      for (const place of container.places) {
-        if (isDirect(place)) continue; // Skip macvlan and ipvlan links, which have no peer in the host's namespace.
-        const plan = linkPlan(containerId, place);
+      for (const endpoint of container.places) {
+        if (isDirect(endpoint)) continue; // Skip macvlan and ipvlan links, which have no peer in the host's namespace.
+        const plan = linkPlan(containerId, endpoint);
         const link = found.get(plan.name);
         found.delete(plan.name);
         if (link?.up && link.bridge === plan.bridge) continue;
@@ -232,9 +235,11 @@ export class BridgeConfigurator {
           continue;
         }
         this.#log.warn('repairing the network interface of a container', { container: name });
-        const mended =
-          link === undefined ? this.join(container, place) : this.#kernel.run(rejoinCommands(plan));
-        await mended.catch((error) => {
+        const repaired =
+          link === undefined
+            ? this.join(container, endpoint)
+            : this.#kernel.run(rejoinCommands(plan));
+        await repaired.catch((error) => {
           const reason = messageOf(error);
           this.#log.error('failed to repair the network interface of a container', {
             container: name,

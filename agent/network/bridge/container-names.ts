@@ -70,17 +70,17 @@ export class ContainerNames implements NameSource {
     this.#zones.clear();
   }
 
-  knows(containerId: string): boolean {
+  hasClient(containerId: string): boolean {
     return this.#clients.has(containerId);
   }
 
   lookup(containerId: string, question: Readonly<{ name: string; type: string }>): DnsAnswer {
-    const asker = this.#clients.get(containerId);
-    if (asker === undefined) return { kind: 'forward' };
+    const client = this.#clients.get(containerId);
+    if (client === undefined) return { kind: 'forward' };
     return (
-      this.#lookupLocal(asker, question) ??
-      this.#clusterNames(asker.containerId, question) ??
-      externalAnswer(asker.nameservers, asker.isInside)
+      this.#lookupLocal(client, question) ??
+      this.#clusterNames(client.containerId, question) ??
+      externalAnswer(client.nameservers, client.isInside)
     );
   }
 
@@ -89,17 +89,19 @@ export class ContainerNames implements NameSource {
     namespace: string,
     question: Readonly<{ name: string; type: string }>,
   ): DnsAnswer | undefined {
-    const asker = this.#namespaceSharers.get(namespace);
-    if (asker === undefined) return undefined;
-    return this.#lookupLocal(asker, question) ?? (asker.isInside ? undefined : { kind: 'forward' });
+    const client = this.#namespaceSharers.get(namespace);
+    if (client === undefined) return undefined;
+    return (
+      this.#lookupLocal(client, question) ?? (client.isInside ? undefined : { kind: 'forward' })
+    );
   }
 
   #lookupLocal(
-    asker: NamedContainer,
+    client: NamedContainer,
     question: Readonly<{ name: string; type: string }>,
   ): DnsAnswer | undefined {
     const name = question.name.toLowerCase().replace(/\.$/, '');
-    const zones = asker.endpoints.map(({ networkId }) => this.#zone(networkId));
+    const zones = client.endpoints.map(({ networkId }) => this.#zone(networkId));
     const reverse = reverseAddress(name);
     if (reverse !== undefined) {
       const found = zones
@@ -109,7 +111,7 @@ export class ContainerNames implements NameSource {
       if (question.type !== 'PTR') return { kind: 'no-data' };
       return { kind: 'name', name: found, ttlSeconds: TTL_SECONDS };
     }
-    const found = this.#linked(asker, name) ?? find(zones, name);
+    const found = this.#linked(client, name) ?? find(zones, name);
     if (found === undefined) return undefined;
     const wanted = RECORDS[question.type];
     const addresses = found.filter((address) => wanted?.(address));
@@ -118,8 +120,8 @@ export class ContainerNames implements NameSource {
   }
 
   /** Resolves one of the container's `--link` aliases. */
-  #linked(asker: NamedContainer, name: string): readonly string[] | undefined {
-    for (const { networkId, links } of asker.endpoints) {
+  #linked(client: NamedContainer, name: string): readonly string[] | undefined {
+    for (const { networkId, links } of client.endpoints) {
       const target = Object.entries(links).find(([alias]) => alias.toLowerCase() === name)?.[1];
       if (target === undefined) continue;
       const other = this.#containers.find(

@@ -55,10 +55,10 @@ export class ContainerTable {
 
   members(networkId: string): readonly HostMember[] {
     return this.all.flatMap(({ attachment, places }) => {
-      const place = places.find(({ network }) => network.id === networkId);
-      if (place === undefined) return [];
+      const endpoint = places.find(({ network }) => network.id === networkId);
+      if (endpoint === undefined) return [];
       const { containerId, name } = attachment;
-      return [{ containerId, name, endpoint: place.endpoint }];
+      return [{ containerId, name, endpoint: endpoint.endpoint }];
     });
   }
 
@@ -98,14 +98,14 @@ export class ContainerTable {
     const container: AttachedContainer = { attachment, places: [], ports: [], held: [] };
     const requestFor = ({ id, name }: HostNetwork) =>
       endpoints.find(({ network }) => network === name || (network && id.startsWith(network)));
-    const place = (one: BridgeEndpoint) => {
+    const addEndpoint = (one: BridgeEndpoint) => {
       container.places = [...container.places, one];
     };
     for (const link of links) {
       if (link.containerId !== containerId.slice(0, SHORT_ID)) continue;
       const network = networks.find(({ id }) => id.startsWith(link.networkId));
       if (network === undefined) continue; // The network is unknown. Reconciliation removes the link later.
-      place(
+      addEndpoint(
         adoptedEndpoint(network, requestFor(network) ?? { network: network.id }, attachment, link),
       );
     }
@@ -113,7 +113,7 @@ export class ContainerTable {
       const network = findNetwork(networks, request.network);
       const isKnown = container.places.some((known) => known.network === network);
       if (network !== undefined && !isKnown)
-        place(this.allocateEndpoint(network, request, container));
+        addEndpoint(this.allocateEndpoint(network, request, container));
     }
     this.add(container);
     const addresses = container.places.flatMap(({ endpoint }) =>
@@ -172,7 +172,7 @@ function adoptedEndpoint(
   attachment: HostAttachment,
   link: LinkState,
 ): BridgeEndpoint {
-  const place = allocateEndpointOn(network, request, attachment, { ...link, taken: new Set() });
+  const endpoint = allocateEndpointOn(network, request, attachment, { ...link, taken: new Set() });
   const { address, address6, macAddress } = link;
-  return { ...place, endpoint: { ...place.endpoint, address, address6, macAddress } };
+  return { ...endpoint, endpoint: { ...endpoint.endpoint, address, address6, macAddress } };
 }

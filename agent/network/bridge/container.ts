@@ -101,15 +101,15 @@ export function allocateEndpointOn(
 }
 
 /** Returns the endpoint with its DNS names updated for a renamed container. */
-export function renamed(place: BridgeEndpoint, container: Named): BridgeEndpoint {
-  const names = dnsNames(place.network, place.request, container);
-  return { ...place, endpoint: { ...place.endpoint, dnsNames: names } };
+export function renamed(endpoint: BridgeEndpoint, container: Named): BridgeEndpoint {
+  const names = dnsNames(endpoint.network, endpoint.request, container);
+  return { ...endpoint, endpoint: { ...endpoint.endpoint, dnsNames: names } };
 }
 
 /** Returns the endpoint without a `--link` alias. */
-export function unlinked(place: BridgeEndpoint, alias: string): BridgeEndpoint {
-  const { [alias]: _, ...links } = place.request.links ?? {};
-  return { ...place, request: { ...place.request, links } };
+export function unlinked(endpoint: BridgeEndpoint, alias: string): BridgeEndpoint {
+  const { [alias]: _, ...links } = endpoint.request.links ?? {};
+  return { ...endpoint, request: { ...endpoint.request, links } };
 }
 
 function dnsNames(
@@ -123,12 +123,12 @@ function dnsNames(
 
 /** Returns the endpoint that has the default route, or undefined if all networks are internal. */
 export function gatewayOf(
-  places: readonly BridgeEndpoint[],
+  endpoints: readonly BridgeEndpoint[],
   family: 4 | 6 = 4,
 ): BridgeEndpoint | undefined {
   const priority = ({ request, network }: BridgeEndpoint) =>
     isHidden(network) ? Number.MIN_SAFE_INTEGER : (request.gatewayPriority ?? 0);
-  return places
+  return endpoints
     .filter(({ network }) => !network.internal && poolOf(network, family) !== undefined)
     .sort((a, b) => priority(b) - priority(a) || (a.network.name < b.network.name ? -1 : 1))[0];
 }
@@ -138,10 +138,10 @@ export function gatewayOf(
  * container's cluster networks allow egress and none of its other networks provides it.
  */
 export function hiddenNetworksFor(
-  places: readonly BridgeEndpoint[],
+  endpoints: readonly BridgeEndpoint[],
   cluster: HostAttachment['cluster'],
 ): HostNetwork | undefined {
-  const shown = places.filter(({ network }) => !isHidden(network));
+  const shown = endpoints.filter(({ network }) => !isHidden(network));
   return cluster === 'open' && gatewayOf(shown) === undefined ? HIDDEN_EGRESS_NETWORK : undefined;
 }
 
@@ -150,27 +150,27 @@ export function hiddenNetworksFor(
  * because the container is then directly reachable.
  */
 export function publishedEndpoint(
-  places: readonly BridgeEndpoint[],
+  endpoints: readonly BridgeEndpoint[],
   family: 4 | 6 = 4,
 ): BridgeEndpoint | undefined {
-  const gateway = gatewayOf(places, family);
+  const gateway = gatewayOf(endpoints, family);
   return gateway?.network.driver === 'bridge' ? gateway : undefined;
 }
 
 export function interfacesOf({ attachment, places }: AttachedContainer): InterfacePlan[] {
   const [gateway, gateway6] = [gatewayOf(places), gatewayOf(places, 6)];
-  return places.map((place) => ({
-    name: place.endpoint.interfaceName,
-    alias: isDirect(place) ? aliasOf(linkPlan(attachment.containerId, place)) : '',
-    isInternal: place.network.internal,
-    macAddress: place.endpoint.macAddress,
-    address: place.endpoint.address,
-    address6: place.endpoint.address6,
-    linkLocal: (place.request.linkLocal ?? []).map(withLinkPrefix),
-    host: hostOf(place, 4),
-    host6: hostOf(place, 6),
-    isGateway: place === gateway,
-    isGateway6: place === gateway6,
+  return places.map((endpoint) => ({
+    name: endpoint.endpoint.interfaceName,
+    alias: isDirect(endpoint) ? aliasOf(linkPlan(attachment.containerId, endpoint)) : '',
+    isInternal: endpoint.network.internal,
+    macAddress: endpoint.endpoint.macAddress,
+    address: endpoint.endpoint.address,
+    address6: endpoint.endpoint.address6,
+    linkLocal: (endpoint.request.linkLocal ?? []).map(withLinkPrefix),
+    host: hostOf(endpoint, 4),
+    host6: hostOf(endpoint, 6),
+    isGateway: endpoint === gateway,
+    isGateway6: endpoint === gateway6,
   }));
 }
 
@@ -208,10 +208,12 @@ export function linkPlan(containerId: string, { network, endpoint }: BridgeEndpo
 export function portFacts({ places, ports }: AttachedContainer): PortFacts[] {
   return ports.flatMap((port) => {
     const family = port.hostAddress.includes(':') ? 6 : 4;
-    const place = publishedEndpoint(places, family);
-    if (place === undefined) return [];
-    const address = withoutPrefix(family === 4 ? place.endpoint.address : place.endpoint.address6);
-    return [{ ...port, address, bridge: bridgePlan(place.network).name }];
+    const endpoint = publishedEndpoint(places, family);
+    if (endpoint === undefined) return [];
+    const address = withoutPrefix(
+      family === 4 ? endpoint.endpoint.address : endpoint.endpoint.address6,
+    );
+    return [{ ...port, address, bridge: bridgePlan(endpoint.network).name }];
   });
 }
 
@@ -338,8 +340,8 @@ function addressIn(
   if (pool === undefined || subnet === undefined) return '';
   if (requested) {
     const ip = parseIp(requested);
-    const kept = [pool.gateway, ...Object.values(pool.auxAddresses), ...taken];
-    if (ip !== undefined && isHostAddress(subnet, ip) && !kept.includes(requested))
+    const reserved = [pool.gateway, ...Object.values(pool.auxAddresses), ...taken];
+    if (ip !== undefined && isHostAddress(subnet, ip) && !reserved.includes(requested))
       return requested;
     throw new ShoalError('permission-denied', 'Address already in use');
   }

@@ -229,14 +229,14 @@ export function defineNetwork(spec: HostNetworkSpec, context: DefinitionContext)
       );
     }
   }
-  const rival = networks.find(
+  const conflicting = networks.find(
     (network) =>
       bridgeName && !network.configOnly && bridgeOptions(network).bridgeName === bridgeName,
   );
-  if (rival !== undefined) {
+  if (conflicting !== undefined) {
     throw new ShoalError(
       'permission-denied',
-      `cannot create network ${id} (${bridgeName}): conflicts with network ${rival.id} (${bridgeName}): networks have same bridge name`,
+      `cannot create network ${id} (${bridgeName}): conflicts with network ${conflicting.id} (${bridgeName}): networks have same bridge name`,
     );
   }
   return { ...spec, id, createdAtMs: nowMs, pools: choosePools(spec, context) };

@@ -141,8 +141,8 @@ export class HostNetworkController implements HostNetworks {
       const container: AttachedContainer = { attachment, places: [], ports: [], held: [] };
       try {
         for (const request of attachment.endpoints) {
-          const place = await this.#allocateEndpoint(request, container);
-          container.places = [...container.places, place];
+          const endpoint = await this.#allocateEndpoint(request, container);
+          container.places = [...container.places, endpoint];
         }
         await this.#addHidden(container);
         await this.#containers.publish(container);
@@ -171,19 +171,19 @@ export class HostNetworkController implements HostNetworks {
       await this.#begin();
       const container = this.#attached(containerId);
       const { places } = container;
-      const place = await this.#allocateEndpoint(request, container);
-      container.places = [...places, place];
+      const endpoint = await this.#allocateEndpoint(request, container);
+      container.places = [...places, endpoint];
       try {
-        await this.#configurator.join(container, place);
+        await this.#configurator.join(container, endpoint);
         // The ports are not published yet if the container was only on internal networks.
         if (container.ports.length === 0) await this.#containers.publish(container);
         await this.#syncRulesAndNames();
       } catch (error) {
         container.places = places;
-        await this.#leave(container, place);
+        await this.#leave(container, endpoint);
         throw error;
       }
-      this.#deps.onChange({ action: 'connect', network: place.network, containerId });
+      this.#deps.onChange({ action: 'connect', network: endpoint.network, containerId });
       return networkStatusOf(container);
     });
   }
@@ -193,18 +193,18 @@ export class HostNetworkController implements HostNetworks {
       await this.#begin();
       const network = this.get(wanted);
       const container = this.#attached(containerId);
-      const place = container.places.find((each) => each.network.id === network.id);
-      if (place === undefined) {
+      const endpoint = container.places.find((each) => each.network.id === network.id);
+      if (endpoint === undefined) {
         throw new ShoalError(
           'permission-denied',
           `container ${containerId} is not connected to network ${network.name}`,
         );
       }
-      container.places = container.places.filter((each) => each !== place);
+      container.places = container.places.filter((each) => each !== endpoint);
       const hidden = await this.#addHidden(container);
       if (hidden !== undefined) await this.#configurator.join(container, hidden);
       await this.#syncRulesAndNames();
-      await this.#configurator.leave(container, place);
+      await this.#configurator.leave(container, endpoint);
       this.#deps.onChange({ action: 'disconnect', network, containerId });
       return networkStatusOf(container);
     });
@@ -223,7 +223,7 @@ export class HostNetworkController implements HostNetworks {
       }
       const exit = container.places.find(({ network }) => network.id === HIDDEN_EGRESS_NETWORK.id);
       const isOver = exit !== undefined && cluster !== 'open';
-      if (isOver) container.places = container.places.filter((place) => place !== exit);
+      if (isOver) container.places = container.places.filter((endpoint) => endpoint !== exit);
       await this.#syncRulesAndNames();
       if (isOver) await this.#configurator.leave(container, exit);
     });
@@ -235,7 +235,7 @@ export class HostNetworkController implements HostNetworks {
       if (container === undefined) return;
       const attachment = { ...container.attachment, name };
       container.attachment = attachment;
-      container.places = container.places.map((place) => renamed(place, attachment));
+      container.places = container.places.map((endpoint) => renamed(endpoint, attachment));
       await this.#publishNames();
     });
   }
@@ -244,7 +244,7 @@ export class HostNetworkController implements HostNetworks {
     return this.#queue.run(async () => {
       const container = this.#containers.get(containerId);
       if (container === undefined) return;
-      container.places = container.places.map((place) => unlinked(place, alias));
+      container.places = container.places.map((endpoint) => unlinked(endpoint, alias));
       await this.#publishNames();
     });
   }
@@ -405,7 +405,7 @@ export class HostNetworkController implements HostNetworks {
     const { places, attachment } = container;
     if (attachment.sharedNamespace !== undefined) return undefined;
     const network = hiddenNetworksFor(places, attachment.cluster);
-    if (network === undefined || places.some((place) => place.network.id === network.id)) {
+    if (network === undefined || places.some((endpoint) => endpoint.network.id === network.id)) {
       return undefined;
     }
     await this.#ensureBridge(network);
@@ -423,15 +423,15 @@ export class HostNetworkController implements HostNetworks {
   }
 
   /** Rolls back a failed connect. The caller reports the original error. */
-  async #leave(container: AttachedContainer, place: BridgeEndpoint): Promise<void> {
+  async #leave(container: AttachedContainer, endpoint: BridgeEndpoint): Promise<void> {
     try {
-      await this.#configurator.leave(container, place);
+      await this.#configurator.leave(container, endpoint);
       await this.#syncRulesAndNames();
     } catch (error) {
       // The next periodic check of the kernel state removes the leftovers.
       this.#deps.log.warn('failed to disconnect a container from a network', {
         container: container.attachment.name,
-        network: place.network.name,
+        network: endpoint.network.name,
         error: messageOf(error),
       });
     }

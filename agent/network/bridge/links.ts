@@ -228,12 +228,12 @@ function secondaryRoutes(link: InterfacePlan, index: number): string[] {
   const subnet = parseCidr(address);
   if (isInternal || subnet === undefined) return [];
   const table = FIRST_SECONDARY_TABLE + index;
-  const onward = `default${viaOf(host)} dev ${name}`;
+  const defaultRoute = `default${viaOf(host)} dev ${name}`;
   return [
     `route replace ${formatCidr(subnet)} dev ${name} table ${table}`,
-    `route replace ${onward} table ${table}`,
+    `route replace ${defaultRoute} table ${table}`,
     `rule add pref ${table} from ${withoutPrefix(address)} lookup ${table}`,
-    ...(isGateway ? [`route replace ${onward} metric ${SECONDARY_METRIC}`] : []),
+    ...(isGateway ? [`route replace ${defaultRoute} metric ${SECONDARY_METRIC}`] : []),
     ...(isGateway6
       ? [`route replace ::/0${viaOf(host6)} dev ${name} metric ${SECONDARY_METRIC}`]
       : []),

@@ -54,9 +54,9 @@ export function bridgeOptions({
     throw invalid(IFACE_PREFIX_OPTION, interfacePrefix, 'use up to 12 letters and digits');
   }
   const mtu = Number(options[MTU_OPTION] ?? DEFAULT_MTU);
-  const least = ipv6 ? MIN_MTU.ipv6 : MIN_MTU.ipv4;
-  if (!Number.isInteger(mtu) || mtu < least || mtu > 65_535) {
-    throw invalid(MTU_OPTION, options[MTU_OPTION] ?? '', `use a number of at least ${least}`);
+  const minimum = ipv6 ? MIN_MTU.ipv6 : MIN_MTU.ipv4;
+  if (!Number.isInteger(mtu) || mtu < minimum || mtu > 65_535) {
+    throw invalid(MTU_OPTION, options[MTU_OPTION] ?? '', `use a number of at least ${minimum}`);
   }
   const gatewayMode = (family: 4 | 6) => {
     const name = `${PREFIX}gateway_mode_ipv${family}`;

@@ -141,11 +141,11 @@ function takeKnown(
 
 function collide(a: PublishedPort, b: PublishedPort): boolean {
   const isIpv6 = (address: string) => address.includes(':');
-  const meet =
+  const addressesOverlap =
     a.hostAddress === b.hostAddress ||
     (isIpv6(a.hostAddress) === isIpv6(b.hostAddress) &&
       [a, b].some(({ hostAddress }) => ALL_ADDRESSES.includes(hostAddress)));
-  return meet && a.protocol === b.protocol && a.published === b.published;
+  return addressesOverlap && a.protocol === b.protocol && a.published === b.published;
 }
 
 async function release(held: readonly PortReservation[]): Promise<void> {

@@ -26,7 +26,7 @@ export type DnsAnswer =
 /** The names that containers can resolve. A client is the id of a task or a container. */
 export interface NameSource {
   /** Reports whether the client's networks are known. */
-  knows(client: string): boolean;
+  hasClient(client: string): boolean;
   /** Resolves a name for a client. `type` is a record type such as A, AAAA or PTR. The name can end in a dot. */
   lookup(client: string, question: Readonly<{ name: string; type: string }>): DnsAnswer;
 }
@@ -85,20 +85,21 @@ export class Directory implements NameSource {
     this.#clients = new Map(tasks.map((each) => [each.task.taskId, each]));
   }
 
-  knows(taskId: string): boolean {
+  hasClient(taskId: string): boolean {
     return this.#clients.has(taskId);
   }
 
   lookup(taskId: string, question: Readonly<{ name: string; type: string }>): DnsAnswer {
-    const asker = this.#clients.get(taskId);
-    if (asker === undefined) return { kind: 'forward' };
-    const zones = asker.task.attachments.flatMap(({ networkId }) => this.#zone(networkId) ?? []);
+    const client = this.#clients.get(taskId);
+    if (client === undefined) return { kind: 'forward' };
+    const zones = client.task.attachments.flatMap(({ networkId }) => this.#zone(networkId) ?? []);
     const name = question.name.toLowerCase().replace(/\.$/, '');
     const reverse = reverseAddress(name);
-    const elsewhere = () => this.#lookupOtherNetworks(asker.task, question);
-    if (reverse !== undefined) return lookupReverse(zones, reverse, question.type) ?? elsewhere();
+    const lookupOthers = () => this.#lookupOtherNetworks(client.task, question);
+    if (reverse !== undefined)
+      return lookupReverse(zones, reverse, question.type) ?? lookupOthers();
     const found = find(zones, name);
-    if (found === undefined) return elsewhere();
+    if (found === undefined) return lookupOthers();
     const addresses = found.addresses.filter((address) => isOfType(address, question.type));
     if (addresses.length === 0) return { kind: 'no-data' };
     return { kind: 'addresses', addresses, ttlSeconds: found.ttlSeconds };

@@ -201,8 +201,8 @@ export class ClusterLinks {
       late.abort(new ShoalError('deadline-exceeded', why));
     });
     try {
-      const either = AbortSignal.any([signal, late.signal]);
-      await plane.dataPlane.attach(localTask(entry.link), either);
+      const combined = AbortSignal.any([signal, late.signal]);
+      await plane.dataPlane.attach(localTask(entry.link), combined);
       return entry.link;
     } finally {
       timer.cancel();
@@ -480,12 +480,12 @@ function attachError(network: string, error: unknown): unknown {
   if (!isShoalError(error)) return error;
   const { code, message } = error;
   if (code === 'not-found') return error;
-  const words =
+  const reason =
     code === 'permission-denied'
       ? `rpc error: code = PermissionDenied desc = ${message}`
       : code === 'unimplemented'
         ? 'the leader runs Shoal 0.1.0, and this feature requires 0.2.0: upgrade all managers'
         : message;
-  const text = `Could not attach to network ${network}: ${words}`;
+  const text = `Could not attach to network ${network}: ${reason}`;
   return new ShoalError(code, text, { cause: error });
 }

@@ -49,8 +49,9 @@ export class ContainerNetworks implements HostNetworks {
       for (const endpoint of attachment.joined ?? []) {
         const { networkId, networkName } = endpoint;
         if (!isId(networkId)) continue; // Skip host-local networks, whose IDs are longer than cluster IDs.
-        const isIts = ({ network }: EndpointRequest) => [networkId, networkName].includes(network);
-        const request = attachment.endpoints.find(isIts) ?? { network: networkId };
+        const matchesNetwork = ({ network }: EndpointRequest) =>
+          [networkId, networkName].includes(network);
+        const request = attachment.endpoints.find(matchesNetwork) ?? { network: networkId };
         this.#links.adopt(attachment, request, endpoint);
       }
     }

@@ -284,14 +284,14 @@ function hasKey(table: TableState, key: string): boolean {
 /** Returns the arguments for `route replace` and `route del`. */
 function routeArgs(key: string, value: string): string {
   const [table, destination] = pair(key);
-  const words = value === 'unreachable' ? `unreachable ${destination}` : `${destination} ${value}`;
-  return table === 'main' ? words : `${words} table ${table}`;
+  const route = value === 'unreachable' ? `unreachable ${destination}` : `${destination} ${value}`;
+  return table === 'main' ? route : `${route} table ${table}`;
 }
 
 /** Returns an `ip rule` command. Mark 0 needs an explicit mask, or the rule would match every packet. */
 function ruleLine(verb: 'add' | 'del', rule: string): string {
-  const [, option = '', words = ''] = /^(-6 )?(.*)$/.exec(rule) ?? [];
-  return `${option}rule ${verb} ${words.replace('fwmark 0 ', 'fwmark 0/0xffffffff ')}`;
+  const [, option = '', selector = ''] = /^(-6 )?(.*)$/.exec(rule) ?? [];
+  return `${option}rule ${verb} ${selector.replace('fwmark 0 ', 'fwmark 0/0xffffffff ')}`;
 }
 
 function addressArgs(entry: string): string {

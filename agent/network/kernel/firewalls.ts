@@ -155,14 +155,16 @@ export function allowCommands(
     ];
   });
   // iptables creates its built-in chains lazily, so FORWARD may not exist yet.
-  const unmade = userFamilies.filter((family) => !forward.some((each) => each.family === family));
-  const created = unmade.flatMap((family) => [
+  const missingFamilies = userFamilies.filter(
+    (family) => !forward.some((each) => each.family === family),
+  );
+  const createChains = missingFamilies.flatMap((family) => [
     `add chain ${family} filter FORWARD { type filter hook forward priority 0; policy accept; }`,
     ...matchesOf(own, { family, hook: 'forward' }).map(
       ({ nft }) => `add rule ${family} filter FORWARD ${nft} counter ${USER_JUMP}`,
     ),
   ]);
-  return [...commands, ...created];
+  return [...commands, ...createChains];
 }
 
 /** Returns the `nft` commands that remove the rules added by `allowCommands`. */
@@ -203,14 +205,14 @@ export function legacyAllowCommands(
       blocksTraffic: drops || lines.includes('-P FORWARD DROP'),
     },
   );
-  const place = plan.after === undefined ? 1 : plan.after + 2;
+  const position = plan.after === undefined ? 1 : plan.after + 2;
   const insert = (at: number) => (rule: string) => [
     '-I',
     'FORWARD',
     String(at),
     ...rule.split(' '),
   ];
-  return [...plan.accepts.map(insert(place)), ...plan.jumps.map(insert(1))];
+  return [...plan.accepts.map(insert(position)), ...plan.jumps.map(insert(1))];
 }
 
 /** Returns the arguments that remove the rules added by `legacyAllowCommands`. */

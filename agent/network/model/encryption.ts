@@ -30,8 +30,8 @@ export type TunnelPlan = Readonly<{
 }>;
 
 export interface EncryptedTunnel {
-  /** Applies the plan, or throws. With `look`, it checks the kernel instead of trusting the cached state. */
-  apply(plan: TunnelPlan, look: boolean): Promise<void>;
+  /** Applies the plan, or throws. With `verify`, it checks the kernel instead of trusting the cached state. */
+  apply(plan: TunnelPlan, verify: boolean): Promise<void>;
   /** Removes the WireGuard setup. Succeeds if there is none. */
   remove(): Promise<void>;
 }

@@ -75,9 +75,9 @@ export function networkMtu(network: Network, clusterMtu: number): number {
   const carried = isEncryptedNetwork(network) ? clusterMtu - WIREGUARD_OVERHEAD_BYTES : clusterMtu;
   // With IPv6, never go below IPv6's minimum MTU, because the kernel would disable IPv6 on the link. If that MTU is too
   // large for the underlay, the hosts fragment the VXLAN packets.
-  const most = hasIpv6(network) ? Math.max(carried, MIN_IPV6_MTU) : carried;
+  const maxMtu = hasIpv6(network) ? Math.max(carried, MIN_IPV6_MTU) : carried;
   const requested = Number(network.spec?.driverOptions[MTU_OPTION] ?? Number.NaN);
-  return Number.isInteger(requested) && requested >= MIN_MTU ? Math.min(requested, most) : most;
+  return Number.isInteger(requested) && requested >= MIN_MTU ? Math.min(requested, maxMtu) : maxMtu;
 }
 
 export function isEncryptedNetwork({ spec }: Network): boolean {

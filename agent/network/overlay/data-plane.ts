@@ -387,9 +387,9 @@ export class NetworkController implements DataPlane, TrafficMeter {
     const isNeeded = view !== undefined && this.#namespaces.needsEncryption;
     this.#encryptionFault = '';
     if (isNeeded) {
-      const look = verifying || !this.#encrypts;
+      const verify = verifying || !this.#encrypts;
       try {
-        await encryption.apply(planTunnel(settings, view.hosts), look);
+        await encryption.apply(planTunnel(settings, view.hosts), verify);
         this.#encrypts = true;
       } catch (error) {
         // Continue, because unencrypted networks do not depend on WireGuard.
@@ -505,9 +505,9 @@ export class NetworkController implements DataPlane, TrafficMeter {
   }
 
   #verifyLater(isUsed: boolean, lastMs: number): void {
-    const leastMs = isUsed ? VERIFY_MS : VERIFY_UNUSED_MS;
+    const minIntervalMs = isUsed ? VERIFY_MS : VERIFY_UNUSED_MS;
     this.#verify?.cancel();
-    this.#verify = this.#deps.clock.after(Math.max(leastMs, lastMs * VERIFY_SHARE), () => {
+    this.#verify = this.#deps.clock.after(Math.max(minIntervalMs, lastMs * VERIFY_SHARE), () => {
       this.#invalidate();
       this.#requestRound(0);
     });

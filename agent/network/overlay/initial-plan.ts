@@ -28,8 +28,8 @@ function withoutEgress(
   const isPlanned = (name: string) => name.startsWith(EGRESS_LINK_PREFIX) && !unplanned.has(name);
   const links = [...state.links.keys()].filter(isPlanned);
   const kept = new Set(
-    [...state.routes].flatMap(([route, way]) =>
-      unplanned.has(way.split(' ')[1] ?? '') ? [route.slice('main '.length)] : [],
+    [...state.routes].flatMap(([route, nextHop]) =>
+      unplanned.has(nextHop.split(' ')[1] ?? '') ? [route.slice('main '.length)] : [],
     ),
   );
   const rest = withoutLinks(state, new Set(links), VXLAN_LINK);

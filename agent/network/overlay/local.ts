@@ -159,10 +159,10 @@ export function containerCommands(
   const lines = ['link set lo up'];
   for (const [index, link] of interfaces.entries()) {
     const { name, address, mac, mtu, peer, peerNamespace } = link;
-    const onward = `via ${CONTAINER_GATEWAY} dev ${name} onlink`;
-    const place = peerNamespace ?? hostNamespace;
+    const nextHop = `via ${CONTAINER_GATEWAY} dev ${name} onlink`;
+    const namespace = peerNamespace ?? hostNamespace;
     lines.push(
-      `link add ${name} address ${mac} mtu ${mtu} type veth peer name ${peer} address ${CONTAINER_GATEWAY_MAC} mtu ${mtu} netns ${place}`,
+      `link add ${name} address ${mac} mtu ${mtu} type veth peer name ${peer} address ${CONTAINER_GATEWAY_MAC} mtu ${mtu} netns ${namespace}`,
       `link set ${name} addrgenmode none`,
       // Assign the address with its prefix, which programs read to find their subnet. Do not add a route for the
       // prefix, because all packets must go through the gateway.
@@ -171,16 +171,16 @@ export function containerCommands(
       `neigh replace ${CONTAINER_GATEWAY} lladdr ${CONTAINER_GATEWAY_MAC} dev ${name} nud permanent`,
     );
     if (link === gateway) {
-      lines.push(`route replace default ${onward} src ${address}`);
+      lines.push(`route replace default ${nextHop} src ${address}`);
     } else {
-      lines.push(...link.subnets.map((to) => `route replace ${to} ${onward} src ${address}`));
+      lines.push(...link.subnets.map((to) => `route replace ${to} ${nextHop} src ${address}`));
     }
     if (link.address6 !== undefined) lines.push(...commands6(link, link === gateway6));
     if (interfaces.length > 1) {
       // Use source-based routing, so that a reply leaves through the interface that received the request.
       const table = 100 + index;
       lines.push(
-        `route replace default ${onward} table ${table}`,
+        `route replace default ${nextHop} table ${table}`,
         `rule add pref ${table} from ${address} lookup ${table}`,
       );
     }
@@ -196,11 +196,11 @@ function commands6(
   { name, address6, cidr6, subnets6 = [] }: Interface,
   isGateway: boolean,
 ): string[] {
-  const onward = `via ${CONTAINER_GATEWAY6} dev ${name} onlink src ${address6}`;
+  const nextHop = `via ${CONTAINER_GATEWAY6} dev ${name} onlink src ${address6}`;
   return [
     `addr replace ${cidr6} dev ${name} nodad noprefixroute`,
     `neigh replace ${CONTAINER_GATEWAY6} lladdr ${CONTAINER_GATEWAY_MAC} dev ${name} nud permanent`,
-    ...(isGateway ? ['::/0'] : subnets6).map((to) => `route replace ${to} ${onward}`),
+    ...(isGateway ? ['::/0'] : subnets6).map((to) => `route replace ${to} ${nextHop}`),
   ];
 }
 

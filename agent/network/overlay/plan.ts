@@ -113,19 +113,19 @@ export function planNetwork(
   for (const { link } of inputs.locals) links.set(link, { kind: 'veth', up: true });
   const peers = peersOf(settings, inputs);
   const forwarding = new Map([...peers.values()].map((address) => [vtepMac(address), address]));
-  const ways: RoutingState = {
+  const routing: RoutingState = {
     addresses: new Set(),
     routes: new Map(),
     neighbours: new Map(),
     rules: new Set(),
   };
   const seen = new Set<string>();
-  const table = networkPart(inputs, peers, IPV4, ways, { memo, seen });
+  const table = networkPart(inputs, peers, IPV4, routing, { memo, seen });
   const table6 = hasIpv6(network)
-    ? networkPart(inputs, peers, IPV6, ways, { memo, seen })
+    ? networkPart(inputs, peers, IPV6, routing, { memo, seen })
     : undefined;
   forget(memo, seen);
-  return { links, ...ways, forwarding, table, ...(table6 && { table6 }) };
+  return { links, ...routing, forwarding, table, ...(table6 && { table6 }) };
 }
 
 /** The routing state of a namespace, which the IPv4 and IPv6 parts of a plan both add to. */
@@ -242,7 +242,7 @@ export type HostInputs = Readonly<{
 export function planHost(settings: HostSettings, inputs: HostInputs): NamespaceState {
   const { networks, hosts, egressLinks, egressPool } = inputs;
   const links = new Map<string, LinkState>();
-  const ways: RoutingState = {
+  const routing: RoutingState = {
     addresses: new Set(),
     routes: new Map(),
     neighbours: new Map(),
@@ -254,22 +254,22 @@ export function planHost(settings: HostSettings, inputs: HostInputs): NamespaceS
   for (const { taskId, address } of egressLinks) {
     const link = egressLink(taskId);
     links.set(link, { kind: 'veth', up: true });
-    ways.routes.set(`main ${address}`, `dev ${link} scope link`);
-    ways.neighbours.set(`${link} ${address}`, containerMac(taskId, ''));
+    routing.routes.set(`main ${address}`, `dev ${link} scope link`);
+    routing.neighbours.set(`${link} ${address}`, containerMac(taskId, ''));
   }
   const nodes = new Map<string, string>();
   for (const { dataPathAddress } of hosts.values()) {
     if (isIpv4(dataPathAddress)) nodes.set(dataPathAddress, '');
   }
-  const table = hostPart(settings, inputs, IPV4, ways, [egressPool], {
+  const table = hostPart(settings, inputs, IPV4, routing, [egressPool], {
     nodes,
     ...countedElements(egressLinks),
   });
   const table6 =
     inputs.hasTable6 || networks.some(hasIpv6)
-      ? hostPart(settings, inputs, IPV6, ways, [], countedElements([]))
+      ? hostPart(settings, inputs, IPV6, routing, [], countedElements([]))
       : undefined;
-  return { links, ...ways, forwarding: new Map(), table, ...(table6 && { table6 }) };
+  return { links, ...routing, forwarding: new Map(), table, ...(table6 && { table6 }) };
 }
 
 function hostPart(
@@ -395,8 +395,8 @@ function vipElements(slice: NetworkSlice, family: Family, memory: Memory, sets: 
     const key = `${network.id}/${address}`;
     slots.set(`${slotMap(count)} ${address}`, remembered(memory, key, address, ready));
   }
-  const knocks = elementsOf(heldAddresses(slice, family).keys());
-  const own = { svc: verdicts, empty, knocks };
+  const heldElements = elementsOf(heldAddresses(slice, family).keys());
+  const own = { svc: verdicts, empty, knocks: heldElements };
   return { sets: new Map(Object.entries({ ...sets, ...own })), slots };
 }
 

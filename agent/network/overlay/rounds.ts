@@ -29,9 +29,9 @@ export class RoundScheduler {
       this.#timer = undefined;
       this.#running = this.#work().finally(() => {
         this.#running = undefined;
-        const again = this.#pending;
+        const pending = this.#pending;
         this.#pending = undefined;
-        if (again !== undefined) this.request(again);
+        if (pending !== undefined) this.request(pending);
       });
     });
     this.#timer = { timer, dueMs };

@@ -109,15 +109,15 @@ export class TaskTable {
    * Plans a task's interfaces and reserves its ports. Throws `failed-precondition` if a port is in use or a network
    * cannot be attached, and `resource-exhausted` if no egress address is free.
    */
-  async plan(entry: Entry, around: AttachContext): Promise<void> {
+  async plan(entry: Entry, context: AttachContext): Promise<void> {
     const { task } = entry;
     if (task.attachments.length === 0 || task.isBridged) {
-      entry.egressAddress ??= this.#egressAddress(task.taskId, around.host);
+      entry.egressAddress ??= this.#egressAddress(task.taskId, context.host);
     }
     const networks = new Map<string, Network>();
-    for (const { network } of around.slices) networks.set(network.id, network);
-    const plan = planContainer(task, networks, around.mtu, entry.egressAddress);
-    const hostPorts = entry.hostPorts ?? (await this.#reservePorts(entry, plan, around));
+    for (const { network } of context.slices) networks.set(network.id, network);
+    const plan = planContainer(task, networks, context.mtu, entry.egressAddress);
+    const hostPorts = entry.hostPorts ?? (await this.#reservePorts(entry, plan, context));
     entry.hostPorts = hostPorts;
     entry.plan = plan;
     entry.networking = taskNetworkingOf(
@@ -215,21 +215,21 @@ export class TaskTable {
   async #reservePorts(
     entry: Entry,
     plan: ContainerPlan,
-    around: AttachContext,
+    context: AttachContext,
   ): Promise<readonly PortConfig[]> {
     const { ports, log } = this.#deps;
     const { address } = portAddresses(plan);
     const held: PortConfig[] = [];
     // Several published ports can have the same target port, so each existing binding must be matched only once.
-    const spoken = new Set(entry.task.hostPorts.map(({ publishedPort }) => publishedPort));
+    const claimedPorts = new Set(entry.task.hostPorts.map(({ publishedPort }) => publishedPort));
     try {
       for (const port of entry.task.hostPorts) {
         const protocol = port.protocol || 'tcp';
         const target = `${address} . ${port.targetPort}`;
-        const known = boundPort(around.boundPorts(), protocol, target, spoken);
+        const known = boundPort(context.boundPorts(), protocol, target, claimedPorts);
         const wanted = port.publishedPort || known || 0;
         const taken = `port ${wanted}/${protocol} is already in use on this host`;
-        if (wanted !== 0 && this.#isPublished(protocol, wanted, entry, around.slices)) {
+        if (wanted !== 0 && this.#isPublished(protocol, wanted, entry, context.slices)) {
           throw new ShoalError('failed-precondition', taken);
         }
         const hold = await ports.hold(protocol, wanted);
@@ -239,7 +239,7 @@ export class TaskTable {
           log.warn('the published port of a running task is in use by another process', {
             port: wanted,
           });
-        spoken.add(hold?.port ?? wanted);
+        claimedPorts.add(hold?.port ?? wanted);
         held.push({ ...port, protocol, publishedPort: hold?.port ?? wanted });
       }
     } catch (error) {
@@ -281,18 +281,18 @@ export async function release(entry: Entry): Promise<void> {
   await Promise.all(held.map((port) => port.release()));
 }
 
-/** Returns a published port that the kernel already forwards to `target`, excluding the ports in `spoken`. */
+/** Returns a published port that the kernel already forwards to `target`, excluding the ports in `claimedPorts`. */
 function boundPort(
   bound: Iterable<readonly [string, string]>,
   protocol: string,
   target: string,
-  spoken: ReadonlySet<number>,
+  claimedPorts: ReadonlySet<number>,
 ): number | undefined {
   const prefix = `${protocol} . `;
   for (const [key, value] of bound) {
     if (value !== target || !key.startsWith(prefix)) continue;
     const port = Number(key.slice(prefix.length));
-    if (!spoken.has(port)) return port;
+    if (!claimedPorts.has(port)) return port;
   }
   return undefined;
 }

@@ -23,14 +23,14 @@ export class TrafficReader {
    * because a partial total would look like a counter reset.
    */
   async taskTotals(tasks: readonly AttachedTask[]): Promise<Map<string, TaskTraffic>> {
-    const places = new Map<string, CounterLocation>();
+    const locations = new Map<string, CounterLocation>();
     for (const { addresses } of tasks) {
-      for (const { place } of counterLocations(addresses)) places.set(locationKey(place), place);
+      for (const { place } of counterLocations(addresses)) locations.set(locationKey(place), place);
     }
     const read = new Map<string, ReadonlyMap<string, Counters> | undefined>();
     await Promise.all(
-      [...places].map(async ([key, place]) =>
-        read.set(key, await this.#read(place, TASK_COUNTERS)),
+      [...locations].map(async ([key, location]) =>
+        read.set(key, await this.#read(location, TASK_COUNTERS)),
       ),
     );
     const totals = new Map<string, TaskTraffic>();
@@ -93,20 +93,20 @@ function heldLocations(
   slices: readonly NetworkSlice[],
   used: ReadonlySet<string>,
 ): { place: CounterLocation; held: HeldServices }[] {
-  const places: { place: CounterLocation; held: HeldServices }[] = [];
+  const locations: { place: CounterLocation; held: HeldServices }[] = [];
   for (const slice of slices) {
     const { network } = slice;
     for (const family of familiesOf(network)) {
       if (network.spec?.ingress === true) {
         const held = heldPorts(slice);
-        if (held.size > 0) places.push({ place: hostLocation(family), held });
+        if (held.size > 0) locations.push({ place: hostLocation(family), held });
       }
       if (!used.has(network.id)) continue;
       const held = heldAddresses(slice, family);
-      if (held.size > 0) places.push({ place: networkLocation(network.id, family), held });
+      if (held.size > 0) locations.push({ place: networkLocation(network.id, family), held });
     }
   }
-  return places;
+  return locations;
 }
 
 /** Returns the table in which each of a task's addresses is counted. */
@@ -117,11 +117,11 @@ function counterLocations(
     [IPV4, IPV6].flatMap((family) => {
       const address = addressIn(family, each);
       if (address === '') return [];
-      const place =
+      const location =
         each.networkId === EGRESS_NETWORK
           ? hostLocation(family)
           : networkLocation(each.networkId, family);
-      return [{ place, address }];
+      return [{ place: location, address }];
     }),
   );
 }

@@ -26,9 +26,9 @@ export async function preflight(flags: Readonly<{ socket: string; containerd: st
 }
 
 function isOnPath(command: string): boolean {
-  return (process.env.PATH ?? '').split(':').some((folder) => {
+  return (process.env.PATH ?? '').split(':').some((directory) => {
     try {
-      accessSync(join(folder, command), constants.X_OK);
+      accessSync(join(directory, command), constants.X_OK);
       return true;
     } catch {
       return false; // Try the next directory.

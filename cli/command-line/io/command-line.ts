@@ -38,8 +38,8 @@ export function readCommandLine(args: readonly string[], entries: readonly Entry
     return parseOwnArguments(args, entries, all);
   }
   const flags = { ...named.flags, ...GLOBAL_FLAGS };
-  const words = tokensOf(args, flags).filter(({ kind }) => kind === 'positional');
-  const end = words[1 + named.passesAfter]?.index ?? args.length;
+  const positionals = tokensOf(args, flags).filter(({ kind }) => kind === 'positional');
+  const end = positionals[1 + named.passesAfter]?.index ?? args.length;
   const request = parseOwnArguments(args.slice(0, end), entries, flags);
   if (request.kind === 'print') return request;
   return { ...request, rest: [...request.rest, ...args.slice(end)] };
@@ -56,9 +56,9 @@ function parseOwnArguments(
 ): Request {
   const tokens = tokensOf(args, known);
   const given = tokens.filter((token) => token.kind === 'option');
-  const words = tokens.filter((token) => token.kind === 'positional');
-  const help = words[0]?.value === 'help' ? words.shift() : undefined;
-  const [first, second] = words;
+  const positionals = tokens.filter((token) => token.kind === 'positional');
+  const help = positionals[0]?.value === 'help' ? positionals.shift() : undefined;
+  const [first, second] = positionals;
   const entry = entries.find(({ name }) => name === first?.value);
   const group = entry !== undefined && 'commands' in entry ? entry : undefined;
   const command =
@@ -152,9 +152,9 @@ function parserOf(path: string, shown: HelpSubject): Parser {
 }
 
 function optionOf(name: string, { short, value, many, about }: Flag): Option {
-  const words = `${short === undefined ? '' : `-${short}, `}--${name}`;
+  const spelling = `${short === undefined ? '' : `-${short}, `}--${name}`;
   const option = new Option(
-    value === undefined ? words : `${words} <${value}>`,
+    value === undefined ? spelling : `${spelling} <${value}>`,
     many ? `${about} (repeatable)` : about,
   );
   if (!many) return option;

@@ -25,10 +25,10 @@ export async function createFileAtomically<T>(
 }
 
 async function refuseExisting(path: string): Promise<void> {
-  const there = await open(path, 'r').catch((error: NodeJS.ErrnoException) => {
+  const existing = await open(path, 'r').catch((error: NodeJS.ErrnoException) => {
     if (error.code === 'ENOENT') return undefined;
     throw error;
   });
-  await there?.close();
-  if (there !== undefined) throw new Error(`${path} already exists: choose another file name`);
+  await existing?.close();
+  if (existing !== undefined) throw new Error(`${path} already exists: choose another file name`);
 }

@@ -31,14 +31,14 @@ export async function registryLogins(): Promise<(image: string) => Promise<strin
 }
 
 /**
- * Parses a JSON object. Throws `complaint` instead of the parser's error, which could quote a password from the input.
+ * Parses a JSON object. Throws `errorMessage` instead of the parser's error, which could quote a password from the input.
  */
-function objectIn(text: string, complaint: string): Tree {
+function objectIn(text: string, errorMessage: string): Tree {
   let parsed: unknown;
   try {
     parsed = JSON.parse(text);
   } catch {
-    throw new Error(complaint);
+    throw new Error(errorMessage);
   }
   return isTree(parsed) ? parsed : {};
 }

@@ -90,10 +90,10 @@ function parseEncryptedKey(body: string): EncryptedKey {
   if (name !== 'scrypt' || cipherName !== 'nacl/secretbox')
     throw new Error('unsupported encryption algorithm');
   const { N, r, p } = fields(params);
-  const needsBytes = 128 * Number(N) * Number(r);
+  const requiredBytes = 128 * Number(N) * Number(r);
   // Check the memory limit before calling scrypt. If OpenSSL's own check failed, its error would be reported for the
   // next key that is read.
-  if (!(needsBytes <= MAX_SCRYPT_BYTES / 2))
+  if (!(requiredBytes <= MAX_SCRYPT_BYTES / 2))
     throw new Error('the scrypt parameters require too much memory');
   const bytes = (value: unknown) => Buffer.from(String(value), 'base64');
   return {

@@ -32,12 +32,12 @@ export async function openMigration(engine: Engine, address: string) {
   }
   const old = await readDockerSnapshot(from);
   const now = await readShoalSnapshot(engine, new Set(old.volumes.map(({ Name }) => Name)));
-  const sides = { from, engine };
+  const engines = { from, engine };
   return {
     plan: (options: Omit<Options, 'digest'>): Plan => plan(old, now, { ...options, digest }),
-    run: (made: Plan) =>
+    run: (migrationPlan: Plan) =>
       untilStopped(STOPPING, async (signal) => {
-        const failures = await new Migration(sides, old, signal).run(made);
+        const failures = await new Migration(engines, old, signal).run(migrationPlan);
         if (failures > 0) {
           throw new Error(
             `failed to migrate ${failures} object(s): fix the errors above and run the same command again`,
@@ -46,6 +46,6 @@ export async function openMigration(engine: Engine, address: string) {
       }),
     rollback: (only: readonly string[]): RollbackItem[] => rollback(old, now, only),
     runRollback: (returns: readonly RollbackItem[]) =>
-      untilStopped(STOPPING, (signal) => runRollback(sides, returns, signal)),
+      untilStopped(STOPPING, (signal) => runRollback(engines, returns, signal)),
   };
 }

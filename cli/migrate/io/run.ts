@@ -155,7 +155,7 @@ export class Migration {
     const containers = todo(group.containers);
     const volumes = todo(group.volumes);
     const restarts = new Map<Item, () => Promise<void>>();
-    const made = new Map<Item, string>();
+    const created = new Map<Item, string>();
     let current: Item | undefined;
     const each = async <T extends Item>(items: readonly T[], work: (item: T) => Promise<void>) => {
       for (const item of items) {
@@ -166,14 +166,14 @@ export class Migration {
     };
     const createContainers = () =>
       each(containers, async (item) => {
-        if (item.job.body) made.set(item, await this.#createContainer(item.name, item.job.body));
+        if (item.job.body) created.set(item, await this.#createContainer(item.name, item.job.body));
       });
     try {
       await each(services, async (item) => {
         const { make } = item.job;
         if (make === undefined) return;
         const id = make.update ?? (await this.#create('/services/create', parked(make.body)));
-        made.set(item, id);
+        created.set(item, id);
         if (make.update === undefined) await verifyService(this.#engine, id, parked(make.body));
       });
       await each(volumes, (item) => this.#createVolume(item.job));
@@ -184,7 +184,7 @@ export class Migration {
         const { stops, hosts } = item.job;
         if (stops === undefined) return;
         restarts.set(item, async () => {
-          const successor = made.get(item);
+          const successor = created.get(item);
           if (successor !== undefined) await parkService(this.#engine, successor);
           await restartService(this.#from, stops);
         });
@@ -195,7 +195,7 @@ export class Migration {
         const { stops } = item.job;
         if (stops === undefined) return;
         restarts.set(item, async () => {
-          const successor = made.get(item);
+          const successor = created.get(item);
           if (successor !== undefined) await removeContainer(this.#engine, successor);
           // An earlier run created the new container, so only stop it.
           else if (item.job.body === undefined) await stopContainer(this.#engine, item.name);
@@ -205,7 +205,7 @@ export class Migration {
       });
       await each(volumes, (item) => this.#fillVolume(item));
       if (volumes.length > 0) await createContainers();
-      await each(services, (item) => this.#startService(item, made.get(item)));
+      await each(services, (item) => this.#startService(item, created.get(item)));
       await each(containers, async ({ name, job }) => {
         if (job.starts) await startContainer(this.#engine, name);
       });

@@ -110,9 +110,9 @@ async function networkNames(
 }
 
 /** Returns the result of a request, or undefined if the object was removed in the meantime. */
-async function ignoreNotFound<T>(asked: Promise<T>): Promise<T | undefined> {
+async function ignoreNotFound<T>(request: Promise<T>): Promise<T | undefined> {
   try {
-    return await asked;
+    return await request;
   } catch (error) {
     if (error instanceof EngineError && error.status === 404) return undefined;
     throw error;

@@ -18,7 +18,9 @@ export type Project = Loaded &
 
 /** The default Compose file names, each paired with the name of its override file. */
 const DEFAULT_FILES = ['compose', 'docker-compose'].flatMap((name) =>
-  ['yaml', 'yml'].map((ending) => [`${name}.${ending}`, `${name}.override.${ending}`] as const),
+  ['yaml', 'yml'].map(
+    (extension) => [`${name}.${extension}`, `${name}.override.${extension}`] as const,
+  ),
 );
 
 /**
@@ -46,9 +48,9 @@ export async function readProject(
     variables,
     profiles: [...profiles, ...(variables.COMPOSE_PROFILES ?? '').split(',')].filter(Boolean),
     files: { parse: (path, base) => parseYaml(textOf(path), path, base), text: optionalText },
-    unset: (name, place) => {
+    unset: (name, location) => {
       const text = `variable ${name} is not set: defaulting to an empty string`;
-      if (!unset.has(name)) unset.set(name, { place, path: '', text });
+      if (!unset.has(name)) unset.set(name, { place: location, path: '', text });
       return '';
     },
   });

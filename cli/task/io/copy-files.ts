@@ -13,13 +13,13 @@ const archive = (id: string, path: string) =>
 
 /** Copies from a container to a local path. The destination is named as with `cp -r`. */
 export async function copyFrom(engine: Engine, id: string, from: string, to: string) {
-  const there = await kindOf(to);
+  const existing = await kindOf(to);
   const parent = dirname(resolve(to));
-  if (there === undefined && (to.endsWith('/') || (await kindOf(parent)) !== 'directory')) {
+  if (existing === undefined && (to.endsWith('/') || (await kindOf(parent)) !== 'directory')) {
     throw new Error(`cannot copy to ${to}: no such directory`);
   }
   const tar = await engine.stream(archive(id, from));
-  if (there === 'directory') return unpack(tar, to);
+  if (existing === 'directory') return unpack(tar, to);
   // Extract next to the destination first, so that an existing file stays intact until the transfer is complete.
   const work = await mkdtemp(join(parent, '.shoal-cp-'));
   try {
@@ -63,7 +63,7 @@ async function statInContainer(
   id: string,
   path: string,
 ): Promise<{ path: string; there: PathStat | undefined }> {
-  const look = async (at: string): Promise<PathStat | undefined> => {
+  const statPath = async (at: string): Promise<PathStat | undefined> => {
     try {
       const text = await engine.header(archive(id, at), 'x-docker-container-path-stat');
       return JSON.parse(Buffer.from(text, 'base64').toString()) as PathStat;
@@ -72,9 +72,9 @@ async function statInContainer(
       throw error;
     }
   };
-  const there = await look(path);
-  if (!there?.linkTarget) return { path, there };
-  return { path: there.linkTarget, there: await look(there.linkTarget) };
+  const existing = await statPath(path);
+  if (!existing?.linkTarget) return { path, there: existing };
+  return { path: existing.linkTarget, there: await statPath(existing.linkTarget) };
 }
 
 async function kindOf(path: string): Promise<'directory' | 'file' | undefined> {

@@ -12,7 +12,7 @@ const NO_MANAGER = 503;
  */
 export async function findTarget(engine: Engine, text: string): Promise<Target> {
   const refusals: EngineError[] = [];
-  const ask = async <T>(path: string, service?: string): Promise<T | undefined> => {
+  const query = async <T>(path: string, service?: string): Promise<T | undefined> => {
     try {
       return await engine.get<T>(path, service === undefined ? undefined : { service: [service] });
     } catch (error) {
@@ -22,20 +22,20 @@ export async function findTarget(engine: Engine, text: string): Promise<Target> 
       return undefined;
     }
   };
-  const askCluster = async <T>(path: string, service?: string): Promise<T | undefined> => {
-    const found = refusals.length === 0 ? await ask<T>(path, service) : undefined;
-    return refusals.length === 0 ? found : ask<T>(`${path}?stale=1`, service);
+  const queryCluster = async <T>(path: string, service?: string): Promise<T | undefined> => {
+    const found = refusals.length === 0 ? await query<T>(path, service) : undefined;
+    return refusals.length === 0 ? found : query<T>(`${path}?stale=1`, service);
   };
   const reference = parseTaskReference(text);
-  const tasks = await askCluster<readonly TaskJson[]>('/tasks', reference.service);
+  const tasks = await queryCluster<readonly TaskJson[]>('/tasks', reference.service);
   if (tasks !== undefined && tasks.length > 0) {
-    return chooseTask(reference, tasks, (await askCluster<readonly NodeJson[]>('/nodes')) ?? []);
+    return chooseTask(reference, tasks, (await queryCluster<readonly NodeJson[]>('/nodes')) ?? []);
   }
   const path = encodeURIComponent(text);
-  const task = await askCluster<TaskJson>(`/tasks/${path}`);
+  const task = await queryCluster<TaskJson>(`/tasks/${path}`);
   const id = task?.Status.ContainerStatus?.ContainerID;
   if (id) return { id, name: text };
-  const container = await ask<{ Id: string }>(`/containers/${path}/json`);
+  const container = await query<{ Id: string }>(`/containers/${path}/json`);
   if (container !== undefined) return { id: container.Id, name: text };
   const [refusal] = refusals;
   throw (

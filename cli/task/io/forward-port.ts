@@ -17,7 +17,7 @@ export async function forwardPort(
 ): Promise<{ at: string; to: string }> {
   let target = await findTarget(engine, name);
   const link = ({ id }: Target) => engine.join('GET', `/containers/${id}/ports/${remote}`);
-  const linkAgain = async (error: unknown): Promise<HijackedConnection> => {
+  const reconnect = async (error: unknown): Promise<HijackedConnection> => {
     if (!(error instanceof EngineError) || !CONTAINER_GONE_STATUSES.includes(error.status))
       throw error;
     const next = await findTarget(engine, name);
@@ -26,7 +26,7 @@ export async function forwardPort(
     return link(next);
   };
   const serve = async (client: Socket) => {
-    const { socket } = await link(target).catch(linkAgain);
+    const { socket } = await link(target).catch(reconnect);
     // Either side can disconnect at any time, which must not affect other connections.
     await Promise.allSettled([pipeline(client, socket), pipeline(socket, client)]);
   };

@@ -34,28 +34,28 @@ export function requireTerminal(): void {
 /** Connects the standard streams of the CLI to a remote process until the connection closes. */
 export async function attachStreams(
   { socket, isFramed }: HijackedConnection,
-  how: StreamOptions,
+  options: StreamOptions,
 ): Promise<void> {
   const { stdin } = process;
-  const isRaw = how.input && how.tty && stdin.isTTY;
+  const isRaw = options.input && options.tty && stdin.isTTY;
   const resized = () => {
     const size = terminalSize();
     // Ignore errors, because the remote process may be exiting.
-    if (size !== undefined) how.resize(size).catch(() => undefined);
+    if (size !== undefined) options.resize(size).catch(() => undefined);
   };
   const signalled = (name: NodeJS.Signals) => {
-    how.signal(name).catch(() => undefined);
+    options.signal(name).catch(() => undefined);
     // A second signal terminates the CLI.
     process.once(name, () => process.exit(128 + constants.signals[name]));
   };
-  if (how.tty) {
+  if (options.tty) {
     process.stdout.on('resize', resized);
     resized();
   }
   if (isRaw) stdin.setRawMode(true);
   else for (const name of SIGNALS) process.once(name, signalled);
   // Ignore write errors, because the remote process can exit before it has read all input.
-  if (how.input) pipeline(stdin, socket).catch(() => undefined);
+  if (options.input) pipeline(stdin, socket).catch(() => undefined);
   try {
     const frames = new FrameReader();
     for await (const chunk of socket) {

@@ -103,13 +103,13 @@ async function sourceOf(
     if (from === to) throw new Error(`--from and --to are the same node: ${name}`);
     return queryVolume(engine, volume, from);
   }
-  const asked: VolumeQueryResult[] = [];
+  const results: VolumeQueryResult[] = [];
   const others = nodes.filter((node) => node !== to);
   for (let at = 0; at < others.length; at += QUERY_CONCURRENCY) {
     const some = others.slice(at, at + QUERY_CONCURRENCY);
-    asked.push(...(await Promise.all(some.map((node) => queryVolume(engine, volume, node)))));
+    results.push(...(await Promise.all(some.map((node) => queryVolume(engine, volume, node)))));
   }
-  return chooseSource(volume, asked);
+  return chooseSource(volume, results);
 }
 
 async function queryVolume(
@@ -190,12 +190,12 @@ async function whileHeld(
 
 async function untilUnused(engine: Engine, route: Route, signal: AbortSignal): Promise<void> {
   const end = Date.now() + STOP_TIMEOUT_MS;
-  for (let isTold = false; ; isTold = true) {
+  for (let isReported = false; ; isReported = true) {
     const { state, error } = await queryVolume(engine, route.volume, route.from);
     if (error !== undefined) throw new Error(`node ${hostnameOf(route.from)}: ${error}`);
     const running = state?.Users.filter(({ Running }) => Running).map(({ Name }) => Name) ?? [];
     if (running.length === 0) return;
-    if (!isTold) printNote(`stopping ${running.join(', ')}\n`);
+    if (!isReported) printNote(`stopping ${running.join(', ')}\n`);
     if (Date.now() > end) throw new Error(`timed out waiting for ${running.join(', ')} to stop`);
     await delay(POLL_MS, undefined, { signal });
   }

@@ -144,7 +144,7 @@ function sessionOf({ secret, expiresAtMs, identity }: NewCredential, from: strin
   return { secret, expiresAtMs, caller: callerOf(identity, 'session', from) };
 }
 
-function callerOf(identity: Identity, way: 'token' | 'session', from: string): Caller {
+function callerOf(identity: Identity, method: 'token' | 'session', from: string): Caller {
   const { name, role, scope, mayUseHosts, credentialId } = identity;
-  return { name, role: parseRole(role), scope, mayUseHosts, way, credentialId, from };
+  return { name, role: parseRole(role), scope, mayUseHosts, way: method, credentialId, from };
 }

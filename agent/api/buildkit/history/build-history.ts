@@ -229,17 +229,19 @@ export class BuildHistory {
     const log = storedLog(await Array.fromAsync(progress), secrets);
     const steps = [...log.steps.values()];
     const build = { name: record.ref, createdMs: msOf(record.createdAt), completedMs };
-    const about = origins.map(({ platform, type, predicate }): [string, BuildResultInfo] => {
+    const resultInfos = origins.map(({ platform, type, predicate }): [string, BuildResultInfo] => {
       const document = Buffer.from(secrets.hide(JSON.stringify(predicate)));
       return [platform, { attestations: [keep(STATEMENT, document, { [PREDICATE]: type })] }];
     });
-    const kept: BuildHistoryRecord = {
+    const stored: BuildHistoryRecord = {
       ...record,
       completedAt: timestamp(completedMs),
       logs: keep(LOG, log.bytes),
       trace: keep(TRACE, traceOf(build, log.steps, this.#deps.digest)),
       exporterResponse: { ...response },
-      ...(about.length === 1 ? { result: about[0]?.[1] } : { results: Object.fromEntries(about) }),
+      ...(resultInfos.length === 1
+        ? { result: resultInfos[0]?.[1] }
+        : { results: Object.fromEntries(resultInfos) }),
       numTotalSteps: steps.length,
       numCompletedSteps: steps.filter(({ completed }) => completed !== undefined).length,
       numCachedSteps: steps.filter(({ cached }) => cached).length,
@@ -249,7 +251,7 @@ export class BuildHistory {
         externalError: keep(ERROR, statusDetails(detailedError(error, log, secrets))),
       }),
     };
-    return { record: kept, blobs };
+    return { record: stored, blobs };
   }
 }
 

@@ -9,7 +9,7 @@ type Condition = (record: BuildHistoryRecord) => boolean;
 const PART = /"((?:[^"]|"")*)"|[^,]+/g;
 const CONDITION = /^(\w+)(==|!=|~=|>=|<=|>|<)(.*)$/s;
 
-const TEXTS: Readonly<Record<string, (record: BuildHistoryRecord) => string>> = {
+const TEXT_FIELDS: Readonly<Record<string, (record: BuildHistoryRecord) => string>> = {
   ref: ({ ref }) => ref,
   repository: ({ frontendAttrs }) =>
     frontendAttrs['vcs:source'] ?? frontendAttrs.context?.replace(/#.*/s, '') ?? '',
@@ -32,7 +32,7 @@ export function parseHistoryFilters(filters: readonly string[], nowMs: number): 
     return parts.map(([part, quoted]) => conditionOf(quoted?.replaceAll('""', '"') ?? part, nowMs));
   });
   return (record) =>
-    all.length === 0 || all.some((conditions) => conditions.every((holds) => holds(record)));
+    all.length === 0 || all.some((conditions) => conditions.every((matches) => matches(record)));
 }
 
 export function msOf(time: Timestamp | undefined): number {
@@ -41,7 +41,7 @@ export function msOf(time: Timestamp | undefined): number {
 
 function conditionOf(text: string, nowMs: number): Condition {
   const [, field = '', operator = '', value = ''] = CONDITION.exec(text) ?? [];
-  const read = Object.hasOwn(TEXTS, field) ? TEXTS[field] : undefined;
+  const read = Object.hasOwn(TEXT_FIELDS, field) ? TEXT_FIELDS[field] : undefined;
   if (read !== undefined) {
     if (operator === '==') return (record) => read(record) === value;
     if (operator === '!=') return (record) => read(record) !== value;

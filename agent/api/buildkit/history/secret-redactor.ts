@@ -12,14 +12,14 @@ const IN_ADDRESS = /(\w:\/\/)([^/\s@"']+)@/g;
 
 /** The secret values of one build, which must be redacted before anything is written to disk. */
 export class SecretRedactor {
-  readonly #texts = new Set<string>();
+  readonly #secrets = new Set<string>();
 
   /** Adds a secret. Also adds each of its lines, because build output often has a prefix on every line. */
   add(value: Uint8Array | string): void {
     const text = Buffer.from(value).toString('latin1').trim();
-    if (text.length >= MIN_LENGTH) this.#texts.add(text);
+    if (text.length >= MIN_LENGTH) this.#secrets.add(text);
     for (const line of text.split('\n', MAX_LINES)) {
-      if (line.trim().length >= MIN_LINE_LENGTH) this.#texts.add(line.trim());
+      if (line.trim().length >= MIN_LINE_LENGTH) this.#secrets.add(line.trim());
     }
   }
 
@@ -38,10 +38,10 @@ export class SecretRedactor {
 
   /** Overwrites secrets with asterisks in place, including secrets that span several pieces. */
   redact(pieces: readonly Uint8Array[]): void {
-    if (this.#texts.size === 0) return;
+    if (this.#secrets.size === 0) return;
     // Latin-1 decodes each byte to one character, so string offsets equal byte offsets.
     const all = Buffer.concat(pieces).toString('latin1');
-    for (const text of this.#texts) {
+    for (const text of this.#secrets) {
       for (let at = all.indexOf(text); at >= 0; at = all.indexOf(text, at + text.length)) {
         redactRange(pieces, at, at + text.length);
       }
@@ -50,7 +50,7 @@ export class SecretRedactor {
 
   /** Returns the secrets from longest to shortest, because a longer one can contain a shorter one. */
   #ordered(): readonly string[] {
-    return [...this.#texts].sort((a, b) => b.length - a.length);
+    return [...this.#secrets].sort((a, b) => b.length - a.length);
   }
 }
 

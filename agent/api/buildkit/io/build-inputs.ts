@@ -33,7 +33,7 @@ export type BuildInputsDeps = Readonly<{
 }>;
 
 type Dockerfile = BuildRequest['dockerfile'];
-type Texts = ReadonlyMap<string, Uint8Array>;
+type FileContents = ReadonlyMap<string, Uint8Array>;
 
 /** Opens all inputs of a build, which come from the client or from remote locations that it specifies. */
 export async function openInputs(
@@ -68,7 +68,7 @@ export async function openInputs(
       const texts = await internalStep(steps, title, 'dockerfile', async (onBytes) => {
         const found =
           remote?.kind === 'files' && !options.isDockerfileLocal
-            ? await textsOf(remote.files, names)
+            ? await readContents(remote.files, names)
             : await small(dockerfileName, names);
         onBytes([...found.values()].reduce((sum, { length }) => sum + length, 0));
         return found;
@@ -207,7 +207,7 @@ function remoteDockerfile(content: Uint8Array): Dockerfile {
   return { name: 'Dockerfile', content };
 }
 
-function dockerfileIn(texts: Texts, names: readonly string[], wanted: string): Dockerfile {
+function dockerfileIn(texts: FileContents, names: readonly string[], wanted: string): Dockerfile {
   const name = names.find((each) => !each.endsWith(IGNORE) && texts.has(each));
   const content = texts.get(name ?? '');
   if (name === undefined || content === undefined) {
@@ -217,7 +217,10 @@ function dockerfileIn(texts: Texts, names: readonly string[], wanted: string): D
   return { name, content };
 }
 
-async function textsOf(files: FetchedContext, names: readonly string[]): Promise<Texts> {
+async function readContents(
+  files: FetchedContext,
+  names: readonly string[],
+): Promise<FileContents> {
   const found = new Map<string, Uint8Array>();
   for (const name of names) {
     const content = await files.read(name);

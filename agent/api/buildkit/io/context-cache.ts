@@ -51,13 +51,13 @@ export class ContextCache {
     const idle = await this.#open();
     const hash = createHash('sha256').update(key).digest('hex').slice(0, 32);
     const path = join(this.#root, this.#name(hash, 0));
-    const kept = [...idle.values()].find((each) => each.key === hash);
-    if (kept === undefined) await mkdir(path, { mode: 0o700 });
+    const entry = [...idle.values()].find((each) => each.key === hash);
+    if (entry === undefined) await mkdir(path, { mode: 0o700 });
     else {
-      idle.delete(kept.name);
+      idle.delete(entry.name);
       // Rename the directory so that its name records a size of 0. It then does not look complete if the daemon crashes
       // during the build.
-      await rename(join(this.#root, kept.name), path);
+      await rename(join(this.#root, entry.name), path);
     }
     return path;
   }
@@ -70,11 +70,20 @@ export class ContextCache {
       await removeTree(path);
       return;
     }
-    const kept = { name: this.#name(hash, bytes), key: hash, bytes, lastUsedMs: this.#clock.now() };
-    await rename(path, join(this.#root, kept.name));
-    await utimes(join(this.#root, kept.name), new Date(kept.lastUsedMs), new Date(kept.lastUsedMs));
-    idle.set(kept.name, kept);
-    const older = [...idle.values()].filter((each) => each.key === hash && each !== kept);
+    const entry = {
+      name: this.#name(hash, bytes),
+      key: hash,
+      bytes,
+      lastUsedMs: this.#clock.now(),
+    };
+    await rename(path, join(this.#root, entry.name));
+    await utimes(
+      join(this.#root, entry.name),
+      new Date(entry.lastUsedMs),
+      new Date(entry.lastUsedMs),
+    );
+    idle.set(entry.name, entry);
+    const older = [...idle.values()].filter((each) => each.key === hash && each !== entry);
     for (const each of older) await this.#remove(each);
     await this.#trim();
   }
@@ -85,8 +94,8 @@ export class ContextCache {
 
   async remove(ids: readonly string[]): Promise<void> {
     const idle = await this.#open();
-    for (const kept of [...idle.values()]) {
-      if (ids.includes(recordOf(kept).id)) await this.#remove(kept);
+    for (const entry of [...idle.values()]) {
+      if (ids.includes(recordOf(entry).id)) await this.#remove(entry);
     }
   }
 
@@ -96,9 +105,9 @@ export class ContextCache {
     return bavail * bsize;
   }
 
-  async #remove(kept: CacheEntry): Promise<void> {
-    (await this.#open()).delete(kept.name);
-    await removeTree(join(this.#root, kept.name));
+  async #remove(entry: CacheEntry): Promise<void> {
+    (await this.#open()).delete(entry.name);
+    await removeTree(join(this.#root, entry.name));
   }
 
   async #trim(): Promise<void> {
@@ -106,9 +115,9 @@ export class ContextCache {
     const { blocks, bsize } = await statfs(this.#root);
     const all = [...idle.values()].sort((a, b) => b.lastUsedMs - a.lastUsedMs);
     let left = blocks * bsize * MAX_DISK_SHARE;
-    for (const [i, kept] of all.entries()) {
-      left -= kept.bytes;
-      if (left < 0 || i >= MAX_DIRECTORIES) await this.#remove(kept);
+    for (const [i, entry] of all.entries()) {
+      left -= entry.bytes;
+      if (left < 0 || i >= MAX_DIRECTORIES) await this.#remove(entry);
     }
   }
 

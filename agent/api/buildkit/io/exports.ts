@@ -57,12 +57,12 @@ export async function exportResult(
       return { ...imageResponse(imageId, imageId, names), ...pushed };
     }
     case 'local':
-      await shown(deps, target, 'directory', (onBytes) =>
+      await withProgress(deps, target, 'directory', (onBytes) =>
         built.withRoot((root) => sendTree(openCall(target), root, onBytes)),
       );
       return {};
     case 'tar':
-      await shown(deps, target, 'tarball', (onBytes) =>
+      await withProgress(deps, target, 'tarball', (onBytes) =>
         built.withRoot((root) => {
           const archive = deps.tool.start(['export', root, 'all'], signal).output;
           return sendBytes(openCall(target), archive, onBytes);
@@ -72,7 +72,7 @@ export async function exportResult(
     case 'docker':
     case 'oci': {
       const { imageId, manifestDigest } = await built.store([], onEvent, signal, annotations);
-      await shown(deps, target, 'tarball', (onBytes) => {
+      await withProgress(deps, target, 'tarball', (onBytes) => {
         // Several manifests and indexes can share one image id, so select by the manifest digest.
         const archive = deps.images.save([manifestDigest], signal, names);
         return sendBytes(openCall(target), archive, onBytes);
@@ -147,7 +147,7 @@ function openCall({ session, index, signal }: Target): ReturnType<Session['call'
   return session.call(FILE_SEND, { metadata, signal });
 }
 
-function shown<T>(
+function withProgress<T>(
   { clock }: ExportsDeps,
   { onEvent }: Target,
   what: string,

@@ -60,20 +60,20 @@ export function gatewayService(builds: Builds, worker: WorkerRecord): readonly R
     ),
     unary(LLBBridgeService.readDir, async ({ ref, path }) =>
       builds.result(ref).withRoot(async (root) => {
-        const folder = await pathIn(root, path);
-        const names = (await readdir(folder)).sort();
+        const directory = await pathIn(root, path);
+        const names = (await readdir(directory)).sort();
         if (names.length > MAX_ENTRIES) throw tooLargeError(path);
         return {
-          entries: await Promise.all(names.map((name) => statOf(join(folder, name), name))),
+          entries: await Promise.all(names.map((name) => statOf(join(directory, name), name))),
         };
       }),
     ),
     unary(LLBBridgeService.statFile, async ({ ref, path }) =>
       builds.result(ref).withRoot(async (root) => {
         // Like lstat, do not follow a symlink in the last path component.
-        const folder = await pathIn(root, dirname(join('/', path)));
+        const directory = await pathIn(root, dirname(join('/', path)));
         const name = join('/', path).split('/').at(-1) ?? '';
-        return { stat: await statOf(join(folder, name), name || '/') };
+        return { stat: await statOf(join(directory, name), name || '/') };
       }),
     ),
   ];

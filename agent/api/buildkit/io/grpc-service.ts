@@ -162,17 +162,17 @@ function eachMessage(
 /** The response side of a call. Its methods do nothing after the client has disconnected. */
 class Answer {
   readonly #stream: ServerHttp2Stream;
-  #isGiven = false;
+  #isFinished = false;
 
   constructor(stream: ServerHttp2Stream) {
     this.#stream = stream;
   }
 
   get isOver(): boolean {
-    return this.#isGiven || this.#isGone;
+    return this.#isFinished || this.#isClosed;
   }
 
-  get #isGone(): boolean {
+  get #isClosed(): boolean {
     return this.#stream.closed || this.#stream.destroyed;
   }
 
@@ -191,13 +191,13 @@ class Answer {
     if (this.isOver) return;
     const stream = this.#stream;
     if (last !== undefined) this.begin();
-    this.#isGiven = true;
+    this.#isFinished = true;
     if (!stream.headersSent) {
       stream.respond({ ...HEADERS, ...status }, { endStream: true });
       return;
     }
     stream.once('wantTrailers', () => {
-      if (!this.#isGone) stream.sendTrailers(status);
+      if (!this.#isClosed) stream.sendTrailers(status);
     });
     stream.end(last && grpcFrame(last));
   }

@@ -35,10 +35,10 @@ const SPACE_CHECK_INTERVAL_BYTES = 64 * 1024 * 1024;
 const INDEX = 'index';
 const FILES = 'files';
 
-export const filesIn = (folder: string) => join(folder, FILES);
-export const hasIndex = (folder: string) => existsSync(join(folder, INDEX));
+export const filesIn = (directory: string) => join(directory, FILES);
+export const hasIndex = (directory: string) => existsSync(join(directory, INDEX));
 
-type Wanted = Readonly<{ id: number; stat: Stat }>;
+type RequestedFile = Readonly<{ id: number; stat: Stat }>;
 
 /**
  * Synchronizes a directory with a client's file listing, requesting only new or changed files. All I/O is synchronous,
@@ -56,8 +56,8 @@ export class ReceivedTree {
   /** Path of the entry that was last removed, together with its contents. */
   #removed: string | undefined;
   #count = 0;
-  readonly #wanted: Wanted[] = [];
-  /** Position in the index of the first pending file that did not fit in `#wanted`. */
+  readonly #requestedFiles: RequestedFile[] = [];
+  /** Position in the index of the first pending file that did not fit in `#requestedFiles`. */
   #overflowStart: { position: number; id: number } | undefined;
   #rest: IndexReader | undefined;
   readonly #inFlight = new Map<number, { stat: Stat; file: number | undefined }>();
@@ -73,11 +73,11 @@ export class ReceivedTree {
   hasChanged = false;
 
   constructor(
-    folder: string,
+    directory: string,
     options: Readonly<{ onlyAdds: boolean; request: (id: number) => void }>,
   ) {
-    this.#root = filesIn(folder);
-    this.#index = join(folder, INDEX);
+    this.#root = filesIn(directory);
+    this.#index = join(directory, INDEX);
     this.#onlyAdds = options.onlyAdds;
     this.#request = options.request;
     mkdirSync(this.#root, { recursive: true, mode: 0o755 });
@@ -123,7 +123,7 @@ export class ReceivedTree {
     const before = this.#before(stat.path);
     if (kind === 'special') {
       // Images do not include pipes and sockets. Add a placeholder, because ids are positions in the listing.
-      if (before !== undefined) this.#gone(before);
+      if (before !== undefined) this.#onDeleted(before);
       this.#new.add({ ...stat, path: '' }, false);
       return;
     }
@@ -134,15 +134,16 @@ export class ReceivedTree {
     }
     this.hasChanged = true;
     const path = join(this.#root, stat.path);
-    const isFolderStill = before !== undefined && kind === 'folder' && kindOf(before.mode) === kind;
-    if (before !== undefined && !isFolderStill) this.#remove(before);
+    const isStillDirectory =
+      before !== undefined && kind === 'folder' && kindOf(before.mode) === kind;
+    if (before !== undefined && !isStillDirectory) this.#remove(before);
     if (kind === 'file') this.#want({ id, stat });
     else if (kind === 'symlink') {
       symlinkSync(stat.linkname, path);
       const seconds = stat.modTimeNs / 1e9;
       lutimesSync(path, seconds, seconds);
     } else {
-      if (!isFolderStill) mkdirSync(path, 0o755);
+      if (!isStillDirectory) mkdirSync(path, 0o755);
       chmodSync(path, permissionsOf(stat.mode));
     }
     this.#new.add(stat, kind === 'file');
@@ -161,11 +162,11 @@ export class ReceivedTree {
       this.#old?.take();
       if (stat.path === '' || this.#isRemoved(stat.path)) continue;
       if (order === 0) return stat;
-      this.#gone(stat);
+      this.#onDeleted(stat);
     }
   }
 
-  #gone(stat: Stat): void {
+  #onDeleted(stat: Stat): void {
     if (this.#onlyAdds) throw changedDuringBuildError(stat.path);
     this.hasChanged = true;
     this.#remove(stat);
@@ -183,15 +184,15 @@ export class ReceivedTree {
   #endList(): void {
     for (let entry = this.#old?.take(); entry !== undefined; entry = this.#old?.take()) {
       const { stat } = entry;
-      if (stat.path !== '' && !this.#isRemoved(stat.path)) this.#gone(stat);
+      if (stat.path !== '' && !this.#isRemoved(stat.path)) this.#onDeleted(stat);
     }
     this.#new.flush();
     this.#isListed = true;
   }
 
-  #want(wanted: Wanted): void {
-    if (this.#overflowStart === undefined && this.#wanted.length < MAX_REMEMBERED) {
-      this.#wanted.push(wanted);
+  #want(wanted: RequestedFile): void {
+    if (this.#overflowStart === undefined && this.#requestedFiles.length < MAX_REMEMBERED) {
+      this.#requestedFiles.push(wanted);
     } else this.#overflowStart ??= { position: this.#new.position, id: wanted.id };
   }
 
@@ -199,9 +200,9 @@ export class ReceivedTree {
    * Returns the next file to request. Pending files that did not fit in memory are read back from the index, so they
    * wait until the client's listing is complete.
    */
-  #nextWanted(): Wanted | undefined {
-    if (this.#wanted.length > 0 || this.#overflowStart === undefined || !this.#isListed) {
-      return this.#wanted.shift();
+  #nextRequested(): RequestedFile | undefined {
+    if (this.#requestedFiles.length > 0 || this.#overflowStart === undefined || !this.#isListed) {
+      return this.#requestedFiles.shift();
     }
     const { position, id } = this.#overflowStart;
     this.#rest ??= new IndexReader(this.#new.path, position, id);
@@ -212,7 +213,7 @@ export class ReceivedTree {
 
   #requestFiles(): void {
     while (this.#inFlight.size < MAX_IN_FLIGHT) {
-      const wanted = this.#nextWanted();
+      const wanted = this.#nextRequested();
       if (wanted === undefined) break;
       this.#inFlight.set(wanted.id, { stat: wanted.stat, file: undefined });
       this.#request(wanted.id);

@@ -25,11 +25,11 @@ export async function sendTree(
   onSent: (bytes: number) => void = () => undefined,
 ): Promise<void> {
   const paths: string[] = [];
-  const asked: number[] = [];
+  const requestedIds: number[] = [];
   let sending: Promise<void> | undefined;
   const { promise: failed, reject: fail } = Promise.withResolvers<never>();
-  const sendAsked = async () => {
-    for (let id = asked.shift(); id !== undefined; id = asked.shift()) {
+  const sendRequested = async () => {
+    for (let id = requestedIds.shift(); id !== undefined; id = requestedIds.shift()) {
       await sendFile(call, id, join(root, paths[id] ?? ''), onSent);
     }
     sending = undefined;
@@ -59,8 +59,8 @@ export async function sendTree(
       if (type !== PacketType.REQUEST) continue;
       if (id >= paths.length)
         throw new ShoalError('invalid-argument', `the client requested an unknown file ID ${id}`);
-      asked.push(id);
-      sending ??= sendAsked();
+      requestedIds.push(id);
+      sending ??= sendRequested();
       sending.catch(fail);
     }
     if (!isFinished) {
@@ -94,10 +94,10 @@ async function sendFile(
   }
 }
 
-async function* walk(root: string, folder: string): AsyncGenerator<Stat> {
-  const names = await readdir(join(root, folder), { encoding: 'buffer' });
+async function* walk(root: string, directory: string): AsyncGenerator<Stat> {
+  const names = await readdir(join(root, directory), { encoding: 'buffer' });
   for (const name of names.sort(Buffer.compare)) {
-    const path = join(folder, name.toString());
+    const path = join(directory, name.toString());
     const file = join(root, path);
     const { mode, uid, gid, size, mtimeMs } = await lstat(file);
     const kind = kindOf(goMode(mode));

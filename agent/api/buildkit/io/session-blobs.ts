@@ -32,9 +32,9 @@ export class SessionBlobs implements ImageSource, BlobTarget {
   readonly #digest: string;
 
   /** `digest` identifies the root manifest. It is needed only for reading. */
-  constructor(session: Session, folder: string, digest = '') {
+  constructor(session: Session, directory: string, digest = '') {
     this.#session = session;
-    this.#directory = folder;
+    this.#directory = directory;
     this.#digest = digest;
   }
 

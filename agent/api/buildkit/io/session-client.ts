@@ -47,14 +47,14 @@ export class SessionClient implements ClientSecrets {
 
   async secret(id: string, signal: AbortSignal): Promise<Uint8Array | undefined> {
     const request = GetSecretRequest.encode({ id }).finish();
-    const answer = await this.#ask(GET_SECRET, request, signal);
+    const answer = await this.#callClient(GET_SECRET, request, signal);
     return answer && GetSecretResponse.decode(answer).data;
   }
 
   async credentials(registry: string, signal: AbortSignal): Promise<RegistryAuth | undefined> {
     const host = DOCKER_HUB.includes(registry) ? DOCKER_HUB_HOST : registry;
     const request = CredentialsRequest.encode({ host }).finish();
-    const answer = await this.#ask(CREDENTIALS, request, signal);
+    const answer = await this.#callClient(CREDENTIALS, request, signal);
     if (answer === undefined) return undefined;
     const { username, secret } = CredentialsResponse.decode(answer);
     if (secret === '') return this.#registryToken(host, signal);
@@ -82,7 +82,7 @@ export class SessionClient implements ClientSecrets {
    */
   async #registryToken(host: string, signal: AbortSignal): Promise<RegistryAuth | undefined> {
     const request = FetchTokenRequest.encode({ host }).finish();
-    const answer = await this.#ask(FETCH_TOKEN, request, signal).catch((error: unknown) => {
+    const answer = await this.#callClient(FETCH_TOKEN, request, signal).catch((error: unknown) => {
       if (signal.aborted || this.#session.closed.aborted || !isShoalError(error)) throw error;
       return undefined;
     });
@@ -93,7 +93,7 @@ export class SessionClient implements ClientSecrets {
   }
 
   /** Calls a method on the client. Returns undefined if the client lacks the method or the requested item. */
-  async #ask(
+  async #callClient(
     method: string,
     request: Uint8Array,
     signal: AbortSignal,
@@ -110,7 +110,7 @@ export class SessionClient implements ClientSecrets {
 
   async #openAgent(id: string, signal: AbortSignal): Promise<string | undefined> {
     const request = CheckAgentRequest.encode({ id }).finish();
-    const answer = await this.#ask(CHECK_AGENT, request, signal).catch((error: unknown) => {
+    const answer = await this.#callClient(CHECK_AGENT, request, signal).catch((error: unknown) => {
       // buildx rejects an unknown SSH agent id without a specific status code, so treat any error from the client as
       // "no such agent".
       if (signal.aborted || this.#session.closed.aborted || !isShoalError(error)) throw error;
@@ -118,12 +118,12 @@ export class SessionClient implements ClientSecrets {
     });
     if (answer === undefined) return undefined;
     await mkdir(this.#directory, { recursive: true, mode: 0o711 });
-    const folder = await mkdtemp(join(this.#directory, 'ssh-'));
-    const path = join(folder, 'agent');
+    const directory = await mkdtemp(join(this.#directory, 'ssh-'));
+    const path = join(directory, 'agent');
     // A client can half-close the connection and wait for the response.
     const server = createServer({ allowHalfOpen: true }, (socket) => this.#forward(id, socket));
     server.maxConnections = MAX_AGENT_CONNECTIONS;
-    this.#closing.push(() => closeAgent(server, folder));
+    this.#closing.push(() => closeAgent(server, directory));
     await new Promise<void>((resolve, reject) => {
       server.once('error', reject);
       server.listen(path, resolve);
@@ -168,7 +168,7 @@ export class SessionClient implements ClientSecrets {
   }
 }
 
-async function closeAgent(server: Server, folder: string): Promise<void> {
+async function closeAgent(server: Server, directory: string): Promise<void> {
   server.close();
-  await rm(folder, { recursive: true, force: true });
+  await rm(directory, { recursive: true, force: true });
 }

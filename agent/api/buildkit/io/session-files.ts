@@ -14,7 +14,7 @@ import type { Received, TreeThread } from './tree-thread.ts';
 const DIFF_COPY = '/moby.filesync.v1.FileSync/DiffCopy';
 /** Far larger than any real Dockerfile or .dockerignore file. */
 const MAX_TEXT_BYTES = 8 * 1024 * 1024;
-const EVERYTHING = '.';
+const ROOT_PATH = '.';
 /** Metadata file that lists the paths that the last build requested. */
 const REQUESTED_PATHS_FILE = 'asked.json';
 /** Metadata file with an id that is regenerated whenever the files change. */
@@ -63,8 +63,8 @@ export class SessionFiles implements FetchedContext {
   }
 
   async read(path: string): Promise<Uint8Array | undefined> {
-    const folder = await this.folder([path], this.#options.session.closed);
-    const found = await contextPath(folder, path);
+    const directory = await this.folder([path], this.#options.session.closed);
+    const found = await contextPath(directory, path);
     if (found === undefined) return undefined;
     const file = await stat(found);
     if (!file.isFile()) throw new ShoalError('invalid-argument', `${path} is not a file`);
@@ -76,18 +76,18 @@ export class SessionFiles implements FetchedContext {
 
   async close(): Promise<void> {
     await this.#last;
-    const folder = this.#directory;
+    const directory = this.#directory;
     this.#directory = undefined;
-    if (folder === undefined) return;
-    const isKept = this.#isComplete && this.#options.key !== undefined && this.#bytes > 0;
-    if (isKept) {
-      const [path, asked] = [
-        join(folder, REQUESTED_PATHS_FILE),
+    if (directory === undefined) return;
+    const shouldCache = this.#isComplete && this.#options.key !== undefined && this.#bytes > 0;
+    if (shouldCache) {
+      const [path, requested] = [
+        join(directory, REQUESTED_PATHS_FILE),
         JSON.stringify([...this.#requested]),
       ];
-      if ((await textOr(path)) !== asked) await writeFile(path, asked);
+      if ((await textOr(path)) !== requested) await writeFile(path, requested);
     }
-    await this.#options.folders.release(folder, this.#bytes, isKept);
+    await this.#options.folders.release(directory, this.#bytes, shouldCache);
   }
 
   async #fetch(paths: readonly string[], signal: AbortSignal): Promise<string> {
@@ -108,13 +108,13 @@ export class SessionFiles implements FetchedContext {
     const received = await thread.receive(open, this.#directory, options);
     this.#isComplete = true;
     this.#bytes = received.allBytes;
-    if (key !== undefined) await this.#see(this.#directory, received);
+    if (key !== undefined) await this.#updateVersion(this.#directory, received);
     onReceived?.(received);
     return filesIn(this.#directory);
   }
 
-  async #see(folder: string, { hasChanged }: Received): Promise<void> {
-    const path = join(folder, VERSION);
+  async #updateVersion(directory: string, { hasChanged }: Received): Promise<void> {
+    const path = join(directory, VERSION);
     this.#version = hasChanged ? undefined : (this.#version ?? (await textOr(path)));
     if (this.#version !== undefined) return;
     this.#version = randomUUID();
@@ -123,13 +123,13 @@ export class SessionFiles implements FetchedContext {
 
   #has(path: string): boolean {
     const names = path.split('/');
-    const around = names.map((_, i) => names.slice(0, i + 1).join('/'));
-    return [EVERYTHING, ...around].some((each) => this.#paths.has(each));
+    const prefixes = names.map((_, i) => names.slice(0, i + 1).join('/'));
+    return [ROOT_PATH, ...prefixes].some((each) => this.#paths.has(each));
   }
 
   #call(signal: AbortSignal): SessionCall {
     const { session, name, exclude } = this.#options;
-    const paths = this.#paths.has(EVERYTHING) ? [] : [...this.#paths];
+    const paths = this.#paths.has(ROOT_PATH) ? [] : [...this.#paths];
     return callForFiles(session, name, { paths, exclude, signal });
   }
 }
@@ -154,9 +154,9 @@ export function callForFiles(
   return session.call(DIFF_COPY, { metadata, signal: options.signal });
 }
 
-async function previouslyRequested(folder: string): Promise<readonly string[]> {
-  const asked = parseJson((await textOr(join(folder, REQUESTED_PATHS_FILE))) ?? '[]');
-  return arrayOf(isString)(asked) ? (asked as string[]) : [];
+async function previouslyRequested(directory: string): Promise<readonly string[]> {
+  const requested = parseJson((await textOr(join(directory, REQUESTED_PATHS_FILE))) ?? '[]');
+  return arrayOf(isString)(requested) ? (requested as string[]) : [];
 }
 
 /** Reads a text file. Returns undefined if it does not exist, as in a new directory. */
@@ -182,5 +182,5 @@ function headers(name: string, values: readonly string[]): [string, string][] {
 
 function relative(path: string): string {
   const names = path.split('/').filter((name) => name !== '' && name !== '.');
-  return names.join('/') || EVERYTHING;
+  return names.join('/') || ROOT_PATH;
 }

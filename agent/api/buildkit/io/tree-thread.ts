@@ -60,11 +60,11 @@ export class TreeThread {
   #lastJob = 0;
 
   /**
-   * Synchronizes `folder` with the files that the client lists on the call that `open` starts. See `received-tree.ts`.
+   * Synchronizes `directory` with the files that the client lists on the call that `open` starts. See `received-tree.ts`.
    */
   async receive(
     open: (signal: AbortSignal) => SessionCall,
-    folder: string,
+    directory: string,
     options: Readonly<{ onlyAdds: boolean; signal: AbortSignal }>,
   ): Promise<Received> {
     const failed = new AbortController();
@@ -81,7 +81,7 @@ export class TreeThread {
     const state: Job = { takenBytes: 0, onTaken: undefined, request, done, fail };
     this.#jobs.set(job, state);
     try {
-      post({ kind: 'open', job, folder, onlyAdds: options.onlyAdds });
+      post({ kind: 'open', job, folder: directory, onlyAdds: options.onlyAdds });
       const passed = this.#pass(call, job, state, post);
       passed.catch(fail);
       const result = await received;

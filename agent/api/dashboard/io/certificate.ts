@@ -35,23 +35,23 @@ export function certificateOfCluster(
   names: () => readonly string[],
   clock: Clock,
 ): CertificateSource {
-  let madeAtMs = 0;
-  let made: Promise<ServerCredentials> | undefined;
-  const make = async () => {
+  let createdAtMs = 0;
+  let cached: Promise<ServerCredentials> | undefined;
+  const create = async () => {
     const { keyPem, csrPem } = createKeyAndCsr();
     return { cert: await issue(csrPem, names()), key: keyPem };
   };
   return async () => {
     const nowMs = clock.monotonicMs();
-    if (made !== undefined && nowMs - madeAtMs < RENEW_AFTER_MS) return made;
-    const before = made;
-    madeAtMs = nowMs;
-    made = make().catch((error: unknown) => {
+    if (cached !== undefined && nowMs - createdAtMs < RENEW_AFTER_MS) return cached;
+    const before = cached;
+    createdAtMs = nowMs;
+    cached = create().catch((error: unknown) => {
       // Keep using the old certificate while the manager is unavailable.
-      made = before;
+      cached = before;
       if (before === undefined) throw error;
       return before;
     });
-    return made;
+    return cached;
   };
 }

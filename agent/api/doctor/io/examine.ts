@@ -19,7 +19,7 @@ import { reachManagers } from './managers.ts';
 import { checkDnsServers, checkForwarding, measurePaths } from './network-check.ts';
 import { overlayMtu, overlayPaths } from './overlay-paths.ts';
 
-type Standing = Readonly<{
+type LocalStatus = Readonly<{
   localState: 'inactive' | 'active' | 'locked' | 'error';
   error?: string | undefined;
   nodeId: string;
@@ -36,7 +36,7 @@ export type ExamineDeps = Readonly<{
   /** The setting `dns`, which replaces the host's servers for containers. */
   dnsServers: readonly string[];
   hostRoutes: () => Promise<NamedHostRoutes>;
-  membership: Readonly<{ localStatus: () => Standing; networks: () => readonly Network[] }>;
+  membership: Readonly<{ localStatus: () => LocalStatus; networks: () => readonly Network[] }>;
   /** Checks whether a manager can connect to this node, and returns the problem if not. */
   inboundProblem: (signal: AbortSignal) => Promise<string | undefined> | undefined;
   networks: Readonly<{ warnings: readonly string[] }>;

@@ -26,7 +26,7 @@ async function reach(
   signal: AbortSignal,
 ): Promise<ReachedManager> {
   const channel = openChannel(address, clusterCredentials(new IdentityHolder(identity)));
-  const ask = () =>
+  const query = () =>
     unary(
       channel,
       CertificateAuthorityService.getRootCertificate,
@@ -35,12 +35,12 @@ async function reach(
     );
   try {
     // The first call also opens the connection, which would distort the round-trip time, so it is not measured.
-    await ask();
+    await query();
     const sentAtMs = clock.monotonicMs();
-    const { atMs } = await ask();
-    const tookMs = clock.monotonicMs() - sentAtMs;
+    const { atMs } = await query();
+    const elapsedMs = clock.monotonicMs() - sentAtMs;
     if (atMs === undefined) return { address };
-    return { address, clockAheadMs: atMs - (clock.now() - tookMs / 2), errorMs: tookMs / 2 };
+    return { address, clockAheadMs: atMs - (clock.now() - elapsedMs / 2), errorMs: elapsedMs / 2 };
   } catch (error) {
     signal.throwIfAborted();
     return { address, error: messageOf(error) };

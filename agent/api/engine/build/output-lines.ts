@@ -12,8 +12,8 @@ export class OutputLines implements AsyncIterable<string> {
   #error: unknown;
   #wake: (() => void) | undefined;
 
-  constructor(mostHeld = MAX_BUFFERED_CHARACTERS) {
-    this.#maxBuffered = mostHeld;
+  constructor(maxBuffered = MAX_BUFFERED_CHARACTERS) {
+    this.#maxBuffered = maxBuffered;
   }
 
   /** Appends a line regardless of the limit. The number of such lines is bounded by the number of instructions. */

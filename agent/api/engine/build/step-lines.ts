@@ -11,7 +11,7 @@ export type BuildLine = Readonly<{
 
 export type StepLine = Readonly<{ line: BuildLine; isOutput: boolean }>;
 
-type Shown = {
+type DisplayedStep = {
   vertex: Vertex;
   isHeaderTold: boolean;
   isRunTold: boolean;
@@ -32,11 +32,11 @@ const PLAIN = '\u001b[0m';
  * in order even if they run concurrently, so the output of a later step is buffered until the earlier steps complete.
  */
 export class StepLines {
-  readonly #steps = new Map<number, Shown>();
+  readonly #steps = new Map<number, DisplayedStep>();
   readonly #numbers = new Map<string, number>();
   readonly #decoders = new Map<string, InstanceType<typeof TextDecoder>>();
   readonly #warnings: string[] = [];
-  #turn = 1;
+  #currentStep = 1;
   #allCached = true;
 
   on(event: BuildEvent): readonly StepLine[] {
@@ -80,9 +80,9 @@ export class StepLines {
   fail(): readonly StepLine[] {
     const failed = [...this.#steps.entries()].find(([, { vertex }]) => isFailed(vertex));
     const lines: StepLine[] = [];
-    while (failed !== undefined && this.#turn <= failed[0]) {
-      const shown = this.#steps.get(this.#turn);
-      this.#turn += 1;
+    while (failed !== undefined && this.#currentStep <= failed[0]) {
+      const shown = this.#steps.get(this.#currentStep);
+      this.#currentStep += 1;
       if (shown?.vertex.startedMs !== undefined) lines.push(...this.#begin(shown));
     }
     return lines;
@@ -104,16 +104,16 @@ export class StepLines {
   #advance(): readonly StepLine[] {
     const lines: StepLine[] = [];
     for (;;) {
-      const shown = this.#steps.get(this.#turn);
+      const shown = this.#steps.get(this.#currentStep);
       if (shown?.vertex.startedMs === undefined) return lines;
       lines.push(...this.#begin(shown));
       if (shown.vertex.completedMs === undefined || shown.vertex.error !== undefined) return lines;
       lines.push(...this.#complete(shown));
-      this.#turn += 1;
+      this.#currentStep += 1;
     }
   }
 
-  #begin(shown: Shown): readonly StepLine[] {
+  #begin(shown: DisplayedStep): readonly StepLine[] {
     const { instruction } = shown.vertex;
     if (shown.isHeaderTold || instruction === undefined) return [];
     shown.isHeaderTold = true;
@@ -126,7 +126,7 @@ export class StepLines {
     ];
   }
 
-  #complete(shown: Shown): readonly StepLine[] {
+  #complete(shown: DisplayedStep): readonly StepLine[] {
     const { id, instruction, isCached, name } = shown.vertex;
     const text = instruction?.text ?? '';
     const lines: StepLine[] = [];
@@ -146,13 +146,13 @@ export class StepLines {
     return lines;
   }
 
-  #running(shown: Shown): readonly StepLine[] {
+  #running(shown: DisplayedStep): readonly StepLine[] {
     if (shown.isRunTold) return [];
     shown.isRunTold = true;
     return [streamLine(` ---> Running in ${shortId(shown.vertex.id)}\n`)];
   }
 
-  #print(shown: Shown, text: string): readonly StepLine[] {
+  #print(shown: DisplayedStep, text: string): readonly StepLine[] {
     if (shown.isHeaderTold) {
       return [...this.#running(shown), { line: { stream: text }, isOutput: true }];
     }

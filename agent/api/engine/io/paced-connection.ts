@@ -21,8 +21,8 @@ export class PacedConnection extends Duplex {
   readonly #socket: Socket;
   readonly #onHttp2: (() => void) | undefined;
   /** Data that was received but not yet passed to the parser. It is at most one socket chunk. */
-  #held: Buffer | undefined;
-  #isWanted = false;
+  #buffered: Buffer | undefined;
+  #isReadRequested = false;
   #isFirst = true;
   #hasEnded = false;
   /** The current request, until its response has been sent. */
@@ -51,7 +51,7 @@ export class PacedConnection extends Duplex {
   }
 
   /** Registers a request that the parser emitted. Resolves when all earlier responses have been sent. */
-  turn(request: Request, response: Response): Promise<void> {
+  waitForTurn(request: Request, response: Response): Promise<void> {
     const before = this.#answered;
     this.#request = request;
     this.#answered = new Promise((resolve) => {
@@ -59,7 +59,7 @@ export class PacedConnection extends Duplex {
         if (this.#request === request) this.#request = undefined;
         this.#hasAnswered = true;
         resolve();
-        this.#give();
+        this.#deliver();
       });
     });
     return before;
@@ -68,7 +68,7 @@ export class PacedConnection extends Duplex {
   /** Disables pacing after a protocol upgrade. Data is then passed on as it arrives. */
   upgraded(): void {
     this.#isRaw = true;
-    this.#give();
+    this.#deliver();
   }
 
   /**
@@ -83,8 +83,8 @@ export class PacedConnection extends Duplex {
     socket.pause();
     socket.setTimeout(0);
     socket.allowHalfOpen = false; // With a half-open socket, HTTP/2 would not notice that the client disconnected.
-    if (this.#held !== undefined) socket.unshift(this.#held);
-    this.#held = undefined;
+    if (this.#buffered !== undefined) socket.unshift(this.#buffered);
+    this.#buffered = undefined;
     return socket;
   }
 
@@ -108,8 +108,8 @@ export class PacedConnection extends Duplex {
   }
 
   override _read(): void {
-    this.#isWanted = true;
-    this.#give();
+    this.#isReadRequested = true;
+    this.#deliver();
   }
 
   override _write(chunk: Buffer, _encoding: BufferEncoding, done: Callback): void {
@@ -129,47 +129,47 @@ export class PacedConnection extends Duplex {
   }
 
   override _destroy(error: Error | null, done: Callback): void {
-    this.#held = undefined;
+    this.#buffered = undefined;
     this.#socket.destroy();
     done(error);
   }
 
   readonly #onData = (chunk: Buffer) => {
-    this.#held = this.#held === undefined ? chunk : Buffer.concat([this.#held, chunk]);
-    this.#give();
-    if (this.#held !== undefined) this.#socket.pause();
+    this.#buffered = this.#buffered === undefined ? chunk : Buffer.concat([this.#buffered, chunk]);
+    this.#deliver();
+    if (this.#buffered !== undefined) this.#socket.pause();
   };
 
   readonly #onEnd = () => {
     this.#hasEnded = true;
-    this.#give();
+    this.#deliver();
   };
 
   /**
    * Passes the next chunk to the parser if it requested one and pacing allows it. A chunk never extends past the end of
    * a request's headers.
    */
-  #give(): void {
-    if (!this.#isWanted || this.destroyed) return;
-    const held = this.#held;
+  #deliver(): void {
+    if (!this.#isReadRequested || this.destroyed) return;
+    const held = this.#buffered;
     if (held === undefined) {
       if (!this.#hasEnded) return;
-      this.#isWanted = false;
+      this.#isReadRequested = false;
       this.push(null);
       return;
     }
     if (!this.#isRaw && this.#request?.complete === true) return;
     if (this.#isFirst && this.#onHttp2 !== undefined && isHttp2(held)) {
-      this.#isWanted = false;
+      this.#isReadRequested = false;
       this.#onHttp2();
       return;
     }
     this.#isFirst = false;
     const headEnd = this.#isRaw ? -1 : held.indexOf(HEAD_END);
     const length = headEnd < 0 ? held.length : headEnd + HEAD_END.length;
-    this.#isWanted = false;
-    this.#held = length === held.length ? undefined : held.subarray(length);
-    if (this.#held === undefined) this.#socket.resume();
+    this.#isReadRequested = false;
+    this.#buffered = length === held.length ? undefined : held.subarray(length);
+    if (this.#buffered === undefined) this.#socket.resume();
     this.push(held.subarray(0, length));
   }
 }

@@ -31,23 +31,23 @@ export async function openPersistentSocket(
   const take = loadTakeDescriptor();
   if (take === undefined) return undefined;
   const known = keeperOf(path);
-  const kept = known === undefined ? -1 : take(known, KEPT_FD);
-  if (kept >= 0) {
+  const inheritedFd = known === undefined ? -1 : take(known, KEPT_FD);
+  if (inheritedFd >= 0) {
     await grantSocket(path);
-    return kept;
+    return inheritedFd;
   }
   const server = createServer();
-  const made = `${path}.new`;
+  const temporaryPath = `${path}.new`;
   await new Promise<void>((resolve, reject) => {
     server.once('error', reject);
-    server.listen(made, resolve);
+    server.listen(temporaryPath, resolve);
   });
   try {
-    await grantSocket(made);
+    await grantSocket(temporaryPath);
     const [program, ...args] = options.place(['sh', '-c', KEEPER, path]);
     // Rename the socket file before starting the keeper process, which exits if the file is missing. Closing the server
     // then unlinks only the temporary name.
-    await rename(made, path);
+    await rename(temporaryPath, path);
     const keeper = spawn(program, args, {
       detached: true,
       cwd: '/',

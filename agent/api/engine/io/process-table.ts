@@ -36,9 +36,9 @@ export function processTable(): ProcessTable {
       const { stdout } = await ps([...psArgs, `-q${pids.join(',')}`])
         .catch(() => ps(psArgs))
         .catch((error: Error & { code?: unknown; stderr?: string }) => {
-          const [complaint] = (error.stderr ?? '').trim().split('\n');
+          const [errorLine] = (error.stderr ?? '').trim().split('\n');
           const reason =
-            error.code === 'ENOENT' ? 'not found on this host: install procps' : complaint;
+            error.code === 'ENOENT' ? 'not found on this host: install procps' : errorLine;
           // ps exits with 1 for options that it does not accept.
           const code = error.code === 1 ? 'invalid-argument' : 'internal';
           throw new ShoalError(code, `ps: ${reason || messageOf(error)}`, { cause: error });

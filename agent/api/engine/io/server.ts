@@ -270,7 +270,7 @@ export class EngineServer {
 
   async #serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const connection = pacedConnection(request);
-    await connection.turn(request, response);
+    await connection.waitForTurn(request, response);
     const gone = new AbortController();
     response.once('close', () => {
       gone.abort(CLIENT_GONE);
@@ -494,15 +494,15 @@ async function* nothing(): AsyncGenerator<Uint8Array> {
 }
 
 /** Skips the empty chunked body that dockerode sends before it starts HTTP/2. */
-function dropEmptyBody(socket: Socket, then: () => void): void {
-  const look = () => {
+function dropEmptyBody(socket: Socket, onDone: () => void): void {
+  const check = () => {
     const found: Buffer | null = socket.read(EMPTY_BODY.length);
     if (found === null) return;
-    socket.off('readable', look);
+    socket.off('readable', check);
     if (!found.equals(EMPTY_BODY)) socket.unshift(found);
-    then();
+    onDone();
   };
-  socket.on('readable', look);
+  socket.on('readable', check);
 }
 
 /**

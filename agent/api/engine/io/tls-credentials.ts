@@ -54,9 +54,9 @@ function read(path: string): Buffer {
   }
 }
 
-function parse<T>(path: string, what: string, make: () => T): T {
+function parse<T>(path: string, what: string, create: () => T): T {
   try {
-    return make();
+    return create();
   } catch (error) {
     throw failed(`${path} does not contain a valid PEM ${what}: ${messageOf(error)}`, error);
   }

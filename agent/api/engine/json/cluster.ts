@@ -145,7 +145,7 @@ export const clusterSpec: Codec<ClusterSpec> = via(
 );
 
 /** Codec for a root CA that a client supplies. It is separate from the spec because its key is never returned. */
-const givenRoot = struct<{ ca: { certificatePem: string; keyPem: string } }>({
+const suppliedRoot = struct<{ ca: { certificatePem: string; keyPem: string } }>({
   ca: [
     'CAConfig',
     struct<{ certificatePem: string; keyPem: string }>({
@@ -155,15 +155,15 @@ const givenRoot = struct<{ ca: { certificatePem: string; keyPem: string } }>({
   ],
 });
 
-const givenRootOfInitSpec = struct({ spec: ['Spec', givenRoot] as const });
+const suppliedRootOfInitSpec = struct({ spec: ['Spec', suppliedRoot] as const });
 
-export function givenRootOf(json: unknown): { certificatePem: string; keyPem: string } {
-  return textsOf(givenRoot.decode(json, '').ca);
+export function suppliedRootOf(json: unknown): { certificatePem: string; keyPem: string } {
+  return textsOf(suppliedRoot.decode(json, '').ca);
 }
 
 /** Returns the root CA from a swarm init request, whose body contains the spec in a `Spec` field. */
-export function givenRootOfInit(json: unknown): { certificatePem: string; keyPem: string } {
-  return textsOf(givenRootOfInitSpec.decode(json, '').spec.ca);
+export function suppliedRootOfInit(json: unknown): { certificatePem: string; keyPem: string } {
+  return textsOf(suppliedRootOfInitSpec.decode(json, '').spec.ca);
 }
 
 /** Normalizes the encoding. Clients send the CA files unchanged, and files from Windows can be UTF-16. */

@@ -47,7 +47,7 @@ type Session = Readonly<{
   leaving: AbortController;
 }>;
 
-async function attach(deps: Deps, call: Call, mayFrame: boolean): Promise<Reply> {
+async function attach(deps: Deps, call: Call, canMultiplex: boolean): Promise<Reply> {
   const { config, state } = await findContainer(deps.runtime, call.params.id ?? '');
   if (state.status === 'paused') {
     throw new HttpError(
@@ -69,7 +69,7 @@ async function attach(deps: Deps, call: Call, mayFrame: boolean): Promise<Reply>
   // Attach before responding, because the client starts the container as soon as it has the response.
   const streams = flag('stream') ? await deps.runtime.attach(config.id, choice, signal) : undefined;
   deps.events.publish(containerEvent(config, 'attach', doneBy(call.caller)));
-  const isFramed = mayFrame && !config.tty;
+  const isFramed = canMultiplex && !config.tty;
   const session = { config, isFramed, logs: flag('logs'), streams, choice, keys, leaving };
   return {
     kind: 'hijack',

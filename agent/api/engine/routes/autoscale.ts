@@ -125,8 +125,8 @@ function withChanges(
  * lose part of the spec.
  */
 function checkInSettings(spec: AutoscaleSpec): void {
-  const said = parseSettings(settingsOf(spec));
-  if (said.ok && said.spec.metrics.length < spec.metrics.length) {
+  const parsed = parseSettings(settingsOf(spec));
+  if (parsed.ok && parsed.spec.metrics.length < spec.metrics.length) {
     throw new ShoalError(
       'invalid-argument',
       'autoscale: Set and Unset cannot be used, because this service has several metrics of the same type: send the complete Autoscale object',

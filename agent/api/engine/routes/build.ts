@@ -73,7 +73,7 @@ function classicOutput(deps: BuildDeps, job: Job, onEnd: () => void): AsyncItera
   const steps = new StepLines();
   // A quiet build buffers its output and sends it only if the build fails.
   const shown = isQuiet ? new OutputLines() : lines;
-  const tell = (each: readonly StepLine[]) => {
+  const emit = (each: readonly StepLine[]) => {
     for (const { line: content, isOutput } of each) {
       if (isOutput) shown.writeOutput(line(content));
       else shown.write(line(content));
@@ -81,12 +81,12 @@ function classicOutput(deps: BuildDeps, job: Job, onEnd: () => void): AsyncItera
   };
   const work = async () => {
     try {
-      const imageId = await buildAndTag(deps, job, (event) => tell(steps.on(event)));
-      tell(steps.end(imageId, names));
+      const imageId = await buildAndTag(deps, job, (event) => emit(steps.on(event)));
+      emit(steps.end(imageId, names));
       if (isQuiet) lines.write(line({ stream: `${imageId}\n` }));
       lines.end();
     } catch (error) {
-      tell(steps.fail());
+      emit(steps.fail());
       shown.end();
       if (isQuiet) for await (const each of shown) lines.write(each);
       lines.fail(error);

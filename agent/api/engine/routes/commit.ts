@@ -44,12 +44,14 @@ async function commit(deps: CommitDeps, call: Call): Promise<Reply> {
     signal,
   };
   const isPaused = container.state.status === 'running' && isTrue(query.get('pause') || '1');
-  const made = isPaused
+  const committed = isPaused
     ? await whilePaused(deps, config.id, () => deps.images.commit(options))
     : await deps.images.commit(options);
-  const named = repository === '' ? {} : { imageRef: made.tags[0] ?? reference };
-  deps.events.publish(containerEvent(config, 'commit', { comment, imageID: made.id, ...named }));
-  return json({ Id: made.id }, 201);
+  const named = repository === '' ? {} : { imageRef: committed.tags[0] ?? reference };
+  deps.events.publish(
+    containerEvent(config, 'commit', { comment, imageID: committed.id, ...named }),
+  );
+  return json({ Id: committed.id }, 201);
 }
 
 /** Pauses the container during `work`, so that the commit captures a consistent set of files. */

@@ -98,8 +98,8 @@ export function containerLifecycleRoutes(deps: Deps): Route[] {
 
 async function create(deps: Deps, call: Call): Promise<Reply> {
   const [name, platform] = ['name', 'platform'].map((each) => call.query.get(each) ?? '');
-  const made = await deps.standalone.create(name ?? '', await call.json(), platform);
-  return json({ Id: made.id, Warnings: made.warnings }, 201);
+  const createdContainer = await deps.standalone.create(name ?? '', await call.json(), platform);
+  return json({ Id: createdContainer.id, Warnings: createdContainer.warnings }, 201);
 }
 
 async function kill(deps: Deps, call: Call): Promise<Reply> {
@@ -114,9 +114,9 @@ async function kill(deps: Deps, call: Call): Promise<Reply> {
 
 function stopOptions(call: Call) {
   const signal = requestedSignal(call);
-  const asked = call.query.get('t') ?? '';
-  const graceMs = asked === '' ? undefined : Number(asked) * 1_000;
-  if (Number.isNaN(graceMs)) throw new HttpError(400, `invalid value for "t": "${asked}"`);
+  const requested = call.query.get('t') ?? '';
+  const graceMs = requested === '' ? undefined : Number(requested) * 1_000;
+  if (Number.isNaN(graceMs)) throw new HttpError(400, `invalid value for "t": "${requested}"`);
   return { signal, ...(graceMs !== undefined && { graceMs }) };
 }
 

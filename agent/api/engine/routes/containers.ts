@@ -69,7 +69,7 @@ async function list(deps: Deps, call: Call): Promise<Reply> {
   checkValues(filters, 'status', (value) => STATES.includes(value));
   checkValues(filters, 'health', (value) => HEALTH_STATES.includes(value));
   checkValues(filters, 'exited', (value) => /^\d+$/.test(value));
-  const everything = (await deps.runtime.list())
+  const allContainers = (await deps.runtime.list())
     .filter(({ config }) => !deps.standalone.isIncomplete(config.id))
     .map((one) => shown(deps, one));
   const limit = Number(call.query.get('limit') ?? '0');
@@ -82,7 +82,7 @@ async function list(deps: Deps, call: Call): Promise<Reply> {
     const [value] = valuesIn(filters, name);
     if (value === undefined) return undefined;
     const wanted = value.replace(/^\//, '');
-    const found = everything.find(
+    const found = allContainers.find(
       ({ config }) => config.name === wanted || config.id.startsWith(wanted),
     );
     if (found === undefined) throw new HttpError(404, `No such container: ${value}`);
@@ -92,7 +92,10 @@ async function list(deps: Deps, call: Call): Promise<Reply> {
   const since = bound('since');
   const portsMatch = portMatcher(filters);
   const images = new Map((await deps.images.list()).map((image) => [image.id, image]));
-  const wanted = filterByName(everything, filters, ({ config }) => [config.name, `/${config.name}`])
+  const wanted = filterByName(allContainers, filters, ({ config }) => [
+    config.name,
+    `/${config.name}`,
+  ])
     .filter(
       (one) =>
         (all || UP.includes(one.state.status)) &&

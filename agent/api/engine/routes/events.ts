@@ -32,7 +32,7 @@ const EVENT_FILTERS = [
   'plugin',
 ];
 /** Allowed values of the filters that accept only a fixed set. */
-const EVENT_WORDS = {
+const EVENT_FILTER_VALUES = {
   type: [
     ...['container', 'image', 'volume', 'network', 'plugin', 'daemon', 'builder'],
     ...['service', 'node', 'secret', 'config'],
@@ -53,8 +53,8 @@ export function eventRoutes(deps: Deps): Route[] {
 
 function events(deps: Deps, call: Call): Reply {
   const filters = parseFilters(call.query, EVENT_FILTERS);
-  for (const [name, words] of Object.entries(EVENT_WORDS)) {
-    const bad = valuesIn(filters, name).find((value) => !words.includes(value));
+  for (const [name, values] of Object.entries(EVENT_FILTER_VALUES)) {
+    const bad = valuesIn(filters, name).find((value) => !values.includes(value));
     // Reject an invalid filter value. Docker accepts it and then never sends an event.
     if (bad !== undefined) throw new HttpError(400, `invalid filter '${name}=[${bad}]'`);
   }
@@ -160,7 +160,7 @@ async function sleepUntil(clock: Clock, atMs: number, signal: AbortSignal): Prom
   }
 }
 
-type Told = Readonly<{
+type EventSink = Readonly<{
   /**
    * Receives the past cluster events. Calls after the first are ignored. The list is empty if this host has no
    * available manager.
@@ -176,7 +176,7 @@ async function watch(
   { access, clock, log, membership }: Deps,
   caller: Caller,
   sinceMs: number,
-  told: Told,
+  sink: EventSink,
   signal: AbortSignal,
 ): Promise<void> {
   let lastNs = 0n;
@@ -194,7 +194,7 @@ async function watch(
         access.controlIfManager(caller)?.watch(kinds, start, signal) ?? [];
       for await (const { index, events, atMs } of chunks) {
         if (events.length === 0) {
-          told.past(past);
+          sink.past(past);
           isPast = false;
         }
         // Remember the index, so that events that happen while the manager is unavailable are delivered after it
@@ -205,7 +205,7 @@ async function watch(
             const stamped = stamp(event, 'swarm', atMs || clock.now(), lastNs);
             lastNs = stamped.atNs;
             if (isPast) past.push(stamped);
-            else told.push(stamped);
+            else sink.push(stamped);
           }
         }
       }
@@ -218,7 +218,7 @@ async function watch(
       // The changes after the last index are no longer retained, or the index belongs to a discarded cluster state.
       if (isLost) start = 'now';
     }
-    told.past(past);
+    sink.past(past);
     if (isPast) start = 'now';
     await sleep(clock, RETRY_MS, signal).catch(() => undefined);
   }

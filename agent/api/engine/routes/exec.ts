@@ -257,17 +257,17 @@ async function relayStreams(
   } catch (error) {
     // The response has already started. The CLI prints this text and gets the exit code from inspect.
     const reason = messageOf(error);
-    const told = reason.startsWith('OCI runtime exec failed')
+    const message = reason.startsWith('OCI runtime exec failed')
       ? reason
       : `OCI runtime exec failed: ${reason}`;
     ended();
-    await send(1, new TextEncoder().encode(`${told}\r\n`));
+    await send(1, new TextEncoder().encode(`${message}\r\n`));
     return;
   }
   let isDetached = false;
   const detached = Promise.withResolvers<void>();
   const input = attachStdin ? forwardStdin(exec, process, duplex) : Promise.resolve(false);
-  const told = input.then(
+  const inputEnded = input.then(
     (byKeys) => {
       isDetached = byKeys;
       if (byKeys) detached.resolve();
@@ -278,7 +278,7 @@ async function relayStreams(
   if (gone !== undefined) {
     // A terminal's input ends only when its client leaves. If the process is not reading input, only `gone` reveals the
     // disconnect.
-    Promise.race(attachStdin ? [told, aborted(gone)] : [aborted(gone)])
+    Promise.race(attachStdin ? [inputEnded, aborted(gone)] : [aborted(gone)])
       .then(() => (isDetached || exec.state === 'ended' ? undefined : hangUp(deps, process)))
       .catch((error: unknown) =>
         deps.log.warn('failed to terminate an exec after its client disconnected', {

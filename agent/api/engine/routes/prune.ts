@@ -101,8 +101,8 @@ async function pruneImages(deps: Deps, call: Call): Promise<Reply> {
     });
   }
   const left = new Set((await images.list()).map(({ id }) => id));
-  const kept = before.filter(({ id }) => left.has(id));
-  const bytes = imageSizes(before).totalBytes - imageSizes(kept).totalBytes;
+  const remaining = before.filter(({ id }) => left.has(id));
+  const bytes = imageSizes(before).totalBytes - imageSizes(remaining).totalBytes;
   return answer(deps, 'image', 'ImagesDeleted', removedJson(removed), bytes);
 }
 

@@ -97,11 +97,11 @@ function withField(text: Buffer, field: string): Buffer {
   return Buffer.concat([text.subarray(0, -1), Buffer.from(`,${field}}`)]);
 }
 
-const MODE_WORDS = ['replicated', 'global', 'replicated-job', 'global-job'];
+const MODE_NAMES = ['replicated', 'global', 'replicated-job', 'global-job'];
 
 export function serviceListRequest(filters: Filters): Partial<ListRequest> {
   const modes = valuesIn(filters, 'mode');
-  const unknown = modes.find((mode) => !MODE_WORDS.includes(mode));
+  const unknown = modes.find((mode) => !MODE_NAMES.includes(mode));
   if (unknown !== undefined) throw new HttpError(400, `invalid filter 'mode=${unknown}'`);
   return {
     ids: valuesIn(filters, 'id'),
@@ -185,8 +185,8 @@ async function update(deps: Deps, call: Call): Promise<Reply> {
   await checkVersionGates(control, 'service', wanted, before.spec);
   const updated = await control.update(request);
   const after = updated.kind?.$case === 'service' ? updated.kind.value : undefined;
-  const isTold = after !== undefined && !request.rollback;
-  return json({ Warnings: isTold ? warningsOf(given, before, after, warnings) : null });
+  const hasWarnings = after !== undefined && !request.rollback;
+  return json({ Warnings: hasWarnings ? warningsOf(given, before, after, warnings) : null });
 }
 
 function warningsOf(

@@ -13,7 +13,7 @@ import {
 } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
 import type { EngineDeps } from '../deps.ts';
-import { clusterSpec, givenRootOf, givenRootOfInit, swarmJson } from '../json/cluster.ts';
+import { clusterSpec, suppliedRootOf, suppliedRootOfInit, swarmJson } from '../json/cluster.ts';
 import { availability } from '../json/node.ts';
 import type { InitRequest, JoinRequest } from '../types.ts';
 import { versionOf } from './common.ts';
@@ -66,7 +66,7 @@ async function inspect(deps: Deps, call: Call): Promise<Reply> {
 async function init(deps: Deps, call: Call): Promise<Reply> {
   const body = await call.json();
   const request = initRequest.decode(body, '');
-  if (givenRootOfInit(body).certificatePem !== '') {
+  if (suppliedRootOfInit(body).certificatePem !== '') {
     throw new HttpError(
       400,
       'Spec.CAConfig.SigningCACert cannot be set at init: set it afterwards with "docker swarm ca --rotate"',
@@ -111,7 +111,7 @@ async function leave(deps: Deps, call: Call): Promise<Reply> {
 async function update(deps: Deps, call: Call): Promise<Reply> {
   const body = await call.json();
   const spec = clusterSpec.decode(body, '');
-  const root = givenRootOf(body);
+  const root = suppliedRootOf(body);
   const version = versionOf(call, 'swarm');
   await deps.access.control(call.caller).updateCluster(
     {

@@ -107,11 +107,11 @@ function freeInterface({ endpoints }: Namespace): string {
 async function record(
   deps: Deps,
   config: ContainerConfig,
-  wiring: HostNetworkStatus,
+  networkStatus: HostNetworkStatus,
 ): Promise<void> {
   const { id, network } = config;
   if (network.mode !== 'netns') return;
   const ofDataPlane = network.endpoints.filter(({ endpointId }) => endpointId === undefined);
-  const endpoints = [...ofDataPlane, ...wiring.endpoints];
+  const endpoints = [...ofDataPlane, ...networkStatus.endpoints];
   await deps.runtime.configure(id, { network: { ...network, endpoints } });
 }

@@ -64,9 +64,9 @@ async function list(deps: Deps, call: Call): Promise<Reply> {
 
 async function create(deps: Deps, call: Call): Promise<Reply> {
   const { password, ...given } = userRequest.decode(await call.json(), '');
-  const people = deps.people(call.caller);
-  const user = await people.createUser({ spec: specOf(given), password }, call.signal);
-  const { users } = await people.list(call.signal);
+  const userApi = deps.people(call.caller);
+  const user = await userApi.createUser({ spec: specOf(given), password }, call.signal);
+  const { users } = await userApi.list(call.signal);
   return json({ ...userJson(user), IsFirst: users.length === 1 }, 201);
 }
 
@@ -79,12 +79,12 @@ async function update(deps: Deps, call: Call): Promise<Reply> {
     throw new HttpError(400, 'users cannot be renamed');
   }
   const names = Object.keys(body as object).map((name) => name.toLowerCase());
-  const hasRights = names.some((name) => name !== 'password' && name !== 'name');
+  const changesPermissions = names.some((name) => name !== 'password' && name !== 'name');
   const updated = await deps.people(call.caller).updateUser(
     {
       user,
       unbind: false,
-      ...(hasRights && { spec: specOf({ ...given, name: user }) }),
+      ...(changesPermissions && { spec: specOf({ ...given, name: user }) }),
       ...(names.includes('password') && { password }),
     },
     call.signal,
@@ -131,8 +131,8 @@ async function newCredential(
   call: Call,
   request: CreateCredentialRequest,
 ): Promise<Reply> {
-  const made = await deps.people(call.caller).createCredential(request, call.signal);
-  return json(credentialJson(made), 201);
+  const credential = await deps.people(call.caller).createCredential(request, call.signal);
+  return json(credentialJson(credential), 201);
 }
 
 async function removeToken(deps: Deps, call: Call): Promise<Reply> {

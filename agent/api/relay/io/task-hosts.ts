@@ -32,9 +32,9 @@ export class RemoteTaskHosts implements TaskHosts {
     this.#identity = identity;
   }
 
-  async send(place: TaskContainer, call: RelayedCall): Promise<Reply> {
+  async send(location: TaskContainer, call: RelayedCall): Promise<Reply> {
     call.signal.throwIfAborted(); // An aborted signal does not fire its event again.
-    const socket = await this.#connect(place, call.signal);
+    const socket = await this.#connect(location, call.signal);
     const abort = () => socket.destroy();
     call.signal.addEventListener('abort', abort, { once: true });
     socket.once('close', () => call.signal.removeEventListener('abort', abort));
@@ -45,27 +45,29 @@ export class RemoteTaskHosts implements TaskHosts {
       call.signal.throwIfAborted();
       // An HttpError concerns the client's request, such as a stalled upload, and not the remote node.
       if (error instanceof HttpError) throw error;
-      throw unreachable(place, messageOf(error), error);
+      throw unreachable(location, messageOf(error), error);
     }
   }
 
-  async #connect(place: TaskContainer, signal: AbortSignal): Promise<TLSSocket> {
+  async #connect(location: TaskContainer, signal: AbortSignal): Promise<TLSSocket> {
     const identity = this.#identity()?.current();
-    if (identity === undefined) throw unreachable(place, 'this host is not part of a cluster');
-    if (place.address === '') {
+    if (identity === undefined) throw unreachable(location, 'this host is not part of a cluster');
+    if (location.address === '') {
       const why =
         'the node is down, or runs Shoal 0.1.0, which might not accept requests from other nodes';
-      throw unreachable(place, why);
+      throw unreachable(location, why);
     }
     const socket = connect({
       ...contextOptions(identity),
-      ...parseTarget(place.address),
+      ...parseTarget(location.address),
       ALPNProtocols: [TASKS_PROTOCOL, 'http/1.1'],
       checkServerIdentity: (_name, { subject }) => {
         const holder = holderOf(subject);
         const isRight =
-          holder?.nodeId === place.nodeId && holder.clusterId === identity.holder.clusterId;
-        return isRight ? undefined : new Error(`a different node is listening at ${place.address}`);
+          holder?.nodeId === location.nodeId && holder.clusterId === identity.holder.clusterId;
+        return isRight
+          ? undefined
+          : new Error(`a different node is listening at ${location.address}`);
       },
     });
     const late = setTimeout(
@@ -77,13 +79,13 @@ export class RemoteTaskHosts implements TaskHosts {
     } catch (error) {
       socket.destroy();
       signal.throwIfAborted();
-      throw unreachable(place, messageOf(error), error);
+      throw unreachable(location, messageOf(error), error);
     } finally {
       clearTimeout(late);
     }
     if (socket.alpnProtocol !== TASKS_PROTOCOL) {
       socket.destroy();
-      const why = `node ${place.nodeName} runs Shoal 0.1.0, and access to its containers from other nodes requires 0.2.0: upgrade it, or connect to its daemon directly`;
+      const why = `node ${location.nodeName} runs Shoal 0.1.0, and access to its containers from other nodes requires 0.2.0: upgrade it, or connect to its daemon directly`;
       throw new ShoalError('unimplemented', why);
     }
     socket.setNoDelay(true);
@@ -92,8 +94,8 @@ export class RemoteTaskHosts implements TaskHosts {
   }
 }
 
-function unreachable(place: TaskContainer, why: string, cause?: unknown): ShoalError {
-  const { nodeName, address } = place;
+function unreachable(location: TaskContainer, why: string, cause?: unknown): ShoalError {
+  const { nodeName, address } = location;
   const at = address === '' ? '' : ` at ${address}`;
   return new ShoalError('unavailable', `cannot reach node ${nodeName}${at}: ${why}`, { cause });
 }

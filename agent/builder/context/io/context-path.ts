@@ -7,8 +7,8 @@ import { followLinks } from '../follow-links.ts';
  * the context were `/`. They cannot escape the context as long as its files are not modified concurrently.
  */
 export async function contextPath(root: string, path: string): Promise<string | undefined> {
-  const found = await followLinks(path, async (place) => {
-    const here = join(root, ...place);
+  const found = await followLinks(path, async (segments) => {
+    const here = join(root, ...segments);
     const stat = await lstat(here).catch((error: NodeJS.ErrnoException) => {
       if (['ENOENT', 'ENOTDIR', 'ENAMETOOLONG'].includes(error.code ?? '')) return undefined;
       throw error;

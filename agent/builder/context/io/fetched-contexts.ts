@@ -55,10 +55,10 @@ export class FetchedContexts implements Contexts {
   }
 
   archive(tar: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<FetchedContext> {
-    return this.#fill(signal, async (folder, limited) => {
-      const args = ['unpack', folder, '/', '-', OWNER];
+    return this.#fill(signal, async (directory, limited) => {
+      const args = ['unpack', directory, '/', '-', OWNER];
       await this.#options.tool.feed(args, decompressed(tar), limited);
-      return new DirectoryContext(folder, folder);
+      return new DirectoryContext(directory, directory);
     });
   }
 
@@ -83,14 +83,14 @@ export class FetchedContexts implements Contexts {
       throw new ShoalError('invalid-argument', `"${url}" is not a git repository`);
     }
     const { proxies } = this.#options;
-    return this.#fill(signal, async (folder, limited) => {
-      const commit = await fetchRepository(source, folder, { proxies, client, signal: limited });
-      const chosen = await contextPath(folder, source.folder);
+    return this.#fill(signal, async (directory, limited) => {
+      const commit = await fetchRepository(source, directory, { proxies, client, signal: limited });
+      const chosen = await contextPath(directory, source.folder);
       if (chosen === undefined || !(await stat(chosen)).isDirectory()) {
         const message = `the repository has no directory "${source.folder}" at ${commit}`;
         throw new ShoalError('not-found', message);
       }
-      return new DirectoryContext(folder, chosen, `git:${commit}:${source.folder}`);
+      return new DirectoryContext(directory, chosen, `git:${commit}:${source.folder}`);
     });
   }
 
@@ -128,14 +128,14 @@ export class FetchedContexts implements Contexts {
       if (isFull) {
         const message = `not enough disk space for the build context in ${this.#options.folder}`;
         full.abort(new ShoalError('resource-exhausted', message));
-      } else if (!isOver) again();
+      } else if (!isOver) scheduleCheck();
     };
-    const again = () => {
+    const scheduleCheck = () => {
       timer = clock.after(FREE_SPACE_CHECK_MS, () => {
         check().catch((error: unknown) => full.abort(error));
       });
     };
-    again();
+    scheduleCheck();
     return {
       stop: () => {
         isOver = true;

@@ -135,11 +135,14 @@ function run(
 }
 
 function failure(verb: string, stderr: string, code: number | null): ShoalError {
-  const said = stderr.trim().replace(/:\/\/[^/@\s]*@/g, '://') || `git exited with code ${code}`;
-  const hint = said.includes('Host key verification failed')
+  const message = stderr.trim().replace(/:\/\/[^/@\s]*@/g, '://') || `git exited with code ${code}`;
+  const hint = message.includes('Host key verification failed')
     ? " Add the server's key to /etc/ssh/ssh_known_hosts on the build host."
     : '';
-  return new ShoalError('unavailable', `cannot fetch the repository: git ${verb}: ${said}${hint}`);
+  return new ShoalError(
+    'unavailable',
+    `cannot fetch the repository: git ${verb}: ${message}${hint}`,
+  );
 }
 
 function gitNotInstalled(): ShoalError {

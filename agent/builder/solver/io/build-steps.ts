@@ -124,10 +124,11 @@ export class BuildSteps implements Steps {
    */
   async #runLinked(step: Step, key: StepKey, work: StepWork): Promise<Files> {
     const { snapshots, cache, files } = this.#deps;
-    const alone = { ...work, base: NO_FILES, isLayer: false };
-    const ownKey = await this.key(step, alone);
+    const standaloneWork = { ...work, base: NO_FILES, isLayer: false };
+    const ownKey = await this.key(step, standaloneWork);
     const own =
-      (!step.ignoresCache && cache.find(ownKey.text)) || (await this.run(step, ownKey, alone));
+      (!step.ignoresCache && cache.find(ownKey.text)) ||
+      (await this.run(step, ownKey, standaloneWork));
     const [from = ''] = await snapshots.directories(own.snapshot);
     return this.#createSnapshot(step, key, work, ({ folders: [to = ''] }) =>
       files.clone(from, to, work.signal),
@@ -273,7 +274,8 @@ export class BuildSteps implements Steps {
           step,
           work,
           (from, path) => this.#rootOf(from, [path], work),
-          (make) => runtime.run(step, work.request, draft, make, work.onOutput, work.signal),
+          (createMounts) =>
+            runtime.run(step, work.request, draft, createMounts, work.onOutput, work.signal),
         );
         if (code !== 0) throw new CommandFailedError(step.args, code);
         return;
@@ -360,8 +362,8 @@ export class BuildSteps implements Steps {
       return;
     }
     for (const match of matches) {
-      const place = resolvePathIn([directory], match);
-      if (place === undefined || !archives.includes(match)) {
+      const resolved = resolvePathIn([directory], match);
+      if (resolved === undefined || !archives.includes(match)) {
         await files
           .copy(
             { folder: directory },
@@ -377,7 +379,7 @@ export class BuildSteps implements Steps {
         continue;
       }
       await files.makeDirectory(draft, target, options.owner, signal);
-      const tar = decompressed(createReadStream(join(directory, place)));
+      const tar = decompressed(createReadStream(join(directory, resolved)));
       await files.unpack(tar, draft, { target, owner }, signal);
     }
   }
@@ -393,9 +395,9 @@ function isIndependentOfBase({ isLinked, owner, mode }: CopyStep): boolean {
 }
 
 async function isArchive(directory: string, path: string): Promise<boolean> {
-  const place = resolvePathIn([directory], path);
-  if (place === undefined || !statSync(join(directory, place)).isFile()) return false;
-  return isTarFile(join(directory, place));
+  const resolved = resolvePathIn([directory], path);
+  if (resolved === undefined || !statSync(join(directory, resolved)).isFile()) return false;
+  return isTarFile(join(directory, resolved));
 }
 
 /** Returns the paths in `directory` that match a wildcard pattern. Symlinks are resolved inside the context. */
@@ -404,9 +406,11 @@ function namesBy(directory: string, pattern: string): readonly string[] {
   for (const part of pattern.split('/')) {
     found = found.flatMap((above) => {
       if (!hasWildcards(part)) return [join(above, part)];
-      const place = above === '' ? '' : resolvePathIn([directory], above);
-      if (place === undefined || !statSync(join(directory, place)).isDirectory()) return [];
-      const names = readdirSync(join(directory, place)).filter((name) => matchesName(name, part));
+      const resolved = above === '' ? '' : resolvePathIn([directory], above);
+      if (resolved === undefined || !statSync(join(directory, resolved)).isDirectory()) return [];
+      const names = readdirSync(join(directory, resolved)).filter((name) =>
+        matchesName(name, part),
+      );
       return names.sort().map((name) => join(above, name));
     });
   }

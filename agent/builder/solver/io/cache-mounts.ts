@@ -39,11 +39,11 @@ export class CacheMounts {
         if (!this.#users.has(own)) return this.#use(own, mount, fill);
       }
     }
-    const turn = this.#locks.get(name) ?? new Limiter(1);
-    this.#locks.set(name, turn);
+    const lock = this.#locks.get(name) ?? new Limiter(1);
+    this.#locks.set(name, lock);
     const taken = Promise.withResolvers<AcquiredMount>();
     const over = Promise.withResolvers<void>();
-    turn
+    lock
       .run(async () => {
         const used = await this.#use(name, mount, fill);
         taken.resolve({
@@ -57,7 +57,7 @@ export class CacheMounts {
       }, signal)
       .catch(taken.reject)
       .finally(() => {
-        if (!turn.busy) this.#locks.delete(name);
+        if (!lock.busy) this.#locks.delete(name);
       });
     return taken.promise;
   }

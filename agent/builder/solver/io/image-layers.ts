@@ -47,8 +47,8 @@ export class ImageLayers {
     if (layer !== undefined && (await this.#content.hasIntact(layer.digest))) {
       return { ...result, layer };
     }
-    const [folder = ''] = await this.#snapshots.directories(result.snapshot);
-    return { ...result, layer: await this.#layerOf(folder, signal) };
+    const [directory = ''] = await this.#snapshots.directories(result.snapshot);
+    return { ...result, layer: await this.#layerOf(directory, signal) };
   }
 
   /**
@@ -87,8 +87,8 @@ export class ImageLayers {
     latestMs: number,
     signal: AbortSignal,
   ): Promise<Layer> {
-    const [folder = ''] = await this.#snapshots.directories(snapshot);
-    const layer = await this.#packed(folder, signal, latestMs);
+    const [directory = ''] = await this.#snapshots.directories(snapshot);
+    const layer = await this.#packed(directory, signal, latestMs);
     await this.#cache.needBlob(layer.digest);
     return layer;
   }

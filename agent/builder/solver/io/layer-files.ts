@@ -60,7 +60,7 @@ export class LayerFiles {
   }
 
   /**
-   * Copies the selected files into a writable snapshot. The callback `meanwhile` can read the copied files while
+   * Copies the selected files into a writable snapshot. The callback `whileRunning` can read the copied files while
    * `shoal-files` unmounts the snapshot, which flushes them to disk.
    */
   async copy(
@@ -69,14 +69,14 @@ export class LayerFiles {
     draft: Draft,
     options: CopyOptions,
     signal: AbortSignal,
-    meanwhile?: () => Promise<unknown>,
+    whileRunning?: () => Promise<unknown>,
   ): Promise<void> {
     const { mounts, path } = this.#from(root);
     const { target, owner, mode } = options;
     const all = [...mounts, ...this.#into(draft)];
     const args = [...within(all), 'copy', path, this.#target, target, owner, mode];
     for await (const _ of this.#tool.start(args, signal, listOf(choice)).output)
-      await meanwhile?.();
+      await whileRunning?.();
   }
 
   /** Creates a directory and any missing parents. `owner` is `UID:GID`. */

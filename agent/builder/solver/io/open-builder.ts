@@ -76,7 +76,7 @@ export function openBuilder(options: BuilderOptions): EngineBuilder {
   const layers = new ImageLayers({ client, content, snapshots, files, cache });
   const directories = new CacheMounts(join(stateDir, 'folders'), cache);
   const runtime = new StepRuntime({ ...options, runDir, stateDir });
-  const mounts = new StepMounter(directories, files, join(stateDir, 'written'));
+  const mounter = new StepMounter(directories, files, join(stateDir, 'written'));
   const remote = new RemoteSources(join(stateDir, 'remote'), options.images, options.proxies);
   const diskBytes = () => {
     const { blocks, bsize } = statfsSync(stateDir);
@@ -90,7 +90,7 @@ export function openBuilder(options: BuilderOptions): EngineBuilder {
       files,
       layers,
       runtime,
-      mounts,
+      mounts: mounter,
       remote,
       folder: join(stateDir, 'texts'),
       random,

@@ -160,10 +160,10 @@ export class BuildSnapshots {
     const view = { snapshotter: this.snapshotter, key, parent: name, labels: {} };
     const { mounts } = await this.#client.call(SnapshotsService.view, view, { lease: LEASE });
     await this.#discard(key);
-    const folders = layerDirectories(mounts);
+    const directories = layerDirectories(mounts);
     // Do not cache an image's snapshot, because it can be removed and recreated in different directories.
-    if (!isChain(name)) this.#cacheDirectories(name, folders);
-    return folders;
+    if (!isChain(name)) this.#cacheDirectories(name, directories);
+    return directories;
   }
 
   /**
@@ -200,8 +200,8 @@ export class BuildSnapshots {
     }
   }
 
-  #cacheDirectories(name: string, folders: readonly string[]): void {
-    this.#cachedDirectories.set(name, folders);
+  #cacheDirectories(name: string, directories: readonly string[]): void {
+    this.#cachedDirectories.set(name, directories);
     const [oldest] = this.#cachedDirectories.keys();
     if (this.#cachedDirectories.size > MAX_CACHED && oldest !== undefined)
       this.#cachedDirectories.delete(oldest);
@@ -247,15 +247,15 @@ export function toolMount({ type, source, options }: Mount, target: string): rea
   const short = options.map((option) => {
     const [, name, list] = /^(upperdir|workdir|lowerdir)=(.*)$/.exec(option) ?? [];
     if (name === undefined || list === undefined) return option;
-    const near = list.split(':').map((path) => relative(base, path));
-    return `${name}=${near.join(':')}`;
+    const relativePaths = list.split(':').map((path) => relative(base, path));
+    return `${name}=${relativePaths.join(':')}`;
   });
   return [base, type, source, short.join(','), target];
 }
 
 /** Returns a mount for reading a snapshot's directories, or an empty tmpfs if there are none. */
-export function viewOf(folders: readonly string[]): Mount {
-  const [only = '', ...others] = folders;
+export function viewOf(directories: readonly string[]): Mount {
+  const [only = '', ...others] = directories;
   if (only === '')
     return { type: 'tmpfs', source: 'tmpfs', target: '', options: ['size=4k', 'mode=755'] };
   if (others.length === 0)
@@ -264,6 +264,6 @@ export function viewOf(folders: readonly string[]): Mount {
     type: 'overlay',
     source: 'overlay',
     target: '',
-    options: [`lowerdir=${folders.join(':')}`],
+    options: [`lowerdir=${directories.join(':')}`],
   };
 }

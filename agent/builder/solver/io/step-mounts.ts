@@ -37,14 +37,14 @@ export class StepMounter {
     step: RunStep,
     work: StepWork,
     rootOf: RootOf,
-    run: (make: (directory: string) => Promise<StepMounts>) => Promise<T>,
+    run: (createMounts: (directory: string) => Promise<StepMounts>) => Promise<T>,
   ): Promise<T> {
     await using cleanup = new AsyncDisposableStack();
     return await run(async (directory) => {
-      const created: CollectedMounts = { outside: [], inside: [], env: [] };
+      const collected: CollectedMounts = { outside: [], inside: [], env: [] };
       for (const [index, mount] of step.mounts.entries()) {
         await this.#prepare(mount, join(directory, `mount-${index}`), {
-          made: created,
+          made: collected,
           work,
           rootOf,
           cleanup,
@@ -53,16 +53,16 @@ export class StepMounter {
       for (const [index, { path, content }] of step.scripts.entries()) {
         const file = join(directory, `script-${index}`);
         writeFileSync(file, content, { mode: 0o755 });
-        created.inside.push(bind(file, path, true));
+        collected.inside.push(bind(file, path, true));
       }
-      created.inside.sort((a, b) => depth(a.destination) - depth(b.destination));
-      return created;
+      collected.inside.sort((a, b) => depth(a.destination) - depth(b.destination));
+      return collected;
     });
   }
 
   async #prepare(
     mount: RunMount,
-    place: string,
+    hostPath: string,
     to: Readonly<{
       made: CollectedMounts;
       work: StepWork;
@@ -73,7 +73,7 @@ export class StepMounter {
     const { made, work, rootOf, cleanup } = to;
     switch (mount.kind) {
       case 'bind':
-        return this.#bind(mount, place, await rootOf(mount.from, mount.source), made, cleanup);
+        return this.#bind(mount, hostPath, await rootOf(mount.from, mount.source), made, cleanup);
       case 'cache': {
         const fill = async (directory: string) => {
           if (mount.from === undefined) return;
@@ -95,7 +95,7 @@ export class StepMounter {
         return;
       }
       case 'secret':
-        return secret(mount, place, work, made);
+        return secret(mount, hostPath, work, made);
       case 'ssh':
         return ssh(mount, work, made);
       default:
@@ -105,17 +105,17 @@ export class StepMounter {
 
   async #bind(
     { source, target, isWritable }: OfKind<'bind'>,
-    place: string,
+    hostPath: string,
     root: Root,
-    created: CollectedMounts,
+    collected: CollectedMounts,
     cleanup: AsyncDisposableStack,
   ): Promise<void> {
     const layers = 'folder' in root ? [root.folder] : root.layers;
     const isWhole = source.split('/').every((part) => part === '' || part === '.');
     const inside = isWhole ? '' : resolvePathIn(layers, source);
     if (inside === undefined) throw new ShoalError('invalid-argument', `"${source}": not found`);
-    mkdirSync(place);
-    if (!isWritable) created.outside.push(...toolMount(viewOf(layers), place));
+    mkdirSync(hostPath);
+    if (!isWritable) collected.outside.push(...toolMount(viewOf(layers), hostPath));
     else {
       const own = mkdtempSync(join(this.#directory, 'written-'));
       cleanup.defer(async () => rmSync(own, { recursive: true, force: true }));
@@ -126,17 +126,17 @@ export class StepMounter {
         `upperdir=${join(own, 'upper')}`,
         `workdir=${join(own, 'work')}`,
       ];
-      created.outside.push('/', 'overlay', 'overlay', options.join(','), place);
+      collected.outside.push('/', 'overlay', 'overlay', options.join(','), hostPath);
     }
-    created.inside.push(bind(join(place, inside), target, !isWritable));
+    collected.inside.push(bind(join(hostPath, inside), target, !isWritable));
   }
 }
 
 async function secret(
   { id, target, env, isRequired, mode, uid, gid }: OfKind<'secret'>,
-  place: string,
+  hostPath: string,
   { request, signal }: StepWork,
-  created: CollectedMounts,
+  collected: CollectedMounts,
 ): Promise<void> {
   const value = await orMissing(request.client.secret(id, signal));
   if (value === undefined) {
@@ -147,18 +147,18 @@ async function secret(
       );
     return;
   }
-  if (env !== undefined) created.env.push(`${env}=${Buffer.from(value)}`);
+  if (env !== undefined) collected.env.push(`${env}=${Buffer.from(value)}`);
   if (target === undefined) return;
-  writeFileSync(place, value, { mode: 0o600 });
-  chownSync(place, uid, gid);
-  chmodSync(place, mode);
-  created.inside.push(bind(place, target, true));
+  writeFileSync(hostPath, value, { mode: 0o600 });
+  chownSync(hostPath, uid, gid);
+  chmodSync(hostPath, mode);
+  collected.inside.push(bind(hostPath, target, true));
 }
 
 async function ssh(
   { id, target, isRequired, mode, uid, gid }: OfKind<'ssh'>,
   { request, signal }: StepWork,
-  created: CollectedMounts,
+  collected: CollectedMounts,
 ): Promise<void> {
   const path = await orMissing(request.client.sshSocket(id, signal));
   if (path === undefined) {
@@ -171,8 +171,8 @@ async function ssh(
   }
   chownSync(path, uid, gid);
   chmodSync(path, mode);
-  created.inside.push(bind(path, target, false));
-  created.env.push(`SSH_AUTH_SOCK=${target}`);
+  collected.inside.push(bind(path, target, false));
+  collected.env.push(`SSH_AUTH_SOCK=${target}`);
 }
 
 function bind(source: string, destination: string, isReadOnly: boolean): OciMount {

@@ -378,9 +378,9 @@ function missingMountPoints({ folders }: Draft, mounts: readonly OciMount[]): re
  * Removes the mount points that the runtime created so that they do not end up in the layer. Keeps those that the
  * command wrote to.
  */
-function removeStubs({ folders: [own = ''] }: Draft, places: readonly string[]): void {
-  for (const place of places) {
-    const inside = resolvePathIn([own], place);
+function removeStubs({ folders: [own = ''] }: Draft, paths: readonly string[]): void {
+  for (const stub of paths) {
+    const inside = resolvePathIn([own], stub);
     if (inside === undefined) continue;
     const path = join(own, inside);
     const found = lstatSync(path);

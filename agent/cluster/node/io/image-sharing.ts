@@ -195,25 +195,25 @@ export class ImageSharing {
     const { objects } = await this.#control.by(SOCKET_CALLER).list('node', {}, signal, reads);
     return objects.flatMap(({ id, description, status }) => {
       const port = description?.imagePort ?? 0;
-      const isAsked =
+      const isCandidate =
         id !== this.#deps.nodeId &&
         port !== 0 &&
         status !== undefined &&
         status.address !== '' &&
         status.state !== NodeState.DOWN;
-      return isAsked ? [joinHostPort(status.address, port)] : [];
+      return isCandidate ? [joinHostPort(status.address, port)] : [];
     });
   }
 
   /** Queries a node with a timeout. Returns `nothing` if the node is unreachable or slow. */
   async #queryWithTimeout<T>(
     signal: AbortSignal,
-    ask: (signal: AbortSignal) => Promise<T>,
+    query: (signal: AbortSignal) => Promise<T>,
     nothing: T,
     withinMs = RESPONSE_TIMEOUT_MS,
   ): Promise<T> {
     try {
-      return await ask(AbortSignal.any([signal, AbortSignal.timeout(withinMs)]));
+      return await query(AbortSignal.any([signal, AbortSignal.timeout(withinMs)]));
     } catch (error) {
       signal.throwIfAborted();
       const isLate = error instanceof DOMException && error.name === 'TimeoutError';

@@ -53,7 +53,7 @@ export function managerLink(identity: IdentitySource): ManagerLink {
     return channel;
   };
   /** Makes a call on its own connection, because a session's connection is closed when the manager responds slowly. */
-  const ask = async <Req, Res>(
+  const invoke = async <Req, Res>(
     target: string,
     method: Parameters<typeof unary<Req, Res>>[1],
     request: Req,
@@ -111,9 +111,9 @@ export function managerLink(identity: IdentitySource): ManagerLink {
         channel.close();
       }
     },
-    attachNetwork: (target, request) => ask(target, DispatcherService.attachNetwork, request),
+    attachNetwork: (target, request) => invoke(target, DispatcherService.attachNetwork, request),
     async detachNetwork(target, request) {
-      await ask(target, DispatcherService.detachNetwork, request);
+      await invoke(target, DispatcherService.detachNetwork, request);
     },
     close() {
       stopFollowing();

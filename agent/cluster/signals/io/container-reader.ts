@@ -28,7 +28,7 @@ export class ContainerReader implements ResourceReader {
     this.#cgroupOf = cgroupOf;
   }
 
-  knows(containerId: string): boolean {
+  hasContainer(containerId: string): boolean {
     return this.#opened.has(containerId);
   }
 

@@ -106,13 +106,13 @@ export function gcpEncoder(origin: Origin, options: Options, idPrefix: string): 
 export function batches<T>(
   items: readonly T[],
   sizeOf: (item: T) => number,
-  mayJoin: (batch: readonly T[], item: T) => boolean = () => true,
+  canAppend: (batch: readonly T[], item: T) => boolean = () => true,
 ): T[][] {
   const all: T[][] = [];
   let bytes = 0;
   for (const item of items) {
     const [last, size] = [all.at(-1), sizeOf(item)];
-    const fits = last !== undefined && bytes + size <= BATCH_BYTES && mayJoin(last, item);
+    const fits = last !== undefined && bytes + size <= BATCH_BYTES && canAppend(last, item);
     if (fits) last.push(item);
     else all.push([item]);
     bytes = fits ? bytes + size : size;

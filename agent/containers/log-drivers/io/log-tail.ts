@@ -27,9 +27,9 @@ export class LogTail {
   /** Lines before this time are skipped, because they were already read from a file that no longer exists. */
   #seenUntil = '';
 
-  constructor(directory: string, place: LogPosition = BEGINNING) {
+  constructor(directory: string, position: LogPosition = BEGINNING) {
     this.#directory = directory;
-    this.#position = place;
+    this.#position = position;
   }
 
   get position(): LogPosition {

@@ -12,17 +12,17 @@ const POSITION = objectWith({ inode: isNumber, offset: isNumber, at: isString })
 /** Returns undefined if nothing was sent yet or the file is damaged. The log is then sent from its beginning. */
 export function readPosition(directory: string): LogPosition | undefined {
   try {
-    const place: unknown = JSON.parse(readFileSync(join(directory, NAME), 'utf8'));
-    return POSITION(place) ? (place as LogPosition) : undefined;
+    const position: unknown = JSON.parse(readFileSync(join(directory, NAME), 'utf8'));
+    return POSITION(position) ? (position as LogPosition) : undefined;
   } catch {
     return undefined;
   }
 }
 
 /** Saves the forwarding position. Does nothing if the container has been removed. */
-export function writePosition(directory: string, place: LogPosition): void {
+export function writePosition(directory: string, position: LogPosition): void {
   try {
-    replaceFileSync(join(directory, NAME), JSON.stringify(place));
+    replaceFileSync(join(directory, NAME), JSON.stringify(position));
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
   }

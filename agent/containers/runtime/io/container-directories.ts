@@ -60,14 +60,14 @@ export class ContainerDirectories {
   }
 
   paths(config: ContainerConfig): ContainerPaths {
-    const folder = join(this.#stateDir, config.id);
+    const directory = join(this.#stateDir, config.id);
     const secrets = join(this.#runDir, config.id);
     return {
-      hostname: join(folder, 'hostname'),
-      hosts: join(folder, 'hosts'),
-      resolvConf: join(folder, 'resolv.conf'),
+      hostname: join(directory, 'hostname'),
+      hosts: join(directory, 'hosts'),
+      resolvConf: join(directory, 'resolv.conf'),
       files: config.files.map(({ kind }, index) =>
-        join(kind === 'secret' ? secrets : folder, `${kind}-${index}`),
+        join(kind === 'secret' ? secrets : directory, `${kind}-${index}`),
       ),
     };
   }
@@ -131,11 +131,12 @@ export class ContainerDirectories {
   }
 
   async remove(id: string): Promise<void> {
-    for (const folder of [join(this.#stateDir, id), join(this.#runDir, id)]) {
+    for (const directory of [join(this.#stateDir, id), join(this.#runDir, id)]) {
       // Removing a few small files synchronously is faster than using the thread pool, but a large log would block the
       // event loop.
-      if (logBytes(folder) < SMALL_LOG_BYTES) rmSync(folder, { recursive: true, force: true });
-      else await rm(folder, { recursive: true, force: true });
+      if (logBytes(directory) < SMALL_LOG_BYTES)
+        rmSync(directory, { recursive: true, force: true });
+      else await rm(directory, { recursive: true, force: true });
     }
   }
 
@@ -145,7 +146,7 @@ export class ContainerDirectories {
    * records or been replaced.
    */
   async removeOthers(known: ReadonlySet<string>): Promise<readonly string[]> {
-    const names = [this.#stateDir, this.#runDir].flatMap((folder) => readdirSync(folder));
+    const names = [this.#stateDir, this.#runDir].flatMap((directory) => readdirSync(directory));
     const others = [...new Set(names)].filter((id) => !known.has(id));
     if (others.length === 0) return [];
     const cgroups = processIds().map((pid) => textOf(`/proc/${pid}/cgroup`));
@@ -188,8 +189,8 @@ function hostnameText({ hostname, id }: ContainerConfig): string {
   return `${hostname || id.slice(0, 12)}\n`;
 }
 
-function logBytes(folder: string): number {
-  const logs = join(folder, 'logs');
+function logBytes(directory: string): number {
+  const logs = join(directory, 'logs');
   return namesIn(logs)
     .map((name) => statSync(join(logs, name), { throwIfNoEntry: false })?.size ?? 0)
     .reduce((sum, size) => sum + size, 0);

@@ -38,9 +38,9 @@ export function dockerDataRootHint(source: string): string {
  * `image/DRIVER/layerdb/mounts/ID/mount-id` under `DockerRootDir`. The link is relative because cAdvisor sees the
  * host's files under `/rootfs`.
  */
-export function linkLayerRecords(own: string, containerFolders: string): void {
+export function linkLayerRecords(own: string, containerDirectories: string): void {
   const records = `${own}/image/overlayfs/layerdb`;
   if (lstatSync(`${records}/mounts`, { throwIfNoEntry: false })) return;
   mkdirSync(records, { recursive: true, mode: 0o700 });
-  symlinkSync(posix.relative(records, containerFolders), `${records}/mounts`);
+  symlinkSync(posix.relative(records, containerDirectories), `${records}/mounts`);
 }

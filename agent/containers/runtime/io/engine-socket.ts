@@ -10,9 +10,9 @@ const DOCKER_SOCKETS = ['/var/run/docker.sock', '/run/docker.sock'];
  */
 export function engineSocketSource(
   source: string,
-  places: Readonly<{ own: string; kept: string; docker?: readonly string[] }>,
+  paths: Readonly<{ own: string; kept: string; docker?: readonly string[] }>,
 ): string {
-  const { own, kept, docker = DOCKER_SOCKETS } = places;
+  const { own, kept, docker = DOCKER_SOCKETS } = paths;
   const isOurs =
     source === own || (docker.includes(source) && (!existsSync(source) || isSame(source, own)));
   if (!isOurs) return source;

@@ -34,14 +34,14 @@ export class ImageMounts {
     return Promise.all(
       mounts.map(async (mount, index) => {
         if (mount.type !== 'image') return mount;
-        const place = join(this.#directory, id, String(index));
-        if (!isMounted(place)) {
-          mkdirSync(place, { recursive: true, mode: 0o700 });
+        const mountPoint = join(this.#directory, id, String(index));
+        if (!isMounted(mountPoint)) {
+          mkdirSync(mountPoint, { recursive: true, mode: 0o700 });
           for (const layers of await this.#view(keyOf(id, index), mount.chainId)) {
-            await mountLayers(layers, place);
+            await mountLayers(layers, mountPoint);
           }
         }
-        return { ...mount, source: place };
+        return { ...mount, source: mountPoint };
       }),
     );
   }
@@ -50,9 +50,9 @@ export class ImageMounts {
     const directory = join(this.#directory, id);
     if (!existsSync(directory)) return;
     for (const index of readdirSync(directory)) {
-      const place = join(directory, index);
-      if (isMounted(place)) await run('umount', ['--lazy', place]);
-      rmdirSync(place);
+      const mountPoint = join(directory, index);
+      if (isMounted(mountPoint)) await run('umount', ['--lazy', mountPoint]);
+      rmdirSync(mountPoint);
       const view = { snapshotter: this.#snapshotter, key: keyOf(id, Number(index)) };
       await this.#client.call(SnapshotsService.remove, view).catch((error: unknown) => {
         if (!isShoalError(error, 'not-found')) throw error;

@@ -24,7 +24,7 @@ export async function* readLogFiles(
     const from = query.tail >= 0 ? await tailStart(files, query.tail) : { file: 0, position: 0 };
     await closeAll(files.splice(0, from.file));
     let { position } = from;
-    const cutter = new LineSplitter();
+    const splitter = new LineSplitter();
     const poll = new Backoff(POLL);
     for (;;) {
       signal.throwIfAborted();
@@ -35,14 +35,14 @@ export async function* readLogFiles(
       if (block !== undefined && block.length > 0) {
         poll.reset();
         position += block.length;
-        const { lines, isOver } = wantedLines(cutter.push(block), query);
+        const { lines, isOver } = wantedLines(splitter.push(block), query);
         yield lines;
         if (isOver) return;
         continue;
       }
       if (files.length > 1) {
         await closeAll(files.splice(0, 1));
-        cutter.reset();
+        splitter.reset();
         position = 0;
         continue;
       }

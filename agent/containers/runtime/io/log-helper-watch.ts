@@ -26,10 +26,10 @@ export type LogHelperWatch = Readonly<{
   close(): void;
 }>;
 
-/** Connects to the log helper of the container whose directory is `folder`. */
-export function connectToLogHelper(folder: string): Socket {
+/** Connects to the log helper of the container whose directory is `dir`. */
+export function connectToLogHelper(dir: string): Socket {
   // The path of a socket is limited to 107 bytes. connect() resolves it before it returns.
-  const directory = openSync(folder, constants.O_RDONLY | constants.O_DIRECTORY);
+  const directory = openSync(dir, constants.O_RDONLY | constants.O_DIRECTORY);
   try {
     return connect(`/proc/self/fd/${directory}/attach`);
   } finally {
@@ -38,11 +38,11 @@ export function connectToLogHelper(folder: string): Socket {
 }
 
 /** Opens an idle connection to a log helper. The kernel closes it when the helper exits, so nothing is polled. */
-export function watchLogHelper(folder: string): LogHelperWatch {
+export function watchLogHelper(directory: string): LogHelperWatch {
   const process = Promise.withResolvers<LogHelperProcess | 'absent' | 'outdated'>();
   const end = Promise.withResolvers<'finished' | 'died'>();
   const frames = new FrameReader();
-  const socket = connectToLogHelper(folder);
+  const socket = connectToLogHelper(directory);
   socket.write(Buffer.of(WATCHES));
   socket.on('data', (bytes) => {
     for (const { stream, data } of frames.push(bytes)) {

@@ -125,7 +125,7 @@ export async function stopShim(
       () => undefined,
     );
   }
-  for (let turn = 0; turn < 50 && isAlive(pid); turn += 1) await delay(20);
+  for (let attempt = 0; attempt < 50 && isAlive(pid); attempt += 1) await delay(20);
   if (!isAlive(pid) || !stillIdle()) return;
   const running = descendants([pid]).find(
     (each) => !isInOwnPidNamespace(each) && isStarted(each, owner),
@@ -151,7 +151,7 @@ async function killViaShim(shim: ShimClient, id: string): Promise<void> {
     // If the creation failed or the process has exited, the kill fails but the task must still be deleted.
     if (isShoalError(error, 'unavailable')) return;
   }
-  for (let turn = 0; turn < 50; turn += 1) {
+  for (let attempt = 0; attempt < 50; attempt += 1) {
     const error = await shim.delete(id).then(
       () => undefined,
       (thrown: unknown) => thrown,
@@ -166,7 +166,8 @@ async function killViaShim(shim: ShimClient, id: string): Promise<void> {
 async function killTree(pids: readonly number[]): Promise<void> {
   const tree = [...pids, ...descendants(pids)];
   for (const pid of tree) killProcess(pid);
-  for (let turn = 0; turn < 50 && tree.some((pid) => isAlive(pid)); turn += 1) await delay(20);
+  for (let attempt = 0; attempt < 50 && tree.some((pid) => isAlive(pid)); attempt += 1)
+    await delay(20);
 }
 
 /**

@@ -23,9 +23,9 @@ export class SharedMemory {
     if (ipc === 'host') return HOST_SHM;
     const owner = ipc === 'shareable' ? id : /^container:(.+)$/.exec(ipc ?? '')?.[1];
     if (owner === undefined) return undefined;
-    const place = join(this.#directory, owner);
+    const mountPoint = join(this.#directory, owner);
     // If the other container has no tmpfs, it uses the host's IPC namespace.
-    return owner === id || existsSync(place) ? place : HOST_SHM;
+    return owner === id || existsSync(mountPoint) ? mountPoint : HOST_SHM;
   }
 
   /** Mounts a new tmpfs and discards the contents of the previous run. Call this before each start. */
@@ -34,19 +34,19 @@ export class SharedMemory {
     defaultBytes = DEFAULT_BYTES,
   ): Promise<void> {
     await this.remove(id);
-    const place = join(this.#directory, id);
-    mkdirSync(place, { recursive: true, mode: 0o700 });
+    const mountPoint = join(this.#directory, id);
+    mkdirSync(mountPoint, { recursive: true, mode: 0o700 });
     const options = `noexec,nosuid,nodev,mode=1777,size=${shmBytes ?? defaultBytes}`;
-    await run('mount', ['-t', 'tmpfs', 'shm', place, '-o', options]);
+    await run('mount', ['-t', 'tmpfs', 'shm', mountPoint, '-o', options]);
   }
 
   /** Unmounts a container's tmpfs from the host. Containers that share it keep their mounts. */
   async remove(id: string): Promise<void> {
-    const place = join(this.#directory, id);
-    if (!existsSync(place)) return;
-    if (isMounted(place)) {
-      await run('umount', ['--lazy', place]);
+    const mountPoint = join(this.#directory, id);
+    if (!existsSync(mountPoint)) return;
+    if (isMounted(mountPoint)) {
+      await run('umount', ['--lazy', mountPoint]);
     }
-    rmdirSync(place);
+    rmdirSync(mountPoint);
   }
 }

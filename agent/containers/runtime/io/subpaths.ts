@@ -42,9 +42,9 @@ export class Subpaths {
     mounts: readonly ContainerMount[];
     release: () => Promise<void>;
   }> {
-    const places: string[] = [];
+    const mountPoints: string[] = [];
     const release = async () => {
-      for (const place of places.splice(0)) unmount(place);
+      for (const mountPoint of mountPoints.splice(0)) unmount(mountPoint);
     };
     const held: ContainerMount[] = [];
     try {
@@ -54,11 +54,11 @@ export class Subpaths {
           held.push(mount);
           continue;
         }
-        const place = join(this.#directory, `${id}-${index}`);
+        const mountPoint = join(this.#directory, `${id}-${index}`);
         // The mount is left over from an earlier start whose cleanup failed.
-        if (existsSync(place)) unmount(place);
-        await bindMount(whole, place, places);
-        held.push({ ...mount, source: place } as ContainerMount);
+        if (existsSync(mountPoint)) unmount(mountPoint);
+        await bindMount(whole, mountPoint, mountPoints);
+        held.push({ ...mount, source: mountPoint } as ContainerMount);
       }
       return { mounts: held, release };
     } catch (error) {
@@ -81,7 +81,7 @@ function subpathOf(mount: ContainerMount): Part | undefined {
   return undefined;
 }
 
-async function bindMount({ root, subpath, name }: Part, place: string, places: string[]) {
+async function bindMount({ root, subpath, name }: Part, mountPoint: string, mountPoints: string[]) {
   let file: number;
   try {
     file = openBeneath(root, subpath, { isRoot: false });
@@ -93,19 +93,19 @@ async function bindMount({ root, subpath, name }: Part, place: string, places: s
     });
   }
   try {
-    if (fstatSync(file).isDirectory()) mkdirSync(place);
-    else writeFileSync(place, '', { flag: 'wx' });
-    places.push(place);
+    if (fstatSync(file).isDirectory()) mkdirSync(mountPoint);
+    else writeFileSync(mountPoint, '', { flag: 'wx' });
+    mountPoints.push(mountPoint);
     const opened = `/proc/${process.pid}/fd/${file}`;
-    await run('mount', ['--no-canonicalize', '--rbind', opened, place]);
-    await run('mount', ['--make-rprivate', place]);
+    await run('mount', ['--no-canonicalize', '--rbind', opened, mountPoint]);
+    await run('mount', ['--make-rprivate', mountPoint]);
   } finally {
     closeSync(file);
   }
 }
 
-function unmount(place: string): void {
-  if (isMounted(place)) execFileSync('umount', ['--lazy', place]);
-  if (lstatSync(place).isDirectory()) rmdirSync(place);
-  else unlinkSync(place);
+function unmount(mountPoint: string): void {
+  if (isMounted(mountPoint)) execFileSync('umount', ['--lazy', mountPoint]);
+  if (lstatSync(mountPoint).isDirectory()) rmdirSync(mountPoint);
+  else unlinkSync(mountPoint);
 }

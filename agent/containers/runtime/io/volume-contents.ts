@@ -87,9 +87,9 @@ export class VolumeContents {
     const base = dirname(dirname(layers[0] ?? ''));
     const below = layers.map((layer) => relative(base, layer)).join(':');
     const copying = join(dirname(source), COPYING);
-    const places = [base, below, this.#view, directory, source, copying, this.#tool];
+    const paths = [base, below, this.#view, directory, source, copying, this.#tool];
     try {
-      await run('unshare', ['--mount', 'sh', '-c', COPY, 'sh', ...places]);
+      await run('unshare', ['--mount', 'sh', '-c', COPY, 'sh', ...paths]);
       await Promise.all([source, dirname(source)].map(syncDirectory));
     } catch (error) {
       throw new ShoalError(

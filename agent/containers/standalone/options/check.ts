@@ -261,8 +261,8 @@ export function portRange(text: string): { first: number; last: number } | undef
   return low === undefined || first > last || last > 65_535 ? undefined : { first, last };
 }
 
-function rejectIf(isWrong: boolean, message: string): void {
-  if (isWrong) throw invalidArgument(message);
+function rejectIf(isInvalid: boolean, message: string): void {
+  if (isInvalid) throw invalidArgument(message);
 }
 
 function invalidArgument(message: string): ShoalError {

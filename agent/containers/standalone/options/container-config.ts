@@ -74,10 +74,10 @@ const SHM_BYTES = 64 * 1024 * 1024;
 export function planContainer(request: CreateRequest, context: CreateContext): PlannedContainer {
   const declared = [...request.config.volumes, ...context.image.config.volumes];
   const mounts = plannedMounts(request.hostConfig, declared, context.find, context.mountedImages);
-  const { config: made, warnings } = containerConfigOf(request, context);
+  const { config: baseConfig, warnings } = containerConfigOf(request, context);
   return {
     volumes: mounts.flatMap(({ volume }) => volume ?? []),
-    configWith: (volumes) => ({ ...made, mounts: mountsOf(mounts, volumes) }),
+    configWith: (volumes) => ({ ...baseConfig, mounts: mountsOf(mounts, volumes) }),
     warnings,
   };
 }

@@ -18,21 +18,21 @@ export function limitsOf(
   isUpdate = false,
 ): { resources: ContainerResources; warnings: string[] } {
   const warnings: string[] = [];
-  const able = (ability: keyof CgroupSupport, isAsked: boolean, warning: string) => {
-    if (!isAsked || host.abilities[ability]) return isAsked;
+  const isSupported = (ability: keyof CgroupSupport, isRequested: boolean, warning: string) => {
+    if (!isRequested || host.abilities[ability]) return isRequested;
     warnings.push(warning);
     return false;
   };
-  const memory = memoryOf(requested, isUpdate, able);
-  const cpu = cpuOf(requested, host, able);
-  const block = blockOf(requested, able);
+  const memory = memoryOf(requested, isUpdate, isSupported);
+  const cpu = cpuOf(requested, host, isSupported);
+  const block = blockOf(requested, isSupported);
   if (requested.oomKillDisable && memory.oomKillDisable && requested.memory === 0) {
     warnings.push(
       'OOM killer is disabled for the container, but no memory limit is set, this can result in the system running out of resources.',
     );
   }
   const pids = requested.pidsLimit ?? 0;
-  const hasPids = able(
+  const hasPids = isSupported(
     'PidsLimit',
     pids > 0,
     'Your kernel does not support PIDs limit capabilities or the cgroup is not mounted. PIDs limit discarded.',
@@ -48,21 +48,21 @@ export function limitsOf(
   };
 }
 
-type Supported = (ability: keyof CgroupSupport, isAsked: boolean, warning: string) => boolean;
+type Supported = (ability: keyof CgroupSupport, isRequested: boolean, warning: string) => boolean;
 
-function memoryOf(requested: LimitsRequest, isUpdate: boolean, able: Supported) {
+function memoryOf(requested: LimitsRequest, isUpdate: boolean, isSupported: Supported) {
   const { memory, memoryReservation, memorySwap, memorySwappiness = -1 } = requested;
   rejectIf(memory !== 0 && memory < MIN_MEMORY, 'Minimum memory limit allowed is 6MB');
   rejectIf(
     requested.kernelMemory !== 0 || requested.kernelMemoryTcp !== 0,
     'kernel memory limits are not supported (deprecated since Linux 5.4): use --memory, which includes kernel memory',
   );
-  const hasMemory = able(
+  const hasMemory = isSupported(
     'MemoryLimit',
     memory > 0,
     'Your kernel does not support memory limit capabilities or the cgroup is not mounted. Limitation discarded.',
   );
-  const hasSwap = able(
+  const hasSwap = isSupported(
     'SwapLimit',
     hasMemory && memorySwap !== -1,
     'Your kernel does not support swap limit capabilities or the cgroup is not mounted. Memory limited without swap.',
@@ -79,7 +79,7 @@ function memoryOf(requested: LimitsRequest, isUpdate: boolean, able: Supported) 
     memorySwappiness < -1 || memorySwappiness > 100,
     `Invalid value: ${memorySwappiness}, valid memory swappiness range is 0-100`,
   );
-  const hasSwappiness = able(
+  const hasSwappiness = isSupported(
     'MemorySwappiness',
     memorySwappiness >= 0,
     'Your kernel does not support memory swappiness capabilities or the cgroup is not mounted. Memory swappiness discarded.',
@@ -92,12 +92,12 @@ function memoryOf(requested: LimitsRequest, isUpdate: boolean, able: Supported) 
     memory > 0 && memory < memoryReservation,
     'Minimum memory limit can not be less than memory reservation limit, see usage',
   );
-  const hasReservation = able(
+  const hasReservation = isSupported(
     'MemoryReservation',
     memoryReservation > 0,
     'Your kernel does not support memory soft limit capabilities or the cgroup is not mounted. Limitation discarded.',
   );
-  const waits = able(
+  const disablesOomKill = isSupported(
     'OomKillDisable',
     requested.oomKillDisable ?? false,
     'Your kernel does not support OomKillDisable. OomKillDisable discarded.',
@@ -109,11 +109,11 @@ function memoryOf(requested: LimitsRequest, isUpdate: boolean, able: Supported) 
       ? { memorySwapBytes: memorySwap }
       : {}),
     ...(hasSwappiness ? { memorySwappiness } : {}),
-    ...(waits ? { oomKillDisable: true } : {}),
+    ...(disablesOomKill ? { oomKillDisable: true } : {}),
   };
 }
 
-function cpuOf(requested: LimitsRequest, host: LimitFacts, able: Supported) {
+function cpuOf(requested: LimitsRequest, host: LimitFacts, isSupported: Supported) {
   const { nanoCpus, cpuPeriod, cpuQuota, cpuShares } = requested;
   const { cpuRealtimePeriod, cpuRealtimeRuntime, cpusetCpus, cpusetMems } = requested;
   const conflict = (name: string) =>
@@ -146,17 +146,17 @@ function cpuOf(requested: LimitsRequest, host: LimitFacts, able: Supported) {
     requested.cpuCount !== 0 || requested.cpuPercent !== 0,
     onWindows('CpuCount and CpuPercent'),
   );
-  const hasCfs = able(
+  const hasCfs = isSupported(
     'CpuCfsQuota',
     cpuPeriod !== 0 || cpuQuota !== 0,
     'Your kernel does not support CPU CFS scheduler. CPU period/quota discarded.',
   );
-  const hasShares = able(
+  const hasShares = isSupported(
     'CPUShares',
     cpuShares > 0,
     'Your kernel does not support CPU shares or the cgroup is not mounted. Shares discarded.',
   );
-  const hasSets = able(
+  const hasSets = isSupported(
     'CPUSet',
     cpusetCpus !== '' || cpusetMems !== '',
     'Your kernel does not support cpuset or the cgroup is not mounted. Cpuset discarded.',
@@ -175,7 +175,7 @@ function cpuOf(requested: LimitsRequest, host: LimitFacts, able: Supported) {
   };
 }
 
-function blockOf(requested: LimitsRequest, able: Supported): BlockLimits {
+function blockOf(requested: LimitsRequest, isSupported: Supported): BlockLimits {
   const { blkioWeight } = requested;
   rejectIf(
     blkioWeight !== 0 && (blkioWeight < 10 || blkioWeight > 1000),
@@ -185,12 +185,12 @@ function blockOf(requested: LimitsRequest, able: Supported): BlockLimits {
     requested.ioMaximumBandwidth !== 0 || requested.ioMaximumIOps !== 0,
     'Invalid QoS settings: linux does not support Maximum IO Bandwidth or Maximum IO IOps',
   );
-  const hasWeight = able(
+  const hasWeight = isSupported(
     'BlkioWeight',
     blkioWeight > 0,
     'Your kernel does not support Block I/O weight or the cgroup is not mounted. Weight discarded.',
   );
-  const hasWeights = able(
+  const hasWeights = isSupported(
     'BlkioWeightDevice',
     requested.blkioWeightDevice.length > 0,
     'Your kernel does not support Block I/O weight_device or the cgroup is not mounted. Weight-device discarded.',
@@ -200,7 +200,7 @@ function blockOf(requested: LimitsRequest, able: Supported): BlockLimits {
     given: readonly Readonly<{ path: string; rate: number }>[],
     what: string,
   ) =>
-    able(
+    isSupported(
       'BlkioThrottle',
       given.length > 0,
       `Your kernel does not support ${what} limit or the cgroup is not mounted. Block I/O ${what} limit discarded.`,
@@ -227,9 +227,9 @@ function checkSet(field: string, what: string, requested: string, available: str
   if (requested === '') return;
   const wanted = numbersIn(requested);
   rejectIf(wanted === undefined, `Invalid value ${requested} for cpuset ${field}`);
-  const there = new Set(numbersIn(available));
+  const availableSet = new Set(numbersIn(available));
   rejectIf(
-    (wanted ?? []).some((number) => !there.has(number)),
+    (wanted ?? []).some((number) => !availableSet.has(number)),
     `Requested ${what} are not available - requested ${requested}, available: ${available}`,
   );
 }
@@ -252,6 +252,6 @@ function onWindows(fields: string): string {
   return `invalid option: ${fields} are only supported for Windows containers`;
 }
 
-function rejectIf(isWrong: boolean, message: string): void {
-  if (isWrong) throw new ShoalError('invalid-argument', message);
+function rejectIf(isInvalid: boolean, message: string): void {
+  if (isInvalid) throw new ShoalError('invalid-argument', message);
 }

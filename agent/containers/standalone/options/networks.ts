@@ -85,8 +85,8 @@ export function checkNetworking({ hostConfig, networking }: NetworkOptions): voi
     if (ipv4 !== '' && parseIp(ipv4) === undefined) {
       throw invalidArgument(`invalid endpoint settings:\ninvalid IPv4 address: ${ipv4}`);
     }
-    const isUsual = CANONICAL_NAMES.includes(name) || ['host', 'none'].includes(name);
-    if (isUsual && (ipv4 !== '' || ipv6 !== '')) {
+    const isCanonical = CANONICAL_NAMES.includes(name) || ['host', 'none'].includes(name);
+    if (isCanonical && (ipv4 !== '' || ipv6 !== '')) {
       throw invalidArgument(
         `invalid config for network ${canonicalName(name)}: invalid endpoint settings:\n` +
           '* user specified IP address is supported on user defined networks only\n' +
@@ -98,8 +98,8 @@ export function checkNetworking({ hostConfig, networking }: NetworkOptions): voi
   const others = Object.keys(networking.endpoints).filter(
     (name) => !CANONICAL_NAMES.includes(name),
   );
-  const isAlone = /^(host|none|container:.*)$/.test(hostConfig.networkMode);
-  if (isAlone && others.some((name) => name !== hostConfig.networkMode)) {
+  const isExclusive = /^(host|none|container:.*)$/.test(hostConfig.networkMode);
+  if (isExclusive && others.some((name) => name !== hostConfig.networkMode)) {
     throw invalidArgument(
       `conflicting options: cannot attach both user-defined and non-user-defined network-modes`,
     );
@@ -232,13 +232,13 @@ export function withProtocol(port: string): string {
 const LOCALHOST = '127.0.0.1';
 
 /**
- * Returns the container's /etc/resolv.conf and /etc/hosts. `wiring` is undefined if it has no network attachment of its
+ * Returns the container's /etc/resolv.conf and /etc/hosts. `networkStatus` is undefined if it has no network attachment of its
  * own.
  */
 export function nameFilesOf(
   { config, hostConfig, networking }: NetworkOptions,
   hostname: string,
-  wiring: HostNetworkStatus | undefined,
+  networkStatus: HostNetworkStatus | undefined,
   host: HostNameFiles & Readonly<{ gateway: string }>,
 ): HostNameFiles {
   const { dns, dnsSearch, dnsOptions, extraHosts, networkMode } = hostConfig;
@@ -253,12 +253,12 @@ export function nameFilesOf(
     return `${address} ${name}`;
   });
   return {
-    resolvConf: resolvConf(requested, wiring, host),
+    resolvConf: resolvConf(requested, networkStatus, host),
     hosts: hostsFile(
       extra,
       names,
-      host.gateway || wiring?.hostAddress || LOCALHOST,
-      wiring,
+      host.gateway || networkStatus?.hostAddress || LOCALHOST,
+      networkStatus,
       networkMode === 'host' ? host : undefined,
     ),
   };

@@ -35,11 +35,11 @@ export type Update = Readonly<{
  */
 export function updateOf(record: StandaloneRecord, host: LimitFacts, body: unknown): Update {
   const {
-    restartPolicy: asked,
+    restartPolicy: requested,
     largeIntegers,
     ...limits
   } = withLargeIntegers(updateRequest).decode(body, '');
-  const policy = asked ?? record.restartPolicy;
+  const policy = requested ?? record.restartPolicy;
   checkRestartPolicy(policy);
   if (record.autoRemove && policy.name !== 'no') {
     throw new ShoalError(

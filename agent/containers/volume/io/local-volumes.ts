@@ -92,7 +92,7 @@ export class LocalVolumes implements Volumes, VolumeMounts {
   }
 
   async #recorded(): Promise<readonly Volume[]> {
-    const names = await readdir(this.#directory).catch(nothingThere<string[]>([]));
+    const names = await readdir(this.#directory).catch(ifNotFound<string[]>([]));
     const volumes = await Promise.all(
       names.map((name) => this.#read(name).catch(this.#asDamaged(name))),
     );
@@ -120,15 +120,15 @@ export class LocalVolumes implements Volumes, VolumeMounts {
     const name = requested === '' ? newHexId(this.#random) : requested;
     checkVolumeName(name);
     if (driver === '' || driver === LOCAL_DRIVER) checkVolumeOptions(options, `create ${name}: `);
-    let making = this.#creating.get(name);
-    if (making === undefined) {
+    let creating = this.#creating.get(name);
+    if (creating === undefined) {
       const createdAtMs = this.#clock.now();
-      making = this.#create({ name, driver, labels, options, createdAtMs, anonymous });
-      this.#creating.set(name, making);
+      creating = this.#create({ name, driver, labels, options, createdAtMs, anonymous });
+      this.#creating.set(name, creating);
       const done = () => this.#creating.delete(name);
-      making.then(done, done);
+      creating.then(done, done);
     }
-    const volume = await making;
+    const volume = await creating;
     if (driver !== '' && driver !== volume.driver) {
       throw new ShoalError(
         'already-exists',
@@ -171,7 +171,7 @@ export class LocalVolumes implements Volumes, VolumeMounts {
         await this.#mounter.unmount(volume.mountpoint);
       }
       // Never delete recursively here. If the device were still mounted, that would delete its files.
-      await rmdir(volume.mountpoint).catch(nothingThere(undefined));
+      await rmdir(volume.mountpoint).catch(ifNotFound(undefined));
     }
     // Delete the record first, so that an interrupted removal leaves a directory that is no longer a volume.
     await removeDurably(join(this.#directory, name, 'volume.json'));
@@ -309,10 +309,10 @@ function externalRecord({ name, driver, createdAtMs }: PluginVolume): Stored {
   return { name, driver, createdAtMs, labels: {}, anonymous: false };
 }
 
-/** Returns a `catch` handler that yields `instead` for a missing file or directory and rethrows other errors. */
-function nothingThere<T>(instead: T): (error: NodeJS.ErrnoException) => T {
+/** Returns a `catch` handler that yields `fallback` for a missing file or directory and rethrows other errors. */
+function ifNotFound<T>(fallback: T): (error: NodeJS.ErrnoException) => T {
   return (error) => {
-    if (error.code === 'ENOENT' || error.code === 'ENOTDIR') return instead;
+    if (error.code === 'ENOENT' || error.code === 'ENOTDIR') return fallback;
     throw error;
   };
 }

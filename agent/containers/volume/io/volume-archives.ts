@@ -90,32 +90,32 @@ export class VolumeArchives {
     const { volumes, directory, tool } = this.#deps;
     if (this.#restoring.has(name)) throw restoreError(name, 'another restore is in progress');
     this.#restoring.add(name);
-    const folder = join(directory, `${UNFINISHED}${name}`);
+    const dir = join(directory, `${UNFINISHED}${name}`);
     try {
       const before = await this.#free(name, users);
-      await rm(folder, { recursive: true, force: true });
-      await mkdir(folder, { recursive: true, mode: 0o700 });
-      await tool.feed(['unpack', folder, '/', '-', '-'], requireCompleteArchive(tar), signal);
-      const [top, ...others] = await readdir(folder);
-      if (top !== TOP || others.length > 0 || !(await lstat(join(folder, TOP))).isDirectory()) {
+      await rm(dir, { recursive: true, force: true });
+      await mkdir(dir, { recursive: true, mode: 0o700 });
+      await tool.feed(['unpack', dir, '/', '-', '-'], requireCompleteArchive(tar), signal);
+      const [top, ...others] = await readdir(dir);
+      if (top !== TOP || others.length > 0 || !(await lstat(join(dir, TOP))).isDirectory()) {
         throw new ShoalError(
           'invalid-argument',
           `invalid volume archive: all files must be under "${TOP}/"`,
         );
       }
-      await syncTree(folder);
+      await syncTree(dir);
       await this.#free(name, users);
       const { mountpoint } = before ?? (await volumes.ensure(name, { labels }));
       try {
         // rename() replaces the target only if it is an empty directory.
-        await rename(join(folder, TOP), mountpoint);
+        await rename(join(dir, TOP), mountpoint);
       } catch (error) {
         if (before === undefined) await volumes.remove(name, { force: true, users: await users() });
         throw restoreError(name, messageOf(error));
       }
       await syncDirectory(join(directory, name));
     } finally {
-      await rm(folder, { recursive: true, force: true });
+      await rm(dir, { recursive: true, force: true });
       this.#restoring.delete(name);
     }
   }

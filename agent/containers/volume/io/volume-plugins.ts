@@ -40,8 +40,10 @@ export class VolumePlugins {
   async drivers(): Promise<readonly string[]> {
     const names = await this.#client.names();
     for (const name of this.#kinds.keys()) if (!names.includes(name)) this.#kinds.delete(name);
-    const are = await Promise.all(names.map((name) => this.#isDriver(name).catch(() => false)));
-    return names.filter((_, index) => are[index]);
+    const isDriver = await Promise.all(
+      names.map((name) => this.#isDriver(name).catch(() => false)),
+    );
+    return names.filter((_, index) => isDriver[index]);
   }
 
   async create(driver: string, name: string, options: VolumeOptions): Promise<void> {

@@ -92,30 +92,30 @@ export class Supervisor {
   }
 
   async #run(): Promise<void> {
-    const { signal: ending } = this.#stopping;
+    const { signal: stopping } = this.#stopping;
     const backoff = new Backoff(RESTART);
-    while (!ending.aborted) {
+    while (!stopping.aborted) {
       const startedAt = this.#clock.monotonicMs();
       const adopted = readPid(this.#spec.pidFile);
       if (adopted !== 0 && isAlive(adopted)) {
         this.#pid = adopted;
         this.#starts++;
         this.#log.info('adopted running process', { pid: adopted });
-        while (isAlive(adopted)) await sleep(this.#clock, POLL_MS, ending);
+        while (isAlive(adopted)) await sleep(this.#clock, POLL_MS, stopping);
       } else {
         try {
           await this.#spec.check?.();
-          if (!ending.aborted) await this.#runOnce(ending);
+          if (!stopping.aborted) await this.#runOnce(stopping);
         } catch (error) {
           this.#log.error('failed to start process', { error: messageOf(error) });
         }
       }
-      if (ending.aborted) return;
+      if (stopping.aborted) return;
       this.#pid = 0;
       if (this.#clock.monotonicMs() - startedAt > STABLE_AFTER_MS) backoff.reset();
       const delayMs = backoff.next();
       this.#log.warn('process exited, restarting', { afterMs: delayMs });
-      await sleep(this.#clock, delayMs, ending);
+      await sleep(this.#clock, delayMs, stopping);
     }
   }
 
@@ -125,20 +125,20 @@ export class Supervisor {
 
   async #trimLogLoop(): Promise<void> {
     const { logFile } = this.#spec;
-    const { signal: ending } = this.#stopping;
-    while (logFile !== undefined && !ending.aborted) {
+    const { signal: stopping } = this.#stopping;
+    while (logFile !== undefined && !stopping.aborted) {
       await trimLog(logFile).catch((error: unknown) =>
         this.#log.warn('failed to truncate the process log file', {
           file: logFile,
           error: messageOf(error),
         }),
       );
-      await sleep(this.#clock, TRIM_PERIOD_MS, ending).catch(() => undefined);
+      await sleep(this.#clock, TRIM_PERIOD_MS, stopping).catch(() => undefined);
     }
   }
 
   /** Starts the daemon and waits until it exits or the supervision ends. */
-  async #runOnce(ending: AbortSignal): Promise<void> {
+  async #runOnce(stopping: AbortSignal): Promise<void> {
     const { argv, env, pidFile, logFile, input } = this.#spec;
     mkdirSync(dirname(pidFile), { recursive: true });
     const output = logFile === undefined ? 'inherit' : openOutput(logFile);
@@ -172,12 +172,12 @@ export class Supervisor {
     }
     this.#starts++;
     child.unref();
-    if (ending.aborted) return;
+    if (stopping.aborted) return;
     const released = Promise.withResolvers<undefined>();
     const release = () => released.resolve(undefined);
-    ending.addEventListener('abort', release, { once: true });
+    stopping.addEventListener('abort', release, { once: true });
     const why = await Promise.race([ended, released.promise]);
-    ending.removeEventListener('abort', release);
+    stopping.removeEventListener('abort', release);
     if (why === undefined) return;
     this.#lastExit = why;
     this.#log.warn('process exited', { why });

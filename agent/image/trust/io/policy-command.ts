@@ -29,7 +29,7 @@ export function runPolicyCommand(command: readonly string[], signal: AbortSignal
     // Do not wait for `close`, because a background process could keep the output pipes open forever.
     child.on('exit', (code, killedBy) => {
       if (code === 0) return resolve();
-      const how =
+      const exitReason =
         killedBy === null
           ? `exit code ${code}`
           : `killed by ${killedBy} (the time limit is ${TIMEOUT_MS / 1000} s)`;
@@ -38,7 +38,7 @@ export function runPolicyCommand(command: readonly string[], signal: AbortSignal
         const reason = printed.subarray(0, MAX_REASON_BYTES).toString().trim();
         child.stdout.destroy();
         child.stderr.destroy();
-        reject(new Error(`${program} rejected the image: ${reason || how}`));
+        reject(new Error(`${program} rejected the image: ${reason || exitReason}`));
       });
     });
   });

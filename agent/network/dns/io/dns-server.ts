@@ -121,7 +121,7 @@ export class DnsServer {
       const packet = decodeQuery(query);
       const question = packet?.questions?.[0];
       if (question === undefined) return errorMessage(query, RCODE.formatError);
-      if (!names.knows(client)) return errorMessage(query, RCODE.refused);
+      if (!names.hasClient(client)) return errorMessage(query, RCODE.refused);
       const answer = names.lookup(client, question);
       if (answer.kind === 'forward') {
         const { signal } = this.#closing;

@@ -99,8 +99,8 @@ function relayConnection(socket: Socket, target: ReturnType<Relay>): void {
     socket.destroy();
     return;
   }
-  const onward = connect({ ...target, allowHalfOpen: true });
+  const upstream = connect({ ...target, allowHalfOpen: true });
   // An error on one side closes the other, which is the only way to report it.
-  pipeline(socket, onward, () => undefined);
-  pipeline(onward, socket, () => undefined);
+  pipeline(socket, upstream, () => undefined);
+  pipeline(upstream, socket, () => undefined);
 }

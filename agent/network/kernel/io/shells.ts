@@ -40,12 +40,12 @@ abstract class Shell {
   #queue: Promise<void> = Promise.resolve();
   #sequence = 0;
   /** Number of lines sent to the current process. `ip` reports line numbers relative to its start. */
-  #linesFed = 0;
-  #bytesFed = 0;
+  #linesWritten = 0;
+  #bytesWritten = 0;
 
-  constructor(clock: Clock, namespace: Namespace, tool: readonly string[], shows = false) {
+  constructor(clock: Clock, namespace: Namespace, tool: readonly string[], capturesStdout = false) {
     this.#clock = clock;
-    this.#capturesStdout = shows;
+    this.#capturesStdout = capturesStdout;
     this.#command = inNamespace(namespace, tool);
   }
 
@@ -83,13 +83,13 @@ abstract class Shell {
     complete: (output: string, shown: string) => boolean,
   ): Promise<BatchOutput> {
     this.#idle?.cancel();
-    if (this.#bytesFed >= RENEW_BYTES) await this.#stop();
+    if (this.#bytesWritten >= RENEW_BYTES) await this.#stop();
     const child = this.#start();
     this.#output = '';
     this.#stdout = '';
-    const linesBefore = this.#linesFed;
-    this.#linesFed += text.split('\n').length - 1;
-    this.#bytesFed += text.length;
+    const linesBefore = this.#linesWritten;
+    this.#linesWritten += text.split('\n').length - 1;
+    this.#bytesWritten += text.length;
     const limit = this.#clock.after(RESPONSE_TIMEOUT_MS, () => child.kill('SIGKILL'));
     try {
       const output = await new Promise<string>((resolve, reject) => {
@@ -125,11 +125,11 @@ abstract class Shell {
   #start(): ChildProcess {
     if (this.#child !== undefined) return this.#child;
     const [command = '', ...args] = this.#command;
-    const shows = this.#capturesStdout ? 'pipe' : 'ignore';
-    const child = spawn(command, args, { env: TOOL_ENV, stdio: ['pipe', shows, 'pipe'] });
+    const stdoutMode = this.#capturesStdout ? 'pipe' : 'ignore';
+    const child = spawn(command, args, { env: TOOL_ENV, stdio: ['pipe', stdoutMode, 'pipe'] });
     this.#child = child;
-    this.#linesFed = 0;
-    this.#bytesFed = 0;
+    this.#linesWritten = 0;
+    this.#bytesWritten = 0;
     const fail = (reason: string) => {
       if (this.#child !== child) return; // This process has been replaced.
       this.#child = undefined;
@@ -142,17 +142,17 @@ abstract class Shell {
     child.on('close', (code, signal) => fail(`exited (${signal ?? code})`));
     child.stdin?.on('error', () => undefined); // The `close` handler reports the failure.
     child.stderr?.setEncoding('utf8');
-    const heard = () => {
+    const onOutput = () => {
       if (this.#waiting?.done()) this.#waiting = undefined;
     };
     child.stderr?.on('data', (chunk: string) => {
       this.#output += chunk;
-      heard();
+      onOutput();
     });
     child.stdout?.setEncoding('utf8');
     child.stdout?.on('data', (chunk: string) => {
       this.#stdout += chunk;
-      heard();
+      onOutput();
     });
     return child;
   }
@@ -232,9 +232,9 @@ export class NftShell extends Shell {
       (n) => `${transaction.trim().replaceAll('\n', '; ')}\nlist map ip shoal sync${n}\n`,
       (n) => `list map ip shoal sync${n}`,
     );
-    const said = errorsOf(output);
-    if (said.length > 0) {
-      throw new ShoalError('internal', `nft: ${oneLine(said.join(' '))}`);
+    const errors = errorsOf(output);
+    if (errors.length > 0) {
+      throw new ShoalError('internal', `nft: ${oneLine(errors.join(' '))}`);
     }
   }
 }
@@ -273,7 +273,7 @@ export class NftReader extends Shell {
     const { output, shown } = await this.batch(
       (n) => `${commands.join('\n')}\nlist map ip shoal sync${n}\n`,
       (n) => `list map ip shoal sync${n}`,
-      (said, text) => responsesIn(text).length + errorsOf(said).length >= commands.length,
+      (stderr, text) => responsesIn(text).length + errorsOf(stderr).length >= commands.length,
     );
     const [error] = errorsOf(output);
     if (error !== undefined) throw new ShoalError('internal', `nft: ${oneLine(error)}`);

@@ -68,13 +68,13 @@ export class WireGuard implements EncryptedTunnel {
     for (const listener of this.#listeners) listener();
   }
 
-  async apply(plan: TunnelPlan, look: boolean): Promise<void> {
+  async apply(plan: TunnelPlan, verify: boolean): Promise<void> {
     const { address, mtu } = plan;
     const isOther = this.#plan?.address !== address || this.#plan.mtu !== mtu;
-    if (look || isOther) {
-      const isThere =
+    if (verify || isOther) {
+      const exists =
         !isOther && (await inNamespace('wg', ['show', DEVICE, 'public-key'])).status === 0;
-      if (!isThere) await this.#create(plan);
+      if (!exists) await this.#create(plan);
     }
     if (this.#next !== undefined && plan.announcedKey === this.#next.publicKey) {
       this.#key = this.#next;
@@ -107,7 +107,7 @@ export class WireGuard implements EncryptedTunnel {
     await run('ip', ['netns', 'del', ENCRYPTED_NAMESPACE]);
     // wireguard-go now exits on its own. Wait for that, or it would delete the device of a new instance with the same
     // name.
-    for (let looks = 0; looks < 40 && existsSync(SOCKET); looks++) await sleep(this.#clock, 50);
+    for (let polls = 0; polls < 40 && existsSync(SOCKET); polls++) await sleep(this.#clock, 50);
   }
 
   /** Stops key rotation. The WireGuard device keeps working. */
@@ -200,7 +200,7 @@ function newKey(): KeyPair {
 /** Returns the key of a device left by the previous shoald process, because the other hosts already have that key. */
 function keyInUse(): KeyPair | undefined {
   if (!existsSync(NETNS)) return undefined;
-  const ask = (what: string) =>
+  const query = (what: string) =>
     execFileSync('nsenter', [`--net=${NETNS}`, 'wg', 'show', DEVICE, what], {
       encoding: 'utf8',
       env: TOOL_ENV,
@@ -208,7 +208,7 @@ function keyInUse(): KeyPair | undefined {
       timeout: KEY_TIMEOUT_MS,
     }).trim();
   try {
-    const [privateKey, publicKey] = [ask('private-key'), ask('public-key')];
+    const [privateKey, publicKey] = [query('private-key'), query('public-key')];
     return privateKey === '(none)' ? undefined : { privateKey, publicKey };
   } catch {
     return undefined; // The device no longer exists and will be recreated with a new key.

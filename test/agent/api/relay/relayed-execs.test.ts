@@ -7,10 +7,10 @@ test('relayed execs are evicted oldest first, except those in use', (t) => {
   execs.add('held', place);
   const release = execs.hold('held');
   for (let i = 0; i < 1_100; i += 1) execs.add(`e${i}`, place);
-  t.is(execs.placeOf('held'), place);
-  t.is(execs.placeOf('e0'), undefined);
-  t.is(execs.placeOf('e1099'), place);
+  t.is(execs.locationOf('held'), place);
+  t.is(execs.locationOf('e0'), undefined);
+  t.is(execs.locationOf('e1099'), place);
   release();
   execs.add('next', place);
-  t.is(execs.placeOf('held'), undefined);
+  t.is(execs.locationOf('held'), undefined);
 });

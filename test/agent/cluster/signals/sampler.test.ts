@@ -14,7 +14,7 @@ class FakeReader implements ResourceReader {
   readonly opened = new Set<string>();
   readonly values = new Map<string, Resources>();
   reads = 0;
-  knows(id: string): boolean {
+  hasContainer(id: string): boolean {
     return this.opened.has(id);
   }
   open(id: string): void {

@@ -23,7 +23,7 @@ function guarding(...tasks: Task[]) {
       held.set(task.id, { ...task, desiredState: TaskState.SHUTDOWN });
     },
   );
-  guard.look();
+  guard.check();
   return { clock, guard, stopped };
 }
 

@@ -1,8 +1,8 @@
 import test from 'ava';
 import {
-  isOnNodeLocalAlone,
+  attachedTask,
+  hasOnlyNodeLocalNetworks,
   nodeLocalAttachment,
-  wiredTask,
 } from '../../../../agent/cluster/task/wiring.ts';
 import type { ContainerEndpoint } from '../../../../agent/containers/runtime/types.ts';
 import { taskNamespace } from '../../../../agent/network/model/names.ts';
@@ -24,8 +24,8 @@ const containerOn = (...endpoints: Partial<ContainerEndpoint>[]) =>
 
 test('the data plane and the host networks each adopt their own attachments of a container', (t) => {
   const config = containerOn(OVERLAY, BRIDGE, LAN);
-  t.false(isOnNodeLocalAlone(config));
-  t.like(wiredTask('task', config), { attachments: [OVERLAY], isBridged: true });
+  t.false(hasOnlyNodeLocalNetworks(config));
+  t.like(attachedTask('task', config), { attachments: [OVERLAY], isBridged: true });
   t.like(nodeLocalAttachment(config), {
     sharedNamespace: taskNamespace('task'),
     endpoints: [
@@ -37,7 +37,7 @@ test('the data plane and the host networks each adopt their own attachments of a
 });
 
 test('the host networks own the namespace and ports of a task with only node-local networks', (t) => {
-  t.true(isOnNodeLocalAlone(containerOn(LAN)));
+  t.true(hasOnlyNodeLocalNetworks(containerOn(LAN)));
   t.like(nodeLocalAttachment(containerOn(LAN)), {
     sharedNamespace: undefined,
     ports: [{ protocol: 'udp', target: 53, first: 5353, last: 5353 }],
@@ -49,6 +49,6 @@ test('interfaces that the service names keep their names after adoption', (t) =>
     { ...OVERLAY, interfaceName: 'app' },
     { ...LAN, interfaceName: 'eth0' },
   );
-  t.like(wiredTask('task', config), { interfaceNames: { app: 'app' } });
+  t.like(attachedTask('task', config), { interfaceNames: { app: 'app' } });
   t.like(nodeLocalAttachment(config), { endpoints: [{ interfaceName: 'eth0' }] });
 });

@@ -60,8 +60,8 @@ for (const [client, name, type, answer] of CASES) {
 }
 
 test('only known containers are served, and external names go to their own DNS servers', (t) => {
-  t.true(names.knows('db-id'));
-  t.false(names.knows('gone-id'));
+  t.true(names.hasClient('db-id'));
+  t.false(names.hasClient('gone-id'));
   t.deepEqual(names.lookup('web-id', { name: 'example.com', type: 'A' }), {
     kind: 'forward',
     nameservers: ['9.9.9.9'],

@@ -154,9 +154,9 @@ test('names resolve to IPv4 or IPv6 addresses according to the query type', (t) 
 });
 
 test('the DNS directory serves only the tasks of this host', (t) => {
-  t.true(directory.knows('t1'));
-  t.true(directory.knows('alone'));
-  t.false(directory.knows('t2')); // A task on another host queries that host.
+  t.true(directory.hasClient('t1'));
+  t.true(directory.hasClient('alone'));
+  t.false(directory.hasClient('t2')); // A task on another host queries that host.
 });
 
 test('update() takes effect for the next query', (t) => {
@@ -171,7 +171,7 @@ test('update() takes effect for the next query', (t) => {
   changing.update(decodeView(first, 'n1'), TASKS.slice(1));
   t.is(changing.lookup('both', { name: 'box1', type: 'A' }).kind, 'forward');
   changing.update(undefined, []);
-  t.false(changing.knows('t1'));
+  t.false(changing.hasClient('t1'));
 });
 
 test("a service name takes precedence over a container's hostname", (t) => {

@@ -48,8 +48,9 @@ async function findInstance(host: CloudHost): Promise<Lease<Instance | undefined
 }
 
 async function findToken(host: CloudHost): Promise<Lease<string>> {
-  const usual = `${host.home}/.config/gcloud/application_default_credentials.json`;
-  const path = host.env.GOOGLE_APPLICATION_CREDENTIALS || (existsSync(usual) ? usual : '');
+  const defaultPath = `${host.home}/.config/gcloud/application_default_credentials.json`;
+  const path =
+    host.env.GOOGLE_APPLICATION_CREDENTIALS || (existsSync(defaultPath) ? defaultPath : '');
   try {
     const { fields } = await (path
       ? tokenFromFile(host, path)

@@ -23,10 +23,10 @@ export function splunk(
   const level = Number(options['splunk-gzip-level'] || -1);
   const newChannel = (): string =>
     [4, 2, 2, 2, 6].map((count) => Buffer.from(random.bytes(count)).toString('hex')).join('-');
-  let kept: Exchange | undefined;
+  let cached: Exchange | undefined;
   const post = async (events: Buffer): Promise<void> => {
-    const exchange = kept ?? exchangeBy(clock, { proxies, tls: await tlsOf(options) });
-    kept = undefined; // Keep the HTTP client only if the request succeeds, so that the CA file is read again after a failure.
+    const exchange = cached ?? exchangeBy(clock, { proxies, tls: await tlsOf(options) });
+    cached = undefined; // Keep the HTTP client only if the request succeeds, so that the CA file is read again after a failure.
     const answer = await exchange(url, {
       method: 'POST',
       headers: {
@@ -39,7 +39,7 @@ export function splunk(
       },
       body: isCompressed ? gzipSync(events, { level }) : events,
     });
-    kept = exchange;
+    cached = exchange;
     if (answer.status === 200) return;
     const error = refusal('Splunk', answer, [token]);
     if (answer.status !== 413 && !BAD_EVENT_CODES.includes(answer.fields.code)) throw error;

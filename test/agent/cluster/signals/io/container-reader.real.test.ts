@@ -126,14 +126,14 @@ test.serial('the reader drops a container that no longer exists', async (t) => {
   const reader = new ContainerReader(v1, (id) => `/${parent}/${id}`);
   try {
     reader.open(ID, process.pid);
-    t.true(reader.knows(ID));
+    t.true(reader.hasContainer(ID));
     t.is(reader.read(ID)?.pids, 0);
   } finally {
     await removed(join(root, parent, ID));
     await removed(join(root, parent));
   }
   t.is(reader.read(ID), undefined);
-  t.false(reader.knows(ID));
+  t.false(reader.hasContainer(ID));
   reader.open(ID, process.pid);
-  t.false(reader.knows(ID), 'where no file is, nothing is known');
+  t.false(reader.hasContainer(ID), 'where no file is, nothing is known');
 });
