@@ -19,19 +19,19 @@ export async function superviseLeadership(
   log: Log,
   signal: AbortSignal,
 ): Promise<void> {
-  let reign: { term: number; end: AbortController; done: Promise<unknown> } | undefined;
+  let currentTerm: { term: number; end: AbortController; done: Promise<unknown> } | undefined;
   let changes: Promise<void> = Promise.resolve();
   const follow = async ({ isLeader, term }: ConsensusStatus): Promise<void> => {
-    if (reign !== undefined && (!isLeader || reign.term !== term || signal.aborted)) {
-      log.info('leadership ended', { term: reign.term });
-      reign.end.abort(new Error('leadership ended'));
-      await reign.done;
-      reign = undefined;
+    if (currentTerm !== undefined && (!isLeader || currentTerm.term !== term || signal.aborted)) {
+      log.info('leadership ended', { term: currentTerm.term });
+      currentTerm.end.abort(new Error('leadership ended'));
+      await currentTerm.done;
+      currentTerm = undefined;
     }
-    if (!isLeader || reign !== undefined || signal.aborted) return;
+    if (!isLeader || currentTerm !== undefined || signal.aborted) return;
     log.info('leading', { term });
     const end = new AbortController();
-    reign = {
+    currentTerm = {
       term,
       end,
       done: Promise.all(loops.map((loop) => guarded(loop, clock, log, end.signal))),
@@ -44,8 +44,8 @@ export async function superviseLeadership(
   await aborted(signal);
   unsubscribe();
   await changes;
-  reign?.end.abort(new Error('the manager is shutting down'));
-  await reign?.done;
+  currentTerm?.end.abort(new Error('the manager is shutting down'));
+  await currentTerm?.done;
 }
 
 /**

@@ -173,10 +173,10 @@ async function main(): Promise<void> {
   const services = createManagerServices({
     external,
     callPlugin: async (...call) => {
-      const { DOCKERS_FOLDERS, PluginClient } = await import(
+      const { DOCKER_PLUGIN_DIRECTORIES, PluginClient } = await import(
         '../shared/plugins/io/plugin-client.ts'
       );
-      return new PluginClient(DOCKERS_FOLDERS, { isSecret: true }).call(...call);
+      return new PluginClient(DOCKER_PLUGIN_DIRECTORIES, { isSecret: true }).call(...call);
     },
     identity,
     store,

@@ -1,7 +1,7 @@
 /** A heartbeat gap above this number of periods counts as late. Shorter gaps are normal timer and network jitter. */
 const LATE_PERIODS = 1.5;
 /** Milliseconds added to the timeout for each millisecond by which heartbeats were recently late. */
-const SPARE_PER_LATE = 2;
+const MARGIN_PER_LATE_MS = 2;
 /** Maximum timeout, as a multiple of the timeout for a regular sender. */
 const MAX_FACTOR = 2;
 /** The half-life of the longest recorded gap, in heartbeat periods. */
@@ -27,13 +27,13 @@ export class AdaptiveTimeout {
     if (gapMs < 0) return;
     this.#lastHeartbeatMs = atMs;
     if (gapMs > ABSENT_PERIODS * periodMs) return;
-    const faded = this.#longestMs * 0.5 ** (gapMs / (HALF_LIFE_PERIODS * periodMs));
-    this.#longestMs = Math.max(gapMs, faded);
+    const decayed = this.#longestMs * 0.5 ** (gapMs / (HALF_LIFE_PERIODS * periodMs));
+    this.#longestMs = Math.max(gapMs, decayed);
   }
 
-  /** Returns the failure timeout, which is `leastMs` for a regular sender and at most twice that. */
-  timeoutMs(leastMs: number, periodMs: number): number {
+  /** Returns the failure timeout, which is `minMs` for a regular sender and at most twice that. */
+  timeoutMs(minMs: number, periodMs: number): number {
     const lateMs = Math.max(0, this.#longestMs - LATE_PERIODS * periodMs);
-    return Math.min(MAX_FACTOR * leastMs, leastMs + Math.round(SPARE_PER_LATE * lateMs));
+    return Math.min(MAX_FACTOR * minMs, minMs + Math.round(MARGIN_PER_LATE_MS * lateMs));
   }
 }

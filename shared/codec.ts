@@ -156,17 +156,17 @@ export function maybe<T>(inner: Codec<T>): Codec<T | undefined> {
 
 /** Returns a codec that maps JSON strings to enum values. A missing value decodes to the first entry. */
 export function words<T>(table: Readonly<Record<string, T>>): Codec<T> {
-  const byWord = new Map(Object.entries(table));
-  const byValue = new Map(Object.entries(table).map(([word, value]) => [value, word]));
-  const [zero] = byWord.values();
+  const byName = new Map(Object.entries(table));
+  const byValue = new Map(Object.entries(table).map(([name, value]) => [value, name]));
+  const [zero] = byName.values();
   return {
     decode(json, path) {
       if (missing(json) || json === '') return zero as T;
-      const found = byWord.get(text.decode(json, path).toLowerCase());
+      const found = byName.get(text.decode(json, path).toLowerCase());
       if (found === undefined) {
         throw new ShoalError(
           'invalid-argument',
-          `${path} must be one of ${[...byWord.keys()].join(', ')}, not "${json}"`,
+          `${path} must be one of ${[...byName.keys()].join(', ')}, not "${json}"`,
         );
       }
       return found;

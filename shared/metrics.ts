@@ -33,7 +33,7 @@ export type MetricsText = Readonly<{ contentType: string; body: string }>;
 export function metricsText(metrics: readonly Metric[], accept = ''): MetricsText {
   const isOpen = accept.includes(OPEN_METRICS);
   const lines: string[] = [];
-  for (const { name, help, type, samples } of together(metrics)) {
+  for (const { name, help, type, samples } of mergeByName(metrics)) {
     if (samples.length === 0) continue;
     // In OpenMetrics, the family name of a counter omits the `_total` suffix of its samples.
     const family = isOpen && type === 'counter' ? name.replace(/_total$/, '') : name;
@@ -46,7 +46,7 @@ export function metricsText(metrics: readonly Metric[], accept = ''): MetricsTex
 }
 
 /** Merges metrics with the same name, because shoald and the manager both report process metrics. */
-function together(metrics: readonly Metric[]): Iterable<Metric> {
+function mergeByName(metrics: readonly Metric[]): Iterable<Metric> {
   const byName = new Map<string, Metric>();
   for (const next of metrics) {
     const before = byName.get(next.name);

@@ -27,7 +27,7 @@ class StallAwareClock implements Clock {
   #stalledMs = Number.NEGATIVE_INFINITY;
   #sampleTimer: Timer | undefined;
   #waiting = 0;
-  #isAsked = false;
+  #wasRead = false;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -41,7 +41,7 @@ class StallAwareClock implements Clock {
 
   monotonicMs(): number {
     this.#advance();
-    this.#isAsked = true;
+    this.#wasRead = true;
     this.#sampleTimer ??= this.#nextSample();
     return this.#ownMs;
   }
@@ -104,8 +104,8 @@ class StallAwareClock implements Clock {
   #nextSample(): Timer {
     return this.#clock.after(SAMPLE_INTERVAL_MS, () => {
       this.#advance();
-      const isUsed = this.#waiting > 0 || this.#isAsked;
-      this.#isAsked = false;
+      const isUsed = this.#waiting > 0 || this.#wasRead;
+      this.#wasRead = false;
       this.#sampleTimer = isUsed ? this.#nextSample() : undefined;
     });
   }
@@ -117,8 +117,8 @@ const known = new WeakMap<Clock, Clock>();
 export function stallAwareClock(clock: Clock): Clock {
   const present = known.get(clock);
   if (present !== undefined) return present;
-  const made = new StallAwareClock(clock);
-  known.set(clock, made);
-  known.set(made, made);
-  return made;
+  const created = new StallAwareClock(clock);
+  known.set(clock, created);
+  known.set(created, created);
+  return created;
 }

@@ -6,16 +6,16 @@ export async function within(
   delayMs: number,
   promise: Promise<unknown>,
 ): Promise<boolean> {
-  const late = new AbortController();
+  const expiry = new AbortController();
   const settled = promise.then(
     () => true,
     () => true,
   );
-  const timeout = sleep(clock, delayMs, late.signal).then(
+  const timeout = sleep(clock, delayMs, expiry.signal).then(
     () => false,
     () => false,
   );
   const result = await Promise.race([settled, timeout]);
-  late.abort();
+  expiry.abort();
   return result;
 }

@@ -4,7 +4,7 @@ import { messageOf } from '../../shared/errors.ts';
 import { newId } from '../../shared/ids.ts';
 import { systemClock as clock, systemRandom as random } from '../../shared/io/system.ts';
 import { SERVICE_ID_LABEL } from '../../shared/labels/names.ts';
-import { DOCKERS_FOLDERS, PluginClient } from '../../shared/plugins/io/plugin-client.ts';
+import { DOCKER_PLUGIN_DIRECTORIES, PluginClient } from '../../shared/plugins/io/plugin-client.ts';
 import type { ProxySettings } from '../host/http/proxy.ts';
 import { CONTAINERD, FILE_TOOL, type OpenContext, provide, resolve, token } from '../host/open.ts';
 import { cpuDemandMs } from '../host/process/io/cpu-demand.ts';
@@ -280,7 +280,10 @@ function registerStorage({ flags, paths, log }: Context): void {
       mounter: kernelMounter(paths.volumeMounts),
       clock,
       random,
-      plugins: new VolumePlugins(new PluginClient(DOCKERS_FOLDERS), paths.pluginVolumeMounts),
+      plugins: new VolumePlugins(
+        new PluginClient(DOCKER_PLUGIN_DIRECTORIES),
+        paths.pluginVolumeMounts,
+      ),
       onChange: (change) => events.publish(volumeEvent(change)),
     });
   });

@@ -24,10 +24,11 @@ export function needsUserInfo(
 export function mergeClaims(idToken: Claims, userInfo: Claims): Claims {
   const present = Object.entries(idToken).filter(([, value]) => (value ?? undefined) !== undefined);
   const merged = { ...userInfo, ...Object.fromEntries(present) };
-  const verdicts = [idToken, userInfo]
+  const verifiedClaims = [idToken, userInfo]
     .filter(({ email }) => (email ?? merged.email) === merged.email)
     .flatMap(({ email_verified }) => email_verified ?? []);
   // If the ID token and UserInfo disagree on whether the same email address is verified, treat it as unverified.
-  const isVerified = verdicts.length > 0 && verdicts.every((each) => String(each) === 'true');
+  const isVerified =
+    verifiedClaims.length > 0 && verifiedClaims.every((each) => String(each) === 'true');
   return { ...merged, email_verified: isVerified };
 }

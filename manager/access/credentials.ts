@@ -50,14 +50,14 @@ export async function createCredential(
       );
     }
   }
-  const life = lifeMs || (kind === 'link' ? LINK_TTL_MS : 0);
+  const ttlMs = lifeMs || (kind === 'link' ? LINK_TTL_MS : 0);
   const limit = checkedLimit(request.limit);
   const { credential, secret } = newCredential(deps, user, {
     kind,
     name,
     role: role === '' ? '' : parseRole(role),
     limit,
-    expiresAtMs: life === 0 ? 0 : clock.now() + life,
+    expiresAtMs: ttlMs === 0 ? 0 : clock.now() + ttlMs,
   });
   const actions = [...evictCredentials(deps, user, kind), createAction('credential', credential)];
   await deps.writer.write([requireAction('users'), ...actions], signal);

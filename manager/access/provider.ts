@@ -150,7 +150,7 @@ export function parseProvider(data: Uint8Array): ProviderSettings {
     if (group === '') throw invalidSetting('groups', 'each entry requires a "group" name');
     return { group, rights: configuredPermissions(group, given) };
   });
-  const word = (key: string, fallback?: string): string => {
+  const stringSetting = (key: string, fallback?: string): string => {
     const value = values[key] ?? fallback;
     if (typeof value === 'string' && (value !== '' || fallback === '')) return value;
     throw invalidSetting(key, 'must be a non-empty string');
@@ -160,12 +160,12 @@ export function parseProvider(data: Uint8Array): ProviderSettings {
     throw invalidSetting('client-auth', `use ${CLIENT_AUTH_METHODS.join(' or ')}`);
   }
   return {
-    issuer: checkIssuer(word('issuer')),
-    clientId: word('client-id'),
-    clientSecret: word('client-secret', ''),
+    issuer: checkIssuer(stringSetting('issuer')),
+    clientId: stringSetting('client-id'),
+    clientSecret: stringSetting('client-secret', ''),
     clientAuth,
-    claim: word('claim', 'email'),
-    groupsClaim: word('groups-claim', 'groups'),
+    claim: stringSetting('claim', 'email'),
+    groupsClaim: stringSetting('groups-claim', 'groups'),
     groups,
   };
 }
@@ -198,13 +198,13 @@ function permissionsOf(
   claims: Readonly<Record<string, unknown>>,
   name: string,
 ): UserSpec {
-  const told = claims[groupsClaim];
-  if (told === undefined) {
+  const claimedGroups = claims[groupsClaim];
+  if (claimedGroups === undefined) {
     throw unauthenticated(
       `the identity provider did not return the groups claim ${groupsClaim}: ask an administrator to enable it`,
     );
   }
-  const own: readonly unknown[] = Array.isArray(told) ? told : [told];
+  const own: readonly unknown[] = Array.isArray(claimedGroups) ? claimedGroups : [claimedGroups];
   const found = groups.find(({ group }) => own.includes(group));
   if (found !== undefined) return found.rights;
   throw unauthenticated(

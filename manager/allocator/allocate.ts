@@ -72,29 +72,29 @@ export function networkNeedsAllocation(network: Network): boolean {
 export function allocateNetwork(
   ledger: Ledger,
   network: Network,
-  surroundings: AllocationContext,
+  context: AllocationContext,
 ): Network | AllocationFailure {
-  const asked = requestedVxlanId(network.spec?.driverOptions);
-  if (asked !== undefined && ledger.vniTaken(asked)) {
-    return new AllocationFailure(`VXLAN ID ${asked} is in use by another network`);
+  const requested = requestedVxlanId(network.spec?.driverOptions);
+  if (requested !== undefined && ledger.vniTaken(requested)) {
+    return new AllocationFailure(`VXLAN ID ${requested} is in use by another network`);
   }
-  const vni = asked ?? nextVni(ledger);
+  const vni = requested ?? nextVni(ledger);
   if (vni === undefined)
     return new AllocationFailure('no VXLAN ID is available: remove an unused network');
   const wanted = wantedIpam(network, vni);
   // The ingress network may overlap the hosts' routes, because it does not stop containers from reaching addresses in
   // its subnet.
-  const around = network.spec?.ingress ? { ...surroundings, hostRoutes: [] } : surroundings;
+  const around = network.spec?.ingress ? { ...context, hostRoutes: [] } : context;
   const ipam: IpamConfig[] = [];
-  const mine: Cidr[] = [];
+  const subnets: Cidr[] = [];
   for (const config of wanted) {
     const filled =
       config.subnet === ''
-        ? fromDefaultPools(ledger, config, mine, around)
-        : fromConfiguredSubnets(ledger, config, mine);
+        ? fromDefaultPools(ledger, config, subnets, around)
+        : fromConfiguredSubnets(ledger, config, subnets);
     if (filled instanceof AllocationFailure) return filled;
     ipam.push(filled.config);
-    mine.push(filled.subnet);
+    subnets.push(filled.subnet);
   }
   const allocated: Network = { ...network, vni, ipam, allocationError: '' };
   ledger.tryNetwork(allocated);
@@ -131,7 +131,7 @@ type Filled = Readonly<{ config: IpamConfig; subnet: Cidr }>;
 function fromDefaultPools(
   ledger: Ledger,
   config: IpamConfig,
-  mine: readonly Cidr[],
+  ownSubnets: readonly Cidr[],
   { cluster, hostAddresses, hostRoutes }: AllocationContext,
 ): Filled | AllocationFailure {
   const given = cluster?.defaultAddressPools ?? [];
@@ -141,7 +141,7 @@ function fromDefaultPools(
     chooseSubnet({
       pools: texts.flatMap((text) => parseCidr(text) ?? []),
       prefix,
-      taken: [...ledger.subnets(), ...mine, ...routes],
+      taken: [...ledger.subnets(), ...ownSubnets, ...routes],
       avoid: hostAddresses,
       after: ledger.lastSubnet,
     });
@@ -158,7 +158,7 @@ function fromDefaultPools(
 function fromConfiguredSubnets(
   ledger: Ledger,
   config: IpamConfig,
-  mine: readonly Cidr[],
+  ownSubnets: readonly Cidr[],
 ): Filled | AllocationFailure {
   const subnet = parseCidr(config.subnet);
   if (subnet === undefined)
@@ -173,16 +173,16 @@ function fromConfiguredSubnets(
       `gateway "${config.gateway}" is not within subnet ${config.subnet}`,
     );
   }
-  for (const other of mine) {
+  for (const other of ownSubnets) {
     if (cidrsOverlap(other, subnet))
       return new AllocationFailure(`subnet ${config.subnet} is specified more than once`);
   }
   for (const { network, pools } of ledger.networks.values()) {
     const overlapping = pools.find((pool) => cidrsOverlap(pool.subnet, subnet));
     if (overlapping !== undefined) {
-      const theirs = formatCidr(overlapping.subnet);
+      const otherSubnet = formatCidr(overlapping.subnet);
       return new AllocationFailure(
-        `subnet ${config.subnet} overlaps with ${theirs} of network ${network.spec?.name ?? ''}`,
+        `subnet ${config.subnet} overlaps with ${otherSubnet} of network ${network.spec?.name ?? ''}`,
       );
     }
   }
@@ -218,19 +218,20 @@ export function allocateService(
   if (ports instanceof AllocationFailure) return ports;
   const virtualIps = allocateVips(ledger, service, ports.some(isIngress));
   if (virtualIps instanceof AllocationFailure) return virtualIps;
-  const had = service.endpoint ?? { ports: [], virtualIps: [] };
-  if (sameValue(had, { ports, virtualIps }) && service.allocationError === '') return undefined;
+  const previous = service.endpoint ?? { ports: [], virtualIps: [] };
+  if (sameValue(previous, { ports, virtualIps }) && service.allocationError === '')
+    return undefined;
   return { ...service, endpoint: { ports, virtualIps }, allocationError: '' };
 }
 
 function allocatePorts(ledger: Ledger, service: Service): PortConfig[] | AllocationFailure {
-  const mine = [...(service.endpoint?.ports ?? [])];
+  const ownPorts = [...(service.endpoint?.ports ?? [])];
   const ports: PortConfig[] = [];
   for (const wanted of service.spec?.endpoint?.ports ?? []) {
     const port: PortConfig = { ...wanted, protocol: wanted.protocol || 'tcp' };
     // Keep a previously assigned port number across updates, because clients depend on it.
-    const at = mine.findIndex((held) => answers(held, port));
-    const [held] = at < 0 ? [] : mine.splice(at, 1);
+    const at = ownPorts.findIndex((held) => satisfies(held, port));
+    const [held] = at < 0 ? [] : ownPorts.splice(at, 1);
     if (held !== undefined) {
       ports.push({ ...port, publishedPort: held.publishedPort });
       continue;
@@ -246,9 +247,9 @@ function allocatePorts(ledger: Ledger, service: Service): PortConfig[] | Allocat
     }
     const conflict = ledger.ports.conflict(port, service.id);
     if (conflict !== undefined) {
-      const how = conflict.mode === 'ingress' ? 'as an ingress port' : 'as a host-published port';
+      const usage = conflict.mode === 'ingress' ? 'as an ingress port' : 'as a host-published port';
       return new AllocationFailure(
-        `port '${port.publishedPort}' is already in use by service ${conflict.serviceId} ${how}`,
+        `port '${port.publishedPort}' is already in use by service ${conflict.serviceId} ${usage}`,
       );
     }
     ledger.tryPort(port, service.id);
@@ -261,7 +262,7 @@ function allocatePorts(ledger: Ledger, service: Service): PortConfig[] | Allocat
  * Reports whether an allocated port satisfies a requested one. A request for a dynamic ingress port matches any
  * published number.
  */
-function answers(held: PortConfig, wanted: PortConfig): boolean {
+function satisfies(held: PortConfig, wanted: PortConfig): boolean {
   const { publishedPort } = held;
   const number =
     wanted.publishedPort === 0 && isIngress(wanted) ? publishedPort : wanted.publishedPort;
@@ -326,14 +327,14 @@ export function allocateTask(
   if (task.ports.some(isIngress) && ledger.ingressId !== undefined) {
     aliases.set(ledger.ingressId, []);
   }
-  const asked = new Map<string, string[]>();
+  const requested = new Map<string, string[]>();
   for (const { target, aliases: given, driverOptions } of task.spec?.networks ?? []) {
     if (isLocalNetwork(target)) continue;
     // Only standalone containers can request an address. A service's driver options are user input and are ignored
     // here.
     const options = isAttachment(task) ? driverOptions : {};
     const { [ADDRESS_OPTION]: address, [ADDRESS6_OPTION]: address6 } = options;
-    asked.set(
+    requested.set(
       target,
       [address, address6].flatMap((one) => one || []),
     );
@@ -341,7 +342,7 @@ export function allocateTask(
   }
   const networks: NetworkAttachment[] = [];
   for (const [networkId, names] of aliases) {
-    const addresses = takeAddresses(ledger, networkId, asked.get(networkId));
+    const addresses = takeAddresses(ledger, networkId, requested.get(networkId));
     if (addresses instanceof AllocationFailure) {
       for (const attachment of networks) releaseAddresses(ledger, attachment);
       return addresses;
@@ -370,7 +371,7 @@ function filledPorts(own: readonly PortConfig[], allocated: readonly PortConfig[
   const left = [...allocated];
   return own.map((port) => {
     const at = left.findIndex((candidate) =>
-      answers(candidate, { ...port, protocol: port.protocol || 'tcp' }),
+      satisfies(candidate, { ...port, protocol: port.protocol || 'tcp' }),
     );
     const [found] = at < 0 ? [] : left.splice(at, 1);
     return found ?? port;
@@ -378,22 +379,23 @@ function filledPorts(own: readonly PortConfig[], allocated: readonly PortConfig[
 }
 
 /**
- * Allocates one address for each IP family of the network. If `asked` contains an address of a family, exactly that
+ * Allocates one address for each IP family of the network. If `requested` contains an address of a family, exactly that
  * address is allocated.
  */
 function takeAddresses(
   ledger: Ledger,
   networkId: string,
-  asked: readonly string[] = [],
+  requested: readonly string[] = [],
 ): string[] | AllocationFailure {
   if (ledger.nodeLocal.has(networkId)) return [];
   const known = ledger.networks.get(networkId);
   if (known === undefined) return unallocated(networkId);
   const families = familiesOf(known);
   const wanted = new Map<number, IpAddress>();
-  for (const text of asked) {
+  for (const text of requested) {
     const ip = parseIp(text);
-    if (ip === undefined || !families.includes(ip.family)) return outside(known, text);
+    if (ip === undefined || !families.includes(ip.family))
+      return outsideSubnetsFailure(known, text);
     wanted.set(ip.family, ip);
   }
   const addresses: string[] = [];
@@ -421,7 +423,7 @@ function takeRequestedAddress(
   const { id } = known.network;
   const address = formatIp(wanted);
   const pool = known.pools.find(({ subnet }) => cidrContains(subnet, wanted));
-  if (pool === undefined) return outside(known, address);
+  if (pool === undefined) return outsideSubnetsFailure(known, address);
   if (ledger.tryAddress(id, pool, wanted.value) !== undefined) {
     return `${address}/${pool.subnet.prefix}`;
   }
@@ -433,7 +435,7 @@ function takeRequestedAddress(
       );
 }
 
-function outside({ network }: NetworkPools, address: string): AllocationFailure {
+function outsideSubnetsFailure({ network }: NetworkPools, address: string): AllocationFailure {
   const name = network.spec?.name ?? network.id;
   return new AllocationFailure(
     `invalid config for network ${name}: invalid endpoint settings:\nno configured subnet contains IP address ${address}`,
@@ -472,7 +474,7 @@ function releaseAddresses(ledger: Ledger, { networkId, addresses }: NetworkAttac
     const cidr = parseCidr(address);
     const pools = ledger.networks.get(networkId)?.pools;
     const pool = cidr && pools?.find(({ subnet }) => subnet.base === cidr.base);
-    if (cidr && pool) ledger.untryAddress(networkId, pool, cidr.address);
+    if (cidr && pool) ledger.releaseTentativeAddress(networkId, pool, cidr.address);
   }
 }
 

@@ -41,7 +41,7 @@ export class Ledger {
   lastVni = 0;
   readonly #vnis = new Map<number, string>();
   readonly #tentative = new Map<string, Undo>();
-  readonly #limbo = new Map<string, Undo>();
+  readonly #unconfirmed = new Map<string, Undo>();
 
   load(view: ReadView): void {
     const byVersion = [...view.all('network')].sort(
@@ -83,7 +83,7 @@ export class Ledger {
   /** Registers a network and marks its subnets and VNI as used, if it has been allocated. */
   addNetwork(network: Network): void {
     this.#tentative.delete(`network/${network.id}`);
-    this.#limbo.delete(`network/${network.id}`);
+    this.#unconfirmed.delete(`network/${network.id}`);
     if (network.spec?.ingress) this.ingressId = network.id;
     if (isNodeLocal(network.spec)) this.nodeLocal.add(network.id);
     if (network.ipam.length === 0) return;
@@ -141,7 +141,7 @@ export class Ledger {
   }
 
   /** Releases a tentative address that the current round no longer needs. */
-  untryAddress(networkId: string, pool: AddressPool, value: bigint): void {
+  releaseTentativeAddress(networkId: string, pool: AddressPool, value: bigint): void {
     if (this.#tentative.delete(addressKey(networkId, value))) pool.release(value);
   }
 
@@ -162,8 +162,8 @@ export class Ledger {
   committed(wrote: boolean): Released {
     const released = nothingReleased();
     if (wrote) {
-      for (const undo of this.#limbo.values()) undo(released);
-      this.#limbo.clear();
+      for (const undo of this.#unconfirmed.values()) undo(released);
+      this.#unconfirmed.clear();
     }
     this.#undoTentative(released);
     return released;
@@ -173,7 +173,7 @@ export class Ledger {
   failed(outcomeUnknown: boolean): Released {
     const released = nothingReleased();
     if (outcomeUnknown) {
-      for (const [key, undo] of this.#tentative) this.#limbo.set(key, undo);
+      for (const [key, undo] of this.#tentative) this.#unconfirmed.set(key, undo);
       this.#tentative.clear();
     } else {
       this.#undoTentative(released);
@@ -194,19 +194,19 @@ export class Ledger {
     released: Released,
   ): void {
     const kept = new Set(after.map(holdingKey));
-    const had = new Set<string>();
+    const previous = new Set<string>();
     for (const holding of before ?? []) {
       const key = holdingKey(holding);
-      had.add(key);
+      previous.add(key);
       if (!kept.has(key)) this.#release(holding, released);
     }
-    this.#hold(after.filter((holding) => !had.has(holdingKey(holding))));
+    this.#hold(after.filter((holding) => !previous.has(holdingKey(holding))));
   }
 
   #hold(holdings: readonly Holding[]): void {
     for (const holding of holdings) {
       const key = holdingKey(holding);
-      const expected = this.#tentative.delete(key) || this.#limbo.delete(key);
+      const expected = this.#tentative.delete(key) || this.#unconfirmed.delete(key);
       if (holding.kind === 'port') {
         if (!expected) this.ports.claim(holding.port, holding.serviceId);
       } else if (!expected) {

@@ -73,7 +73,7 @@ class Allocator implements LoopBody {
     let dirty = false;
     for (const change of batch.changes) {
       this.#ledger.apply(change, released);
-      if (this.#note(change)) dirty = true;
+      if (this.#trackChange(change)) dirty = true;
     }
     return this.#retry(released) || dirty;
   }
@@ -106,7 +106,7 @@ class Allocator implements LoopBody {
 
   // ---- pending work --------------------------------------------------------------------------
 
-  #note(change: Change): boolean {
+  #trackChange(change: Change): boolean {
     const { store } = this.#deps;
     switch (change.table) {
       case 'network': {
@@ -188,15 +188,15 @@ class Allocator implements LoopBody {
   // ---- rounds --------------------------------------------------------------------------------
 
   #decideNetworks(units: Unit[]): void {
-    const surroundings = this.#networks.size > 0 ? this.#allocationContext() : undefined;
+    const context = this.#networks.size > 0 ? this.#allocationContext() : undefined;
     for (const id of this.#networks) {
       this.#networks.delete(id);
       const network = this.#deps.store.get('network', id);
-      if (network === undefined || surroundings === undefined) continue;
+      if (network === undefined || context === undefined) continue;
       if (!networkNeedsAllocation(network)) continue;
       this.#round.networks.push(id);
       const result = this.#guarded('network', id, () =>
-        allocateNetwork(this.#ledger, network, surroundings),
+        allocateNetwork(this.#ledger, network, context),
       );
       if (result instanceof AllocationFailure) {
         this.#waitingNetworks.add(id);
@@ -232,10 +232,10 @@ class Allocator implements LoopBody {
   #decideTasks(units: Unit[], allocated: ReadonlyMap<string, Service>): void {
     const { store, clock } = this.#deps;
     const nowMs = clock.now();
-    let looked = 0;
+    let examined = 0;
     for (const id of this.#tasks) {
-      if (looked >= BATCH_SIZE) break;
-      looked += 1;
+      if (examined >= BATCH_SIZE) break;
+      examined += 1;
       this.#tasks.delete(id);
       const task = store.get('task', id);
       if (task === undefined || !isNew(task)) continue;
@@ -256,7 +256,7 @@ class Allocator implements LoopBody {
   }
 
   #tryTask(task: Task, service: Service | undefined, nowMs: number): Task | AllocationFailure {
-    // The task waits for its service. `#note` requeues it when the service changes.
+    // The task waits for its service. `#trackChange` requeues it when the service changes.
     const refusal = this.#waitingServices.get(task.serviceId);
     if (refusal !== undefined) return refusal;
     return allocateTask(this.#ledger, task, service, nowMs);
@@ -266,11 +266,11 @@ class Allocator implements LoopBody {
    * Converts an exception to an `AllocationFailure`, so that one invalid object cannot block the allocation of all
    * others.
    */
-  #guarded<T>(what: string, id: string, allocate: () => T): T | AllocationFailure {
+  #guarded<T>(kind: string, id: string, allocate: () => T): T | AllocationFailure {
     try {
       return allocate();
     } catch (error) {
-      this.#deps.log.error(`failed to allocate network resources for a ${what}`, {
+      this.#deps.log.error(`failed to allocate network resources for a ${kind}`, {
         id,
         error: messageOf(error),
       });

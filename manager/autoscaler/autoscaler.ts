@@ -59,13 +59,13 @@ export class Autoscaler {
   describe(request: GetAutoscalingRequest): GetAutoscalingResponse {
     const loop = this.#leading();
     const { store } = this.#deps;
-    const asked =
+    const services =
       request.services.length > 0
         ? request.services.map((reference) => find(store, 'service', reference))
         : [...loop.ids()].flatMap((id) => store.get('service', id) ?? []).sort(byName);
     const detail: Detail = { ...request, isOverview: request.services.length === 0 };
     return {
-      services: asked.map((service) => {
+      services: services.map((service) => {
         const watched = loop.service(service.id);
         const stored =
           watched === undefined ? store.get('autoscaling', service.id) : watched.stored;
@@ -121,8 +121,11 @@ function history(
   { records, replay: withReplay, isOverview }: Detail,
 ): Pick<ServiceAutoscaling, 'records' | 'replayed'> {
   const kept = records ? (stored?.records ?? []) : [];
-  const told = isOverview ? kept.slice(-OVERVIEW_RECORDS).map(withoutInputs) : kept;
-  return { records: told, replayed: withReplay ? replay(undefined, told).map(asReplay) : [] };
+  const reported = isOverview ? kept.slice(-OVERVIEW_RECORDS).map(withoutInputs) : kept;
+  return {
+    records: reported,
+    replayed: withReplay ? replay(undefined, reported).map(asReplay) : [],
+  };
 }
 
 function withoutInputs(record: ScaleRecord): ScaleRecord {

@@ -40,8 +40,8 @@ export const decide: Decide = (spec, memory, input, nowMs) => {
 
   const reads = readMetrics(rules, input, nowMs);
   const wanted = computeTarget({ rules, limits, known, reads, input, replicas, nowMs });
-  const hand = manualScale(rules.mode, known, input, nowMs);
-  const hold = holdOf(rules.mode, wanted, hand, input, nowMs);
+  const manual = manualScale(rules.mode, known, input, nowMs);
+  const hold = holdOf(rules.mode, wanted, manual, input, nowMs);
   const changes = hold === undefined && wanted.to !== replicas;
   const result = changes ? wanted.to : replicas;
   const recommended = wanted.recommended;
@@ -68,8 +68,8 @@ export const decide: Decide = (spec, memory, input, nowMs) => {
           : known.events,
       activeAtMs: wanted.activeAtMs,
       fastSinceMs: wanted.fastAtMs,
-      handSinceMs: hand?.sinceMs ?? 0,
-      handReplicas: hand === undefined ? 0 : replicas,
+      handSinceMs: manual?.sinceMs ?? 0,
+      handReplicas: manual === undefined ? 0 : replicas,
     },
   };
 };
@@ -107,16 +107,16 @@ function manualScale(
 function holdOf(
   mode: string,
   { to, reason, message }: ReplicaTarget,
-  hand: ManualScale | undefined,
+  manual: ManualScale | undefined,
   { replicas, updating, tasks: views }: DecisionInput,
   nowMs: number,
 ): { reason: ScaleReason; message: string } | undefined {
-  if (hand !== undefined && nowMs - hand.sinceMs < MANUAL_SCALE_HOLD_MS) {
+  if (manual !== undefined && nowMs - manual.sinceMs < MANUAL_SCALE_HOLD_MS) {
     const would = to === replicas ? '' : `; otherwise ${message}`;
-    const until = formatTime(hand.sinceMs + MANUAL_SCALE_HOLD_MS);
+    const until = formatTime(manual.sinceMs + MANUAL_SCALE_HOLD_MS);
     return {
       reason: 'scaled-by-hand',
-      message: `manually scaled from ${hand.from} to ${replicas} at ${formatTime(hand.sinceMs)}, held until ${until}${would}`,
+      message: `manually scaled from ${manual.from} to ${replicas} at ${formatTime(manual.sinceMs)}, held until ${until}${would}`,
     };
   }
   if (to < replicas && updating) {

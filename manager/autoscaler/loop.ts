@@ -35,7 +35,7 @@ const MAX_REASONS = 64;
  * A decision that keeps the replica count is recorded only after its reason has applied for this long, because every
  * new leader briefly has no samples.
  */
-const LASTING_MS = 3_000;
+const REASON_STABLE_MS = 3_000;
 /** Minimum interval between log messages for a service whose decision throws, which indicates a bug. */
 const ERROR_LOG_INTERVAL_MS = 60_000;
 
@@ -98,7 +98,7 @@ export class AutoscaleLoop implements LoopBody {
       for (const { serviceId, connections } of knocks) {
         const service = this.#services.get(serviceId);
         if (service === undefined || !reaches(service.service)) continue;
-        service.knocked(connections);
+        service.addHeldConnections(connections);
         // Only a service at zero replicas needs an immediate decision.
         if (service.replicas > 0) continue;
         this.#due.add(serviceId);
@@ -119,7 +119,7 @@ export class AutoscaleLoop implements LoopBody {
   }
 
   onCommit({ changes }: ChangeBatch): boolean {
-    const hadNone = this.#services.size === 0;
+    const wasEmpty = this.#services.size === 0;
     let moment: Moment | undefined;
     for (const change of changes) {
       if (change.table === 'task') {
@@ -135,7 +135,7 @@ export class AutoscaleLoop implements LoopBody {
         else this.#watch(change.object);
       } else if (change.table === 'autoscaling') this.#recorded(change);
     }
-    return this.#leftOver.size > 0 || (hadNone && this.#services.size > 0);
+    return this.#leftOver.size > 0 || (wasEmpty && this.#services.size > 0);
   }
 
   decide(): Round {
@@ -149,12 +149,12 @@ export class AutoscaleLoop implements LoopBody {
       this.#externalSourcesChanged = false;
       outside.follow([...this.#services.values()].flatMap((service) => [...service.outside()]));
     }
-    const units: Unit[] = this.#endings(moment);
+    const units: Unit[] = this.#cleanupUnits(moment);
     let reasons = MAX_REASONS;
-    let looks = MAX_EVALUATIONS;
+    let evaluationsLeft = MAX_EVALUATIONS;
     for (const id of this.#due) {
-      if (units.length >= BATCH_SIZE || looks === 0) return { units, wakeInMs: 0 };
-      looks -= 1;
+      if (units.length >= BATCH_SIZE || evaluationsLeft === 0) return { units, wakeInMs: 0 };
+      evaluationsLeft -= 1;
       this.#due.delete(id);
       const service = this.#services.get(id);
       if (service === undefined) continue;
@@ -172,7 +172,7 @@ export class AutoscaleLoop implements LoopBody {
   failed(): void {
     for (const [id, { knocks }] of this.#pending) {
       this.#due.add(id);
-      this.#services.get(id)?.knocked(knocks); // the connections are still held
+      this.#services.get(id)?.addHeldConnections(knocks); // the connections are still held
     }
     this.#pending.clear();
   }
@@ -222,7 +222,7 @@ export class AutoscaleLoop implements LoopBody {
     else this.#leftOver.add(id);
   }
 
-  #endings({ nowMs }: Moment): Unit[] {
+  #cleanupUnits({ nowMs }: Moment): Unit[] {
     const { store } = this.#deps;
     const units: Unit[] = [];
     for (const id of this.#leftOver) {
@@ -239,44 +239,44 @@ export class AutoscaleLoop implements LoopBody {
   // ---- one decision ----
 
   /**
-   * Evaluates a service and returns the writes, if any. If `mayTell` is true, a decision is also recorded if it keeps
+   * Evaluates a service and returns the writes, if any. If `canRecord` is true, a decision is also recorded if it keeps
    * the replica count and only has a new reason.
    */
-  #decideOne(service: WatchedService, moment: Moment, mayTell: boolean): Unit | undefined {
+  #decideOne(service: WatchedService, moment: Moment, canRecord: boolean): Unit | undefined {
     const { monotonicMs } = moment;
     const input = service.input(this.#deps.outside, monotonicMs);
-    const decision = this.#ask(service, input, moment);
+    const decision = this.#tryDecide(service, input, moment);
     if (decision === undefined) return undefined;
     const { record } = decision;
-    const asked = { spec: service.spec, memory: service.memory, input };
+    const inputs = { spec: service.spec, memory: service.memory, input };
     if (service.last?.reason !== record.reason) service.reasonSinceMs = monotonicMs;
     service.last = record;
     service.knocks = 0;
     // In `recommend` mode, the count is never written.
     const changes = service.isActive && decision.replicas !== input.replicas;
-    const lasts = monotonicMs - service.reasonSinceMs >= LASTING_MS;
+    const isReasonStable = monotonicMs - service.reasonSinceMs >= REASON_STABLE_MS;
     const last = service.stored?.records.at(-1);
-    const tells = changes || (mayTell && lasts && shouldRecord(last, record));
-    const handOn = shouldPersistMemory(
-      service.handed,
+    const needsRecord = changes || (canRecord && isReasonStable && shouldRecord(last, record));
+    const needsPersist = shouldPersistMemory(
+      service.persisted,
       decision.memory,
       decision.replicas,
       moment.nowMs,
     );
-    if (!tells && handOn !== 'now' && !(mayTell && handOn === 'soon')) {
+    if (!needsRecord && needsPersist !== 'now' && !(canRecord && needsPersist === 'soon')) {
       service.memory = decision.memory;
       return undefined;
     }
     this.#pending.set(service.id, { memory: decision.memory, knocks: input.knocks });
-    const kept = keep(service, decision, {
-      record: tells ? withInputs(record, asked) : undefined,
+    const kept = persistAction(service, decision, {
+      record: needsRecord ? withInputs(record, inputs) : undefined,
       changes,
       nowMs: moment.nowMs,
     });
     return changes ? [scale(service.service, decision.replicas), kept] : [kept];
   }
 
-  #ask(
+  #tryDecide(
     service: WatchedService,
     input: DecisionInput,
     { nowMs, monotonicMs }: Moment,
@@ -284,8 +284,8 @@ export class AutoscaleLoop implements LoopBody {
     try {
       return this.#deps.decide(service.spec, service.memory, input, nowMs);
     } catch (error) {
-      const saidAtMs = this.#errorLoggedAtMs.get(service.id) ?? Number.NEGATIVE_INFINITY;
-      if (monotonicMs - saidAtMs >= ERROR_LOG_INTERVAL_MS) {
+      const loggedAtMs = this.#errorLoggedAtMs.get(service.id) ?? Number.NEGATIVE_INFINITY;
+      if (monotonicMs - loggedAtMs >= ERROR_LOG_INTERVAL_MS) {
         this.#errorLoggedAtMs.set(service.id, monotonicMs);
         const stack = error instanceof Error ? error.stack : undefined;
         const fields = { service: service.id, error: messageOf(error), stack };
@@ -315,12 +315,12 @@ export class AutoscaleLoop implements LoopBody {
   }
 }
 
-function keep(
+function persistAction(
   { id, isActive, stored, replicas: present, service }: WatchedService,
   { replicas, memory }: Decision,
-  told: Readonly<{ record: ScaleRecord | undefined; changes: boolean; nowMs: number }>,
+  outcome: Readonly<{ record: ScaleRecord | undefined; changes: boolean; nowMs: number }>,
 ): StoreAction {
-  const { record, changes, nowMs } = told;
+  const { record, changes, nowMs } = outcome;
   // Treat the initial count as set by the autoscaler, so that a later manual change is detected.
   const before = stored?.setReplicas ?? (present > 0 ? present : undefined);
   const setReplicas = changes ? replicas : isActive ? before : undefined;

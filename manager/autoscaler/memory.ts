@@ -37,10 +37,10 @@ export function resumeMemory(
 ): ScaleMemory {
   const { ceiling, ...known } = memory ?? EMPTY_MEMORY;
   if (replicas === 0) return known;
-  const most = Math.min(replicas, ceiling ?? replicas);
+  const capped = Math.min(replicas, ceiling ?? replicas);
   return {
     ...known,
-    recommendations: [...known.recommendations, { atMs: nowMs, replicas: most }],
+    recommendations: [...known.recommendations, { atMs: nowMs, replicas: capped }],
     activeAtMs: nowMs,
   };
 }
@@ -85,14 +85,14 @@ export function remember(
 ): Recommendation[] {
   const all = [...recommendations, added];
   // Scaling down uses the window's maximum, so only entries higher than all later ones matter.
-  const most = staircase(all, (a, b) => a > b, windowMs(rules));
-  if (rules.up.stabilizeNs === 0) return most;
-  const least = staircase(all, (a, b) => a < b, windowMs(rules));
-  const extra = least.filter(
+  const maxima = staircase(all, (a, b) => a > b, windowMs(rules));
+  if (rules.up.stabilizeNs === 0) return maxima;
+  const minima = staircase(all, (a, b) => a < b, windowMs(rules));
+  const extra = minima.filter(
     (entry) =>
-      !most.some(({ atMs, replicas }) => atMs === entry.atMs && replicas === entry.replicas),
+      !maxima.some(({ atMs, replicas }) => atMs === entry.atMs && replicas === entry.replicas),
   );
-  return [...most, ...extra].sort((a, b) => a.atMs - b.atMs);
+  return [...maxima, ...extra].sort((a, b) => a.atMs - b.atMs);
 }
 
 /** Adds a scaling event. If there are too many, events with the same direction and time slot are merged. */

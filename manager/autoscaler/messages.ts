@@ -8,9 +8,9 @@ export function loadSentence(read: Read, window: 'stable' | 'fast'): string {
   const per = read.unit === 'percent' ? '' : counted > 0 ? ' per task' : ' per replica';
   const over = counted > 0 ? ` over ${tasks(counted)}` : '';
   const without = missing > 0 ? `, ${missing} without samples` : '';
-  const young = notReady > 0 ? `, ${notReady} not ready` : '';
+  const notReadySuffix = notReady > 0 ? `, ${notReady} not ready` : '';
   const fast = window === 'fast' ? ' in the fast window' : '';
-  return `${name} at ${at} of a target of ${quantity(target, read.unit)}${per}${fast}${over}${without}${young}`;
+  return `${name} at ${at} of a target of ${quantity(target, read.unit)}${per}${fast}${over}${without}${notReadySuffix}`;
 }
 
 /** Describes a load briefly: `cpu at 68 % of 70 %`, or `jobs at 11 of 12 (2 a replica)` for an external metric. */

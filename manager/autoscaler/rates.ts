@@ -37,15 +37,15 @@ function limitsOf(
   replicas: number,
   events: readonly ScaleEvent[],
   nowMs: number,
-  way: 'up' | 'down',
+  direction: 'up' | 'down',
 ): number[] {
   if (select === 'disabled' || policies.length === 0) return [replicas];
   return policies.map((policy) => {
     const sinceMs = nowMs - nsToMs(policy.periodNs);
-    const start = Math.max(0, replicas - changeSince(sinceMs, events, way));
-    const most = policy.change?.value ?? 0;
-    const change = policy.change?.$case === 'share' ? start * most : most;
-    return way === 'up' ? ceil(start + change) : floor(start - change);
+    const start = Math.max(0, replicas - changeSince(sinceMs, events, direction));
+    const maxChange = policy.change?.value ?? 0;
+    const change = policy.change?.$case === 'share' ? start * maxChange : maxChange;
+    return direction === 'up' ? ceil(start + change) : floor(start - change);
   });
 }
 
@@ -54,10 +54,14 @@ function limitsOf(
  * is counted conservatively. The event is included if it reduces the change that the rate policy still allows, and
  * excluded otherwise.
  */
-function changeSince(sinceMs: number, events: readonly ScaleEvent[], way: 'up' | 'down'): number {
+function changeSince(
+  sinceMs: number,
+  events: readonly ScaleEvent[],
+  direction: 'up' | 'down',
+): number {
   let sum = 0;
   for (const { atMs, change, firstMs = atMs } of events) {
-    const same = way === 'up' ? change > 0 : change < 0;
+    const same = direction === 'up' ? change > 0 : change < 0;
     if ((same ? atMs : firstMs) > sinceMs) sum += change;
   }
   return sum;

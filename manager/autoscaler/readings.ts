@@ -166,13 +166,13 @@ function readTasks(
   nowMs: number,
 ): Read {
   const warmupMs = rule.warmsUp ? nsToMs(rules.warmupNs) : 0;
-  const believed = (task: TaskView) => {
+  const isTrusted = (task: TaskView) => {
     if (task.phase !== 'ready') return false;
     const readyForMs = nowMs - task.readySinceMs;
     // If the clock stepped back, do not treat all tasks as warming up until it recovers.
     return readyForMs >= warmupMs || readyForMs < 0;
   };
-  const seen = sample(input.tasks, believed, loads, 'stable');
+  const seen = sample(input.tasks, isTrusted, loads, 'stable');
   const counts = { counted: seen.counted, missing: seen.missing, notReady: seen.notReady };
   if (seen.counted === 0) {
     const error =
@@ -199,7 +199,7 @@ function readTasks(
       tolerance,
     );
   const stable = propose(seen);
-  const quick = rules.fast.disabled ? undefined : sample(input.tasks, believed, loads, 'fast');
+  const quick = rules.fast.disabled ? undefined : sample(input.tasks, isTrusted, loads, 'fast');
   const fast = quick !== undefined && quick.counted > 0 ? propose(quick) : undefined;
   return {
     reading: {
@@ -243,7 +243,7 @@ function noneReady(views: readonly TaskView[]): string {
 
 function sample(
   views: readonly TaskView[],
-  believed: (task: TaskView) => boolean,
+  isTrusted: (task: TaskView) => boolean,
   loads: readonly Windowed[],
   window: keyof Windowed,
 ): Sampled {
@@ -253,7 +253,7 @@ function sample(
   let notReady = 0;
   views.forEach((view, index) => {
     const value = loads[index]?.[window];
-    if (!believed(view)) notReady++;
+    if (!isTrusted(view)) notReady++;
     else if (isLoad(value)) {
       sum += value;
       counted++;

@@ -50,12 +50,12 @@ export function decodeInputs(json: string): RecordedInputs | undefined {
     throw error;
   }
   const { spec, memory, input } = found ?? {};
-  const sound =
+  const isValid =
     Array.isArray(spec?.metrics) &&
     Array.isArray(memory?.recommendations) &&
     Array.isArray(input?.tasks) &&
     Array.isArray(input.metrics);
-  if (!sound || !spec || !memory || !input) return undefined;
+  if (!isValid || !spec || !memory || !input) return undefined;
   const metrics = input.metrics.map((metric) => metricOf(metric, input.tasks));
   return { spec, memory, input: { ...input, tasks: input.tasks.map(viewOf), metrics } };
 }

@@ -1,14 +1,14 @@
 import type { ScaleRecord } from '../../shared/gen/shoal/v1/autoscale.ts';
 
 /**
- * Minimum intervals between two recorded decisions that keep the replica count for different reasons. CALM_MS applies
- * if both reasons are in CALM, and OTHER_MS applies otherwise.
+ * Minimum intervals between two recorded decisions that keep the replica count for different reasons.
+ * ROUTINE_INTERVAL_MS applies if both reasons are in ROUTINE_REASONS, and DEFAULT_INTERVAL_MS applies otherwise.
  */
-const CALM_MS = 60_000;
-const OTHER_MS = 10_000;
+const ROUTINE_INTERVAL_MS = 60_000;
+const DEFAULT_INTERVAL_MS = 10_000;
 
 /** Reasons that alternate because of noise in the load and need no operator action. */
-const CALM: ReadonlySet<string> = new Set([
+const ROUTINE_REASONS: ReadonlySet<string> = new Set([
   'within-tolerance',
   'as-needed',
   'not-ready',
@@ -34,7 +34,7 @@ export function shouldRecord(last: ScaleRecord | undefined, next: ScaleRecord): 
   if (last === undefined) return true;
   if (!next.held && next.to !== next.from) return true;
   if (sameReason(last, next)) return false;
-  const calm = CALM.has(last.reason) && CALM.has(next.reason);
+  const isRoutine = ROUTINE_REASONS.has(last.reason) && ROUTINE_REASONS.has(next.reason);
   const sinceMs = next.atMs - last.atMs;
-  return sinceMs >= (calm ? CALM_MS : OTHER_MS) || sinceMs < 0; // the clock stepped back
+  return sinceMs >= (isRoutine ? ROUTINE_INTERVAL_MS : DEFAULT_INTERVAL_MS) || sinceMs < 0; // the clock stepped back
 }

@@ -45,12 +45,12 @@ export class SampleRing {
     const at = this.#next * STRIDE;
     values[at] = endMs;
     values[at + 1] = sample.windowMs;
-    values[at + PLACE.cpu.at] = sane(sample.cpuCores);
-    values[at + PLACE.memory.at] = sane(sample.memoryBytes);
-    values[at + PLACE.network.at] = sane(sample.networkBytes);
-    values[at + PLACE.pids.at] = sane(sample.pids);
-    values[at + PLACE.requests.at] = sane(sample.requests);
-    values[at + PLACE.connections.at] = sane(sample.connections);
+    values[at + PLACE.cpu.at] = plausibleOrNaN(sample.cpuCores);
+    values[at + PLACE.memory.at] = plausibleOrNaN(sample.memoryBytes);
+    values[at + PLACE.network.at] = plausibleOrNaN(sample.networkBytes);
+    values[at + PLACE.pids.at] = plausibleOrNaN(sample.pids);
+    values[at + PLACE.requests.at] = plausibleOrNaN(sample.requests);
+    values[at + PLACE.connections.at] = plausibleOrNaN(sample.connections);
     this.#next = (this.#next + 1) % SLOTS;
     this.#count = Math.min(SLOTS, this.#count + 1);
   }
@@ -79,13 +79,13 @@ export class SampleRing {
       const value = values[base + at] as number;
       const endMs = values[base] as number;
       if (Number.isNaN(value) || endMs <= stableFromMs) continue;
-      const beganMs = isLevel ? endMs : endMs - (values[base + 1] as number);
-      if (beganMs < sinceMs) continue;
-      const weight = isLevel ? 1 : endMs - Math.max(beganMs, stableFromMs);
+      const startMs = isLevel ? endMs : endMs - (values[base + 1] as number);
+      if (startMs < sinceMs) continue;
+      const weight = isLevel ? 1 : endMs - Math.max(startMs, stableFromMs);
       stableSum += value * weight;
       stableWeight += weight;
       if (endMs <= fastFromMs) continue;
-      const shortWeight = isLevel ? 1 : endMs - Math.max(beganMs, fastFromMs);
+      const shortWeight = isLevel ? 1 : endMs - Math.max(startMs, fastFromMs);
       fastSum += value * shortWeight;
       fastWeight += shortWeight;
     }
@@ -106,6 +106,6 @@ function rounded(mean: number): number {
 }
 
 /** Returns NaN for a missing or implausible value. */
-function sane(value: number | undefined): number {
+function plausibleOrNaN(value: number | undefined): number {
   return value !== undefined && value >= 0 && value <= MAX_VALUE ? value : Number.NaN;
 }

@@ -18,22 +18,25 @@ export function stabilize(
   windows: Readonly<{ upMs: number; downMs: number }>,
   nowMs: number,
 ): Stabilized {
-  let least: Recommendation = { atMs: nowMs, replicas: proposal };
-  let most = least;
+  let lowest: Recommendation = { atMs: nowMs, replicas: proposal };
+  let highest = lowest;
   for (const recommendation of recommendations) {
     const ageMs = nowMs - recommendation.atMs;
     // On a tie, report the newer recommendation, because it applies for longer.
-    if (ageMs < windows.upMs && recommendation.replicas < least.replicas) least = recommendation;
-    if (ageMs < windows.downMs && later(recommendation, most)) most = recommendation;
+    if (ageMs < windows.upMs && recommendation.replicas < lowest.replicas) lowest = recommendation;
+    if (ageMs < windows.downMs && isHigherOrNewer(recommendation, highest))
+      highest = recommendation;
   }
-  if (replicas < least.replicas) return { replicas: least.replicas, by: asHolder(least, proposal) };
-  if (replicas > most.replicas) return { replicas: most.replicas, by: asHolder(most, proposal) };
-  if (proposal > replicas) return { replicas, by: least };
-  if (proposal < replicas) return { replicas, by: most };
+  if (replicas < lowest.replicas)
+    return { replicas: lowest.replicas, by: asHolder(lowest, proposal) };
+  if (replicas > highest.replicas)
+    return { replicas: highest.replicas, by: asHolder(highest, proposal) };
+  if (proposal > replicas) return { replicas, by: lowest };
+  if (proposal < replicas) return { replicas, by: highest };
   return { replicas, by: undefined };
 }
 
-function later(a: Recommendation, b: Recommendation): boolean {
+function isHigherOrNewer(a: Recommendation, b: Recommendation): boolean {
   return a.replicas > b.replicas || (a.replicas === b.replicas && a.atMs > b.atMs);
 }
 

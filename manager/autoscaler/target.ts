@@ -69,9 +69,9 @@ function scaleFromZero(question: RecommendationInput): ReplicaTarget {
   const first = Math.min(Math.max(1, limits.min), limits.max);
   const same = { ...unchanged(question), activeAtMs: nowMs, to: first };
   if (input.knocks > 0) {
-    const who =
+    const waiting =
       input.knocks === 1 ? '1 connection is waiting' : `${input.knocks} connections are waiting`;
-    return { ...same, reason: 'woken', message: `${who}: 0 -> ${first}` };
+    return { ...same, reason: 'woken', message: `${waiting}: 0 -> ${first}` };
   }
   const active = reads.find((read) => read.active === true);
   if (active !== undefined) {
@@ -99,8 +99,8 @@ function scaleToZero(question: RecommendationInput): ReplicaTarget | undefined {
   const { limits, reads, rules, replicas, input, nowMs } = question;
   if (limits.min > 0) return undefined;
   const activeAtMs = lastActive(question);
-  const asked = nsToMs(rules.cooldownToZeroNs);
-  const cooldownMs = isNoneReady(input.tasks) ? Math.max(asked, HELD_FOR_MS) : asked;
+  const configuredMs = nsToMs(rules.cooldownToZeroNs);
+  const cooldownMs = isNoneReady(input.tasks) ? Math.max(configuredMs, HELD_FOR_MS) : configuredMs;
   if (!isQuiet(reads) || nowMs - activeAtMs < cooldownMs) return undefined;
   const message = `no load since ${formatDateTime(activeAtMs, nowMs)}: ${replicas} -> 0`;
   return { ...unchanged(question), to: 0, reason: 'to-zero', message, recommended: 0 };
@@ -146,22 +146,22 @@ function byMetrics(question: RecommendationInput): ReplicaTarget {
     stabilized > replicas
       ? Math.min(stabilized, upLimit(rules.up, replicas, known.events, nowMs))
       : Math.max(stabilized, downLimit(rules.down, replicas, known.events, nowMs));
-  const least = Math.max(1, limits.min);
-  const allowed = (count: number) => Math.min(Math.max(count, least), limits.max);
+  const minReplicas = Math.max(1, limits.min);
+  const allowed = (count: number) => Math.min(Math.max(count, minReplicas), limits.max);
   const to = allowed(limited);
   const result = { ...base, to, proposed, stabilized, limited, fastAtMs, recommended: proposed };
 
-  const asked = to === proposed ? '' : ` (the metric calls for ${proposed}`;
+  const proposalSuffix = to === proposed ? '' : ` (the metric calls for ${proposed}`;
   if (to !== replicas) {
     const cut =
       to !== limited
-        ? `, the ${to > replicas ? `maximum is ${limits.max}` : `minimum is ${least}`})`
+        ? `, the ${to > replicas ? `maximum is ${limits.max}` : `minimum is ${minReplicas}`})`
         : limited !== stabilized
           ? ', the rate of change is limited)'
           : stable.by
             ? `, but ${recommended(stable.by)})`
             : ')';
-    const message = `${load}: ${replicas} -> ${to}${asked === '' ? '' : asked + cut}`;
+    const message = `${load}: ${replicas} -> ${to}${proposalSuffix === '' ? '' : proposalSuffix + cut}`;
     const up = best?.window === 'fast' ? 'fast-window' : 'above-target';
     const reason = to < replicas ? 'below-target' : byFallback ? 'fallback' : up;
     return { ...result, reason, message };
@@ -196,13 +196,13 @@ function byMetrics(question: RecommendationInput): ReplicaTarget {
   return { ...result, ...atLimit(question, to, proposed, load) };
 }
 
-type Verdict = Readonly<{ reason: ScaleReason; message: string }>;
+type Explanation = Readonly<{ reason: ScaleReason; message: string }>;
 
 function steady(
   { rules, replicas }: RecommendationInput,
   best: Best | undefined,
   load: string,
-): Verdict {
+): Explanation {
   if (best === undefined) {
     return {
       reason: 'fallback',
@@ -234,7 +234,7 @@ function atLimit(
   to: number,
   proposed: number,
   load: string,
-): Verdict {
+): Explanation {
   const { limits, rules, nowMs } = question;
   const by = bySchedule(limits, nowMs);
   if (proposed > to) {
@@ -289,8 +289,8 @@ function fallbackOf(reads: readonly Read[]): { read: Read; replicas: number } | 
 
 /** Reports whether the metrics confirm that there is no load. Missing data is not enough. */
 function isQuiet(reads: readonly Read[]): boolean {
-  const telling = reads.filter((read) => read.indicatesActivity);
-  return telling.length > 0 && telling.every((read) => read.active === false);
+  const activityReads = reads.filter((read) => read.indicatesActivity);
+  return activityReads.length > 0 && activityReads.every((read) => read.active === false);
 }
 
 function lastActive({ reads, known, input, nowMs }: RecommendationInput): number {
@@ -313,11 +313,11 @@ function unchanged(question: RecommendationInput): Omit<ReplicaTarget, 'reason' 
 }
 
 function failures(reads: readonly Read[]): string {
-  const said = reads.map(({ state, reading }) => {
-    const how = state === 'failed' ? 'cannot be read' : 'is not known yet';
-    return `${reading.name} ${how} (${reading.error})`;
+  const descriptions = reads.map(({ state, reading }) => {
+    const problem = state === 'failed' ? 'cannot be read' : 'is not known yet';
+    return `${reading.name} ${problem} (${reading.error})`;
   });
-  return said.join(', ');
+  return descriptions.join(', ');
 }
 
 /** Formats a recommendation, for example `9 were recommended at 14:05:10`. */

@@ -94,7 +94,7 @@ export class WatchedService {
   }
 
   /** The stored scaling history that the next leader would start with, and the time it was written. */
-  get handed(): Readonly<{ memory: ScaleMemory | undefined; atMs: number }> {
+  get persisted(): Readonly<{ memory: ScaleMemory | undefined; atMs: number }> {
     return { memory: this.stored?.memory, atMs: this.stored?.meta?.updatedAtMs ?? 0 };
   }
 
@@ -121,7 +121,7 @@ export class WatchedService {
     for (const origin of this.#origins) if (origin.kind === 'outside') yield origin.wanted;
   }
 
-  knocked(connections: number): void {
+  addHeldConnections(connections: number): void {
     this.knocks = Math.min(MAX_HELD_CONNECTIONS, this.knocks + connections);
   }
 

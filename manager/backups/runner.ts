@@ -60,14 +60,14 @@ export async function runBackups(deps: BackupsDeps, signal: AbortSignal): Promis
         continue;
       }
       const untilMs = next.kind === 'wait' ? next.untilMs : undefined;
-      const rung = new AbortController();
+      const woken = new AbortController();
       const timer = sleep(
         clock,
         Math.min(MAX_SLEEP_MS, untilMs === undefined ? MAX_SLEEP_MS : untilMs - nowMs),
-        AbortSignal.any([signal, rung.signal]),
+        AbortSignal.any([signal, woken.signal]),
       ).catch(() => undefined); // aborted by either signal, so check again
-      await Promise.race([timer, wakeup.wait(AbortSignal.any([signal, rung.signal]))]);
-      rung.abort();
+      await Promise.race([timer, wakeup.wait(AbortSignal.any([signal, woken.signal]))]);
+      woken.abort();
     }
   } finally {
     unsubscribe();
@@ -93,9 +93,9 @@ async function createBackup(
   };
   try {
     const files = deps.openStore(backupTarget(schedule), schedule);
-    const words = passphraseOf(deps, schedule.passphraseSecret);
-    const bytes = await files.put(name, fileOf(deps, words, signal), signal);
-    const made = { doneUntilMs: forMs, requests, madeAtMs: clock.now(), name, bytes };
+    const passphrase = passphraseOf(deps, schedule.passphraseSecret);
+    const bytes = await files.put(name, fileOf(deps, passphrase, signal), signal);
+    const completed = { doneUntilMs: forMs, requests, madeAtMs: clock.now(), name, bytes };
     log.info('backup created', { name, bytes });
     try {
       const run = { clusterId: id, limits: schedule, writtenForMs: forMs, nowMs: clock.now() };
@@ -106,9 +106,9 @@ async function createBackup(
         });
     } catch (error) {
       const message = `backup ${name} was created, but older backups cannot be removed: ${messageOf(error)}`;
-      return () => ({ ...made, ...failed(new Error(message)) });
+      return () => ({ ...completed, ...failed(new Error(message)) });
     }
-    return () => ({ ...made, failedAtMs: 0, error: '' });
+    return () => ({ ...completed, failedAtMs: 0, error: '' });
   } catch (error) {
     const facts = failed(error);
     // A manual request counts as handled even if it fails. A scheduled backup is retried.
@@ -118,10 +118,10 @@ async function createBackup(
 
 async function* fileOf(
   deps: BackupsDeps,
-  words: string,
+  passphrase: string,
   signal: AbortSignal,
 ): AsyncGenerator<Uint8Array> {
-  for await (const { bytes } of deps.seal(words, messagesOf(deps, signal))) yield bytes;
+  for await (const { bytes } of deps.seal(passphrase, messagesOf(deps, signal))) yield bytes;
 }
 
 async function* messagesOf(deps: BackupDeps, signal: AbortSignal): AsyncGenerator<Uint8Array> {

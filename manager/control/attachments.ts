@@ -54,9 +54,9 @@ export async function createAttachment(
         `${request.id} is not a network attachment of this node`,
       );
     }
-    const [had, has] = [known.spec?.networks, task.spec?.networks];
-    if (sameValue(had, has)) return;
-    const aliases = has?.[0]?.aliases ?? [];
+    const [before, after] = [known.spec?.networks, task.spec?.networks];
+    if (sameValue(before, after)) return;
+    const aliases = after?.[0]?.aliases ?? [];
     const networks = known.networks.map((one) => ({ ...one, aliases }));
     await writer.write([updateAction('task', { ...known, spec: task.spec, networks })], signal);
     return;
@@ -135,15 +135,15 @@ function settled(
   signal: AbortSignal,
 ): Promise<Task | undefined> {
   const { promise, resolve, reject } = Promise.withResolvers<Task | undefined>();
-  const look = () => {
+  const check = () => {
     const task = store.get('task', id);
     if (task === undefined || task.networks.length > 0 || task.status?.err) resolve(task);
   };
   const onAbort = () => reject(signal.reason);
-  const unsubscribe = store.onCommit(look);
+  const unsubscribe = store.onCommit(check);
   signal.addEventListener('abort', onAbort, { once: true });
   if (signal.aborted) onAbort();
-  look();
+  check();
   return promise.finally(() => {
     unsubscribe();
     signal.removeEventListener('abort', onAbort);

@@ -118,8 +118,8 @@ export class AuthorizedControl {
   }
 
   updateCluster(request: UpdateClusterRequest, signal?: AbortSignal): Promise<ClusterInfo> {
-    const judge = () => checkPermission(this.#caller, 'change', nameless('cluster'));
-    return this.#change('update', undefined, signal, judge, () =>
+    const authorize = () => checkPermission(this.#caller, 'change', nameless('cluster'));
+    return this.#change('update', undefined, signal, authorize, () =>
       this.#deps.control.updateCluster(request, signal),
     );
   }
@@ -132,10 +132,10 @@ export class AuthorizedControl {
     const { control, store } = this.#deps;
     const explained = await control.explainService(request, signal);
     this.#check('read', this.#stored('service', explained.serviceId));
-    const sees = this.#canRead() ?? (() => true);
+    const isVisible = this.#canRead() ?? (() => true);
     const nodes = explained.nodes.filter(({ nodeId }) => {
       const node = store.get('node', nodeId);
-      return node !== undefined && sees(toStoreObject('node', node));
+      return node !== undefined && isVisible(toStoreObject('node', node));
     });
     return { ...explained, nodes };
   }
@@ -156,24 +156,30 @@ export class AuthorizedControl {
       else if (change?.$case === 'update') this.#authorizeUpdate(change.value, listeners);
     }
     const planned = await this.#deps.control.planService(request, signal);
-    const sees = this.#canRead();
-    if (sees === undefined) return planned;
-    const displaced = planned.displaced.map((task) => {
+    const isVisible = this.#canRead();
+    if (isVisible === undefined) return planned;
+    const preempted = planned.displaced.map((task) => {
       const serviceName = task.name.slice(0, task.name.lastIndexOf('.'));
       const service = this.#deps.store.byName('service', serviceName);
-      const isSeen = service !== undefined && sees(toStoreObject('service', service));
+      const isSeen = service !== undefined && isVisible(toStoreObject('service', service));
       return isSeen ? task : { ...task, name: 'a task outside your scope' };
     });
-    return { ...planned, displaced };
+    return { ...planned, displaced: preempted };
   }
 
   autoscaling(response: GetAutoscalingResponse): GetAutoscalingResponse {
     const { store } = this.#deps;
-    const sees = ({ serviceId, serviceName: name }: { serviceId: string; serviceName: string }) => {
+    const isVisible = ({
+      serviceId,
+      serviceName: name,
+    }: {
+      serviceId: string;
+      serviceName: string;
+    }) => {
       const labels = store.get('service', serviceId)?.spec?.labels ?? {};
       return can(this.#caller, 'read', { kind: 'service', name, labels });
     };
-    return { services: response.services.filter(sees) };
+    return { services: response.services.filter(isVisible) };
   }
 
   /**
@@ -235,8 +241,8 @@ export class AuthorizedControl {
     checkPermission(this.#caller, action, subjectOf(this.#deps.store, object));
   }
 
-  #stored(word: string, id: string): StoreObject {
-    const kind = parseKind(word);
+  #stored(kindName: string, id: string): StoreObject {
+    const kind = parseKind(kindName);
     return toStoreObject(kind, find(this.#deps.store, kind, id));
   }
 
@@ -300,7 +306,7 @@ export class AuthorizedControl {
     action: string,
     about: StoreObject | undefined | (() => StoreObject),
     signal: AbortSignal | undefined,
-    judge: () => void,
+    authorize: () => void,
     carryOut: () => Promise<T>,
   ): Promise<T> {
     const { store, consensus, audit } = this.#deps;
@@ -312,14 +318,14 @@ export class AuthorizedControl {
       async () => {
         if (this.#caller.way !== 'socket') {
           try {
-            judge();
+            authorize();
           } catch (error) {
             if (!STALE_ERRORS.some((code) => isShoalError(error, code))) throw error;
             const { index } = store;
             await consensus.readBarrier(signal);
             if (store.index === index) throw error;
             subject = this.#subject(about);
-            judge();
+            authorize();
           }
         }
         return await carryOut();

@@ -55,8 +55,8 @@ function check(schedule: BackupSchedule, store: Pick<ReadView, 'byName'>): void 
     );
   }
   if (schedule.keepForMs < 0) throw invalid('backups: the retention period cannot be negative');
-  const secret = (name: string, what: string): Uint8Array => {
-    if (name === '') throw invalid(`backups: specify the secret that contains ${what}`);
+  const secret = (name: string, purpose: string): Uint8Array => {
+    if (name === '') throw invalid(`backups: specify the secret that contains ${purpose}`);
     const found = secretData(store, name);
     if (found === undefined) throw notFound('secret', name);
     return found;

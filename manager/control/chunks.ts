@@ -25,8 +25,8 @@ export function* listChunks(list: EncodedList, maxBytes = CHUNK_BYTES): Generato
   const { entries, serviceStatus, index } = list;
   let start = 0;
   for (const end of cuts(entries, ({ length }) => length, maxBytes)) {
-    const beside = { objects: [], serviceStatus: serviceStatus.slice(start, end), index };
-    yield Buffer.concat([...entries.slice(start, end), ListChunk.encode(beside).finish()]);
+    const statusChunk = { objects: [], serviceStatus: serviceStatus.slice(start, end), index };
+    yield Buffer.concat([...entries.slice(start, end), ListChunk.encode(statusChunk).finish()]);
     start = end;
   }
 }

@@ -83,8 +83,8 @@ export function unlockKeyOf(
   random: Random,
 ): Buffer {
   if (!spec.autolockManagers) return Buffer.alloc(0);
-  const keeps = before.length > 0 && !rotate;
-  return Buffer.from(keeps ? before : random.bytes(UNLOCK_KEY_BYTES));
+  const keepsKey = before.length > 0 && !rotate;
+  return Buffer.from(keepsKey ? before : random.bytes(UNLOCK_KEY_BYTES));
 }
 
 function withNewSecrets(root: RootCa, request: UpdateClusterRequest, random: Random): RootCa {

@@ -59,7 +59,13 @@ const REFUSALS = [
 ] as const satisfies readonly ErrorCode[];
 
 /** Kinds that a watch reports only if the request lists them explicitly. */
-const UNASKED: ReadonlySet<string> = new Set(['cluster', 'sink', 'alert', 'user', 'credential']);
+const OPT_IN_KINDS: ReadonlySet<string> = new Set([
+  'cluster',
+  'sink',
+  'alert',
+  'user',
+  'credential',
+]);
 /**
  * Number of filtered-out changes after which a watch sends an empty message with the current index. The number is 1/16
  * of the changes that the store retains, so the client always has an index from which it can resume.
@@ -113,9 +119,9 @@ export class Control {
   async listChunks(
     request: ListRequest,
     signal?: AbortSignal,
-    sees?: VisibilityFilter,
+    isVisible?: VisibilityFilter,
   ): Promise<Iterable<Buffer>> {
-    const { kind, found, ...rest } = await this.#find(request, signal, sees);
+    const { kind, found, ...rest } = await this.#find(request, signal, isVisible);
     const entries = found.map((object) => {
       const shown = () => this.#redacted(toStoreObject(kind, object));
       // Nodes are not cached, because their leader and reachability fields do not come from the store.
@@ -124,12 +130,12 @@ export class Control {
     return listChunks({ entries, ...rest });
   }
 
-  async #find(request: ListRequest, signal: AbortSignal | undefined, sees?: VisibilityFilter) {
+  async #find(request: ListRequest, signal: AbortSignal | undefined, isVisible?: VisibilityFilter) {
     const kind = parseKind(request.kind);
     await this.#barrier(request.stale, signal);
     const { store } = this.#deps;
     const all = listObjects(store, kind, request);
-    const found = sees ? all.filter((object) => sees(toStoreObject(kind, object))) : all;
+    const found = isVisible ? all.filter((object) => isVisible(toStoreObject(kind, object))) : all;
     const counted = request.withStatus && kind === 'service';
     const serviceStatus = counted
       ? (found as Service[]).map((service) => countTasks(store, service))
@@ -138,7 +144,7 @@ export class Control {
   }
 
   create(request: CreateRequest, signal?: AbortSignal): Promise<StoreObject> {
-    return this.#surely(() => this.#create(request, signal), signal);
+    return this.#retryIfStale(() => this.#create(request, signal), signal);
   }
 
   async #create({ object }: CreateRequest, signal?: AbortSignal): Promise<StoreObject> {
@@ -182,7 +188,7 @@ export class Control {
     signal?: AbortSignal,
     confinesLogin = false,
   ): Promise<StoreObject> {
-    return this.#surely(() => this.#update(request, confinesLogin, signal), signal);
+    return this.#retryIfStale(() => this.#update(request, confinesLogin, signal), signal);
   }
 
   async #update(
@@ -238,7 +244,7 @@ export class Control {
   }
 
   remove(request: RemoveRequest, signal?: AbortSignal): Promise<void> {
-    return this.#surely(() => this.#remove(request, signal), signal);
+    return this.#retryIfStale(() => this.#remove(request, signal), signal);
   }
 
   async #remove(request: RemoveRequest, signal?: AbortSignal): Promise<void> {
@@ -283,7 +289,7 @@ export class Control {
   ): Promise<AttachNetworkResponse> {
     // A shared lock is enough to exclude the concurrent removal of the network.
     const create = () => createAttachment(this.#deps, nodeId, request, signal);
-    await this.#surely(() => this.#lock.shared(create, signal), signal);
+    await this.#retryIfStale(() => this.#lock.shared(create, signal), signal);
     return await attachmentReady(this.#deps, request.id, signal);
   }
 
@@ -310,7 +316,7 @@ export class Control {
   }
 
   async updateCluster(request: UpdateClusterRequest, signal?: AbortSignal): Promise<ClusterInfo> {
-    await this.#surely(() => updateCluster(this.#deps, request, signal), signal);
+    await this.#retryIfStale(() => updateCluster(this.#deps, request, signal), signal);
     return clusterInfo(this.#deps);
   }
 
@@ -319,15 +325,15 @@ export class Control {
    * A rejection reveals state just as a read does, so it must be as current as a read. The leader can apply an entry
    * later than the manager that the client last read from.
    */
-  async #surely<T>(write: () => Promise<T>, signal: AbortSignal | undefined): Promise<T> {
+  async #retryIfStale<T>(write: () => Promise<T>, signal: AbortSignal | undefined): Promise<T> {
     const { store } = this.#deps;
-    const judgedAt = store.index;
+    const validatedIndex = store.index;
     try {
       return await write();
     } catch (error) {
       if (!REFUSALS.some((code) => isShoalError(error, code))) throw error;
       await this.#barrier(false, signal);
-      if (store.index === judgedAt) throw error;
+      if (store.index === validatedIndex) throw error;
       return await write();
     }
   }
@@ -339,14 +345,15 @@ export class Control {
   watch(
     request: WatchRequest,
     signal: AbortSignal,
-    sees?: VisibilityFilter,
+    isVisible?: VisibilityFilter,
   ): AsyncIterable<WatchChunk> {
     const { sinceMs, afterIndex } = request;
     const { store } = this.#deps;
     const kinds = new Set<string>(request.kinds.map(parseWatchedKind));
     // The caller's scope is checked against the object's current labels, even for past changes.
     const isSeen = ({ table, object }: Change) =>
-      sees === undefined || sees(toStoreObject(table, store.get(table, object.id) ?? object));
+      isVisible === undefined ||
+      isVisible(toStoreObject(table, store.get(table, object.id) ?? object));
     const wanted = (change: Change) => isWanted(change, kinds) && isSeen(change);
     if (afterIndex > 0) return this.#resumed(afterIndex, wanted, signal);
     const past = sinceMs > 0 ? this.#recent.since(sinceMs) : [];
@@ -386,13 +393,13 @@ export class Control {
     batches: AsyncIterable<ChangeBatch>,
     wanted: (change: Change) => boolean,
   ): AsyncGenerator<WatchChunk> {
-    let untoldChanges = 0;
+    let skippedChanges = 0;
     for await (const { index, changes, atMs = 0 } of batches) {
       const events = changes.filter(wanted).map((change) => this.#event(change));
-      untoldChanges = events.length > 0 ? 0 : untoldChanges + changes.length;
+      skippedChanges = events.length > 0 ? 0 : skippedChanges + changes.length;
       if (events.length > 0) yield* watchChunks(index, events, atMs);
-      else if (untoldChanges >= CHANGES_PER_MARK) {
-        untoldChanges = 0;
+      else if (skippedChanges >= CHANGES_PER_MARK) {
+        skippedChanges = 0;
         yield { index, atMs: 0, events: [] };
       }
     }
@@ -424,10 +431,10 @@ export class Control {
 
 function isWanted(change: Change, wanted: ReadonlySet<string>): boolean {
   const { table, action } = change;
-  const isUntold =
+  const isSilentUpdate =
     table === 'autoscaling' && action === 'update' && !hasNewRecord(change.object, change.previous);
-  if (isUntold) return false;
-  return wanted.size > 0 ? wanted.has(table) : !UNASKED.has(table);
+  if (isSilentUpdate) return false;
+  return wanted.size > 0 ? wanted.has(table) : !OPT_IN_KINDS.has(table);
 }
 
 function required<T>(spec: T | undefined, kind: string): T {

@@ -35,8 +35,8 @@ export function explainService(
   const service = find(store, 'service', reference);
   const cluster = new Mirror();
   cluster.load(store, clock.now());
-  const makeId = () => newId(random);
-  const group = groupOf(store, cluster, [nextTask(store, service, clock.now(), makeId)]);
+  const createId = () => newId(random);
+  const group = groupOf(store, cluster, [nextTask(store, service, clock.now(), createId)]);
   const isGlobal = service.spec?.mode?.$case.startsWith('global') ?? false;
   const next = isGlobal ? undefined : nextNode(cluster, group);
   const nodes = evaluateNodes(cluster, group).map(({ node, refusal = '', ...counts }) => ({
@@ -55,16 +55,19 @@ export function explainService(
     nodes: nodes.sort((a, b) => (a.hostname < b.hostname ? -1 : 1)),
     tasks: explainTasks(store, service, cluster, tasks.slice(0, MAX_TASKS)),
     moreTasks: Math.max(0, tasks.length - MAX_TASKS),
-    rebalancing: explainRebalancing({ store, cluster, nowMs: clock.now(), newId: makeId }, service),
+    rebalancing: explainRebalancing(
+      { store, cluster, nowMs: clock.now(), newId: createId },
+      service,
+    ),
   };
 }
 
 function explainRebalancing(view: RebalanceView, service: Service): string {
   const policy = rebalancePolicyOf(service.spec?.labels ?? {});
   if (policy === undefined) return '';
-  const verdict = decideRebalance(view, service, policy);
-  if (verdict.kind === 'held') return `automatic rebalancing is on hold: ${verdict.reason}`;
-  const { length } = verdict.moves;
+  const decision = decideRebalance(view, service, policy);
+  if (decision.kind === 'held') return `automatic rebalancing is on hold: ${decision.reason}`;
+  const { length } = decision.moves;
   if (length === 0) return 'tasks are as evenly spread as node capacity allows';
   const after = service.spec?.labels[REBALANCE_AFTER_LABEL];
   return `${length} ${length === 1 ? 'task' : 'tasks'} will move once nodes and tasks have been stable for ${after}`;
@@ -76,7 +79,7 @@ function explainTasks(
   cluster: Mirror,
   tasks: readonly Task[],
 ): TaskPlacement[] {
-  let looks = MAX_EVALUATIONS;
+  let evaluationsLeft = MAX_EVALUATIONS;
   const known = new Map<string, string>();
   const reasonOf = (task: Task): string => {
     const { err = '', message = '' } = task.status ?? {};
@@ -88,8 +91,8 @@ function explainTasks(
     // Tasks with the same spec version on the same node have the same explanation.
     const key = `${task.specVersion}/${task.nodeId}`;
     const reason = known.get(key);
-    if (reason !== undefined || looks <= 0) return reason ?? '';
-    looks -= 2 * cluster.nodeCount;
+    if (reason !== undefined || evaluationsLeft <= 0) return reason ?? '';
+    evaluationsLeft -= 2 * cluster.nodeCount;
     const isGlobal = service.spec?.mode?.$case.startsWith('global') ?? false;
     const group = groupOf(store, cluster, [task]);
     const own = isGlobal ? group : { ...group, nodeId: undefined };

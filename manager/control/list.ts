@@ -14,7 +14,7 @@ import { displayName, type Kind } from '../model/find.ts';
 import { isUpToDate } from '../model/spec-change.ts';
 import type { ReadView, Tables } from '../store/types.ts';
 
-const MODE_WORDS: Readonly<Record<string, string>> = {
+const MODE_NAMES: Readonly<Record<string, string>> = {
   replicated: 'replicated',
   global: 'global',
   replicatedJob: 'replicated-job',
@@ -146,12 +146,12 @@ function nodeTests({ roles, nodeLabels }: ListRequest): Test<'node'>[] {
 
 function serviceTests({ modes }: ListRequest): Test<'service'>[] {
   if (modes.length === 0) return [];
-  return [(service) => modes.includes(modeWord(service))];
+  return [(service) => modes.includes(modeName(service))];
 }
 
 /** Returns Docker's name for the mode of a service. */
-export function modeWord({ spec }: Service): string {
-  return MODE_WORDS[spec?.mode?.$case ?? ''] ?? '';
+export function modeName({ spec }: Service): string {
+  return MODE_NAMES[spec?.mode?.$case ?? ''] ?? '';
 }
 
 /**

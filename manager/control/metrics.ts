@@ -5,7 +5,7 @@ import { POOL_HOST_STATES } from '../../shared/model/cluster/host-pool.ts';
 import { isWanted, taskStateName } from '../../shared/model/service/task-state.ts';
 import type { ConsensusStatus } from '../raft/client/consensus.ts';
 import type { ReadView, TableName } from '../store/types.ts';
-import { countTasks, modeWord } from './list.ts';
+import { countTasks, modeName } from './list.ts';
 
 const COUNTED_TABLES = [
   'service',
@@ -86,7 +86,7 @@ function clusterMetrics(view: ReadView, nowMs: number): Metric[] {
   return [
     metric(
       'swarm_manager_nodes',
-      NODE_STATES.map(([word, state]) => [{ state: word }, inState(state)] as const),
+      NODE_STATES.map(([name, state]) => [{ state: name }, inState(state)] as const),
     ),
     metric(
       'shoal_node_ready',
@@ -119,7 +119,7 @@ function isPending(task: Task): boolean {
 function serviceMetrics(view: ReadView): Metric[] {
   const services = [...view.all('service')].map((service) => ({
     labels: { service: service.spec?.name ?? '', service_id: service.id },
-    mode: modeWord(service),
+    mode: modeName(service),
     counts: countTasks(view, service),
   }));
   return [
@@ -157,18 +157,18 @@ function hostPoolMetrics(view: ReadView): Metric[] {
 
 /** Returns metrics for the latest readings and decisions of the leader's autoscaler. */
 export function autoscaleMetrics(scaled: readonly ServiceAutoscaling[]): Metric[] {
-  const asked = scaled.flatMap(({ serviceId, serviceName, last }) =>
+  const decided = scaled.flatMap(({ serviceId, serviceName, last }) =>
     last === undefined
       ? []
       : [{ labels: { service: serviceName, service_id: serviceId }, tasks: last.to, last }],
   );
-  const readings = asked.flatMap(({ labels, last }) =>
+  const readings = decided.flatMap(({ labels, last }) =>
     last.metrics.map((reading) => ({ labels: { ...labels, metric: reading.name }, reading })),
   );
   return [
     metric(
       'shoal_autoscale_tasks',
-      asked.map(({ labels, tasks }) => [labels, tasks] as const),
+      decided.map(({ labels, tasks }) => [labels, tasks] as const),
     ),
     metric(
       'shoal_autoscale_ratio',

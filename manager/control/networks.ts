@@ -64,11 +64,11 @@ function checkOverlap(view: ReadView, spec: NetworkSpec): void {
   const wanted = subnetsOf(spec.ipam);
   if (wanted.length === 0) return;
   for (const other of view.all('network')) {
-    for (const theirs of subnetsOf([...other.ipam, ...(other.spec?.ipam ?? [])])) {
-      const mine = wanted.find((subnet) => cidrsOverlap(subnet, theirs));
-      if (mine !== undefined) {
+    for (const otherSubnet of subnetsOf([...other.ipam, ...(other.spec?.ipam ?? [])])) {
+      const overlapping = wanted.find((subnet) => cidrsOverlap(subnet, otherSubnet));
+      if (overlapping !== undefined) {
         throw precondition(
-          `Pool overlaps with other one on this address space: ${formatCidr(mine)} overlaps with ${formatCidr(theirs)} of network ${other.spec?.name}`,
+          `Pool overlaps with other one on this address space: ${formatCidr(overlapping)} overlaps with ${formatCidr(otherSubnet)} of network ${other.spec?.name}`,
         );
       }
     }
@@ -76,11 +76,11 @@ function checkOverlap(view: ReadView, spec: NetworkSpec): void {
 }
 
 function checkVxlan(view: ReadView, { driverOptions }: NetworkSpec): void {
-  const asked = requestedVxlanId(driverOptions);
-  if (asked === undefined) return;
+  const requested = requestedVxlanId(driverOptions);
+  if (requested === undefined) return;
   for (const { vni, spec } of view.all('network')) {
-    if (vni !== asked && requestedVxlanId(spec?.driverOptions) !== asked) continue;
-    throw precondition(`VXLAN ID ${asked} is in use by network ${spec?.name}`);
+    if (vni !== requested && requestedVxlanId(spec?.driverOptions) !== requested) continue;
+    throw precondition(`VXLAN ID ${requested} is in use by network ${spec?.name}`);
   }
 }
 

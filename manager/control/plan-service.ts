@@ -93,11 +93,11 @@ class DryRun implements TransactionBase {
   #service: Service | undefined;
   #tasks = new Map<string, Task>();
 
-  constructor(view: ReadView, nowMs: number, makeId: () => string) {
+  constructor(view: ReadView, nowMs: number, createId: () => string) {
     this.#view = view;
     this.#nowMs = nowMs;
     this.#index = view.index;
-    this.#newId = makeId;
+    this.#newId = createId;
     this.#mirror.load(view, nowMs);
     this.#occupancy = new StoreOccupancy(view, this.#mirror);
   }
@@ -166,7 +166,7 @@ class DryRun implements TransactionBase {
       mayReplaceAtMs: () => 0,
       downSinceMs: () => undefined,
       downForMs: () => Number.POSITIVE_INFINITY,
-      life: (id) => this.#lifetimes.get(id),
+      lifetime: (id) => this.#lifetimes.get(id),
       newId: this.#newId,
     };
   }

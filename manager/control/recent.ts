@@ -30,7 +30,7 @@ export class RecentChanges {
       if (atMs === undefined) return;
       for (const change of changes) {
         if (TABLES_WITHOUT_EVENTS.has(change.table) || isWithoutEvent(change)) continue;
-        this.#changes.push({ index, atMs, change: light(change) });
+        this.#changes.push({ index, atMs, change: withoutBulkData(change) });
       }
       if (this.#changes.length > MAX_CHANGES)
         this.#changes.splice(0, this.#changes.length - MAX_CHANGES);
@@ -60,7 +60,7 @@ function isWithoutEvent(change: Change): boolean {
 /**
  * Drops the data of secrets and configs, which could otherwise take 256 MB, and all but the newest autoscaling record.
  */
-function light(change: Change): Change {
+function withoutBulkData(change: Change): Change {
   if (change.table === 'secret') {
     return { ...change, object: withoutData(change.object), previous: undefined };
   }

@@ -209,14 +209,15 @@ export function checkPortConflicts(view: ReadView, spec: ServiceSpec, ownId: str
   if (wanted.size === 0) return;
   for (const other of view.all('service')) {
     if (other.id === ownId) continue;
-    for (const theirs of portsOf(other)) {
-      const mine = wanted.get(portKey(theirs));
-      if (mine === undefined) continue;
-      const shared = mine.publishMode === 'host' && theirs.publishMode === 'host';
+    for (const otherPort of portsOf(other)) {
+      const ownPort = wanted.get(portKey(otherPort));
+      if (ownPort === undefined) continue;
+      const shared = ownPort.publishMode === 'host' && otherPort.publishMode === 'host';
       if (shared) continue;
-      const how = theirs.publishMode === 'host' ? 'a host-published port' : 'an ingress port';
+      const portKind =
+        otherPort.publishMode === 'host' ? 'a host-published port' : 'an ingress port';
       throw invalid(
-        `port '${mine.publishedPort}' is already in use by service '${other.spec?.name}' (${other.id}) as ${how}`,
+        `port '${ownPort.publishedPort}' is already in use by service '${other.spec?.name}' (${other.id}) as ${portKind}`,
       );
     }
   }

@@ -14,13 +14,14 @@ export async function changeRollout(
   { store, writer, clock }: ControlDeps,
   reference: string,
   version: number,
-  word: string,
+  actionName: string,
   signal?: AbortSignal,
 ): Promise<string> {
   const service = find(store, 'service', reference);
   if (service.meta?.version !== version) throw outOfSequence();
-  const action = ACTIONS.find((known) => known === word);
-  if (action === undefined) throw invalid(`unknown action "${word}": use ${ACTIONS.join(', ')}`);
+  const action = ACTIONS.find((known) => known === actionName);
+  if (action === undefined)
+    throw invalid(`unknown action "${actionName}": use ${ACTIONS.join(', ')}`);
   const updateStatus = changedStatus(service, action, clock.now());
   await writer.write([updateAction('service', { ...service, updateStatus })], signal);
   return service.id;

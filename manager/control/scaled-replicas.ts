@@ -13,12 +13,12 @@ export type Counted = Readonly<{ spec: ServiceSpec; declaredReplicas: number | u
  * back an inspected spec with a new image, does not change the count. A count that differs from both the declared and
  * the current one is applied, clamped to min and max. A count of 0 is applied as is and pauses the autoscaler.
  *
- * `saysCount` is false if the request does not specify a count, as in a rollback or a file that omits it.
+ * `hasExplicitCount` is false if the request does not specify a count, as in a rollback or a file that omits it.
  */
 export function countedSpec(
   spec: ServiceSpec,
   stored: Pick<Service, 'spec' | 'declaredReplicas'> | undefined,
-  saysCount: boolean,
+  hasExplicitCount: boolean,
 ): Counted {
   const given = replicasOf(spec);
   if (given === undefined || !followsLoad(spec)) return { spec, declaredReplicas: undefined };
@@ -26,7 +26,7 @@ export function countedSpec(
   if (!wasScaled) return { spec: withinRange(spec, given, 'start'), declaredReplicas: given };
   const { declaredReplicas } = stored;
   const present = replicasOf(stored.spec) ?? given;
-  if (!saysCount || given === present || given === declaredReplicas) {
+  if (!hasExplicitCount || given === present || given === declaredReplicas) {
     return { spec: withReplicas(spec, present), declaredReplicas };
   }
   return { spec: withinRange(spec, given, 'later'), declaredReplicas: given };

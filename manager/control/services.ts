@@ -51,8 +51,8 @@ export async function createService(
   const id = newId(random);
   // Docker generates a random name if none is given. Shoal derives the name from the id.
   const named = given.name === '' ? { ...given, name: `service-${id.slice(-8)}` } : given;
-  const judged = validateService(store, named, id);
-  const { spec, declaredReplicas } = countedSpec(judged, undefined, true);
+  const validated = validateService(store, named, id);
+  const { spec, declaredReplicas } = countedSpec(validated, undefined, true);
   if (store.byName('service', spec.name) !== undefined) {
     throw new ShoalError('already-exists', nameConflict('service', spec.name));
   }
@@ -91,14 +91,14 @@ export async function updateService(
       : invalid('the new service spec is missing');
   }
   const kept = withAutoscale(withRegistryAuth(wanted, stored, options), stored, options);
-  const judged = validateService(store, kept, stored.id);
-  checkUnchangeable(stored.spec, judged);
+  const validated = validateService(store, kept, stored.id);
+  checkUnchangeable(stored.spec, validated);
   // Check the spec as the client sent it, because applying the defaults sets a missing replica count to 1.
-  const saysCount = !options.rollback && explicitReplicas(wanted) !== undefined;
-  const counted = countedSpec(judged, stored, saysCount);
+  const hasExplicitCount = !options.rollback && explicitReplicas(wanted) !== undefined;
+  const counted = countedSpec(validated, stored, hasExplicitCount);
   const updated = updatedService(stored, counted, options.rollback, clock.now());
   // Jobs have no rolling updates.
-  if (updated.specVersion !== stored.specVersion && !isJob(judged)) {
+  if (updated.specVersion !== stored.specVersion && !isJob(validated)) {
     checkUpdateCapacity(store, stored, counted.spec, options.rollback);
   }
   const required = checkFeatures(store, counted.spec, stored);

@@ -42,10 +42,10 @@ export async function findTaskContainer(
   signal: AbortSignal,
 ): Promise<TaskContainer> {
   const reference = container.replace(/^\//, '');
-  const mayBe = ID.test(reference) || NAME.test(reference);
+  const isTaskReference = ID.test(reference) || NAME.test(reference);
   let task = taskWithContainer(store, reference);
   // The client may have read the task from a manager that is ahead of this replica. Catching up requires a leader.
-  if (task === undefined && mayBe && consensus.status().leaderRaftId !== undefined) {
+  if (task === undefined && isTaskReference && consensus.status().leaderRaftId !== undefined) {
     await consensus.readBarrier(signal);
     task = taskWithContainer(store, reference);
   }

@@ -28,8 +28,8 @@ const RETRY_MS = 100;
 const STEPS = ['hold', 'renew', 'place', 'release'] as const;
 type Step = (typeof STEPS)[number];
 
-export function isVolumeStep(word: string): word is Step {
-  return (STEPS as readonly string[]).includes(word);
+export function isVolumeStep(value: string): value is Step {
+  return (STEPS as readonly string[]).includes(value);
 }
 
 /**

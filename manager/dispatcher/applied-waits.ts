@@ -52,7 +52,7 @@ export class AppliedWaits {
       if (reached >= revision) continue;
       if (!this.#lagging.has(id)) this.#lagging.set(id, { revision, sinceMs: nowMs });
       wait.behind.add(id);
-      if (!this.#isGivenUp(id, fault, nowMs)) wait.awaited.add(id);
+      if (!this.#isAbandoned(id, fault, nowMs)) wait.awaited.add(id);
     }
     if (wait.awaited.size === 0) resolve();
     this.#waits.add(wait);
@@ -61,8 +61,8 @@ export class AppliedWaits {
 
   /** Records that the node has applied the revision. */
   reached(nodeId: string, revision: number): void {
-    const owed = this.#lagging.get(nodeId);
-    if (owed !== undefined && owed.revision <= revision) this.#lagging.delete(nodeId);
+    const lag = this.#lagging.get(nodeId);
+    if (lag !== undefined && lag.revision <= revision) this.#lagging.delete(nodeId);
     for (const wait of this.#waits) if (wait.revision <= revision) found(wait, nodeId);
   }
 
@@ -83,13 +83,13 @@ export class AppliedWaits {
       this.#waits.delete(known);
       return [...known.behind].map((nodeId) => {
         const { fault } = progress(nodeId);
-        return { nodeId, fault, givenUp: this.#isGivenUp(nodeId, fault, nowMs) };
+        return { nodeId, fault, givenUp: this.#isAbandoned(nodeId, fault, nowMs) };
       });
     }
     return [];
   }
 
-  #isGivenUp(nodeId: string, fault: string, nowMs: number): boolean {
+  #isAbandoned(nodeId: string, fault: string, nowMs: number): boolean {
     const sinceMs = this.#lagging.get(nodeId)?.sinceMs ?? nowMs;
     return nowMs - sinceMs >= (fault === '' ? STUCK_MS : FAULTY_MS);
   }

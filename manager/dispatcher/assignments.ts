@@ -120,8 +120,8 @@ export class AssignmentIndex {
   /** Yields the key of every item for this node, without duplicates. Some keys may have no item. */
   *keysOf(nodeId: string): Generator<string> {
     for (const task of this.#view.tasksOfNode(nodeId)) if (isKnown(task)) yield keyOf.task(task.id);
-    for (const id of this.#secrets.thingsOf(nodeId)) yield keyOf.secret(id);
-    for (const id of this.#configs.thingsOf(nodeId)) yield keyOf.config(id);
+    for (const id of this.#secrets.objectsOf(nodeId)) yield keyOf.secret(id);
+    for (const id of this.#configs.objectsOf(nodeId)) yield keyOf.config(id);
     for (const id of this.#samplings.servicesOf(nodeId)) yield keyOf.sampling(id);
     const followed = this.#followedBy(nodeId);
     for (const id of followed) yield* this.#keysOn(id);
@@ -203,7 +203,7 @@ export class AssignmentIndex {
   }
 
   #followedBy(nodeId: string): Set<string> {
-    return new Set([...this.#ingress, ...this.#networks.thingsOf(nodeId)]);
+    return new Set([...this.#ingress, ...this.#networks.objectsOf(nodeId)]);
   }
 
   *#keysOn(networkId: string): Generator<string> {
@@ -215,16 +215,19 @@ export class AssignmentIndex {
   // ---- changes ----
 
   #taskChanged(previous: Task | undefined, object: Task | undefined): void {
-    const known = previous !== undefined && isKnown(previous) ? previous : undefined;
-    const knows = object !== undefined && isKnown(object) ? object : undefined;
-    if (knows !== undefined && (known === undefined || !sameAssignment(known, knows))) {
-      this.#sink.touch(knows.nodeId, keyOf.task(knows.id));
+    const knownBefore = previous !== undefined && isKnown(previous) ? previous : undefined;
+    const knownAfter = object !== undefined && isKnown(object) ? object : undefined;
+    if (
+      knownAfter !== undefined &&
+      (knownBefore === undefined || !sameAssignment(knownBefore, knownAfter))
+    ) {
+      this.#sink.touch(knownAfter.nodeId, keyOf.task(knownAfter.id));
     }
-    if (known !== undefined && known.nodeId !== knows?.nodeId) {
-      this.#sink.touch(known.nodeId, keyOf.task(known.id));
+    if (knownBefore !== undefined && knownBefore.nodeId !== knownAfter?.nodeId) {
+      this.#sink.touch(knownBefore.nodeId, keyOf.task(knownBefore.id));
     }
-    const before = known !== undefined && isHeld(known) ? known : undefined;
-    const after = knows !== undefined && isHeld(knows) ? knows : undefined;
+    const before = knownBefore !== undefined && isHeld(knownBefore) ? knownBefore : undefined;
+    const after = knownAfter !== undefined && isHeld(knownAfter) ? knownAfter : undefined;
     if (!sameNeeds(before, after)) {
       // Add the new task's dependencies before releasing the old ones. Otherwise a changed task would make its node
       // drop and reload a network.
@@ -267,7 +270,7 @@ export class AssignmentIndex {
     if (now?.nodeId !== nodeId || now.serviceId !== task.serviceId) this.#samplings.release(task);
     for (const id of needs.networks) {
       if (this.#networks.remove(nodeId, id)) this.#followChanged(nodeId, id);
-      if (still?.has(id) !== true) unmember(this.#tasksOn, id, task.id);
+      if (still?.has(id) !== true) removeMember(this.#tasksOn, id, task.id);
     }
   }
 
@@ -289,9 +292,9 @@ export class AssignmentIndex {
     const taskId = after?.id ?? before?.id ?? '';
     for (const networkId of networks) {
       // Use the node's current state for both versions of the task. `#nodeChanged` handles a change of the node itself.
-      const face = (task: Task | undefined) =>
+      const taskEndpoint = (task: Task | undefined) =>
         task && endpointOf(task, networkId, this.#takesTraffic(task.nodeId));
-      if (sameValue(face(before), face(after))) continue;
+      if (sameValue(taskEndpoint(before), taskEndpoint(after))) continue;
       this.#networkTouched(networkId, keyOf.endpoint(networkId, taskId));
     }
   }
@@ -302,10 +305,11 @@ export class AssignmentIndex {
     const serviceId = after?.id ?? before?.id ?? '';
     for (const networkId of new Set([...was, ...is])) {
       if (is.has(networkId)) member(this.#servicesOn, networkId, serviceId);
-      else unmember(this.#servicesOn, networkId, serviceId);
+      else removeMember(this.#servicesOn, networkId, serviceId);
       const network = this.#view.get('network', networkId);
-      const face = (service: Service | undefined) => service && network && vipOf(service, network);
-      if (network !== undefined && sameValue(face(before), face(after))) continue;
+      const serviceVip = (service: Service | undefined) =>
+        service && network && vipOf(service, network);
+      if (network !== undefined && sameValue(serviceVip(before), serviceVip(after))) continue;
       this.#networkTouched(networkId, keyOf.vip(networkId, serviceId));
     }
     if (this.#samplings.changed(serviceId, before, after))
@@ -379,7 +383,7 @@ function member(sets: Map<string, Set<string>>, key: string, value: string): voi
   getOrCreate(sets, key, () => new Set<string>()).add(value);
 }
 
-function unmember(sets: Map<string, Set<string>>, key: string, value: string): void {
+function removeMember(sets: Map<string, Set<string>>, key: string, value: string): void {
   const set = sets.get(key);
   set?.delete(value);
   if (set?.size === 0) sets.delete(key);

@@ -15,7 +15,7 @@ const ACK_TIMEOUT_MS = 300;
 /** An agent that is silent for longer is considered hung, because it no longer starts or stops containers. */
 export const MAX_BUSY_MS = 15_000;
 
-type Sign = { askedAtMs: number | undefined; atMs: number | undefined };
+type ProbeState = { askedAtMs: number | undefined; atMs: number | undefined };
 
 /**
  * Distinguishes a busy agent from a lost node.
@@ -28,7 +28,7 @@ type Sign = { askedAtMs: number | undefined; atMs: number | undefined };
 export class BusyAgents {
   readonly #clock: Clock;
   readonly #connections: Connections;
-  readonly #signs = new WeakMap<DispatcherSession, Sign>();
+  readonly #probes = new WeakMap<DispatcherSession, ProbeState>();
 
   constructor(clock: Clock, connections: Connections) {
     this.#clock = clock;
@@ -54,15 +54,15 @@ export class BusyAgents {
       : new Set<string>();
     const nowMs = this.#clock.monotonicMs();
     for (const session of suspects) {
-      const sign = this.#signs.get(session) ?? { askedAtMs: undefined, atMs: undefined };
-      this.#signs.set(session, sign);
+      const probe = this.#probes.get(session) ?? { askedAtMs: undefined, atMs: undefined };
+      this.#probes.set(session, probe);
       const key = session.peer === undefined ? undefined : peerKey(session.peer);
-      const hadTime = sign.askedAtMs !== undefined && nowMs - sign.askedAtMs >= ACK_TIMEOUT_MS;
+      const isAckDue = probe.askedAtMs !== undefined && nowMs - probe.askedAtMs >= ACK_TIMEOUT_MS;
       // On the local Unix socket, an open connection is enough to show that the process is alive.
-      const lives = session.peer === undefined || (hadTime && acknowledged.has(key ?? ''));
-      if (lives) sign.atMs = nowMs;
-      if (sign.askedAtMs === undefined || hadTime) {
-        sign.askedAtMs = nowMs;
+      const isAlive = session.peer === undefined || (isAckDue && acknowledged.has(key ?? ''));
+      if (isAlive) probe.atMs = nowMs;
+      if (probe.askedAtMs === undefined || isAckDue) {
+        probe.askedAtMs = nowMs;
         session.ask();
       }
     }
@@ -70,7 +70,7 @@ export class BusyAgents {
 
   /** Returns the time since the last successful probe, or undefined if there has been none. */
   silentMs(session: DispatcherSession): number | undefined {
-    const atMs = this.#signs.get(session)?.atMs;
+    const atMs = this.#probes.get(session)?.atMs;
     return atMs === undefined ? undefined : this.#clock.monotonicMs() - atMs;
   }
 }

@@ -248,7 +248,7 @@ export class Dispatcher {
 
   async #read(session: DispatcherSession, requests: AsyncIterable<AgentMessage>): Promise<void> {
     const clock = stallAwareClock(this.#deps.clock);
-    const late = clock.after(HELLO_TIMEOUT_MS, () =>
+    const helloTimer = clock.after(HELLO_TIMEOUT_MS, () =>
       session.close(
         new ShoalError('deadline-exceeded', "timed out waiting for the agent's hello message"),
       ),
@@ -257,7 +257,7 @@ export class Dispatcher {
       for await (const { message } of requests) {
         session.lastHeardMs = clock.monotonicMs();
         if (message === undefined) continue; // An unknown message type from a newer version still proves liveness.
-        if (message.$case === 'hello') late.cancel();
+        if (message.$case === 'hello') helloTimer.cancel();
         this.#received(session, message);
         if (session.isClosed) return;
       }
@@ -266,7 +266,7 @@ export class Dispatcher {
       const known = isShoalError(error) ? error : undefined;
       session.close(known ?? new ShoalError('internal', messageOf(error), { cause: error }));
     } finally {
-      late.cancel();
+      helloTimer.cancel();
     }
   }
 
@@ -279,7 +279,7 @@ export class Dispatcher {
     }
     switch (message.$case) {
       case 'hello':
-        session.greeted(message.value.address, message.value.description);
+        session.receiveHello(message.value.address, message.value.description);
         this.#notifySessionListeners(session.nodeId, true);
         this.#liveness.reportSoon(session);
         return;
@@ -295,7 +295,7 @@ export class Dispatcher {
         this.#relay.add(session, message.value);
         return;
       case 'description':
-        if (session.hello !== undefined) session.greeted(session.hello.address, message.value);
+        if (session.hello !== undefined) session.receiveHello(session.hello.address, message.value);
         this.#liveness.reportSoon(session);
         return;
       case 'samples':
@@ -303,7 +303,7 @@ export class Dispatcher {
         return;
       case 'goodbye':
         this.#liveness.departed(session.nodeId);
-        session.departs(isDown(this.#deps.store.get('node', session.nodeId)));
+        session.beginDeparture(isDown(this.#deps.store.get('node', session.nodeId)));
         return;
       default:
         unreachable(message);
@@ -352,13 +352,13 @@ export class Dispatcher {
       if (!isDown(change.object)) session?.isUp();
       if (change.action === 'remove') session?.close(new NodeRemovedError(change.object.id));
       else if (session?.isDeparting && isDown(change.object)) session.close();
-      else if (!sameForAgent(change.previous, change.object)) session?.owesUpdate();
+      else if (!sameForAgent(change.previous, change.object)) session?.scheduleUpdate();
     }
     if (!affectsAgentClusterInfo(batch)) return;
     const facts = agentClusterInfo(this.#deps.store);
     if (sameValue(facts, this.#facts)) return;
     this.#facts = facts;
-    for (const session of this.#sessions.values()) session.owesUpdate();
+    for (const session of this.#sessions.values()) session.scheduleUpdate();
   }
 
   async #superviseSessions(signal: AbortSignal): Promise<void> {

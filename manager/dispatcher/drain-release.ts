@@ -48,10 +48,10 @@ export class DrainRelease {
   }
 
   committed(batch: ChangeBatch, view: ReadView): void {
-    const begun = this.#drains.committed(batch, view);
+    const started = this.#drains.committed(batch, view);
     // Notify the node explicitly, because a change of only the task's status is not sent to it.
-    for (const { nodeId, taskId } of begun) this.#deps.changed(nodeId, taskId);
-    if (begun.length > 0) this.#wakeup.notify();
+    for (const { nodeId, taskId } of started) this.#deps.changed(nodeId, taskId);
+    if (started.length > 0) this.#wakeup.notify();
   }
 
   /** Resumes the drains that were in progress when this manager started. */

@@ -48,7 +48,7 @@ export class Drains {
 
   /** Records and returns the tasks that stop being backends in this batch. The view must be at the batch's index. */
   committed(batch: ChangeBatch, view: ReadView): readonly Drain[] {
-    const begun: Drain[] = [];
+    const started: Drain[] = [];
     for (const change of batch.changes) {
       if (change.table !== 'task' || change.previous === undefined) continue;
       if (change.action === 'remove' || isTerminal(change.object.status?.state ?? 0)) {
@@ -59,10 +59,10 @@ export class Drains {
       if (networkIds.length === 0) continue;
       const { id: taskId, nodeId } = change.object;
       this.#open.set(taskId, { waitsFor: '', revision: batch.index });
-      begun.push({ taskId, nodeId, revision: batch.index, networkIds });
+      started.push({ taskId, nodeId, revision: batch.index, networkIds });
     }
-    this.#gathered.push(...begun);
-    return begun;
+    this.#gathered.push(...started);
+    return started;
   }
 
   /**

@@ -49,8 +49,8 @@ export class FailureDetector {
         nextCheckMs = Math.min(nextCheckMs, nowMs + periodMs);
         continue;
       }
-      const isDoubtful = isMassLoss || answers;
-      if (!isDoubtful || nowMs >= deadlineMs + graceMs) lost.push(node);
+      const isUncertain = isMassLoss || answers;
+      if (!isUncertain || nowMs >= deadlineMs + graceMs) lost.push(node);
       else nextCheckMs = Math.min(nextCheckMs, deadlineMs + graceMs, nowMs + RECHECK_MS);
     }
     if (!isMassLoss || lost.length === 0) return { lost, nextCheckMs };

@@ -53,7 +53,7 @@ export function imageSources(
   }
   return {
     digest,
-    holders: some([...holders], random),
+    holders: pickHolders([...holders], random),
     managers: managersOf(view, nodeId),
     puller: first === task ? '' : (addressOf(view.get('node', first.nodeId)) ?? ''),
   };
@@ -86,7 +86,7 @@ function addressOf(node: Node | undefined): string | undefined {
 }
 
 /** Returns up to `MAX_HOLDERS` consecutive entries from a random offset, to spread the load. */
-function some(all: readonly string[], random: Random): string[] {
+function pickHolders(all: readonly string[], random: Random): string[] {
   const start = randomInt(random, 0, Math.max(1, all.length));
   return [...all.slice(start), ...all.slice(0, start)].slice(0, MAX_HOLDERS);
 }

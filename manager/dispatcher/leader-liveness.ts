@@ -58,7 +58,7 @@ export class LeaderLiveness {
     const liveness = this.#liveness;
     if (liveness === undefined) throw new NotLeaderError(undefined);
     const { store } = this.#deps;
-    this.#noteStall(liveness);
+    this.#recordStall(liveness);
     if (liveness.digest(digest, store, this.#stallAwareClock.monotonicMs())) this.#wakeup.notify();
     for (const { nodeId } of digest.sessions) {
       this.#waits.reached(nodeId, liveness.appliedRevision(nodeId) ?? 0);
@@ -122,7 +122,7 @@ export class LeaderLiveness {
     this.#waits = new AppliedWaits();
     this.#ended = new AbortController();
     const unsubscribe = store.onCommit((batch) => {
-      if (concernsNodes(batch)) this.#wakeup.notify();
+      if (affectsNodes(batch)) this.#wakeup.notify();
       for (const change of batch.changes) {
         if (change.table !== 'node') continue;
         const isLost = change.action === 'remove' || !isUp(change.object);
@@ -134,10 +134,10 @@ export class LeaderLiveness {
       while (!signal.aborted) {
         await this.#wakeup.wait(signal);
         if (signal.aborted) return;
-        this.#noteStall(liveness);
+        this.#recordStall(liveness);
         const nowMs = clock.monotonicMs();
         const { heartbeatPeriodMs } = agentClusterInfo(store);
-        const answers = (nodeId: string) => this.#answers(nodeId);
+        const answers = (nodeId: string) => this.#isResponding(nodeId);
         const { changes, nextCheckMs } = liveness.decide(store, heartbeatPeriodMs, nowMs, answers);
         const isWritten = await this.#write(changes, signal);
         const waitMs = isWritten ? nextCheckMs && Math.max(1, nextCheckMs - nowMs) : RETRY_MS;
@@ -156,7 +156,7 @@ export class LeaderLiveness {
     }
   }
 
-  #noteStall(liveness: Liveness): void {
+  #recordStall(liveness: Liveness): void {
     const nowMs = this.#stallAwareClock.monotonicMs();
     const lostMs = this.#deps.clock.monotonicMs() - nowMs;
     if (lostMs - this.#lostMs >= STALL_MS) liveness.returned(nowMs);
@@ -164,7 +164,7 @@ export class LeaderLiveness {
   }
 
   /** Reports whether the node's manager is active in Raft. Raft runs on its own thread, which is rarely blocked. */
-  #answers(nodeId: string): boolean {
+  #isResponding(nodeId: string): boolean {
     const { members } = this.#deps.consensus.status();
     return members.some(({ member, active }) => active && member.nodeId === nodeId);
   }
@@ -207,7 +207,7 @@ function isUp(node: Node | undefined): boolean {
  * Reports whether a batch adds or removes a node or can change the heartbeat period. Ignores node updates, such as this
  * loop's own.
  */
-function concernsNodes(batch: ChangeBatch): boolean {
+function affectsNodes(batch: ChangeBatch): boolean {
   return batch.changes.some(
     ({ table, action }) => table === 'cluster' || (table === 'node' && action !== 'update'),
   );

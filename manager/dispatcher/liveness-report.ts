@@ -17,7 +17,7 @@ const DIGEST_PERIOD_MS = 500;
 /**
  * Maximum interval between digests if the only session is the local agent's. It is just over the 1 s heartbeat period.
  */
-const ALONE_PERIOD_MS = 1_100;
+const SINGLE_NODE_PERIOD_MS = 1_100;
 /** Delay before reporting a session that opened or closed, so that several changes share one digest. */
 const DIGEST_SOON_MS = 20;
 const DIGEST_RETRY_MS = 100;
@@ -59,7 +59,7 @@ export class LivenessReport {
   /** Nodes whose goodbye has not been reported to the leader yet. */
   readonly #departed = new Set<string>();
   /** Sessions with changes to report before the next full digest. */
-  readonly #news = new Set<DispatcherSession>();
+  readonly #changedSessions = new Set<DispatcherSession>();
   /** The node description that the current leader has already received, by session. */
   readonly #described = new WeakMap<DispatcherSession, DescribedTo>();
   readonly #toLeader = new RoundTrip();
@@ -81,7 +81,7 @@ export class LivenessReport {
   }
 
   reportSoon(session: DispatcherSession): void {
-    this.#news.add(session);
+    this.#changedSessions.add(session);
     this.#wakeup.notify();
   }
 
@@ -108,7 +108,7 @@ export class LivenessReport {
   }
 
   forget(session: DispatcherSession): void {
-    this.#news.delete(session);
+    this.#changedSessions.delete(session);
   }
 
   /** Handles the end of a session that no newer session of the same node has replaced. */
@@ -133,15 +133,15 @@ export class LivenessReport {
       const isAll = this.#isAllDue;
       this.#isAllDue = false;
       if (isAll) await this.#checkSilentAgents();
-      const { digest, told } = this.#digest(isAll ? this.#deps.sessions() : this.#news);
-      this.#news.clear();
+      const { digest, told } = this.#digest(isAll ? this.#deps.sessions() : this.#changedSessions);
+      this.#changedSessions.clear();
       try {
-        const toldAtMs = clock.monotonicMs();
+        const reportedAtMs = clock.monotonicMs();
         await leader.reportLiveness(digest, signal);
-        this.#toLeader.add(clock.monotonicMs() - toldAtMs);
+        this.#toLeader.add(clock.monotonicMs() - reportedAtMs);
         told();
         if (!isAll) continue;
-        this.#reportedAtMs = toldAtMs;
+        this.#reportedAtMs = reportedAtMs;
         this.#allAtMs = clock.monotonicMs() + DIGEST_PERIOD_MS;
         latestMs = clock.monotonicMs() + this.#periodMs();
       } catch (error) {
@@ -155,7 +155,7 @@ export class LivenessReport {
   #periodMs(): number {
     const { nodeId, sessions } = this.#deps;
     for (const session of sessions()) if (session.nodeId !== nodeId) return DIGEST_PERIOD_MS;
-    return ALONE_PERIOD_MS;
+    return SINGLE_NODE_PERIOD_MS;
   }
 
   async #checkSilentAgents(): Promise<void> {
@@ -213,8 +213,8 @@ export class LivenessReport {
   #isRestarting(endedAtMs: number): boolean {
     const { nodeId, hasSession, isAgentAlive, clock } = this.#deps;
     if (hasSession(nodeId)) return false;
-    const awayMs = clock.monotonicMs() - endedAtMs;
-    if (awayMs < AGENT_RESTART_MS) return true;
-    return awayMs < AGENT_START_MS && isAgentAlive?.() === true;
+    const absentMs = clock.monotonicMs() - endedAtMs;
+    if (absentMs < AGENT_RESTART_MS) return true;
+    return absentMs < AGENT_START_MS && isAgentAlive?.() === true;
   }
 }

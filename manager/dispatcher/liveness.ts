@@ -140,17 +140,17 @@ export class Liveness {
         nextCheckMs = Math.min(nextCheckMs, deadlineMs);
       }
     }
-    const verdict = this.#failureDetector.evaluate(overdue, {
+    const evaluation = this.#failureDetector.evaluate(overdue, {
       upCount,
       missingCount,
       periodMs,
       nowMs,
     });
-    for (const node of verdict.lost) {
+    for (const node of evaluation.lost) {
       const { heard, grantedAtMs } = this.#seen(node.id, nowMs);
       changes.push(lost(node, nowMs - (heard?.atMs ?? grantedAtMs)));
     }
-    nextCheckMs = Math.min(nextCheckMs, verdict.nextCheckMs);
+    nextCheckMs = Math.min(nextCheckMs, evaluation.nextCheckMs);
     for (const nodeId of this.#nodes.keys()) {
       if (view.get('node', nodeId) === undefined) this.#nodes.delete(nodeId);
     }
@@ -222,7 +222,7 @@ export class Liveness {
   #seen(nodeId: string, nowMs: number): Seen {
     const present = this.#nodes.get(nodeId);
     if (present !== undefined) return present;
-    const made: Seen = {
+    const created: Seen = {
       grantedAtMs: nowMs,
       heard: undefined,
       departedAtMs: undefined,
@@ -231,8 +231,8 @@ export class Liveness {
       slowLink: undefined,
       isExcused: false,
     };
-    this.#nodes.set(nodeId, made);
-    return made;
+    this.#nodes.set(nodeId, created);
+    return created;
   }
 }
 
@@ -264,8 +264,8 @@ function lastSignMs(seen: Seen): number {
 
 function lost(node: Node, silentMs: number): NodeChange {
   const name = node.description?.hostname || node.id;
-  const heard = `no heartbeat for ${Math.round(silentMs)} ms`;
-  return down(node, `heartbeat failure for node ${name}: ${heard}`);
+  const silence = `no heartbeat for ${Math.round(silentMs)} ms`;
+  return down(node, `heartbeat failure for node ${name}: ${silence}`);
 }
 
 function down(node: Node, message: string): NodeChange {

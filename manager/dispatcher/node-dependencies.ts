@@ -7,18 +7,18 @@ export class NodeDependencies {
   readonly #objectsOf = new Map<string, Set<string>>();
 
   /** Adds a reference. Returns true if it is the node's first. */
-  add(nodeId: string, thing: string): boolean {
-    const nodes = getOrCreate(this.#nodesOf, thing, () => new Map<string, number>());
+  add(nodeId: string, objectKey: string): boolean {
+    const nodes = getOrCreate(this.#nodesOf, objectKey, () => new Map<string, number>());
     const count = nodes.get(nodeId) ?? 0;
     nodes.set(nodeId, count + 1);
     if (count > 0) return false;
-    getOrCreate(this.#objectsOf, nodeId, () => new Set<string>()).add(thing);
+    getOrCreate(this.#objectsOf, nodeId, () => new Set<string>()).add(objectKey);
     return true;
   }
 
   /** Removes a reference. Returns true if it was the node's last. */
-  remove(nodeId: string, thing: string): boolean {
-    const nodes = this.#nodesOf.get(thing);
+  remove(nodeId: string, objectKey: string): boolean {
+    const nodes = this.#nodesOf.get(objectKey);
     const count = nodes?.get(nodeId) ?? 0;
     if (nodes === undefined || count === 0) return false;
     if (count > 1) {
@@ -26,40 +26,41 @@ export class NodeDependencies {
       return false;
     }
     nodes.delete(nodeId);
-    if (nodes.size === 0) this.#nodesOf.delete(thing);
-    const things = this.#objectsOf.get(nodeId);
-    things?.delete(thing);
-    if (things?.size === 0) this.#objectsOf.delete(nodeId);
+    if (nodes.size === 0) this.#nodesOf.delete(objectKey);
+    const objectKeys = this.#objectsOf.get(nodeId);
+    objectKeys?.delete(objectKey);
+    if (objectKeys?.size === 0) this.#objectsOf.delete(nodeId);
     return true;
   }
 
-  has(nodeId: string, thing: string): boolean {
-    return this.#objectsOf.get(nodeId)?.has(thing) === true;
+  has(nodeId: string, objectKey: string): boolean {
+    return this.#objectsOf.get(nodeId)?.has(objectKey) === true;
   }
 
-  nodesOf(thing: string): Iterable<string> {
-    return this.#nodesOf.get(thing)?.keys() ?? [];
+  nodesOf(objectKey: string): Iterable<string> {
+    return this.#nodesOf.get(objectKey)?.keys() ?? [];
   }
 
-  thingsOf(nodeId: string): Iterable<string> {
+  objectsOf(nodeId: string): Iterable<string> {
     return this.#objectsOf.get(nodeId) ?? [];
   }
 
   /** Reports whether two nodes need at least one common object. */
   share(nodeId: string, otherId: string): boolean {
-    const mine = this.#objectsOf.get(nodeId);
-    const theirs = this.#objectsOf.get(otherId);
-    if (mine === undefined || theirs === undefined) return false;
-    const [few, many] = mine.size <= theirs.size ? [mine, theirs] : [theirs, mine];
-    for (const thing of few) if (many.has(thing)) return true;
+    const ownKeys = this.#objectsOf.get(nodeId);
+    const otherKeys = this.#objectsOf.get(otherId);
+    if (ownKeys === undefined || otherKeys === undefined) return false;
+    const [few, many] =
+      ownKeys.size <= otherKeys.size ? [ownKeys, otherKeys] : [otherKeys, ownKeys];
+    for (const objectKey of few) if (many.has(objectKey)) return true;
     return false;
   }
 }
 
-export function getOrCreate<K, V>(map: Map<K, V>, key: K, make: () => V): V {
+export function getOrCreate<K, V>(map: Map<K, V>, key: K, create: () => V): V {
   const present = map.get(key);
   if (present !== undefined) return present;
-  const made = make();
-  map.set(key, made);
-  return made;
+  const created = create();
+  map.set(key, created);
+  return created;
 }

@@ -41,7 +41,7 @@ type Pending = {
   /** By service id, the number of held connections and the arrival time of the first. */
   knocks: Map<string, { connections: number; atMs: number }>;
 };
-type Taken = Readonly<{ nodeId: string; pending: Pending }>;
+type NodeBatch = Readonly<{ nodeId: string; pending: Pending }>;
 
 /**
  * Relays the agents' samples and wake-ups to the leader in batches. A wake-up (`Knock`) reports connections that a node
@@ -63,10 +63,10 @@ export class SampleRelay {
 
   add(nodeId: string, { samples, knocks }: TaskSamples): void {
     const atMs = this.#deps.clock.monotonicMs();
-    const pending = this.#of(nodeId);
+    const pending = this.#pendingOf(nodeId);
     if (samples.length > 0) {
-      const sound = samples.slice(0, MESSAGE_MAX_SAMPLES).filter(hasIds);
-      pending.messages.push({ atMs, samples: sound });
+      const valid = samples.slice(0, MESSAGE_MAX_SAMPLES).filter(hasIds);
+      pending.messages.push({ atMs, samples: valid });
       if (pending.messages.length > NODE_MAX_MESSAGES) pending.messages.shift();
     }
     for (const { serviceId, connections } of knocks.slice(0, NODE_MAX_WAKEUPS)) {
@@ -108,10 +108,10 @@ export class SampleRelay {
   /** Waits until the next batch is due. A wake-up ends the wait early. */
   async #pause(untilMs: number, signal: AbortSignal): Promise<void> {
     const { clock } = this.#deps;
-    const hurry = new AbortController();
-    this.#wakeEarly = () => hurry.abort();
+    const earlyWake = new AbortController();
+    this.#wakeEarly = () => earlyWake.abort();
     if (!this.#isUrgent) {
-      const either = AbortSignal.any([signal, hurry.signal]);
+      const either = AbortSignal.any([signal, earlyWake.signal]);
       await sleep(clock, Math.max(BATCH_DELAY_MS, untilMs - clock.monotonicMs()), either).catch(
         () => undefined,
       );
@@ -120,7 +120,7 @@ export class SampleRelay {
     if (this.#isUrgent) await sleep(clock, BATCH_DELAY_MS, signal).catch(() => undefined);
   }
 
-  #of(nodeId: string): Pending {
+  #pendingOf(nodeId: string): Pending {
     const known = this.#pending.get(nodeId);
     if (known !== undefined) return known;
     const pending: Pending = { messages: [], knocks: new Map() };
@@ -128,8 +128,8 @@ export class SampleRelay {
     return pending;
   }
 
-  #take(): Taken[] {
-    const taken: Taken[] = [];
+  #take(): NodeBatch[] {
+    const taken: NodeBatch[] = [];
     for (const [nodeId, pending] of this.#pending) taken.push({ nodeId, pending });
     this.#pending.clear();
     this.#isUrgent = false;
@@ -137,13 +137,13 @@ export class SampleRelay {
     return taken;
   }
 
-  #requeue(taken: readonly Taken[]): void {
+  #requeue(taken: readonly NodeBatch[]): void {
     const oldestMs = this.#deps.clock.monotonicMs() - TOO_OLD_MS;
     for (const { nodeId, pending } of taken) {
       const recent = pending.messages.filter(({ atMs }) => atMs > oldestMs);
       const knocks = [...pending.knocks].filter(([, { atMs }]) => atMs > oldestMs);
       if (recent.length === 0 && knocks.length === 0) continue;
-      const into = this.#of(nodeId);
+      const into = this.#pendingOf(nodeId);
       into.messages = [...recent, ...into.messages].slice(-NODE_MAX_MESSAGES);
       for (const [serviceId, { connections, atMs }] of knocks) {
         addWakeup(into, serviceId, connections, atMs);
@@ -153,12 +153,15 @@ export class SampleRelay {
     }
   }
 
-  #message({ nodeId, pending: { messages, knocks } }: Taken): NodeSamples[] {
+  #message({ nodeId, pending: { messages, knocks } }: NodeBatch): NodeSamples[] {
     const nowMs = this.#deps.clock.monotonicMs();
     const parts = messages.map(({ atMs, samples }) => nodeSamples(nodeId, nowMs - atMs, samples));
     if (knocks.size === 0) return parts;
-    const told = [...knocks].map(([serviceId, { connections }]) => ({ serviceId, connections }));
-    return [...parts, nodeSamples(nodeId, 0, [], told)];
+    const heldConnections = [...knocks].map(([serviceId, { connections }]) => ({
+      serviceId,
+      connections,
+    }));
+    return [...parts, nodeSamples(nodeId, 0, [], heldConnections)];
   }
 }
 
@@ -187,9 +190,9 @@ function addWakeup(pending: Pending, serviceId: string, connections: number, atM
   });
 }
 
-function inBatches(taken: readonly Taken[]): Taken[][] {
-  const batches: Taken[][] = [];
-  let batch: Taken[] = [];
+function inBatches(taken: readonly NodeBatch[]): NodeBatch[][] {
+  const batches: NodeBatch[][] = [];
+  let batch: NodeBatch[] = [];
   let size = 0;
   for (const one of taken) {
     const { messages, knocks } = one.pending;

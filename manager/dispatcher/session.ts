@@ -17,7 +17,7 @@ const QUIET_MS = 10;
 /** Maximum delay between the first pending change and sending it. */
 const MAX_DELAY_MS = 100;
 /** How long a departing session waits for its node to be marked as down. The agent waits for 1 s when it shuts down. */
-const GOODBYE_TIMEOUT_MS = 800;
+const DEPARTURE_TIMEOUT_MS = 800;
 
 export type SessionDeps = Readonly<{
   id: string;
@@ -88,7 +88,7 @@ export class DispatcherSession {
     this.#up.resolve();
   }
 
-  greeted(address: string, description: NodeDescription | undefined): void {
+  receiveHello(address: string, description: NodeDescription | undefined): void {
     this.hello = { address, description };
     this.#wakeup.notify();
   }
@@ -127,10 +127,10 @@ export class DispatcherSession {
    * has recorded the shutdown, so the stream stays open until the node is down in the store. Otherwise the goodbye
    * could be lost if this manager stops next. If there is no leader, the stream closes after a timeout.
    */
-  departs(isKnown: boolean): void {
+  beginDeparture(isKnown: boolean): void {
     this.#isDeparting = true;
     if (isKnown) this.close();
-    else this.#departure ??= this.#clock.after(GOODBYE_TIMEOUT_MS, () => this.close());
+    else this.#departure ??= this.#clock.after(DEPARTURE_TIMEOUT_MS, () => this.close());
   }
 
   get isDeparting(): boolean {
@@ -154,7 +154,7 @@ export class DispatcherSession {
     this.#timer = this.#clock.after(QUIET_MS, () => this.#settle());
   }
 
-  owesUpdate(): void {
+  scheduleUpdate(): void {
     this.#isUpdatePending = true;
     this.#wakeup.notify();
   }

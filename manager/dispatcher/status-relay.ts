@@ -41,7 +41,7 @@ export type StatusRelayDeps = Readonly<{
 const TEXT_MAX_CHARACTERS = 2_048;
 
 type Pending = { sequence: number; changes: Map<string, TaskStatusChange> };
-type Taken = Readonly<{ session: DispatcherSession; pending: Pending }>;
+type SessionBatch = Readonly<{ session: DispatcherSession; pending: Pending }>;
 
 /**
  * Relays task statuses from agents to the leader in batches, and acknowledges them once they are committed. Queues only
@@ -83,7 +83,7 @@ export class StatusRelay {
     let sentAtMs = Number.NEGATIVE_INFINITY;
     while (!signal.aborted) {
       await this.#wakeup.wait(signal);
-      const taken: Taken[] = [];
+      const taken: SessionBatch[] = [];
       try {
         const nextAtMs = sentAtMs + BATCH_PERIOD_MS;
         await sleep(clock, Math.max(BATCH_DELAY_MS, nextAtMs - clock.monotonicMs()), signal);
@@ -105,8 +105,8 @@ export class StatusRelay {
   }
 
   /** Takes all pending changes of each chosen session, so that one sequence number acknowledges them all. */
-  #take(): Taken[] {
-    const taken: Taken[] = [];
+  #take(): SessionBatch[] {
+    const taken: SessionBatch[] = [];
     let count = 0;
     for (const [session, pending] of this.#pending) {
       taken.push({ session, pending });
@@ -117,7 +117,7 @@ export class StatusRelay {
     return taken;
   }
 
-  #requeue(taken: readonly Taken[]): void {
+  #requeue(taken: readonly SessionBatch[]): void {
     for (const { session, pending } of taken) {
       if (session.isClosed) continue;
       const newer = this.#pending.get(session);
@@ -126,19 +126,19 @@ export class StatusRelay {
     }
   }
 
-  async #relay(taken: readonly Taken[], signal: AbortSignal): Promise<void> {
+  async #relay(taken: readonly SessionBatch[], signal: AbortSignal): Promise<void> {
     // An unknown task may have been sent to the node by a manager that is ahead of this replica.
-    if (taken.some((one) => this.#own(one).length < one.pending.changes.size)) {
+    if (taken.some((one) => this.#ownTaskChanges(one).length < one.pending.changes.size)) {
       await this.#deps.barrier(signal);
     }
-    const changes = taken.flatMap((one) => this.#own(one));
+    const changes = taken.flatMap((one) => this.#ownTaskChanges(one));
     for (let at = 0; at < changes.length; at += BATCH_MAX_CHANGES) {
       await this.#deps.send({ changes: changes.slice(at, at + BATCH_MAX_CHANGES) }, signal);
     }
     for (const { session, pending } of taken) session.acknowledge(pending.sequence);
   }
 
-  #own({ session, pending }: Taken): TaskStatusChange[] {
+  #ownTaskChanges({ session, pending }: SessionBatch): TaskStatusChange[] {
     const isOwn = ({ taskId }: TaskStatusChange) =>
       this.#deps.view.get('task', taskId)?.nodeId === session.nodeId;
     return [...pending.changes.values()].filter(isOwn);

@@ -75,7 +75,7 @@ class Alerts implements LoopBody {
       return true;
     }
     if (this.#pendingMs !== undefined) {
-      for (const change of changes) this.#note(change);
+      for (const change of changes) this.#trackChange(change);
       if (this.#services.size > 0 || this.#nodes.size > 0) this.#plan();
     }
     return false;
@@ -115,11 +115,11 @@ class Alerts implements LoopBody {
     this.#services.clear();
     this.#nodes.clear();
     const riskInMs = this.#atRiskSinceMs + AT_RISK_FOR_MS - clock.monotonicMs();
-    const isSure = !this.#isAtRisk || riskInMs <= 0;
-    if (isSure) actions.push(...this.#ofManagers());
+    const isSettled = !this.#isAtRisk || riskInMs <= 0;
+    if (isSettled) actions.push(...this.#ofManagers());
     const next = Math.min(
       ...this.#recheckAtMs.values(),
-      isSure ? Number.POSITIVE_INFINITY : nowMs + riskInMs,
+      isSettled ? Number.POSITIVE_INFINITY : nowMs + riskInMs,
     );
     return {
       units: actions.map((action) => [action]),
@@ -129,7 +129,7 @@ class Alerts implements LoopBody {
   }
 
   failed(): void {
-    this.#noteAll();
+    this.#trackAll();
   }
 
   #ofService(id: string, nowMs: number, pendingMs: number): StoreAction[] {
@@ -172,10 +172,10 @@ class Alerts implements LoopBody {
   #sinksChanged(): void {
     const seconds = [...this.#deps.store.all('config')].filter(isSink).map(pendingSecondsOf);
     this.#pendingMs = seconds.length === 0 ? undefined : Math.min(...seconds) * 1000;
-    this.#noteAll();
+    this.#trackAll();
   }
 
-  #noteAll(): void {
+  #trackAll(): void {
     this.#services.clear();
     this.#nodes.clear();
     this.#recheckAtMs.clear();
@@ -190,7 +190,7 @@ class Alerts implements LoopBody {
     }
   }
 
-  #note({ table, object }: Change): void {
+  #trackChange({ table, object }: Change): void {
     if (table === 'task' && object.serviceId !== '') this.#services.add(object.serviceId);
     else if (table === 'service' || table === 'autoscaling') this.#services.add(object.id);
     else if (table === 'node') this.#nodes.add(object.id);

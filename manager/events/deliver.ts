@@ -32,8 +32,8 @@ export async function deliver(
   // config.
   const position = new Position(deps, config.id, config.meta?.version ?? store.index);
   const sink = deps.openSink(settings);
-  const ending = new AbortController();
-  const keeping = position.keep(AbortSignal.any([signal, ending.signal]));
+  const stop = new AbortController();
+  const persisting = position.keep(AbortSignal.any([signal, stop.signal]));
   try {
     while (!signal.aborted) {
       try {
@@ -64,8 +64,8 @@ export async function deliver(
     if (!signal.aborted) throw error;
   } finally {
     sink.close();
-    ending.abort();
-    await keeping;
+    stop.abort();
+    await persisting;
   }
 }
 
@@ -83,12 +83,12 @@ async function sendUntilDone(
 ): Promise<void> {
   for (let failures = 0; ; ) {
     signal.throwIfAborted();
-    const late = new AbortController();
+    const timeout = new AbortController();
     const timer = clock.after(ANSWER_TIMEOUT_MS, () =>
-      late.abort(new ShoalError('deadline-exceeded', 'timed out waiting for a response')),
+      timeout.abort(new ShoalError('deadline-exceeded', 'timed out waiting for a response')),
     );
     try {
-      await sink.send(events, AbortSignal.any([signal, late.signal]));
+      await sink.send(events, AbortSignal.any([signal, timeout.signal]));
       if (failures > 0) log.info('event delivery resumed', { failures });
       return;
     } catch (error) {

@@ -44,11 +44,11 @@ export async function* gather(
     add(result.value);
     if (events.length > 0) {
       const done = new AbortController();
-      const late = sleep(clock, GATHER_MS, AbortSignal.any([signal, done.signal])).catch(
+      const timeout = sleep(clock, GATHER_MS, AbortSignal.any([signal, done.signal])).catch(
         () => undefined,
       );
       while (events.length < maxEvents) {
-        const following = await Promise.race([next.catch(() => undefined), late]);
+        const following = await Promise.race([next.catch(() => undefined), timeout]);
         if (following === undefined || following.done === true) break;
         add(following.value);
       }

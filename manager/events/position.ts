@@ -31,12 +31,12 @@ export class Position {
   }
 
   /**
-   * Advances the position. `isWorthStoring` must be false for Raft entries that only store sink positions. Otherwise
+   * Advances the position. `shouldPersist` must be false for Raft entries that only store sink positions. Otherwise
    * each write of a position would trigger another write.
    */
-  move(index: number, isWorthStoring: boolean): void {
+  move(index: number, shouldPersist: boolean): void {
     this.#index = index;
-    if (isWorthStoring) this.#wakeup.notify();
+    if (shouldPersist) this.#wakeup.notify();
   }
 
   /** Stores the position whenever it has advanced, until the signal aborts. Never rejects. */

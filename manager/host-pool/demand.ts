@@ -49,7 +49,7 @@ export function demandOf(view: DemandView): Demand {
   });
   if (left.length === 0) return { hosts: 0, reason: '', note: '' };
   const cluster = emptyHost(sample ?? withoutLimits(other), view.everywhere);
-  const helped = new Set<string>();
+  const satisfied = new Set<string>();
   let hosts = 0;
   let refusal = '';
   while (left.length > 0 && hosts < adding + most) {
@@ -58,7 +58,7 @@ export function demandOf(view: DemandView): Demand {
     for (const decision of plan(cluster, left)) {
       if (decision.kind === 'assign') {
         placed += 1;
-        helped.add(decision.task.serviceId);
+        satisfied.add(decision.task.serviceId);
       } else {
         waits.set(decision.group, [...(waits.get(decision.group) ?? []), decision.task]);
         refusal = decision.message.replace(/^pending task scheduling: 1 node: /, '');
@@ -68,19 +68,19 @@ export function demandOf(view: DemandView): Demand {
     hosts += 1;
     left = [...waits].map(([group, tasks]) => ({ ...group, tasks }));
   }
-  const isHelped = ({ tasks }: WaitingTasks) => helped.has(tasks[0]?.serviceId ?? '');
-  const unhelped = view.waiting.filter((each) => !isHelped(each));
+  const isSatisfied = ({ tasks }: WaitingTasks) => satisfied.has(tasks[0]?.serviceId ?? '');
+  const unsatisfied = view.waiting.filter((each) => !isSatisfied(each));
   const names = (list: readonly WaitingTasks[]) => list.map(({ serviceName }) => serviceName);
   return {
     hosts: Math.max(0, hosts - adding),
     reason:
       hosts === 0
         ? ''
-        : `insufficient capacity for tasks of ${listed(names(view.waiting.filter(isHelped)))}`,
+        : `insufficient capacity for tasks of ${listed(names(view.waiting.filter(isSatisfied)))}`,
     note:
-      unhelped.length === 0 || hosts === adding + most
+      unsatisfied.length === 0 || hosts === adding + most
         ? ''
-        : `a newly provisioned host could not run tasks of ${listed(names(unhelped))}: ${refusal}`,
+        : `a newly provisioned host could not run tasks of ${listed(names(unsatisfied))}: ${refusal}`,
   };
 }
 

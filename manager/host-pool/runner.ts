@@ -95,16 +95,16 @@ class PoolLoop implements LoopBody {
 
   onCommit(batch: ChangeBatch): boolean {
     const hasPool = this.#hasPool();
-    let isWorthARound = false;
+    let needsRound = false;
     for (const { table, action, object } of batch.changes) {
-      if (table === 'cluster' || table === 'node') isWorthARound ||= hasPool;
+      if (table === 'cluster' || table === 'node') needsRound ||= hasPool;
       if (table !== 'task') continue;
       const before = this.#waiting.size;
       if (action === 'remove') this.#waiting.delete(object.id);
       else this.#follow(object);
-      isWorthARound ||= hasPool && (before !== this.#waiting.size || this.#isInPool(object.nodeId));
+      needsRound ||= hasPool && (before !== this.#waiting.size || this.#isInPool(object.nodeId));
     }
-    return isWorthARound;
+    return needsRound;
   }
 
   decide(): Round {
@@ -236,10 +236,10 @@ class PoolLoop implements LoopBody {
     return { demand, atMs: next };
   }
 
-  #nodes(pool: HostPool, nowMs: number, mayMove: boolean): Map<string, PoolNode> {
+  #nodes(pool: HostPool, nowMs: number, canMove: boolean): Map<string, PoolNode> {
     const { store } = this.#deps;
     const nodes = new Map<string, PoolNode>();
-    const spare = mayMove ? this.#spare(pool) : new Set<string>();
+    const spare = canMove ? this.#spare(pool) : new Set<string>();
     for (const { nodeId } of pool.hosts) {
       const node = nodeId === '' ? undefined : store.get('node', nodeId);
       if (node === undefined) continue;

@@ -21,11 +21,11 @@ export function spareNodes(view: SpareView): Set<string> {
   const usage = new Map<string, MutableUsage>();
   const tasks = new Map<string, Task[]>();
   for (const { id } of view.nodes) {
-    const here = [...view.tasksOfNode(id)].filter(isOnNode);
+    const nodeTasks = [...view.tasksOfNode(id)].filter(isOnNode);
     const taken = new MutableUsage();
-    for (const task of here) taken.add(claimOf(task));
+    for (const task of nodeTasks) taken.add(claimOf(task));
     usage.set(id, taken);
-    const moving = here.filter(
+    const moving = nodeTasks.filter(
       ({ serviceId, desiredState }) => isWanted(desiredState) && !view.isEverywhere(serviceId),
     );
     tasks.set(id, moving);
@@ -34,7 +34,7 @@ export function spareNodes(view: SpareView): Set<string> {
   const count = (id: string) => tasks.get(id)?.length ?? 0;
   for (const id of [...view.pool].sort((a, b) => count(a) - count(b) || (a < b ? -1 : 1))) {
     const moving = tasks.get(id) ?? [];
-    if (moving.some(keepsData)) continue;
+    if (moving.some(hasLocalData)) continue;
     const others = view.nodes.filter((node) => node.id !== id && !spare.has(node.id));
     const cluster: ClusterView = {
       nodes: () => others,
@@ -53,7 +53,7 @@ export function spareNodes(view: SpareView): Set<string> {
 }
 
 /** Reports whether the task has a volume or bind mount, whose data would not move with it. */
-function keepsData({ spec }: Task): boolean {
+function hasLocalData({ spec }: Task): boolean {
   return spec?.container?.mounts.some(({ type }) => type !== 'tmpfs') ?? false;
 }
 

@@ -112,8 +112,8 @@ class Step {
     if (error !== undefined) {
       const failures = host.failures + 1;
       this.#hosts.set(name, { ...host, failures, error, failedAtMs: this.#view.nowMs });
-      const what = action === 'add' ? 'provision the host' : 'remove the host';
-      this.#report('warn', host, `the host provisioning program failed to ${what}: ${error}`);
+      const operation = action === 'add' ? 'provision the host' : 'remove the host';
+      this.#report('warn', host, `the host provisioning program failed to ${operation}: ${error}`);
     } else if (action === 'add') {
       this.#hosts.set(name, { ...host, accepted: true, failures: 0, error: '' });
     } else {
@@ -132,7 +132,7 @@ class Step {
         this.#pool = { ...this.#pool, lastJoinedAtMs: nowMs, sample: description };
         this.#move(host, 'joined', '');
         this.#report('info', host, 'host joined the cluster');
-      } else if (this.#hasPassed(host.sinceMs + nsToMs(spec.joinWithinNs))) this.#giveUp(host);
+      } else if (this.#hasPassed(host.sinceMs + nsToMs(spec.joinWithinNs))) this.#abandon(host);
     } else if (host.state === 'joined') {
       if (seen === undefined) this.#move(host, 'removing', 'the node was removed from the cluster');
       else if (seen.isDown && seen.idleSinceMs !== undefined) {
@@ -185,9 +185,9 @@ class Step {
     const count = Math.min(wanted, spec.max - hosts.length, spec.maxAdding - adding);
     const waits = this.#pool.lastGivenUpAtMs + nsToMs(spec.coolDownNs);
     const isPaused = wanted > 0 && this.#pool.lastGivenUpAtMs > 0 && !this.#hasPassed(waits);
-    for (let made = 0; made < count && !isPaused; made += 1) {
+    for (let added = 0; added < count && !isPaused; added += 1) {
       const reason =
-        demand.hosts > made ? demand.reason : `the pool has fewer than ${spec.min} hosts`;
+        demand.hosts > added ? demand.reason : `the pool has fewer than ${spec.min} hosts`;
       const host: PoolHost = {
         name: newName(),
         state: 'adding',
@@ -231,7 +231,7 @@ class Step {
    * Abandons a host that did not join. Its join token is revoked, and the provisioning executable is asked to remove
    * the host in case it was created.
    */
-  #giveUp(host: PoolHost): void {
+  #abandon(host: PoolHost): void {
     const { nowMs, spec } = this.#view;
     const why = host.error === '' ? '' : `: ${host.error}`;
     const reason = `the host did not join within ${nsToMs(spec.joinWithinNs) / 1000} s${why}`;

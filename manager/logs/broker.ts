@@ -128,9 +128,9 @@ export class LogBroker {
       }
       if (round.isWithoutEnds) break;
       if (round.hasRead) progressMs = clock.monotonicMs();
-      const isLate = clock.monotonicMs() - progressMs >= NODE_TIMEOUT_MS;
+      const isTimedOut = clock.monotonicMs() - progressMs >= NODE_TIMEOUT_MS;
       for (const nodeId of [...missing.keys()]) {
-        if (!isLate && store.get('node', nodeId)?.status?.state === NodeState.READY) continue;
+        if (!isTimedOut && store.get('node', nodeId)?.status?.state === NodeState.READY) continue;
         missing.delete(nodeId);
         reasons.push(`node ${nodeId} is not available`);
       }
@@ -266,14 +266,14 @@ export class LogBroker {
   ): Promise<boolean> {
     const { peers, clock, log } = this.#deps;
     while (!signal.aborted) {
-      let hasBegun = false;
+      let hasStarted = false;
       let isOld = true;
       try {
         const messages = peers.logs(address, subscription, signal);
         await part(
           (async function* () {
             for await (const message of messages) {
-              hasBegun = true;
+              hasStarted = true;
               if (message.batch !== undefined) isOld = false;
               yield toBatch(message);
             }
@@ -287,7 +287,7 @@ export class LogBroker {
           error: messageOf(error),
         });
         if (subscription.options?.follow !== true) return false;
-        if (hasBegun) return part(nothing()).then(() => false);
+        if (hasStarted) return part(emptyStream()).then(() => false);
         await sleep(clock, PEER_RETRY_MS, signal).catch(() => undefined);
       }
     }
@@ -295,7 +295,7 @@ export class LogBroker {
   }
 }
 
-async function* nothing(): AsyncGenerator<LogBatch> {
+async function* emptyStream(): AsyncGenerator<LogBatch> {
   yield* [];
 }
 

@@ -87,17 +87,17 @@ export class LocalSubscription {
   }
 
   sessionEnded(nodeId: string): void {
-    const asked = this.#requests.get(nodeId);
-    if (asked === undefined || asked.publishing > 0 || this.isFollowing) return;
-    this.#giveUp(nodeId, 'the agent session ended');
+    const request = this.#requests.get(nodeId);
+    if (request === undefined || request.publishing > 0 || this.isFollowing) return;
+    this.#abandon(nodeId, 'the agent session ended');
   }
 
   /** Registers a node's stream. Returns false if its logs were not requested or the subscription is closed. */
   publishStarts(nodeId: string): boolean {
-    const asked = this.#requests.get(nodeId);
-    if (asked === undefined) return false;
-    asked.publishing += 1;
-    asked.progressMs = this.#deps.clock.monotonicMs();
+    const request = this.#requests.get(nodeId);
+    if (request === undefined) return false;
+    request.publishing += 1;
+    request.progressMs = this.#deps.clock.monotonicMs();
     return true;
   }
 
@@ -106,30 +106,30 @@ export class LocalSubscription {
    * were not requested from this node are dropped.
    */
   async publish(nodeId: string, messages: readonly LogMessage[]): Promise<boolean> {
-    const asked = this.#requests.get(nodeId);
-    if (asked === undefined) return false;
-    const own = messages.filter(({ taskId }) => asked.taskIds.has(taskId));
+    const request = this.#requests.get(nodeId);
+    if (request === undefined) return false;
+    const own = messages.filter(({ taskId }) => request.taskIds.has(taskId));
     const named = own.map((message) => {
       const serviceId = this.#deps.view.get('task', message.taskId)?.serviceId ?? '';
       return { ...message, nodeId, serviceId };
     });
     const isRead = named.length === 0 || (await this.batches.push({ messages: named, ends: [] }));
     // An empty publication also counts as progress. Agents send one while scanning logs that produce little output.
-    asked.progressMs = this.#deps.clock.monotonicMs();
+    request.progressMs = this.#deps.clock.monotonicMs();
     return isRead;
   }
 
   publishEnds(nodeId: string, end: PublicationEnd): void {
-    const asked = this.#requests.get(nodeId);
-    if (asked === undefined) return;
-    asked.publishing -= 1;
+    const request = this.#requests.get(nodeId);
+    if (request === undefined) return;
+    request.publishing -= 1;
     if (end.kind === 'broken') {
       this.#logEarlyEnd(nodeId, 'the stream was interrupted');
       if (this.isFollowing) this.batches.close();
     } else if (this.#subscription.resume === undefined || end.isResumed) {
       this.ends.push({ nodeId, error: end.error });
     } // otherwise an older agent ignored `resume` and sent nothing
-    if (this.isFollowing || asked.publishing > 0) return;
+    if (this.isFollowing || request.publishing > 0) return;
     this.#requests.delete(nodeId);
     this.#endWhenDone();
   }
@@ -138,10 +138,10 @@ export class LocalSubscription {
   checkTimeouts(): void {
     if (this.isFollowing) return;
     const nowMs = this.#deps.clock.monotonicMs();
-    for (const [nodeId, asked] of [...this.#requests]) {
-      if (this.batches.isFull) asked.progressMs = nowMs;
-      else if (nowMs - asked.progressMs >= NODE_TIMEOUT_MS) {
-        this.#giveUp(nodeId, `no data received for ${NODE_TIMEOUT_MS} ms`);
+    for (const [nodeId, request] of [...this.#requests]) {
+      if (this.batches.isFull) request.progressMs = nowMs;
+      else if (nowMs - request.progressMs >= NODE_TIMEOUT_MS) {
+        this.#abandon(nodeId, `no data received for ${NODE_TIMEOUT_MS} ms`);
       }
     }
   }
@@ -169,7 +169,7 @@ export class LocalSubscription {
     this.#requests.set(nodeId, { taskIds, progressMs, publishing });
   }
 
-  #giveUp(nodeId: string, why: string): void {
+  #abandon(nodeId: string, why: string): void {
     this.#logEarlyEnd(nodeId, why);
     this.#requests.delete(nodeId);
     this.#endWhenDone();

@@ -69,9 +69,9 @@ export class Members {
         `manager ${node.description?.hostname || nodeId} cannot join: it runs Shoal ${shoalVersionOf(node)}, and the cluster uses ${title}, for which ${since} is required; upgrade it first`,
       );
     }
-    for (const [what, value] of Object.entries({ address, raftAddress })) {
+    for (const [field, value] of Object.entries({ address, raftAddress })) {
       if (value === '')
-        throw new ShoalError('invalid-argument', `${what} is empty: host:port expected`);
+        throw new ShoalError('invalid-argument', `${field} is empty: host:port expected`);
     }
     const isMove = request.raftId !== '';
     const raftId = isMove ? request.raftId : newId(random);
@@ -157,14 +157,14 @@ export class Members {
 
   #views() {
     const nowMs = this.#deps.clock.monotonicMs();
-    const heardMs = new Map<string, number>();
+    const lastContactMs = new Map<string, number>();
     const views = this.#deps.consensus.status().members.map(({ member, learner, active }) => {
       const { raftId } = member;
       const lastMs = active ? nowMs : (this.#lastContactMs.get(raftId) ?? nowMs);
-      heardMs.set(raftId, lastMs);
+      lastContactMs.set(raftId, lastMs);
       return { member, learner, silentMs: nowMs - lastMs };
     });
-    this.#lastContactMs = heardMs;
+    this.#lastContactMs = lastContactMs;
     return views;
   }
 

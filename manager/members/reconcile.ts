@@ -48,11 +48,11 @@ function stepsOfManager(node: Node, own: readonly MemberView[]): MemberStep[] {
     else steps.push({ kind: 'remove', raftId: view.member.raftId, nodeId, why });
   }
   const present = (named && staying.includes(named) ? named : staying.at(-1))?.member;
-  const isSaid =
+  const isUpToDate =
     managerStatus?.raftId === present?.raftId &&
     managerStatus?.address === present?.address &&
     managerStatus?.raftAddress === present?.raftAddress;
-  if (!isSaid) steps.push({ kind: 'status', nodeId, member: present });
+  if (!isUpToDate) steps.push({ kind: 'status', nodeId, member: present });
   return steps;
 }
 

@@ -63,8 +63,8 @@ const MIN_RENEWAL_MS = 500;
  * write. It grows in powers of two, so that a joining node rarely causes an update for all other nodes.
  */
 function renewWithinMs(nodes: number): number {
-  const atMostMs = RENEWAL_SPREAD_MS * 2 ** Math.ceil(Math.log2(Math.max(1, nodes)));
-  return Math.max(MIN_RENEWAL_MS, atMostMs);
+  const maxMs = RENEWAL_SPREAD_MS * 2 ** Math.ceil(Math.log2(Math.max(1, nodes)));
+  return Math.max(MIN_RENEWAL_MS, maxMs);
 }
 
 /** Reports whether a batch of changes can affect the result of `agentClusterInfo`. */

@@ -7,11 +7,11 @@ type Labels = Readonly<Record<string, string>>;
 export function checkAllowFrom(labels: Labels): void {
   const value = labels[ALLOW_FROM_LABEL];
   if (value === undefined) return;
-  const wrong = namesIn(value).find((name) => !/^[a-zA-Z0-9][a-zA-Z0-9_.-]*$/.test(name));
-  if (wrong === undefined) return;
+  const invalid = namesIn(value).find((name) => !/^[a-zA-Z0-9][a-zA-Z0-9_.-]*$/.test(name));
+  if (invalid === undefined) return;
   throw new ShoalError(
     'invalid-argument',
-    `label ${ALLOW_FROM_LABEL}: ${JSON.stringify(wrong)} is not a valid service name: use a list like web,api`,
+    `label ${ALLOW_FROM_LABEL}: ${JSON.stringify(invalid)} is not a valid service name: use a list like web,api`,
   );
 }
 

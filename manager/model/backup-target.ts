@@ -75,9 +75,9 @@ export function backupTarget(schedule: BackupSchedule): BackupTarget {
  * ShoalError `invalid-argument`.
  */
 export function backupPassphrase(data: Uint8Array): string {
-  const words = decodeText(data).text.split('\n', 1)[0] ?? '';
-  if (words === '') throw invalidTarget('the first line of the passphrase secret is empty');
-  return words;
+  const passphrase = decodeText(data).text.split('\n', 1)[0] ?? '';
+  if (passphrase === '') throw invalidTarget('the first line of the passphrase secret is empty');
+  return passphrase;
 }
 
 function invalidTarget(why: string): ShoalError {

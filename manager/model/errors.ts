@@ -10,9 +10,9 @@ export function precondition(message: string): ShoalError {
   return new ShoalError('failed-precondition', message);
 }
 
-/** Returns the error for a Swarm feature that this version does not support. `what` names the field. */
-export function unimplemented(what: string): ShoalError {
-  return new ShoalError('unimplemented', what);
+/** Returns the error for a Swarm feature that this version does not support. `feature` names the field. */
+export function unimplemented(feature: string): ShoalError {
+  return new ShoalError('unimplemented', feature);
 }
 
 export function notFound(kind: string, reference: string): ShoalError {

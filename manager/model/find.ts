@@ -11,18 +11,20 @@ export type Kind = (typeof KINDS)[number];
 const WATCHED_KINDS = [...KINDS, 'autoscaling', 'cluster'] as const;
 type WatchedKind = (typeof WATCHED_KINDS)[number];
 
-export function parseWatchedKind(word: string): WatchedKind {
-  return oneOf(word, WATCHED_KINDS);
+export function parseWatchedKind(kindName: string): WatchedKind {
+  return oneOf(kindName, WATCHED_KINDS);
 }
 
-export function parseKind(word: string): Kind {
-  return oneOf(word, KINDS);
+export function parseKind(kindName: string): Kind {
+  return oneOf(kindName, KINDS);
 }
 
-function oneOf<K extends string>(word: string, kinds: readonly K[]): K {
-  const kind = kinds.find((one) => one === word);
+function oneOf<K extends string>(kindName: string, kinds: readonly K[]): K {
+  const kind = kinds.find((one) => one === kindName);
   if (kind === undefined) {
-    throw invalid(`kind ${JSON.stringify(word)} is unknown: expected one of ${kinds.join(', ')}`);
+    throw invalid(
+      `kind ${JSON.stringify(kindName)} is unknown: expected one of ${kinds.join(', ')}`,
+    );
   }
   return kind;
 }

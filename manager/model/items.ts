@@ -115,7 +115,7 @@ export function endpointOf(task: Task, networkId: string, onlineNode: boolean) {
   const { address, address6 } = byFamily(attachment?.addresses ?? []);
   if (address === '') return undefined;
   const isRunning = stateOf(task) === TaskState.RUNNING;
-  const mayServe = isRunning && isWanted(task.desiredState) && onlineNode;
+  const canServe = isRunning && isWanted(task.desiredState) && onlineNode;
   const isHealthy = task.status?.healthy === true;
   const endpoint: Endpoint = {
     networkId,
@@ -124,9 +124,9 @@ export function endpointOf(task: Task, networkId: string, onlineNode: boolean) {
     nodeId: task.nodeId,
     address,
     name: isAttachment(task) ? (attachment?.aliases[0] ?? task.id) : taskName(task),
-    ready: mayServe && isHealthy,
+    ready: canServe && isHealthy,
     hostNames: hostNamesOf(task, isAttachment(task) ? (attachment?.aliases ?? []) : []),
-    ...(mayServe && !isHealthy && { starting: true }),
+    ...(canServe && !isHealthy && { starting: true }),
     ...(address6 && { address6 }),
   };
   return endpoint;
@@ -147,13 +147,15 @@ export function vipOf(service: Service, network: Network): ServiceVip | undefine
   const { address, address6 } = byFamily(vips.map((vip) => vip.address));
   const allowed = allowedServices(service.spec?.labels ?? {}, network.spec?.labels ?? {});
   const attachments = service.spec?.task?.networks ?? [];
-  const isMine = (target: string) => target === network.id || target === network.spec?.name;
+  const isThisNetwork = (target: string) => target === network.id || target === network.spec?.name;
   return {
     networkId: network.id,
     serviceId: service.id,
     serviceName: service.spec?.name ?? '',
     address,
-    aliases: attachments.filter(({ target }) => isMine(target)).flatMap(({ aliases }) => aliases),
+    aliases: attachments
+      .filter(({ target }) => isThisNetwork(target))
+      .flatMap(({ aliases }) => aliases),
     ports: isIngress(network) ? (service.endpoint?.ports.filter(isIngressPort) ?? []) : [],
     hold: holdsConnections(service),
     ...(address6 && { address6 }),

@@ -38,25 +38,26 @@ export function parseJsonPath(path: string): PathStep[] {
  * the lookup failed.
  */
 export function numberAt(document: unknown, steps: readonly PathStep[]): number {
-  let here = document;
-  let way = '';
+  let current = document;
+  let visitedPath = '';
   for (const step of steps) {
-    const next = stepInto(here, step);
-    const name = typeof step === 'number' ? `[${step}]` : `${way === '' ? '' : '.'}${step}`;
+    const next = stepInto(current, step);
+    const name = typeof step === 'number' ? `[${step}]` : `${visitedPath === '' ? '' : '.'}${step}`;
     if (next === undefined) {
-      const where = way === '' ? 'the response' : way;
+      const where = visitedPath === '' ? 'the response' : visitedPath;
       throw new ShoalError(
         'failed-precondition',
-        `${where} is ${kindOf(here)} without ${name.replace(/^\./, '')}`,
+        `${where} is ${kindOf(current)} without ${name.replace(/^\./, '')}`,
       );
     }
-    here = next;
-    way += name;
+    current = next;
+    visitedPath += name;
   }
-  const value = typeof here === 'string' && NUMBER.test(here.trim()) ? Number(here) : here;
+  const value =
+    typeof current === 'string' && NUMBER.test(current.trim()) ? Number(current) : current;
   if (typeof value !== 'number') {
-    const where = way === '' ? 'the response' : way;
-    throw new ShoalError('failed-precondition', `${where} is ${kindOf(here)}, not a number`);
+    const where = visitedPath === '' ? 'the response' : visitedPath;
+    throw new ShoalError('failed-precondition', `${where} is ${kindOf(current)}, not a number`);
   }
   return value;
 }
@@ -67,10 +68,10 @@ const NUMBER = /^[+-]?(\d+(\.\d*)?|\.\d+)([eE][+-]?\d+)?$/;
  * Returns the child at one step, or undefined if it is missing. Inherited properties such as `constructor` count as
  * missing.
  */
-function stepInto(here: unknown, step: PathStep): unknown {
-  if (Array.isArray(here)) return typeof step === 'number' ? here.at(step) : undefined;
-  if (typeof here !== 'object' || here === null || typeof step === 'number') return undefined;
-  return Object.hasOwn(here, step) ? (here as Record<string, unknown>)[step] : undefined;
+function stepInto(current: unknown, step: PathStep): unknown {
+  if (Array.isArray(current)) return typeof step === 'number' ? current.at(step) : undefined;
+  if (typeof current !== 'object' || current === null || typeof step === 'number') return undefined;
+  return Object.hasOwn(current, step) ? (current as Record<string, unknown>)[step] : undefined;
 }
 
 function kindOf(value: unknown): string {

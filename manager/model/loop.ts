@@ -98,8 +98,8 @@ export async function runLeaderLoop(
       const startMs = clock.monotonicMs();
       try {
         const round = body.decide();
-        const tookMs = clock.monotonicMs() - startMs;
-        pauseMs = Math.min(MAX_DEBOUNCE_MS, Math.max(DEBOUNCE_MS, 2 * tookMs));
+        const elapsedMs = clock.monotonicMs() - startMs;
+        pauseMs = Math.min(MAX_DEBOUNCE_MS, Math.max(DEBOUNCE_MS, 2 * elapsedMs));
         for (const actions of batchUnits(round.units, { maxActions: backoff.maxActions })) {
           await deps.writer.write(actions, signal);
         }

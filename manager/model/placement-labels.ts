@@ -39,8 +39,8 @@ type LabelParser = {
 const AFFINITY_SYNTAX =
   'service names, each with an optional node label: "db", "db by node.labels.zone"';
 const PARSERS: LabelParser = {
-  near: { read: neighbours, expected: AFFINITY_SYNTAX, otherwise: [] },
-  apart: { read: neighbours, expected: AFFINITY_SYNTAX, otherwise: [] },
+  near: { read: parseAffinities, expected: AFFINITY_SYNTAX, otherwise: [] },
+  apart: { read: parseAffinities, expected: AFFINITY_SYNTAX, otherwise: [] },
   order: { read: oneOf('spread', 'pack'), expected: 'spread or pack', otherwise: 'spread' },
   priority: {
     read: wholeNumber(-MAX_PRIORITY, MAX_PRIORITY),
@@ -64,11 +64,13 @@ export function placementErrors(labels: Labels): string[] {
   return Object.entries(labels).flatMap(([label, text]) => {
     if (!label.startsWith(PLACE_PREFIX)) return [];
     const key = label.slice(PLACE_PREFIX.length);
-    if (!isWord(key)) {
-      const meant = nearest(key, Object.keys(PARSERS));
-      const known = Object.keys(PARSERS).map((word) => `${PLACE_PREFIX}${word}`);
+    if (!isRuleKey(key)) {
+      const suggestion = nearest(key, Object.keys(PARSERS));
+      const known = Object.keys(PARSERS).map((name) => `${PLACE_PREFIX}${name}`);
       const advice =
-        meant === undefined ? `use ${known.join(', ')}` : `did you mean ${PLACE_PREFIX}${meant}?`;
+        suggestion === undefined
+          ? `use ${known.join(', ')}`
+          : `did you mean ${PLACE_PREFIX}${suggestion}?`;
       return [`${label} is unknown: ${advice}`];
     }
     if (PARSERS[key].read(text.trim()) !== undefined) return [];
@@ -84,8 +86,8 @@ export function placementOf(labels: Labels): PlacementRules | undefined {
   if (!Object.keys(labels).some((label) => label.startsWith(PLACE_PREFIX))) return undefined;
   const read = <K extends keyof PlacementRules>(key: K): PlacementRules[K] => {
     const text = labels[`${PLACE_PREFIX}${key}`];
-    const word: LabelParser[K] = PARSERS[key];
-    return (text === undefined ? undefined : word.read(text.trim())) ?? word.otherwise;
+    const parser: LabelParser[K] = PARSERS[key];
+    return (text === undefined ? undefined : parser.read(text.trim())) ?? parser.otherwise;
   };
   return {
     near: read('near'),
@@ -97,7 +99,7 @@ export function placementOf(labels: Labels): PlacementRules | undefined {
   };
 }
 
-function neighbours(text: string): readonly Affinity[] | undefined {
+function parseAffinities(text: string): readonly Affinity[] | undefined {
   const found = text.split(',').map((part): Affinity | undefined => {
     const match = /^([\w.-]+)(?:\s+by\s+(\S+))?$/.exec(part.trim());
     const subject = parseSpreadSubject(match?.[2] ?? 'node.id');
@@ -105,20 +107,20 @@ function neighbours(text: string): readonly Affinity[] | undefined {
       ? undefined
       : { service: match[1], subject };
   });
-  return found.every((neighbour) => neighbour !== undefined) ? found : undefined;
+  return found.every((affinity) => affinity !== undefined) ? found : undefined;
 }
 
-function oneOf<const W extends string>(...words: readonly W[]) {
-  return (text: string): W | undefined => words.find((word) => word === text);
+function oneOf<const W extends string>(...choices: readonly W[]) {
+  return (text: string): W | undefined => choices.find((choice) => choice === text);
 }
 
-function wholeNumber(least: number, most: number) {
+function wholeNumber(min: number, max: number) {
   return (text: string): number | undefined => {
     const value = /^[+-]?\d{1,5}$/.test(text) ? Number(text) : Number.NaN;
-    return value >= least && value <= most ? value : undefined;
+    return value >= min && value <= max ? value : undefined;
   };
 }
 
-function isWord(key: string): key is keyof PlacementRules {
+function isRuleKey(key: string): key is keyof PlacementRules {
   return Object.hasOwn(PARSERS, key);
 }

@@ -45,11 +45,11 @@ export function rebalanceErrors(labels: Labels): string[] {
     if (!label.startsWith(REBALANCE_PREFIX)) return [];
     const key = label.slice(REBALANCE_PREFIX.length);
     if (!isLabelKey(key)) {
-      const meant = nearest(key, Object.keys(PARSERS));
+      const suggestion = nearest(key, Object.keys(PARSERS));
       const advice =
-        meant === undefined
+        suggestion === undefined
           ? `use ${REBALANCE_AFTER_LABEL} or ${REBALANCE_BUDGET_LABEL}`
-          : `did you mean ${REBALANCE_PREFIX}${meant}?`;
+          : `did you mean ${REBALANCE_PREFIX}${suggestion}?`;
       return [`${label} is unknown: ${advice}`];
     }
     if (PARSERS[key].read(text.trim()) !== undefined) return [];

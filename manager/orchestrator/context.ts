@@ -22,7 +22,7 @@ export interface ClusterContext {
   /** Returns how long this leader has seen the node down, by the monotonic clock, or 0 if it is not down. */
   downForMs(nodeId: string): number;
   /** Returns a task's observed lifetime. It is tracked only while the service is being updated. */
-  life(taskId: string): TaskLifetime | undefined;
+  lifetime(taskId: string): TaskLifetime | undefined;
   newId(): string;
 }
 

@@ -32,7 +32,7 @@ class CronLoop implements LoopBody {
   readonly #deps: LeaderDeps;
   /** The next check time, by service id. */
   readonly #checkAtMs = new Map<string, number>();
-  #taken: string[] = [];
+  #inProgress: string[] = [];
   #lastRoundMs = 0;
 
   constructor(deps: LeaderDeps) {
@@ -46,7 +46,7 @@ class CronLoop implements LoopBody {
   }
 
   onCommit(batch: ChangeBatch): boolean {
-    let isWorthARound = false;
+    let needsRound = false;
     for (const { table, action, object } of batch.changes) {
       if (table !== 'service') continue;
       if (action === 'remove' || cronOf(object.spec) === undefined) {
@@ -54,9 +54,9 @@ class CronLoop implements LoopBody {
         continue;
       }
       this.#checkAtMs.set(object.id, 0);
-      isWorthARound = true;
+      needsRound = true;
     }
-    return isWorthARound;
+    return needsRound;
   }
 
   decide(): Round {
@@ -67,12 +67,12 @@ class CronLoop implements LoopBody {
     if (nowMs < this.#lastRoundMs)
       for (const id of this.#checkAtMs.keys()) this.#checkAtMs.set(id, 0);
     this.#lastRoundMs = nowMs;
-    this.#taken = [];
+    this.#inProgress = [];
     let earliestMs = Number.POSITIVE_INFINITY;
-    for (const [id, lookAtMs] of this.#checkAtMs) {
-      const service = lookAtMs <= nowMs ? store.get('service', id) : undefined;
+    for (const [id, checkAtMs] of this.#checkAtMs) {
+      const service = checkAtMs <= nowMs ? store.get('service', id) : undefined;
       if (service === undefined) {
-        earliestMs = Math.min(earliestMs, lookAtMs);
+        earliestMs = Math.min(earliestMs, checkAtMs);
         continue;
       }
       const decision = decideCron(service, nowMs);
@@ -81,7 +81,7 @@ class CronLoop implements LoopBody {
       this.#checkAtMs.set(id, nextMs ?? Number.POSITIVE_INFINITY);
       earliestMs = Math.min(earliestMs, nextMs ?? Number.POSITIVE_INFINITY);
       if (decision.kind === 'wait') continue;
-      this.#taken.push(id);
+      this.#inProgress.push(id);
       units.push([updateAction('service', decision.service)]);
       const at = new Date(decision.atMs).toISOString();
       log.info(MESSAGES[decision.kind], { service: service.spec?.name, at });
@@ -91,6 +91,6 @@ class CronLoop implements LoopBody {
   }
 
   failed(): void {
-    for (const id of this.#taken) if (this.#checkAtMs.has(id)) this.#checkAtMs.set(id, 0);
+    for (const id of this.#inProgress) if (this.#checkAtMs.has(id)) this.#checkAtMs.set(id, 0);
   }
 }

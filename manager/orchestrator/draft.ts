@@ -105,7 +105,7 @@ export class ServiceDraft {
   }
 
   /** Advances a task's desired state. Stopping a task that was never assigned deletes it immediately. */
-  want(entry: Entry, desiredState: TaskState): void {
+  setDesiredState(entry: Entry, desiredState: TaskState): void {
     if (entry.task.desiredState >= desiredState) return;
     entry.task = { ...entry.task, desiredState };
     if (!isWanted(desiredState) && observed(entry) < TaskState.ASSIGNED) entry.removed = true;
@@ -161,6 +161,6 @@ function actionsOf({ task, stored, removed }: Entry): StoreAction[] {
 }
 
 function newestFirst(a: Entry, b: Entry): number {
-  const [madeA, madeB] = [a.task.meta?.createdAtMs ?? 0, b.task.meta?.createdAtMs ?? 0];
-  return madeB - madeA || (a.task.id < b.task.id ? -1 : 1);
+  const [createdA, createdB] = [a.task.meta?.createdAtMs ?? 0, b.task.meta?.createdAtMs ?? 0];
+  return createdB - createdA || (a.task.id < b.task.id ? -1 : 1);
 }

@@ -32,7 +32,7 @@ export class EvictionLimiter {
    * Records that a node recovered or was removed. If that ends a mass outage, it returns the nodes that can now be
    * evicted immediately.
    */
-  cameBack(nodeId: string, nowMs: number, total: number): string[] {
+  recovered(nodeId: string, nowMs: number, total: number): string[] {
     if (!this.#down.delete(nodeId) || this.#isMass(nowMs, total)) return [];
     const freed: string[] = [];
     for (const [id, node] of this.#down) {

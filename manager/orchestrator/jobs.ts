@@ -51,10 +51,10 @@ export function retire(draft: ServiceDraft, slot: Slot, iteration: number | unde
   for (const entry of slot.entries) {
     const isPast = entry.task.jobIteration !== iteration;
     const state = observed(entry);
-    if (isPast && !isTerminal(state)) draft.want(entry, TaskState.REMOVE);
+    if (isPast && !isTerminal(state)) draft.setDesiredState(entry, TaskState.REMOVE);
     if (!isWanted(entry.task.desiredState)) continue;
-    if (state === TaskState.COMPLETE) draft.want(entry, TaskState.COMPLETE);
-    else if (isPast) draft.want(entry, TaskState.SHUTDOWN);
+    if (state === TaskState.COMPLETE) draft.setDesiredState(entry, TaskState.COMPLETE);
+    else if (isPast) draft.setDesiredState(entry, TaskState.SHUTDOWN);
   }
 }
 
@@ -64,13 +64,13 @@ function freeSlots(
   { maxConcurrent = 1, totalCompletions = maxConcurrent }: JobSize,
   iteration: number,
 ): Slot[] {
-  let room = maxConcurrent;
+  let freeSlots = maxConcurrent;
   for (const slot of draft.slots.values()) {
     if (slot.number > totalCompletions) removeAll(draft, slot);
-    else if (slot.wanted.length > 0) room -= 1;
+    else if (slot.wanted.length > 0) freeSlots -= 1;
   }
   const free: Slot[] = [];
-  for (let number = 1; number <= totalCompletions && free.length < room; number++) {
+  for (let number = 1; number <= totalCompletions && free.length < freeSlots; number++) {
     const slot = draft.slots.get(String(number));
     if (slot === undefined || isFree(slot, iteration)) free.push(draft.slot(number, ''));
   }
@@ -100,6 +100,7 @@ function ofIteration(slot: Slot, iteration: number): Entry[] {
 function dropSpares(draft: ServiceDraft, slot: Slot): void {
   for (const entry of slot.wanted) {
     const state = observed(entry);
-    if (state < TaskState.STARTING || isTerminal(state)) draft.want(entry, TaskState.SHUTDOWN);
+    if (state < TaskState.STARTING || isTerminal(state))
+      draft.setDesiredState(entry, TaskState.SHUTDOWN);
   }
 }

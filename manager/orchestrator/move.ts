@@ -20,12 +20,12 @@ const UP_TIMEOUT_MS = 60_000;
 export function leavingCheck(service: Service, cluster: ClusterContext): (task: Task) => boolean {
   const mode = service.spec?.mode?.$case ?? 'replicated';
   if (mode !== 'replicated') return () => false;
-  const asked = new Set(movesOf(service, cluster.nowMs));
+  const requested = new Set(movesOf(service, cluster.nowMs));
   return (task) => {
     if (task.nodeId === '') return false;
     const node = cluster.node(task.nodeId);
     if (node === undefined || isDown(node)) return false;
-    return isDrained(node) ? drainUntilMs(task, cluster) > cluster.nowMs : asked.has(task.id);
+    return isDrained(node) ? drainUntilMs(task, cluster) > cluster.nowMs : requested.has(task.id);
   };
 }
 
@@ -46,7 +46,7 @@ export function moveTasks(draft: ServiceDraft, service: Service, context: Servic
   let free = isLimited ? parallelism : Number.POSITIVE_INFINITY;
   if (isLimited) {
     for (const slot of draft.slots.values()) {
-      const untilMs = inMotionUntilMs(slot, delayMs, context);
+      const untilMs = movingUntilMs(slot, delayMs, context);
       if (untilMs <= nowMs) continue;
       free -= 1;
       draft.wakeAt(untilMs);
@@ -64,7 +64,7 @@ export function moveTasks(draft: ServiceDraft, service: Service, context: Servic
     free -= 1;
     const [first] = old;
     if (first === undefined) continue;
-    if (isUp && order === 'start-first' && mayReplace(first)) {
+    if (isUp && order === 'start-first' && canReplace(first)) {
       // While an update is paused, move the task with its current spec so that the update does not spread.
       const like = isPaused(service) ? { like: first.task } : {};
       draft.create(
@@ -97,16 +97,16 @@ function isServing(entry: Entry): boolean {
   return isRunning(entry) && entry.task.status?.healthy === true;
 }
 
-function mayReplace({ task }: Entry): boolean {
+function canReplace({ task }: Entry): boolean {
   return restartPolicyOf(task).condition !== 'none';
 }
 
 /** Returns the time until which the slot's new task counts towards the parallelism. It may be in the past. */
-function inMotionUntilMs(slot: Slot, delayMs: number, { leaving, nowMs }: ServiceContext): number {
+function movingUntilMs(slot: Slot, delayMs: number, { leaving, nowMs }: ServiceContext): number {
   const current = slot.wanted.find(({ task }) => !leaving(task));
   if (current === undefined) return 0;
-  const madeAtMs = Math.min(nowMs, current.task.meta?.createdAtMs ?? nowMs);
-  return madeAtMs + (isServing(current) ? delayMs : Math.max(delayMs, UP_TIMEOUT_MS));
+  const createdAtMs = Math.min(nowMs, current.task.meta?.createdAtMs ?? nowMs);
+  return createdAtMs + (isServing(current) ? delayMs : Math.max(delayMs, UP_TIMEOUT_MS));
 }
 
 function movesOf({ moves }: Service, nowMs: number): readonly string[] {

@@ -53,11 +53,11 @@ export function updatePolicyOf(service: Service, rollback: boolean): UpdatePolic
   const config = rollback ? service.spec?.rollback : service.spec?.update;
   const action = config?.failureAction;
   const { deadlineMs, canary } = rolloutOf(service.spec?.labels ?? {});
-  const mayRollBack = action === 'rollback' && !rollback;
+  const canRollBack = action === 'rollback' && !rollback;
   return {
     parallelism: config === undefined ? 1 : config.parallelism,
     delayMs: nsToMs(config?.delayNs ?? 0),
-    failureAction: action === 'continue' ? action : mayRollBack ? 'rollback' : 'pause',
+    failureAction: action === 'continue' ? action : canRollBack ? 'rollback' : 'pause',
     monitorMs: config?.monitorNs ? nsToMs(config.monitorNs) : DEFAULT_MONITOR_MS,
     maxFailureRatio: config?.maxFailureRatio ?? 0,
     order: config?.order === 'start-first' ? 'start-first' : 'stop-first',
@@ -84,8 +84,8 @@ export function spareTasks(service: Service, tasks: Iterable<Task>): number {
   const { parallelism, order } = updatePolicyOf(service, false);
   if (order === 'start-first') return 0;
   const all = replicasOf(service.spec) ?? nodes.size;
-  const mayMiss = parallelism === 0 ? all : parallelism;
-  return Math.max(0, serving.size - (all - mayMiss));
+  const maxUnavailable = parallelism === 0 ? all : parallelism;
+  return Math.max(0, serving.size - (all - maxUnavailable));
 }
 
 export function stopGraceMs(task: Task): number {

@@ -27,15 +27,15 @@ export function superviseSlot(
   context: ServiceContext,
 ): void {
   for (const entry of slot.wanted) {
-    const trouble = context.leaving(entry.task)
+    const evictionReason = context.leaving(entry.task)
       ? undefined
       : evictionReasonOf(context, service, entry.task);
     if (observed(entry) === TaskState.ORPHANED) {
       moveAway(draft, service, slot, entry, 'gone', context);
     } else if (isTerminal(observed(entry))) {
       restartExited(draft, service, slot, entry, context);
-    } else if (trouble !== undefined) {
-      moveAway(draft, service, slot, entry, trouble, context);
+    } else if (evictionReason !== undefined) {
+      moveAway(draft, service, slot, entry, evictionReason, context);
     }
   }
 }
@@ -75,7 +75,7 @@ function restartExited(
   const { nowMs } = context;
   const { task } = entry;
   if (hasReplacement(service, slot, entry, context) || !shouldRestart(task, slot)) {
-    draft.want(entry, TaskState.SHUTDOWN);
+    draft.setDesiredState(entry, TaskState.SHUTDOWN);
     return;
   }
   // The task failed before its start time, for example while pulling its image. Wait for that time, or such tasks would
@@ -94,24 +94,25 @@ export function moveAway(
   service: Service,
   slot: Slot,
   entry: Entry,
-  trouble: EvictionReason,
+  evictionReason: EvictionReason,
   context: ServiceContext,
 ): void {
   const { nowMs, cluster } = context;
   const { task } = entry;
-  if (trouble === 'down' && cluster.mayReplaceAtMs(task.nodeId) > nowMs) {
+  if (evictionReason === 'down' && cluster.mayReplaceAtMs(task.nodeId) > nowMs) {
     draft.wakeAt(cluster.mayReplaceAtMs(task.nodeId));
     return;
   }
-  const awaitedMs = trouble === 'down' ? awaitedUntilMs(task, context) : 0;
+  const awaitedMs = evictionReason === 'down' ? awaitedUntilMs(task, context) : 0;
   if (awaitedMs > nowMs) {
     draft.wakeAt(awaitedMs);
     return;
   }
   // A job must complete, so its restart policy applies only to failed tasks and not to tasks that lost their node.
-  const staysAway = restartPolicyOf(task).condition === 'none' && task.jobIteration === undefined;
-  if (hasReplacement(service, slot, entry, context) || staysAway) {
-    draft.want(entry, TaskState.SHUTDOWN);
+  const isNeverRestarted =
+    restartPolicyOf(task).condition === 'none' && task.jobIteration === undefined;
+  if (hasReplacement(service, slot, entry, context) || isNeverRestarted) {
+    draft.setDesiredState(entry, TaskState.SHUTDOWN);
     return;
   }
   const dueMs = startDueMs(task, nowMs);
@@ -127,7 +128,7 @@ function replace(
   context: ServiceContext,
 ): void {
   const { cluster } = context;
-  draft.want(entry, TaskState.SHUTDOWN);
+  draft.setDesiredState(entry, TaskState.SHUTDOWN);
   const isLater = startNotBeforeMs > 0 || mustStopFirst(slot, context);
   const desiredState = isLater ? TaskState.READY : TaskState.RUNNING;
   if (startNotBeforeMs > 0) draft.wakeAt(startNotBeforeMs);
@@ -151,10 +152,10 @@ function hasReplacement(
   const others = slot.wanted.filter((other) => other !== entry && !isTerminal(observed(other)));
   if (others.length === 0) return false;
   // The new task of a start-first update is retried even though the old task is still running.
-  const mine = isDirty(context, entry.task);
+  const isOutdated = isDirty(context, entry.task);
   const staying = others.filter(({ task }) => !context.leaving(task));
   if (staying.length === 0) return false;
-  return mine || isPaused(service) || staying.some(({ task }) => !isDirty(context, task));
+  return isOutdated || isPaused(service) || staying.some(({ task }) => !isDirty(context, task));
 }
 
 /** Reports whether the task exited on its own rather than being stopped. */
@@ -183,11 +184,11 @@ function restartsBefore(task: Task, slot: Slot, policy: RestartPolicy): number {
   let successor: Task | undefined;
   for (const entry of slot.entries) {
     const older = entry.task;
-    const madeAtMs = successor?.meta?.createdAtMs;
+    const createdAtMs = successor?.meta?.createdAtMs;
     if (
       successor !== undefined &&
-      madeAtMs !== undefined &&
-      madeAtMs >= sinceMs &&
+      createdAtMs !== undefined &&
+      createdAtMs >= sinceMs &&
       older.specVersion === task.specVersion &&
       exitedOnItsOwn(older)
     ) {
@@ -202,11 +203,11 @@ function restartsBefore(task: Task, slot: Slot, policy: RestartPolicy): number {
 /** Returns the delay before starting the replacement of a task that just exited. */
 export function restartDelayMs(task: Task, policy: RestartPolicy, nowMs: number): number {
   if (policy.delayMs !== undefined) return policy.delayMs;
-  const madeAtMs = task.meta?.createdAtMs ?? nowMs;
-  const livedMs = nowMs - Math.max(madeAtMs, task.startNotBeforeMs);
+  const createdAtMs = task.meta?.createdAtMs ?? nowMs;
+  const livedMs = nowMs - Math.max(createdAtMs, task.startNotBeforeMs);
   if (livedMs >= STABLE_MS) return BACKOFF_MS[0];
   // Derive the backoff step from the restart delay that this task had. That delay is in the store, so it survives
   // leader changes and does not depend on the task history limit.
-  const hadMs = Math.max(0, task.startNotBeforeMs - madeAtMs);
-  return BACKOFF_MS.find((stepMs) => stepMs > 1.5 * hadMs) ?? 30_000;
+  const previousDelayMs = Math.max(0, task.startNotBeforeMs - createdAtMs);
+  return BACKOFF_MS.find((stepMs) => stepMs > 1.5 * previousDelayMs) ?? 30_000;
 }

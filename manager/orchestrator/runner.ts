@@ -50,7 +50,7 @@ class Orchestrator implements LoopBody {
   readonly #lifetimes = new Map<string, Map<string, TaskLifetime>>();
   /** The monotonic time at which this leader saw each down node go down. */
   readonly #downAtMs = new Map<string, number>();
-  #taken: string[] = [];
+  #inProgress: string[] = [];
 
   constructor(deps: LeaderDeps) {
     this.#deps = deps;
@@ -96,12 +96,12 @@ class Orchestrator implements LoopBody {
     for (const [id, atMs] of this.#wakeAtMs) if (atMs <= nowMs) this.#dirty.add(id);
     const context = this.#context(nowMs);
     const units: Unit[] = [];
-    this.#taken = [];
+    this.#inProgress = [];
     for (const id of this.#dirty) {
       if (units.length >= BATCH_SIZE) break;
       this.#dirty.delete(id);
       this.#wakeAtMs.delete(id);
-      this.#taken.push(id);
+      this.#inProgress.push(id);
       try {
         const tasks = store.tasksOfService(id);
         const outcome =
@@ -119,8 +119,8 @@ class Orchestrator implements LoopBody {
   }
 
   failed(): void {
-    for (const id of this.#taken) this.#dirty.add(id);
-    this.#taken = [];
+    for (const id of this.#inProgress) this.#dirty.add(id);
+    this.#inProgress = [];
   }
 
   #context(nowMs: number): ClusterContext {
@@ -136,7 +136,7 @@ class Orchestrator implements LoopBody {
       downForMs: (nodeId) =>
         clock.monotonicMs() - (this.#downAtMs.get(nodeId) ?? clock.monotonicMs()),
       downSinceMs: (nodeId) => this.#eviction.downSinceMs(nodeId),
-      life: (taskId) => this.#lifetimeOf(taskId),
+      lifetime: (taskId) => this.#lifetimeOf(taskId),
       newId: () => newId(random),
     };
   }
@@ -205,13 +205,13 @@ class Orchestrator implements LoopBody {
     else if (!this.#downAtMs.has(object.id)) {
       this.#downAtMs.set(object.id, this.#deps.clock.monotonicMs());
     }
-    if (change.action !== 'remove' && previous !== undefined && !mattersToTasks(previous, object)) {
+    if (change.action !== 'remove' && previous !== undefined && !affectsTasks(previous, object)) {
       return;
     }
     if (change.action !== 'remove' && isDown(object)) {
       wentDown.push(object.id);
     } else {
-      for (const id of this.#eviction.cameBack(object.id, nowMs, total)) this.#dirtyByNode(id);
+      for (const id of this.#eviction.recovered(object.id, nowMs, total)) this.#dirtyByNode(id);
     }
     this.#dirtyByNode(object.id);
     for (const id of this.#globals) this.#dirty.add(id);
@@ -246,11 +246,12 @@ class Orchestrator implements LoopBody {
   }
 
   #recordLifetime(task: Task, atMs: number): void {
-    const lives = this.#lifetimes.get(task.serviceId);
-    if (lives === undefined) return;
-    const life = lives.get(task.id) ?? {};
-    if (stateOf(task) === TaskState.RUNNING) lives.set(task.id, { ...life, runningSinceMs: atMs });
-    else if (isTerminal(stateOf(task))) lives.set(task.id, { ...life, endedAtMs: atMs });
+    const lifetimes = this.#lifetimes.get(task.serviceId);
+    if (lifetimes === undefined) return;
+    const lifetime = lifetimes.get(task.id) ?? {};
+    if (stateOf(task) === TaskState.RUNNING)
+      lifetimes.set(task.id, { ...lifetime, runningSinceMs: atMs });
+    else if (isTerminal(stateOf(task))) lifetimes.set(task.id, { ...lifetime, endedAtMs: atMs });
   }
 
   #lifetimeOf(taskId: string): TaskLifetime | undefined {
@@ -264,7 +265,7 @@ function changedAtMs(node: Node): number {
 }
 
 /** Reports whether a node update can affect tasks. Heartbeats and routine reports do not. */
-function mattersToTasks(before: Node, after: Node): boolean {
+function affectsTasks(before: Node, after: Node): boolean {
   return (
     before.spec !== after.spec ||
     before.status?.state !== after.status?.state ||

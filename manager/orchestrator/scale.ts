@@ -37,7 +37,7 @@ export function scaleReplicated(
   const replicas = replicasOf(service.spec) ?? 1;
   const occupied = [...draft.slots.values()].filter(isOccupied);
   const surplus = occupied.length - replicas;
-  const victims = new Set(surplus > 0 ? leastNeeded(occupied, cluster).slice(0, surplus) : []);
+  const victims = new Set(surplus > 0 ? inRemovalOrder(occupied, cluster).slice(0, surplus) : []);
   const kept = new Set(occupied.filter((slot) => !victims.has(slot)));
   // This also removes the task history of slots that were scaled down earlier.
   for (const slot of draft.slots.values()) {
@@ -64,7 +64,7 @@ export function scaleReplicated(
  * of the service, which keeps the spread even. Ties prefer autoscaled nodes, so that those nodes can become idle and be
  * removed, and then high slot numbers.
  */
-function leastNeeded(slots: readonly Slot[], cluster: ClusterContext): Slot[] {
+function inRemovalOrder(slots: readonly Slot[], cluster: ClusterContext): Slot[] {
   const isPooled = (nodeId: string) =>
     Number(cluster.node(nodeId)?.spec?.labels[POOL_HOST_LABEL] !== undefined);
   const onNode = new Map<string, number>();
@@ -107,7 +107,7 @@ export function clearNodes(draft: ServiceDraft, service: Service, context: Servi
       const dueMs = Math.max(cluster.mayReplaceAtMs(node.id), ...awaitedMs);
       if (dueMs > nowMs) draft.wakeAt(dueMs);
       else stopAll(draft, slot);
-    } else if (!mayKeep(service, node)) {
+    } else if (!canKeep(service, node)) {
       stopAll(draft, slot);
     }
   }
@@ -115,17 +115,17 @@ export function clearNodes(draft: ServiceDraft, service: Service, context: Servi
 
 /** Returns the nodes on which a global service can start a task now. */
 export function nodesFor(service: Service, { cluster }: ServiceContext): Node[] {
-  return [...cluster.nodes()].filter((node) => takesNewTasks(node) && mayKeep(service, node));
+  return [...cluster.nodes()].filter((node) => takesNewTasks(node) && canKeep(service, node));
 }
 
-function mayKeep(service: Service, node: Node): boolean {
+function canKeep(service: Service, node: Node): boolean {
   return !isDrained(node) && meets(service.spec?.task?.placement?.constraints ?? [], node);
 }
 
 function stopAll(draft: ServiceDraft, slot: Slot): void {
-  for (const entry of slot.wanted) draft.want(entry, TaskState.SHUTDOWN);
+  for (const entry of slot.wanted) draft.setDesiredState(entry, TaskState.SHUTDOWN);
 }
 
 export function removeAll(draft: ServiceDraft, slot: Slot): void {
-  for (const entry of slot.entries) draft.want(entry, TaskState.REMOVE);
+  for (const entry of slot.entries) draft.setDesiredState(entry, TaskState.REMOVE);
 }

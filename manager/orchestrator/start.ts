@@ -26,7 +26,7 @@ export function startPrepared(draft: ServiceDraft, slot: Slot, context: ServiceC
       (other) =>
         !other.removed && !isWanted(other.task.desiredState) && mayStillRun(other.task, context),
     );
-    const madeAtMs = isFromFuture(task, nowMs) ? nowMs : (task.meta?.createdAtMs ?? nowMs);
+    const createdAtMs = isFromFuture(task, nowMs) ? nowMs : (task.meta?.createdAtMs ?? nowMs);
     let dueMs = startDueMs(task, nowMs);
     for (const other of stopping) {
       if (isExclusive(other.task)) {
@@ -36,9 +36,9 @@ export function startPrepared(draft: ServiceDraft, slot: Slot, context: ServiceC
         continue;
       }
       const limitMs = Math.max(MIN_STOP_LIMIT_MS, stopGraceMs(other.task) + STOP_ALLOWANCE_MS);
-      dueMs = Math.max(dueMs, madeAtMs + limitMs);
+      dueMs = Math.max(dueMs, createdAtMs + limitMs);
     }
     if (dueMs > nowMs) draft.wakeAt(dueMs);
-    else draft.want(entry, TaskState.RUNNING);
+    else draft.setDesiredState(entry, TaskState.RUNNING);
   }
 }

@@ -18,10 +18,10 @@ export type NewTask = Readonly<{
   like?: Task;
 }>;
 
-type Maker = Pick<ClusterContext, 'newId' | 'nowMs' | 'defaultLogDriver'>;
+type TaskCreationContext = Pick<ClusterContext, 'newId' | 'nowMs' | 'defaultLogDriver'>;
 
 export function newTask(
-  cluster: Maker,
+  cluster: TaskCreationContext,
   service: Service,
   { slot, desiredState, startNotBeforeMs = 0, like }: NewTask,
 ): Task {
@@ -67,7 +67,7 @@ function volumeNodeOf(slot: Slot, spec: TaskSpec | undefined): string | undefine
 }
 
 function withLogDriver(
-  { defaultLogDriver }: Maker,
+  { defaultLogDriver }: TaskCreationContext,
   spec: TaskSpec | undefined,
 ): TaskSpec | undefined {
   if (spec === undefined || spec.logDriver !== undefined) return spec;

@@ -57,12 +57,12 @@ export function stepUpdate(draft: ServiceDraft, service: Service, context: Servi
     hold(draft, service, startedAtMs, slots.length - dirty.length, slots.length);
     return;
   }
-  const most = Math.max(0, Math.min(count, canaries));
+  const maxCanaries = Math.max(0, Math.min(count, canaries));
   const blocker = diskPressureCheck(service, context);
   const picked = dirty
     .filter((slot) => blocker(slot) === undefined)
     .sort(brokenFirst)
-    .slice(0, most);
+    .slice(0, maxCanaries);
   for (const slot of picked) updateSlot(draft, service, slot, policy, context);
 
   const done = dirty.length === 0 && progress.waitingFor.length === 0 && progress.inFlight === 0;
@@ -129,13 +129,13 @@ export function finishSlot(draft: ServiceDraft, slot: Slot, context: ServiceCont
   const bestDirty = furthest(wanted.filter((entry) => !clean.includes(entry)));
   for (const entry of wanted) {
     if (entry === best || entry === bestDirty) continue;
-    draft.want(entry, TaskState.SHUTDOWN);
+    draft.setDesiredState(entry, TaskState.SHUTDOWN);
   }
   if (best === undefined || bestDirty === undefined || !isRunning(best)) return;
   const isServing = isRunning(bestDirty) && bestDirty.task.status?.healthy === true;
   const untilMs = isServing ? unreadyUntilMs(draft, best, context) : 0;
   if (untilMs > context.nowMs) draft.wakeAt(untilMs);
-  else draft.want(bestDirty, TaskState.SHUTDOWN);
+  else draft.setDesiredState(bestDirty, TaskState.SHUTDOWN);
 }
 
 /** Returns the deadline for a running task to become ready, or 0 if it is ready or the service has no clients. */
@@ -144,7 +144,7 @@ function unreadyUntilMs(draft: ServiceDraft, { task }: Entry, context: ServiceCo
   if (status === undefined || status.healthy) return 0;
   draft.hasClients ??= hasClients(draft, context);
   if (!draft.hasClients) return 0;
-  const seenMs = context.cluster.life(task.id)?.runningSinceMs;
+  const seenMs = context.cluster.lifetime(task.id)?.runningSinceMs;
   return (seenMs ?? Math.min(context.nowMs, status.atMs)) + READY_TIMEOUT_MS;
 }
 
@@ -212,13 +212,13 @@ function measure(
   };
   const up: { sinceMs: number; unreadyUntilMs: number }[] = [];
   for (const slot of slots) {
-    const made = slot.entries.filter(({ task }) => isCreatedBy(service, startedAtMs, task));
-    if (made.length > 0) progress.updatedSlots += 1;
-    const failed = made.findLast(({ task }) => failedEarly(task, policy, context));
+    const created = slot.entries.filter(({ task }) => isCreatedBy(service, startedAtMs, task));
+    if (created.length > 0) progress.updatedSlots += 1;
+    const failed = created.findLast(({ task }) => failedEarly(task, policy, context));
     if (failed !== undefined) progress.failed.push({ task: failed.task });
     const current = slot.wanted.find(({ task }) => !isDirty(context, task));
     if (current === undefined) continue;
-    const runningSinceMs = cluster.life(current.task.id)?.runningSinceMs;
+    const runningSinceMs = cluster.lifetime(current.task.id)?.runningSinceMs;
     if (isRunning(current)) {
       if (runningSinceMs === undefined) continue;
       if (failed === undefined) {
@@ -230,7 +230,8 @@ function measure(
     } else if (failed !== undefined) {
       // The slot's new task has failed. The task keeps being restarted, but does not block an update that tolerates the
       // failure.
-      const endedAtMs = cluster.life(failed.task.id)?.endedAtMs ?? failed.task.status?.atMs ?? 0;
+      const endedAtMs =
+        cluster.lifetime(failed.task.id)?.endedAtMs ?? failed.task.status?.atMs ?? 0;
       holdsUntil(Math.min(endedAtMs, nowMs) + policy.delayMs);
     } else {
       const { deadlineMs } = policy;
@@ -239,13 +240,13 @@ function measure(
         dueMs(current.task),
         current.stored === undefined ? nowMs : startedAtMs,
       );
-      const lateAtMs = deadlineMs === undefined ? undefined : sinceMs + deadlineMs;
-      if (deadlineMs !== undefined && lateAtMs !== undefined && lateAtMs <= nowMs) {
+      const deadlineAtMs = deadlineMs === undefined ? undefined : sinceMs + deadlineMs;
+      if (deadlineMs !== undefined && deadlineAtMs !== undefined && deadlineAtMs <= nowMs) {
         // Count the task as failed, so that an update that tolerates failures can continue.
         progress.failed.push({ task: current.task, lateMs: deadlineMs });
         continue;
       }
-      if (lateAtMs !== undefined) draft.wakeAt(lateAtMs);
+      if (deadlineAtMs !== undefined) draft.wakeAt(deadlineAtMs);
       progress.inFlight += 1;
       progress.waitingFor.push(current.task);
     }
@@ -278,8 +279,8 @@ function pauseAfterStart(
 }
 
 function isCreatedBy(service: Service, startedAtMs: number, task: Task): boolean {
-  const madeAtMs = task.meta?.createdAtMs ?? startedAtMs;
-  return task.specVersion === service.specVersion && madeAtMs >= startedAtMs;
+  const createdAtMs = task.meta?.createdAtMs ?? startedAtMs;
+  return task.specVersion === service.specVersion && createdAtMs >= startedAtMs;
 }
 
 /** Reports whether the task exited on its own before or during its monitor period. */
@@ -289,9 +290,9 @@ function failedEarly(
   { cluster }: ServiceContext,
 ): boolean {
   if (!exitedOnItsOwn(task)) return false;
-  const life = cluster.life(task.id);
-  if (life?.runningSinceMs !== undefined && life.endedAtMs !== undefined) {
-    return life.endedAtMs - life.runningSinceMs <= monitorMs;
+  const lifetime = cluster.lifetime(task.id);
+  if (lifetime?.runningSinceMs !== undefined && lifetime.endedAtMs !== undefined) {
+    return lifetime.endedAtMs - lifetime.runningSinceMs <= monitorMs;
   }
   return (task.status?.atMs ?? 0) - dueMs(task) <= monitorMs + START_ALLOWANCE_MS;
 }
@@ -335,8 +336,8 @@ function fail(
     };
     return true;
   }
-  const [state, what] = rollback ? ['rollback_paused', 'rollback'] : ['paused', 'update'];
-  const message = `${what} paused ${because}`;
+  const [state, operation] = rollback ? ['rollback_paused', 'rollback'] : ['paused', 'update'];
+  const message = `${operation} paused ${because}`;
   draft.service = { ...service, updateStatus: { state, startedAtMs, completedAtMs: 0, message } };
   return true;
 }
@@ -354,7 +355,7 @@ function updateSlot(
     draft.create(slot, newTask(cluster, service, { slot, desiredState: TaskState.RUNNING }));
     return;
   }
-  for (const entry of wanted) draft.want(entry, TaskState.SHUTDOWN);
+  for (const entry of wanted) draft.setDesiredState(entry, TaskState.SHUTDOWN);
   // The new task stays READY and pulls its image until the old one has stopped (see `start.ts`).
   const stopping = slot.entries.some((entry) => !entry.removed && mayStillRun(entry.task, context));
   const desiredState = stopping ? TaskState.READY : TaskState.RUNNING;

@@ -74,8 +74,10 @@ type Place = Readonly<{
 }>;
 
 function newestLast(tasks: readonly Task[]): Map<string, Task[]> {
-  const madeAtMs = ({ meta }: Task) => meta?.createdAtMs ?? 0;
-  const sorted = [...tasks].sort((a, b) => madeAtMs(a) - madeAtMs(b) || (a.id < b.id ? -1 : 1));
+  const createdAtMs = ({ meta }: Task) => meta?.createdAtMs ?? 0;
+  const sorted = [...tasks].sort(
+    (a, b) => createdAtMs(a) - createdAtMs(b) || (a.id < b.id ? -1 : 1),
+  );
   return Map.groupBy(sorted, ({ nodeId }) => nodeId);
 }
 
@@ -154,9 +156,9 @@ type Gap = Readonly<{ depth: number; from: Branch; to: Branch }>;
  * move merely swaps their counts, so the next level decides.
  */
 function gapBetween(a: Place, b: Place, places: readonly Place[]): Gap | undefined {
-  const parting = a.path.findIndex((value, i) => value !== b.path[i]);
-  if (parting < 0) return undefined;
-  for (let depth = parting; depth < a.path.length; depth++) {
+  const divergesAt = a.path.findIndex((value, i) => value !== b.path[i]);
+  if (divergesAt < 0) return undefined;
+  for (let depth = divergesAt; depth < a.path.length; depth++) {
     const [from, to] = [branchOf(a, depth, places), branchOf(b, depth, places)];
     if (from.count - to.count >= 2) return { depth, from, to };
     if (from.count <= to.count) return undefined;
@@ -165,8 +167,8 @@ function gapBetween(a: Place, b: Place, places: readonly Place[]): Gap | undefin
 }
 
 function branchOf({ path }: Place, depth: number, places: readonly Place[]): Branch {
-  const way = path.slice(0, depth + 1);
-  const members = places.filter((other) => way.every((value, i) => value === other.path[i]));
+  const prefix = path.slice(0, depth + 1);
+  const members = places.filter((other) => prefix.every((value, i) => value === other.path[i]));
   return { value: path[depth] ?? '', places: members, count: sum(members) };
 }
 

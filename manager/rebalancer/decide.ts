@@ -94,13 +94,13 @@ export function decideRebalance(
     const reason = `the budget of ${policy.budget} moves per hour is used up until ${timeText(untilMs)}`;
     return { kind: 'held', reason, untilMs };
   }
-  const most = Math.max(1, Math.floor(MAX_EVALUATIONS / Math.max(1, cluster.nodeCount)));
+  const maxMoves = Math.max(1, Math.floor(MAX_EVALUATIONS / Math.max(1, cluster.nodeCount)));
   const avoided = failingNodes(view, service);
-  const moves = movesFor(view, service, Math.min(left, most), avoided);
-  const [barred] =
+  const moves = movesFor(view, service, Math.min(left, maxMoves), avoided);
+  const [blockedMove] =
     moves.length === 0 && avoided.size > 0 ? movesFor(view, service, 1, new Set()) : [];
-  if (barred === undefined) return { kind: 'moves', moves };
-  const name = cluster.node(barred.toNodeId)?.description?.hostname ?? barred.toNodeId;
+  if (blockedMove === undefined) return { kind: 'moves', moves };
+  const name = cluster.node(blockedMove.toNodeId)?.description?.hostname ?? blockedMove.toNodeId;
   return { kind: 'held', reason: `tasks of the service failed on ${name} within the last hour` };
 }
 

@@ -48,7 +48,7 @@ class Rebalancer implements LoopBody {
    * task failures. Otherwise the scheduler would place moved tasks on their old nodes again.
    */
   readonly #cluster = new Mirror();
-  #forgotAtMs = 0;
+  #prunedAtMs = 0;
   #nodesQuietSinceMs = 0;
   /** Only one service moves at a time, because two could plan on the same free capacity. */
   #turn: { readonly serviceId: string; untilMs: number } | undefined;
@@ -68,51 +68,51 @@ class Rebalancer implements LoopBody {
     const monotonicMs = this.#deps.clock.monotonicMs();
     const nowMs = this.#deps.clock.now();
     this.#forgetFailures();
-    let isWorthARound = false;
+    let needsRound = false;
     for (const change of batch.changes) {
       this.#cluster.apply(change, nowMs);
       if (change.table === 'node' && isNodeChange(change)) {
         this.#nodesQuietSinceMs = monotonicMs;
-        isWorthARound ||= this.#services.size > 0;
+        needsRound ||= this.#services.size > 0;
       } else if (change.table === 'service') {
-        if (this.#endTurn(change)) isWorthARound = true;
+        if (this.#endTurn(change)) needsRound = true;
         if (change.action === 'remove') this.#services.delete(change.object.id);
-        else if (!isOwn(change)) isWorthARound = this.#follow(change.object) || isWorthARound;
+        else if (!isOwn(change)) needsRound = this.#follow(change.object) || needsRound;
       } else if (change.table === 'task' && isTaskChange(change)) {
-        const followed = this.#services.get(change.object.serviceId);
-        if (followed === undefined) continue;
-        followed.quietSinceMs = monotonicMs;
-        isWorthARound = true;
+        const tracked = this.#services.get(change.object.serviceId);
+        if (tracked === undefined) continue;
+        tracked.quietSinceMs = monotonicMs;
+        needsRound = true;
       }
     }
-    return isWorthARound;
+    return needsRound;
   }
 
   decide(): Round {
     const monotonicMs = this.#deps.clock.monotonicMs();
     const units: Unit[] = [];
     let nextMs = Number.POSITIVE_INFINITY;
-    for (const [id, followed] of this.#services) {
-      if (this.#dueMs(followed) <= monotonicMs) units.push(...this.#evaluate(id, followed));
-      nextMs = Math.min(nextMs, this.#dueMs(followed));
+    for (const [id, tracked] of this.#services) {
+      if (this.#dueMs(tracked) <= monotonicMs) units.push(...this.#evaluate(id, tracked));
+      nextMs = Math.min(nextMs, this.#dueMs(tracked));
     }
     if (nextMs === Number.POSITIVE_INFINITY) return { units };
     return { units, wakeInMs: Math.min(Math.max(1, nextMs - monotonicMs), MAX_SLEEP_MS) };
   }
 
-  #evaluate(id: string, followed: TrackedService): Unit[] {
+  #evaluate(id: string, tracked: TrackedService): Unit[] {
     const { store, clock, random, log } = this.#deps;
     const [nowMs, monotonicMs] = [clock.now(), clock.monotonicMs()];
     const service = store.get('service', id);
     if (service === undefined) return [];
     this.#forgetFailures();
     const view = { store, cluster: this.#cluster, nowMs, newId: () => newId(random) };
-    const verdict = decideRebalance(view, service, followed.policy);
-    const waitMs = verdict.kind === 'held' ? (verdict.untilMs ?? nowMs) - nowMs : 0;
-    followed.judgedAtMs = monotonicMs;
-    followed.recheckAtMs = monotonicMs + Math.max(waitMs, RECHECK_MS);
-    if (verdict.kind === 'held' || verdict.moves.length === 0) return [];
-    const { moves } = verdict;
+    const decision = decideRebalance(view, service, tracked.policy);
+    const waitMs = decision.kind === 'held' ? (decision.untilMs ?? nowMs) - nowMs : 0;
+    tracked.judgedAtMs = monotonicMs;
+    tracked.recheckAtMs = monotonicMs + Math.max(waitMs, RECHECK_MS);
+    if (decision.kind === 'held' || decision.moves.length === 0) return [];
+    const { moves } = decision;
     this.#turn = { serviceId: id, untilMs: monotonicMs + TURN_MS };
     log.info('moving tasks to rebalance service', {
       service: service.spec?.name,
@@ -134,14 +134,14 @@ class Rebalancer implements LoopBody {
 
   #forgetFailures(): void {
     const { clock } = this.#deps;
-    if (clock.monotonicMs() - this.#forgotAtMs < RECHECK_MS) return;
-    this.#forgotAtMs = clock.monotonicMs();
+    if (clock.monotonicMs() - this.#prunedAtMs < RECHECK_MS) return;
+    this.#prunedAtMs = clock.monotonicMs();
     this.#cluster.forgetFailures(clock.now());
   }
 
   failed(): void {
     this.#turn = undefined;
-    for (const followed of this.#services.values()) followed.judgedAtMs = Number.NEGATIVE_INFINITY;
+    for (const tracked of this.#services.values()) tracked.judgedAtMs = Number.NEGATIVE_INFINITY;
   }
 
   #dueMs({ policy, quietSinceMs, judgedAtMs, recheckAtMs }: TrackedService): number {

@@ -69,21 +69,21 @@ export class Guard {
   async admit(path: MethodPath, origin: CallOrigin): Promise<Admitted> {
     const { consensus } = this.#deps;
     const { caller } = origin;
-    let verdict = this.#authorize(path, caller);
-    if (verdict.kind === 'node-unknown') {
+    let decision = this.#authorize(path, caller);
+    if (decision.kind === 'node-unknown') {
       // This replica may not yet have a node that just joined at the leader.
       await consensus.readBarrier(origin.signal);
-      verdict = this.#authorize(path, caller);
+      decision = this.#authorize(path, caller);
     }
-    const refusal = this.#refusalOf(verdict);
-    if (refusal !== undefined || verdict.kind !== 'allowed') throw refusal;
+    const refusal = this.#refusalOf(decision);
+    if (refusal !== undefined || decision.kind !== 'allowed') throw refusal;
     const by = origin.metadata(FORWARDED_BY);
     // Only a manager can act for another node. This grants nothing extra, because a manager could issue that node's
     // certificate anyway.
-    const isForwarded = by !== undefined && verdict.as === 'manager';
+    const isForwarded = by !== undefined && decision.as === 'manager';
     const nodeId = isForwarded ? (origin.metadata(FORWARDED_FOR) ?? '') : (caller?.nodeId ?? '');
     const user = await this.#userOf(path, origin);
-    return { as: verdict.as, nodeId, isForwarded, user };
+    return { as: decision.as, nodeId, isForwarded, user };
   }
 
   /**
@@ -191,10 +191,10 @@ export class Guard {
     return authorize(path, caller, caller && store.get('node', caller.nodeId), clusterId);
   }
 
-  #refusalOf(verdict: Verdict): ShoalError | undefined {
-    if (verdict.kind === 'refused') return verdict.error;
-    return verdict.kind === 'node-unknown'
-      ? unknownNode(this.#deps.store, verdict.nodeId)
+  #refusalOf(decision: Verdict): ShoalError | undefined {
+    if (decision.kind === 'refused') return decision.error;
+    return decision.kind === 'node-unknown'
+      ? unknownNode(this.#deps.store, decision.nodeId)
       : undefined;
   }
 }

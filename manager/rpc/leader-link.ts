@@ -75,25 +75,25 @@ export function leaderLink(
   };
   return {
     async reportTaskStatuses(batch, signal) {
-      const there = address();
-      if (there === undefined) await side.takeStatuses(batch, signal);
-      else await calls.reportTaskStatuses(there, batch, signal);
+      const leaderAddress = address();
+      if (leaderAddress === undefined) await side.takeStatuses(batch, signal);
+      else await calls.reportTaskStatuses(leaderAddress, batch, signal);
     },
     async reportLiveness(digest, signal) {
-      const there = address();
-      if (there === undefined) side.takeDigest(digest);
-      else await calls.reportLiveness(there, digest, signal);
+      const leaderAddress = address();
+      if (leaderAddress === undefined) side.takeDigest(digest);
+      else await calls.reportLiveness(leaderAddress, digest, signal);
     },
     async reportSamples(batch, signal) {
-      const there = address();
-      if (there === undefined) side.takeSamples(batch);
-      else await calls.reportSamples(there, batch, signal);
+      const leaderAddress = address();
+      if (leaderAddress === undefined) side.takeSamples(batch);
+      else await calls.reportSamples(leaderAddress, batch, signal);
     },
     async awaitApplied(request, signal) {
-      const there = address();
-      return there === undefined
+      const leaderAddress = address();
+      return leaderAddress === undefined
         ? side.awaitApplied(request, signal)
-        : calls.awaitApplied(there, request, signal);
+        : calls.awaitApplied(leaderAddress, request, signal);
     },
   };
 }

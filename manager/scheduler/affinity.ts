@@ -43,8 +43,8 @@ export function affinityRulesOf(view: ReadView, cluster: Rules, serviceId: strin
 }
 
 /** Resolves a service name. Services in a stack refer to each other by their names in the Compose file. */
-function idOfNamed(view: ReadView, askedBy: string, name: string): string | undefined {
-  const stack = view.get('service', askedBy)?.spec?.labels[STACK_LABEL];
+function idOfNamed(view: ReadView, requester: string, name: string): string | undefined {
+  const stack = view.get('service', requester)?.spec?.labels[STACK_LABEL];
   const own = stack === undefined ? undefined : view.byName('service', `${stack}_${name}`);
   return (own ?? view.byName('service', name))?.id;
 }

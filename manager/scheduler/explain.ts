@@ -44,9 +44,9 @@ export function explainPlacement(cluster: ClusterView, group: Group, task: Task)
   const own = cluster.node(task.nodeId);
   if (own === undefined) return "the task's node was removed from the cluster";
   const without = withoutTask(cluster, task);
-  const [verdict] = evaluateNodes(without, { ...group, nodeId: own.id });
-  if (verdict?.refusal !== undefined) {
-    return `the task stays, but its node would not accept it now: ${verdict.refusal}`;
+  const [evaluation] = evaluateNodes(without, { ...group, nodeId: own.id });
+  if (evaluation?.refusal !== undefined) {
+    return `the task stays, but its node would not accept it now: ${evaluation.refusal}`;
   }
   const next = nextNode(without, group);
   if (next === undefined || next.id === own.id) {

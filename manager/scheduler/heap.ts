@@ -39,17 +39,17 @@ export class Heap<T> {
     if (item === undefined) return;
     let at = start;
     for (;;) {
-      let least = 2 * at + 1;
-      let child = items[least];
+      let smallest = 2 * at + 1;
+      let child = items[smallest];
       if (child === undefined) break;
-      const right = items[least + 1];
+      const right = items[smallest + 1];
       if (right !== undefined && this.#before(right, child)) {
-        least += 1;
+        smallest += 1;
         child = right;
       }
       if (!this.#before(child, item)) break;
       items[at] = child;
-      at = least;
+      at = smallest;
     }
     items[at] = item;
   }

@@ -36,10 +36,10 @@ export class Mirror implements ClusterView {
   load(view: ReadView, nowMs: number): void {
     this.#nowMs = nowMs;
     for (const node of view.all('node')) this.#nodes.set(node.id, node);
-    for (const service of view.all('service')) this.#noteRules(service);
+    for (const service of view.all('service')) this.#trackRules(service);
     for (const task of view.all('task')) {
       if (isOnNode(task)) this.#usageOf(task.nodeId).add(claimOf(task));
-      else if (failed(task)) this.#noteFailure(task, Math.min(nowMs, task.status?.atMs ?? 0));
+      else if (failed(task)) this.#recordFailure(task, Math.min(nowMs, task.status?.atMs ?? 0));
     }
   }
 
@@ -147,15 +147,15 @@ export class Mirror implements ClusterView {
       return this.#rules.delete(object.id);
     }
     // The service's tasks may have been waiting for the volume move to end.
-    const isVolumeThere = previous?.volumeMove !== undefined && object.volumeMove === undefined;
-    if (previous?.spec === object.spec) return isVolumeThere;
+    const hasVolumeArrived = previous?.volumeMove !== undefined && object.volumeMove === undefined;
+    if (previous?.spec === object.spec) return hasVolumeArrived;
     const hadRules = this.#rules.has(object.id);
-    this.#noteRules(object);
+    this.#trackRules(object);
     // The placement rules of other services can refer to this service.
-    return isVolumeThere || hadRules || this.#rules.size > 0;
+    return hasVolumeArrived || hadRules || this.#rules.size > 0;
   }
 
-  #noteRules({ id, spec }: Service): void {
+  #trackRules({ id, spec }: Service): void {
     const rules = placementOf(spec?.labels ?? {});
     if (rules === undefined) this.#rules.delete(id);
     else this.#rules.set(id, rules);
@@ -167,7 +167,7 @@ export class Mirror implements ClusterView {
     const { previous } = change;
     const object = change.action === 'remove' ? undefined : change.object;
     if (object && failed(object) && !(previous && failed(previous))) {
-      this.#noteFailure(object, nowMs);
+      this.#recordFailure(object, nowMs);
     }
     const was = previous && isOnNode(previous) ? previous : undefined;
     const is = object && isOnNode(object) ? object : undefined;
@@ -190,7 +190,7 @@ export class Mirror implements ClusterView {
     return usage;
   }
 
-  #noteFailure(task: Task, atMs: number): void {
+  #recordFailure(task: Task, atMs: number): void {
     if (atMs < this.#nowMs - FAILURE_WINDOW_MS) return;
     const groups = this.#failures.get(task.nodeId) ?? new Map<string, number[]>();
     this.#failures.set(task.nodeId, groups);

@@ -25,22 +25,22 @@ export class Overlay implements ClusterView {
   }
 
   usage(nodeId: string): NodeUsage {
-    return this.#own(nodeId);
+    return this.#mutableUsage(nodeId);
   }
 
   add(nodeId: string, task: Task): void {
-    this.#own(nodeId).add(claimOf(task));
+    this.#mutableUsage(nodeId).add(claimOf(task));
   }
 
   remove(task: Task): void {
-    this.#own(task.nodeId).subtract(claimOf(task));
+    this.#mutableUsage(task.nodeId).subtract(claimOf(task));
   }
 
   protected begin(nodeId: string): MutableUsage {
     return new MutableUsage(this.#cluster.usage(nodeId));
   }
 
-  #own(nodeId: string): MutableUsage {
+  #mutableUsage(nodeId: string): MutableUsage {
     const usage = this.#usage.get(nodeId) ?? this.begin(nodeId);
     this.#usage.set(nodeId, usage);
     return usage;

@@ -48,31 +48,31 @@ export function victimsOfOverbooking(
 /**
  * Chooses tasks to preempt for pending tasks of higher priority. For each pending task, picks the node on which the
  * fewest tasks must be preempted, preferring tasks of low priority. Tasks that are already stopping count as gone, so a
- * task that waits for them preempts no further tasks. Evaluates at most `mostLooks` nodes, and leaves the remaining
- * tasks for a later round.
+ * task that waits for them preempts no further tasks. Evaluates at most `maxEvaluations` nodes, and leaves the
+ * remaining tasks for a later round.
  */
 export function preempt(
   cluster: ClusterView,
   occupancy: Occupancy,
   groups: readonly Group[],
-  mostLooks: number,
+  maxEvaluations: number,
 ): Preemption {
   const later = new ProjectedCluster(cluster, occupancy);
-  const displaced: Victim[] = [];
+  const preempted: Victim[] = [];
   const expected: Expected[] = [];
   const taken = new Map<string, number>();
   const spareOf = (id: string) => occupancy.spareOf(id) - (taken.get(id) ?? 0);
   const priority = ({ serviceId }: Group) => occupancy.priorityOf(serviceId);
-  let looks = mostLooks;
+  let evaluationsLeft = maxEvaluations;
   const { leastPriority } = occupancy;
   // Skip groups of the lowest priority, which can neither preempt tasks nor reserve capacity. Most long-pending tasks
   // are in these groups.
-  const able = groups.filter((group) => priority(group) > leastPriority);
-  for (const group of able.sort((a, b) => priority(b) - priority(a))) {
+  const eligible = groups.filter((group) => priority(group) > leastPriority);
+  for (const group of eligible.sort((a, b) => priority(b) - priority(a))) {
     for (const task of group.tasks) {
-      if (looks <= 0) return { victims: displaced, expected };
+      if (evaluationsLeft <= 0) return { victims: preempted, expected };
       const nodes = [...nodesOf(cluster, group, task)];
-      looks -= 2 * nodes.length;
+      evaluationsLeft -= 2 * nodes.length;
       const [decision] = plan(later, [{ ...group, tasks: [task] }]);
       if (decision?.kind === 'assign') {
         later.add(decision.nodeId, decision.task);
@@ -88,7 +88,7 @@ export function preempt(
       if (best === undefined) break;
       for (const victim of best.victims) {
         const [own, other] = [task, victim].map(({ serviceId }) => occupancy.priorityOf(serviceId));
-        displaced.push({
+        preempted.push({
           victim,
           reason: `preempted by ${slotName(task)}: priority ${own} is higher than ${other}`,
         });
@@ -99,7 +99,7 @@ export function preempt(
       expected.push({ task, nodeId: best.node.id });
     }
   }
-  return { victims: displaced, expected };
+  return { victims: preempted, expected };
 }
 
 /** The future cluster, in which all stopping tasks have terminated and this round's decisions have been applied. */
@@ -135,7 +135,7 @@ function cheapest(
   victimsOf: (node: Node) => readonly Task[] | undefined,
   occupancy: Occupancy,
 ): Choice | undefined {
-  const dearest = ({ victims }: Choice) =>
+  const highestPriority = ({ victims }: Choice) =>
     Math.max(...victims.map(({ serviceId }) => occupancy.priorityOf(serviceId)));
   let best: Choice | undefined;
   for (const node of nodes) {
@@ -146,7 +146,7 @@ function cheapest(
       best === undefined
         ? -1
         : victims.length - best.victims.length ||
-          dearest(choice) - dearest(best) ||
+          highestPriority(choice) - highestPriority(best) ||
           (node.id < best.node.id ? -1 : 1);
     if (order < 0) best = choice;
   }
@@ -221,7 +221,7 @@ function fewest(
         chosen.filter(({ serviceId }) => serviceId === task.serviceId).length <
           spareOf(task.serviceId),
     );
-    const enough = left.filter(frees).sort(
+    const sufficient = left.filter(frees).sort(
       (a, b) =>
         occupancy.priorityOf(a.serviceId) - occupancy.priorityOf(b.serviceId) ||
         sizeOf(a) - sizeOf(b) ||
@@ -230,7 +230,7 @@ function fewest(
         (a.id < b.id ? -1 : 1),
     );
     const next =
-      enough[0] ??
+      sufficient[0] ??
       left
         .map((task) => ({ task, relief: reliefOf(task), size: sizeOf(task) }))
         .sort((a, b) => b.relief - a.relief || b.size - a.size || (a.task.id < b.task.id ? -1 : 1))

@@ -40,7 +40,7 @@ class Scheduler implements LoopBody {
   #queue = new Queue();
   #capacityMayHaveGrown = false;
   #retriedAtMs = Number.NEGATIVE_INFINITY;
-  #forgotAtMs = 0;
+  #prunedAtMs = 0;
   /** Time at which to retry the updates of pending reasons that were rate-limited. */
   #statusRefreshAtMs: number | undefined;
   /** Nodes that have fewer resources than their tasks reserve. */
@@ -60,7 +60,7 @@ class Scheduler implements LoopBody {
     for (const task of store.all('task')) if (isPending(task)) this.#queue.put(task);
     this.#overbooked.clear();
     this.#expected.clear();
-    for (const node of store.all('node')) this.#noteSize(node);
+    for (const node of store.all('node')) this.#trackSize(node);
   }
 
   onCommit(batch: ChangeBatch): boolean {
@@ -71,7 +71,7 @@ class Scheduler implements LoopBody {
       if (roomMayHaveGrown || (isUp && this.#mirror.hasPriorities))
         this.#capacityMayHaveGrown = true;
       if (isUp && this.#overbooked.size > 0) dirty = true;
-      if (change.table === 'node' && this.#noteSize(change.object)) dirty = true;
+      if (change.table === 'node' && this.#trackSize(change.object)) dirty = true;
       if (change.table !== 'task') continue;
       if (change.action !== 'remove' && isPending(change.object)) {
         this.#queue.put(change.object);
@@ -111,11 +111,11 @@ class Scheduler implements LoopBody {
     // placements until the next round.
     if (assigned.size === 0) units.push(...this.#preempt(waiting));
     else if (waiting.size > 0 && this.#mirror.hasPriorities) this.#capacityMayHaveGrown = true;
-    const allTold = this.#explain(refused, assigned, units, nowMs);
-    if (more || !allTold) return { units, wakeInMs: 0 };
-    const rewordInMs =
+    const allExplained = this.#explain(refused, assigned, units, nowMs);
+    if (more || !allExplained) return { units, wakeInMs: 0 };
+    const refreshInMs =
       this.#statusRefreshAtMs === undefined ? Infinity : this.#statusRefreshAtMs - nowMs;
-    const wakeInMs = Math.min(retryInMs ?? Infinity, rewordInMs);
+    const wakeInMs = Math.min(retryInMs ?? Infinity, refreshInMs);
     return { units, wakeInMs: wakeInMs === Infinity ? undefined : wakeInMs };
   }
 
@@ -151,7 +151,7 @@ class Scheduler implements LoopBody {
   }
 
   /** Records and returns whether the node is overcommitted. */
-  #noteSize(node: Node): boolean {
+  #trackSize(node: Node): boolean {
     const isTooSmall = isOverbooked(node, this.#mirror.usage(node.id));
     if (isTooSmall) this.#overbooked.add(node.id);
     return isTooSmall;
@@ -188,10 +188,10 @@ class Scheduler implements LoopBody {
   #takeBatch(): { taken: Map<Group, WaitingGroup>; more: boolean } {
     const taken = new Map<Group, WaitingGroup>();
     let left = BATCH_SIZE;
-    let looks = MAX_EVALUATIONS;
+    let evaluationsLeft = MAX_EVALUATIONS;
     for (const waiting of this.#byPriority(this.#queue.fresh())) {
-      if (left === 0 || looks <= 0) return { taken, more: true };
-      looks -= waiting.nodeId === undefined ? this.#mirror.nodeCount : 1;
+      if (left === 0 || evaluationsLeft <= 0) return { taken, more: true };
+      evaluationsLeft -= waiting.nodeId === undefined ? this.#mirror.nodeCount : 1;
       const [first, ...others] = [...waiting.tasks.values()].sort(bySlot).slice(0, left);
       if (first === undefined) continue;
       left -= 1 + others.length;
@@ -214,13 +214,13 @@ class Scheduler implements LoopBody {
   ): boolean {
     let left = BATCH_SIZE;
     for (const [group, { err, message }] of refused) {
-      const mayReword = nowMs - group.wordedAtMs >= STATUS_REFRESH_MS;
+      const canRefreshStatus = nowMs - group.wordedAtMs >= STATUS_REFRESH_MS;
       for (const task of group.tasks.values()) {
         const { status } = task;
         if (status === undefined || assigned.has(task.id)) continue;
         if (status.err === err && status.message === message) continue;
         if (status.err !== '') {
-          if (!mayReword) {
+          if (!canRefreshStatus) {
             this.#statusRefreshAtMs ??= group.wordedAtMs + STATUS_REFRESH_MS;
             continue;
           }
@@ -237,8 +237,8 @@ class Scheduler implements LoopBody {
   }
 
   #forget(nowMs: number): void {
-    if (nowMs - this.#forgotAtMs < FORGET_FAILURES_MS) return;
-    this.#forgotAtMs = nowMs;
+    if (nowMs - this.#prunedAtMs < FORGET_FAILURES_MS) return;
+    this.#prunedAtMs = nowMs;
     this.#mirror.forgetFailures(nowMs);
   }
 }

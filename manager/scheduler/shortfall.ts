@@ -25,10 +25,10 @@ function amountsOf({ nanoCpus, memoryBytes, generic, hostPorts }: Claim): Amount
 function shortfallOf({ description }: Node, usage: NodeUsage, needs?: Claim): Amounts {
   const has = description?.resources;
   const wanted = needs === undefined ? undefined : amountsOf(needs);
-  const lack = new Map<string, number>();
-  const compare = (name: string, used: number, there: number) => {
-    const missing = used + (wanted?.get(name) ?? 0) - there;
-    if (missing > 0) lack.set(name, missing);
+  const shortfall = new Map<string, number>();
+  const compare = (name: string, used: number, capacity: number) => {
+    const missing = used + (wanted?.get(name) ?? 0) - capacity;
+    if (missing > 0) shortfall.set(name, missing);
   };
   compare('cpu', usage.reservedNanoCpus, has?.nanoCpus ?? 0);
   compare('memory', usage.reservedMemoryBytes, has?.memoryBytes ?? 0);
@@ -40,7 +40,7 @@ function shortfallOf({ description }: Node, usage: NodeUsage, needs?: Claim): Am
   for (const port of needs?.hostPorts ?? []) {
     compare(`port ${port}`, usage.hostPorts.get(port) ?? 0, 1);
   }
-  return lack;
+  return shortfall;
 }
 
 /**
@@ -48,11 +48,11 @@ function shortfallOf({ description }: Node, usage: NodeUsage, needs?: Claim): Am
  * resource that the task would free, summed over the resources.
  */
 export function reliefOn(node: Node, usage: NodeUsage, needs?: Claim): (task: Task) => number {
-  const lack = shortfallOf(node, usage, needs);
+  const shortfall = shortfallOf(node, usage, needs);
   return (task) => {
     const amounts = amountsOf(claimOf(task));
     let sum = 0;
-    for (const [name, missing] of lack) sum += Math.min(1, (amounts.get(name) ?? 0) / missing);
+    for (const [name, missing] of shortfall) sum += Math.min(1, (amounts.get(name) ?? 0) / missing);
     return sum;
   };
 }

@@ -133,7 +133,9 @@ export function buildTree(
   };
   for (const candidate of candidates) at(candidate.node)[0].push(candidate);
   for (const other of others) at(other.node)[1].push(other);
-  const branches = [...values.values()].map(([mine, rest2]) => buildTree(mine, rest2, rest, order));
+  const branches = [...values.values()].map(([members, rest2]) =>
+    buildTree(members, rest2, rest, order),
+  );
   return new Fork(branches, before);
 }
 
@@ -173,8 +175,8 @@ class Fork implements Branch {
 
   constructor(branches: Branch[], before: Before) {
     this.tasks = branches.reduce((total, branch) => total + branch.tasks, 0);
-    const withRoom = branches.filter((branch) => branch.best() !== undefined);
-    this.#heap = new Heap(withRoom, (a, b) => levels(a, b, before));
+    const withCapacity = branches.filter((branch) => branch.best() !== undefined);
+    this.#heap = new Heap(withCapacity, (a, b) => levels(a, b, before));
   }
 
   best(): Candidate | undefined {

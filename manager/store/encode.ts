@@ -4,19 +4,19 @@ type Writer = ReturnType<(typeof StoreTransaction)['encode']>;
 type Encodes<T> = Readonly<{ encode(message: T, writer?: Writer): Writer }>;
 
 /** The buffer is not reused after a message larger than this, because such messages are rare. */
-const MAX_KEPT_BYTES = 64 << 10;
+const MAX_REUSED_BYTES = 64 << 10;
 
 /** A reused writer. Growing a new buffer would cost more than encoding a typical write. */
-let kept: Writer | undefined;
+let reusedWriter: Writer | undefined;
 
 /** Encodes a message into a new buffer. */
 export function encodeWith<T>(codec: Encodes<T>, message: T): Uint8Array {
-  const reused = kept;
-  kept = undefined; // discard the writer and its partial output if encoding throws
+  const reused = reusedWriter;
+  reusedWriter = undefined; // discard the writer and its partial output if encoding throws
   const writer = reused === undefined ? codec.encode(message) : codec.encode(message, reused);
   if (reused === undefined) speedUp(writer);
   const bytes = writer.finish();
-  if (bytes.length <= MAX_KEPT_BYTES) kept = writer;
+  if (bytes.length <= MAX_REUSED_BYTES) reusedWriter = writer;
   return bytes;
 }
 

@@ -31,8 +31,8 @@ type NamedTable = (typeof NAMED_TABLES)[number];
 
 export type AnyObject = Tables[TableName];
 
-export function isTableName(word: string): word is TableName {
-  return (TABLE_NAMES as readonly string[]).includes(word);
+export function isTableName(name: string): name is TableName {
+  return (TABLE_NAMES as readonly string[]).includes(name);
 }
 
 function isNamedTable(table: TableName): table is NamedTable {

@@ -207,15 +207,17 @@ class Draft {
     stored: AnyObject | undefined,
     object: AnyObject,
   ): Rejection | undefined {
-    const [had, wants] = [stored && uniqueName(table, stored), uniqueName(table, object)];
-    if (had === wants) return undefined;
-    if (wants !== undefined) {
-      const key = `${table}/${wants}`;
-      const owner = this.#names.has(key) ? this.#names.get(key) : this.#base.idOfName(table, wants);
-      if (owner !== undefined) return reject('already-exists', nameConflict(table, wants));
+    const [oldName, newName] = [stored && uniqueName(table, stored), uniqueName(table, object)];
+    if (oldName === newName) return undefined;
+    if (newName !== undefined) {
+      const key = `${table}/${newName}`;
+      const owner = this.#names.has(key)
+        ? this.#names.get(key)
+        : this.#base.idOfName(table, newName);
+      if (owner !== undefined) return reject('already-exists', nameConflict(table, newName));
       this.#names.set(key, object.id);
     }
-    if (had !== undefined) this.#names.set(`${table}/${had}`, undefined);
+    if (oldName !== undefined) this.#names.set(`${table}/${oldName}`, undefined);
     return undefined;
   }
 
@@ -262,8 +264,9 @@ export function nameConflict(table: TableName, name: string): string {
 function shareContent<T extends AnyObject>(stored: T, decoded: T): T {
   const shared: T = { ...decoded };
   for (const key in decoded) {
-    const [had, has] = [stored[key], decoded[key]];
-    if (typeof has === 'object' && has !== null && sameValue(had, has)) shared[key] = had;
+    const [before, after] = [stored[key], decoded[key]];
+    if (typeof after === 'object' && after !== null && sameValue(before, after))
+      shared[key] = before;
   }
   return shared;
 }

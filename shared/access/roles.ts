@@ -6,8 +6,8 @@ export type Role = (typeof ROLES)[number];
 
 /** Parses a role name. Throws ShoalError `invalid-argument` if it is unknown. */
 export function parseRole(text: string): Role {
-  const word = text.trim().toLowerCase();
-  const role = ROLES.find((known) => known === word);
+  const name = text.trim().toLowerCase();
+  const role = ROLES.find((known) => known === name);
   if (role !== undefined) return role;
   throw new ShoalError(
     'invalid-argument',

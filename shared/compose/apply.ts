@@ -43,13 +43,13 @@ export async function changeObject<
   }
 }
 
-/** Applies one step of a plan. With `asksRegistry`, new or changed images are pinned to their current digest. */
+/** Applies one step of a plan. With `queriesRegistry`, new or changed images are pinned to their current digest. */
 export async function applyStep(
   api: ClusterApi,
   step: Step,
-  asksRegistry: boolean,
+  queriesRegistry: boolean,
 ): Promise<Warned> {
-  const final = (spec: ServiceSpecJson) => (asksRegistry ? pinned(api, spec) : spec);
+  const final = (spec: ServiceSpecJson) => (queriesRegistry ? pinned(api, spec) : spec);
   const path = `/services/${encodeURIComponent(step.name)}`;
   switch (step.kind) {
     case 'create-network':
@@ -143,23 +143,23 @@ export function ofStack(stack: string): string {
 }
 
 /**
- * Removes a stack's services, then its secrets, configs and networks. `tell` receives the kind and name of each object.
- * Returns false if the stack does not exist.
+ * Removes a stack's services, then its secrets, configs and networks. `report` receives the kind and name of each
+ * object. Returns false if the stack does not exist.
  */
 export async function removeStack(
   api: ClusterApi,
   stack: string,
-  tell: (what: string) => void = () => undefined,
+  report: (message: string) => void = () => undefined,
 ): Promise<boolean> {
-  let isThere = false;
+  let exists = false;
   for (const kind of ['service', 'secret', 'config', 'network']) {
     for (const { ID, Id, Name, Spec } of await api.get<readonly Named[]>(
       `/${kind}s?${ofStack(stack)}`,
     )) {
-      isThere = true;
-      tell(`${kind} ${Spec?.Name ?? Name}`);
+      exists = true;
+      report(`${kind} ${Spec?.Name ?? Name}`);
       await api.remove(`/${kind}s/${ID ?? Id}`);
     }
   }
-  return isThere;
+  return exists;
 }

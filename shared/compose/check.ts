@@ -34,20 +34,20 @@ export function check(file: Node): Findings {
       case 'either': {
         const fitting = shape.of.find((each) => kindOf(each) === kindOfValue(value));
         if (fitting) visit(node, fitting, path);
-        else fault(`is ${given(value)}: expected ${shape.of.map(nameOf).join(' or ')}`);
+        else fault(`is ${describeValue(value)}: expected ${shape.of.map(nameOf).join(' or ')}`);
         return;
       }
       case 'list':
-        if (!isList(value)) fault(`is ${given(value)}: expected ${nameOf(shape)}`);
+        if (!isList(value)) fault(`is ${describeValue(value)}: expected ${nameOf(shape)}`);
         else for (const [at, item] of value.entries()) visit(item, shape.of, `${path}[${at}]`);
         return;
       case 'map':
-        if (!isMapping(value)) fault(`is ${given(value)}: expected ${nameOf(shape)}`);
+        if (!isMapping(value)) fault(`is ${describeValue(value)}: expected ${nameOf(shape)}`);
         else for (const [key, each] of value) visit(each, shape.of, below(path, key));
         return;
       case 'keys':
         if (!isMapping(value)) {
-          fault(`is ${given(value)}: expected ${nameOf(shape)}`);
+          fault(`is ${describeValue(value)}: expected ${nameOf(shape)}`);
           return;
         }
         for (const [key, each] of value) {
@@ -64,12 +64,12 @@ export function check(file: Node): Findings {
         return;
       case 'choice':
         if (!shape.words.includes(String(value))) {
-          fault(`is ${given(value)}: expected ${shape.words.join(', ')}`);
+          fault(`is ${describeValue(value)}: expected ${shape.words.join(', ')}`);
         }
         return;
       case 'word': {
         if (isList(value) || isMapping(value)) {
-          fault(`is ${given(value)}: expected ${nameOf(shape)}`);
+          fault(`is ${describeValue(value)}: expected ${nameOf(shape)}`);
           return;
         }
         if (shape.word === 'text' && node.written !== undefined) {
@@ -122,7 +122,7 @@ function kindOfValue(value: Node['value']): Kind {
   return isMapping(value) ? 'mapping' : 'word';
 }
 
-function given(value: Node['value']): string {
+function describeValue(value: Node['value']): string {
   if (isList(value)) return 'a list';
   return isMapping(value) ? 'a mapping' : JSON.stringify(value);
 }
@@ -135,6 +135,6 @@ function nameOf(shape: Shape): string {
 }
 
 function unknownKey(key: string, known: Readonly<Record<string, Shape>>): string {
-  const meant = nearest(key, Object.keys(known));
-  return `is unknown${meant === undefined ? ': see the Compose Specification for its keys' : `: did you mean "${meant}"?`}`;
+  const suggestion = nearest(key, Object.keys(known));
+  return `is unknown${suggestion === undefined ? ': see the Compose Specification for its keys' : `: did you mean "${suggestion}"?`}`;
 }

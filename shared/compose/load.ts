@@ -200,14 +200,14 @@ class Loader {
       other === undefined ? place.file : absolutePath(other.place.directory, String(other.value));
     const key = `${name} of ${path}`;
     if (seen.includes(key)) throw errorAt(place, `services extend each other in a cycle: ${key}`);
-    const there =
+    const baseFile =
       other === undefined
         ? file
         : interpolated(this.#parse(path, directoryOf(path), place), variables, this.#options.unset);
-    const found = childOf(childOf(there, 'services'), name);
+    const found = childOf(childOf(baseFile, 'services'), name);
     if (found === undefined)
       throw errorAt(place, `extends: service "${name}" not found in ${path || 'this file'}`);
-    const base = this.#extended(found, there, variables, [...seen, key]);
+    const base = this.#extended(found, baseFile, variables, [...seen, key]);
     const own = withEntries(
       service,
       entriesOf(service).filter(([each]) => each !== 'extends'),
@@ -265,20 +265,20 @@ function withoutEmptyNames(file: Node): Node {
 
 /** Removes the services whose profiles are not active. */
 function withProfiles(file: Node, { profiles }: LoadOptions): Node {
-  const away = new Map<string, string>();
+  const disabled = new Map<string, string>();
   for (const [name, service] of entriesOf(childOf(file, 'services'))) {
     const own = childOf(service, 'profiles');
     const names = own && isList(own.value) ? own.value.map(({ value }) => String(value)) : [];
     const isActive =
       names.length === 0 || names.some((each) => profiles.includes(each)) || profiles.includes('*');
-    if (!isActive) away.set(name, names.join(', '));
+    if (!isActive) disabled.set(name, names.join(', '));
   }
   return withPart(file, 'services', (name, service) => {
-    if (away.has(name)) return undefined;
+    if (disabled.has(name)) return undefined;
     const needs = childOf(service, 'depends_on');
     if (needs === undefined) return service;
     const isNeeded = ([other, node]: readonly [string, Node]) => {
-      const names = away.get(other);
+      const names = disabled.get(other);
       if (names === undefined) return true;
       if (childOf(node, 'required')?.value === false) return false;
       throw errorAt(

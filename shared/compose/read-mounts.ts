@@ -26,12 +26,12 @@ const placeOf = (target = '') => target.replace(/\/+$/, '');
 
 /** Parses a `tmpfs` entry such as `/run` or `/run:size=64m,mode=755,uid=1000,exec`. */
 function shortTmpfs(entry: Entry): MountJson {
-  const [Target = '', words = ''] = entry.text.split(/:(.*)/);
+  const [Target = '', optionList = ''] = entry.text.split(/:(.*)/);
   if (!Target.startsWith('/')) throw invalidValue(entry.path, 'PATH or PATH:OPTIONS', entry.value);
   const options = new Map<string, string | undefined>();
   try {
-    for (const word of tmpfsOptions(words.split(','))) {
-      const [name = '', value] = word.split('=');
+    for (const option of tmpfsOptions(optionList.split(','))) {
+      const [name = '', value] = option.split('=');
       options.set(name, value);
     }
   } catch (error) {
@@ -102,7 +102,7 @@ function mount(entry: Entry, around: StackContext): MountJson {
 function bindOptions(bind: Entry): NonNullable<MountJson['BindOptions']> {
   const creates = bind.at('create_host_path');
   const recursive = bind.at('recursive');
-  const field = BIND_RECURSIVE.find(([word]) => word === recursive.value)?.[1];
+  const field = BIND_RECURSIVE.find(([option]) => option === recursive.value)?.[1];
   return {
     ...bind.at('propagation').as('Propagation', ({ text }) => text),
     ...(creates.isGiven && creates.flag && { CreateMountpoint: true }),
@@ -111,12 +111,12 @@ function bindOptions(bind: Entry): NonNullable<MountJson['BindOptions']> {
 }
 
 function shortMount(entry: Entry, text: string, around: StackContext): MountJson {
-  const [first = '', target, words = '', ...more] = text.split(':');
+  const [first = '', target, optionList = '', ...more] = text.split(':');
   if (first === '' || target === '' || more.length > 0) {
     throw invalidValue(entry.path, 'SOURCE:TARGET or SOURCE:TARGET:ro', text);
   }
   if (target === undefined) return { Type: 'volume', Target: first };
-  const options = words.split(',');
+  const options = optionList.split(',');
   const isReadOnly = options.includes('ro');
   if (/^[/.~]/.test(first)) {
     checkDirectory(new Entry(first, entry.path));

@@ -78,10 +78,10 @@ export function readService(name: string, service: Entry, around: StackContext):
 
 /** Removes fields with empty values, except those in `kept`. Managers do not store such fields either. */
 function sparse<T extends object>(fields: T, ...kept: readonly (keyof T)[]): T {
-  const says = (value: unknown) =>
+  const isSet = (value: unknown) =>
     typeof value === 'object' && value !== null ? isFilled(value) : Boolean(value);
   return Object.fromEntries(
-    Object.entries(fields).filter(([key, value]) => kept.includes(key as keyof T) || says(value)),
+    Object.entries(fields).filter(([key, value]) => kept.includes(key as keyof T) || isSet(value)),
   ) as T;
 }
 
@@ -108,16 +108,22 @@ function restart(service: Entry, isJob: boolean) {
       },
     };
   }
-  const word = service.at('restart');
+  const restartEntry = service.at('restart');
   // A YAML 1.1 tool turns an unquoted `no` into false.
-  if (!word.isGiven || word.value === false || word.text === '' || word.text === 'no') return {};
+  if (
+    !restartEntry.isGiven ||
+    restartEntry.value === false ||
+    restartEntry.text === '' ||
+    restartEntry.text === 'no'
+  )
+    return {};
   const [, name, attempts = '0'] =
-    /^(always|unless-stopped|on-failure)(?::(\d+))?$/.exec(word.text) ?? [];
+    /^(always|unless-stopped|on-failure)(?::(\d+))?$/.exec(restartEntry.text) ?? [];
   if (name === undefined) {
     throw invalidValue(
-      word.path,
+      restartEntry.path,
       'no, always, unless-stopped, on-failure or on-failure:3',
-      word.value,
+      restartEntry.value,
     );
   }
   // A job that restarted after each success would never finish.
@@ -168,15 +174,15 @@ function modeOf(service: Entry, isRun: boolean): NonNullable<ServiceSpecJson['Mo
   const mode = deploy.at('mode');
   const given = deploy.at('replicas').isGiven ? deploy.at('replicas') : service.at('scale');
   const replicas = given.isGiven ? given.count : 1;
-  const word = mode.isGiven ? mode.text : isRun ? 'replicated-job' : 'replicated';
-  if (given.isGiven && word.startsWith('global')) {
+  const modeName = mode.isGiven ? mode.text : isRun ? 'replicated-job' : 'replicated';
+  if (given.isGiven && modeName.startsWith('global')) {
     throw invalidValue(
       given.path,
-      `no replica count: mode ${word} runs one task on each node`,
+      `no replica count: mode ${modeName} runs one task on each node`,
       given.value,
     );
   }
-  switch (word) {
+  switch (modeName) {
     case 'replicated':
       return { Replicated: { Replicas: replicas } };
     case 'global':

@@ -1,9 +1,9 @@
 import type { Scalar } from './node.ts';
 
-const WORDS: ReadonlyMap<string, Scalar> = new Map<string, Scalar>([
-  ...['', '~', 'null', 'Null', 'NULL'].map((word) => [word, null] as const),
-  ...['true', 'True', 'TRUE'].map((word) => [word, true] as const),
-  ...['false', 'False', 'FALSE'].map((word) => [word, false] as const),
+const KEYWORDS: ReadonlyMap<string, Scalar> = new Map<string, Scalar>([
+  ...['', '~', 'null', 'Null', 'NULL'].map((keyword) => [keyword, null] as const),
+  ...['true', 'True', 'TRUE'].map((keyword) => [keyword, true] as const),
+  ...['false', 'False', 'FALSE'].map((keyword) => [keyword, false] as const),
 ]);
 
 /**
@@ -11,8 +11,8 @@ const WORDS: ReadonlyMap<string, Scalar> = new Map<string, Scalar>([
  * number. `0440` is octal as in YAML 1.1, because file modes are written that way.
  */
 export function scalarOf(text: string): Scalar {
-  const word = WORDS.get(text);
-  if (word !== undefined) return word;
+  const keyword = KEYWORDS.get(text);
+  if (keyword !== undefined) return keyword;
   if (!/^[-+.\d]/.test(text)) return text;
   const digits = text.replaceAll('_', '');
   const [, sign, octal] = /^([-+]?)0o?([0-7]+)$/.exec(digits) ?? [];

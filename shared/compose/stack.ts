@@ -78,7 +78,7 @@ export function readStack(tree: Tree, stack: string): Stack {
   // deployment order.
   const withImplied = [...declared, ...needsBy(impliedNeeds)];
   const needs = inCycles(withImplied).size === 0 ? withImplied : declared;
-  const around = surroundings(file, stack, used, needs);
+  const around = stackContext(file, stack, used, needs);
   const specs = services.map(([name, service]) => {
     if (/^[a-zA-Z0-9]([a-zA-Z0-9_.-]*[a-zA-Z0-9])?$/.test(name))
       return readService(name, service, around);
@@ -164,7 +164,7 @@ function checkCycles(needs: readonly Need[], file: Entry): void {
   }
 }
 
-function surroundings(
+function stackContext(
   file: Entry,
   stack: string,
   used: Set<string>,

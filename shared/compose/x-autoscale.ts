@@ -121,8 +121,9 @@ function policyText(policy: unknown, path: string): string {
   if (per === undefined || (percent === undefined) === (count === undefined)) {
     throw new Error(`${path}: a policy must be {add: 4, per: 15s} or {percent: 100, per: 15s}`);
   }
-  const most = percent === undefined ? leaf(count, path) : leaf(percent, path).replace(/%?$/, '%');
-  return `${most}/${leaf(per, path)}`;
+  const maxChange =
+    percent === undefined ? leaf(count, path) : leaf(percent, path).replace(/%?$/, '%');
+  return `${maxChange}/${leaf(per, path)}`;
 }
 
 function leaf(value: unknown, path: string): string {

@@ -51,10 +51,10 @@ function removeLock(path: string): void {
 function takeLock(directory: string, inUse: string): () => void {
   const path = join(directory, DIRECTORY_LOCK);
   const { ino } = statSync(directory);
-  const mine = `${process.pid} ${startOf(process.pid)} ${ino}\n`;
+  const ownRecord = `${process.pid} ${startOf(process.pid)} ${ino}\n`;
   for (let attempt = 0; attempt < 2; attempt++) {
     try {
-      writeFileSync(path, mine, { flag: 'wx', mode: 0o600 });
+      writeFileSync(path, ownRecord, { flag: 'wx', mode: 0o600 });
       return () => removeLock(path);
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error;

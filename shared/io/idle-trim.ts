@@ -31,9 +31,9 @@ export function trimWhenIdle(isAtWork: () => boolean = () => false): void {
     const busyRatio = isAtWork() ? 1 : share;
     seen = now;
     const sample = { busyRatio, heapBytes: heapBytes(), heldBytes: heldBytes(), checks };
-    const judged = decideTrim(state, sample);
-    state = judged.state;
-    if (!judged.collect) return;
+    const decision = decideTrim(state, sample);
+    state = decision.state;
+    if (!decision.collect) return;
     collect();
     trimMalloc?.();
     state = { ...state, settledBytes: heldBytes(), liveBytes: heapBytes() };

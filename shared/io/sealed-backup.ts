@@ -25,13 +25,13 @@ export async function* sealBackup(
   messages: AsyncIterable<Uint8Array>,
 ): AsyncGenerator<SealedPart, FileHeader> {
   const hash = createHash('sha256');
-  let begun: { header: FileHeader; preamble: Uint8Array; key: Uint8Array } | undefined;
+  let started: { header: FileHeader; preamble: Uint8Array; key: Uint8Array } | undefined;
   let segments = 0;
   const part = (bytes: Uint8Array, objects: number): SealedPart => {
     hash.update(bytes);
     return { bytes, objects };
   };
-  const seal = ({ header, preamble, key }: NonNullable<typeof begun>, isLast: boolean) => {
+  const seal = ({ header, preamble, key }: NonNullable<typeof started>, isLast: boolean) => {
     const cipher = createCipheriv(BACKUP_CIPHER, key, nonceOf(segments++));
     cipher.setAAD(associatedData(preamble, isLast));
     const sealed = [cipher.update(waiting ?? ''), cipher.final(), cipher.getAuthTag()];
@@ -43,20 +43,20 @@ export async function* sealBackup(
   // Buffer one message, because the final segment must be marked as the last.
   let waiting: Uint8Array | undefined;
   for await (const message of messages) {
-    if (begun === undefined) {
+    if (started === undefined) {
       const kdf = { ...SCRYPT, salt: randomBytes(SALT_BYTES).toString('hex') };
       const header = headerFrom(message, kdf);
       const preamble = encodePreamble(header);
-      begun = { header, preamble, key: await keyOf(passphrase, kdf) };
+      started = { header, preamble, key: await keyOf(passphrase, kdf) };
       yield part(preamble, header.objects);
     }
-    if (waiting !== undefined) yield seal(begun, false);
+    if (waiting !== undefined) yield seal(started, false);
     waiting = message;
   }
-  if (begun === undefined) throw new Error('the daemon sent no backup');
-  yield seal(begun, true);
-  yield { bytes: hash.digest(), objects: begun.header.objects };
-  return begun.header;
+  if (started === undefined) throw new Error('the daemon sent no backup');
+  yield seal(started, true);
+  yield { bytes: hash.digest(), objects: started.header.objects };
+  return started.header;
 }
 
 export function keyOf(passphrase: string, { N, r, p, salt }: KeyDerivation): Promise<Uint8Array> {

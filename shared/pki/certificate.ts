@@ -69,7 +69,7 @@ const SIGNATURE_ALGORITHM = sequence(objectId(OID.ecdsaWithSha256));
  * 6, one unused bit).
  */
 const USAGE_LEAF = bitString(Uint8Array.of(0b1000_0000), 7);
-const USAGE_AUTHORITY = bitString(Uint8Array.of(0b0000_0110), 1);
+const KEY_USAGE_CA = bitString(Uint8Array.of(0b0000_0110), 1);
 
 export function nameOf(name: SubjectName): Uint8Array {
   const attribute = (oid: string, value: string | undefined) =>
@@ -86,7 +86,7 @@ export function certificateBody(content: CertificateContent): Uint8Array {
   const extension = (oid: string, critical: boolean, value: Uint8Array) =>
     sequence(objectId(oid), ...(critical ? [boolean(true)] : []), octetString(value));
   const extensions = [
-    extension(OID.keyUsage, true, content.isAuthority ? USAGE_AUTHORITY : USAGE_LEAF),
+    extension(OID.keyUsage, true, content.isAuthority ? KEY_USAGE_CA : USAGE_LEAF),
     extension(
       OID.basicConstraints,
       true,

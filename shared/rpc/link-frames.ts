@@ -132,8 +132,8 @@ export class LinkReader {
   }
 }
 
-function malformed(what: string, cause?: unknown): ShoalError {
-  return new ShoalError('invalid-argument', `malformed RPC frame from peer: ${what}`, {
+function malformed(detail: string, cause?: unknown): ShoalError {
+  return new ShoalError('invalid-argument', `malformed RPC frame from peer: ${detail}`, {
     cause,
   });
 }

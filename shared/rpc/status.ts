@@ -97,19 +97,19 @@ export function fromStatus(status: ReceivedStatus, cause?: unknown): ShoalError 
   if (removed !== undefined) return new NodeRemovedError(removed, options);
   const named = status.metadata(CODE_KEY);
   const code = isErrorCode(named) ? named : (CODE_OF_STATUS.get(status.code) ?? 'internal');
-  return new ShoalError(code, tidy(status.details), options);
+  return new ShoalError(code, simplifyDetails(status.details), options);
 }
 
 /** Matches grpc-js connection errors, to strip their internal debugging details. */
 const NOT_CONNECTED =
   /^(No connection established)\. Last error: (?:Error: )?(.*?)\.? Resolution note: ?.*$/s;
 
-function tidy(details: string): string {
+function simplifyDetails(details: string): string {
   return details.replace(NOT_CONNECTED, '$1: $2');
 }
 
 /** Reports whether the status came from the remote handler, and not from the transport or a library. */
-export function isVerdict(status: ReceivedStatus): boolean {
+export function isFromHandler(status: ReceivedStatus): boolean {
   return status.metadata(CODE_KEY) !== undefined;
 }
 

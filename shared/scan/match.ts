@@ -47,12 +47,13 @@ export class Matcher {
 
   add(record: OsvRecord): void {
     if (record.withdrawn !== undefined) {
-      for (const { package: named } of record.affected ?? []) this.#note(named?.ecosystem ?? '');
+      for (const { package: named } of record.affected ?? [])
+        this.#trackEcosystem(named?.ecosystem ?? '');
       return;
     }
     for (const affected of record.affected ?? []) {
       const { ecosystem = '', name = '' } = affected.package ?? {};
-      const [base, release] = this.#note(ecosystem);
+      const [base, release] = this.#trackEcosystem(ecosystem);
       const compare = ECOSYSTEMS[base];
       if (compare === undefined) continue;
       for (const [one, subject] of this.#bySubject.get(keyOf(base, nameIn(base, name))) ?? []) {
@@ -62,7 +63,7 @@ export class Matcher {
         if (isRpm(base) && isForOtherStream(one, record, affected)) continue;
         const versionOrder = isRpm(base) ? rpmOrder(one, subject) : compare;
         const fixedIn = fixOf(subject.version, affected, versionOrder);
-        if (fixedIn !== undefined) this.#keep(one, record, affected, fixedIn);
+        if (fixedIn !== undefined) this.#addFinding(one, record, affected, fixedIn);
       }
     }
   }
@@ -91,13 +92,13 @@ export class Matcher {
     return left;
   }
 
-  #note(ecosystem: string): [base: string, release: string] {
+  #trackEcosystem(ecosystem: string): [base: string, release: string] {
     const [base, release] = splitEcosystem(ecosystem);
     this.#seen.add(base).add(`${base}:${release}`);
     return [base, release];
   }
 
-  #keep(one: Installed, record: OsvRecord, affected: OsvAffected, fixedIn: string): void {
+  #addFinding(one: Installed, record: OsvRecord, affected: OsvAffected, fixedIn: string): void {
     const { id, aliases = [], upstream = [], summary = record.details ?? '' } = record;
     const key = [one.ecosystem, one.name, one.version, id].join('\0');
     const known = this.#found.get(key);

@@ -1,7 +1,7 @@
 /**
  * The fields of an OSV record that the scanner uses. A record can have other fields, and any of these can be missing.
  */
-type Words = Readonly<Record<string, unknown>>;
+type JsonObject = Readonly<Record<string, unknown>>;
 export type OsvSeverity = Readonly<{ type: string; score: string }>;
 export type OsvEvent = Readonly<{
   introduced?: string;
@@ -14,8 +14,8 @@ export type OsvAffected = Readonly<{
   ranges?: readonly Readonly<{ type: string; events: readonly OsvEvent[] }>[];
   versions?: readonly string[];
   severity?: readonly OsvSeverity[];
-  database_specific?: Words;
-  ecosystem_specific?: Words;
+  database_specific?: JsonObject;
+  ecosystem_specific?: JsonObject;
 }>;
 export type OsvRecord = Readonly<{
   id: string;
@@ -26,7 +26,7 @@ export type OsvRecord = Readonly<{
   upstream?: readonly string[];
   withdrawn?: string;
   severity?: readonly OsvSeverity[];
-  database_specific?: Words;
+  database_specific?: JsonObject;
   affected: readonly OsvAffected[];
 }>;
 

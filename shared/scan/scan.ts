@@ -20,14 +20,14 @@ export type Scan = Readonly<{
   notes: readonly string[];
 }>;
 
-export function severityNamed(word: string): Severity | undefined {
-  return SEVERITIES.find((each) => each === word);
+export function severityNamed(name: string): Severity | undefined {
+  return SEVERITIES.find((each) => each === name);
 }
 
 export async function scanned(
   sbom: SbomJson,
   records: AsyncIterable<OsvRecord>,
-  least: Severity,
+  minSeverity: Severity,
 ): Promise<Scan> {
   const listed = sbom.packages.flatMap(({ name, versionInfo, externalRefs = [] }) =>
     externalRefs.map(({ referenceLocator }) => installedOf(name, versionInfo, referenceLocator)),
@@ -37,9 +37,9 @@ export async function scanned(
   for await (const record of records) matcher.add(record);
   const all = matcher.findings();
   const rank = (severity: Severity) => SEVERITIES.indexOf(severity);
-  const findings = all.filter(({ severity }) => rank(severity) >= rank(least));
+  const findings = all.filter(({ severity }) => rank(severity) >= rank(minSeverity));
   const unrated =
-    least === 'unknown' ? 0 : all.filter(({ severity }) => severity === 'unknown').length;
+    minSeverity === 'unknown' ? 0 : all.filter(({ severity }) => severity === 'unknown').length;
   const foreign = listed.length - installed.length;
   return {
     findings,

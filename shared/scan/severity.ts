@@ -5,7 +5,7 @@ import type { OsvAffected, OsvRecord, OsvSeverity } from './osv.ts';
 export const SEVERITIES = ['unknown', 'low', 'medium', 'high', 'critical'] as const;
 export type Severity = (typeof SEVERITIES)[number];
 
-const WORDS: Readonly<Record<string, Severity>> = {
+const SEVERITY_BY_NAME: Readonly<Record<string, Severity>> = {
   negligible: 'low',
   unimportant: 'low',
   low: 'low',
@@ -25,7 +25,7 @@ export function severityOf(record: OsvRecord, affected: OsvAffected): Severity {
   const general = record.severity ?? [];
   // Ubuntu can give one package a priority that differs from the priority of the vulnerability.
   const ubuntu = [affected.ecosystem_specific?.ubuntu_priority, ...own.map(({ score }) => score)];
-  const words = [
+  const names = [
     record.database_specific?.severity,
     affected.database_specific?.severity,
     affected.ecosystem_specific?.severity,
@@ -35,12 +35,12 @@ export function severityOf(record: OsvRecord, affected: OsvAffected): Severity {
     isRpm(ecosystem) ? record.summary?.split(':', 1)[0] : undefined,
   ];
   const scored = [...own, ...general].map(levelOf);
-  return highest([named(ubuntu), named(words)].find(({ length }) => length > 0) ?? scored);
+  return highest([named(ubuntu), named(names)].find(({ length }) => length > 0) ?? scored);
 }
 
-function named(words: readonly unknown[]): Severity[] {
-  return words.flatMap((word) =>
-    typeof word === 'string' ? (WORDS[word.toLowerCase()] ?? []) : [],
+function named(names: readonly unknown[]): Severity[] {
+  return names.flatMap((name) =>
+    typeof name === 'string' ? (SEVERITY_BY_NAME[name.toLowerCase()] ?? []) : [],
   );
 }
 
@@ -73,7 +73,7 @@ const WEIGHTS: Readonly<Record<string, Readonly<Record<string, number>>>> = {
   A: { H: 0.56, L: 0.22, N: 0 },
 };
 /** The Privileges Required weights that apply if the scope is changed (`S:C`). */
-const WIDE_RIGHTS: Readonly<Record<string, number>> = { N: 0.85, L: 0.68, H: 0.5 };
+const SCOPE_CHANGED_PRIVILEGES: Readonly<Record<string, number>> = { N: 0.85, L: 0.68, H: 0.5 };
 
 /** Computes the base score of a CVSS 3 vector according to the specification. Returns undefined for other strings. */
 export function cvss3(vector: string): number | undefined {
@@ -81,11 +81,12 @@ export function cvss3(vector: string): number | undefined {
   const metrics = Object.fromEntries(vector.split('/').map((part) => part.split(':')));
   const isWide = metrics.S === 'C';
   const weight = (name: string) =>
-    (name === 'PR' && isWide ? WIDE_RIGHTS : WEIGHTS[name])?.[metrics[name]] ?? Number.NaN;
+    (name === 'PR' && isWide ? SCOPE_CHANGED_PRIVILEGES : WEIGHTS[name])?.[metrics[name]] ??
+    Number.NaN;
   const loss = 1 - (1 - weight('C')) * (1 - weight('I')) * (1 - weight('A'));
   const impact = isWide ? 7.52 * (loss - 0.029) - 3.25 * (loss - 0.02) ** 15 : 6.42 * loss;
-  const ease = 8.22 * weight('AV') * weight('AC') * weight('PR') * weight('UI');
-  const score = Math.min((isWide ? 1.08 : 1) * (impact + ease), 10);
+  const exploitability = 8.22 * weight('AV') * weight('AC') * weight('PR') * weight('UI');
+  const score = Math.min((isWide ? 1.08 : 1) * (impact + exploitability), 10);
   if (Number.isNaN(score)) return undefined;
   // Round up to one decimal, ignoring floating-point error.
   return impact <= 0 ? 0 : Math.ceil(Math.round(score * 100_000) / 10_000) / 10;

@@ -24,8 +24,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'core/leadership.ts',
-        find: 'if (this.#own().update(this.#log.stableIndex())) this.#commitByCounting();',
-        replace: 'if (this.#own().update(this.#log.lastIndex())) this.#commitByCounting();',
+        find: 'if (this.#ownProgress().update(this.#log.stableIndex())) this.#commitByCounting();',
+        replace: 'if (this.#ownProgress().update(this.#log.lastIndex())) this.#commitByCounting();',
       },
     ],
   },

@@ -17,7 +17,7 @@ import {
 import {
   checkMergedLogOptions,
   isLogDriver,
-  logKept,
+  logRetention,
   storedLogOptions,
 } from '../../../shared/model/logging/log-driver.ts';
 import { isAlsoOnBridge } from '../../../shared/model/network/bridged.ts';
@@ -351,7 +351,7 @@ function logOf(task: Task) {
   checkMergedLogOptions(logDriver, options);
   return {
     logDriver,
-    ...logKept(logDriver, options),
+    ...logRetention(logDriver, options),
     ...storedLogOptions(logDriver, options),
   };
 }

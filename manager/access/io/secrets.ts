@@ -35,14 +35,14 @@ export function systemSecrets(): Secrets {
   };
   const hashOf = (cost: typeof COST, salt: Buffer, key: Buffer) =>
     ['scrypt', cost.N, cost.r, cost.p, salt.toString('base64'), key.toString('base64')].join('$');
-  const nobody = hashOf(COST, Buffer.alloc(SALT_BYTES), Buffer.alloc(KEY_BYTES));
+  const dummyHash = hashOf(COST, Buffer.alloc(SALT_BYTES), Buffer.alloc(KEY_BYTES));
   return {
     async hashPassword(password) {
       const salt = randomBytes(SALT_BYTES);
       return hashOf(COST, salt, await derive(password, salt, COST));
     },
     async isPassword(password, hash) {
-      const [kind, N, r, p, salt = '', key = ''] = (hash || nobody).split('$');
+      const [kind, N, r, p, salt = '', key = ''] = (hash || dummyHash).split('$');
       if (kind !== 'scrypt') {
         throw new ShoalError(
           'internal',

@@ -72,9 +72,9 @@ export class Lease<C extends Connection> {
   #entry(id: string): Shared<C> {
     const known = this.#shared.get(id);
     if (known !== undefined) return known;
-    const made: Shared<C> = { holders: new Set(), connection: undefined, opening: undefined };
-    this.#shared.set(id, made);
-    return made;
+    const created: Shared<C> = { holders: new Set(), connection: undefined, opening: undefined };
+    this.#shared.set(id, created);
+    return created;
   }
 
   async #open(id: string, entry: Shared<C>, open: () => Promise<C>): Promise<C> {

@@ -111,10 +111,10 @@ export class SourcePoller implements ExternalReader {
           if (failed === 0) log.warn('failed to read metric source', { error: messageOf(error) });
         }
         const { failures } = readings;
-        const tookMs = failures > 0 ? 0 : clock.monotonicMs() - startMs;
+        const elapsedMs = failures > 0 ? 0 : clock.monotonicMs() - startMs;
         await sleep(
           clock,
-          Math.max(POLL_INTERVAL_MS / 4, pauseAfter(failures, random) - tookMs),
+          Math.max(POLL_INTERVAL_MS / 4, pauseAfter(failures, random) - elapsedMs),
           signal,
         );
       }
@@ -130,19 +130,19 @@ export class SourcePoller implements ExternalReader {
 
   /** Reads with a timeout that holds even if the source ignores the abort signal. */
   async #read(source: Source, signal: AbortSignal): Promise<number> {
-    const giveUp = new AbortController();
-    const outer = () => giveUp.abort(signal.reason);
+    const abort = new AbortController();
+    const outer = () => abort.abort(signal.reason);
     signal.addEventListener('abort', outer, { once: true });
     let timer: Timer | undefined;
-    const late = new Promise<never>((_, reject) => {
-      giveUp.signal.addEventListener('abort', () => reject(giveUp.signal.reason), { once: true });
+    const timeout = new Promise<never>((_, reject) => {
+      abort.signal.addEventListener('abort', () => reject(abort.signal.reason), { once: true });
       timer = this.#deps.clock.after(READ_TIMEOUT_MS, () => {
         const message = `${source.where}: no response within ${READ_TIMEOUT_MS / 1_000} s`;
-        giveUp.abort(new ShoalError('deadline-exceeded', message));
+        abort.abort(new ShoalError('deadline-exceeded', message));
       });
     });
     try {
-      const value = await Promise.race([source.read(giveUp.signal), late]);
+      const value = await Promise.race([source.read(abort.signal), timeout]);
       if (!Number.isFinite(value) || value < 0) {
         throw new ShoalError(
           'failed-precondition',

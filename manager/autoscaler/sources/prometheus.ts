@@ -8,10 +8,10 @@ import { ShoalError } from '../../../shared/errors.ts';
 export function valueOfResponse(answer: unknown): number {
   const body = fieldsOf(answer);
   if (body.status !== 'success') {
-    const said = body.error;
+    const message = body.error;
     throw refused(
-      typeof said === 'string'
-        ? `the query failed: ${said}`
+      typeof message === 'string'
+        ? `the query failed: ${message}`
         : 'the response is not a valid Prometheus response',
     );
   }

@@ -85,7 +85,7 @@ function groupOf(answer: unknown, group: string): Group | undefined {
 }
 
 async function countBehind(call: RedisCall, stream: string, id: string): Promise<number> {
-  const behind = await call('XRANGE', stream, following(id), '+', 'COUNT', MAX_COUNT);
+  const behind = await call('XRANGE', stream, nextEntryId(id), '+', 'COUNT', MAX_COUNT);
   if (!Array.isArray(behind)) throw unexpected('XRANGE');
   return behind.length;
 }
@@ -93,7 +93,7 @@ async function countBehind(call: RedisCall, stream: string, id: string): Promise
 const LAST_SEQUENCE = 2n ** 64n - 1n;
 
 /** Returns the next entry id, for example `5-2` for `5-1`. Exclusive ranges would require Redis 6.2. */
-function following(id: string): string {
+function nextEntryId(id: string): string {
   const [, milliseconds, sequence] = /^(\d+)-(\d+)$/.exec(id) ?? [];
   if (milliseconds === undefined || sequence === undefined) throw unexpected('XINFO GROUPS');
   if (BigInt(sequence) === LAST_SEQUENCE) return `${BigInt(milliseconds) + 1n}-0`;

@@ -67,8 +67,8 @@ export function sourceSecret(
  */
 export function capturedConnections(context: ServiceContext): Restriction[] {
   const { view, spec } = context;
-  const captured = (askedBy: string, addresses: readonly Address[]) =>
-    addresses.filter((address) => changesResolution(view, spec, askedBy, address));
+  const captured = (requester: string, addresses: readonly Address[]) =>
+    addresses.filter((address) => changesResolution(view, spec, requester, address));
   const reason = ({ host, port }: Address) =>
     `a name or port that would redirect the managers' connections to ${host}:${port}`;
   const restrictions = captured('', clusterAddresses(view)).map((address) =>
@@ -127,7 +127,7 @@ function secretRestrictions(
 function changesResolution(
   view: ReadView,
   spec: ServiceSpec,
-  askedBy: string,
+  requester: string,
   address: Address,
 ): boolean {
   if (spec.name !== address.host && !spec.name.endsWith(`_${address.host}`)) return false;
@@ -144,7 +144,7 @@ function changesResolution(
       byName: (name) => services.find((each) => each.spec?.name === name),
       all: () => services,
     };
-    const resolution = resolveAddress(lookup, askedBy, address);
+    const resolution = resolveAddress(lookup, requester, address);
     return resolution.kind === 'published' ? resolution.service : undefined;
   };
   return (

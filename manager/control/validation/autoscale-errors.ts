@@ -34,10 +34,10 @@ export class AutoscaleErrors {
     this.add(field, `must be from ${show(low)} to ${show(high)}, not ${show(value)}`);
   }
 
-  word(field: SettingPath, word: string, allowed: readonly string[]): void {
-    if (allowed.includes(word)) return;
+  word(field: SettingPath, value: string, allowed: readonly string[]): void {
+    if (allowed.includes(value)) return;
     const expected = allowed.filter((one) => one !== '').join(', ');
-    this.add(field, `${JSON.stringify(word)} is unknown: expected one of ${expected}`);
+    this.add(field, `${JSON.stringify(value)} is unknown: expected one of ${expected}`);
   }
 }
 

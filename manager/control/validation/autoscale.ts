@@ -75,20 +75,20 @@ function checkAll(errors: AutoscaleErrors, service: ServiceSpec, spec: Autoscale
 
 function checkRange(errors: AutoscaleErrors, spec: AutoscaleSpec): void {
   const { max, min } = spec;
-  const most: SettingPath = ['Max', 'max'];
+  const maxPath: SettingPath = ['Max', 'max'];
   if (max <= 0) {
     // The value is also 0 if an API client omits the field.
-    errors.add(most, `must be at least 1, not ${max}: specify the maximum number of replicas`);
+    errors.add(maxPath, `must be at least 1, not ${max}: specify the maximum number of replicas`);
     return;
   }
   if (max > MAX_REPLICAS) {
-    errors.add(most, `must be at most ${MAX_REPLICAS}, not ${max}`);
+    errors.add(maxPath, `must be at most ${MAX_REPLICAS}, not ${max}`);
   }
   if (min === undefined) return;
-  const least: SettingPath = ['Min', 'min'];
-  if (min < 0) errors.add(least, `cannot be negative, got ${min}`);
-  else if (min > max) errors.add(least, `${min} is greater than max (${max})`);
-  else if (min === 0) checkZero(errors, spec, least);
+  const minPath: SettingPath = ['Min', 'min'];
+  if (min < 0) errors.add(minPath, `cannot be negative, got ${min}`);
+  else if (min > max) errors.add(minPath, `${min} is greater than max (${max})`);
+  else if (min === 0) checkZero(errors, spec, minPath);
 }
 
 /**
@@ -105,16 +105,16 @@ function checkZero(errors: AutoscaleErrors, spec: AutoscaleSpec, field: SettingP
 function checkBehavior(errors: AutoscaleErrors, spec: AutoscaleSpec): void {
   errors.between(['ToleranceUp', 'tolerance.up'], spec.toleranceUp, 0, 10, asPercent);
   errors.between(['ToleranceDown', 'tolerance.down'], spec.toleranceDown, 0, 0.99, asPercent);
-  for (const [field, way] of [
+  for (const [field, direction] of [
     ['Up', 'up'],
     ['Down', 'down'],
   ] as const) {
-    const rules = spec[way];
+    const rules = spec[direction];
     if (rules === undefined) continue;
-    const stabilize: SettingPath = [`${field}.Stabilize`, `${way}.stabilize`];
+    const stabilize: SettingPath = [`${field}.Stabilize`, `${direction}.stabilize`];
     errors.between(stabilize, rules.stabilizeNs, 0, MAX_STABILIZE_NS, asSeconds);
-    errors.word([`${field}.Select`, `${way}.select`], rules.select, SELECTS);
-    checkPolicies(errors, field, way, rules.policies);
+    errors.word([`${field}.Select`, `${direction}.select`], rules.select, SELECTS);
+    checkPolicies(errors, field, direction, rules.policies);
   }
   const window: SettingPath = ['Fast.Window', 'fast.window'];
   const [shortest, longest] = [SAMPLE_INTERVAL_MS, FAST_WINDOW_MAX_MS].map(msToNs);
@@ -129,19 +129,19 @@ function checkBehavior(errors: AutoscaleErrors, spec: AutoscaleSpec): void {
 function checkPolicies(
   errors: AutoscaleErrors,
   field: string,
-  way: string,
+  direction: string,
   policies: readonly ScalingPolicy[],
 ): void {
   if (policies.length > MAX_POLICIES) {
     errors.add(
-      [`${field}.Policies`, `${way}.policies`],
+      [`${field}.Policies`, `${direction}.policies`],
       `can have at most ${MAX_POLICIES} entries`,
     );
   }
   policies.forEach(({ change, periodNs }, index) => {
     const at = (leaf: string): SettingPath => [
       `${field}.Policies[${index}]${leaf}`,
-      `${way}.policies`,
+      `${direction}.policies`,
     ];
     errors.between(at('.Period'), periodNs, NS_PER_SECOND, MAX_PERIOD_NS, asSeconds);
     if (change === undefined) errors.add(at(''), 'needs Tasks or Share');
@@ -185,11 +185,12 @@ function checkSchedule(
     );
   }
   errors.between(at('For', 'for'), forNs, NS_PER_SECOND, MAX_SCHEDULE_NS, asSeconds);
-  const most = max ?? spec.max;
+  const maxReplicas = max ?? spec.max;
   if (max !== undefined && (max < 1 || max > MAX_REPLICAS)) {
     errors.add(at('Max', 'max'), `must be from 1 to ${MAX_REPLICAS}, not ${max}`);
   }
   if (min < 0) errors.add(at('Min', 'min'), `cannot be negative, got ${min}`);
-  else if (min > most) errors.add(at('Min', 'min'), `${min} is greater than max (${most})`);
+  else if (min > maxReplicas)
+    errors.add(at('Min', 'min'), `${min} is greater than max (${maxReplicas})`);
   else if (min === 0) checkZero(errors, spec, at('Min', 'min'));
 }

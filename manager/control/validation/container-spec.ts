@@ -19,11 +19,11 @@ export function checkContainerSpec(spec: ContainerSpec): void {
   checkImageReference(spec.image);
   checkLabels('ContainerSpec: labels', spec.labels);
   checkEnv(spec.env);
-  for (const [field, words] of [
+  for (const [field, values] of [
     ['command', spec.command],
     ['args', spec.args],
   ] as const) {
-    if (words.some((word) => word.includes('\0'))) {
+    if (values.some((value) => value.includes('\0'))) {
       throw invalid(`ContainerSpec: ${field}: an argument contains a NUL byte`);
     }
   }
@@ -82,14 +82,14 @@ function checkHealthcheck(check: Healthcheck | undefined): void {
   if (check === undefined) return;
   const problem = healthcheckProblem(check, 'HealthConfig');
   if (problem !== undefined) throw invalid(`ContainerSpec: ${problem}`);
-  const [how, ...rest] = check.test;
-  if (how === undefined || how === 'NONE') return; // The image's health check is inherited or disabled.
-  if (how !== 'CMD' && how !== 'CMD-SHELL') {
+  const [testType, ...rest] = check.test;
+  if (testType === undefined || testType === 'NONE') return; // The image's health check is inherited or disabled.
+  if (testType !== 'CMD' && testType !== 'CMD-SHELL') {
     throw invalid(
-      `ContainerSpec: health check ${JSON.stringify(how)} is unknown: Test must begin with NONE, CMD or CMD-SHELL`,
+      `ContainerSpec: health check ${JSON.stringify(testType)} is unknown: Test must begin with NONE, CMD or CMD-SHELL`,
     );
   }
-  if (rest.length === 0) throw invalid(`ContainerSpec: health check ${how} has no command`);
+  if (rest.length === 0) throw invalid(`ContainerSpec: health check ${testType} has no command`);
 }
 
 /** Swarm stores extra hosts in /etc/hosts format, with the address first and then the names. */

@@ -22,7 +22,7 @@ export function checkMounts(mounts: readonly Mount[]): void {
   const targets = new Set<string>();
   for (const mount of mounts) {
     checkMount(mount);
-    const target = normal(mount.target);
+    const target = normalizePath(mount.target);
     if (targets.has(target)) {
       throw invalid(`ContainerSpec: duplicate mount point: ${mount.target}`);
     }
@@ -41,7 +41,7 @@ function checkMount(mount: Mount): void {
     if (!target.startsWith('/')) {
       throw invalid(`invalid mount target, must be an absolute path: ${target}`);
     }
-    if (normal(target) === '/')
+    if (normalizePath(target) === '/')
       throw invalid(`invalid mount target, must not be the root: ${target}`);
   }
   for (const [field, text] of [
@@ -140,7 +140,7 @@ function checkTmpfs({ source, target, tmpfs }: Mount): void {
 }
 
 /** Removes duplicate and trailing slashes and `.` components, so that `/a/` and `//a` compare equal. */
-function normal(path: string): string {
+function normalizePath(path: string): string {
   return `/${path
     .split('/')
     .filter((part) => part !== '' && part !== '.')

@@ -89,12 +89,12 @@ function checkNodeLocal({ driver, ingress, driverOptions, labels }: NetworkSpec)
   if (labels[ALLOW_FROM_LABEL] !== undefined) throw refusal(`enforce ${ALLOW_FROM_LABEL}`);
 }
 
-function checkOption(option: string, value: string, leastMtu: number): void {
+function checkOption(option: string, value: string, minMtu: number): void {
   if (option === MTU_OPTION) {
     const mtu = /^\d{1,5}$/.test(value) ? Number(value) : 0;
-    if (mtu < leastMtu || mtu > MAX_MTU) {
+    if (mtu < minMtu || mtu > MAX_MTU) {
       throw invalid(
-        `option ${MTU_OPTION}: ${JSON.stringify(value)} must be a number from ${leastMtu} to ${MAX_MTU}`,
+        `option ${MTU_OPTION}: ${JSON.stringify(value)} must be a number from ${minMtu} to ${MAX_MTU}`,
       );
     }
     return;

@@ -69,28 +69,28 @@ export function checkServiceSpec(spec: ServiceSpec): void {
   checkLabels('labels', spec.labels);
   checkAllowFrom(spec.labels);
   checkDrainDelay(spec.labels);
-  const wrong = [
+  const problems = [
     ...rolloutErrors(spec.labels),
     ...placementErrors(spec.labels),
     ...rebalanceErrors(spec.labels),
   ];
   if (spec.labels[REBALANCE_AFTER_LABEL] !== undefined && spec.mode?.$case !== 'replicated') {
-    wrong.push(
+    problems.push(
       `${REBALANCE_AFTER_LABEL} applies only to replicated services: tasks of other modes cannot be moved`,
     );
   }
   const partition = partitionError(spec.labels);
-  if (partition !== undefined) wrong.push(partition);
+  if (partition !== undefined) problems.push(partition);
   const isExclusive = partitionPolicyOf(spec.labels).kind === 'stop-after';
   if (
     isExclusive &&
     [spec.update, spec.rollback].some((config) => config?.order === 'start-first')
   ) {
-    wrong.push(
+    problems.push(
       `${PARTITION_LABEL} stop-after does not allow an old and a new task to overlap: use the update and rollback order stop-first`,
     );
   }
-  if (wrong.length > 0) throw invalid(`labels: ${wrong.join('; ')}`);
+  if (problems.length > 0) throw invalid(`labels: ${problems.join('; ')}`);
   checkMode(spec.mode);
   checkTaskSpec(spec.task);
   checkNoUpdateConfig(spec);

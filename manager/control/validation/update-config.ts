@@ -18,13 +18,13 @@ export function checkUpdateConfig(
   if (!(maxFailureRatio >= 0 && maxFailureRatio <= 1)) {
     throw invalid(`TaskSpec: ${kind}-maxfailureratio cannot be less than 0 or bigger than 1`);
   }
-  checkWord(`${kind}-failure-action`, failureAction, FAILURE_ACTIONS);
-  checkWord(`${kind}-order`, order, ORDERS);
+  checkOneOf(`${kind}-failure-action`, failureAction, FAILURE_ACTIONS);
+  checkOneOf(`${kind}-order`, order, ORDERS);
 }
 
 export function checkRestartPolicy(policy: RestartPolicy | undefined): void {
   if (policy === undefined) return;
-  checkWord('restart-condition', policy.condition, RESTART_CONDITIONS);
+  checkOneOf('restart-condition', policy.condition, RESTART_CONDITIONS);
   if ((policy.delayNs ?? 0) < 0) throw invalid('TaskSpec: restart-delay cannot be negative');
   if ((policy.windowNs ?? 0) < 0) throw invalid('TaskSpec: restart-window cannot be negative');
   if ((policy.maxAttempts ?? 0) < 0) {
@@ -32,10 +32,10 @@ export function checkRestartPolicy(policy: RestartPolicy | undefined): void {
   }
 }
 
-function checkWord(field: string, word: string, allowed: readonly string[]): void {
-  if (allowed.includes(word)) return;
+function checkOneOf(field: string, value: string, allowed: readonly string[]): void {
+  if (allowed.includes(value)) return;
   const expected = allowed.filter((one) => one !== '').join(', ');
   throw invalid(
-    `TaskSpec: ${field} ${JSON.stringify(word)} is unknown: expected one of ${expected}`,
+    `TaskSpec: ${field} ${JSON.stringify(value)} is unknown: expected one of ${expected}`,
   );
 }

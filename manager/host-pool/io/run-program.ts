@@ -24,9 +24,9 @@ export function hostProgram(path: string, log: Log, withinMs = TIMEOUT_MS): Host
       const output = { bytes: 0, stdout: '', stderr: '' };
       for (const name of ['stdout', 'stderr'] as const) {
         child[name].setEncoding('utf8').on('data', (chunk: string) => {
-          const room = MAX_OUTPUT_BYTES - output.bytes;
+          const remainingBytes = MAX_OUTPUT_BYTES - output.bytes;
           output.bytes += chunk.length;
-          if (room > 0) output[name] += chunk.slice(0, room);
+          if (remainingBytes > 0) output[name] += chunk.slice(0, remainingBytes);
         });
       }
       let killedBy = '';
@@ -59,10 +59,12 @@ export function hostProgram(path: string, log: Log, withinMs = TIMEOUT_MS): Host
       if (child.pid !== undefined) await Promise.race([closed, sleep(OUTPUT_TIMEOUT_MS)]);
       child.stdout.destroy();
       child.stderr.destroy();
-      const clean = (words: string) => {
+      const clean = (message: string) => {
         // Drop a truncated last line, which could end in a partial secret that would not be redacted.
         const whole =
-          output.bytes > MAX_OUTPUT_BYTES ? words.slice(0, words.lastIndexOf('\n') + 1) : words;
+          output.bytes > MAX_OUTPUT_BYTES
+            ? message.slice(0, message.lastIndexOf('\n') + 1)
+            : message;
         return secret === '' ? whole : whole.replaceAll(secret, '***');
       };
       const lines = (clean(output.stdout) + clean(output.stderr)).split('\n').filter(isText);

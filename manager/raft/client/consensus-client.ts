@@ -92,7 +92,7 @@ export class ConsensusClient implements Consensus {
       clock: ports.clock,
       timeoutMs: ports.readTimeoutMs ?? 3_000,
       ask: (context) => this.#send({ kind: 'read', context }),
-      hasRoom: () => this.#node?.withoutRoom !== true,
+      hasFreeSpace: () => this.#node?.withoutRoom !== true,
     });
   }
 
@@ -287,7 +287,7 @@ export class ConsensusClient implements Consensus {
     for (const [i, data] of parts.entries()) {
       const index = event.first + i;
       if (data.length > 0) stateMachine.apply(index, data);
-      if (this.#owesProgress()) {
+      if (this.#isProgressReportDue()) {
         this.#reportedApplied = index;
         this.#link.post([{ kind: 'applied', index }]);
       }
@@ -303,11 +303,11 @@ export class ConsensusClient implements Consensus {
   *#reported(chunks: readonly Uint8Array[]): Generator<Uint8Array> {
     for (const chunk of chunks) {
       yield chunk;
-      if (this.#owesProgress()) this.#link.post([{ kind: 'restored-part' }]);
+      if (this.#isProgressReportDue()) this.#link.post([{ kind: 'restored-part' }]);
     }
   }
 
-  #owesProgress(): boolean {
+  #isProgressReportDue(): boolean {
     const nowMs = this.#ports.clock.monotonicMs();
     if (nowMs - this.#progressReportedMs < REPORT_PROGRESS_MS) return false;
     this.#progressReportedMs = nowMs;
@@ -325,8 +325,8 @@ export class ConsensusClient implements Consensus {
     if (this.#isLeader()) this.#lastContactMs = this.#ports.clock.monotonicMs(); // this node was the leader until now
     this.#node = status;
     if (status.leaderSilentMs === undefined) return;
-    const heardAtMs = this.#ports.clock.monotonicMs() - status.leaderSilentMs;
-    this.#lastContactMs = Math.max(this.#lastContactMs, heardAtMs);
+    const contactAtMs = this.#ports.clock.monotonicMs() - status.leaderSilentMs;
+    this.#lastContactMs = Math.max(this.#lastContactMs, contactAtMs);
   }
 
   // ---------------------------------------------------------------------------------------- helpers

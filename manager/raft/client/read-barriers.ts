@@ -15,7 +15,7 @@ export type ReadPorts = Readonly<{
    * Reports whether this member's disk has free space. A member with a full disk does not take part in Raft and cannot
    * reach a leader.
    */
-  hasRoom?: () => boolean;
+  hasFreeSpace?: () => boolean;
 }>;
 
 type Waiter = {
@@ -70,7 +70,7 @@ export class ReadBarriers {
       waiter.settle(
         new ShoalError(
           'unavailable',
-          this.#ports.hasRoom?.() === false
+          this.#ports.hasFreeSpace?.() === false
             ? DISK_FULL_MESSAGE
             : `no leader responded within ${timeoutMs} ms: a majority of the managers cannot be reached`,
         ),

@@ -66,9 +66,9 @@ const typeNumbers = new Map(MESSAGE_TYPES.map((type, i) => [type, i]));
 
 // --------------------------------------------------------------------------------------- messages
 
-/** Encodes a message. `room` is the number of bytes reserved before it for the caller to fill in. */
-export function encodeMessage(message: Message, room = 0): Uint8Array {
-  let sizeHint = room;
+/** Encodes a message. `reservedBytes` is the number of bytes reserved before it for the caller to fill in. */
+export function encodeMessage(message: Message, reservedBytes = 0): Uint8Array {
+  let sizeHint = reservedBytes;
   if (message.type === 'append') {
     sizeHint += MAX_HEADER_BYTES;
     for (const entry of message.entries) sizeHint += entryBytes(entry);
@@ -77,7 +77,7 @@ export function encodeMessage(message: Message, room = 0): Uint8Array {
     for (const payload of message.data) sizeHint += payload.length + ENTRY_OVERHEAD_BYTES;
   }
   const writer = new Writer(sizeHint);
-  writer.skip(room);
+  writer.skip(reservedBytes);
   writer.byte(FORMAT_VERSION);
   writer.byte(typeNumbers.get(message.type) ?? 0);
   writer.ascii(message.from);

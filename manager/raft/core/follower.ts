@@ -42,11 +42,11 @@ function takeAppend(log: RaftLog, request: AppendRequest): AppendResult {
   const { prevIndex, prevTerm, commit, entries } = request;
   // The append is stale because it starts below the commit index. Report the commit index instead.
   if (prevIndex < log.commit) return accepted(log.commit);
-  const agreed = log.tryAppend(prevIndex, prevTerm, entries);
-  if (agreed !== undefined) {
+  const matchIndex = log.tryAppend(prevIndex, prevTerm, entries);
+  if (matchIndex !== undefined) {
     // Commit only up to the end of this append. Later entries may come from another leader.
-    log.commitTo(Math.min(commit, agreed));
-    return accepted(agreed);
+    log.commitTo(Math.min(commit, matchIndex));
+    return accepted(matchIndex);
   }
   const hint = log.findConflict(Math.min(prevIndex, log.lastIndex()), prevTerm);
   return { index: prevIndex, rejected: true, hintIndex: hint.index, hintTerm: hint.term };

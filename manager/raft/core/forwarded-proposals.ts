@@ -119,7 +119,7 @@ export class SeenRequests {
     this.#maxEach = maxEach;
   }
 
-  ledIn(term: number): void {
+  observeLeaderTerm(term: number): void {
     if (term === this.#term) return;
     this.#term = term;
     this.#seen.clear();

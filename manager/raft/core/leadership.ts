@@ -6,7 +6,7 @@ import { LeadershipTransfer } from './leadership-transfer.ts';
 import { LeaderLease } from './lease.ts';
 import type { RaftLog } from './log.ts';
 import type { Output } from './output.ts';
-import { type Progress, SEND_ALWAYS, SEND_NEWS } from './progress.ts';
+import { type Progress, SEND_ALWAYS, SEND_UPDATES } from './progress.ts';
 import { quorumReached } from './quorum.ts';
 import { type ConfirmedRead, ReadQueue } from './read-index.ts';
 import { Replicator } from './replicator.ts';
@@ -71,7 +71,7 @@ export class Leadership {
     // Any unapplied entry could be a membership change from an earlier leader.
     this.#pendingConfIndex = log.lastIndex();
     this.#progress.sync(this.#conf);
-    this.#own().match = log.stableIndex();
+    this.#ownProgress().match = log.stableIndex();
     // Append a no-op. Entries of earlier terms commit only with an entry of this term (figure 8).
     this.#append([NO_DATA], 'normal');
   }
@@ -189,7 +189,7 @@ export class Leadership {
    * change is pending. This is checked before each `Ready`, so a leadership transfer only delays the proposal and a new
    * leader finishes what its predecessor started.
    */
-  #owesLeave(): boolean {
+  #shouldLeaveJoint(): boolean {
     return (
       this.#conf.autoLeave &&
       this.transferee === undefined &&
@@ -199,7 +199,7 @@ export class Leadership {
   }
 
   #leaveJoint(): void {
-    if (!this.#owesLeave()) return;
+    if (!this.#shouldLeaveJoint()) return;
     this.#uncommitted.force(LEAVE_JOINT);
     this.#appendChange(LEAVE_JOINT);
   }
@@ -210,7 +210,7 @@ export class Leadership {
     this.#log.append(
       data.map((payload, i): Entry => ({ term, index: first + i, type, data: payload })),
     );
-    this.#progress.wantAll(SEND_NEWS);
+    this.#progress.requestSendToAll(SEND_UPDATES);
     return { kind: 'accepted', term, first, last: first + data.length - 1 };
   }
 
@@ -225,7 +225,7 @@ export class Leadership {
    * towards the quorum.
    */
   persisted(): void {
-    if (this.#own().update(this.#log.stableIndex())) this.#commitByCounting();
+    if (this.#ownProgress().update(this.#log.stableIndex())) this.#commitByCounting();
   }
 
   onAppendReply(reply: AppendReply): void {
@@ -245,12 +245,12 @@ export class Leadership {
         : reply.hintIndex;
     if (!progress.decrease(reply.index, hint)) return;
     if (progress.state === 'replicate') progress.becomeProbe();
-    progress.want(SEND_ALWAYS);
+    progress.requestSend(SEND_ALWAYS);
   }
 
   #onAccepted(progress: Progress, reply: AppendReply): void {
-    const news = progress.update(reply.index);
-    if (!news && !(progress.match === reply.index && progress.state === 'probe')) return;
+    const hasAdvanced = progress.update(reply.index);
+    if (!hasAdvanced && !(progress.match === reply.index && progress.state === 'probe')) return;
     switch (progress.state) {
       case 'probe':
         if (progress.mayReplicate()) progress.becomeReplicate();
@@ -265,7 +265,7 @@ export class Leadership {
         break;
     }
     this.#commitByCounting();
-    progress.want(SEND_NEWS);
+    progress.requestSend(SEND_UPDATES);
     if (reply.from === this.transferee) this.#maybeTransfer();
   }
 
@@ -276,7 +276,7 @@ export class Leadership {
     progress.paused = false;
     // If a whole window of appends was lost, no reply will come. Probe with an append, even an empty one.
     if (progress.match < this.#log.lastIndex() || progress.state === 'probe') {
-      progress.want(SEND_ALWAYS);
+      progress.requestSend(SEND_ALWAYS);
     }
     if (reply.readSeq > progress.readAck) {
       progress.readAck = reply.readSeq;
@@ -309,7 +309,7 @@ export class Leadership {
     const index = quorumReached(this.#conf, this.#progress.matchOf);
     if (index <= this.#log.commit || !this.#log.matches(index, this.#term)) return;
     this.#log.commitTo(index);
-    this.#progress.wantAll(SEND_NEWS);
+    this.#progress.requestSendToAll(SEND_UPDATES);
   }
 
   #committedInTerm(): boolean {
@@ -386,7 +386,7 @@ export class Leadership {
   transfer(to: RaftId): TransferResult {
     const result = this.#leadershipTransfer.start(to, this.#conf);
     if (result.kind === 'started') {
-      this.#progress.get(to)?.want(SEND_ALWAYS);
+      this.#progress.get(to)?.requestSend(SEND_ALWAYS);
       this.#maybeTransfer();
     }
     return result;
@@ -407,9 +407,9 @@ export class Leadership {
   // ------------------------------------------------------------------------------------- sending
 
   needsFlush(): boolean {
-    if (this.#canRead() || this.#owesLeave()) return true;
+    if (this.#canRead() || this.#shouldLeaveJoint()) return true;
     for (const progress of this.#progress.all.values())
-      if (this.#replicator.owes(progress)) return true;
+      if (this.#replicator.needsAppend(progress)) return true;
     return false;
   }
 
@@ -423,7 +423,7 @@ export class Leadership {
   }
 
   /** Returns this node's own progress, which is tracked even if the node is no longer a voter. */
-  #own(): Progress {
+  #ownProgress(): Progress {
     const progress = this.#progress.get(this.#options.id);
     if (progress === undefined)
       throw invariantViolation('the leader is missing from its own configuration');

@@ -13,7 +13,7 @@ import type {
  * or a term, which must survive a crash. Vote requests must wait too. They claim a last log index, and the votes that
  * they win could arrive after a crash has lost those entries.
  */
-function mayLeaveBeforeSync(message: Message): boolean {
+function canSendBeforeSync(message: Message): boolean {
   switch (message.type) {
     case 'append':
     case 'heartbeat':
@@ -38,7 +38,7 @@ function mayLeaveBeforeSync(message: Message): boolean {
 
 const NONE: readonly never[] = [];
 
-type Taken = Pick<
+type DrainedOutput = Pick<
   Ready,
   'messages' | 'messagesAfterSync' | 'readStates' | 'droppedReads' | 'forwarded'
 >;
@@ -52,7 +52,7 @@ export class Output {
   #forwarded: ForwardOutcome[] = [];
 
   send(message: Message): void {
-    if (mayLeaveBeforeSync(message)) this.#messages.push(message);
+    if (canSendBeforeSync(message)) this.#messages.push(message);
     else this.#messagesAfterSync.push(message);
   }
 
@@ -78,7 +78,7 @@ export class Output {
     );
   }
 
-  take(): Taken {
+  take(): DrainedOutput {
     const messages = this.#messages;
     const messagesAfterSync = this.#messagesAfterSync;
     const readStates = this.#readStates;

@@ -4,10 +4,10 @@ import type { ConfState, ProgressState, ProgressView, RaftId, RaftOptions } from
 /** The SEND_* levels specify what the next flush sends to a member. */
 export const SEND_NOTHING = 0;
 /** Send an append if there are new entries or the commit index has advanced. */
-export const SEND_NEWS = 1;
+export const SEND_UPDATES = 1;
 /** Send an append even if it is empty, because the reply reveals the member's log position. */
 export const SEND_ALWAYS = 2;
-type Send = typeof SEND_NOTHING | typeof SEND_NEWS | typeof SEND_ALWAYS;
+type Send = typeof SEND_NOTHING | typeof SEND_UPDATES | typeof SEND_ALWAYS;
 
 /**
  * Maximum number of fallbacks from `replicate` to `probe` per heartbeat interval. Each fallback can resend a whole
@@ -50,7 +50,7 @@ export class Progress {
     this.inflights = new Inflights(options.maxInflightMessages, options.maxInflightBytes);
   }
 
-  want(send: Send): void {
+  requestSend(send: Send): void {
     if (send > this.send) this.send = send;
   }
 

@@ -20,7 +20,7 @@ export class Replicator {
     this.#output = output;
   }
 
-  owes(progress: Progress): boolean {
+  needsAppend(progress: Progress): boolean {
     if (progress.send === SEND_NOTHING || progress.isPaused()) return false;
     return progress.send === SEND_ALWAYS || this.#hasUpdates(progress);
   }

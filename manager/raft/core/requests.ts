@@ -62,7 +62,7 @@ export class Requests {
    * that the proposal is in no log, so this node replies only to a request that is certainly the first copy.
    */
   onPropose({ from, requestId, data }: ProposeRequest, { leadership, term }: Leading): void {
-    if (leadership !== undefined) this.#seen.ledIn(term);
+    if (leadership !== undefined) this.#seen.observeLeaderTerm(term);
     if (!this.#seen.isNew(term, from, requestId)) return;
     const result: ProposeResult = leadership?.proposeFor(from, data) ?? {
       kind: 'dropped',

@@ -104,7 +104,7 @@ export class Roles {
       // Clear the leader even if this node cannot campaign. Otherwise the restarted timer would make the silent leader
       // look active, and this node would ignore other candidates.
       this.#setLeader(undefined);
-      this.#stand();
+      this.#campaignIfEligible();
     }
   }
 
@@ -122,13 +122,13 @@ export class Roles {
     const { readMode } = this.#options;
     // The current leader may be serving reads under a lease that this node acknowledged.
     if (readMode === 'lease' && (this.#inLease() || this.#silentTicks > 0)) return;
-    this.#stand();
+    this.#campaignIfEligible();
   }
 
   // ----------------------------------------------------------------------------------- elections
 
   /** Starts a campaign if this node is eligible. */
-  #stand(): void {
+  #campaignIfEligible(): void {
     if (this.#role === 'leader' || !this.#canCampaign()) return;
     if (this.#options.preVote) this.#requestPreVotes();
     else this.#requestVotes(false);
@@ -255,7 +255,7 @@ export class Roles {
 
   #onVoteRequest(request: VoteRequest): void {
     const { from, term } = request;
-    const verdict = decideVote(
+    const decision = decideVote(
       {
         term: this.#term,
         vote: this.#vote,
@@ -265,8 +265,8 @@ export class Roles {
       },
       request,
     );
-    if (verdict === 'ignore') return;
-    const granted = verdict === 'grant';
+    if (decision === 'ignore') return;
+    const granted = decision === 'grant';
     if (request.type === 'pre-vote') {
       // A pre-vote changes no state, not even the term. A grant carries the requested term.
       this.#messenger.answerVote('pre-vote-reply', from, granted ? term : this.#term, granted);

@@ -1,12 +1,12 @@
 import { members } from './conf-change.ts';
 import type { RaftLog } from './log.ts';
-import { Progress, SEND_ALWAYS, type SEND_NEWS } from './progress.ts';
+import { Progress, SEND_ALWAYS, type SEND_UPDATES } from './progress.ts';
 import { voteResult } from './quorum.ts';
 import type { ConfState, ProgressView, RaftId, RaftOptions } from './types.ts';
 
 /** Holds the leader's replication progress for every member, including the leader itself. */
 export class Tracker {
-  readonly #own: RaftId;
+  readonly #ownId: RaftId;
   readonly #options: RaftOptions;
   readonly #log: RaftLog;
   readonly #progress = new Map<RaftId, Progress>();
@@ -14,7 +14,7 @@ export class Tracker {
   readonly matchOf = (id: RaftId): number => this.#progress.get(id)?.match ?? 0;
 
   constructor(options: RaftOptions, log: RaftLog) {
-    this.#own = options.id;
+    this.#ownId = options.id;
     this.#options = options;
     this.#log = log;
   }
@@ -31,20 +31,20 @@ export class Tracker {
   sync(conf: ConfState): void {
     const ids = members(conf);
     for (const id of this.#progress.keys()) {
-      if (!ids.includes(id) && id !== this.#own) this.#progress.delete(id);
+      if (!ids.includes(id) && id !== this.#ownId) this.#progress.delete(id);
     }
     for (const id of ids) {
       if (this.#progress.has(id)) continue;
       const progress = new Progress(this.#log.lastIndex() + 1, this.#options);
       // Give a new member one period to respond, or the next quorum check would count it as down.
       progress.recentActive = true;
-      if (id !== this.#own) progress.want(SEND_ALWAYS);
+      if (id !== this.#ownId) progress.requestSend(SEND_ALWAYS);
       this.#progress.set(id, progress);
     }
   }
 
-  wantAll(send: typeof SEND_NEWS | typeof SEND_ALWAYS): void {
-    for (const [id, progress] of this.#progress) if (id !== this.#own) progress.want(send);
+  requestSendToAll(send: typeof SEND_UPDATES | typeof SEND_ALWAYS): void {
+    for (const [id, progress] of this.#progress) if (id !== this.#ownId) progress.requestSend(send);
   }
 
   /**
@@ -54,13 +54,13 @@ export class Tracker {
   heardFromQuorum(conf: ConfState): boolean {
     const active = new Map<RaftId, boolean>();
     for (const [id, progress] of this.#progress) {
-      active.set(id, id === this.#own || progress.recentActive);
+      active.set(id, id === this.#ownId || progress.recentActive);
       progress.recentActive = false;
     }
     return voteResult(conf, active) === 'won';
   }
 
   view(conf: ConfState): readonly ProgressView[] {
-    return [...this.#progress].map(([id, progress]) => progress.view(id, conf, id === this.#own));
+    return [...this.#progress].map(([id, progress]) => progress.view(id, conf, id === this.#ownId));
   }
 }

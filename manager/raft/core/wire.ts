@@ -11,8 +11,8 @@ const HIGH = 0x80;
 const MAX_VARINT_BYTES = 8;
 const MAX_ASCII_BYTES = 64;
 
-export function malformed(what: string): ShoalError {
-  return new ShoalError('invalid-argument', `raft: malformed bytes: ${what}`);
+export function malformed(detail: string): ShoalError {
+  return new ShoalError('invalid-argument', `raft: malformed bytes: ${detail}`);
 }
 
 /**
@@ -150,13 +150,12 @@ export class Reader {
   }
 
   /**
-   * Reads the length of a list whose items take at least `leastBytes` each. Checking it against the remaining input
+   * Reads the length of a list whose items take at least `minBytes` each. Checking it against the remaining input
    * limits how much a malformed message can allocate.
    */
-  count(leastBytes: number): number {
+  count(minBytes: number): number {
     const count = this.varint();
-    if (count * leastBytes > this.#bytes.length - this.#at)
-      throw malformed('unexpected end of data');
+    if (count * minBytes > this.#bytes.length - this.#at) throw malformed('unexpected end of data');
     return count;
   }
 

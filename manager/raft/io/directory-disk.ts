@@ -77,9 +77,9 @@ class DirectoryFile implements DiskFile {
   read(into: Uint8Array, at: number): number {
     let done = 0;
     while (done < into.length) {
-      const got = readSync(this.#fd, into, done, into.length - done, at + done);
-      if (got === 0) break;
-      done += got;
+      const bytesRead = readSync(this.#fd, into, done, into.length - done, at + done);
+      if (bytesRead === 0) break;
+      done += bytesRead;
     }
     return done;
   }

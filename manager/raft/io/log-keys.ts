@@ -146,8 +146,8 @@ export class LogKeys {
   }
 
   #kekOnDisk(): Uint8Array {
-    const there = readKek(this.#disk);
-    if (there !== undefined) return there;
+    const existing = readKek(this.#disk);
+    if (existing !== undefined) return existing;
     const fresh = randomBytes(KEY_BYTES);
     replaceWhole(this.#disk, KEK_FILE, Buffer.from(fresh.toString('base64')));
     return fresh;
@@ -251,10 +251,10 @@ function locked(disk: Disk): ShoalError {
   );
 }
 
-function unusable(disk: Disk, what: string, cause?: unknown): ShoalError {
+function unusable(disk: Disk, detail: string, cause?: unknown): ShoalError {
   return new ShoalError(
     'failed-precondition',
-    `the file "${KEYS_FILE}" in ${disk.path} ${what}: without it the log cannot be read. Remove ` +
+    `the file "${KEYS_FILE}" in ${disk.path} ${detail}: without it the log cannot be read. Remove ` +
       'this node from the managers, move the directory aside, and rejoin the node as a new member',
     cause === undefined ? undefined : { cause },
   );

@@ -59,7 +59,7 @@ export class PeerLink {
   #retryTimer: NodeJS.Timeout | undefined;
   #pingAtMs = Number.NEGATIVE_INFINITY;
   #isAnswered = true;
-  #doubted: TLSSocket | undefined;
+  #suspectSocket: TLSSocket | undefined;
   #lastRefusal = '';
 
   constructor(ports: LinkPorts) {
@@ -113,7 +113,7 @@ export class PeerLink {
 
   #write(nowMs: number): void {
     const pingedMs = nowMs - this.#pingAtMs;
-    if (!this.#isAnswered && pingedMs > PONG_TIMEOUT_MS) this.#doubt();
+    if (!this.#isAnswered && pingedMs > PONG_TIMEOUT_MS) this.#suspectConnection();
     if (this.#isAnswered && pingedMs >= PING_MS) {
       this.#queue.push(PING);
       this.#pingAtMs = nowMs;
@@ -128,12 +128,12 @@ export class PeerLink {
    * Closes a connection that has not answered a ping, unless the pong is still unread in the socket buffer. After the
    * process was paused, Node.js runs timers before it reads sockets.
    */
-  #doubt(): void {
+  #suspectConnection(): void {
     const socket = this.#socket;
-    if (this.#doubted === socket) return;
-    this.#doubted = socket;
+    if (this.#suspectSocket === socket) return;
+    this.#suspectSocket = socket;
     setImmediate(() => {
-      this.#doubted = undefined;
+      this.#suspectSocket = undefined;
       if (this.#isAnswered || this.#socket !== socket) return;
       this.#ports.log.warn('Raft peer is not responding, reconnecting', {
         peer: this.#ports.peer,

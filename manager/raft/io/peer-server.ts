@@ -176,7 +176,7 @@ class Incoming {
   #take({ kind, payload }: Frame): void {
     const hello = this.#hello;
     if (hello === undefined) {
-      this.#greet(kind, payload);
+      this.#handleHello(kind, payload);
     } else if (this.#ports.events.wasRemoved(hello.from as RaftId)) {
       // The peer was removed from the cluster after it connected. It sends a frame at least every 3 s, so this reply
       // notifies it promptly.
@@ -205,7 +205,7 @@ class Incoming {
     else throw unexpected(kind);
   }
 
-  #greet(kind: number, payload: Uint8Array): void {
+  #handleHello(kind: number, payload: Uint8Array): void {
     if (kind !== FRAME.hello) throw unexpected(kind);
     const hello = decodeHello(payload);
     const refusal = this.#refusalOf(hello);

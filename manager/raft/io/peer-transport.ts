@@ -22,7 +22,7 @@ import { PeerServer } from './peer-server.ts';
 /** Keepalive interval. It is well below the peer's idle timeout. */
 const TICK_MS = 3_000;
 /** How long the connection to a removed member stays open, to deliver the notification and pending messages. */
-const PARTING_MS = 5_000;
+const REMOVAL_LINGER_MS = 5_000;
 /** Timeout for the peer to accept one chunk, and to sync the complete snapshot. */
 const SNAPSHOT_TIMEOUT_MS = 30_000;
 
@@ -50,7 +50,7 @@ export class TlsPeerTransport implements PeerTransport {
   readonly #server: PeerServer;
   readonly #droppedRoots: DroppedRoots;
   readonly #links = new Map<RaftId, PeerLink>();
-  readonly #partings = new Map<RaftId, NodeJS.Timeout>();
+  readonly #lingerTimers = new Map<RaftId, NodeJS.Timeout>();
   readonly #dirty = new Set<PeerLink>();
   readonly #stop = new AbortController();
   readonly #sending = new Set<Promise<void>>();
@@ -103,7 +103,7 @@ export class TlsPeerTransport implements PeerTransport {
   send(message: Message): void {
     const link = this.#links.get(message.to);
     if (link === undefined) {
-      this.#later(() => this.#events?.unreachable(message.to));
+      this.#defer(() => this.#events?.unreachable(message.to));
       return;
     }
     link.send(encodeMessageFrame(message));
@@ -169,7 +169,7 @@ export class TlsPeerTransport implements PeerTransport {
     clearInterval(this.#ticking);
     this.#droppedRoots.close();
     this.#stop.abort(new Error('this manager is stopping'));
-    for (const timer of this.#partings.values()) clearTimeout(timer);
+    for (const timer of this.#lingerTimers.values()) clearTimeout(timer);
     for (const link of this.#links.values()) link.close();
     this.#links.clear();
     await this.#server.close();
@@ -187,21 +187,21 @@ export class TlsPeerTransport implements PeerTransport {
     for (const [id, known] of [...this.#introduced, ...this.#peers]) {
       const member = this.#currentAddress(id, known);
       if (id === this.#self || member.raftAddress === '') continue;
-      clearTimeout(this.#partings.get(id));
-      this.#partings.delete(id);
+      clearTimeout(this.#lingerTimers.get(id));
+      this.#lingerTimers.delete(id);
       const link = this.#links.get(id);
       if (link !== undefined && link.member.raftAddress === member.raftAddress) continue;
       link?.close();
       this.#links.set(id, this.#open(id, member));
     }
     for (const [id, link] of this.#links) {
-      if (this.#peers.has(id) || this.#introduced.has(id) || this.#partings.has(id)) continue;
+      if (this.#peers.has(id) || this.#introduced.has(id) || this.#lingerTimers.has(id)) continue;
       const part = () => {
-        this.#partings.delete(id);
+        this.#lingerTimers.delete(id);
         this.#links.delete(id);
         link.close();
       };
-      this.#partings.set(id, setTimeout(part, PARTING_MS));
+      this.#lingerTimers.set(id, setTimeout(part, REMOVAL_LINGER_MS));
     }
   }
 
@@ -215,8 +215,8 @@ export class TlsPeerTransport implements PeerTransport {
       identity,
       log,
       // Defer these callbacks, because the core must not be re-entered while its output is being sent.
-      unreachable: () => this.#later(() => this.#events?.unreachable(peer)),
-      removed: () => this.#later(() => this.#events?.removed()),
+      unreachable: () => this.#defer(() => this.#events?.unreachable(peer)),
+      removed: () => this.#defer(() => this.#events?.removed()),
     });
   }
 
@@ -269,7 +269,7 @@ export class TlsPeerTransport implements PeerTransport {
     return this.#self;
   }
 
-  #later(fn: () => void): void {
+  #defer(fn: () => void): void {
     setImmediate(() => {
       if (!this.#stop.signal.aborted) fn();
     });

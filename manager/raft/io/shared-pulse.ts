@@ -20,9 +20,9 @@ export class SharedPulse implements Pulse {
   }
 
   silentMs(): number {
-    const heardAt = Atomics.load(this.#lastContact, 0);
-    return heardAt === 0n
+    const contactAt = Atomics.load(this.#lastContact, 0);
+    return contactAt === 0n
       ? Number.POSITIVE_INFINITY
-      : Number(process.hrtime.bigint() - heardAt) / 1e6;
+      : Number(process.hrtime.bigint() - contactAt) / 1e6;
   }
 }

@@ -33,7 +33,7 @@ const FRAME_BYTES = 1 << 10;
 /**
  * The previous snapshot is kept as a fallback in case the latest is unreadable and the log still reaches back to it.
  */
-const SNAPSHOTS_KEPT = 2;
+const RETAINED_SNAPSHOTS = 2;
 /** Number of `idle` calls between attempts to allocate a segment on a full disk. */
 const DISK_FULL_RETRY_IDLES = 10;
 const NO_STATE: HardState = { term: 0, vote: undefined, commit: 0 };
@@ -90,7 +90,7 @@ export class WalLog implements NodeStorage {
     if (!this.#loaded) this.#removeUnfinished();
     this.#loaded = true;
     const read = readLog(this.#disk, this.#keys);
-    if (read.segments.length === 0 && this.#notes.note(BEGUN) !== undefined) {
+    if (read.segments.length === 0 && this.#notes.note(LOG_STARTED_KEY) !== undefined) {
       throw this.#refusal('all segments are missing');
     }
     const { replay } = read;
@@ -107,8 +107,8 @@ export class WalLog implements NodeStorage {
     this.#terms.clear();
     this.#terms.from(this.#compacted.index, this.#compacted.term);
     for (const { index, term } of entries) this.#terms.from(index, term);
-    const snapshot = newestSnapshot(replay, this.#files, this.#terms, (what, cause) =>
-      this.#refusal(what, cause),
+    const snapshot = newestSnapshot(replay, this.#files, this.#terms, (detail, cause) =>
+      this.#refusal(detail, cause),
     );
     this.#snapshot = snapshot && { index: snapshot.index, term: snapshot.term };
     this.#segments = [...read.segments];
@@ -130,7 +130,7 @@ export class WalLog implements NodeStorage {
       this.#hardState = hardState ?? this.#hardState;
       return;
     }
-    if (snapshot !== undefined) this.#bringSnapshot(snapshot.meta, snapshot.body);
+    if (snapshot !== undefined) this.#ensureSnapshot(snapshot.meta, snapshot.body);
     const install = snapshot && { index: snapshot.meta.index, term: snapshot.meta.term };
     const [first] = entries;
     const last = install?.index ?? this.#lastIndex;
@@ -287,8 +287,8 @@ export class WalLog implements NodeStorage {
 
   /** Switches to a new segment with space for `needed` bytes. Throws DiskFullError. */
   #roll(needed: number): void {
-    const least = SEGMENT_HEADER_BYTES + FRAME_BYTES + needed + RESERVE_BYTES;
-    const spare = this.#spares.take(this.#nextSize, least);
+    const minBytes = SEGMENT_HEADER_BYTES + FRAME_BYTES + needed + RESERVE_BYTES;
+    const spare = this.#spares.take(this.#nextSize, minBytes);
     if (spare === undefined) throw new DiskFullError(this.#disk.path);
     const old = this.#active;
     const { id: keyId, key } = this.#keys.current;
@@ -342,7 +342,8 @@ export class WalLog implements NodeStorage {
       // On a full disk, the node starts anyway and waits for free space.
       if (!(error instanceof DiskFullError)) throw error;
     }
-    if (this.#notes.note(BEGUN) === undefined) this.#notes.put(BEGUN, new Uint8Array(0));
+    if (this.#notes.note(LOG_STARTED_KEY) === undefined)
+      this.#notes.put(LOG_STARTED_KEY, new Uint8Array(0));
   }
 
   #removeUnfinished(): void {
@@ -361,7 +362,7 @@ export class WalLog implements NodeStorage {
   }
 
   /** Writes the snapshot unless it was already streamed to disk. */
-  #bringSnapshot(meta: SnapshotMeta, body: SnapshotBody): void {
+  #ensureSnapshot(meta: SnapshotMeta, body: SnapshotBody): void {
     if (!this.#files.has(meta)) this.#writeSnapshot(meta, body);
   }
 
@@ -370,7 +371,7 @@ export class WalLog implements NodeStorage {
     const current = this.#snapshot?.index ?? 0;
     const rotating = this.#keys.ids.length > 1;
     const older = this.#files.list().filter(({ index }) => index < current);
-    const keep = rotating ? [] : older.slice(0, SNAPSHOTS_KEPT - 1);
+    const keep = rotating ? [] : older.slice(0, RETAINED_SNAPSHOTS - 1);
     const kept = new Set(keep.map(({ index }) => index));
     // Keep newer snapshots, which have been received but not yet passed to `append`.
     this.#files.pruneFinished(({ index }) => index >= current || kept.has(index));
@@ -389,8 +390,8 @@ export class WalLog implements NodeStorage {
     this.#keys.keepOnly(used);
   }
 
-  #refusal(what: string, cause?: unknown): ShoalError {
-    return refusal(this.#disk, undefined, undefined, what, cause);
+  #refusal(detail: string, cause?: unknown): ShoalError {
+    return refusal(this.#disk, undefined, undefined, detail, cause);
   }
 }
 
@@ -398,4 +399,4 @@ export class WalLog implements NodeStorage {
  * Key of the note that records that log segments were created. The note makes it possible to detect that all segments
  * were lost.
  */
-const BEGUN = 'log-begun';
+const LOG_STARTED_KEY = 'log-begun';

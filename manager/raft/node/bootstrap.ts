@@ -80,7 +80,7 @@ function endFor(
   for (const { index, type, data } of entries) {
     if (type === 'conf-change' && index > (snapshot?.index ?? 0)) {
       const next = changeConf(conf, decodeConfChange(data));
-      const takesOut = stays(conf, id) && !stays(next, id);
+      const takesOut = remainsMember(conf, id) && !remainsMember(next, id);
       if (takesOut && index > hardState.commit) break;
       conf = next;
     }
@@ -90,6 +90,6 @@ function endFor(
 }
 
 /** Reports whether `id` is a member and remains one after any joint configuration ends. */
-function stays({ voters, learners, learnersNext }: ConfState, id: RaftId): boolean {
+function remainsMember({ voters, learners, learnersNext }: ConfState, id: RaftId): boolean {
   return [voters, learners, learnersNext].some((ids) => ids.includes(id));
 }

@@ -126,12 +126,13 @@ export class NodeAdmin {
       this.#fail(order.id, notLeader());
       return;
     }
-    const isThere = isMember(status.confState, order.raftId);
-    if (order.kind === 'remove' ? !isThere : isThere && !this.#hasMoved(order)) {
+    const isPresent = isMember(status.confState, order.raftId);
+    if (order.kind === 'remove' ? !isPresent : isPresent && !this.#hasMoved(order)) {
       this.#ports.post({ kind: 'done', id: order.id }); // nothing to change
       return;
     }
-    const refusal = order.kind === 'add' ? this.#mayAdd(order) : this.#mayRemove(order, status);
+    const refusal =
+      order.kind === 'add' ? this.#addRejection(order) : this.#removeRejection(order, status);
     if (refusal !== undefined) {
       this.#fail(order.id, refused(refusal));
       return;
@@ -165,25 +166,25 @@ export class NodeAdmin {
     return known?.address !== member.address || known.raftAddress !== member.raftAddress;
   }
 
-  #mayAdd(order: AdminRequest & { kind: 'add' }): string | undefined {
-    if (this.#ports.registry.wasRemoved(order.raftId)) {
-      return `Raft member ${order.raftId} was removed: the manager must rejoin with a new ID`;
+  #addRejection(request: AdminRequest & { kind: 'add' }): string | undefined {
+    if (this.#ports.registry.wasRemoved(request.raftId)) {
+      return `Raft member ${request.raftId} was removed: the manager must rejoin with a new ID`;
     }
-    return isAddress(order.member.raftAddress)
+    return isAddress(request.member.raftAddress)
       ? undefined
-      : `raft_address: "${order.member.raftAddress}" is not host:port`;
+      : `raft_address: "${request.member.raftAddress}" is not host:port`;
   }
 
   /** Returns the reason to reject a removal, if any. A majority of the remaining voters must be active. */
-  #mayRemove(order: AdminRequest, status: RaftStatus): string | undefined {
+  #removeRejection(request: AdminRequest, status: RaftStatus): string | undefined {
     const { voters } = status.confState;
-    if (!voters.includes(order.raftId)) return undefined;
-    if (order.raftId === status.id) {
+    if (!voters.includes(request.raftId)) return undefined;
+    if (request.raftId === status.id) {
       return voters.length > 1
         ? 'the leader cannot be removed: transfer leadership first'
         : 'the last manager cannot be removed';
     }
-    const left = voters.filter((id) => id !== order.raftId);
+    const left = voters.filter((id) => id !== request.raftId);
     const active = left.filter((id) => id === status.id || this.#ports.isActive(id));
     const quorum = Math.floor(left.length / 2) + 1;
     return active.length >= quorum

@@ -34,8 +34,8 @@ export class NodeInbox {
     const { storage, raft, proposals, admin, snapshots, applying, post } = this.#ports;
     // Also check whether the node is paused for disk space. The disk may have free space, but not enough for the
     // pending write.
-    const hasNoRoom = storage.full || this.#ports.isParked();
-    const refused = hasNoRoom ? diskFullRejection(message) : undefined;
+    const isDiskFull = storage.full || this.#ports.isParked();
+    const refused = isDiskFull ? diskFullRejection(message) : undefined;
     if (refused !== undefined) {
       post(refused);
       return;

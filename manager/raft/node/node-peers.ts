@@ -38,8 +38,8 @@ export class NodePeers {
   }
 
   isActive(id: RaftId): boolean {
-    const heard = this.#lastContactTick.get(id);
-    return heard !== undefined && this.#ticks - heard <= this.#ports.activeTicks;
+    const contactTick = this.#lastContactTick.get(id);
+    return contactTick !== undefined && this.#ticks - contactTick <= this.#ports.activeTicks;
   }
 
   /** Returns the lowest log index that an active member needs next. Only the leader has this information. */

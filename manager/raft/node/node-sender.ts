@@ -41,14 +41,14 @@ export class NodeSender {
   readonly #ports: SenderPorts;
   /** The latest held-back message for each member. */
   readonly #held = new Map<RaftId, Message>();
-  readonly #pace: SnapshotBackoff;
+  readonly #backoff: SnapshotBackoff;
   #lingering: Timer | undefined;
   /** The last message that this node sent, if that message was a heartbeat reply. */
   #answer: { reply: HeartbeatReply; atMs: number } | undefined;
 
   constructor(ports: SenderPorts) {
     this.#ports = ports;
-    this.#pace = new SnapshotBackoff({ clock: ports.clock, report: ports.snapshotEnded });
+    this.#backoff = new SnapshotBackoff({ clock: ports.clock, report: ports.snapshotEnded });
   }
 
   send(messages: readonly Message[]): void {
@@ -84,17 +84,17 @@ export class NodeSender {
   }
 
   snapshotSent(to: RaftId, ok: boolean): void {
-    this.#pace.ended(to, ok);
+    this.#backoff.ended(to, ok);
   }
 
   /** Cancels snapshot retries when this node steps down, because only leaders send snapshots. */
   unseated(): void {
-    this.#pace.stop();
+    this.#backoff.stop();
   }
 
   stop(): void {
     this.#dropHeld();
-    this.#pace.stop();
+    this.#backoff.stop();
   }
 
   #dropHeld(): void {
@@ -118,7 +118,7 @@ export class NodeSender {
     const body = this.#ports.storage.openSnapshot(message.snapshot);
     if (body === undefined) this.#ports.snapshotGone(message.to);
     else {
-      this.#pace.begun(message.to);
+      this.#backoff.begun(message.to);
       this.#ports.transport.sendSnapshot(message, this.#watched(message.snapshot, body));
     }
   }

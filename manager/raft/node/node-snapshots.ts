@@ -25,7 +25,7 @@ export type SnapshotPorts = Readonly<{
   fatal: (error: unknown) => void;
 }>;
 
-type Taking = {
+type PendingSnapshot = {
   readonly meta: SnapshotMeta;
   readonly sink: SnapshotSink;
   /** Number of `replaceAll` requests that this snapshot satisfies. */
@@ -38,7 +38,7 @@ export class NodeSnapshots {
   readonly #ports: SnapshotPorts;
   #policy: CompactionPolicy;
   #requested = false;
-  #taking: Taking | undefined;
+  #pending: PendingSnapshot | undefined;
   #committing = false;
   /** Size of the entries since the last snapshot was requested. */
   #logBytes = 0;
@@ -46,8 +46,8 @@ export class NodeSnapshots {
   #snapshotBytes = 0;
   #notBefore = 0;
   /** Number of `replaceAll` requests received, and number satisfied by a snapshot on disk. */
-  #orders = 0;
-  #ordersDone = 0;
+  #replaceRequests = 0;
+  #replaceRequestsDone = 0;
   constructor(ports: SnapshotPorts, policy: CompactionPolicy) {
     this.#ports = ports;
     this.#policy = policy;
@@ -67,7 +67,7 @@ export class NodeSnapshots {
     const last = this.#ports.view.snapshot()?.index ?? 0;
     const [logBytes, snapshotBytes] = [this.#logBytes, this.#snapshotBytes];
     const due =
-      this.#orders > this.#ordersDone ||
+      this.#replaceRequests > this.#replaceRequestsDone ||
       logBytes >= SNAPSHOT_EVERY_BYTES ||
       snapshotDue(this.#policy, index, last, { logBytes, snapshotBytes });
     if (!due || index <= last || index < this.#notBefore) return;
@@ -77,7 +77,7 @@ export class NodeSnapshots {
 
   /** Takes a snapshot now and discards the whole log before it. A failed snapshot is retried. */
   replaceAll(): void {
-    this.#orders++;
+    this.#replaceRequests++;
     this.#requestFull();
   }
 
@@ -87,7 +87,7 @@ export class NodeSnapshots {
   }
 
   #requestFull(): void {
-    if (this.#orders > this.#ordersDone) this.#request();
+    if (this.#replaceRequests > this.#replaceRequestsDone) this.#request();
   }
 
   #request(): void {
@@ -106,13 +106,13 @@ export class NodeSnapshots {
     const meta = { index, term, confState };
     this.#withSpace(index, () => {
       const sink = storage.beginSnapshot(meta);
-      this.#taking = { meta, sink, orders: this.#orders, bytes: 0 };
+      this.#pending = { meta, sink, orders: this.#replaceRequests, bytes: 0 };
       sink.write(encodeDirectory(directory));
     });
   }
 
   chunk(chunk: Uint8Array): void {
-    const taking = this.#taking;
+    const taking = this.#pending;
     if (taking === undefined) return;
     taking.bytes += chunk.length;
     this.#withSpace(taking.meta.index, () => taking.sink.write(chunk));
@@ -120,8 +120,8 @@ export class NodeSnapshots {
 
   end(ok: boolean): void {
     this.#requested = false;
-    const taking = this.#taking;
-    this.#taking = undefined;
+    const taking = this.#pending;
+    this.#pending = undefined;
     if (taking === undefined) return;
     if (!ok) {
       taking.sink.abort();
@@ -158,19 +158,19 @@ export class NodeSnapshots {
   }
 
   #drop(): void {
-    this.#taking?.sink.abort();
-    this.#taking = undefined;
+    this.#pending?.sink.abort();
+    this.#pending = undefined;
   }
 
-  #committed({ meta, orders, bytes }: Taking): void {
+  #committed({ meta, orders, bytes }: PendingSnapshot): void {
     this.#committing = false;
     this.#snapshotBytes = bytes;
     const { storage, view } = this.#ports;
     if (view.term(meta.index) !== meta.term || meta.index <= (view.snapshot()?.index ?? 0)) return;
     storage.adoptSnapshot(meta);
     view.setSnapshot(meta);
-    const replacesAll = orders > this.#ordersDone;
-    this.#ordersDone = orders;
+    const replacesAll = orders > this.#replaceRequestsDone;
+    this.#replaceRequestsDone = orders;
     const to = replacesAll ? meta.index : this.#keepNeeded(this.#compactTo(meta.index));
     if (to >= view.firstIndex()) {
       storage.compact(to);
@@ -182,14 +182,14 @@ export class NodeSnapshots {
   /** Returns the compaction index from the policy, raised so that the trailing entries fit in TRAILING_BYTES. */
   #compactTo(snapshotIndex: number): number {
     const { view } = this.#ports;
-    const least = Math.max(compactTo(this.#policy, snapshotIndex), view.firstIndex() - 1);
+    const minIndex = Math.max(compactTo(this.#policy, snapshotIndex), view.firstIndex() - 1);
     let bytes = 0;
-    for (let index = snapshotIndex; index > least; index--) {
+    for (let index = snapshotIndex; index > minIndex; index--) {
       const [entry] = view.entries(index, index + 1, 0);
       if (entry !== undefined) bytes += entryBytes(entry);
       if (bytes > TRAILING_BYTES) return index;
     }
-    return least;
+    return minIndex;
   }
 
   #keepNeeded(to: number): number {

@@ -72,28 +72,28 @@ export type Prepared = Readonly<{ id: RaftId; state: LoadedState; directory: Dir
 /** Writes the initial state if the member is new, then loads the log from disk. */
 export function prepare({ start, clusterId }: NodeConfig, storage: NodeStorage): Prepared {
   let state = storage.load();
-  const noted = decodeIdentity(storage.note(IDENTITY_NOTE));
+  const stored = decodeIdentity(storage.note(IDENTITY_NOTE));
   if (storage.note(REMOVED_NOTE) !== undefined) {
     throw refusal('this manager was removed from the cluster: it must join as a new member');
   }
-  if (noted !== undefined && noted.clusterId !== clusterId) {
+  if (stored !== undefined && stored.clusterId !== clusterId) {
     throw refusal(
-      `the Raft log belongs to cluster ${noted.clusterId}, but this node belongs to cluster ${clusterId}`,
+      `the Raft log belongs to cluster ${stored.clusterId}, but this node belongs to cluster ${clusterId}`,
     );
   }
   if (start.kind === 'restart' || start.kind === 'force-new') {
-    if (noted === undefined) throw refusal('there is no Raft log to start from: join the cluster');
+    if (stored === undefined) throw refusal('there is no Raft log to start from: join the cluster');
     if (start.kind === 'force-new') {
-      if (idOf(start.member) !== noted.id)
-        throw refusal(`the Raft log belongs to member ${noted.id}`);
+      if (idOf(start.member) !== stored.id)
+        throw refusal(`the Raft log belongs to member ${stored.id}`);
       forceNewCluster(storage, state, start.member);
       state = storage.load();
     }
-    return { id: noted.id, state, directory: notedDirectory(storage) };
+    return { id: stored.id, state, directory: storedDirectory(storage) };
   }
   const id = idOf(start.member);
-  if (noted !== undefined && noted.id !== id) {
-    throw refusal(`the Raft log belongs to member ${noted.id}, not ${id}`);
+  if (stored !== undefined && stored.id !== id) {
+    throw refusal(`the Raft log belongs to member ${stored.id}, not ${id}`);
   }
   const known = start.kind === 'join' ? [...start.members, start.member] : [start.member];
   const directory = {
@@ -111,7 +111,7 @@ export function prepare({ start, clusterId }: NodeConfig, storage: NodeStorage):
   return { id, state, directory };
 }
 
-function notedDirectory(storage: NodeStorage): Directory {
+function storedDirectory(storage: NodeStorage): Directory {
   const note = storage.note(DIRECTORY_NOTE);
   return note === undefined ? { members: [], removed: [] } : decodeDirectory(note);
 }
@@ -134,7 +134,7 @@ function refusal(why: string): ShoalError {
 }
 
 /** Marks the member as removed, so that this log can never be started again. */
-export function noteRemoved(storage: NodeStorage, why: string): void {
+export function recordRemoval(storage: NodeStorage, why: string): void {
   storage.putNote(REMOVED_NOTE, encodeText(why));
 }
 
@@ -142,8 +142,8 @@ export type LogOwner = Readonly<{ raftId: RaftId; clusterId: string; removed: bo
 
 /** Returns the identity of the log's member, or undefined if the log was never initialized. */
 export function ownerOf(storage: NoteReader): LogOwner | undefined {
-  const noted = decodeIdentity(storage.note(IDENTITY_NOTE));
-  if (noted === undefined) return undefined;
+  const stored = decodeIdentity(storage.note(IDENTITY_NOTE));
+  if (stored === undefined) return undefined;
   const removed = storage.note(REMOVED_NOTE) !== undefined;
-  return { raftId: noted.id, clusterId: noted.clusterId, removed };
+  return { raftId: stored.id, clusterId: stored.clusterId, removed };
 }

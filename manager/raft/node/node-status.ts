@@ -16,8 +16,8 @@ export type StatusInput = Readonly<{
 }>;
 
 /** Reports whether the status changed. `leaderSilentMs` is ignored because it is shared through `Pulse` (ports.ts). */
-export function hasStatusChanged(status: NodeStatus, told: NodeStatus | undefined): boolean {
-  return !sameValue({ ...status, leaderSilentMs: told?.leaderSilentMs }, told);
+export function hasStatusChanged(status: NodeStatus, reported: NodeStatus | undefined): boolean {
+  return !sameValue({ ...status, leaderSilentMs: reported?.leaderSilentMs }, reported);
 }
 
 /** Builds the status for the client, including this node's view of the other members. */

@@ -16,7 +16,7 @@ import { NodePeers } from './node-peers.ts';
 import { NodeProposals } from './node-proposals.ts';
 import { NodeSender } from './node-sender.ts';
 import { NodeSnapshots } from './node-snapshots.ts';
-import { type NodeConfig, noteRemoved, optionsOf, prepare } from './node-start.ts';
+import { type NodeConfig, optionsOf, prepare, recordRemoval } from './node-start.ts';
 import { hasStatusChanged, statusOf } from './node-status.ts';
 import { persistReady } from './persist.ts';
 import type { NodeStorage, PeerTransport, Pulse, SnapshotSink } from './ports.ts';
@@ -338,7 +338,7 @@ export class RaftNode {
       this.#statusDue = true;
       this.#peers.update();
     }
-    if (ready.softState !== undefined) this.#noteRole(ready, entries);
+    if (ready.softState !== undefined) this.#trackRole(ready, entries);
     this.#applying.handOut(ready.committedEntries);
     if (ready.softState !== undefined) {
       this.#proposals.roleChanged();
@@ -357,7 +357,7 @@ export class RaftNode {
    * Records a role change. A new leader appends its no-op immediately, so the first entry of its term is in the same
    * `Ready` as the role change.
    */
-  #noteRole(ready: Ready, entries: readonly Entry[]): void {
+  #trackRole(ready: Ready, entries: readonly Entry[]): void {
     const soft = ready.softState;
     if (soft === undefined) return;
     this.#statusDue = true;
@@ -387,7 +387,7 @@ export class RaftNode {
     if (this.#removed) return;
     this.#removed = true;
     this.#statusDue = true;
-    noteRemoved(this.#ports.storage, why);
+    recordRemoval(this.#ports.storage, why);
     this.#ports.log.warn('this manager was removed from the Raft group', { why });
   }
 

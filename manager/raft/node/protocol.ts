@@ -129,14 +129,15 @@ export function unpack(lengths: readonly number[], bytes: Uint8Array): Uint8Arra
  * Minimum size of a buffer that is transferred between threads instead of copied. A transfer has a fixed overhead of
  * about 6 µs, which is the time that it takes to copy 16 KiB. Smaller buffers are cheaper to copy.
  */
-const HAND_OVER_BYTES = 16 << 10;
+const MIN_TRANSFER_BYTES = 16 << 10;
 
 /** Returns the buffers of a batch that should be transferred instead of copied. */
 export function buffersOf(batch: readonly (ToNode | FromNode)[]): ArrayBuffer[] {
   const buffers: ArrayBuffer[] = [];
   const add = (bytes: Uint8Array) => {
     const { buffer } = bytes;
-    if (buffer instanceof ArrayBuffer && buffer.byteLength >= HAND_OVER_BYTES) buffers.push(buffer);
+    if (buffer instanceof ArrayBuffer && buffer.byteLength >= MIN_TRANSFER_BYTES)
+      buffers.push(buffer);
   };
   for (const message of batch) {
     if (message.kind === 'propose' || message.kind === 'entries') add(message.bytes);

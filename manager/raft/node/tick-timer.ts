@@ -29,13 +29,13 @@ export class TickTimer {
   /** Scheduled times of the last delivered tick and of the tick that the timer is waiting for. */
   #lastMs = Number.POSITIVE_INFINITY;
   #dueMs = Number.POSITIVE_INFINITY;
-  #isGiving = false;
+  #isDelivering = false;
 
-  /** Set `mostLate` to the heartbeat interval in ticks, so that a leader sends a heartbeat right after a pause. */
-  constructor(clock: Clock, tickMs: number, mostLate: number, events: TickEvents) {
+  /** Set `maxLate` to the heartbeat interval in ticks, so that a leader sends a heartbeat right after a pause. */
+  constructor(clock: Clock, tickMs: number, maxLate: number, events: TickEvents) {
     this.#clock = clock;
     this.#tickMs = tickMs;
-    this.#maxLate = mostLate;
+    this.#maxLate = maxLate;
     this.#events = events;
   }
 
@@ -54,7 +54,7 @@ export class TickTimer {
    * time. In particular, a read must not use a lease that expired during a pause.
    */
   catchUp(): void {
-    if (this.#isGiving || this.#dueMs === Number.POSITIVE_INFINITY) return;
+    if (this.#isDelivering || this.#dueMs === Number.POSITIVE_INFINITY) return;
     const nowMs = this.#clock.monotonicMs();
     if (this.#isLate(nowMs)) {
       this.#events.stalled();
@@ -63,12 +63,12 @@ export class TickTimer {
     // Do not deliver the tick that triggers an action. The timer delivers it later, because this input may prevent the
     // timeout that the tick would cause.
     const untilMs = Math.min(nowMs, this.#dueMs - this.#tickMs);
-    this.#give(Math.floor((untilMs - this.#lastMs) / this.#tickMs + ROUNDING));
+    this.#deliver(Math.floor((untilMs - this.#lastMs) / this.#tickMs + ROUNDING));
   }
 
   /** Reschedules the timer. Call it after anything that may have changed the next due tick. */
   settle(): void {
-    if (this.#isGiving || this.#dueMs === Number.POSITIVE_INFINITY) return;
+    if (this.#isDelivering || this.#dueMs === Number.POSITIVE_INFINITY) return;
     const laterMs = this.#nextDueMs() - this.#dueMs;
     // Keep the timer if its deadline moved only slightly later. Under load, every message moves the deadline.
     const isNear = laterMs < this.#tickMs * (this.#maxLate - ROUNDING);
@@ -94,18 +94,18 @@ export class TickTimer {
     // Ticks follow a fixed schedule so that they do not drift. Ticks missed during a pause are dropped, because time in
     // which this node could not receive must not count as silence from its peers.
     const hasPaused = nowMs - this.#dueMs >= this.#tickMs;
-    this.#give(hasPaused ? Math.min(ticks, this.#maxLate) : ticks);
+    this.#deliver(hasPaused ? Math.min(ticks, this.#maxLate) : ticks);
     if (hasPaused) this.#lastMs = nowMs;
     if (this.#dueMs !== Number.POSITIVE_INFINITY) this.#arm();
   }
 
-  #give(ticks: number): void {
-    this.#isGiving = true;
+  #deliver(ticks: number): void {
+    this.#isDelivering = true;
     for (let i = 0; i < ticks; i++) {
       this.#lastMs += this.#tickMs;
       this.#events.tick();
     }
-    this.#isGiving = false;
+    this.#isDelivering = false;
   }
 
   #isLate(nowMs: number): boolean {

@@ -59,7 +59,7 @@ export class ManagerChannels implements ReportCalls, PeerLogs {
     this.#links.clear();
     const timer = setTimeout(() => {
       this.#retiring.delete(timer);
-      for (const way of old) way.close();
+      for (const connection of old) connection.close();
     }, RETIRE_AFTER_MS);
     this.#retiring.set(timer, old);
   }
@@ -72,7 +72,7 @@ export class ManagerChannels implements ReportCalls, PeerLogs {
     return link;
   }
 
-  #to(address: string): Channel {
+  #channelTo(address: string): Channel {
     const known = this.#channels.get(address);
     if (known !== undefined) return known;
     const channel = openChannel(address, this.#credentials, {
@@ -89,11 +89,11 @@ export class ManagerChannels implements ReportCalls, PeerLogs {
 
   /** Closes the connections to all addresses that are not in `addresses`. */
   keepOnly(addresses: ReadonlySet<string>): void {
-    for (const ways of [this.#channels, this.#links]) {
-      for (const [address, way] of ways) {
+    for (const connections of [this.#channels, this.#links]) {
+      for (const [address, connection] of connections) {
         if (addresses.has(address)) continue;
-        way.close();
-        ways.delete(address);
+        connection.close();
+        connections.delete(address);
       }
     }
   }
@@ -134,15 +134,15 @@ export class ManagerChannels implements ReportCalls, PeerLogs {
     subscription: LogSubscription,
     signal: AbortSignal,
   ): AsyncIterable<LogMessage> {
-    return serverStream(this.#to(address), PeerService.logs, subscription, { signal });
+    return serverStream(this.#channelTo(address), PeerService.logs, subscription, { signal });
   }
 
   close(): void {
     this.#stopFollowing();
     this.keepOnly(new Set());
-    for (const [timer, ways] of this.#retiring) {
+    for (const [timer, connections] of this.#retiring) {
       clearTimeout(timer);
-      for (const way of ways) way.close();
+      for (const connection of connections) connection.close();
     }
     this.#retiring.clear();
   }

@@ -99,7 +99,7 @@ class Builder {
           event.style === SCALAR_STYLE.PLAIN && !/^!(!str|<tag:yaml.org,2002:str>)?$/.test(tag);
         const value: Scalar = isPlain ? scalarOf(text) : text;
         const isOther = typeof value === 'number' && String(value) !== text;
-        return this.#kept(event, {
+        return this.#registerAnchor(event, {
           value,
           place,
           ...tagOf(tag),
@@ -113,14 +113,14 @@ class Builder {
         while (this.#events[this.#next]?.type !== EVENT_ID.POP) items.push(this.#node(place));
         this.#next++;
         const tag = this.#text.slice(event.tagStart, event.tagEnd);
-        return this.#kept(event, { value: items, place, ...tagOf(tag) }, before);
+        return this.#registerAnchor(event, { value: items, place, ...tagOf(tag) }, before);
       }
       case EVENT_ID.MAPPING: {
         const place = this.#placeAt(event.start);
         const before = this.#size;
         const value = this.#mapping(place);
         const tag = this.#text.slice(event.tagStart, event.tagEnd);
-        return this.#kept(event, { value, place, ...tagOf(tag) }, before);
+        return this.#registerAnchor(event, { value, place, ...tagOf(tag) }, before);
       }
       default:
         throw errorAt(near, 'not valid YAML: a value is missing');
@@ -161,7 +161,7 @@ class Builder {
     return own;
   }
 
-  #kept(
+  #registerAnchor(
     event: Readonly<{ anchorStart: number; anchorEnd: number }>,
     node: Node,
     before = this.#size,

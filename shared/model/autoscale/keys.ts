@@ -102,7 +102,9 @@ export const PART = /^[A-Za-z0-9][A-Za-z0-9_-]{0,62}$/;
 export const SCALARS: ReadonlySet<string> = new Set([
   ...Object.keys(SINGLE),
   ...METRIC_KEYS,
-  ...['up', 'down'].flatMap((way) => Object.keys(RULES).map((rule) => `${way}.${rule}`)),
+  ...['up', 'down'].flatMap((direction) =>
+    Object.keys(RULES).map((rule) => `${direction}.${rule}`),
+  ),
 ]);
 
 export function isSource(kind: string): kind is SourceKey {

@@ -66,13 +66,13 @@ function read(
 }
 
 /** A cache of parsed labels. Stored objects are immutable, and each one is queried every second. */
-const remembered = new WeakMap<Labels, AutoscaleSpec | undefined>();
+const cache = new WeakMap<Labels, AutoscaleSpec | undefined>();
 
 export function specInLabels(labels: Labels): AutoscaleSpec | undefined {
-  if (remembered.has(labels)) return remembered.get(labels);
+  if (cache.has(labels)) return cache.get(labels);
   const result = parseAutoscaleLabels(labels);
   const spec = result?.ok === true ? result.spec : undefined;
-  remembered.set(labels, spec);
+  cache.set(labels, spec);
   return spec;
 }
 
@@ -83,8 +83,8 @@ export function specInLabels(labels: Labels): AutoscaleSpec | undefined {
  */
 export function effectiveAutoscale(spec: ServiceSpec): AutoscaleSpec | undefined {
   if (spec.mode !== undefined && spec.mode.$case !== 'replicated') return undefined;
-  const said = spec.autoscale ?? specInLabels(spec.labels);
-  return said === undefined || said.mode === 'off' ? undefined : said;
+  const declared = spec.autoscale ?? specInLabels(spec.labels);
+  return declared === undefined || declared.mode === 'off' ? undefined : declared;
 }
 
 /** Reports whether the autoscaler controls the replica count, which is not the case in `recommend` mode. */

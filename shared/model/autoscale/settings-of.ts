@@ -27,8 +27,8 @@ import {
  */
 export function settingsOf(spec: AutoscaleSpec): Record<string, string> {
   const settings: Record<string, string> = {};
-  const put = <T>(key: string, words: ValueCodec<T>, value: T | undefined): void => {
-    if (value !== undefined) settings[key] = words.write(value);
+  const put = <T>(key: string, codec: ValueCodec<T>, value: T | undefined): void => {
+    if (value !== undefined) settings[key] = codec.write(value);
   };
   put('mode', SINGLE.mode, spec.mode || undefined);
   put('min', count, spec.min);
@@ -41,11 +41,11 @@ export function settingsOf(spec: AutoscaleSpec): Record<string, string> {
     put('tolerance.up', share, spec.toleranceUp);
     put('tolerance.down', share, spec.toleranceDown);
   }
-  for (const way of ['up', 'down'] as const) {
-    const rules = spec[way];
-    put(`${way}.stabilize`, duration, rules?.stabilizeNs);
-    put(`${way}.select`, RULES.select, rules?.select || undefined);
-    put(`${way}.policies`, policies, rules?.policies.length ? rules.policies : undefined);
+  for (const direction of ['up', 'down'] as const) {
+    const rules = spec[direction];
+    put(`${direction}.stabilize`, duration, rules?.stabilizeNs);
+    put(`${direction}.select`, RULES.select, rules?.select || undefined);
+    put(`${direction}.policies`, policies, rules?.policies.length ? rules.policies : undefined);
   }
   put('fast.disable', flag, spec.fast?.disabled || undefined);
   put('fast.window', duration, spec.fast?.windowNs);
@@ -65,7 +65,7 @@ export function settingsOf(spec: AutoscaleSpec): Record<string, string> {
   return settings;
 }
 
-type Put = <T>(key: string, words: ValueCodec<T>, value: T | undefined) => void;
+type Put = <T>(key: string, codec: ValueCodec<T>, value: T | undefined) => void;
 
 /**
  * Returns the name of a source in setting keys. This is its own name if that is valid, or else a number if an earlier
@@ -112,13 +112,13 @@ function putMetric(put: Put, metric: AutoscaleMetric, name: string): void {
       if (!isSource(key)) return;
       const at = (leaf: string) => (name === '' ? `${key}.${leaf}` : `${key}.${name}.${leaf}`);
       const { auth, target, ...own } = kind.value;
-      for (const [leaf, words] of Object.entries(SOURCES[key] as object) as [
+      for (const [leaf, codec] of Object.entries(SOURCES[key] as object) as [
         string,
         ValueCodec<unknown>,
       ][]) {
         const value = (own as Record<string, unknown>)[leaf];
         const isLeftOut = OPTIONAL_LEAVES.has(leaf) && !value;
-        if (!isLeftOut) put(at(leaf), words, value);
+        if (!isLeftOut) put(at(leaf), codec, value);
       }
       put(at('per-replica'), amount, target?.perReplica);
       put(at('activation'), amount, target?.activation || undefined);

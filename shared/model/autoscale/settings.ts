@@ -86,19 +86,19 @@ class Reader {
     };
   }
 
-  #one<T>(key: string, words: ValueCodec<T>): T | undefined {
+  #one<T>(key: string, codec: ValueCodec<T>): T | undefined {
     const text = Object.hasOwn(this.#settings, key) ? this.#settings[key] : undefined;
     if (text === undefined) return undefined;
-    const value = words.read(text.trim());
+    const value = codec.read(text.trim());
     if (value === undefined) {
-      this.#addError(key, `${JSON.stringify(text)} is invalid: expected ${words.expected}`);
+      this.#addError(key, `${JSON.stringify(text)} is invalid: expected ${codec.expected}`);
     }
     return value;
   }
 
-  #required<T>(key: string, words: ValueCodec<T>, expected = words.expected): T | undefined {
+  #required<T>(key: string, codec: ValueCodec<T>, expected = codec.expected): T | undefined {
     if (!Object.hasOwn(this.#settings, key)) this.#addError(key, `is missing: specify ${expected}`);
-    return this.#one(key, words);
+    return this.#one(key, codec);
   }
 
   #addError(key: string, message: string): void {
@@ -147,7 +147,7 @@ class Reader {
 
   #source(kind: SourceKey, name: string): AutoscaleMetric[] {
     const at = (leaf: string) => (name === '' ? `${kind}.${leaf}` : `${kind}.${name}.${leaf}`);
-    const text = (leaf: string, words: ValueCodec<string>) => this.#required(at(leaf), words) ?? '';
+    const text = (leaf: string, codec: ValueCodec<string>) => this.#required(at(leaf), codec) ?? '';
     const maybe = (leaf: keyof typeof COMMON_LEAVES) =>
       this.#one(at(leaf), COMMON_LEAVES[leaf] as ValueCodec<string>) ?? '';
     const perReplica = this.#required(
@@ -204,10 +204,10 @@ class Reader {
     }
   }
 
-  #rules(way: 'up' | 'down'): ScalingRules | undefined {
-    const stabilizeNs = this.#one(`${way}.stabilize`, RULES.stabilize);
-    const given = this.#one(`${way}.policies`, RULES.policies);
-    const select = this.#one(`${way}.select`, RULES.select);
+  #rules(direction: 'up' | 'down'): ScalingRules | undefined {
+    const stabilizeNs = this.#one(`${direction}.stabilize`, RULES.stabilize);
+    const given = this.#one(`${direction}.policies`, RULES.policies);
+    const select = this.#one(`${direction}.select`, RULES.select);
     if (stabilizeNs === undefined && given === undefined && select === undefined) return undefined;
     return { stabilizeNs, select: select ?? '', policies: given ?? [] };
   }

@@ -160,20 +160,20 @@ export const policies: ValueCodec<ScalingPolicy[]> = {
   write: (given) =>
     given
       .map(({ change, periodNs }) => {
-        const most =
+        const maxChange =
           change?.$case === 'share' ? percent.write(change.value) : String(change?.value ?? 0);
-        return `${most}/${duration.write(periodNs)}`;
+        return `${maxChange}/${duration.write(periodNs)}`;
       })
       .join(','),
   expected: 'policies, like 4/15s,100%/15s',
 };
 
 function policy(text: string): ScalingPolicy | undefined {
-  const [most = '', period = '', ...rest] = text.split('/');
+  const [maxChange = '', period = '', ...rest] = text.split('/');
   const periodNs = duration.read(period);
   if (periodNs === undefined || rest.length > 0) return undefined;
-  const tasks = count.read(most);
+  const tasks = count.read(maxChange);
   if (tasks !== undefined) return { change: { $case: 'tasks', value: tasks }, periodNs };
-  const part = percent.read(most);
+  const part = percent.read(maxChange);
   return part === undefined ? undefined : { change: { $case: 'share', value: part }, periodNs };
 }

@@ -112,7 +112,7 @@ function checkExternalCas({ externalCas }: ClusterSpec): void {
   }
 }
 
-const isSeverity = (word: string) => ['low', 'medium', 'high', 'critical'].includes(word);
+const isSeverity = (value: string) => ['low', 'medium', 'high', 'critical'].includes(value);
 
 /**
  * Validates an image policy. Its size is limited, because every node receives it with each session and keeps it in
@@ -138,10 +138,10 @@ function checkImagePolicy(policy: ImagePolicy | undefined): void {
   const isKey = (pem: string) => pem.startsWith('-----BEGIN PUBLIC KEY-----') && pem.length < 1_024;
   if (!keysPem.every(isKey))
     throw invalid('image policy: each key must be a PEM-encoded public key');
-  const wrong = repositories.find((each) => !isImagePattern(each));
-  if (wrong !== undefined) {
+  const badPattern = repositories.find((each) => !isImagePattern(each));
+  if (badPattern !== undefined) {
     throw invalid(
-      `image policy: "${wrong}" is not a valid repository pattern: use for example registry.example/*`,
+      `image policy: "${badPattern}" is not a valid repository pattern: use for example registry.example/*`,
     );
   }
 }

@@ -32,19 +32,17 @@ export const DEFAULT_HOST_POOL: HostPoolSpec = {
 /** Validates the pool settings. Throws ShoalError `invalid-argument` that names the setting. */
 export function checkHostPool(spec: HostPoolSpec | undefined): void {
   if (spec === undefined) return;
-  for (const [field, word] of Object.entries(COUNTS) as [keyof typeof COUNTS, string][]) {
-    const least = field === 'maxAdding' ? 1 : 0;
-    if (spec[field] < least || spec[field] > MAX_HOSTS) {
-      throw invalid(`${word} is ${spec[field]}: use a number from ${least} to ${MAX_HOSTS}`);
+  for (const [field, name] of Object.entries(COUNTS) as [keyof typeof COUNTS, string][]) {
+    const min = field === 'maxAdding' ? 1 : 0;
+    if (spec[field] < min || spec[field] > MAX_HOSTS) {
+      throw invalid(`${name} is ${spec[field]}: use a number from ${min} to ${MAX_HOSTS}`);
     }
   }
   if (spec.min > spec.max) throw invalid(`min (${spec.min}) is greater than max (${spec.max})`);
-  for (const [field, word] of Object.entries(DURATIONS) as [keyof typeof DURATIONS, string][]) {
-    const least = field === 'joinWithinNs' ? NS_PER_SECOND : 0;
-    if (spec[field] < least || spec[field] > DAY_NS) {
-      throw invalid(
-        `${word} is not valid: use a duration from ${least === 0 ? '0s' : '1s'} to 24h`,
-      );
+  for (const [field, name] of Object.entries(DURATIONS) as [keyof typeof DURATIONS, string][]) {
+    const min = field === 'joinWithinNs' ? NS_PER_SECOND : 0;
+    if (spec[field] < min || spec[field] > DAY_NS) {
+      throw invalid(`${name} is not valid: use a duration from ${min === 0 ? '0s' : '1s'} to 24h`);
     }
   }
 }

@@ -21,14 +21,14 @@ const RTMAX = 64;
  * invalid.
  */
 export function signalNumber(text: string): number | undefined {
-  const word = text.toUpperCase().replace(/^SIG/, '');
-  const realtime = /^RT(?:(MIN)(?:\+(\d{1,2}))?|MAX(?:-(\d{1,2}))?)$/.exec(word);
+  const name = text.toUpperCase().replace(/^SIG/, '');
+  const realtime = /^RT(?:(MIN)(?:\+(\d{1,2}))?|MAX(?:-(\d{1,2}))?)$/.exec(name);
   const [, min, up = 0, down = 0] = realtime ?? [];
   if (realtime !== null) {
     const number = min === undefined ? RTMAX - Number(down) : RTMIN + Number(up);
     return number >= RTMIN && number <= RTMAX ? number : undefined;
   }
-  if (!/^\d{1,2}$/.test(word)) return NUMBERS.get(word);
-  const number = Number(word);
+  if (!/^\d{1,2}$/.test(name)) return NUMBERS.get(name);
+  const number = Number(name);
   return number >= 1 && number <= RTMAX ? number : undefined;
 }

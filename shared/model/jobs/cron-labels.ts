@@ -39,7 +39,7 @@ type LabelParser<T> = Readonly<{
   otherwise: T;
 }>;
 
-const kept = (otherwise: number): LabelParser<number> => ({
+const retentionParser = (otherwise: number): LabelParser<number> => ({
   read: (text) =>
     /^\d{1,3}$/.test(text) && Number(text) <= MAX_RETAINED_RUNS ? Number(text) : undefined,
   expected: `a number of runs from 0 to ${MAX_RETAINED_RUNS}`,
@@ -53,7 +53,7 @@ const PARSERS = {
     otherwise: '',
   } satisfies LabelParser<string>,
   concurrency: {
-    read: (text) => CONCURRENCY.find((word) => word === text),
+    read: (text) => CONCURRENCY.find((policy) => policy === text),
     expected: CONCURRENCY.join(', '),
     otherwise: 'forbid',
   } satisfies LabelParser<CronSettings['concurrency']>,
@@ -68,8 +68,8 @@ const PARSERS = {
     otherwise: 10 * MINUTE_MS,
   } satisfies LabelParser<number>,
   // These defaults match those of a Kubernetes CronJob.
-  'keep-completed': kept(3),
-  'keep-failed': kept(1),
+  'keep-completed': retentionParser(3),
+  'keep-failed': retentionParser(1),
   suspend: {
     read: (text) => (text === 'true' ? true : text === 'false' ? false : undefined),
     expected: 'true or false',
@@ -87,12 +87,12 @@ export function parseCronLabels(labels: Labels): CronResult | undefined {
     .map((label) => label.slice(CRON_PREFIX.length))
     .filter((key) => !KEYS.includes(key))
     .map((key) => unknownLabel(key));
-  const read = <T>(key: keyof typeof PARSERS, words: LabelParser<T>): T => {
+  const read = <T>(key: keyof typeof PARSERS, parser: LabelParser<T>): T => {
     const text = labels[`${CRON_PREFIX}${key}`];
-    if (text === undefined) return words.otherwise;
-    const value = words.read(text.trim());
-    if (value === undefined) errors.push(wrong(key, text, `use ${words.expected}`));
-    return value ?? words.otherwise;
+    if (text === undefined) return parser.otherwise;
+    const value = parser.read(text.trim());
+    if (value === undefined) errors.push(invalidLabel(key, text, `use ${parser.expected}`));
+    return value ?? parser.otherwise;
   };
   const timezone = read('time-zone', PARSERS['time-zone']);
   const cron = readSchedule(labels[CRON_SCHEDULE_LABEL], errors);
@@ -117,25 +117,29 @@ function readSchedule(text: string | undefined, errors: string[]): ZonedCron['cr
   if (cron === undefined) {
     const expected =
       'use five fields (minute, hour, day of month, month, day of week), for example "*/5 2-4 * * 1-5", or @hourly, @daily, @weekly, @monthly, @yearly';
-    errors.push(wrong('schedule', text, expected));
+    errors.push(invalidLabel('schedule', text, expected));
   } else if (nextTime({ cron, timezone: '' }, 0) === undefined) {
-    errors.push(wrong('schedule', text, 'the date does not exist, so the job would never run'));
+    errors.push(
+      invalidLabel('schedule', text, 'the date does not exist, so the job would never run'),
+    );
   }
   return cron;
 }
 
-const wrong = (key: string, text: string, expected: string) =>
+const invalidLabel = (key: string, text: string, expected: string) =>
   `${CRON_PREFIX}${key} ${JSON.stringify(text)} is not valid: ${expected}`;
 
 function unknownLabel(key: string): string {
-  const meant = nearest(key, KEYS);
+  const suggestion = nearest(key, KEYS);
   const hint =
-    meant === undefined ? `use one of ${KEYS.join(', ')}` : `did you mean ${CRON_PREFIX}${meant}?`;
+    suggestion === undefined
+      ? `use one of ${KEYS.join(', ')}`
+      : `did you mean ${CRON_PREFIX}${suggestion}?`;
   return `${CRON_PREFIX}${key} is unknown: ${hint}`;
 }
 
 /** A cache of parsed labels, which is safe because stored labels are immutable. */
-const remembered = new WeakMap<Labels, CronSettings | undefined>();
+const cache = new WeakMap<Labels, CronSettings | undefined>();
 
 /**
  * Returns the schedule settings of a job, or undefined if the service is not a scheduled job. Invalid labels are
@@ -143,11 +147,11 @@ const remembered = new WeakMap<Labels, CronSettings | undefined>();
  */
 export function cronOf(spec: ServiceSpec | undefined): CronSettings | undefined {
   if (spec === undefined || !isJob(spec)) return undefined;
-  if (!remembered.has(spec.labels)) {
+  if (!cache.has(spec.labels)) {
     const result = parseCronLabels(spec.labels);
-    remembered.set(spec.labels, result?.ok === true ? result.settings : undefined);
+    cache.set(spec.labels, result?.ok === true ? result.settings : undefined);
   }
-  return remembered.get(spec.labels);
+  return cache.get(spec.labels);
 }
 
 /** Reports whether two specs have the same schedule, time zone and suspension state. */

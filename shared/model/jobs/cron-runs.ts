@@ -27,8 +27,8 @@ export function nextRunMs(service: Service): number | undefined {
 export function withNextRun(service: Service, followedUntilMs: number, nowMs: number): Service {
   const specVersion = service.specVersion + 1;
   const run = specVersion - 1;
-  const isBeside = cronOf(service.spec)?.concurrency === 'allow';
-  const before = isBeside ? cronProgressOf(service).openRuns : [];
+  const allowsOverlap = cronOf(service.spec)?.concurrency === 'allow';
+  const before = allowsOverlap ? cronProgressOf(service).openRuns : [];
   return {
     ...service,
     specVersion,

@@ -39,8 +39,8 @@ const WEEKDAYS = 'sun mon tue wed thu fri sat'.split(' ');
  * ranges, steps, month and weekday names, and 7 for Sunday. Shortcuts such as `@daily` are also accepted.
  */
 export function parseCron(text: string): Cron | undefined {
-  const said = text.trim().toLowerCase();
-  const fields = (NICKNAMES.get(said) ?? said).split(/\s+/);
+  const normalized = text.trim().toLowerCase();
+  const fields = (NICKNAMES.get(normalized) ?? normalized).split(/\s+/);
   const [minute, hour, day, month, weekday] = fields;
   if (
     fields.length !== 5 ||
@@ -70,10 +70,10 @@ function parseField(
   names: readonly string[],
 ): Set<number> | undefined {
   const values = new Set<number>();
-  const number = (word: string): number => {
-    const named = names.indexOf(word);
+  const number = (token: string): number => {
+    const named = names.indexOf(token);
     if (named >= 0) return named + low;
-    return /^\d{1,2}$/.test(word) ? Number(word) : Number.NaN;
+    return /^\d{1,2}$/.test(token) ? Number(token) : Number.NaN;
   };
   for (const part of text.split(',')) {
     const [, range = '', step] = /^([^/]+)(?:\/(\d{1,2}))?$/.exec(part) ?? [];
@@ -84,8 +84,8 @@ function parseField(
     const to = all ? high : last !== undefined ? number(last) : single ? from : high;
     const by = step === undefined ? 1 : Number(step);
     // Comparisons with NaN are false, so this also rejects values that are not numbers.
-    const sound = from >= low && to <= high && from <= to && by >= 1 && rest.length === 0;
-    if (!sound) return undefined;
+    const isValid = from >= low && to <= high && from <= to && by >= 1 && rest.length === 0;
+    if (!isValid) return undefined;
     for (let value = from; value <= to; value += by) values.add(value);
   }
   return values;

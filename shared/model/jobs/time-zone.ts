@@ -38,7 +38,7 @@ const offsets = new Map<string, number>();
 function formatterOf(timezone: string): Intl.DateTimeFormat {
   const known = formatters.get(timezone);
   if (known) return known;
-  const made = new Intl.DateTimeFormat('en-US', {
+  const created = new Intl.DateTimeFormat('en-US', {
     timeZone: timezone === '' ? 'UTC' : timezone,
     hourCycle: 'h23',
     year: 'numeric',
@@ -48,7 +48,7 @@ function formatterOf(timezone: string): Intl.DateTimeFormat {
     minute: 'numeric',
     second: 'numeric',
   });
-  return keep(formatters, timezone, made);
+  return cacheValue(formatters, timezone, created);
 }
 
 /**
@@ -66,10 +66,10 @@ export function offsetMs(timezone: string, utcMs: number): number {
   for (const { type, value } of formatterOf(timezone).formatToParts(atMs))
     part[type] = Number(value);
   const { year = 0, month = 1, day = 1, hour = 0, minute = 0, second = 0 } = part;
-  return keep(offsets, key, Date.UTC(year, month - 1, day, hour, minute, second) - atMs);
+  return cacheValue(offsets, key, Date.UTC(year, month - 1, day, hour, minute, second) - atMs);
 }
 
-function keep<V>(map: Map<string, V>, key: string, value: V): V {
+function cacheValue<V>(map: Map<string, V>, key: string, value: V): V {
   if (map.size >= MAX_CACHED) map.clear();
   map.set(key, value);
   return value;

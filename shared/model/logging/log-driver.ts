@@ -21,7 +21,7 @@ export const LOG_DRIVERS = ['json-file', 'local', 'none', ...FORWARDING_DRIVERS]
 export type LogDriverName = (typeof LOG_DRIVERS)[number];
 
 const LOCAL = { maxBytes: 20 * MIB, maxFiles: 5 };
-const KEPT = {
+const DEFAULT_RETENTION = {
   'json-file': { maxBytes: 10 * MIB, maxFiles: 3 },
   local: LOCAL,
   none: { maxBytes: 0, maxFiles: 1 },
@@ -57,7 +57,7 @@ export function isForwarding(name: string): name is ForwardingDriver {
  * Returns the retention and buffering settings of a container's on-host log. Absent options get the driver's
  * defaults.
  */
-export function logKept(
+export function logRetention(
   driver: LogDriverName,
   options: Readonly<Record<string, string>>,
 ): Readonly<{
@@ -67,7 +67,7 @@ export function logKept(
   logBufferBytes?: number;
 }> {
   const prefix = isForwarding(driver) ? 'cache-' : '';
-  const { maxBytes, maxFiles } = isForwarding(driver) ? LOCAL : KEPT[driver];
+  const { maxBytes, maxFiles } = isForwarding(driver) ? LOCAL : DEFAULT_RETENTION[driver];
   const size = options[`${prefix}${SIZE_OPTION}`] ?? '';
   const isCompressed =
     driver === 'local' ? options.compress !== 'false' : isOn(options[`${prefix}compress`]);
@@ -99,7 +99,7 @@ export function storedLogOptions(
   options: Readonly<Record<string, string>>,
 ): { logOptions?: Readonly<Record<string, string>> } {
   const isNeeded =
-    isForwarding(driver) || Object.keys(options).some((name) => !isKeptLogOption(name));
+    isForwarding(driver) || Object.keys(options).some((name) => !isRetentionLogOption(name));
   return isNeeded ? { logOptions: options } : {};
 }
 
@@ -112,12 +112,12 @@ export function checkMergedLogOptions(
   options: Readonly<Record<string, string>>,
 ): void {
   if (!isHttpLogDriver(driver)) return;
-  const wrong = missingHttpLogOption(driver, options) ?? httpLogOptionError(options);
-  if (wrong !== undefined) throw new ShoalError('invalid-argument', wrong);
+  const problem = missingHttpLogOption(driver, options) ?? httpLogOptionError(options);
+  if (problem !== undefined) throw new ShoalError('invalid-argument', problem);
 }
 
 /** Reports whether an option controls log retention. */
-export function isKeptLogOption(name: string): boolean {
+export function isRetentionLogOption(name: string): boolean {
   return name === SIZE_OPTION || name === COUNT_OPTION;
 }
 
@@ -136,12 +136,12 @@ export function checkLogDriver(field: string, driver: LogDriver | undefined): vo
   }
   const refuse = (message: string) => new ShoalError('invalid-argument', `${field}: ${message}`);
   if (isForwarding(name)) {
-    const wrong = logOptionError(name, options);
-    if (wrong !== undefined) throw refuse(wrong);
+    const problem = logOptionError(name, options);
+    if (problem !== undefined) throw refuse(problem);
   }
   if (name === 'none') return;
-  const wrongMode = logModeError(options);
-  if (wrongMode !== undefined) throw refuse(wrongMode);
+  const modeProblem = logModeError(options);
+  if (modeProblem !== undefined) throw refuse(modeProblem);
   if (options.compress !== undefined && !/^(true|false)$/.test(options.compress)) {
     throw refuse(`invalid value for compress: "${options.compress}": use true or false`);
   }
@@ -150,7 +150,7 @@ export function checkLogDriver(field: string, driver: LogDriver | undefined): vo
     if (!KNOWN_OPTIONS.includes(option)) {
       throw refuse(`unknown log opt '${option}' for log driver local`);
     }
-    if (isKeptLogOption(option) && logNumber(option, value) === undefined) {
+    if (isRetentionLogOption(option) && logNumber(option, value) === undefined) {
       const example = option === SIZE_OPTION ? '10m' : '3';
       throw refuse(
         `invalid value for ${option}: ${JSON.stringify(value)}: use for example ${example}`,

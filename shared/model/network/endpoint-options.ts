@@ -5,12 +5,12 @@ export type EndpointOptions = Readonly<Record<string, string>>;
 type Sysctls = Readonly<Record<string, string>>;
 
 /** The prefix of options that Docker's drivers interpret. Other options are stored but have no effect. */
-const DOCKERS_OPTIONS = 'com.docker.network.';
-export const INTERFACE_OPTION = `${DOCKERS_OPTIONS}endpoint.ifname`;
+const DOCKER_OPTION_PREFIX = 'com.docker.network.';
+export const INTERFACE_OPTION = `${DOCKER_OPTION_PREFIX}endpoint.ifname`;
 /**
  * Per-interface sysctls, such as `net.ipv4.conf.IFNAME.log_martians=1,…`. The docker CLI lowercases the whole value.
  */
-export const SYSCTLS_OPTION = `${DOCKERS_OPTIONS}endpoint.sysctls`;
+export const SYSCTLS_OPTION = `${DOCKER_OPTION_PREFIX}endpoint.sysctls`;
 const KNOWN_OPTIONS = [INTERFACE_OPTION, SYSCTLS_OPTION];
 
 /**
@@ -18,21 +18,21 @@ const KNOWN_OPTIONS = [INTERFACE_OPTION, SYSCTLS_OPTION];
  * does not support.
  */
 export function checkEndpointOptions(options: EndpointOptions): void {
-  const wrong = settingsOf(options).find(
+  const invalid = settingsOf(options).find(
     (each) => !/^net\.[a-z0-9]+\.[a-z0-9_]+\.ifname\.[\w.]+=./i.test(each),
   );
-  if (wrong !== undefined) {
+  if (invalid !== undefined) {
     throw new ShoalError(
       'invalid-argument',
-      `invalid endpoint sysctl "${wrong}": use for example net.ipv4.conf.IFNAME.log_martians=1`,
+      `invalid endpoint sysctl "${invalid}": use for example net.ipv4.conf.IFNAME.log_martians=1`,
     );
   }
   const missing = Object.keys(options).find(
-    (name) => name.startsWith(DOCKERS_OPTIONS) && !KNOWN_OPTIONS.includes(name),
+    (name) => name.startsWith(DOCKER_OPTION_PREFIX) && !KNOWN_OPTIONS.includes(name),
   );
   if (missing !== undefined) {
-    const what = `the endpoint driver option ${missing}`;
-    throw new ShoalError('unimplemented', `this is not supported yet: ${what}`);
+    const subject = `the endpoint driver option ${missing}`;
+    throw new ShoalError('unimplemented', `this is not supported yet: ${subject}`);
   }
 }
 
@@ -45,7 +45,7 @@ export function interfaceNameProblem(name: string): string | undefined {
 /** Returns warnings for options that no driver interprets. They are not errors, because Docker accepts them too. */
 export function endpointWarnings(options: EndpointOptions): string[] {
   return Object.keys(options)
-    .filter((name) => !name.startsWith(DOCKERS_OPTIONS))
+    .filter((name) => !name.startsWith(DOCKER_OPTION_PREFIX))
     .map(
       (name) =>
         `The endpoint driver option "${name}" has no effect: no network driver supports it.`,

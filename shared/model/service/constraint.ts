@@ -100,9 +100,9 @@ export function subjectValue(subject: Subject, node: ConstrainedNode): string {
     case 'node.platform.arch':
       return node.description?.platform?.architecture ?? '';
     case 'node.labels':
-      return own(node.spec?.labels, subject.label);
+      return labelValue(node.spec?.labels, subject.label);
     case 'engine.labels':
-      return own(node.description?.engineLabels, subject.label);
+      return labelValue(node.description?.engineLabels, subject.label);
   }
 }
 
@@ -127,7 +127,7 @@ function addressMatches(value: string, address: string): boolean {
 }
 
 /** Looks up a label without matching inherited properties, because a user can name a label `constructor`. */
-function own(labels: Readonly<Record<string, string>> | undefined, key: string): string {
+function labelValue(labels: Readonly<Record<string, string>> | undefined, key: string): string {
   return labels !== undefined && Object.hasOwn(labels, key) ? (labels[key] ?? '') : '';
 }
 

@@ -49,9 +49,9 @@ export function rolloutErrors(labels: Labels): string[] {
     if (!label.startsWith(UPDATE_PREFIX)) continue;
     const key = label.slice(UPDATE_PREFIX.length);
     if (!isLabelKey(key)) {
-      const meant = nearest(key, Object.keys(PARSERS));
+      const suggestion = nearest(key, Object.keys(PARSERS));
       errors.push(
-        `${label} is unknown: ${meant === undefined ? `use ${UPDATE_DEADLINE_LABEL} or ${UPDATE_CANARY_LABEL}` : `did you mean ${UPDATE_PREFIX}${meant}?`}`,
+        `${label} is unknown: ${suggestion === undefined ? `use ${UPDATE_DEADLINE_LABEL} or ${UPDATE_CANARY_LABEL}` : `did you mean ${UPDATE_PREFIX}${suggestion}?`}`,
       );
     } else if (PARSERS[key].read(text.trim()) === undefined) {
       errors.push(`${label} ${JSON.stringify(text)} is not valid: use ${PARSERS[key].expected}`);
@@ -78,10 +78,10 @@ export function preStopOf(labels: Labels): readonly string[] | undefined {
   if (text === '') return undefined;
   if (!text.startsWith('[')) return ['/bin/sh', '-c', text];
   try {
-    const words: unknown = JSON.parse(text);
+    const args: unknown = JSON.parse(text);
     const isCommand =
-      Array.isArray(words) && words.length > 0 && words.every((word) => typeof word === 'string');
-    return isCommand && words[0] !== '' ? words : undefined;
+      Array.isArray(args) && args.length > 0 && args.every((arg) => typeof arg === 'string');
+    return isCommand && args[0] !== '' ? args : undefined;
   } catch {
     return ['/bin/sh', '-c', text]; // A shell command can also start with `[`, as in `[ -f /tmp/x ] && ...`.
   }

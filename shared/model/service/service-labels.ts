@@ -24,10 +24,10 @@ type Labels = Readonly<Record<string, string>>;
  */
 export function labelWarnings(ofService: Labels, ofContainer: Labels = {}): string[] {
   const misspelled = Object.keys(ofService).flatMap((label) => {
-    const meant = nearest(label, SINGLE_LABELS);
-    return meant === undefined || meant === label
+    const suggestion = nearest(label, SINGLE_LABELS);
+    return suggestion === undefined || suggestion === label
       ? []
-      : `label ${label} has no effect: did you mean ${meant}?`;
+      : `label ${label} has no effect: did you mean ${suggestion}?`;
   });
   const misplaced = Object.keys(ofContainer)
     .filter(

@@ -18,11 +18,11 @@ const NAMES: readonly (readonly [TaskState, string])[] = [
   [TaskState.ORPHANED, 'orphaned'],
 ];
 
-const WORD_OF = new Map<number, string>(NAMES);
+const NAME_BY_STATE = new Map<number, string>(NAMES);
 
 /** Returns Docker's lowercase name for a state, or the number if this version does not define the state. */
 export function taskStateName(state: TaskState): string {
-  return WORD_OF.get(state) ?? String(state);
+  return NAME_BY_STATE.get(state) ?? String(state);
 }
 
 /** Reports whether a state is final, which means that the task's process has exited or will never start. */

@@ -15,14 +15,14 @@ import { PLUGIN_NAME, type PluginAddress, readPluginFile } from '../plugin-file.
 const MEDIA_TYPE = 'application/vnd.docker.plugins.v1.2+json';
 const MAX_RESPONSE_BYTES = 8 * 1024 * 1024;
 
-export type PluginFolders = Readonly<{
+export type PluginDirectories = Readonly<{
   /** The directory that contains `NAME.sock` or `NAME/NAME.sock`. */
   sockets: string;
   /** The directories that contain `NAME.spec` or `NAME.json`, in search order. */
   files: readonly string[];
 }>;
 
-export const DOCKERS_FOLDERS: PluginFolders = {
+export const DOCKER_PLUGIN_DIRECTORIES: PluginDirectories = {
   sockets: '/run/docker/plugins',
   files: ['/etc/docker/plugins', '/usr/lib/docker/plugins'],
 };
@@ -32,18 +32,18 @@ export const DOCKERS_FOLDERS: PluginFolders = {
  * socket.
  */
 export class PluginClient {
-  readonly #folders: PluginFolders;
+  readonly #directories: PluginDirectories;
   readonly #isSecret: boolean;
 
   /** With `isSecret`, error messages never quote the body of an invalid response. */
-  constructor(folders: PluginFolders, { isSecret = false } = {}) {
+  constructor(directories: PluginDirectories, { isSecret = false } = {}) {
     this.#isSecret = isSecret;
-    this.#folders = folders;
+    this.#directories = directories;
   }
 
   /** Returns the names of all discovered plugins, regardless of their type and of whether they respond. */
   async names(): Promise<readonly string[]> {
-    const { sockets, files } = this.#folders;
+    const { sockets, files } = this.#directories;
     const found = new Set<string>();
     for (const entry of await entriesOf(sockets)) {
       if (entry.endsWith('.sock')) found.add(entry.slice(0, -'.sock'.length));
@@ -87,7 +87,7 @@ export class PluginClient {
   }
 
   async #addressOf(name: string): Promise<PluginAddress> {
-    const { sockets, files } = this.#folders;
+    const { sockets, files } = this.#directories;
     if (PLUGIN_NAME.test(name)) {
       for (const path of [join(sockets, `${name}.sock`), join(sockets, name, `${name}.sock`)]) {
         if (await exists(path)) return { kind: 'unix', path };

@@ -12,7 +12,7 @@ import {
 import { messageOf, ShoalError } from '../../errors.ts';
 import type { IdentitySource } from '../../pki/identity.ts';
 import { holderOf } from '../../pki/roles.ts';
-import { fromStatus, isVerdict, type ReceivedStatus } from '../status.ts';
+import { fromStatus, isFromHandler, type ReceivedStatus } from '../status.ts';
 import { ClusterChannelCredentials } from './credentials.ts';
 
 export type Channel = Client;
@@ -297,7 +297,7 @@ function toShoalError(error: unknown, options: RpcOptions): ShoalError {
     },
   };
   const result = fromStatus(status, error);
-  if (options.mutates !== true || isVerdict(status) || NEVER_SENT.test(status.details)) {
+  if (options.mutates !== true || isFromHandler(status) || NEVER_SENT.test(status.details)) {
     return result;
   }
   const lost: readonly string[] = ['unavailable', 'deadline-exceeded', 'internal', 'cancelled'];

@@ -12,7 +12,7 @@ type Connector = ReturnType<ChannelCredentials['_createSecureConnector']>;
 export class ClusterChannelCredentials extends ChannelCredentials {
   readonly #identity: IdentitySource;
   readonly #wanted: CertificateRole;
-  #made: { from: TlsIdentity; credentials: ChannelCredentials } | undefined;
+  #cached: { from: TlsIdentity; credentials: ChannelCredentials } | undefined;
   constructor(identity: IdentitySource, wanted: CertificateRole = 'manager') {
     super();
     this.#identity = identity;
@@ -40,19 +40,19 @@ export class ClusterChannelCredentials extends ChannelCredentials {
   }
   #current(): ChannelCredentials {
     const identity = this.#identity.current();
-    if (this.#made?.from !== identity) {
+    if (this.#cached?.from !== identity) {
       const context = createSecureContext(contextOptions(identity));
       const { clusterId } = identity.holder;
       const checkServerIdentity = (_name: string, { subject }: PeerCertificate) => {
         const why = peerRefusal(subject, this.#wanted, clusterId);
         return why === undefined ? undefined : new Error(why);
       };
-      this.#made = {
+      this.#cached = {
         from: identity,
         credentials: ChannelCredentials.createFromSecureContext(context, { checkServerIdentity }),
       };
     }
-    return this.#made.credentials;
+    return this.#cached.credentials;
   }
 }
 

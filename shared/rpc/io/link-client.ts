@@ -44,7 +44,7 @@ type Open = {
 };
 
 /** The connection and call ID through which a streaming call sends its requests. */
-type Way = Readonly<{ socket: Socket; writer: FrameWriter; call: number }>;
+type OpenCall = Readonly<{ socket: Socket; writer: FrameWriter; call: number }>;
 const NO_BYTES = new Uint8Array(0);
 
 /** Number of buffered bytes above which a request stream waits for the connection to drain. */
@@ -82,7 +82,12 @@ export class LinkClient {
     request: Req,
     options: RpcOptions = {},
   ): Promise<Res> {
-    const bytes = await this.#call(method.path, method.requestSerialize(request), options, unasked);
+    const bytes = await this.#call(
+      method.path,
+      method.requestSerialize(request),
+      options,
+      rejectExtraResponse,
+    );
     if (bytes === undefined) {
       throw new ShoalError('internal', `${method.path} returned no response message`);
     }
@@ -109,19 +114,19 @@ export class LinkClient {
   bidi<Req, Res>(method: MethodDefinition<Req, Res>): Omit<BidiCall<Req, Res>, 'end'> {
     const stop = new AbortController();
     const responses = new Channel<Res>(Number.POSITIVE_INFINITY);
-    let way: Way | undefined;
-    const began = (open: Way) => {
-      way = open;
+    let openCall: OpenCall | undefined;
+    const onOpen = (open: OpenCall) => {
+      openCall = open;
     };
     const take = (bytes: Buffer) => void responses.offer(method.responseDeserialize(bytes));
-    this.#call(method.path, NO_BYTES, { signal: stop.signal }, take, began).then(
+    this.#call(method.path, NO_BYTES, { signal: stop.signal }, take, onOpen).then(
       () => responses.close(),
       (error) => responses.fail(error),
     );
     return {
       send: async (message) => {
-        if (way === undefined) return; // The call never started, and `responses` reports why.
-        const { socket, writer, call } = way;
+        if (openCall === undefined) return; // The call never started, and `responses` reports why.
+        const { socket, writer, call } = openCall;
         writer.put(LINK.request, call, method.requestSerialize(message));
         if (writer.waitingBytes > HIGH_WATER_BYTES) await drained(socket);
       },
@@ -140,7 +145,7 @@ export class LinkClient {
     request: Uint8Array,
     options: RpcOptions,
     message: (bytes: Buffer) => void,
-    began?: (way: Way) => void,
+    onOpen?: (openCall: OpenCall) => void,
   ): Promise<Buffer | undefined> {
     const { signal, deadlineMs, mutates = false, metadata } = options;
     if (signal?.aborted) return Promise.reject(cancelledError(signal));
@@ -159,21 +164,21 @@ export class LinkClient {
         if (outcome instanceof ShoalError) reject(outcome);
         else resolve(outcome);
       };
-      const giveUp = (why: ShoalError) => {
+      const abandon = (why: ShoalError) => {
         writer.put(LINK.cancel, call);
         open.isDoubted = true;
         settle(why);
       };
-      const onAbort = () => signal && giveUp(cancelledError(signal));
+      const onAbort = () => signal && abandon(cancelledError(signal));
       const timer =
         deadlineMs === undefined
           ? undefined
-          : setTimeout(() => giveUp(deadlineError(path, deadlineMs, mutates)), deadlineMs);
+          : setTimeout(() => abandon(deadlineError(path, deadlineMs, mutates)), deadlineMs);
       signal?.addEventListener('abort', onAbort, { once: true });
       this.#pending.set(call, { mutates, message, settle });
       this.#pings ??= setInterval(() => this.#ping(), this.#pingMs);
       writer.put(LINK.call, call, encodeCall({ path, deadlineMs, metadata }, request));
-      began?.({ socket: open.socket, writer, call });
+      onOpen?.({ socket: open.socket, writer, call });
     });
   }
 
@@ -278,7 +283,7 @@ export class LinkClient {
   }
 }
 
-function unasked(): void {
+function rejectExtraResponse(): void {
   throw new ShoalError('internal', 'expected one response, but received several');
 }
 

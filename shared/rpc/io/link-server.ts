@@ -59,9 +59,9 @@ export class LinkServer {
   /** Waits up to `graceMs` for active calls to finish, then closes all connections. */
   async close(graceMs: number): Promise<void> {
     const finished = Promise.all([...this.#connections].map((connection) => connection.finish()));
-    const { promise: late, resolve } = Promise.withResolvers<void>();
+    const { promise: timeout, resolve } = Promise.withResolvers<void>();
     const timer = setTimeout(resolve, graceMs);
-    await Promise.race([finished, late]);
+    await Promise.race([finished, timeout]);
     clearTimeout(timer);
     for (const connection of this.#connections) connection.destroy();
   }

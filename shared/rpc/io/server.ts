@@ -231,7 +231,7 @@ export class RpcServer {
       // injected socket.
       grpc: (socket) => {
         readCertificateOnce(socket);
-        this.#keep(socket);
+        this.#trackSocket(socket);
         injector.injectConnection(socket);
       },
       link: (socket) => {
@@ -250,7 +250,7 @@ export class RpcServer {
   async listenLocal(path: string): Promise<void> {
     const injector = this.#local.createConnectionInjector(ServerCredentials.createInsecure());
     const grpc = await listenAt(path, (socket) => {
-      this.#keep(socket);
+      this.#trackSocket(socket);
       injector.injectConnection(socket);
     });
     const links = await listenAt(linkPathOf(path), (socket) =>
@@ -259,7 +259,7 @@ export class RpcServer {
     this.#listeners.push(grpc, links);
   }
 
-  #keep(socket: Socket): void {
+  #trackSocket(socket: Socket): void {
     this.#sockets.add(socket);
     socket.once('close', () => this.#sockets.delete(socket));
   }

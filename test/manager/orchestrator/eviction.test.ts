@@ -39,9 +39,9 @@ test('nodes that went down long ago do not delay the eviction of newly down node
 test('the rate limit is lifted when enough nodes recover', (t) => {
   const limiter = new EvictionLimiter();
   limiter.wentDown(names(6), NOW, 10);
-  t.deepEqual(limiter.cameBack('n5', NOW + 2000, 10), ['n1', 'n2', 'n3', 'n4']);
+  t.deepEqual(limiter.recovered('n5', NOW + 2000, 10), ['n1', 'n2', 'n3', 'n4']);
   t.is(limiter.downSinceMs('n5'), undefined);
   t.true(limiter.mayReplaceAtMs('n5') < NOW);
   t.is(limiter.mayReplaceAtMs('n4'), NOW + 2000);
-  t.deepEqual(limiter.cameBack('n9', NOW, 10), [], 'it was not down');
+  t.deepEqual(limiter.recovered('n9', NOW, 10), [], 'it was not down');
 });

@@ -248,13 +248,13 @@ test('a leader treats a request as new only in the term that it currently leads'
   const seen = new SeenRequests(3);
   const b = raftId('b');
   t.false(seen.isNew(3, b, 1), 'it may have led in that term before a restart');
-  seen.ledIn(3);
+  seen.observeLeaderTerm(3);
   t.true(seen.isNew(3, b, 1));
-  seen.ledIn(3);
+  seen.observeLeaderTerm(3);
   t.false(seen.isNew(3, b, 1));
   t.true(seen.isNew(3, raftId('c'), 1), 'of another member');
   t.false(seen.isNew(4, b, 2));
-  seen.ledIn(4);
+  seen.observeLeaderTerm(4);
   t.true(seen.isNew(4, b, 1));
 });
 

@@ -5,7 +5,7 @@ import {
   NotLeaderError,
   ShoalError,
 } from '../../../shared/errors.ts';
-import { fromStatus, isVerdict, type RpcStatus, toStatus } from '../../../shared/rpc/status.ts';
+import { fromStatus, isFromHandler, type RpcStatus, toStatus } from '../../../shared/rpc/status.ts';
 
 const received = (status: RpcStatus) => ({
   ...status,
@@ -65,8 +65,8 @@ test('an unknown code in the metadata falls back to the status, and only Shoal e
     metadata: (key: string) => (key === 'shoal-code' ? 'toString' : undefined),
   };
   t.is(fromStatus(status).code, 'not-found');
-  t.false(isVerdict({ ...status, metadata: () => undefined }));
-  t.true(isVerdict(received(toStatus(new ShoalError('internal', '')))));
+  t.false(isFromHandler({ ...status, metadata: () => undefined }));
+  t.true(isFromHandler(received(toStatus(new ShoalError('internal', '')))));
 });
 
 test('a message that exceeds the header size limit is truncated', (t) => {

@@ -7,9 +7,9 @@ import { ulimitProblem } from '../../../../shared/model/container/ulimit.ts';
 import {
   checkLogDriver,
   isForwarding,
-  isKeptLogOption,
   isLogDriver,
   isLogOption,
+  isRetentionLogOption,
   UNLIMITED_LOG,
 } from '../../../../shared/model/logging/log-driver.ts';
 import { logNumber } from '../../../../shared/model/logging/log-number.ts';
@@ -118,7 +118,7 @@ export function checkHostConfig(config: ConfigRequest, requested: HostConfigRequ
   );
   const wrong = Object.entries(options).find(
     ([option, value]) =>
-      isKeptLogOption(option) && value !== UNLIMITED_LOG && !logNumber(option, value),
+      isRetentionLogOption(option) && value !== UNLIMITED_LOG && !logNumber(option, value),
   );
   rejectIf(
     wrong !== undefined,

@@ -4,7 +4,7 @@ import {
   checkMergedLogOptions,
   isLogDriver,
   isLogOption,
-  logKept,
+  logRetention,
   storedLogOptions,
 } from '../../../../shared/model/logging/log-driver.ts';
 import { hasLogOption } from '../../../../shared/model/logging/log-options.ts';
@@ -329,7 +329,7 @@ function logOf({ logConfig: { type, config } }: HostConfigRequest) {
   checkMergedLogOptions(logDriver, config);
   return {
     logDriver,
-    ...logKept(logDriver, config),
+    ...logRetention(logDriver, config),
     ...storedLogOptions(logDriver, config),
   };
 }

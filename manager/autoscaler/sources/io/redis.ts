@@ -59,7 +59,7 @@ export function redisSource(
         if (found === undefined && isSentinel) {
           const tls = usesTls(metric, declared, known);
           const dial = await dialer.resolve(declared);
-          found = { ...(await askSentinel(metric.sentinel, tls, dial, known, signal)), tls };
+          found = { ...(await querySentinel(metric.sentinel, tls, dial, known, signal)), tls };
           server = found;
         }
         try {
@@ -93,14 +93,14 @@ function usesTls(metric: RedisMetric, server: Server, { ca, certificate }: Crede
  * Asks a Sentinel for the master. It tries without a password first, because many Sentinels have none, and then with
  * the master's credentials.
  */
-async function askSentinel(
+async function querySentinel(
   name: string,
   tls: boolean,
   dial: Dial,
   known: Credentials,
   signal: AbortSignal,
 ): Promise<Redirect> {
-  const ask = async (credentials: Credentials) => {
+  const query = async (credentials: Credentials) => {
     const connection = await openRedis({ database: 0, tls }, dial, credentials);
     const close = () => connection.close(); // this connection is not pooled
     signal.addEventListener('abort', close, { once: true });
@@ -112,10 +112,10 @@ async function askSentinel(
     }
   };
   try {
-    return await ask({ ...known, username: '', password: '' });
+    return await query({ ...known, username: '', password: '' });
   } catch (error) {
     if (known.password === '' || !messageOf(error).startsWith('NOAUTH')) throw error;
-    return await ask(known);
+    return await query(known);
   }
 }
 

@@ -37,14 +37,14 @@ const MAX_ENTRY_HEAD_BYTES = 20;
 const MAX_REST_BYTES = 160;
 
 /** Batches up to this size are encoded into a reused buffer, because each is encrypted and written immediately. */
-const KEPT_BYTES = 256 << 10;
-const kept = new Uint8Array(KEPT_BYTES);
+const SCRATCH_BYTES = 256 << 10;
+const scratch = new Uint8Array(SCRATCH_BYTES);
 
 /** Encodes a batch. The result is valid only until the next call. */
 export function encodeBatch(batch: Batch): Uint8Array {
   let size = MAX_REST_BYTES;
   for (const { data } of batch.entries) size += data.length + MAX_ENTRY_HEAD_BYTES;
-  const writer = new Writer(size, kept);
+  const writer = new Writer(size, scratch);
   writer.byte(FORMAT);
   writeOptional(writer, batch.hardState, writeHardState);
   writeOptional(writer, batch.install, writePlace);

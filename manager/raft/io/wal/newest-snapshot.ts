@@ -12,7 +12,7 @@ export function newestSnapshot(
   { snapshot: recorded, compacted }: Replay,
   files: SnapshotFiles,
   terms: TermRuns,
-  refuse: (what: string, cause?: unknown) => ShoalError,
+  refuse: (detail: string, cause?: unknown) => ShoalError,
 ): SnapshotMeta | undefined {
   // A snapshot newer than the recorded one was completed just before a crash.
   files.pruneFinished(({ index }) => index <= (recorded?.index ?? 0));

@@ -167,8 +167,8 @@ class SegmentReader {
     }
   }
 
-  #refusal(at: number, what: string, cause?: unknown): ShoalError {
-    return refusal(this.#disk, this.#name.file, at, what, cause);
+  #refusal(at: number, detail: string, cause?: unknown): ShoalError {
+    return refusal(this.#disk, this.#name.file, at, detail, cause);
   }
 }
 
@@ -176,13 +176,13 @@ export function refusal(
   disk: Disk,
   file: string | undefined,
   at: number | undefined,
-  what: string,
+  detail: string,
   cause?: unknown,
 ): ShoalError {
   const where = file === undefined ? '' : `${file}${at === undefined ? '' : ` at byte ${at}`}: `;
   return new ShoalError(
     'failed-precondition',
-    `the Raft log in ${disk.path} cannot be trusted: ${where}${what}. Starting with it could lose ` +
+    `the Raft log in ${disk.path} cannot be trusted: ${where}${detail}. Starting with it could lose ` +
       'acknowledged writes. Remove this node from the managers, move the directory ' +
       'aside (do not delete it), and rejoin the node as a new member',
     cause === undefined ? undefined : { cause },

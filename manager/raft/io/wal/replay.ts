@@ -9,7 +9,7 @@ export class Replay {
   /** The entries after `#base`. Earlier entries were in deleted segments. */
   #entries: Entry[] = [];
   #base: Place = { index: 0, term: 0 };
-  #begun = false;
+  #started = false;
 
   get last(): Place {
     const last = this.#entries.at(-1);
@@ -18,8 +18,8 @@ export class Replay {
 
   /** Replays a state record. Returns a description of the inconsistency, or undefined if there is none. */
   state(state: StateRecord): string | undefined {
-    if (!this.#begun) {
-      this.#begun = true;
+    if (!this.#started) {
+      this.#started = true;
       this.hardState = state.hardState;
       this.compacted = state.compacted;
       this.snapshot = state.snapshot;
@@ -32,7 +32,7 @@ export class Replay {
   }
 
   batch(batch: Batch): string | undefined {
-    if (!this.#begun) return "the segment's initial state record is missing";
+    if (!this.#started) return "the segment's initial state record is missing";
     this.hardState = batch.hardState ?? this.hardState;
     if (batch.install !== undefined) {
       this.#entries = [];

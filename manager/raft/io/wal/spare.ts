@@ -11,7 +11,7 @@ export type SpareFile = Readonly<{ name: string; file: DiskFile; size: number }>
  */
 export class Spares {
   readonly #disk: Disk;
-  #created = 0;
+  #createdCount = 0;
   #ready: SpareFile | undefined;
   #creating = false;
   #closed = false;
@@ -37,19 +37,19 @@ export class Spares {
   }
 
   /**
-   * Returns a file of at least `least` bytes, or undefined if the disk is full. If no suitable file is ready, it
+   * Returns a file of at least `minSize` bytes, or undefined if the disk is full. If no suitable file is ready, it
    * creates one synchronously, preferably of `size` bytes.
    */
-  take(size: number, least: number): SpareFile | undefined {
+  take(size: number, minSize: number): SpareFile | undefined {
     if (this.#failure !== undefined) throw this.#failure;
     const ready = this.#ready;
-    if (ready !== undefined && ready.size >= least) {
+    if (ready !== undefined && ready.size >= minSize) {
       this.#ready = undefined;
       return ready;
     }
-    const made = this.#createSync(Math.max(size, least)) ?? this.#createSync(least);
-    this.#full = made === undefined;
-    return made;
+    const created = this.#createSync(Math.max(size, minSize)) ?? this.#createSync(minSize);
+    this.#full = created === undefined;
+    return created;
   }
 
   close(): void {
@@ -91,7 +91,7 @@ export class Spares {
   }
 
   #create(size: number): SpareFile {
-    const name = `spare-${++this.#created}.tmp`;
+    const name = `spare-${++this.#createdCount}.tmp`;
     return { name, file: this.#disk.create(name), size };
   }
 

@@ -5,9 +5,9 @@ import { DEFAULT_COMPACTION } from '../../../../manager/raft/node/compaction.ts'
 import {
   DEFAULT_TIMING,
   type NodeStart,
-  noteRemoved,
   ownerOf,
   prepare,
+  recordRemoval,
 } from '../../../../manager/raft/node/node-start.ts';
 import { entry } from '../group.ts';
 import { SimDisk } from '../io/sim-disk.ts';
@@ -68,7 +68,7 @@ test('a log starts only as its own member and cluster, and never after the membe
     const start = { kind, member: member('b'), members: [] };
     t.throws(() => prepare(config(start), open(disk.kill())), { message: /belongs to member a+/ });
   }
-  noteRemoved(log, 'an operator wanted it');
+  recordRemoval(log, 'an operator wanted it');
   for (const start of [restart, forceNew, bootstrap]) {
     t.throws(() => prepare(config(start), open(disk.kill())), { message: /was removed/ });
   }

@@ -1,6 +1,6 @@
 import test from 'ava';
 import type { LogDriverName } from '../../../../shared/model/logging/log-driver.ts';
-import { checkLogDriver, logKept } from '../../../../shared/model/logging/log-driver.ts';
+import { checkLogDriver, logRetention } from '../../../../shared/model/logging/log-driver.ts';
 import { eventPattern } from '../../../../shared/model/logging/log-event-pattern.ts';
 import { logNumber } from '../../../../shared/model/logging/log-number.ts';
 import type { Pattern } from '../../../../shared/pattern.ts';
@@ -38,7 +38,7 @@ test('unknown drivers and unsupported options of the local driver are rejected b
 
 test('every log driver supports compression and non-blocking mode, as in Docker', (t) => {
   const kept = (driver: LogDriverName, options = {}) => {
-    const { logCompress, logBufferBytes } = logKept(driver, options);
+    const { logCompress, logBufferBytes } = logRetention(driver, options);
     return [logCompress, logBufferBytes];
   };
   t.deepEqual(kept('json-file'), [undefined, undefined]);
