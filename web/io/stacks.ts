@@ -61,7 +61,11 @@ export function planText(subject: Subject, original: Original, text: string): Pl
 
 /** Plans the creation of a service from the Compose tree that the new-service form produces. */
 export function planTree(original: Original, tree: unknown): Plan {
-  return planOver('', { ...original, text: '' }, nodeOf(tree, { file: '', line: 1, folder: '' }));
+  return planOver(
+    '',
+    { ...original, text: '' },
+    nodeOf(tree, { file: '', line: 1, directory: '' }),
+  );
 }
 
 function planOver(stack: string, original: Original, file: Node): Plan {
