@@ -24,7 +24,7 @@ export function scaledTo(spec: ServiceSpecJson, count: number): ServiceSpecJson 
 }
 
 /** Returns the spec with `ForceUpdate` incremented, which replaces all tasks. */
-export function restarted(spec: ServiceSpecJson): ServiceSpecJson {
+export function withForceUpdate(spec: ServiceSpecJson): ServiceSpecJson {
   const { TaskTemplate } = spec;
   return {
     ...spec,

@@ -21,7 +21,7 @@ export class LogReader {
   /** Consumes more bytes and returns the lines that they complete. Throws on an invalid frame. */
   push(bytes: Uint8Array): LogLine[] {
     if (!this.#isFramed) return this.#lines(this.#decoder.decode(bytes, { stream: true }), false);
-    const all = joined(this.#rest, bytes);
+    const all = concatBytes(this.#rest, bytes);
     const view = new DataView(all.buffer, all.byteOffset, all.byteLength);
     const lines: LogLine[] = [];
     let at = 0;
@@ -56,7 +56,7 @@ function lineOf(line: string, isError: boolean): LogLine {
   return { taskId, at, isError, text };
 }
 
-function joined(first: Uint8Array, second: Uint8Array): Uint8Array {
+function concatBytes(first: Uint8Array, second: Uint8Array): Uint8Array {
   if (first.length === 0) return second;
   const all = new Uint8Array(first.length + second.length);
   all.set(first);

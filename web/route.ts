@@ -26,7 +26,10 @@ export type Route = Readonly<{
  * restore it.
  */
 export function parseRoute(hash: string): Route {
-  const [name = '', kind = '', id = '', tab = ''] = hash.replace(/^#/, '').split('/').map(decoded);
+  const [name = '', kind = '', id = '', tab = ''] = hash
+    .replace(/^#/, '')
+    .split('/')
+    .map(decodeSegment);
   const page = PAGES.find((each) => each === name) ?? 'overview';
   return { page, kind: id === '' ? '' : kind, id, tab: id === '' ? '' : tab };
 }
@@ -39,7 +42,7 @@ export function hashOf({ page, kind = '', id = '', tab = '' }: Partial<Route>): 
   return `#${parts.map(encodeURIComponent).join('/')}`;
 }
 
-function decoded(part: string): string {
+function decodeSegment(part: string): string {
   try {
     return decodeURIComponent(part);
   } catch {

@@ -14,15 +14,15 @@ export interface ContextFiles {
    * through. Paths are relative and can contain `*`, `?` and `[..]`, and `.` selects everything. Files excluded by
    * .dockerignore may be missing. The directory does not change until `close`.
    */
-  folder(paths: readonly string[], signal: AbortSignal): Promise<string>;
+  directory(paths: readonly string[], signal: AbortSignal): Promise<string>;
   /**
    * An identifier that is known before any file is fetched, such as a Git commit. Contexts with the same identity have
    * the same files.
    */
   readonly identity?: string;
   /**
-   * Version of the files that `folder` last returned, or undefined if unknown. The same version means the same files,
-   * across all builds.
+   * Version of the files that `directory` last returned, or undefined if unknown. The same version means the same
+   * files, across all builds.
    */
   readonly version?: string | undefined;
   close(): Promise<void>;

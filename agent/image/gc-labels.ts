@@ -9,15 +9,15 @@ export function configLabels(snapshotter: string, chainId: string): Record<strin
 export function manifestLabels(manifest: Manifest): Record<string, string> {
   return {
     'containerd.io/gc.ref.content.config': manifest.config.digest,
-    ...numbered('l', manifest.layers),
+    ...indexedLabels('l', manifest.layers),
   };
 }
 
 export function indexLabels(index: Index): Record<string, string> {
-  return numbered('m', index.manifests);
+  return indexedLabels('m', index.manifests);
 }
 
-function numbered(kind: string, descriptors: readonly Descriptor[]): Record<string, string> {
+function indexedLabels(kind: string, descriptors: readonly Descriptor[]): Record<string, string> {
   return Object.fromEntries(
     descriptors.map(({ digest }, at) => [`containerd.io/gc.ref.content.${kind}.${at}`, digest]),
   );

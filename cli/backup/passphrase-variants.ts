@@ -10,19 +10,25 @@ export function passphraseOf(given: string): Passphrase {
   const passphrase = firstLine(given.replace(/^\uFEFF/, ''));
   return {
     value: passphrase,
-    legacyVariants: others(passphrase, [given, ...encodedVariants(passphrase).map(legacyDecoding)]),
+    legacyVariants: otherVariants(passphrase, [
+      given,
+      ...encodedVariants(passphrase).map(legacyDecoding),
+    ]),
   };
 }
 
 /** Returns the passphrase for a file, given its decoded text and its raw bytes. */
 export function passphraseOfFile(text: string, bytes: Uint8Array): Passphrase {
   const { value, legacyVariants } = passphraseOf(firstLine(text));
-  return { value, legacyVariants: others(value, [legacyDecoding(bytes), ...legacyVariants]) };
+  return {
+    value,
+    legacyVariants: otherVariants(value, [legacyDecoding(bytes), ...legacyVariants]),
+  };
 }
 
 const firstLine = (text: string) => text.split(/\r?\n|\r/, 1)[0] ?? '';
 
-const others = (passphrase: string, readings: readonly string[]) =>
+const otherVariants = (passphrase: string, readings: readonly string[]) =>
   [...new Set(readings)].filter((reading) => reading !== passphrase && reading !== '');
 
 function legacyDecoding(bytes: Uint8Array): string {

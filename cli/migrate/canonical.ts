@@ -3,14 +3,14 @@
  * dropped, because daemons differ in whether they include them.
  */
 export function canonical(value: unknown): string {
-  return JSON.stringify(simplified(value) ?? null);
+  return JSON.stringify(simplify(value) ?? null);
 }
 
-function simplified(value: unknown): unknown {
-  if (Array.isArray(value)) return value.length === 0 ? undefined : value.map(simplified);
+function simplify(value: unknown): unknown {
+  if (Array.isArray(value)) return value.length === 0 ? undefined : value.map(simplify);
   if (typeof value !== 'object' || value === null) return value ?? undefined;
   const entries = Object.entries(value)
-    .map(([key, each]) => [key, simplified(each)] as const)
+    .map(([key, each]) => [key, simplify(each)] as const)
     .filter(([, each]) => each !== undefined)
     .sort(([a], [b]) => (a < b ? -1 : 1));
   return entries.length === 0 ? undefined : Object.fromEntries(entries);

@@ -1,7 +1,7 @@
 import type { MountJson, ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
 import { linearRegExp, quoteRegExp } from '../../shared/io/linear-regexp.ts';
 import { MIGRATE_SOURCE_LABEL } from '../../shared/labels/names.ts';
-import { restarted } from './labels.ts';
+import { restartedSpec } from './labels.ts';
 
 /** Lookup tables for resolving the references in a service spec. */
 export type ServiceNames = Readonly<{
@@ -30,7 +30,7 @@ export function convertService(
   digest: string,
   hosts?: readonly string[],
 ): ConvertedService {
-  const spec = restarted(old);
+  const spec = restartedSpec(old);
   const { ContainerSpec: container, ...task } = spec.TaskTemplate;
   const problems: string[] = [];
   if (container === undefined || (task.Runtime ?? 'container') !== 'container') {

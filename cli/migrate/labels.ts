@@ -25,7 +25,7 @@ export function previousStateOf({ Labels }: ServiceSpecJson): PreviousState | un
 }
 
 /** Returns a spec that runs no tasks, with the previous state recorded in `MIGRATE_BEFORE_LABEL`. */
-export function stopped(spec: ServiceSpecJson, hosts: readonly string[]): ServiceSpecJson {
+export function stoppedSpec(spec: ServiceSpecJson, hosts: readonly string[]): ServiceSpecJson {
   if (previousStateOf(spec) !== undefined) return spec;
   const replicas = spec.Mode?.Replicated === undefined ? {} : { replicas: replicasOf(spec) };
   const before: PreviousState = { ...replicas, hosts };
@@ -36,15 +36,15 @@ export function stopped(spec: ServiceSpecJson, hosts: readonly string[]): Servic
   return withoutTasks(marked);
 }
 
-/** Reverses `stopped`. */
-export function restarted(spec: ServiceSpecJson): ServiceSpecJson {
+/** Reverses `stoppedSpec`. */
+export function restartedSpec(spec: ServiceSpecJson): ServiceSpecJson {
   const before = previousStateOf(spec);
   if (before === undefined) return spec;
   const { Placement } = spec.TaskTemplate;
   const constraints = (Placement?.Constraints ?? []).filter((each) => each !== NO_NODE_CONSTRAINT);
   return {
     ...spec,
-    Labels: without(spec.Labels, MIGRATE_BEFORE_LABEL),
+    Labels: withoutLabel(spec.Labels, MIGRATE_BEFORE_LABEL),
     ...(before.replicas !== undefined && { Mode: { Replicated: { Replicas: before.replicas } } }),
     TaskTemplate: {
       ...spec.TaskTemplate,
@@ -54,7 +54,7 @@ export function restarted(spec: ServiceSpecJson): ServiceSpecJson {
 }
 
 /** Returns a spec for a Shoal service with no tasks and no published ports, so that the original can use the ports. */
-export function parked(spec: ServiceSpecJson): ServiceSpecJson {
+export function parkedSpec(spec: ServiceSpecJson): ServiceSpecJson {
   return withoutTasks({
     ...spec,
     Labels: { ...spec.Labels, [MIGRATE_SOURCE_LABEL]: PARKED },
@@ -82,6 +82,6 @@ function withoutTasks(spec: ServiceSpecJson): ServiceSpecJson {
   };
 }
 
-function without(labels: StringMap | null | undefined, name: string): StringMap {
+function withoutLabel(labels: StringMap | null | undefined, name: string): StringMap {
   return Object.fromEntries(Object.entries(labels ?? {}).filter(([key]) => key !== name));
 }

@@ -19,7 +19,7 @@ import { convertNetwork } from './convert-network.ts';
 import { type ConvertedService, convertService, localVolumes } from './convert-service.ts';
 import type { Sharing } from './groups.ts';
 import { matchesReference } from './image-names.ts';
-import { isMeantToRun, previousStateOf, restarted } from './labels.ts';
+import { isMeantToRun, previousStateOf, restartedSpec } from './labels.ts';
 import type { Options } from './plan-types.ts';
 import type { DockerSnapshot, ShoalSnapshot } from './snapshots.ts';
 
@@ -76,7 +76,7 @@ export function serviceMember(
   options: Options,
 ): ServiceMember {
   const { Spec } = old;
-  const spec = restarted(Spec);
+  const spec = restartedSpec(Spec);
   const hosts = previousStateOf(Spec)?.hosts ?? snapshot.hostsOf.get(old.ID) ?? [];
   const volumes = localVolumes(
     spec,

@@ -48,9 +48,10 @@ export function planVolume(
     case 'there':
       return { ...item, verdict: 'there', notes: [] };
     case 'busy': {
-      const way = old.role === 'worker' ? 'stop the service on a Docker manager' : 'use --stop-old';
+      const hint =
+        old.role === 'worker' ? 'stop the service on a Docker manager' : 'use --stop-old';
       const notes = [
-        `in use by ${busy}: ${way}, or use --live and accept a possibly inconsistent copy`,
+        `in use by ${busy}: ${hint}, or use --live and accept a possibly inconsistent copy`,
       ];
       return { ...item, verdict: 'wait', notes };
     }

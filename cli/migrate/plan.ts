@@ -136,8 +136,8 @@ function withCauses(member: Member, refused: readonly Item[]): Member {
   const causes = refused.filter(({ kind, name }) =>
     needed[kind as keyof typeof needed].includes(name),
   );
-  const words = causes.map(({ kind, name }) => `the required ${kind} ${name} cannot be migrated`);
-  return { ...member, problems: [...member.problems, ...words] };
+  const reasons = causes.map(({ kind, name }) => `the required ${kind} ${name} cannot be migrated`);
+  return { ...member, problems: [...member.problems, ...reasons] };
 }
 
 function isPlacedByLabel(member: Member): boolean {

@@ -29,9 +29,9 @@ export const isDirectory = ({ mode }: PathStat) => Math.floor(mode / DIRECTORY_B
 export const isContent = (path: string) => /(^|\/)\.\/?$/.test(path);
 
 /**
- * Returns the destination directory in the container and the name that the copied file or directory gets in it. `existing`
- * describes the existing destination, if any. An empty name means that only the directory's contents are copied. Throws
- * in the same cases as `docker cp`.
+ * Returns the destination directory in the container and the name that the copied file or directory gets in it.
+ * `existing` describes the existing destination, if any. An empty name means that only the directory's contents are
+ * copied. Throws in the same cases as `docker cp`.
  */
 export function resolveDestination(
   path: string,

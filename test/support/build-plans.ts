@@ -81,7 +81,7 @@ export function plan(
 }
 
 export function folderContext(folder: string): ContextFiles {
-  return { folder: async () => folder, close: async () => undefined };
+  return { directory: async () => folder, close: async () => undefined };
 }
 
 export function buildRequest(fields: Partial<BuildRequest> = {}): BuildRequest {

@@ -1,6 +1,6 @@
 import test from 'ava';
 import type { NodeJson, ServiceJson, TaskJson } from '../../shared/docker/api/swarm.ts';
-import { restarted, scaledTo } from '../../web/actions.ts';
+import { scaledTo, withForceUpdate } from '../../web/actions.ts';
 import { eventRow } from '../../web/events.ts';
 import { clusterOf, sortedTasks, taskOf } from '../../web/model.ts';
 import { withSamples } from '../../web/scaling.ts';
@@ -102,7 +102,10 @@ test('sortedTasks() lists terminated tasks last, most recent first', (t) => {
 test('scaling or restarting a service preserves the rest of its spec', (t) => {
   const spec = { ...service('web', 1, 1).Spec, Labels: { a: 'b' } };
   t.like(scaledTo(spec, 4), { Mode: { Replicated: { Replicas: 4 } }, Labels: { a: 'b' } });
-  t.like(restarted(restarted(spec)), { TaskTemplate: { ForceUpdate: 2 }, Labels: { a: 'b' } });
+  t.like(withForceUpdate(withForceUpdate(spec)), {
+    TaskTemplate: { ForceUpdate: 2 },
+    Labels: { a: 'b' },
+  });
   t.throws(() => scaledTo({ ...spec, Mode: { Global: {} } }, 2), {
     message: /global service cannot be scaled/,
   });

@@ -1,6 +1,6 @@
 import { removeStack } from '../../shared/compose/apply.ts';
 import type { NodeJson, ServiceJson } from '../../shared/docker/api/swarm.ts';
-import { type Action, restarted, scaledTo, tasksText } from '../actions.ts';
+import { type Action, scaledTo, tasksText, withForceUpdate } from '../actions.ts';
 import type { NodeRow, ServiceRow } from '../model.ts';
 import type { ObjectRow } from '../objects.ts';
 import type { StackRow } from '../stacks.ts';
@@ -27,7 +27,7 @@ export function restart({ id, name, wanted }: ServiceRow): Action {
     title: `Restart ${name}`,
     effect: () => `Replaces ${tasksText(wanted)} with a rolling update.`,
     button: 'Restart',
-    run: () => change<ServiceJson>(`services/${id}`, restarted),
+    run: () => change<ServiceJson>(`services/${id}`, withForceUpdate),
   };
 }
 

@@ -61,14 +61,14 @@ function outline(file: Dockerfile, target: string, plan: Plan): object {
     args: (plan.args ?? []).map(({ name, description, value, ...lines }) => {
       return { name, description, value, location: locationOf(lines) };
     }),
-    secrets: mounted(plan, 'secret'),
-    ssh: mounted(plan, 'ssh'),
+    secrets: mountsOfKind(plan, 'secret'),
+    ssh: mountsOfKind(plan, 'ssh'),
     sources: [contentOf(file)],
   };
 }
 
 /** Returns the distinct mounts of a kind. A mount is required if any step requires it. */
-function mounted({ steps }: Plan, kind: 'secret' | 'ssh'): readonly object[] {
+function mountsOfKind({ steps }: Plan, kind: 'secret' | 'ssh'): readonly object[] {
   const found = new Map<string, object>();
   for (const step of steps) {
     for (const mount of step.work.kind === 'run' ? step.work.mounts : []) {

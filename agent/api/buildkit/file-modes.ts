@@ -18,10 +18,10 @@ const S_IFLNK = 0o120000;
 const S_IFREG = 0o100000;
 
 export function kindOf(mode: number): FileKind {
-  if (has(mode, DIRECTORY)) return 'folder';
-  if (has(mode, SYMLINK)) return 'symlink';
+  if (hasBit(mode, DIRECTORY)) return 'folder';
+  if (hasBit(mode, SYMLINK)) return 'symlink';
   const isSpecial = [DEVICE, FIFO, SOCKET, CHARACTER_DEVICE, IRREGULAR].some((bit) =>
-    has(mode, bit),
+    hasBit(mode, bit),
   );
   return isSpecial ? 'special' : 'file';
 }
@@ -29,9 +29,9 @@ export function kindOf(mode: number): FileKind {
 /** Returns the 12 permission bits that chmod accepts. */
 export function permissionsOf(mode: number): number {
   const extra =
-    (has(mode, SETUID) ? 0o4000 : 0) +
-    (has(mode, SETGID) ? 0o2000 : 0) +
-    (has(mode, STICKY) ? 0o1000 : 0);
+    (hasBit(mode, SETUID) ? 0o4000 : 0) +
+    (hasBit(mode, SETGID) ? 0o2000 : 0) +
+    (hasBit(mode, STICKY) ? 0o1000 : 0);
   return (mode & 0o777) + extra;
 }
 
@@ -45,6 +45,6 @@ export function goMode(mode: number): number {
 }
 
 /** Tests a bit arithmetically, because JavaScript's bitwise operators treat bit 31 as the sign. */
-function has(mode: number, bit: number): boolean {
+function hasBit(mode: number, bit: number): boolean {
   return Math.floor(mode / bit) % 2 === 1;
 }

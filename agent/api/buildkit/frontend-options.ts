@@ -93,7 +93,7 @@ export function parseFrontendOptions(options: Options): FrontendOptions {
     throw notSupported('attestations other than --provenance and --sbom');
   }
   const text = (name: string) => options[name] ?? '';
-  const args = below(options, 'build-arg:');
+  const args = optionsWithPrefix(options, 'build-arg:');
   const syntax = text('source') || (args.BUILDKIT_SYNTAX ?? '');
   if (syntax !== '' && !BUILTIN_SYNTAX.test(syntax)) {
     throw notSupported(`the Dockerfile frontend ${syntax} (BUILDKIT_SYNTAX)`);
@@ -107,7 +107,7 @@ export function parseFrontendOptions(options: Options): FrontendOptions {
     dockerfileName: text('dockerfilekey') || 'dockerfile',
     isDockerfileLocal: text('dockerfilekey') !== '',
     context: text('context'),
-    namedContexts: new Map(Object.entries(below(options, 'context:'))),
+    namedContexts: new Map(Object.entries(optionsWithPrefix(options, 'context:'))),
     target: text('target'),
     platform: platforms[0] ?? '',
     platforms,
@@ -116,7 +116,7 @@ export function parseFrontendOptions(options: Options): FrontendOptions {
       (name) => IGNORED_ARGUMENT.test(name) || !(KNOWN.has(name) || KNOWN_PREFIX.test(name)),
     ),
     args,
-    labels: below(options, 'label:'),
+    labels: optionsWithPrefix(options, 'label:'),
     noCache: noCache === undefined ? false : noCache === '' || noCache.split(','),
     pull: text('image-resolve-mode') === 'pull',
     ...caches(options),
@@ -136,7 +136,7 @@ function callOf(id: string): Call | undefined {
 }
 
 /** Returns the options with a prefix, sorted. A protobuf map has no order, and the order of labels affects the image id. */
-function below(options: Options, prefix: string): Record<string, string> {
+function optionsWithPrefix(options: Options, prefix: string): Record<string, string> {
   const found = Object.entries(options)
     .filter(([name]) => name.startsWith(prefix))
     .sort(([a], [b]) => (a < b ? -1 : 1));
@@ -163,7 +163,7 @@ function attestations(options: Options): FrontendOptions['attest'] {
     throw notSupported(`provenance version ${requested.version}: use v0.2`);
   }
   if (requested === undefined && sbom === undefined) return undefined;
-  const vcs = below(options, 'vcs:');
+  const vcs = optionsWithPrefix(options, 'vcs:');
   return {
     provenance: requested && (requested.mode === 'max' ? 'max' : 'min'),
     sbom: sbom !== undefined,

@@ -138,13 +138,13 @@ class Fields {
         this.#take(4);
         return true;
       default:
-        throw malformed();
+        throw malformedError();
     }
   }
 
   #take(length: number): Uint8Array {
     const end = this.#at + length;
-    if (length < 0 || end > this.#all.length) throw malformed();
+    if (length < 0 || end > this.#all.length) throw malformedError();
     const taken = this.#all.subarray(this.#at, end);
     this.#at = end;
     return taken;
@@ -161,7 +161,7 @@ class Fields {
       if (byte < 0x80) return value >= 2 ** 63 ? value - 2 ** 64 : value;
       factor *= 128;
     }
-    throw malformed();
+    throw malformedError();
   }
 }
 
@@ -194,6 +194,6 @@ function textOf(bytes: Uint8Array): string {
   return text;
 }
 
-function malformed(): ShoalError {
+function malformedError(): ShoalError {
   return new ShoalError('invalid-argument', 'the client sent a malformed file transfer message');
 }

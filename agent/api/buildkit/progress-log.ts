@@ -69,7 +69,7 @@ export class ProgressLog {
       output = this.#dropped + end;
       if (events.length > 0) yield responseOf(events, missed, this.#clock.now());
       else if (isLast) return;
-      else await this.#more(signal);
+      else await this.#waitForMore(signal);
     }
   }
 
@@ -87,7 +87,7 @@ export class ProgressLog {
     for (const wake of [...this.#watchers]) wake();
   }
 
-  #more(signal: AbortSignal): Promise<void> {
+  #waitForMore(signal: AbortSignal): Promise<void> {
     return new Promise((resolve) => {
       const settle = () => {
         timer?.cancel();

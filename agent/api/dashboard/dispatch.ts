@@ -56,7 +56,7 @@ export function dashboardDispatch(deps: DashboardDeps): Dispatch {
   ]);
   return async (request) => {
     try {
-      const { reply, error } = await answer(deps, own, request);
+      const { reply, error } = await handleRequest(deps, own, request);
       return { reply: withSecurityHeaders(reply), error };
     } catch (error) {
       const { status, message } = errorResponse(error);
@@ -68,7 +68,7 @@ export function dashboardDispatch(deps: DashboardDeps): Dispatch {
   };
 }
 
-async function answer(
+async function handleRequest(
   deps: DashboardDeps,
   own: Dispatch,
   request: RawRequest,

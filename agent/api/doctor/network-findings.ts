@@ -11,7 +11,7 @@ const MIN_LOSS_RATIO = 0.005;
 /** Evaluates how Shoal fits into the network around this host. */
 export function networkFindings(check: NetworkCheck): Finding[] {
   return [
-    ...check.forwarding.flatMap(forwarding),
+    ...check.forwarding.flatMap(forwardingFinding),
     ...check.dnsServers.map(({ address, error }) =>
       error === undefined
         ? ok('dns', `DNS server ${address} responds`)
@@ -41,7 +41,7 @@ export function networkFindings(check: NetworkCheck): Finding[] {
   ];
 }
 
-function forwarding({ family, state }: NetworkCheck['forwarding'][number]): Finding[] {
+function forwardingFinding({ family, state }: NetworkCheck['forwarding'][number]): Finding[] {
   const [name, tool] = family === 'ip' ? ['IPv4', 'iptables'] : ['IPv6', 'ip6tables'];
   switch (state) {
     case 'restricted':

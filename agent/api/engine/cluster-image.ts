@@ -55,7 +55,8 @@ export async function resolveImage(deps: Deps, name: string, call: Request): Pro
     );
   }
   // An image that is referenced by digest cannot be outdated, so a copy that a node pulled earlier is safe to use.
-  if (lookup.copy !== undefined && digestOfName(name) !== undefined) return resolved(lookup.copy);
+  if (lookup.copy !== undefined && digestOfName(name) !== undefined)
+    return toResolvedImage(lookup.copy);
   throw lookup.error;
 }
 
@@ -128,7 +129,7 @@ async function lookUp(
   signal: AbortSignal,
 ): Promise<Lookup> {
   const here = await images.named(name);
-  if (here?.isPulled === false) return { image: resolved(here), isLocal: true };
+  if (here?.isPulled === false) return { image: toResolvedImage(here), isLocal: true };
   const done = new AbortController();
   const running = AbortSignal.any([signal, done.signal]);
   try {
@@ -141,7 +142,7 @@ async function lookUp(
     const early = await Promise.race([registry, sleep(clock, REGISTRY_BEFORE_LOCAL_MS, running)]);
     if (early !== undefined && 'image' in early) return early;
     const copy = here ?? (await membership.findImage(name, signal));
-    if (copy?.isPulled === false) return { image: resolved(copy), isLocal: true };
+    if (copy?.isPulled === false) return { image: toResolvedImage(copy), isLocal: true };
     const result = await registry;
     signal.throwIfAborted();
     return { ...result, copy };
@@ -201,7 +202,7 @@ function withImageOf(before: ServiceSpec, spec: ServiceSpec): ServiceSpec {
   return { ...withOldImage, task: { ...withOldImage.task, placement } } as ServiceSpec;
 }
 
-function resolved({ mediaType, digest, sizeBytes, architecture, os }: FoundImage): Resolved {
+function toResolvedImage({ mediaType, digest, sizeBytes, architecture, os }: FoundImage): Resolved {
   return { mediaType, digest, sizeBytes, platforms: [{ architecture, os }] };
 }
 

@@ -23,7 +23,7 @@ export function withDiskGuard(routes: readonly Route[], deps: Deps): Route[] {
   return routes.map(([pattern, handler]) => {
     const retries = REPEATABLE.test(pattern) ? MAX_RETRIES : 0;
     const run = FREES_SPACE.test(pattern) ? withHeadroom(handler, retries, deps) : handler;
-    return [pattern, (call) => explained(run, call, deps)];
+    return [pattern, (call) => withDiskErrorHint(run, call, deps)];
   });
 }
 
@@ -46,7 +46,7 @@ function withHeadroom(handler: Handler, retries: number, { disk, clock }: Deps):
   };
 }
 
-async function explained(handler: Handler, call: Call, { disk }: Deps): Promise<Reply> {
+async function withDiskErrorHint(handler: Handler, call: Call, { disk }: Deps): Promise<Reply> {
   try {
     return await handler(call);
   } catch (error) {

@@ -39,7 +39,7 @@ export function engineDispatch(routes: readonly Route[]): Dispatch {
   const router = new Router(routes);
   return async (request) => {
     try {
-      return { reply: await answer(router, request) };
+      return { reply: await handleRequest(router, request) };
     } catch (error) {
       const { status, message } = errorResponse(error);
       const reply = json({ message }, status);
@@ -48,7 +48,7 @@ export function engineDispatch(routes: readonly Route[]): Dispatch {
   };
 }
 
-async function answer(router: Router, request: RawRequest): Promise<Reply> {
+async function handleRequest(router: Router, request: RawRequest): Promise<Reply> {
   const mark = request.target.indexOf('?');
   const versioned = mark < 0 ? request.target : request.target.slice(0, mark);
   const { api, path } = splitVersion(versioned);

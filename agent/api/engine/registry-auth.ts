@@ -7,7 +7,7 @@ import type { RegistryAuth } from '../../image/types.ts';
  * empty and sometimes malformed. As in Docker, a malformed header means no credentials.
  */
 export function registryAuth(header: string | undefined): RegistryAuth | undefined {
-  return credentialsOf(parsed(header));
+  return credentialsOf(parseHeader(header));
 }
 
 /**
@@ -15,7 +15,7 @@ export function registryAuth(header: string | undefined): RegistryAuth | undefin
  * `registry.example:5000`.
  */
 export function registryAuths(header: string | undefined): ReadonlyMap<string, RegistryAuth> {
-  const config = parsed(header);
+  const config = parseHeader(header);
   const auths = new Map<string, RegistryAuth>();
   for (const [address, value] of isObject(config) ? Object.entries(config) : []) {
     const auth = credentialsOf(value);
@@ -24,7 +24,7 @@ export function registryAuths(header: string | undefined): ReadonlyMap<string, R
   return auths;
 }
 
-function parsed(header: string | undefined): unknown {
+function parseHeader(header: string | undefined): unknown {
   if (header === undefined || header === '') return undefined;
   try {
     return JSON.parse(Buffer.from(header, 'base64url').toString('utf8'));

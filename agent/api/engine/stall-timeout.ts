@@ -26,7 +26,7 @@ export async function* withStallTimeout(
   try {
     for (;;) {
       const startMs = clock.monotonicMs();
-      const next = await within(chunks.next(), leftMs, clock);
+      const next = await withTimeout(chunks.next(), leftMs, clock);
       if (next === undefined) {
         isStalled = true;
         throw new HttpError(
@@ -50,7 +50,11 @@ export async function* withStallTimeout(
 }
 
 /** Returns the promise's result, or undefined on timeout. */
-function within<T>(promise: Promise<T>, limitMs: number, clock: Clock): Promise<T | undefined> {
+function withTimeout<T>(
+  promise: Promise<T>,
+  limitMs: number,
+  clock: Clock,
+): Promise<T | undefined> {
   return new Promise((resolve, reject) => {
     const timer = clock.after(Math.max(0, limitMs), () => resolve(undefined));
     promise.then(resolve, reject).finally(() => timer.cancel());

@@ -55,7 +55,7 @@ export class ClientFrames {
         bytes = bytes.subarray(read.length);
       }
       const head = this.#head;
-      const part = unmasked(bytes.subarray(0, head.left), head);
+      const part = unmask(bytes.subarray(0, head.left), head);
       bytes = bytes.subarray(part.length);
       head.left -= part.length;
       if (head.kind < CLOSE && part.length > 0) found.data.push(part);
@@ -90,7 +90,7 @@ function headOf(bytes: Uint8Array): { head: Head; length: number } | undefined {
   return { head: { kind, left, mask: bytes.slice(length - 4, length), at: 0 }, length };
 }
 
-function unmasked(part: Uint8Array, head: Head): Uint8Array {
+function unmask(part: Uint8Array, head: Head): Uint8Array {
   const { mask, at } = head;
   head.at += part.length;
   return part.map((byte, index) => byte ^ (mask[(at + index) & 3] ?? 0));

@@ -44,7 +44,7 @@ export class Router {
       if (match === null) continue;
       const params: Record<string, string> = {};
       names.forEach((name, index) => {
-        params[name] = decoded(match[index + 1] ?? '');
+        params[name] = decodeSegment(match[index + 1] ?? '');
       });
       return { pattern, handler, params };
     }
@@ -67,7 +67,7 @@ function compile(path: string): { expression: RegExp; names: string[] } {
   return { expression: new RegExp(`^${source}$`), names };
 }
 
-function decoded(part: string): string {
+function decodeSegment(part: string): string {
   try {
     return decodeURIComponent(part);
   } catch {

@@ -60,7 +60,7 @@ async function atExec(
   const location = execs.locationOf(id);
   if (location === undefined) return handler(call);
   const body = call.method === 'POST' ? await call.optionalJson() : undefined;
-  const reply = await hosts.send(location, relayed(call, pattern, call.path, textOf(body)));
+  const reply = await hosts.send(location, toRelayedCall(call, pattern, call.path, textOf(body)));
   if (reply.kind !== 'hijack') return reply;
   // An attached client will later resize the exec and request its exit code.
   const release = execs.hold(id);
@@ -91,7 +91,7 @@ async function atContainer(
   if (here !== undefined || found === undefined) return handler(call);
   const path = `/containers/${found.containerId}${call.path.replace(/^\/containers\/[^/]+/, '')}`;
   const sent = pattern.startsWith('PUT ') ? call.body : textOf(body);
-  const reply = await deps.hosts.send(found, relayed(call, pattern, path, sent));
+  const reply = await deps.hosts.send(found, toRelayedCall(call, pattern, path, sent));
   return action === 'exec' ? recordExec(execs, found, reply) : reply;
 }
 
@@ -134,7 +134,7 @@ function withoutLocation(
 const RELAYED_API = 48;
 
 /** Converts a call to the form that is sent to another host. */
-export function relayed(
+export function toRelayedCall(
   { caller, method, api, query, signal }: Call,
   pattern: string,
   path: string,

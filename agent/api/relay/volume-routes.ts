@@ -3,7 +3,7 @@ import type { ControlClient } from '../engine/types.ts';
 import type { Call, Handler, Reply } from '../http/http.ts';
 import { HttpError } from '../http/http.ts';
 import type { Route } from '../http/router.ts';
-import { type RelayDeps, relayed } from './relayed-routes.ts';
+import { type RelayDeps, toRelayedCall } from './relayed-routes.ts';
 
 /** The volume calls that managers can relay to a host, mapped to their audit log action. */
 const VOLUME_CALLS: Readonly<Record<string, string>> = {
@@ -51,5 +51,5 @@ async function atNode(
   if (location.nodeId === nodeId()) return handler(call);
   const path = call.path.replace(/^\/nodes\/[^/]+/, '');
   const body = pattern.startsWith('POST ') ? call.body : undefined;
-  return hosts.send(location, relayed(call, pattern, path, body));
+  return hosts.send(location, toRelayedCall(call, pattern, path, body));
 }

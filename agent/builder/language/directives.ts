@@ -30,7 +30,7 @@ export function readDirectives(source: SourceText, lines: readonly string[]): Di
       { firstLine: lineNumber, lastLine: lineNumber },
       () => {
         if (found.has(name)) throw dockerfileError(`only one ${name} parser directive can be used`);
-        found.set(name, checked(name, value.trim()));
+        found.set(name, validateDirective(name, value.trim()));
       },
       parseErrorAt(lineNumber),
     );
@@ -43,7 +43,7 @@ export function readDirectives(source: SourceText, lines: readonly string[]): Di
   };
 }
 
-function checked(name: string, value: string): string {
+function validateDirective(name: string, value: string): string {
   if (name === 'escape' && value !== '\\' && value !== '`') {
     throw dockerfileError(`invalid escape token '${value}' does not match \` or \\`);
   }

@@ -1,7 +1,7 @@
 import { isShoalError } from '../../../shared/errors.ts';
 import { dockerfileError } from './source.ts';
 import { isBlank } from './split.ts';
-import { parseTextPattern, replaced, withoutEnd, withoutStart } from './text-pattern.ts';
+import { parseTextPattern, replacePattern, withoutEnd, withoutStart } from './text-pattern.ts';
 
 /** Returns the value of a variable, or undefined if it is not set. */
 export type Lookup = (name: string) => string | undefined;
@@ -63,7 +63,7 @@ class Expander {
 
   all(): Output {
     try {
-      return this.#until(undefined, false);
+      return this.#expandUntil(undefined, false);
     } catch (error) {
       if (!isShoalError(error)) throw error;
       const text = this.#text.slice(0, MAX_QUOTED_CHARS);
@@ -72,13 +72,13 @@ class Expander {
   }
 
   /** Expands up to and including the character `stop`, or to the end of the input if `stop` is undefined. */
-  #until(stop: string | undefined, keepsEscapes: boolean): Output {
+  #expandUntil(stop: string | undefined, keepsEscapes: boolean): Output {
     if (++this.#level > MAX_DEPTH) throw dockerfileError('variables are nested too deeply');
     const output = new Output();
     for (;;) {
       const char = this.#text.charAt(this.#at);
       if (char === '' || char === stop) break;
-      this.#one(char, output, keepsEscapes);
+      this.#expandChar(char, output, keepsEscapes);
     }
     this.#level--;
     if (stop !== undefined && this.#at >= this.#text.length) {
@@ -88,7 +88,7 @@ class Expander {
     return output;
   }
 
-  #one(char: string, output: Output, keepsEscapes: boolean): void {
+  #expandChar(char: string, output: Output, keepsEscapes: boolean): void {
     const { escapeChar, ignoresQuotes = false } = this.#options;
     if (char === '$') output.add(this.#dollar());
     else if (char === "'" && !ignoresQuotes) output.addWhole(this.#singleQuoted());
@@ -165,14 +165,14 @@ class Expander {
     const sign = this.#text.charAt(this.#at++);
     if (sign === '}') return value ?? '';
     if (sign === '/') return this.#replacement(value ?? '');
-    if (sign === '#' || sign === '%') return this.#trimmed(value ?? '', sign);
+    if (sign === '#' || sign === '%') return this.#trimPattern(value ?? '', sign);
     const isColon = sign === ':';
     const kind = isColon ? this.#text.charAt(this.#at++) : sign;
     if (sign === '' || (isColon && kind === '')) throw dockerfileError("syntax error: missing '}'");
     if (!'-+?'.includes(kind)) {
       throw dockerfileError(`unsupported modifier (${isColon ? ':' : ''}${kind}) in substitution`);
     }
-    const word = this.#until('}', false).text;
+    const word = this.#expandUntil('}', false).text;
     const isSet = value !== undefined && !(isColon && value === '');
     if (kind === '+') return isSet ? word : '';
     if (isSet) return value;
@@ -183,7 +183,7 @@ class Expander {
     throw dockerfileError(`${name}: ${word || `is not allowed to be ${problem}`}`);
   }
 
-  #trimmed(value: string, sign: '#' | '%'): string {
+  #trimPattern(value: string, sign: '#' | '%'): string {
     const isGreedy = this.#text.charAt(this.#at) === sign;
     if (isGreedy) this.#at++;
     const pattern = this.#pattern('}', value);
@@ -196,11 +196,11 @@ class Expander {
     const isForAll = this.#text.charAt(this.#at) === '/';
     if (isForAll) this.#at++;
     const pattern = this.#pattern('/', value);
-    return replaced(value, pattern, this.#until('}', true).text, isForAll);
+    return replacePattern(value, pattern, this.#expandUntil('}', true).text, isForAll);
   }
 
   #pattern(stop: string, value: string) {
-    const { text } = this.#until(stop, true);
+    const { text } = this.#expandUntil(stop, true);
     this.#comparisons += text.length * value.length;
     if (this.#comparisons > MAX_COMPARISONS)
       throw dockerfileError(
@@ -252,7 +252,7 @@ class Output {
   add(text: string): void {
     this.text += text;
     for (const char of text) {
-      if (isBlank(char)) this.#end();
+      if (isBlank(char)) this.#endWord();
       else this.#word += char;
     }
   }
@@ -264,11 +264,11 @@ class Output {
   }
 
   words(): readonly string[] {
-    this.#end();
+    this.#endWord();
     return this.#words;
   }
 
-  #end(): void {
+  #endWord(): void {
     if (this.#word !== '') this.#words.push(this.#word);
     this.#word = '';
   }

@@ -18,7 +18,7 @@ const PARSERS: Readonly<Record<string, (parts: Parts) => InstructionBody>> = {
   ENTRYPOINT: (parts) => ({ kind: 'entrypoint', command: plainCommand(parts) }),
   ENV: (parts) => pairs('env', parts),
   EXPOSE: (parts) => ({ kind: 'expose', words: atLeastOne(parts, blankSeparated(parts.rest)) }),
-  FROM: from,
+  FROM: parseFrom,
   HEALTHCHECK: healthcheck,
   LABEL: (parts) => pairs('label', parts),
   MAINTAINER: (parts) => ({ kind: 'maintainer', value: exactlyOne(parts) }),
@@ -55,7 +55,7 @@ export function parseInstruction(
   );
 }
 
-function from({ flags, rest }: Parts): InstructionBody {
+function parseFrom({ flags, rest }: Parts): InstructionBody {
   const [image = '', as = '', name = '', ...more] = blankSeparated(rest);
   const isNamed = as.toLowerCase() === 'as' && name !== '' && more.length === 0;
   if (image === '' || (as !== '' && !isNamed)) {

@@ -138,7 +138,7 @@ export class Planner {
     const { from } = stage.text;
     state.files = { kind: 'scratch' };
     const createdBy = `FROM ${context.name}`;
-    const step = this.#step(state, stage, from, titles.folder(createdBy), {
+    const step = this.#step(state, stage, from, titles.namedContext(createdBy), {
       kind: 'copy',
       sources: [{ kind: 'files', from: context, pattern: '.', unpack: false }],
       target: '/',

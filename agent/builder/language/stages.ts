@@ -117,13 +117,13 @@ class Resolver {
 
   #platformOf(raw: string | undefined): Platform {
     if (raw === undefined) return this.#platform;
-    const text = this.#expanded(raw);
+    const text = this.#expand(raw);
     if (text === '') throw dockerfileError(`empty platform value from expression ${raw}`);
     return parsePlatform(text, this.#inputs.hostPlatform);
   }
 
   #start(raw: string, index: number, platform: Platform): Source {
-    const name = this.#expanded(raw);
+    const name = this.#expand(raw);
     if (name === '') throw dockerfileError(`base name (${raw}) should not be blank`);
     const stage = this.#earlier(name, index);
     return stage === undefined
@@ -171,7 +171,7 @@ class Resolver {
 
   #source(name: string, index: number): Source {
     const { stages } = this.#file;
-    const stage = this.#earlier(name, index) ?? numbered(name, index);
+    const stage = this.#earlier(name, index) ?? parseStageIndex(name, index);
     if (stage !== undefined) return { kind: 'stage', stage };
     const context = this.#context(name, this.#platform);
     if (context !== undefined) return context;
@@ -199,7 +199,7 @@ class Resolver {
     return found < 0 ? undefined : found;
   }
 
-  #expanded(raw: string): string {
+  #expand(raw: string): string {
     return expand(raw, (name) => this.args.get(name), this.#file);
   }
 
@@ -223,7 +223,7 @@ function namesIn(instruction: Instruction): readonly string[] {
   return [instruction.from];
 }
 
-function numbered(name: string, before: number): number | undefined {
+function parseStageIndex(name: string, before: number): number | undefined {
   if (!/^\d{1,9}$/.test(name)) return undefined;
   if (Number(name) >= before) throw dockerfileError(`invalid stage index ${name}`);
   return Number(name);

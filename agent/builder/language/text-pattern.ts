@@ -45,7 +45,7 @@ export function withoutEnd(text: string, pattern: TextPattern, isGreedy: boolean
 }
 
 /** Replaces the first match, or all matches if `isForAll` is set. */
-export function replaced(
+export function replacePattern(
   text: string,
   pattern: TextPattern,
   replacement: string,
@@ -81,7 +81,7 @@ function matchEnd(
   [first = [], ...others]: TextPattern,
   isGreedy: boolean,
 ): number | 'never' | undefined {
-  if (!fits(text, from, first)) return undefined;
+  if (!matchesAt(text, from, first)) return undefined;
   let at = from + first.length;
   for (const [index, piece] of others.entries()) {
     const isLast = index === others.length - 1;
@@ -94,16 +94,18 @@ function matchEnd(
 }
 
 function firstMatchIndex(text: readonly string[], from: number, piece: Piece): number | undefined {
-  for (let at = from; at + piece.length <= text.length; at++) if (fits(text, at, piece)) return at;
+  for (let at = from; at + piece.length <= text.length; at++)
+    if (matchesAt(text, at, piece)) return at;
   return undefined;
 }
 
 function lastMatchIndex(text: readonly string[], from: number, piece: Piece): number | undefined {
-  for (let at = text.length - piece.length; at >= from; at--) if (fits(text, at, piece)) return at;
+  for (let at = text.length - piece.length; at >= from; at--)
+    if (matchesAt(text, at, piece)) return at;
   return undefined;
 }
 
-function fits(text: readonly string[], from: number, piece: Piece): boolean {
+function matchesAt(text: readonly string[], from: number, piece: Piece): boolean {
   if (from + piece.length > text.length) return false;
   return piece.every((char, offset) => char === undefined || char === text[from + offset]);
 }

@@ -27,13 +27,13 @@ export class Titles {
   }
 
   /** Returns the title for the named context that the stage is based on. */
-  folder(createdBy: string): string {
+  namedContext(createdBy: string): string {
     return this.#next(createdBy);
   }
 
   of(instruction: Instruction, lookup: Lookup, isTrigger: boolean): string {
     const { word } = instruction;
-    const text = this.#expanded(instruction.text + summary(instruction), lookup).slice(word.length);
+    const text = this.#expand(instruction.text + summary(instruction), lookup).slice(word.length);
     return this.#next(`${isTrigger ? 'ONBUILD ' : ''}${word.toUpperCase()}${text}`);
   }
 
@@ -44,7 +44,7 @@ export class Titles {
   }
 
   /** Expands the variables that are set and leaves the others unchanged. */
-  #expanded(text: string, lookup: Lookup): string {
+  #expand(text: string, lookup: Lookup): string {
     try {
       const options = { escapeChar: this.#escapeChar, keepsQuotes: true, keepsUnset: true };
       return expand(text, lookup, options);

@@ -17,7 +17,7 @@ export async function* foundFiles(
     for (;;) {
       const wanted = head === undefined ? 0 : contentBytes(head, maxBytes);
       if (head !== undefined && heldBytes < wanted) break;
-      const held = joined(parts);
+      const held = concatChunks(parts);
       if (head === undefined) {
         const pathEnd = held.indexOf(0);
         const sizeEnd = pathEnd < 0 ? -1 : held.indexOf(0, pathEnd + 1);
@@ -51,7 +51,7 @@ function contentBytes({ sizeBytes }: { sizeBytes: number }, maxBytes: number): n
  * Concatenates chunks, without copying if there is only one. Most chunks contain many files, so a copy per file would
  * be wasteful.
  */
-function joined(parts: readonly Uint8Array[]): Buffer {
+function concatChunks(parts: readonly Uint8Array[]): Buffer {
   const [only] = parts;
   if (only === undefined || parts.length > 1) return Buffer.concat(parts);
   return Buffer.from(only.buffer, only.byteOffset, only.length);

@@ -21,14 +21,14 @@ export function purl(one: Package, distribution: Distribution | undefined): stri
     upstream: upstreamOf(one),
   };
   const listed = Object.entries(qualifiers).flatMap(([key, value]) =>
-    value === undefined ? [] : [`${key}=${escaped(value)}`],
+    value === undefined ? [] : [`${key}=${percentEncode(value)}`],
   );
   const path = [
     ...(isSystems ? [distribution?.id ?? VENDORS[one.type] ?? ''] : []),
     ...pathOf(one).split('/'),
   ];
   const tail = listed.length > 0 ? `?${listed.join('&')}` : '';
-  return `pkg:${one.type}/${path.filter(Boolean).map(escaped).join('/')}@${escaped(version)}${tail}`;
+  return `pkg:${one.type}/${path.filter(Boolean).map(percentEncode).join('/')}@${percentEncode(version)}${tail}`;
 }
 
 function pathOf({ type, name }: Package): string {
@@ -50,7 +50,7 @@ function versionOf({ type, version }: Package): { version: string; epoch: string
 }
 
 /** Percent-encodes a purl component. Unlike `encodeURIComponent`, it keeps colons and encodes `!'()*`. */
-function escaped(text: string): string {
+function percentEncode(text: string): string {
   return encodeURIComponent(text.toWellFormed())
     .replaceAll('%3A', ':')
     .replaceAll(/[!'()*]/g, (mark) => `%${mark.charCodeAt(0).toString(16).toUpperCase()}`);

@@ -12,7 +12,7 @@ export type Reader =
   /** A database format that is recognized but not supported. */
   | Readonly<{ kind: 'none'; reason: string }>;
 
-const text = (read: (text: string) => readonly Package[]): Reader => ({ kind: 'text', read });
+const textReader = (read: (text: string) => readonly Package[]): Reader => ({ kind: 'text', read });
 const RPM_DIRS = ['var/lib/rpm', 'usr/lib/sysimage/rpm', 'usr/share/rpm'];
 const inRpmDirs = (name: string, reader: Reader) =>
   RPM_DIRS.map((directory): readonly [string, Reader] => [`${directory}/${name}`, reader]);
@@ -22,10 +22,10 @@ const inRpmDirs = (name: string, reader: Reader) =>
  * that are symlinks on some distributions are listed under both paths.
  */
 const READERS: readonly (readonly [pattern: string, reader: Reader])[] = [
-  ['var/lib/dpkg/status', text(dpkgPackages)],
-  ['var/lib/dpkg/status.d/*', text(dpkgPackages)],
-  ['lib/apk/db/installed', text(apkPackages)],
-  ['usr/lib/apk/db/installed', text(apkPackages)],
+  ['var/lib/dpkg/status', textReader(dpkgPackages)],
+  ['var/lib/dpkg/status.d/*', textReader(dpkgPackages)],
+  ['lib/apk/db/installed', textReader(apkPackages)],
+  ['usr/lib/apk/db/installed', textReader(apkPackages)],
   ...inRpmDirs('rpmdb.sqlite', { kind: 'bytes', read: rpmPackages }),
   ...inRpmDirs('rpmdb.sqlite-wal', {
     kind: 'none',
@@ -36,21 +36,21 @@ const READERS: readonly (readonly [pattern: string, reader: Reader])[] = [
     kind: 'none',
     reason: 'the rpm ndb database format is not supported, so OS packages are not listed',
   }),
-  ['**/node_modules/*/package.json', text(installedNpmPackage)],
-  ['**/node_modules/@*/*/package.json', text(installedNpmPackage)],
-  ['**/package-lock.json', text(npmLock)],
-  ['**/node_modules/.package-lock.json', text(npmLock)],
-  ['**/yarn.lock', text(yarnLock)],
-  ['**/*.dist-info/METADATA', text(pythonMetadata)],
-  ['**/*.egg-info/PKG-INFO', text(pythonMetadata)],
-  ['**/*-packages/*.egg-info', text(pythonMetadata)],
-  ['**/poetry.lock', text(tomlLock('pypi'))],
-  ['**/Pipfile.lock', text(pipfileLock)],
-  ['**/requirements.txt', text(requirements)],
-  ['**/go.sum', text(goSum)],
-  ['**/Gemfile.lock', text(gemfileLock)],
-  ['**/Cargo.lock', text(tomlLock('cargo'))],
-  ['**/composer.lock', text(composerLock)],
+  ['**/node_modules/*/package.json', textReader(installedNpmPackage)],
+  ['**/node_modules/@*/*/package.json', textReader(installedNpmPackage)],
+  ['**/package-lock.json', textReader(npmLock)],
+  ['**/node_modules/.package-lock.json', textReader(npmLock)],
+  ['**/yarn.lock', textReader(yarnLock)],
+  ['**/*.dist-info/METADATA', textReader(pythonMetadata)],
+  ['**/*.egg-info/PKG-INFO', textReader(pythonMetadata)],
+  ['**/*-packages/*.egg-info', textReader(pythonMetadata)],
+  ['**/poetry.lock', textReader(tomlLock('pypi'))],
+  ['**/Pipfile.lock', textReader(pipfileLock)],
+  ['**/requirements.txt', textReader(requirements)],
+  ['**/go.sum', textReader(goSum)],
+  ['**/Gemfile.lock', textReader(gemfileLock)],
+  ['**/Cargo.lock', textReader(tomlLock('cargo'))],
+  ['**/composer.lock', textReader(composerLock)],
 ];
 
 /** Files that identify the distribution. The first one that exists is used. */

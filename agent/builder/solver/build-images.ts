@@ -95,7 +95,7 @@ export class BuildImages {
       ...cacheStores.map(({ name, source }) =>
         tried(name, async () => {
           const top = await source.top(signal);
-          const shared = await this.#shared(name, source, top, tried, signal);
+          const shared = await this.#readExportedCache(name, source, top, tried, signal);
           if (shared !== undefined) return shared;
           throw new ShoalError('invalid-argument', 'the cache was not exported by Shoal');
         }),
@@ -115,7 +115,7 @@ export class BuildImages {
       const auth = await this.#request.client.credentials(domain, signal);
       const source = images.source(reference, auth);
       const top = await source.top(signal);
-      const shared = await this.#shared(reference, source, top, tried, signal);
+      const shared = await this.#readExportedCache(reference, source, top, tried, signal);
       if (shared !== undefined) return shared;
     }
     const image = await this.get({ reference, platform }, signal);
@@ -126,7 +126,7 @@ export class BuildImages {
   }
 
   /** Returns the steps of an exported cache, or undefined if the manifest is not a cache manifest. */
-  async #shared(
+  async #readExportedCache(
     name: string,
     source: ImageSource,
     top: FetchedManifest,

@@ -161,7 +161,7 @@ export class EngineBuilder implements Builder {
   async usage(): Promise<readonly CacheRecord[]> {
     await this.#sweep();
     await this.#measure();
-    const shared = await this.#shared();
+    const shared = await this.#imageSnapshots();
     return this.#deps.cache.table.all.map((result) => this.#record(result, shared));
   }
 
@@ -170,7 +170,7 @@ export class EngineBuilder implements Builder {
     const { cache, snapshots } = this.#deps;
     await this.#releaseUnneeded();
     await this.#measure();
-    const shared = await this.#shared();
+    const shared = await this.#imageSnapshots();
     const cacheBytes = cache.table.all.reduce((sum, { sizeBytes = 0 }) => sum + sizeBytes, 0);
     const gone = cache.table.evictionCandidates(
       pruneTargetBytes(request, { cacheBytes, diskFreeBytes: this.#deps.diskFreeBytes() }),
@@ -223,7 +223,7 @@ export class EngineBuilder implements Builder {
   }
 
   /** Returns the names of the snapshots that images use. */
-  async #shared(): Promise<ReadonlySet<string>> {
+  async #imageSnapshots(): Promise<ReadonlySet<string>> {
     const images = await this.#deps.images.list();
     const chains = await Promise.all(images.map(({ id }) => this.#deps.images.content(id)));
     return new Set(chains.flatMap(({ chainIds }) => chainIds));

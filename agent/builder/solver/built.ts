@@ -98,7 +98,8 @@ export class BuiltImage implements Built {
     const { clock, images } = this.#deps;
     return withExportProgress(sha256(`export ${this.files.id}`), clock, onEvent, async (show) => {
       checkPlatforms(annotations, [this.platform]);
-      const here = annotations.length > 0 ? undefined : await this.#unchanged(names, signal);
+      const here =
+        annotations.length > 0 ? undefined : await this.#findIdenticalImage(names, signal);
       if (here !== undefined) return { imageId: here.id, manifestDigest: here.targetDigest };
       const image = await images.add(names, (store, lease) =>
         this.writeImage(store, lease, show, annotations, signal),
@@ -150,7 +151,7 @@ export class BuiltImage implements Built {
     const chains = new Map<number, string>();
     const shared: SharedLayer[] = [];
     for (const index of all ? steps.keys() : chainOf(this.#plan)) {
-      const below = await this.#below(steps[index]?.base, chains, signal);
+      const below = await this.#parentChainId(steps[index]?.base, chains, signal);
       const result = cache.byId(this.#steps[index]?.id ?? '');
       if (below === undefined || result === undefined) continue;
       const { layer, ...blob } = await layers.blobOf(result, signal);
@@ -162,7 +163,7 @@ export class BuiltImage implements Built {
   }
 
   /** Returns the chain ID that a step starts from, or undefined if other hosts cannot identify its base. */
-  async #below(
+  async #parentChainId(
     base: FilesFrom | undefined,
     chains: ReadonlyMap<number, string>,
     signal: AbortSignal,
@@ -187,7 +188,7 @@ export class BuiltImage implements Built {
   /** Returns the configuration, layers and chain ID of the image, creating any missing layers. */
   async parts(signal: AbortSignal): Promise<ImageParts> {
     const parent = await this.#parent(signal);
-    if (this.request.squash && this.#steps.length > 0) return this.#squashed(parent, signal);
+    if (this.request.squash && this.#steps.length > 0) return this.#squash(parent, signal);
     const own = await this.#layers(parent?.chainId ?? '', signal);
     return {
       document: imageConfig(this.#plan, parent?.document, own.layers, this.#deps.platform),
@@ -197,7 +198,7 @@ export class BuiltImage implements Built {
   }
 
   /** Squashes the layers added by this build into one. Its snapshot is created when the image is stored. */
-  async #squashed(parent: ImageParts | undefined, signal: AbortSignal): Promise<ImageParts> {
+  async #squash(parent: ImageParts | undefined, signal: AbortSignal): Promise<ImageParts> {
     const { layers, platform } = this.#deps;
     const steps = this.#results();
     const top = steps.at(-1)?.result.snapshot ?? '';
@@ -237,7 +238,10 @@ export class BuiltImage implements Built {
    * Returns the existing image if an identical build is already stored under these names. This avoids calls to
    * containerd.
    */
-  async #unchanged(names: readonly string[], signal: AbortSignal): Promise<Image | undefined> {
+  async #findIdenticalImage(
+    names: readonly string[],
+    signal: AbortSignal,
+  ): Promise<Image | undefined> {
     const { images, platform } = this.#deps;
     const { baseContext } = this.#plan.result;
     const own = this.#results().flatMap(({ step, result }): ImageLayer[] => {

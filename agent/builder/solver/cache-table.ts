@@ -50,7 +50,8 @@ export class CacheTable {
 
   /**
    * Returns the entries to evict so that at most `keepBytes` and `keepCount` remain. The least recently used entries
-   * come first, but an entry is never evicted before its children. `isProtected` protects entries that running builds need.
+   * come first, but an entry is never evicted before its children. `isProtected` protects entries that running builds
+   * need.
    */
   evictionCandidates(
     keepBytes: number,

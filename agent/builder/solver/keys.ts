@@ -17,11 +17,11 @@ export type StepKey = Readonly<{
  * only once.
  */
 export function stepKey(base: string, inputs: KeyInputs): StepKey {
-  const own = sha256(JSON.stringify([FORMAT, '', counted(inputs)]));
+  const own = sha256(JSON.stringify([FORMAT, '', keyMaterial(inputs)]));
   return { text: sha256(`${base} ${own}`), inputs: own };
 }
 
-function counted(inputs: KeyInputs): unknown {
+function keyMaterial(inputs: KeyInputs): unknown {
   switch (inputs.kind) {
     case 'run': {
       const { args, env, workingDir, user, isPrivileged, scripts } = inputs.step;

@@ -120,7 +120,7 @@ export class OpenSession {
     try {
       for await (const { message } of this.#stream.messages) {
         this.#onMessage();
-        if (message !== undefined) this.#take(message);
+        if (message !== undefined) this.#handleMessage(message);
       }
       throw this.#failure ?? new ShoalError('unavailable', 'the manager closed the session');
     } catch (error) {
@@ -186,7 +186,7 @@ export class OpenSession {
     this.#stream.cancel();
   }
 
-  #take(message: NonNullable<ManagerMessage['message']>): void {
+  #handleMessage(message: NonNullable<ManagerMessage['message']>): void {
     const { handler } = this.#deps;
     switch (message.$case) {
       case 'welcome':

@@ -26,16 +26,16 @@ export class Preparation {
   /** Runs `work` as a step. `step` describes it, as in "pulling image web:1". */
   async during<T>(step: string, work: (note: Note) => Promise<T>): Promise<T> {
     this.#steps.set(step, '');
-    this.#timer ??= this.#clock.after(SHOWN_AFTER_MS, () => this.#show());
+    this.#timer ??= this.#clock.after(SHOWN_AFTER_MS, () => this.#reportProgress());
     try {
       return await work((why) => {
         if (this.#steps.get(step) === why) return;
         this.#steps.set(step, why);
-        this.#show();
+        this.#reportProgress();
       });
     } finally {
       this.#steps.delete(step);
-      if (this.#isShown) this.#show();
+      if (this.#isShown) this.#reportProgress();
     }
   }
 
@@ -44,7 +44,7 @@ export class Preparation {
     this.#steps.clear();
   }
 
-  #show(): void {
+  #reportProgress(): void {
     if (this.#steps.size === 0) return;
     this.#isShown = true;
     this.#report([...this.#steps].map(([step, why]) => step + (why && `: ${why}`)).join('; '));

@@ -91,7 +91,9 @@ export class TaskRunner {
     while (this.#state.phase !== 'removed') {
       const state = this.#state;
       const result =
-        state.phase === 'assigned' ? this.#inspect() : await this.#perform(state).catch(failed);
+        state.phase === 'assigned'
+          ? this.#inspect()
+          : await this.#perform(state).catch(failedResult);
       this.#dispatch(result);
     }
   }
@@ -189,7 +191,7 @@ export class TaskRunner {
   }
 }
 
-function failed(error: unknown): Result {
+function failedResult(error: unknown): Result {
   return { kind: 'failed', error: messageOf(error) };
 }
 

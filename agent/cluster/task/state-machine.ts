@@ -103,48 +103,52 @@ export function step(state: RunnerState, event: RunnerEvent, isStopRequested: bo
       if (event.kind !== 'inspected') break;
       const { container, isTerminal } = event;
       // After a long outage, the managers may regard a task as terminal while it still runs here. It must be stopped.
-      if (isTerminal && container?.status !== 'running') return to({ phase: 'retained' });
-      if (container?.status === 'created') return to({ phase: 'reattaching' });
-      if (container) return to({ phase: 'running', pid: container.pid, isReported: false });
+      if (isTerminal && container?.status !== 'running') return transitionTo({ phase: 'retained' });
+      if (container?.status === 'created') return transitionTo({ phase: 'reattaching' });
+      if (container)
+        return transitionTo({ phase: 'running', pid: container.pid, isReported: false });
       if (isStopRequested) return finish(ACCEPTED, SHUTDOWN);
-      return to({ phase: 'preparing' }, ACCEPTED, PREPARING);
+      return transitionTo({ phase: 'preparing' }, ACCEPTED, PREPARING);
     }
 
     case 'preparing':
-      if (event.kind === 'preparation-slow') return to(state, { ...PREPARING, err: event.steps });
-      if (event.kind === 'done') return to({ phase: 'ready' }, READY);
+      if (event.kind === 'preparation-slow')
+        return transitionTo(state, { ...PREPARING, err: event.steps });
+      if (event.kind === 'done') return transitionTo({ phase: 'ready' }, READY);
       if (event.kind === 'failed') return fail(REJECTED, event.error);
       break;
 
     case 'reattaching':
-      if (event.kind === 'done') return to({ phase: 'ready' }, READY);
+      if (event.kind === 'done') return transitionTo({ phase: 'ready' }, READY);
       if (event.kind === 'failed') return fail(REJECTED, event.error);
       break;
 
     case 'ready':
       if (event.kind !== 'done') break;
-      return isStopRequested ? finish(SHUTDOWN) : to({ phase: 'starting' }, STARTING);
+      return isStopRequested ? finish(SHUTDOWN) : transitionTo({ phase: 'starting' }, STARTING);
 
     case 'starting':
       if (event.kind === 'started')
-        return to({ phase: 'running', pid: event.pid, isReported: false });
+        return transitionTo({ phase: 'running', pid: event.pid, isReported: false });
       if (event.kind === 'failed') return fail(FAILED, event.error);
       break;
 
     case 'running': {
       const { pid } = state;
       const reported = { ...state, isReported: true };
-      if (event.kind === 'healthy') return to(reported, { ...RUNNING, pid, healthy: true });
-      if (event.kind === 'not-listening') return to(reported, notListening(pid, event.ports));
-      if (event.kind === 'stop-requested') return to({ phase: 'draining', pid });
+      if (event.kind === 'healthy')
+        return transitionTo(reported, { ...RUNNING, pid, healthy: true });
+      if (event.kind === 'not-listening')
+        return transitionTo(reported, notListening(pid, event.ports));
+      if (event.kind === 'stop-requested') return transitionTo({ phase: 'draining', pid });
       if (event.kind === 'unhealthy') {
         const unhealthyOutput = event.output;
         if (!state.isReported) return stopUnhealthy(pid, unhealthyOutput, isStopRequested);
         // Take the task out of load balancing first, even though the managers did not request this stop.
-        return to({ phase: 'withdrawing', pid, unhealthyOutput }, { ...RUNNING, pid });
+        return transitionTo({ phase: 'withdrawing', pid, unhealthyOutput }, { ...RUNNING, pid });
       }
       if (event.kind === 'exited') {
-        return finish(isStopRequested ? stopped({}, event.outcome) : exited(event.outcome));
+        return finish(isStopRequested ? stopReport({}, event.outcome) : exitReport(event.outcome));
       }
       if (event.kind === 'failed') return fail(FAILED, event.error);
       break;
@@ -156,28 +160,28 @@ export function step(state: RunnerState, event: RunnerEvent, isStopRequested: bo
 
     case 'draining': {
       const { phase: _, pid, ...cause } = state;
-      if (event.kind === 'drain-slow') return to(state, drainSlow(pid, event.nodes));
-      if (event.kind === 'done') return to({ phase: 'stopping', ...cause });
-      if (event.kind === 'exited') return finish(stopped(cause, event.outcome));
+      if (event.kind === 'drain-slow') return transitionTo(state, drainSlow(pid, event.nodes));
+      if (event.kind === 'done') return transitionTo({ phase: 'stopping', ...cause });
+      if (event.kind === 'exited') return finish(stopReport(cause, event.outcome));
       if (event.kind === 'failed') return fail(FAILED, event.error);
       break;
     }
 
     case 'stopping':
-      if (event.kind === 'exited') return finish(stopped(state, event.outcome));
+      if (event.kind === 'exited') return finish(stopReport(state, event.outcome));
       if (event.kind === 'failed') return fail(FAILED, event.error);
       break;
 
     case 'detaching':
-      if (event.kind === 'done') return to({ phase: 'retained' });
+      if (event.kind === 'done') return transitionTo({ phase: 'retained' });
       break;
 
     case 'retained':
-      if (event.kind === 'done') return to({ phase: 'removing' });
+      if (event.kind === 'done') return transitionTo({ phase: 'removing' });
       break;
 
     case 'removing':
-      if (event.kind === 'done') return to({ phase: 'removed' });
+      if (event.kind === 'done') return transitionTo({ phase: 'removed' });
       break;
 
     case 'removed':
@@ -186,20 +190,20 @@ export function step(state: RunnerState, event: RunnerEvent, isStopRequested: bo
     default:
       return unreachable(state);
   }
-  if (isProgress(event)) return to(state);
+  if (isProgress(event)) return transitionTo(state);
   throw new ShoalError(
     'internal',
     `unexpected event ${JSON.stringify(event)} in task phase "${state.phase}"`,
   );
 }
 
-function to(state: RunnerState, ...reports: Report[]): Transition {
+function transitionTo(state: RunnerState, ...reports: Report[]): Transition {
   return { state, reports };
 }
 
 /** Reports a terminal state. The networks are always detached afterwards. */
 function finish(...reports: Report[]): Transition {
-  return to({ phase: 'detaching' }, ...reports);
+  return transitionTo({ phase: 'detaching' }, ...reports);
 }
 
 /**
@@ -207,8 +211,8 @@ function finish(...reports: Report[]): Transition {
  * the drain.
  */
 function stopUnhealthy(pid: number, unhealthyOutput: string, isStopRequested: boolean): Transition {
-  if (isStopRequested) return to({ phase: 'draining', pid, unhealthyOutput });
-  return to({ phase: 'stopping', unhealthyOutput });
+  if (isStopRequested) return transitionTo({ phase: 'draining', pid, unhealthyOutput });
+  return transitionTo({ phase: 'stopping', unhealthyOutput });
 }
 
 function isProgress({ kind }: RunnerEvent): boolean {
@@ -226,7 +230,7 @@ function drainSlow(pid: number, nodes: string): Report {
 }
 
 /** Returns the status of a process that exited although nothing tried to stop it. */
-function exited({ exitCode, oomKilled, error }: Outcome): Report {
+function exitReport({ exitCode, oomKilled, error }: Outcome): Report {
   if (exitCode === 0 && !oomKilled) return { ...COMPLETE, exitCode };
   const cause = oomKilled ? 'out of memory' : error;
   const err = `task: non-zero exit (${exitCode})${cause === undefined ? '' : `: ${cause}`}`;
@@ -234,7 +238,7 @@ function exited({ exitCode, oomKilled, error }: Outcome): Report {
 }
 
 /** Returns the status of a process that exited during a stop. */
-function stopped({ unhealthyOutput }: StopCause, { exitCode }: Outcome): Report {
+function stopReport({ unhealthyOutput }: StopCause, { exitCode }: Outcome): Report {
   if (unhealthyOutput === undefined) return { ...SHUTDOWN, exitCode };
   const err = `task: unhealthy container: ${summary(unhealthyOutput)}`;
   return { ...FAILED, message: 'unhealthy', err, exitCode };

@@ -67,8 +67,8 @@ export class TaskProcess {
   }
 
   /**
-   * Runs the readiness and health checks until the process exits, `stop` aborts or the task becomes unhealthy. `uptimeMs`
-   * is how long the process has already been running.
+   * Runs the readiness and health checks until the process exits, `stop` aborts or the task becomes unhealthy.
+   * `uptimeMs` is how long the process has already been running.
    */
   async monitor(uptimeMs: number, stop: AbortSignal): Promise<Result> {
     const { runtime, clock, openPorts } = this.#deps;

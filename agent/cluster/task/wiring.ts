@@ -56,7 +56,10 @@ export async function attachTask(
     definition: definitionOf(networkId, deps.network(networkId)),
     aliases: [task.serviceName, ...aliases],
     ...addressesOf(endpointsOf(container).find((each) => each.networkId === networkId)),
-    ...named(local.interfaceNames?.[networkId], shared && shared.interfaces.length + index),
+    ...interfaceNameSetting(
+      local.interfaceNames?.[networkId],
+      shared && shared.interfaces.length + index,
+    ),
   }));
   const attachment = {
     containerId: container.id,
@@ -67,11 +70,11 @@ export async function attachTask(
     ports: shared
       ? []
       : local.hostPorts.map((port) =>
-          publishing(port.protocol, port.targetPort, port.publishedPort),
+          publishedPort(port.protocol, port.targetPort, port.publishedPort),
         ),
     sharedNamespace: shared && taskNamespace(task.id),
   };
-  return joined(shared, await deps.hostNetworks.attach(attachment, signal));
+  return mergeNetworking(shared, await deps.hostNetworks.attach(attachment, signal));
 }
 
 /** Detaches a task from its networks. Does nothing if it is not attached. */
@@ -157,12 +160,12 @@ export function nodeLocalAttachment(config: ContainerConfig): HostAttachment | u
           ? [labels[SERVICE_NAME_LABEL] ?? name, ...endpoint.aliases]
           : endpoint.aliases,
         ...addressesOf(endpoint),
-        ...named(endpoint.interfaceName, isShared ? index : undefined),
+        ...interfaceNameSetting(endpoint.interfaceName, isShared ? index : undefined),
       };
     }),
     ports: isShared
       ? []
-      : ports.map((port) => publishing(port.protocol, port.target, port.published)),
+      : ports.map((port) => publishedPort(port.protocol, port.target, port.published)),
     sharedNamespace: isShared ? taskNamespace(taskId) : undefined,
   };
 }
@@ -193,7 +196,10 @@ function definitionOf(id: string, network: Network | undefined): HostNetworkSpec
   };
 }
 
-function joined(shared: TaskNetworking | undefined, own: HostNetworkStatus): TaskNetworking {
+function mergeNetworking(
+  shared: TaskNetworking | undefined,
+  own: HostNetworkStatus,
+): TaskNetworking {
   const added = own.endpoints.map((endpoint) => ({
     ...endpoint,
     name: endpoint.interfaceName,
@@ -218,7 +224,7 @@ function isNodeLocalEnd({ endpointId }: ContainerEndpoint): boolean {
  * interface's position in a namespace that the data plane owns. If both arguments are undefined, `HostNetworks` chooses
  * the name.
  */
-function named(requested: string | undefined, index: number | undefined) {
+function interfaceNameSetting(requested: string | undefined, index: number | undefined) {
   const interfaceName = requested ?? (index === undefined ? undefined : `eth${index}`);
   return interfaceName === undefined ? {} : { interfaceName };
 }
@@ -228,7 +234,7 @@ function addressesOf(endpoint: ContainerEndpoint | undefined) {
   return { address: withoutPrefix(address), address6: withoutPrefix(address6) };
 }
 
-function publishing(given: string, target: number, published: number): PublishRequest {
+function publishedPort(given: string, target: number, published: number): PublishRequest {
   const protocol = given === 'udp' || given === 'sctp' ? given : 'tcp';
   return { protocol, target, hostAddress: '', first: published, last: published };
 }

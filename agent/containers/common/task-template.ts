@@ -156,16 +156,16 @@ function functionsOf(
       const found = secrets.find(({ file, secretName }) => (file?.name || secretName) === target);
       if (found === undefined) throw templateError(`secret target ${String(target)} not found`);
       usesSecret();
-      return decoded(specOf('secret', found.secretName, held.secret(found.secretId)));
+      return decodeData(specOf('secret', found.secretName, held.secret(found.secretId)));
     },
     config: (target) => {
       const found = configs.find(({ file, configName }) => (file?.name || configName) === target);
       if (found === undefined) throw templateError(`config target ${String(target)} not found`);
-      return decoded(specOf('config', found.configName, held.config(found.configId)));
+      return decodeData(specOf('config', found.configName, held.config(found.configId)));
     },
   };
 }
 
-function decoded({ data }: Readonly<{ data: Uint8Array }>): string {
+function decodeData({ data }: Readonly<{ data: Uint8Array }>): string {
   return new TextDecoder().decode(data);
 }

@@ -1,5 +1,5 @@
 import { logTimeMs } from '../runtime/logs.ts';
-import { bytesOf, type Encoder, joined, STDERR, textOf } from './encoder.ts';
+import { bytesOf, concatBytes, type Encoder, STDERR, textOf } from './encoder.ts';
 import type { Origin } from './origin.ts';
 
 /** Length of a chunk id, which is 16 bytes encoded as base64. */
@@ -37,9 +37,9 @@ export function fluentdEncoder(
     const log = [packText(bytesOf('log')), packText(line.data)];
     const head = packMap(pairs.length / 2 + 1);
     const message = [tag, time, head, ...pairs, ...log];
-    if (newChunk === undefined) return [joined(Uint8Array.of(0x93), ...message)];
+    if (newChunk === undefined) return [concatBytes(Uint8Array.of(0x93), ...message)];
     const option = [packMap(1), packText(bytesOf('chunk')), packText(bytesOf(newChunk()))];
-    return [joined(Uint8Array.of(0x94), ...message, ...option)];
+    return [concatBytes(Uint8Array.of(0x94), ...message, ...option)];
   };
 }
 
@@ -51,9 +51,9 @@ export function chunkOf(packet: Uint8Array): string {
 /** Encodes bytes as a MessagePack string, without validating that they are UTF-8. */
 function packText(bytes: Uint8Array): Uint8Array {
   const { length } = bytes;
-  if (length < 32) return joined(Uint8Array.of(0xa0 | length), bytes);
-  if (length < 2 ** 16) return joined(Uint8Array.of(0xda, length >> 8, length & 0xff), bytes);
-  return joined(Uint8Array.of(0xdb, ...big(length)), bytes);
+  if (length < 32) return concatBytes(Uint8Array.of(0xa0 | length), bytes);
+  if (length < 2 ** 16) return concatBytes(Uint8Array.of(0xda, length >> 8, length & 0xff), bytes);
+  return concatBytes(Uint8Array.of(0xdb, ...big(length)), bytes);
 }
 
 function packMap(size: number): Uint8Array {

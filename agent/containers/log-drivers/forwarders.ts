@@ -40,8 +40,8 @@ export class LogForwarders {
   }
 
   /**
-   * Starts forwarding a container's log. `directory` is the container's directory, which contains `logs`. Does nothing if
-   * the log driver is local or the log is already being forwarded.
+   * Starts forwarding a container's log. `directory` is the container's directory, which contains `logs`. Does nothing
+   * if the log driver is local or the log is already being forwarded.
    */
   follow(config: ContainerConfig, directory: string): void {
     if (!isForwarding(config.logDriver ?? '') || this.#all.has(config.id)) return;

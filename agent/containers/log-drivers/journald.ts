@@ -1,4 +1,4 @@
-import { bytesOf, type Encoder, joined, severityOf } from './encoder.ts';
+import { bytesOf, concatBytes, type Encoder, severityOf } from './encoder.ts';
 import type { LogMessage } from './line-parts.ts';
 import type { Origin } from './origin.ts';
 
@@ -10,7 +10,9 @@ const NEWLINE = 10;
  */
 export function journaldEncoder(origin: Origin): Encoder {
   const fields = {
-    ...Object.fromEntries(Object.entries(origin.extra).map(([key, value]) => [named(key), value])),
+    ...Object.fromEntries(
+      Object.entries(origin.extra).map(([key, value]) => [fieldName(key), value]),
+    ),
     CONTAINER_ID: origin.containerId.slice(0, 12),
     CONTAINER_ID_FULL: origin.containerId,
     CONTAINER_NAME: origin.name,
@@ -18,12 +20,12 @@ export function journaldEncoder(origin: Origin): Encoder {
     IMAGE_NAME: origin.image,
     SYSLOG_IDENTIFIER: origin.tag,
   };
-  const common = joined(
+  const common = concatBytes(
     ...Object.entries(fields).map(([key, value]) => field(key, bytesOf(value))),
   );
   return (line) => {
     return [
-      joined(
+      concatBytes(
         common,
         field('PRIORITY', bytesOf(String(severityOf(line)))),
         field('SYSLOG_TIMESTAMP', bytesOf(line.at)),
@@ -46,17 +48,18 @@ function partialFields({ part }: LogMessage): Uint8Array[] {
 
 /** Encodes one field. A value that contains a newline is prefixed with its length. */
 function field(name: string, value: Uint8Array): Uint8Array {
-  if (!value.includes(NEWLINE)) return joined(bytesOf(`${name}=`), value, Uint8Array.of(NEWLINE));
+  if (!value.includes(NEWLINE))
+    return concatBytes(bytesOf(`${name}=`), value, Uint8Array.of(NEWLINE));
   const length = new Uint8Array(8);
   new DataView(length.buffer).setUint32(0, value.length, true);
-  return joined(bytesOf(`${name}\n`), length, value, Uint8Array.of(NEWLINE));
+  return concatBytes(bytesOf(`${name}\n`), length, value, Uint8Array.of(NEWLINE));
 }
 
 /**
  * Converts a key to a journal field name, which consists of uppercase letters, digits and underscores and cannot start
  * with an underscore.
  */
-function named(key: string): string {
+function fieldName(key: string): string {
   return key
     .toUpperCase()
     .replace(/[^A-Z0-9_]/g, '_')

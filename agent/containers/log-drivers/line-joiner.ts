@@ -1,5 +1,5 @@
 import type { LogLine } from '../runtime/types.ts';
-import { joined } from './encoder.ts';
+import { concatBytes } from './encoder.ts';
 
 /** Reports for each line whether it starts a new event. */
 export type EventStarts = (lines: readonly LogLine[]) => readonly boolean[];
@@ -34,7 +34,8 @@ export class LineJoiner {
       const isContinuation = last?.partial
         ? last.stream === line.stream
         : starts?.[index] === false;
-      const data = starts === undefined || line.partial ? line.data : joined(line.data, NEWLINE);
+      const data =
+        starts === undefined || line.partial ? line.data : concatBytes(line.data, NEWLINE);
       if (!isContinuation || this.#bufferedBytes + data.length > this.#maxBytes)
         events.push(...this.flush());
       this.#buffered.push({ ...line, data });

@@ -35,7 +35,10 @@ export function originOf(config: ContainerConfig, hostname: string): Origin {
     createdAtMs,
     hostname,
     tag: expand(logOptions.tag || DEFAULT_TAG, tagData(config, hostname), TAG_FUNCTIONS),
-    extra: { ...chosen(config.labels, 'labels', logOptions), ...chosenEnv(config, logOptions) },
+    extra: {
+      ...selectByOptions(config.labels, 'labels', logOptions),
+      ...chosenEnv(config, logOptions),
+    },
   };
 }
 
@@ -102,14 +105,14 @@ function chosenEnv({ env }: ContainerConfig, options: Readonly<Record<string, st
     const at = entry.indexOf('=');
     return at < 0 ? [entry, ''] : [entry.slice(0, at), entry.slice(at + 1)];
   });
-  return chosen(Object.fromEntries(variables), 'env', options);
+  return selectByOptions(Object.fromEntries(variables), 'env', options);
 }
 
 /**
  * Returns the labels or environment variables that the log options select, either by name (`labels`, `env`) or by
  * pattern (`labels-regex`, `env-regex`). A pattern that exceeds its time limit selects nothing.
  */
-function chosen(
+function selectByOptions(
   values: Readonly<Record<string, string>>,
   kind: 'labels' | 'env',
   options: Readonly<Record<string, string>>,

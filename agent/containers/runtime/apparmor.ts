@@ -26,7 +26,7 @@ export function apparmorProfile(
     '  capability,',
     '  file,',
     '  umount,',
-    ...[...senders].map((name) => `  signal (receive) peer=${quoted(name)},`),
+    ...[...senders].map((name) => `  signal (receive) peer=${quoteName(name)},`),
     `  signal (send,receive) peer=${APPARMOR_PROFILE},`,
     // `ps` needs ptrace permissions to read other processes in the container.
     `  ptrace (trace,read,tracedby,readby) peer=${APPARMOR_PROFILE},`,
@@ -59,6 +59,6 @@ function allExcept(directory: string, prefix: string): string[] {
   );
 }
 
-function quoted(name: string): string {
+function quoteName(name: string): string {
   return /^[\w./-]+$/.test(name) ? name : `"${name}"`;
 }

@@ -64,7 +64,7 @@ export function withCdiDevices(
   const devices = found.flatMap(([, device]) => device ?? []);
   const common = new Set(devices.map(({ file }) => file.containerEdits ?? {}));
   const edits = [...common, ...devices.map(({ device }) => device.containerEdits ?? {})];
-  return edits.reduce((edited, next) => applied(edited, next, host), spec);
+  return edits.reduce((edited, next) => applyEdits(edited, next, host), spec);
 }
 
 function findDevice(name: string, files: readonly CdiSpec[]) {
@@ -116,7 +116,7 @@ function gpuNames({ count, ids, capabilities }: GpuRequest, files: readonly CdiS
   return Array.from({ length: count }, (_, index) => `${kind}=${index}`);
 }
 
-function applied(spec: OciSpec, edits: CdiEdits, host: HostDevices): OciSpec {
+function applyEdits(spec: OciSpec, edits: CdiEdits, host: HostDevices): OciSpec {
   const { process, linux } = spec;
   const nodes = (edits.deviceNodes ?? []).map((requested) => {
     const { path, hostPath = path, permissions = 'rwm', ...own } = requested;

@@ -78,7 +78,7 @@ export function compileSeccomp(profile: OciSeccomp, native: string): Uint8Array 
     if (abis.some(([, { base }]) => base === X32_BASE)) {
       ranges.push(constant(SKIPPED_CALL, NOT_IMPLEMENTED));
     }
-    const section: Instruction[] = [[LOAD, 0, 0, NUMBER_OFFSET], ...search(merged(ranges))];
+    const section: Instruction[] = [[LOAD, 0, 0, NUMBER_OFFSET], ...search(mergeRanges(ranges))];
     program.push([IF_EQUAL, 1, 0, audit], [JUMP, 0, 0, section.length], ...section);
   }
   program.push([RETURN, 0, 0, KILL]);
@@ -205,7 +205,7 @@ function constant(first: number, result: number): Range {
 }
 
 /** Joins adjacent ranges that return the same constant. */
-function merged(ranges: readonly Range[]): Range[] {
+function mergeRanges(ranges: readonly Range[]): Range[] {
   const result = (range: Range | undefined) =>
     range?.code.length === 1 ? range.code[0]?.[3] : Number.NaN;
   return ranges.filter((range, at) => result(range) !== result(ranges[at - 1]));

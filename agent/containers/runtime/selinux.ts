@@ -40,8 +40,8 @@ export function containerContexts(
   const { user, role, type, level, filetype } = requested;
   const own = withMcsCategories(ofHost, id);
   return {
-    process: changed(own.process, { user, role, type, level }),
-    files: changed(own.files, { user, type: filetype, level }),
+    process: overrideContext(own.process, { user, role, type, level }),
+    files: overrideContext(own.files, { user, type: filetype, level }),
   };
 }
 
@@ -59,7 +59,7 @@ export function isSystemPath(path: string): boolean {
 
 type Parts = Readonly<Partial<Record<'user' | 'role' | 'type' | 'level', string | undefined>>>;
 
-function changed(context: string, { user, role, type, level }: Parts): string {
+function overrideContext(context: string, { user, role, type, level }: Parts): string {
   const [ownUser, ownRole, ownType, ...ownLevel] = context.split(':');
   return [user ?? ownUser, role ?? ownRole, type ?? ownType, level ?? ownLevel.join(':')].join(':');
 }

@@ -229,28 +229,28 @@ const wide = { ...narrow, has64BitArguments: true };
 
 /** ABIs by their name in seccomp profiles. */
 export const ABIS: Readonly<Record<string, Abi>> = {
-  SCMP_ARCH_X86_64: { ...wide, audit: 0xc000003e, numbers: numbered(X86_64, COMMON) },
+  SCMP_ARCH_X86_64: { ...wide, audit: 0xc000003e, numbers: parseNumbers(X86_64, COMMON) },
   SCMP_ARCH_X32: {
     ...narrow,
     audit: 0xc000003e,
     base: X32_BASE,
-    numbers: without(numbered(X86_64, COMMON, X32_RENUMBERED), X32_OMITTED),
+    numbers: without(parseNumbers(X86_64, COMMON, X32_RENUMBERED), X32_OMITTED),
   },
   SCMP_ARCH_X86: {
     ...narrow,
     audit: 0x40000003,
-    numbers: numbered(X86, TIME64, COMMON),
-    multiplexers: { socketcall: numbered(SOCKETCALL), ipc: numbered(IPC) },
+    numbers: parseNumbers(X86, TIME64, COMMON),
+    multiplexers: { socketcall: parseNumbers(SOCKETCALL), ipc: parseNumbers(IPC) },
   },
-  SCMP_ARCH_AARCH64: { ...wide, audit: 0xc00000b7, numbers: numbered(AARCH64, COMMON) },
+  SCMP_ARCH_AARCH64: { ...wide, audit: 0xc00000b7, numbers: parseNumbers(AARCH64, COMMON) },
   SCMP_ARCH_ARM: {
     ...narrow,
     audit: 0x40000028,
-    numbers: without(numbered(ARM, TIME64, COMMON), 'memfd_secret'),
+    numbers: without(parseNumbers(ARM, TIME64, COMMON), 'memfd_secret'),
   },
 };
 
-function numbered(...lists: readonly string[]): Map<string, number> {
+function parseNumbers(...lists: readonly string[]): Map<string, number> {
   const numbers = new Map<string, number>();
   let next = 0;
   for (const word of lists.join(' ').trim().split(/\s+/)) {

@@ -71,12 +71,12 @@ export class HostConnections {
     const networking = await networks.attach(attachment, new AbortController().signal);
     this.#emit('connect', config, networking);
     const change = attachmentChange(request, config, networking, await this.#deps.host());
-    const linked = linkEnv(config.name, await this.#linked(request, config.name));
+    const linked = linkEnv(config.name, await this.#linkTargets(request, config.name));
     return changeIfDifferent(config, linked.length === 0 ? change : { ...change, linkEnv: linked });
   }
 
   /** Returns the `--link` targets on the default network. On other networks, links only provide DNS names. */
-  async #linked({ hostConfig }: CreateRequest, name: string): Promise<LinkedContainer[]> {
+  async #linkTargets({ hostConfig }: CreateRequest, name: string): Promise<LinkedContainer[]> {
     const { runtime, networks } = this.#deps;
     if (hostConfig.links.length === 0 || hostConfig.networkMode !== DEFAULT_NETWORK) return [];
     const find = finder(await runtime.list());

@@ -157,8 +157,8 @@ class Evaluation {
   }
 
   /**
-   * Evaluates a pipeline. With `skipAssignment`, its variables are not assigned, because a range loop assigns them for each
-   * element.
+   * Evaluates a pipeline. With `skipAssignment`, its variables are not assigned, because a range loop assigns them for
+   * each element.
    */
   #pipe(pipe: Pipe, dot: Value, skipAssignment = false): Value {
     let last: { value: Value } | undefined;
@@ -177,7 +177,7 @@ class Evaluation {
       return first && this.#operand(first, dot);
     }
     const value = this.#call(first.base.name, rest, dot, last);
-    return this.#limited(first.fields.reduce(fieldOf, value));
+    return this.#checkLimit(first.fields.reduce(fieldOf, value));
   }
 
   #call(
@@ -200,7 +200,7 @@ class Evaluation {
     }
     const args = operands.map((operand) => this.#operand(operand, dot));
     if (last !== undefined) args.push(last.value);
-    this.#limited(
+    this.#checkLimit(
       undefined,
       args.reduce<number>((sum, each) => sum + lengthOf(each), 0),
     );
@@ -250,7 +250,7 @@ class Evaluation {
     return 'on';
   }
 
-  #limited(value: Value, characters = lengthOf(value)): Value {
+  #checkLimit(value: Value, characters = lengthOf(value)): Value {
     checkLength(characters);
     this.charge(characters);
     return value;

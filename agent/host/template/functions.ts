@@ -33,14 +33,14 @@ export const FUNCTIONS: Functions = {
     }, ''),
   println: (...args) => `${args.map(textOf).join(' ')}\n`,
   printf: (format, ...args) => printf(textArgument('printf', format), args),
-  html: (...args) => joined(args).replace(/[<>&"'\p{Cc}]/gu, (each) => HTML[each] ?? each),
+  html: (...args) => concatText(args).replace(/[<>&"'\p{Cc}]/gu, (each) => HTML[each] ?? each),
   js: (...args) =>
-    joined(args).replace(/[\\'"<>&=\p{Cc}]/gu, (each) => {
+    concatText(args).replace(/[\\'"<>&=\p{Cc}]/gu, (each) => {
       if (`\\'"`.includes(each)) return `\\${each}`;
       return `\\u${each.charCodeAt(0).toString(16).toUpperCase().padStart(4, '0')}`;
     }),
   urlquery: (...args) =>
-    encodeURIComponent(joined(args))
+    encodeURIComponent(concatText(args))
       .replace(/[!'()*]/g, (each) => `%${each.charCodeAt(0).toString(16).toUpperCase()}`)
       .replaceAll('%20', '+'),
   eq: (first, ...others) => {
@@ -48,10 +48,10 @@ export const FUNCTIONS: Functions = {
     return others.some((other) => isEqual(first, other));
   },
   ne: (a, b) => !isEqual(a, b),
-  lt: (a, b) => compared(a, b) < 0,
-  le: (a, b) => compared(a, b) <= 0,
-  gt: (a, b) => compared(a, b) > 0,
-  ge: (a, b) => compared(a, b) >= 0,
+  lt: (a, b) => compareValues(a, b) < 0,
+  le: (a, b) => compareValues(a, b) <= 0,
+  gt: (a, b) => compareValues(a, b) > 0,
+  ge: (a, b) => compareValues(a, b) >= 0,
   join: (separator, ...parts) => {
     const between = textArgument('join', separator);
     checkLength(between.length * (parts.length - 1));
@@ -92,7 +92,7 @@ function entryOf(value: Value, key: Value): Value {
   throw templateError(`index: can't index item of type ${typeOf(value)}`);
 }
 
-function joined(args: readonly Value[]): string {
+function concatText(args: readonly Value[]): string {
   return args.map(textOf).join('');
 }
 
@@ -103,7 +103,7 @@ function isEqual(a: Value, b: Value): boolean {
   return a === b;
 }
 
-function compared(a: Value, b: Value): number {
+function compareValues(a: Value, b: Value): number {
   const isOrdered = typeof a === typeof b && (typeof a === 'string' || typeof a === 'number');
   if (!isOrdered) {
     throw templateError(`incompatible types for comparison: ${typeOf(a)} and ${typeOf(b)}`);

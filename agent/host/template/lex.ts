@@ -16,7 +16,7 @@ export type Piece =
 const BLANKS = /[ \t\r\n]*/y;
 const COMMENT = /\/\*[\s\S]*?\*\//y;
 const TOKENS: readonly [Token['kind'], RegExp, (text: string) => string][] = [
-  ['string', /"(?:[^"\\\n]|\\[^\n])*"/y, (text) => unquoted(text.slice(1, -1))],
+  ['string', /"(?:[^"\\\n]|\\[^\n])*"/y, (text) => unquote(text.slice(1, -1))],
   ['string', /`[^`]*`/y, (text) => text.slice(1, -1).replaceAll('\r', '')],
   ['number', /'(?:[^'\\\n]|\\[^\n][^'\n]*)'/y, codePoint],
   ['number', /[+-]?(?:0[xX][\da-fA-F]+|(?:\d+(?:\.\d*)?|\.\d+)(?:[eE][+-]?\d+)?)/y, String],
@@ -123,7 +123,7 @@ const ESCAPES: Readonly<Record<string, string>> = {
 };
 
 /** Decodes Go's escape sequences in string and character literals. */
-function unquoted(text: string): string {
+function unquote(text: string): string {
   return text.replace(
     /\\(?:x([\da-fA-F]{2})|u([\da-fA-F]{4})|U([\da-fA-F]{8})|([0-7]{3})|(.))/gu,
     (_, byte?: string, short?: string, long?: string, octal?: string, letter = '') => {
@@ -137,5 +137,5 @@ function unquoted(text: string): string {
 }
 
 function codePoint(text: string): string {
-  return String(unquoted(text.slice(1, -1)).codePointAt(0) ?? 0);
+  return String(unquote(text.slice(1, -1)).codePointAt(0) ?? 0);
 }

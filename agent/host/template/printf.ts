@@ -19,9 +19,9 @@ export function printf(format: string, args: readonly Value[]): string {
       if (widths > MAX_WIDTH) throw templateError(`printf: total field width exceeds ${MAX_WIDTH}`);
       const value = args[next++];
       const digits = precision === undefined ? undefined : Math.min(Number(precision), 100);
-      const shown = formatted(verb, value, flags, digits);
+      const shown = formatValue(verb, value, flags, digits);
       if (shown === undefined) return `%!${verb}(${typeOf(value)}=${textOf(value)})`;
-      return padded(shown, Number(width), flags, typeof value === 'number');
+      return pad(shown, Number(width), flags, typeof value === 'number');
     },
   );
   const extra = args.slice(next).map((value) => `${typeOf(value)}=${textOf(value)}`);
@@ -29,9 +29,9 @@ export function printf(format: string, args: readonly Value[]): string {
 }
 
 /** Formats one value, or returns undefined if the verb does not apply to its type. */
-function formatted(verb: string, value: Value, flags: string, precision: number | undefined) {
+function formatValue(verb: string, value: Value, flags: string, precision: number | undefined) {
   if (verb === 'v')
-    return typeof value === 'number' ? signed(String(value), value, flags) : textOf(value);
+    return typeof value === 'number' ? withSign(String(value), value, flags) : textOf(value);
   if (verb === 't') return typeof value === 'boolean' ? String(value) : undefined;
   if (typeof value === 'string') return formatString(verb, value, precision);
   if (typeof value === 'number') return formatNumber(verb, value, flags, precision);
@@ -71,22 +71,22 @@ function formatNumber(verb: string, value: number, flags: string, precision: num
       .toString(base)
       .padStart(precision ?? 0, '0');
     const text = `${value < 0 ? '-' : ''}${prefix}${verb === 'X' ? digits.toUpperCase() : digits}`;
-    return signed(text, value, flags);
+    return withSign(text, value, flags);
   }
   switch (verb) {
     case 'c':
       return String.fromCodePoint(Math.min(0x10ffff, Math.max(0, Math.trunc(value))));
     case 'f':
     case 'F':
-      return signed(value.toFixed(precision ?? 6), value, flags);
+      return withSign(value.toFixed(precision ?? 6), value, flags);
     case 'e':
-      return signed(
+      return withSign(
         value.toExponential(precision ?? 6).replace(/e([+-])(\d)$/, 'e$10$2'),
         value,
         flags,
       );
     case 'g':
-      return signed(
+      return withSign(
         precision ? String(Number(value.toPrecision(precision))) : String(value),
         value,
         flags,
@@ -96,12 +96,12 @@ function formatNumber(verb: string, value: number, flags: string, precision: num
   }
 }
 
-function signed(text: string, value: number, flags: string): string {
+function withSign(text: string, value: number, flags: string): string {
   if (value < 0) return text;
   return flags.includes('+') ? `+${text}` : flags.includes(' ') ? ` ${text}` : text;
 }
 
-function padded(text: string, width: number, flags: string, isNumber: boolean): string {
+function pad(text: string, width: number, flags: string, isNumber: boolean): string {
   if (flags.includes('-')) return text.padEnd(width);
   if (!flags.includes('0') || !isNumber) return text.padStart(width);
   const sign = /^[-+ ]/.exec(text)?.[0] ?? '';

@@ -87,7 +87,7 @@ export async function compressedLayers(
   const signal = AbortSignal.any([work.signal, stop.signal]);
   const compressing = layers.map(async (layer) => {
     if (!isPlain(layer)) return layer;
-    const compress = () => gzipped(layer, store, { ...work, signal });
+    const compress = () => gzipLayer(layer, store, { ...work, signal });
     return work.uploads.run(
       () => store.serialize(`gzip ${layer.digest}`, signal, compress),
       signal,
@@ -106,7 +106,11 @@ function isPlain({ mediaType }: Descriptor): boolean {
   return mediaType === OCI_LAYER;
 }
 
-async function gzipped(layer: Descriptor, store: ImageStore, work: PushWork): Promise<Descriptor> {
+async function gzipLayer(
+  layer: Descriptor,
+  store: ImageStore,
+  work: PushWork,
+): Promise<Descriptor> {
   const { content } = store;
   const { lease, signal, onProgress } = work;
   const mediaType = `${OCI_LAYER}+gzip`;

@@ -97,7 +97,7 @@ export class ContentStore {
         const source = await open(offset);
         // Skip the bytes that containerd already has.
         let skip = offset - source.from;
-        for await (const chunk of gathered(source.data, CHUNK_BYTES)) {
+        for await (const chunk of coalesceChunks(source.data, CHUNK_BYTES)) {
           const bytes = chunk.subarray(Math.min(skip, chunk.length));
           skip -= chunk.length - bytes.length;
           hash?.update(bytes);
@@ -175,7 +175,7 @@ export class ContentStore {
     blob: Omit<NewBlob, 'sizeBytes' | 'ref'> & { digest: string },
   ): Promise<Blob> {
     const whole = { ...blob, ref: `document-${blob.digest}`, sizeBytes: bytes.length };
-    return this.write(whole, async () => ({ from: 0, data: once(bytes) }));
+    return this.write(whole, async () => ({ from: 0, data: singleChunk(bytes) }));
   }
 
   async label(digest: string, labels: Readonly<Record<string, string>>): Promise<void> {
@@ -294,7 +294,7 @@ function openStream(client: ContainerdClient, lease: string) {
  * time, and each chunk costs a round trip to containerd. Data received before an error is yielded before the error is
  * thrown.
  */
-export async function* gathered(
+export async function* coalesceChunks(
   data: AsyncIterable<Uint8Array>,
   minBytes: number,
 ): AsyncGenerator<Uint8Array, void, void> {
@@ -306,22 +306,22 @@ export async function* gathered(
       parts.push(part);
       length += part.length;
       if (length < minBytes) continue;
-      yield joined(parts);
+      yield concatChunks(parts);
       parts = [];
       length = 0;
     }
   } catch (error) {
     failure = { error };
   }
-  if (length > 0) yield joined(parts);
+  if (length > 0) yield concatChunks(parts);
   if (failure !== undefined) throw failure.error;
 }
 
-function joined(parts: readonly Uint8Array[]): Uint8Array {
+function concatChunks(parts: readonly Uint8Array[]): Uint8Array {
   const [first, second] = parts;
   return first !== undefined && second === undefined ? first : Buffer.concat(parts);
 }
 
-async function* once(bytes: Uint8Array): AsyncGenerator<Uint8Array, void, void> {
+async function* singleChunk(bytes: Uint8Array): AsyncGenerator<Uint8Array, void, void> {
   yield bytes;
 }

@@ -6,7 +6,7 @@ import { sha256 } from './digest.ts';
 import type { ImageStore, LayerWork } from './image-store.ts';
 import { manifestDocument } from './load.ts';
 import { blobProgress, shortId } from './progress.ts';
-import { retrying } from './retrying.ts';
+import { withRetries } from './retrying.ts';
 
 /** Compresses and pushes local layers, followed by a manifest tagged `tag`. */
 export async function sendLayers(
@@ -51,7 +51,7 @@ export async function fetchLayer(
   const { digest, size: sizeBytes } = work.layer;
   const upload = { ref: `blob-${digest}`, lease: work.lease, digest, sizeBytes };
   const write = () => store.content.write(upload, (offset) => from.blob(digest, offset, signal));
-  await store.serialize(digest, signal, () => retrying(write, signal));
+  await store.serialize(digest, signal, () => withRetries(write, signal));
   await store.unpackLayer(work, signal);
 }
 

@@ -19,7 +19,7 @@ import type { ImageProgress } from '../types.ts';
 import { chainIds } from './digest.ts';
 import type { ImageStore } from './image-store.ts';
 import { blobProgress, shortId } from './progress.ts';
-import { retrying } from './retrying.ts';
+import { withRetries } from './retrying.ts';
 
 /** Number of blobs that one pull downloads concurrently. */
 const PARALLEL = 4;
@@ -50,7 +50,7 @@ export async function pullImage(
 ): Promise<Pulled> {
   const { lease, platform, transfer, onProgress, signal } = options;
   const { content } = store;
-  const top = await retrying(() => source.top(signal), signal);
+  const top = await withRetries(() => source.top(signal), signal);
   const { manifest, fetched, index } = await chooseManifest(source, top, platform, signal);
   options.onFound(top.descriptor.digest);
   const { descriptor, bytes } = fetched;
@@ -99,7 +99,7 @@ export async function pullImage(
       }
     };
     // containerd refuses a second upload of a blob while the first is in progress.
-    return store.serialize(digest, signal, () => retrying(write, signal, () => reached));
+    return store.serialize(digest, signal, () => withRetries(write, signal, () => reached));
   };
   await fetchBlob(config);
   const document = parseConfig(await content.document(config.digest));
@@ -146,7 +146,7 @@ async function chooseManifest(
   const document = parseManifest(top.bytes);
   if (!isIndexDocument(document)) return { manifest: document, fetched: top, index: undefined };
   const chosen = choosePlatform(document, platform);
-  const fetched = await retrying(() => source.manifest(chosen.digest, signal), signal);
+  const fetched = await withRetries(() => source.manifest(chosen.digest, signal), signal);
   const manifest = parseManifest(fetched.bytes);
   if (isIndexDocument(manifest)) {
     throw new ShoalError('invalid-argument', 'nested image indexes are not supported');

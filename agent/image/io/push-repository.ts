@@ -8,7 +8,7 @@ import type { RegistryAuth } from '../types.ts';
 import { credentialSources, registryMessage } from './registry.ts';
 import { type RegistryOptions, registryHost } from './registry-host.ts';
 import { RegistrySession } from './registry-session.ts';
-import { retrying } from './retrying.ts';
+import { withRetries } from './retrying.ts';
 import { statusError } from './throttling.ts';
 
 /** Blobs up to this size are uploaded in one request. Larger ones use a resumable upload. */
@@ -91,7 +91,7 @@ export class PushRepository implements BlobTarget {
       }
       return false;
     };
-    return retrying(attempt, signal, () => reached);
+    return withRetries(attempt, signal, () => reached);
   }
 
   /** Uploads a manifest under a tag or its digest. Its blobs must already be in the repository. */
@@ -101,14 +101,14 @@ export class PushRepository implements BlobTarget {
     bytes: Uint8Array,
     signal: AbortSignal,
   ): Promise<void> {
-    await retrying(async () => {
+    await withRetries(async () => {
       const response = await this.#send(`${this.#path}/manifests/${tagOrDigest}`, {
         method: 'PUT',
         headers: { 'content-type': mediaType, 'content-length': `${bytes.length}` },
         body: bytes,
         signal,
       });
-      await accepted(response);
+      await uploadLocation(response);
     }, signal);
   }
 
@@ -128,10 +128,10 @@ export class PushRepository implements BlobTarget {
         return undefined;
       }
       // If the mount fails, most registries start a regular upload.
-      if (response.status === 202) return { url: await accepted(response), offset: 0 };
+      if (response.status === 202) return { url: await uploadLocation(response), offset: 0 };
       response.body.resume();
     }
-    return { url: await accepted(await this.#send(path, request)), offset: 0 };
+    return { url: await uploadLocation(await this.#send(path, request)), offset: 0 };
   }
 
   /** Returns the position of an interrupted upload, or undefined if the registry has discarded it. */
@@ -149,21 +149,21 @@ export class PushRepository implements BlobTarget {
     const { digest, size } = blob;
     const { offset } = upload;
     const { signal } = source;
-    const body = () => counted(source.read(offset), offset, source.onOffset);
+    const body = () => countBytes(source.read(offset), offset, source.onOffset);
     const headers = { ...BINARY, 'content-length': `${size - offset}` };
     let { url } = upload;
     const isSingle = offset === 0 && size <= SINGLE_REQUEST_BYTES;
     if (!isSingle && offset < size) {
       const range = offset > 0 ? { 'content-range': `${offset}-${size - 1}` } : {};
       const request = { method: 'PATCH', headers: { ...headers, ...range }, body, signal } as const;
-      url = await accepted(await this.#send(url, request), url);
+      url = await uploadLocation(await this.#send(url, request), url);
     }
     const last = new URL(url);
     last.searchParams.set('digest', digest);
     const request = isSingle
       ? { headers, body }
       : { headers: { ...BINARY, 'content-length': '0' } };
-    await accepted(await this.#send(last.href, { method: 'PUT', ...request, signal }), url);
+    await uploadLocation(await this.#send(last.href, { method: 'PUT', ...request, signal }), url);
   }
 
   #send(target: string, request: HttpRequest): Promise<HttpResponse> {
@@ -171,7 +171,7 @@ export class PushRepository implements BlobTarget {
   }
 }
 
-async function* counted(
+async function* countBytes(
   data: AsyncIterable<Uint8Array>,
   offset: number,
   onOffset: (bytes: number) => void,
@@ -188,7 +188,7 @@ async function* counted(
  * Returns the URL at which the upload continues, or `fallback` if the response has no Location. Throws on an error
  * status.
  */
-async function accepted(response: HttpResponse, fallback = response.url): Promise<string> {
+async function uploadLocation(response: HttpResponse, fallback = response.url): Promise<string> {
   if (response.status < 200 || response.status >= 300) throw await pushError(response);
   response.body.resume();
   return locationOf(response) ?? fallback;

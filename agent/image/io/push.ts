@@ -87,7 +87,10 @@ export async function pushImage(
   if (sent === undefined)
     throw new ShoalError('invalid-argument', 'the image has no manifest to push');
   const isPart = sent.descriptor.digest !== image.target.digest;
-  return { ...described(sent.descriptor), ...(isPart && { partOf: described(image.target) }) };
+  return {
+    ...toPushedImage(sent.descriptor),
+    ...(isPart && { partOf: toPushedImage(image.target) }),
+  };
 }
 
 /**
@@ -149,6 +152,6 @@ function distinct(blobs: readonly Descriptor[]): readonly Descriptor[] {
   return [...new Map(blobs.map((blob) => [blob.digest, blob])).values()];
 }
 
-function described({ mediaType, digest, size }: Descriptor): PushedImage {
+function toPushedImage({ mediaType, digest, size }: Descriptor): PushedImage {
   return { mediaType, digest, sizeBytes: size };
 }

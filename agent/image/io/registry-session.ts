@@ -70,12 +70,12 @@ export class RegistrySession {
     if (!target.startsWith('/')) {
       const { origin } = new URL(target);
       const isOwn = this.#bases.some((base) => new URL(base).origin === origin);
-      return isOwn ? this.#authorized(target, request) : this.#fetch(target, request);
+      return isOwn ? this.#sendAuthorized(target, request) : this.#fetch(target, request);
     }
     let failure: unknown;
     for (const base of this.#bases) {
       try {
-        const response = await this.#authorized(`${base}${target}`, request);
+        const response = await this.#sendAuthorized(`${base}${target}`, request);
         this.#bases = [base];
         return response;
       } catch (error) {
@@ -86,7 +86,7 @@ export class RegistrySession {
     throw failure;
   }
 
-  async #authorized(url: string, request: HttpRequest): Promise<HttpResponse> {
+  async #sendAuthorized(url: string, request: HttpRequest): Promise<HttpResponse> {
     const { headers, signal } = request;
     for (;;) {
       const current = this.#authorization;

@@ -72,7 +72,8 @@ export class Repository implements ImageSource {
     const top = await this.#first(
       signal,
       async (session) =>
-        (await this.#unchanged(session, name, signal)) ?? this.#download(session, name, signal),
+        (await this.#storedIfCurrent(session, name, signal)) ??
+        this.#download(session, name, signal),
     );
     this.#hasServedTop = true;
     return top;
@@ -139,7 +140,7 @@ export class Repository implements ImageSource {
   }
 
   /** Returns the stored manifest if a HEAD request shows that it is current. Not all registries support that request. */
-  async #unchanged(
+  async #storedIfCurrent(
     session: RegistrySession,
     name: string,
     signal: AbortSignal,

@@ -12,7 +12,7 @@ const RETRY = { firstMs: 500, lastMs: 4_000 };
  * Retries `work` after transient errors, with backoff. `reached` returns the transfer's progress, so that a transfer
  * that keeps advancing over an unreliable connection is not abandoned.
  */
-export async function retrying<T>(
+export async function withRetries<T>(
   work: () => Promise<T>,
   signal: AbortSignal,
   reached: () => number = () => 0,

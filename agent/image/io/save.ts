@@ -51,7 +51,7 @@ async function fill(
     for (const part of [config, ...layers]) await blob(part.digest, part.size);
     const document = async (body: string | Buffer) => {
       const digest = sha256(body);
-      if (!written.has(digest)) await text(tar, blobPath(digest), body);
+      if (!written.has(digest)) await addTextEntry(tar, blobPath(digest), body);
       written.add(digest);
       return { digest, size: Buffer.byteLength(body) };
     };
@@ -92,14 +92,14 @@ async function fill(
       Layers: layers.map((layer) => blobPath(layer.digest)),
     });
   }
-  await text(
+  await addTextEntry(
     tar,
     'index.json',
     JSON.stringify({ schemaVersion: 2, mediaType: OCI_INDEX, manifests }),
   );
-  await text(tar, 'oci-layout', JSON.stringify({ imageLayoutVersion: '1.0.0' }));
-  await text(tar, 'manifest.json', JSON.stringify(items));
-  await text(tar, 'repositories', JSON.stringify(repositories));
+  await addTextEntry(tar, 'oci-layout', JSON.stringify({ imageLayoutVersion: '1.0.0' }));
+  await addTextEntry(tar, 'manifest.json', JSON.stringify(items));
+  await addTextEntry(tar, 'repositories', JSON.stringify(repositories));
   tar.finalize();
 }
 
@@ -107,7 +107,7 @@ function blobPath(digest: string): string {
   return `blobs/sha256/${digest.slice('sha256:'.length)}`;
 }
 
-function text(tar: Pack, name: string, body: string | Buffer): Promise<void> {
+function addTextEntry(tar: Pack, name: string, body: string | Buffer): Promise<void> {
   return new Promise((resolve, reject) => {
     tar.entry({ name }, body, (error) => (error ? reject(error) : resolve()));
   });

@@ -37,7 +37,7 @@ export async function honoringRetryAfter(
 
 /**
  * Returns the error for a 429 or another unexpected status. If the response has a `Retry-After` header, the error is
- * marked as final, so that `retrying` does not repeat the request.
+ * marked as final, so that `withRetries` does not repeat the request.
  */
 export function statusError(response: HttpResponse, detail: string | undefined): ShoalError {
   const { status, url, headers } = response;

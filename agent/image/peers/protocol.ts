@@ -44,18 +44,18 @@ export function isPeerAddress(value: unknown): value is string {
 
 /** Parses the body of a 300 response and drops invalid addresses. */
 export function peersIn(body: string): readonly string[] {
-  const { peers } = parsed(body);
+  const { peers } = parseBody(body);
   return Array.isArray(peers) ? peers.filter(isPeerAddress).slice(0, MAX_PEERS) : [];
 }
 
 /** Parses the body of a 202 response. */
 export function reachedIn(body: string): number {
-  const { reachedBytes } = parsed(body);
+  const { reachedBytes } = parseBody(body);
   return Number.isSafeInteger(reachedBytes) ? Math.max(0, reachedBytes as number) : 0;
 }
 
 export function foundImageIn(body: string): FoundImage | undefined {
-  const { digest, mediaType, sizeBytes, architecture, os, createdAt, isPulled } = parsed(body);
+  const { digest, mediaType, sizeBytes, architecture, os, createdAt, isPulled } = parseBody(body);
   if (!/^sha256:[0-9a-f]{64}$/.test(text(digest)) || !Number.isSafeInteger(sizeBytes)) {
     return undefined;
   }
@@ -71,7 +71,7 @@ export function foundImageIn(body: string): FoundImage | undefined {
 }
 
 export function signaturesIn(body: string): readonly PeerSignature[] {
-  const { signatures } = parsed(body);
+  const { signatures } = parseBody(body);
   if (!Array.isArray(signatures)) return [];
   return signatures.map(record).map(({ payload, signature }) => ({
     payload: Buffer.from(text(payload), 'base64'),
@@ -94,7 +94,7 @@ export function signaturesBody(all: readonly PeerSignature[]): object {
   return { signatures };
 }
 
-function parsed(body: string): Readonly<Record<string, unknown>> {
+function parseBody(body: string): Readonly<Record<string, unknown>> {
   try {
     return record(JSON.parse(body));
   } catch {

@@ -55,7 +55,7 @@ export class PeerRequestHandler {
       const leftMs = untilMs - clock.monotonicMs();
       const reachedBytes = transfer?.reachedBytes ?? 0;
       if (leftMs <= 0) return { kind: 'wait', reachedBytes };
-      await this.#within(leftMs, changed, signal);
+      await this.#waitForChange(leftMs, changed, signal);
     }
   }
 
@@ -68,7 +68,7 @@ export class PeerRequestHandler {
     return peers.length > 0 ? { kind: 'elsewhere', peers } : { kind: 'none' };
   }
 
-  async #within(
+  async #waitForChange(
     ms: number,
     changed: Promise<void> | undefined,
     signal: AbortSignal,

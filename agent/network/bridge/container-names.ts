@@ -111,7 +111,7 @@ export class ContainerNames implements NameSource {
       if (question.type !== 'PTR') return { kind: 'no-data' };
       return { kind: 'name', name: found, ttlSeconds: TTL_SECONDS };
     }
-    const found = this.#linked(client, name) ?? find(zones, name);
+    const found = this.#resolveLinkAlias(client, name) ?? find(zones, name);
     if (found === undefined) return undefined;
     const wanted = RECORDS[question.type];
     const addresses = found.filter((address) => wanted?.(address));
@@ -120,15 +120,15 @@ export class ContainerNames implements NameSource {
   }
 
   /** Resolves one of the container's `--link` aliases. */
-  #linked(client: NamedContainer, name: string): readonly string[] | undefined {
+  #resolveLinkAlias(client: NamedContainer, name: string): readonly string[] | undefined {
     for (const { networkId, links } of client.endpoints) {
       const target = Object.entries(links).find(([alias]) => alias.toLowerCase() === name)?.[1];
       if (target === undefined) continue;
       const other = this.#containers.find(
         (container) => container.name === target || container.containerId.startsWith(target),
       );
-      const place = other?.endpoints.find((endpoint) => endpoint.networkId === networkId);
-      if (place !== undefined) return place.addresses;
+      const match = other?.endpoints.find((endpoint) => endpoint.networkId === networkId);
+      if (match !== undefined) return match.addresses;
     }
     return undefined;
   }
@@ -140,15 +140,15 @@ export class ContainerNames implements NameSource {
     const reverse = new Map<string, string>();
     let zoneName = '';
     for (const { name: container, endpoints } of this.#containers) {
-      const place = endpoints.find((endpoint) => endpoint.networkId === networkId);
-      if (place === undefined) continue;
-      zoneName = place.networkName.toLowerCase();
-      for (const name of new Set(place.names.map((each) => each.toLowerCase()))) {
-        names.set(name, [...(names.get(name) ?? []), ...place.addresses]);
+      const match = endpoints.find((endpoint) => endpoint.networkId === networkId);
+      if (match === undefined) continue;
+      zoneName = match.networkName.toLowerCase();
+      for (const name of new Set(match.names.map((each) => each.toLowerCase()))) {
+        names.set(name, [...(names.get(name) ?? []), ...match.addresses]);
       }
-      if (place.names.length === 0) continue;
-      for (const address of place.addresses) {
-        reverse.set(address, `${container}.${place.networkName}`);
+      if (match.names.length === 0) continue;
+      for (const address of match.addresses) {
+        reverse.set(address, `${container}.${match.networkName}`);
       }
     }
     const zone = { name: zoneName, names, reverse };

@@ -101,13 +101,13 @@ export function allocateEndpointOn(
 }
 
 /** Returns the endpoint with its DNS names updated for a renamed container. */
-export function renamed(endpoint: BridgeEndpoint, container: Named): BridgeEndpoint {
+export function withContainerName(endpoint: BridgeEndpoint, container: Named): BridgeEndpoint {
   const names = dnsNames(endpoint.network, endpoint.request, container);
   return { ...endpoint, endpoint: { ...endpoint.endpoint, dnsNames: names } };
 }
 
 /** Returns the endpoint without a `--link` alias. */
-export function unlinked(endpoint: BridgeEndpoint, alias: string): BridgeEndpoint {
+export function withoutLinkAlias(endpoint: BridgeEndpoint, alias: string): BridgeEndpoint {
   const { [alias]: _, ...links } = endpoint.request.links ?? {};
   return { ...endpoint, request: { ...endpoint.request, links } };
 }

@@ -53,7 +53,7 @@ export const NO_NETWORK_SETTINGS: NetworkSettings = {
  * Returns the networks `bridge`, `host` and `none`. `address` is the host's CIDR address on `bridge`, or empty if none
  * is chosen yet.
  */
-export function predefined(address: string, settings = NO_NETWORK_SETTINGS): HostNetwork[] {
+export function predefinedNetworks(address: string, settings = NO_NETWORK_SETTINGS): HostNetwork[] {
   const common = {
     createdAtMs: 0,
     labels: {},
@@ -149,7 +149,7 @@ export function isClusterScoped({ id }: Pick<HostNetwork, 'id'>): boolean {
  * Applies the addresses and options of the config-only network in `configFrom`. Throws `not-found` if it does not
  * exist.
  */
-export function configured(
+export function applyConfigFrom(
   spec: HostNetworkSpec,
   networks: readonly HostNetwork[],
 ): HostNetworkSpec {

@@ -13,8 +13,8 @@ import {
   hiddenNetworksFor,
   namesOf,
   networkStatusOf,
-  renamed,
-  unlinked,
+  withContainerName,
+  withoutLinkAlias,
 } from './container.ts';
 import type { NamedContainer } from './container-names.ts';
 import { ContainerTable } from './container-table.ts';
@@ -169,7 +169,7 @@ export class HostNetworkController implements HostNetworks {
   connect(containerId: string, request: EndpointRequest): Promise<HostNetworkStatus> {
     return this.#queue.run(async () => {
       await this.#begin();
-      const container = this.#attached(containerId);
+      const container = this.#requireAttached(containerId);
       const { places } = container;
       const endpoint = await this.#allocateEndpoint(request, container);
       container.places = [...places, endpoint];
@@ -192,7 +192,7 @@ export class HostNetworkController implements HostNetworks {
     return this.#queue.run(async () => {
       await this.#begin();
       const network = this.get(wanted);
-      const container = this.#attached(containerId);
+      const container = this.#requireAttached(containerId);
       const endpoint = container.places.find((each) => each.network.id === network.id);
       if (endpoint === undefined) {
         throw new ShoalError(
@@ -214,7 +214,7 @@ export class HostNetworkController implements HostNetworks {
   updateEgress(containerId: string, cluster: HostAttachment['cluster']): Promise<void> {
     return this.#queue.run(async () => {
       await this.#begin();
-      const container = this.#attached(containerId);
+      const container = this.#requireAttached(containerId);
       container.attachment = { ...container.attachment, cluster };
       const hidden = await this.#addHidden(container);
       if (hidden !== undefined) {
@@ -235,7 +235,9 @@ export class HostNetworkController implements HostNetworks {
       if (container === undefined) return;
       const attachment = { ...container.attachment, name };
       container.attachment = attachment;
-      container.places = container.places.map((endpoint) => renamed(endpoint, attachment));
+      container.places = container.places.map((endpoint) =>
+        withContainerName(endpoint, attachment),
+      );
       await this.#publishNames();
     });
   }
@@ -244,7 +246,7 @@ export class HostNetworkController implements HostNetworks {
     return this.#queue.run(async () => {
       const container = this.#containers.get(containerId);
       if (container === undefined) return;
-      container.places = container.places.map((endpoint) => unlinked(endpoint, alias));
+      container.places = container.places.map((endpoint) => withoutLinkAlias(endpoint, alias));
       await this.#publishNames();
     });
   }
@@ -365,7 +367,7 @@ export class HostNetworkController implements HostNetworks {
     this.#unadopted = undefined;
   }
 
-  #attached(containerId: string): AttachedContainer {
+  #requireAttached(containerId: string): AttachedContainer {
     const container = this.#containers.get(containerId);
     if (container !== undefined) return container;
     throw new ShoalError('failed-precondition', `container ${containerId} is not running`);
@@ -409,9 +411,13 @@ export class HostNetworkController implements HostNetworks {
       return undefined;
     }
     await this.#ensureBridge(network);
-    const place = this.#containers.allocateEndpoint(network, { network: network.id }, container);
-    container.places = [...places, place];
-    return place;
+    const allocated = this.#containers.allocateEndpoint(
+      network,
+      { network: network.id },
+      container,
+    );
+    container.places = [...places, allocated];
+    return allocated;
   }
 
   async #ensureBridge(network: HostNetwork): Promise<void> {

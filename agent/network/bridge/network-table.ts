@@ -3,13 +3,13 @@ import { cidrsOverlap, parseCidr } from '../../../shared/model/network/cidr.ts';
 import { EGRESS_POOL } from '../model/names.ts';
 import { firstAddress, freeSubnet, withPrefixOf } from './addresses.ts';
 import {
+  applyConfigFrom,
   BRIDGE_ID,
-  configured,
   defineNetwork,
   findNetwork,
   isPredefined,
   type NetworkSettings,
-  predefined,
+  predefinedNetworks,
   subnetsExhaustedError,
 } from './definitions.ts';
 import type { HostState } from './links.ts';
@@ -29,7 +29,7 @@ export interface DefinitionStore {
 export class NetworkTable {
   readonly #store: DefinitionStore;
   readonly #settings: NetworkSettings;
-  #networks: readonly HostNetwork[] = predefined('');
+  #networks: readonly HostNetwork[] = predefinedNetworks('');
 
   constructor(store: DefinitionStore, settings: NetworkSettings) {
     this.#store = store;
@@ -52,7 +52,7 @@ export class NetworkTable {
 
   async load(state: HostState): Promise<void> {
     const own = await this.#store.load();
-    this.#networks = [...predefined(''), ...own];
+    this.#networks = [...predefinedNetworks(''), ...own];
     this.#chooseDefault(state);
   }
 
@@ -75,7 +75,7 @@ export class NetworkTable {
     given: HostNetworkSpec,
     context: Readonly<{ id: string; nowMs: number; state: HostState }>,
   ): Promise<HostNetwork> {
-    const spec = configured(given, this.#networks);
+    const spec = applyConfigFrom(given, this.#networks);
     const isBridge = spec.driver === 'bridge';
     const options = { ...(isBridge && this.#settings.defaultOptions), ...spec.options };
     if (isOnParent(spec) && options.parent !== undefined) {
@@ -130,6 +130,6 @@ export class NetworkTable {
       return withPrefixOf(firstAddress(subnet), subnet);
     };
     const address = (isUsed && found) || bridgeAddress || found || free();
-    this.#networks = [...predefined(address, this.#settings), ...others];
+    this.#networks = [...predefinedNetworks(address, this.#settings), ...others];
   }
 }

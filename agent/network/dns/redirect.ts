@@ -52,7 +52,7 @@ export function redirectTransaction(ports: ListenerPorts): Uint8Array {
     nftMessage(COMMAND.newChain, FLAG.create, [
       table,
       attribute(3, cString(name)),
-      nested(4, [integer(1, hook), integer(2, priority)]),
+      nestedAttribute(4, [integer(1, hook), integer(2, priority)]),
       attribute(7, cString('filter')),
     ]),
   );
@@ -108,7 +108,10 @@ function rewriteRule(
     equals([number]),
     expression('payload', [integer(1, REGISTER), ...port]),
     equals(bigEndian(from, 2)),
-    expression('immediate', [integer(1, REGISTER), nested(2, [attribute(1, bigEndian(to, 2))])]),
+    expression('immediate', [
+      integer(1, REGISTER),
+      nestedAttribute(2, [attribute(1, bigEndian(to, 2))]),
+    ]),
     expression('payload', [
       ...port,
       integer(5, REGISTER),
@@ -119,7 +122,7 @@ function rewriteRule(
   return nftMessage(COMMAND.newRule, FLAG.create | FLAG.append, [
     attribute(1, cString(TABLE)),
     attribute(2, cString(name)),
-    nested(4, expressions),
+    nestedAttribute(4, expressions),
   ]);
 }
 
@@ -128,18 +131,22 @@ function field(header: number, offset: number, length: number): Bytes[] {
 }
 
 function equals(value: Bytes): Bytes {
-  return expression('cmp', [integer(1, REGISTER), integer(2, 0), nested(3, [attribute(1, value)])]);
+  return expression('cmp', [
+    integer(1, REGISTER),
+    integer(2, 0),
+    nestedAttribute(3, [attribute(1, value)]),
+  ]);
 }
 
 function expression(name: string, attributes: readonly Bytes[]): Bytes {
-  return nested(1, [attribute(1, cString(name)), nested(2, attributes)]);
+  return nestedAttribute(1, [attribute(1, cString(name)), nestedAttribute(2, attributes)]);
 }
 
 function nftMessage(command: number, flags: number, attributes: readonly Bytes[]): Bytes {
   return message((NFTABLES << 8) | command, flags, [AF_INET, 0, 0, 0].concat(...attributes));
 }
 
-function nested(type: number, attributes: readonly Bytes[]): Bytes {
+function nestedAttribute(type: number, attributes: readonly Bytes[]): Bytes {
   return attribute(NLA_NESTED | type, attributes.flat());
 }
 

@@ -269,7 +269,7 @@ export class ClusterLinks {
   /** Resolves a name on the container's cluster networks. Returns undefined if it belongs to none of them. */
   lookup(containerId: string, question: AttachRequest): DnsAnswer | undefined {
     for (const link of this.linksOf(containerId)) {
-      const name = this.#linked(link, question.name) ?? question.name;
+      const name = this.#resolveLinkAlias(link, question.name) ?? question.name;
       const answer = this.#plane?.lookup(link.endpoint.endpointId, {
         ...question,
         name,
@@ -280,7 +280,7 @@ export class ClusterLinks {
   }
 
   /** Resolves a `--link` alias to the name of the local container that it refers to on the same network. */
-  #linked({ request, endpoint }: ClusterLink, requested: string): string | undefined {
+  #resolveLinkAlias({ request, endpoint }: ClusterLink, requested: string): string | undefined {
     const wanted = requested.toLowerCase().replace(/\.$/, '');
     const links = Object.entries(request.links ?? {});
     const target = links.find(([alias]) => alias.toLowerCase() === wanted)?.[1];

@@ -45,7 +45,7 @@ export function publishedKeys({ ports: published }: ServiceVip) {
 
 /** Returns the VIPs on a network whose services have no ready backend and hold connections until one starts. */
 export function heldAddresses(slice: NetworkSlice, family: Family = IPV4): HeldServices {
-  return remembered(addresses[family.version], slice, (vip) => {
+  return memoize(addresses[family.version], slice, (vip) => {
     const address = addressIn(family, vip);
     return address === '' ? [] : [address];
   });
@@ -54,7 +54,7 @@ export function heldAddresses(slice: NetworkSlice, family: Family = IPV4): HeldS
 /** Returns the published ports of services that are holding connections. `slice` is the ingress network. */
 export function heldPorts(slice: NetworkSlice | undefined): HeldServices {
   if (slice === undefined) return NOTHING;
-  return remembered(ports, slice, (vip) =>
+  return memoize(ports, slice, (vip) =>
     publishedKeys(vip)
       .map(({ key }) => key)
       .filter((key) => /^(tcp|udp) /.test(key)),
@@ -62,7 +62,7 @@ export function heldPorts(slice: NetworkSlice | undefined): HeldServices {
 }
 
 /** Memoizes the result per slice, because it is requested several times a second. */
-function remembered(
+function memoize(
   memo: WeakMap<NetworkSlice, HeldServices>,
   slice: NetworkSlice,
   keysOf: (vip: ServiceVip) => readonly string[],

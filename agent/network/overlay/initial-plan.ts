@@ -13,7 +13,7 @@ export function planBeforeFirstView(
   egressPool: string,
   unplanned: ReadonlySet<string>,
 ): NamespaceState {
-  return added(withoutEgress(actual, egressPool, unplanned), planned);
+  return mergeState(withoutEgress(actual, egressPool, unplanned), planned);
 }
 
 /**
@@ -51,7 +51,7 @@ function withoutEgress(
 }
 
 /** Merges `planned` into `actual`. */
-function added(actual: NamespaceState, planned: NamespaceState): NamespaceState {
+function mergeState(actual: NamespaceState, planned: NamespaceState): NamespaceState {
   const { table } = planned;
   const sets = new Map<string, ReadonlyMap<string, string>>();
   for (const part of [actual.table?.sets, table?.sets]) {

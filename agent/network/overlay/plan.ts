@@ -393,7 +393,7 @@ function vipElements(slice: NetworkSlice, family: Family, memory: Memory, sets: 
     const count = slotCountFor(ready.length);
     verdicts.set(address, `goto ${slotChain(count)}`);
     const key = `${network.id}/${address}`;
-    slots.set(`${slotMap(count)} ${address}`, remembered(memory, key, address, ready));
+    slots.set(`${slotMap(count)} ${address}`, memoize(memory, key, address, ready));
   }
   const heldElements = elementsOf(heldAddresses(slice, family).keys());
   const own = { svc: verdicts, empty, knocks: heldElements };
@@ -421,7 +421,7 @@ function publishedElements(ingress: NetworkSlice, family: Family, memory: Memory
   for (const [key, backends] of publishedBackends(ingress, family)) {
     const count = slotCountFor(backends.length);
     pub.set(key, `goto ${slotChain(count, 'port')}`);
-    const assigned = remembered(memory, `${family.ip} ${key}`, key, backends);
+    const assigned = memoize(memory, `${family.ip} ${key}`, key, backends);
     slots.set(`${slotMap(count, 'port')} ${key}`, assigned);
   }
   const held = elementsOf(heldPorts(ingress).keys());
@@ -441,7 +441,7 @@ function ingressTargets({ vips, endpoints }: NetworkSlice, family: Family): stri
   });
 }
 
-function remembered(
+function memoize(
   { memo, seen }: Memory,
   memoKey: string,
   slotKey: string,

@@ -12,16 +12,16 @@ const TOOLS = ['containerd', 'runc', 'ip', 'nft', 'nsenter'];
  */
 export async function preflight(flags: Readonly<{ socket: string; containerd: string }>) {
   if (process.getuid?.() !== 0)
-    throw failed('must run as root: use sudo, or start the shoald service');
+    throw preflightError('must run as root: use sudo, or start the shoald service');
   const needed = flags.containerd === '' ? TOOLS : TOOLS.filter((tool) => tool !== 'containerd');
   const missing = needed.filter((tool) => !isOnPath(tool));
   if (missing.length > 0) {
-    throw failed(`cannot find ${missing.join(', ')}: run "shoal setup", or install them`);
+    throw preflightError(`cannot find ${missing.join(', ')}: run "shoal setup", or install them`);
   }
   // Check this early. A second daemon would adopt the first one's manager and containerd before it found the socket in
   // use.
   if (await isListening(flags.socket)) {
-    throw failed(`another daemon is listening on ${flags.socket}: stop it first`);
+    throw preflightError(`another daemon is listening on ${flags.socket}: stop it first`);
   }
 }
 
@@ -47,6 +47,6 @@ function isListening(socket: string): Promise<boolean> {
   });
 }
 
-function failed(why: string): ShoalError {
+function preflightError(why: string): ShoalError {
   return new ShoalError('failed-precondition', why);
 }

@@ -34,7 +34,7 @@ export class DashboardServer {
     this.#server = createServer((request, response) => {
       this.#handle(request, response).catch((error: unknown) => {
         if (response.headersSent) response.destroy();
-        else refuse(response, 502, error instanceof Error ? error.message : String(error));
+        else sendError(response, 502, error instanceof Error ? error.message : String(error));
       });
     });
     this.#server.on('upgrade', (request, socket, head) => {
@@ -72,7 +72,7 @@ export class DashboardServer {
     for (const [name, value] of Object.entries(PAGE_HEADERS)) response.setHeader(name, value);
     switch (verdict.kind) {
       case 'refuse':
-        return refuse(response, verdict.status, verdict.message);
+        return sendError(response, verdict.status, verdict.message);
       case 'enter':
         return this.#signIn(response);
       case 'file':
@@ -147,11 +147,11 @@ export class DashboardServer {
 
 async function sendFile(response: ServerResponse, name: string): Promise<void> {
   const file = await pageFile(name);
-  if (file === undefined) return refuse(response, 404, 'page not found');
+  if (file === undefined) return sendError(response, 404, 'page not found');
   response.writeHead(200, { ...file.headers, 'content-type': file.type }).end(file.text);
 }
 
-function refuse(response: ServerResponse, status: number, message: string): void {
+function sendError(response: ServerResponse, status: number, message: string): void {
   response.setHeader('content-type', 'application/json');
   response.statusCode = status;
   response.end(JSON.stringify({ message }));

@@ -31,7 +31,8 @@ export async function registryLogins(): Promise<(image: string) => Promise<strin
 }
 
 /**
- * Parses a JSON object. Throws `errorMessage` instead of the parser's error, which could quote a password from the input.
+ * Parses a JSON object. Throws `errorMessage` instead of the parser's error, which could quote a password from the
+ * input.
  */
 function objectIn(text: string, errorMessage: string): Tree {
   let parsed: unknown;

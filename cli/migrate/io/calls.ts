@@ -1,7 +1,7 @@
 import type { ServiceJson } from '../../../shared/docker/api/swarm.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import { waitForNoTasks } from '../../service/io/wait-for-tasks.ts';
-import { parked, restarted, stopped } from '../labels.ts';
+import { parkedSpec, restartedSpec, stoppedSpec } from '../labels.ts';
 
 /** Fetches the current spec of a service and updates the service with the result of `change`. */
 export async function changeService(
@@ -20,7 +20,7 @@ export async function stopService(
   hosts: readonly string[],
   signal: AbortSignal,
 ): Promise<void> {
-  await changeService(from, id, (spec) => stopped(spec, hosts));
+  await changeService(from, id, (spec) => stoppedSpec(spec, hosts));
   const { Spec } = await from.get<ServiceJson>(`/services/${id}`);
   await waitForNoTasks(
     from,
@@ -35,12 +35,12 @@ export async function stopService(
  * service can run again.
  */
 export async function parkService(engine: Engine, id: string): Promise<void> {
-  await changeService(engine, id, parked);
+  await changeService(engine, id, parkedSpec);
   await waitForNoTasks(engine, id);
 }
 
 export async function restartService(from: Engine, id: string): Promise<void> {
-  await changeService(from, id, restarted);
+  await changeService(from, id, restartedSpec);
 }
 
 /** Stops a container as `docker stop` does, with its own stop signal and timeout. */

@@ -4,7 +4,7 @@ import type { Engine } from '../../engine/io/engine.ts';
 import { clearProgress, printLine, showBytes, warn } from '../../output/io/output.ts';
 import { converge } from '../../service/io/converge.ts';
 import type { ContainerBody } from '../differences.ts';
-import { parked } from '../labels.ts';
+import { parkedSpec } from '../labels.ts';
 import type {
   FileJob,
   Group,
@@ -63,13 +63,15 @@ export class Migration {
     const isManager = this.#old.role === 'manager';
     await removeHelpers(this.#from, isManager);
     try {
-      for (const item of todo(plan.nodes)) await this.#try(item, () => this.#updateNode(item.job));
-      for (const item of todo(plan.images)) await this.#try(item, () => this.#copyImage(item.job));
+      for (const item of todo(plan.nodes))
+        await this.#attempt(item, () => this.#updateNode(item.job));
+      for (const item of todo(plan.images))
+        await this.#attempt(item, () => this.#copyImage(item.job));
       for (const item of todo(plan.networks)) {
-        await this.#try(item, () => this.#engine.post('/networks/create', item.job.body));
+        await this.#attempt(item, () => this.#engine.post('/networks/create', item.job.body));
       }
       for (const item of todo(plan.configs)) {
-        await this.#try(item, () => this.#engine.post('/configs/create', item.job.spec));
+        await this.#attempt(item, () => this.#engine.post('/configs/create', item.job.spec));
       }
       await this.#copySecrets(todo(plan.secrets));
       for (const group of plan.groups) await this.#migrateGroup(group);
@@ -81,19 +83,19 @@ export class Migration {
     return this.#failures;
   }
 
-  async #try(item: Item, work: () => Promise<unknown>): Promise<void> {
+  async #attempt(item: Item, work: () => Promise<unknown>): Promise<void> {
     this.#signal.throwIfAborted();
     try {
       await work();
     } catch (error) {
       this.#signal.throwIfAborted();
-      this.#failed(item, error);
+      this.#recordFailure(item, error);
       return;
     }
     printLine(`${item.kind} ${item.name}: done`);
   }
 
-  #failed({ kind, name }: Item, error: unknown): void {
+  #recordFailure({ kind, name }: Item, error: unknown): void {
     this.#failures++;
     warn(`${kind} ${name}: ${error instanceof Error ? error.message : error}`);
   }
@@ -136,12 +138,14 @@ export class Migration {
       contents = await readSecrets(this.#from, this.#old.nodeId, image, secrets, this.#signal);
     } catch (error) {
       this.#signal.throwIfAborted();
-      for (const item of items) this.#failed(item, error);
+      for (const item of items) this.#recordFailure(item, error);
       return;
     }
     for (const item of items) {
       const Data = contents.get(item.job.id)?.toString('base64') ?? '';
-      await this.#try(item, () => this.#engine.post('/secrets/create', { ...item.job.spec, Data }));
+      await this.#attempt(item, () =>
+        this.#engine.post('/secrets/create', { ...item.job.spec, Data }),
+      );
     }
   }
 
@@ -172,9 +176,9 @@ export class Migration {
       await each(services, async (item) => {
         const { make } = item.job;
         if (make === undefined) return;
-        const id = make.update ?? (await this.#create('/services/create', parked(make.body)));
+        const id = make.update ?? (await this.#create('/services/create', parkedSpec(make.body)));
         created.set(item, id);
-        if (make.update === undefined) await verifyService(this.#engine, id, parked(make.body));
+        if (make.update === undefined) await verifyService(this.#engine, id, parkedSpec(make.body));
       });
       await each(volumes, (item) => this.#createVolume(item.job));
       // A container uses its volumes from the moment it is created, and files cannot be copied into a volume that is in
@@ -227,7 +231,7 @@ export class Migration {
         );
       }
       this.#signal.throwIfAborted();
-      if (current !== undefined) this.#failed(current, error);
+      if (current !== undefined) this.#recordFailure(current, error);
     }
   }
 

@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { addAbortSignal, PassThrough } from 'node:stream';
 import { MIGRATE_HELPER_LABEL } from '../../../shared/labels/names.ts';
 import type { Engine } from '../../engine/io/engine.ts';
-import { counting, TAR, volumePath } from '../../volume/io/volume-file.ts';
+import { countBytes, TAR, volumePath } from '../../volume/io/volume-file.ts';
 import { changedPaths, indexArchive } from './archive-index.ts';
 import { SLEEP } from './helper-image.ts';
 import { MismatchError } from './verify.ts';
@@ -44,7 +44,7 @@ export async function copyVolume(
   try {
     const tar = await from.stream(`/containers/${Id}/archive?path=${DATA_DIRECTORY}`);
     const indexed = new PassThrough();
-    const counted = counting(copyingTo(indexed, addAbortSignal(signal, tar)), progress);
+    const counted = countBytes(copyingTo(indexed, addAbortSignal(signal, tar)), progress);
     const [original] = await Promise.all([
       indexArchive(indexed),
       engine.send(volumePath(name), counted, TAR),

@@ -61,7 +61,7 @@ export async function attachStreams(
     for await (const chunk of socket) {
       const parts = isFramed ? frames.push(chunk) : [{ stream: 1, data: chunk }];
       for (const { stream, data } of parts) {
-        await written(stream === 2 ? process.stderr : process.stdout, data);
+        await writeAndWait(stream === 2 ? process.stderr : process.stdout, data);
       }
     }
   } finally {
@@ -72,7 +72,7 @@ export async function attachStreams(
   }
 }
 
-function written(stream: NodeJS.WriteStream, data: Uint8Array): Promise<void> {
+function writeAndWait(stream: NodeJS.WriteStream, data: Uint8Array): Promise<void> {
   return new Promise((resolve, reject) => {
     stream.write(data, (error) => (error ? reject(error) : resolve()));
   });

@@ -14,7 +14,7 @@ import {
   type VolumeQueryResult,
   type VolumeStateJson,
 } from '../volume-move.ts';
-import { counting, TAR } from './volume-file.ts';
+import { countBytes, TAR } from './volume-file.ts';
 
 /** Time to wait for tasks to stop. Their stop grace period can be long. */
 const STOP_TIMEOUT_MS = 300_000;
@@ -232,7 +232,7 @@ async function copy(
   addAbortSignal(signal, files);
   try {
     const path = `${pathAt(to, volume)}/archive?${query}`;
-    await engine.send(path, counting(files, progress), TAR);
+    await engine.send(path, countBytes(files, progress), TAR);
   } catch (error) {
     files.destroy();
     signal.throwIfAborted();

@@ -32,7 +32,7 @@ export async function backupVolume(
         `the backup may be inconsistent, because ${users} can write to volume ${volume}: use --pause`,
       );
     }
-    const counted = counting(answer, progress);
+    const counted = countBytes(answer, progress);
     const write = async (source: AsyncIterable<Uint8Array>) => {
       for await (const chunk of source) await file.writeFile(chunk);
     };
@@ -49,10 +49,10 @@ export async function restoreVolume(
   path: string,
   progress: Progress,
 ): Promise<void> {
-  await engine.send(volumePath(volume), counting(await inputStream(path), progress), TAR);
+  await engine.send(volumePath(volume), countBytes(await inputStream(path), progress), TAR);
 }
 
-export function counting(source: AsyncIterable<Uint8Array>, progress: Progress) {
+export function countBytes(source: AsyncIterable<Uint8Array>, progress: Progress) {
   let total = 0;
   return {
     bytes: () => total,

@@ -6,7 +6,7 @@ import { registryAuth } from '../../../agent/api/engine/registry-auth.ts';
 import { PushRepository } from '../../../agent/image/io/push-repository.ts';
 import { Repository, type StoredDocuments } from '../../../agent/image/io/registry.ts';
 import type { RegistryOptions } from '../../../agent/image/io/registry-host.ts';
-import { retrying } from '../../../agent/image/io/retrying.ts';
+import { withRetries } from '../../../agent/image/io/retrying.ts';
 import type { Clock } from '../../../shared/clock.ts';
 import { parseReference } from '../../../shared/docker/reference.ts';
 import { systemClock } from '../../../shared/io/system.ts';
@@ -174,7 +174,7 @@ test('waiting for Retry-After is bounded and can be cancelled', async (t) => {
     const repository = open({}, throttlingOf([]));
     const message = `toomanyrequests: quota (Retry-After: ${seconds})`;
     await t.throwsAsync(
-      retrying(() => repository.top(soon()), soon()),
+      withRetries(() => repository.top(soon()), soon()),
       { message },
     );
     t.is(requests, waits + 1);

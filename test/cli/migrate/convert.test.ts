@@ -4,7 +4,12 @@ import { convertContainer } from '../../../cli/migrate/convert-container.ts';
 import { convertNetwork } from '../../../cli/migrate/convert-network.ts';
 import { convertService, localVolumes } from '../../../cli/migrate/convert-service.ts';
 import { groupsOf } from '../../../cli/migrate/groups.ts';
-import { isMeantToRun, previousStateOf, restarted, stopped } from '../../../cli/migrate/labels.ts';
+import {
+  isMeantToRun,
+  previousStateOf,
+  restartedSpec,
+  stoppedSpec,
+} from '../../../cli/migrate/labels.ts';
 import { MIGRATE_SOURCE_LABEL } from '../../../shared/labels/names.ts';
 import { container, network, OLD, service, volumeMount } from './snapshots.ts';
 
@@ -87,11 +92,11 @@ for (const [what, spec] of [
 ] as const) {
   test(`restarting a stopped service restores its original spec: ${what}`, (t) => {
     const { Spec } = service('web', {}, spec);
-    const still = stopped(Spec, ['h1']);
+    const still = stoppedSpec(Spec, ['h1']);
     t.false(isMeantToRun({ Spec: still }));
     t.deepEqual(previousStateOf(still)?.hosts, ['h1']);
-    t.deepEqual(stopped(still, []), still);
-    t.deepEqual(restarted(still), Spec);
+    t.deepEqual(stoppedSpec(still, []), still);
+    t.deepEqual(restartedSpec(still), Spec);
   });
 }
 

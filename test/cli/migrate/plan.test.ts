@@ -1,6 +1,6 @@
 import test from 'ava';
 import { canonical } from '../../../cli/migrate/canonical.ts';
-import { stopped } from '../../../cli/migrate/labels.ts';
+import { stoppedSpec } from '../../../cli/migrate/labels.ts';
 import { plan } from '../../../cli/migrate/plan.ts';
 import { itemsOf, type Options, type VolumeJob } from '../../../cli/migrate/plan-types.ts';
 import type { DockerSnapshot, ShoalSnapshot } from '../../../cli/migrate/snapshots.ts';
@@ -297,7 +297,7 @@ for (const [title, old, now, options, expected] of [
   [
     '--volumes-copied pins a stopped service to the host that has its volumes',
     {
-      services: [{ ...db, Spec: stopped(db.Spec, ['h2']) }],
+      services: [{ ...db, Spec: stoppedSpec(db.Spec, ['h2']) }],
       nodes: [node('n1', 'h1'), node('n2', 'h2')],
     },
     { nodes: [node('x2', 'h2')] },

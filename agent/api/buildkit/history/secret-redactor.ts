@@ -32,7 +32,7 @@ export class SecretRedactor {
 
   hide(text: string): string {
     let shown = text.replace(IN_ADDRESS, `$1${HIDDEN}@`);
-    for (const each of this.#ordered()) shown = shown.replaceAll(utf8(each), HIDDEN);
+    for (const each of this.#longestFirst()) shown = shown.replaceAll(utf8(each), HIDDEN);
     return shown;
   }
 
@@ -49,7 +49,7 @@ export class SecretRedactor {
   }
 
   /** Returns the secrets from longest to shortest, because a longer one can contain a shorter one. */
-  #ordered(): readonly string[] {
+  #longestFirst(): readonly string[] {
     return [...this.#secrets].sort((a, b) => b.length - a.length);
   }
 }

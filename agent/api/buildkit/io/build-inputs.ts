@@ -186,10 +186,10 @@ class ClientDirectory implements ContextFiles {
     this.#files = new SessionFiles({ ...deps, session, name, exclude, key, onReceived });
   }
 
-  folder(paths: readonly string[], signal: AbortSignal): Promise<string> {
+  directory(paths: readonly string[], signal: AbortSignal): Promise<string> {
     return internalStep(this.#steps, this.#title, this.#name, (onBytes) => {
       this.#onBytes = onBytes;
-      return this.#files.folder(paths, signal);
+      return this.#files.directory(paths, signal);
     });
   }
 

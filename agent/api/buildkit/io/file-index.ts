@@ -90,9 +90,9 @@ export class IndexReader {
   }
 
   #read(): IndexEntry | undefined {
-    if (!this.#has(HEAD_BYTES)) return undefined;
+    if (!this.#ensureBuffered(HEAD_BYTES)) return undefined;
     const length = HEAD_BYTES + this.#block.readUInt32LE(0);
-    if (!this.#has(length)) return undefined;
+    if (!this.#ensureBuffered(length)) return undefined;
     const stat = readStat(this.#block.subarray(HEAD_BYTES, length));
     const isWanted = this.#block[4] === 1;
     this.#block = this.#block.subarray(length);
@@ -100,7 +100,7 @@ export class IndexReader {
   }
 
   /** Buffers at least `length` bytes. Returns false if the file has fewer left. */
-  #has(length: number): boolean {
+  #ensureBuffered(length: number): boolean {
     while (this.#block.length < length) {
       const more = Buffer.allocUnsafe(BLOCK_BYTES);
       const count = readSync(this.#file, more, 0, more.length, this.#position);

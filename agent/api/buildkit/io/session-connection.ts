@@ -161,11 +161,11 @@ class Call implements SessionCall {
     const code = Number(this.#status['grpc-status'] ?? '0');
     if (code === 0) return;
     const details = String(this.#status['grpc-message'] ?? '');
-    throw fromStatus({ code, details: decoded(details), metadata: () => undefined });
+    throw fromStatus({ code, details: decodeText(details), metadata: () => undefined });
   }
 }
 
-function decoded(text: string): string {
+function decodeText(text: string): string {
   try {
     return decodeURIComponent(text);
   } catch {

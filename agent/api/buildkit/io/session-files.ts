@@ -51,7 +51,7 @@ export class SessionFiles implements FetchedContext {
     this.#options = options;
   }
 
-  folder(paths: readonly string[], signal: AbortSignal): Promise<string> {
+  directory(paths: readonly string[], signal: AbortSignal): Promise<string> {
     const fetched = this.#last.then(() => this.#fetch(paths, signal));
     this.#last = fetched.catch(() => undefined); // The caller receives the error through `fetched`.
     return fetched;
@@ -63,7 +63,7 @@ export class SessionFiles implements FetchedContext {
   }
 
   async read(path: string): Promise<Uint8Array | undefined> {
-    const directory = await this.folder([path], this.#options.session.closed);
+    const directory = await this.directory([path], this.#options.session.closed);
     const found = await contextPath(directory, path);
     if (found === undefined) return undefined;
     const file = await stat(found);

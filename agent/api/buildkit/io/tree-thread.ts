@@ -60,7 +60,8 @@ export class TreeThread {
   #lastJob = 0;
 
   /**
-   * Synchronizes `directory` with the files that the client lists on the call that `open` starts. See `received-tree.ts`.
+   * Synchronizes `directory` with the files that the client lists on the call that `open` starts. See
+   * `received-tree.ts`.
    */
   async receive(
     open: (signal: AbortSignal) => SessionCall,

@@ -20,7 +20,7 @@ port.on('message', (message: ToTreeThread) => {
       const { folder, onlyAdds } = message;
       const tree = new ReceivedTree(folder, { onlyAdds, request: (id) => requests.push(id) });
       open.set(job, { tree, requests });
-    } else if (message.kind === 'packets') take(job, message.packets);
+    } else if (message.kind === 'packets') handlePackets(job, message.packets);
     else if (message.kind === 'close') close(job);
     else if (open.has(job)) {
       throw new ShoalError(
@@ -35,7 +35,7 @@ port.on('message', (message: ToTreeThread) => {
   }
 });
 
-function take(job: number, packets: Uint8Array<ArrayBuffer>): void {
+function handlePackets(job: number, packets: Uint8Array<ArrayBuffer>): void {
   const found = open.get(job);
   if (found === undefined) return; // The job has already failed.
   const { tree, requests } = found;

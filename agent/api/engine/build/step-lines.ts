@@ -138,7 +138,7 @@ export class StepLines {
       this.#allCached &&= fromCache;
       if (fromCache) lines.push(streamLine(' ---> Using cache\n'));
       else if (/^run\s/i.test(text)) {
-        lines.push(...this.#running(shown));
+        lines.push(...this.#runningLines(shown));
         lines.push(streamLine(` ---> Removed intermediate container ${shortId(id)}\n`));
       }
     }
@@ -146,7 +146,7 @@ export class StepLines {
     return lines;
   }
 
-  #running(shown: DisplayedStep): readonly StepLine[] {
+  #runningLines(shown: DisplayedStep): readonly StepLine[] {
     if (shown.isRunTold) return [];
     shown.isRunTold = true;
     return [streamLine(` ---> Running in ${shortId(shown.vertex.id)}\n`)];
@@ -154,7 +154,7 @@ export class StepLines {
 
   #print(shown: DisplayedStep, text: string): readonly StepLine[] {
     if (shown.isHeaderTold) {
-      return [...this.#running(shown), { line: { stream: text }, isOutput: true }];
+      return [...this.#runningLines(shown), { line: { stream: text }, isOutput: true }];
     }
     if (shown.heldCharacters > MAX_BUFFERED_CHARACTERS) return [];
     shown.heldCharacters += text.length;

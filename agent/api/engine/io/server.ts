@@ -89,7 +89,9 @@ export class EngineServer {
    * Server for the socket that survives restarts. Like Node's HTTP server, it allows clients to half-close the
    * connection.
    */
-  readonly #persistent = createNetServer({ allowHalfOpen: true }, (socket) => this.accept(socket));
+  readonly #persistentServer = createNetServer({ allowHalfOpen: true }, (socket) =>
+    this.accept(socket),
+  );
   #tcp: Awaited<ReturnType<typeof openTcpListeners>> | undefined;
   readonly #upgraded = new Set<NodeDuplex>();
   readonly #maxConnections: number;
@@ -153,8 +155,8 @@ export class EngineServer {
     const { keptSocket: fd, tcpHosts: hosts = [], log } = this.#options;
     if (fd !== undefined) {
       await new Promise<void>((resolve, reject) => {
-        this.#persistent.once('error', reject);
-        this.#persistent.listen({ fd }, resolve);
+        this.#persistentServer.once('error', reject);
+        this.#persistentServer.listen({ fd }, resolve);
       });
     }
     this.#tcp = await openTcpListeners({
@@ -169,7 +171,7 @@ export class EngineServer {
     const closed = new Promise<void>((resolve) => {
       this.#server.close(() => resolve());
     });
-    this.#persistent.close();
+    this.#persistentServer.close();
     this.#server.closeAllConnections();
     for (const socket of this.#upgraded) socket.destroy();
     await Promise.all([closed, this.#tcp?.close(), this.#options.http2?.close()]);
@@ -279,7 +281,7 @@ export class EngineServer {
     if (this.#isRefused(request)) response.setHeader('Connection', 'close');
     // The default iterator destroys the request when a route stops reading, and the client could not finish sending.
     const content = () => request.iterator({ destroyOnReturn: false });
-    const { reply, error } = await this.#answer(request, content, gone.signal);
+    const { reply, error } = await this.#handleRequest(request, content, gone.signal);
     if (error !== undefined) this.#report(request, error);
     if (reply.kind === 'hijack') {
       await this.#hijackWithoutUpgrade(reply, response);
@@ -300,7 +302,7 @@ export class EngineServer {
   }
 
   /** Authenticates and dispatches a request. Connections beyond the limit get 503 for everything except pings. */
-  async #answer(
+  async #handleRequest(
     request: IncomingMessage,
     body: () => AsyncIterable<Uint8Array>,
     signal: AbortSignal,
@@ -362,7 +364,7 @@ export class EngineServer {
     response.writeHead(200, { ...COMMON_HEADERS, 'Content-Type': RAW_STREAM, Connection: 'close' });
     response.flushHeaders();
     await reply.run({
-      input: nothing,
+      input: emptyStream,
       write: async (data) => {
         if (!response.destroyed && !response.write(data)) await drained(response);
       },
@@ -422,7 +424,7 @@ export class EngineServer {
     // The request body comes first. Everything after it belongs to the raw stream.
     const length = Number(request.headers['content-length'] ?? '0');
     const body = readExactly(input, length);
-    const { reply, error } = await this.#answer(request, () => body, gone.signal);
+    const { reply, error } = await this.#handleRequest(request, () => body, gone.signal);
     if (error !== undefined) this.#report(request, error);
     if (reply.kind !== 'hijack') {
       await this.#answerRaw(reply, socket);
@@ -489,7 +491,7 @@ export class EngineServer {
   }
 }
 
-async function* nothing(): AsyncGenerator<Uint8Array> {
+async function* emptyStream(): AsyncGenerator<Uint8Array> {
   yield* [];
 }
 

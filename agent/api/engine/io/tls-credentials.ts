@@ -26,7 +26,7 @@ export function readServerCredentials(
   const certificate = parse(files.cert, 'certificate', () => new X509Certificate(cert));
   const privateKey = parse(files.key, 'private key', () => createPrivateKey(key));
   if (!certificate.checkPrivateKey(privateKey)) {
-    throw failed(`the certificate ${files.cert} does not match the key ${files.key}`);
+    throw credentialsError(`the certificate ${files.cert} does not match the key ${files.key}`);
   }
   return { cert, key };
 }
@@ -50,7 +50,7 @@ function read(path: string): Buffer {
   try {
     return readFileSync(path);
   } catch (error) {
-    throw failed(`cannot read ${path}: ${fileReason(error)}`, error);
+    throw credentialsError(`cannot read ${path}: ${fileReason(error)}`, error);
   }
 }
 
@@ -58,10 +58,13 @@ function parse<T>(path: string, what: string, create: () => T): T {
   try {
     return create();
   } catch (error) {
-    throw failed(`${path} does not contain a valid PEM ${what}: ${messageOf(error)}`, error);
+    throw credentialsError(
+      `${path} does not contain a valid PEM ${what}: ${messageOf(error)}`,
+      error,
+    );
   }
 }
 
-function failed(why: string, cause?: unknown): ShoalError {
+function credentialsError(why: string, cause?: unknown): ShoalError {
   return new ShoalError('failed-precondition', why, { cause });
 }

@@ -14,8 +14,8 @@ export function statsJson(
   return {
     name: `/${config.name}`,
     id: config.id,
-    read: at(now),
-    preread: at(before),
+    read: readTimeOf(now),
+    preread: readTimeOf(before),
     num_procs: 0,
     storage_stats: {},
     pids_stats:
@@ -47,7 +47,7 @@ export function statsJson(
   };
 }
 
-function at(stats: ContainerStats | undefined): string {
+function readTimeOf(stats: ContainerStats | undefined): string {
   return stats === undefined ? ZERO_TIME : new Date(stats.readAtMs).toISOString();
 }
 

@@ -53,7 +53,7 @@ export function topJson(rows: readonly ProcessRow[], psArgs: string, nowMs: numb
           row.user,
           String(row.pid),
           row.cpuPercent.toFixed(1),
-          started(row.startedAt, nowMs),
+          formatStartTime(row.startedAt, nowMs),
           row.tty,
           cpuTime(row.cpuSeconds),
           row.command,
@@ -66,7 +66,7 @@ export function topJson(rows: readonly ProcessRow[], psArgs: string, nowMs: numb
           String(row.pid),
           String(row.parentPid),
           String(Math.round(row.cpuPercent)),
-          started(row.startedAt, nowMs),
+          formatStartTime(row.startedAt, nowMs),
           row.tty,
           cpuTime(row.cpuSeconds),
           row.command,
@@ -77,7 +77,7 @@ export function topJson(rows: readonly ProcessRow[], psArgs: string, nowMs: numb
 const DAY_MS = 86_400_000;
 
 /** Formats a start time in UTC like ps, as `14:05` within the last day and as `Nov21` before that. */
-function started(startedAt: number, nowMs: number): string {
+function formatStartTime(startedAt: number, nowMs: number): string {
   const at = new Date(startedAt * 1000);
   if (nowMs - at.getTime() < DAY_MS) return at.toISOString().slice(11, 16);
   const month = at.toLocaleString('en', { month: 'short', timeZone: 'UTC' });

@@ -23,7 +23,7 @@ export function archiveRoutes(deps: FileDeps): Route[] {
 }
 
 /** Runs `work` with the container and the path that the call names. */
-async function at<T>(
+async function withContainerPath<T>(
   deps: FileDeps,
   { params, query }: Call,
   work: (container: Awaited<ReturnType<typeof findContainer>>, path: string) => Promise<T>,
@@ -44,14 +44,14 @@ function statHeader(path: string, stat: PathStat): Readonly<Record<string, strin
 }
 
 function statPath(deps: FileDeps, call: Call): Promise<Reply> {
-  return at(deps, call, async ({ config }, path) => {
+  return withContainerPath(deps, call, async ({ config }, path) => {
     const stat = await deps.files.stat(config.id, path, call.signal);
     return { kind: 'empty', status: 200, headers: statHeader(path, stat) };
   });
 }
 
 function read(deps: FileDeps, call: Call): Promise<Reply> {
-  return at(deps, call, async ({ config }, path) => {
+  return withContainerPath(deps, call, async ({ config }, path) => {
     const { stat, tar } = await deps.files.pack(config.id, path, call.signal);
     deps.events.publish(containerEvent(config, 'archive-path', doneBy(call.caller)));
     return {
@@ -65,7 +65,7 @@ function read(deps: FileDeps, call: Call): Promise<Reply> {
 }
 
 function write(deps: FileDeps, call: Call): Promise<Reply> {
-  return at(deps, call, async ({ config }, path) => {
+  return withContainerPath(deps, call, async ({ config }, path) => {
     const options = {
       keepKinds: isTrue(call.query.get('noOverwriteDirNonDir')),
       asUser: isTrue(call.query.get('copyUIDGID')),

@@ -61,7 +61,8 @@ async function build(
     if (running.get(query.buildId) === stop) running.delete(query.buildId);
   };
   const job = { builder, query, call, signal: AbortSignal.any([call.signal, stop.signal]) };
-  const lines = query.version === 2 ? traced(deps, job, forget) : classicOutput(deps, job, forget);
+  const lines =
+    query.version === 2 ? buildWithTrace(deps, job, forget) : classicOutput(deps, job, forget);
   // Wait for the first line, so that an earlier failure is returned with an HTTP error status.
   return progress(await primed(lines), deps.disk);
 }
@@ -99,7 +100,11 @@ function classicOutput(deps: BuildDeps, job: Job, onEnd: () => void): AsyncItera
 }
 
 /** Runs a build with BuildKit's progress stream, for clients that render the steps themselves. */
-async function* traced(deps: BuildDeps, job: Job, onEnd: () => void): AsyncGenerator<string> {
+async function* buildWithTrace(
+  deps: BuildDeps,
+  job: Job,
+  onEnd: () => void,
+): AsyncGenerator<string> {
   const log = new ProgressLog(deps.clock);
   const work = buildAndTag(deps, job, (event) => log.add(event)).finally(() => {
     log.end();
@@ -183,8 +188,8 @@ async function inputsOf(deps: BuildDeps, job: Job, onEvent: OnEvent): Promise<In
     }
     const fetched = await contexts.remote(remote, signal);
     if (fetched.kind === 'dockerfile') {
-      const lone = { name: 'Dockerfile', content: fetched.content };
-      return { request: requestWith(query, lone, client.secrets), close: closeAll };
+      const remoteDockerfile = { name: 'Dockerfile', content: fetched.content };
+      return { request: requestWith(query, remoteDockerfile, client.secrets), close: closeAll };
     }
     close.push(() => fetched.files.close());
     return { request: await requestOf(query, fetched.files, client.secrets), close: closeAll };

@@ -72,7 +72,7 @@ export function clusterRoutes(deps: Deps): Route[] {
     ['GET /cluster/backup-schedule', (call) => backupSchedule(deps, call)],
     ['POST /cluster/backup-schedule', (call) => setBackupSchedule(deps, call)],
     ['POST /cluster/backup-schedule/run', (call) => runBackup(deps, call)],
-    ['GET /cluster/hosts', async (call) => json(hostPoolJson(await stored(deps, call)))],
+    ['GET /cluster/hosts', async (call) => json(hostPoolJson(await readCluster(deps, call)))],
     ['POST /cluster/hosts', (call) => setHostPool(deps, call)],
   ];
 }
@@ -182,7 +182,7 @@ async function setHostPool(deps: Deps, call: Call): Promise<Reply> {
   return empty();
 }
 
-async function stored(deps: Deps, call: Call): Promise<Cluster> {
+async function readCluster(deps: Deps, call: Call): Promise<Cluster> {
   const { cluster } = await deps.access.control(call.caller).getCluster(call.signal);
   if (cluster === undefined) throw new HttpError(503, 'the cluster is not initialized yet');
   return cluster;

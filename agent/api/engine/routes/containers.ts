@@ -71,7 +71,7 @@ async function list(deps: Deps, call: Call): Promise<Reply> {
   checkValues(filters, 'exited', (value) => /^\d+$/.test(value));
   const allContainers = (await deps.runtime.list())
     .filter(({ config }) => !deps.standalone.isIncomplete(config.id))
-    .map((one) => shown(deps, one));
+    .map((one) => toShownContainer(deps, one));
   const limit = Number(call.query.get('limit') ?? '0');
   if (!Number.isInteger(limit))
     throw new HttpError(400, 'invalid value for "limit": use a whole number');
@@ -128,7 +128,7 @@ const UP = ['running', 'paused', 'restarting'];
 /**
  * Returns the container as clients see it. An exited container that is waiting to restart has the status `restarting`.
  */
-function shown({ lifecycle }: Deps, { config, state }: Container): ShownContainer {
+function toShownContainer({ lifecycle }: Deps, { config, state }: Container): ShownContainer {
   const isRestarting = state.status === 'exited' && lifecycle.isRestarting(config.id);
   return { config, state: isRestarting ? { ...state, status: 'restarting' } : state };
 }
@@ -183,7 +183,7 @@ async function inspect(deps: Deps, execs: ExecTable, call: Call): Promise<Reply>
   // The image may have been force-removed. The fields that come from it are then omitted.
   const image = await deps.images.get(container.config.imageId).catch(() => undefined);
   return json({
-    ...containerJson(shown(deps, container), image?.config, {
+    ...containerJson(toShownContainer(deps, container), image?.config, {
       health: deps.health.get(container.config.id),
       folder: deps.runtime.directoryOf(container.config.id),
       execIds: container.state.pid > 0 ? execs.unfinished(container.config.id) : [],
@@ -196,7 +196,7 @@ async function inspect(deps: Deps, execs: ExecTable, call: Call): Promise<Reply>
   });
 }
 
-async function running(deps: Deps, call: Call): Promise<Container> {
+async function requireRunning(deps: Deps, call: Call): Promise<Container> {
   const container = await findContainer(deps.runtime, call.params.id ?? '');
   if (!isUp(container)) {
     throw new HttpError(409, `container ${container.config.id} is not running`);
@@ -205,7 +205,7 @@ async function running(deps: Deps, call: Call): Promise<Container> {
 }
 
 async function top(deps: Deps, call: Call): Promise<Reply> {
-  const { config } = await running(deps, call);
+  const { config } = await requireRunning(deps, call);
   const psArgs = call.query.get('ps_args') || '-ef';
   checkPsArgs(psArgs);
   const pids = await deps.runtime.processes(config.id);

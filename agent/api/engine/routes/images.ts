@@ -222,7 +222,7 @@ async function importImage(deps: Deps, call: Call, source: string): Promise<Repl
     });
   if (repository !== '') publishImageEvent(deps, 'tag', image, familiarName(parseReference(named)));
   publishImageEvent(deps, 'import', image, image.id);
-  return progress(one(line({ status: image.id })));
+  return progress(singleChunk(line({ status: image.id })));
 }
 
 async function load(deps: Deps, call: Call): Promise<Reply> {
@@ -233,10 +233,10 @@ async function load(deps: Deps, call: Call): Promise<Reply> {
   const text = loaded.map((name) =>
     line({ stream: `Loaded image${name.startsWith('sha256:') ? ' ID' : ''}: ${name}\n` }),
   );
-  return progress(one(text.join('')));
+  return progress(singleChunk(text.join('')));
 }
 
-async function* one(text: string): AsyncGenerator<string> {
+async function* singleChunk(text: string): AsyncGenerator<string> {
   if (text !== '') yield text;
 }
 

@@ -45,8 +45,8 @@ function optionsOf(call: Call, nowMs: number): LogOptions {
     stderr,
     follow: flag('follow'),
     tail: /^\d+$/.test(tail) ? Number(tail) : -1, // As in Docker, any non-numeric value means all lines.
-    // Log readers compare whole milliseconds, so widen the time range to whole milliseconds. `within` then applies the
-    // exact range.
+    // Log readers compare whole milliseconds, so widen the time range to whole milliseconds. `filterByTime` then
+    // applies the exact range.
     sinceMs: Number((range.sinceNs ?? 0n) / 1_000_000n),
     untilMs: range.untilNs === undefined ? 0 : Number(range.untilNs / 1_000_000n) + 1,
     range,
@@ -56,7 +56,7 @@ function optionsOf(call: Call, nowMs: number): LogOptions {
 }
 
 /** Drops the lines outside the range. */
-function within<T extends Readonly<{ at: string }>>(
+function filterByTime<T extends Readonly<{ at: string }>>(
   batches: AsyncIterable<readonly T[]>,
   range: TimeRange,
 ): AsyncIterable<readonly T[]> {
@@ -68,7 +68,7 @@ function within<T extends Readonly<{ at: string }>>(
   })();
 }
 
-function answer(call: Call, tty: boolean, chunks: AsyncIterable<Uint8Array>): Reply {
+function logsReply(call: Call, tty: boolean, chunks: AsyncIterable<Uint8Array>): Reply {
   const contentType = !tty && call.api >= 42 ? MULTIPLEXED_STREAM : RAW_STREAM;
   return { kind: 'stream', status: 200, contentType, chunks };
 }
@@ -77,9 +77,9 @@ async function containerLogs(deps: Deps, call: Call): Promise<Reply> {
   const options = optionsOf(call, deps.clock.now());
   const { config } = await findContainer(deps.runtime, call.params.id ?? '');
   const details = options.details ? `${detailsOf(config, deps.host.hostname)} ` : '';
-  const lines = within(deps.runtime.logs(config.id, options, call.signal), options.range);
+  const lines = filterByTime(deps.runtime.logs(config.id, options, call.signal), options.range);
   const chunks = containerChunks(lines, { ...options, details }, config.tty, call.signal);
-  return answer(call, config.tty, chunks);
+  return logsReply(call, config.tty, chunks);
 }
 
 /** Formats log lines for the client. Without a TTY, each line is wrapped in a multiplexing frame. */
@@ -141,8 +141,8 @@ async function clusterLogs(deps: Deps, call: Call, kind: 'service' | 'task'): Pr
     call.signal,
   );
   // As in Swarm, `until` does not apply to services.
-  const lines = within(batches, { ...options.range, untilNs: undefined });
-  return answer(call, tty, clusterChunks(lines, options, tty, call.signal));
+  const lines = filterByTime(batches, { ...options.range, untilNs: undefined });
+  return logsReply(call, tty, clusterChunks(lines, options, tty, call.signal));
 }
 
 async function* clusterChunks(

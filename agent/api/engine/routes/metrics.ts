@@ -21,7 +21,7 @@ const READY_TIMEOUT_MS = 3_000;
 export function metricsRoutes(deps: Deps): Route[] {
   return [
     ['GET /metrics', (call) => metrics(deps, call)],
-    ['GET /healthz', () => text(200, 'ok')],
+    ['GET /healthz', () => textReply(200, 'ok')],
     ['GET /readyz', (call) => ready(deps, call)],
   ];
 }
@@ -69,20 +69,20 @@ async function managerMetrics(deps: Deps, call: Call): Promise<readonly Metric[]
 /** Readiness check for load balancers and for scripts that wait for this host. */
 async function ready(deps: Deps, call: Call): Promise<Reply> {
   const { localState } = deps.membership.localStatus();
-  if (localState === 'locked') return text(503, 'locked: unlock it with docker swarm unlock');
+  if (localState === 'locked') return textReply(503, 'locked: unlock it with docker swarm unlock');
   const [pressure] = deps.disk.warnings();
-  if (pressure !== undefined) return text(503, `not ready: ${pressure}`);
+  if (pressure !== undefined) return textReply(503, `not ready: ${pressure}`);
   try {
     await withDeadline(deps.clock, READY_TIMEOUT_MS, call.signal, async (within) => {
       await deps.images.list();
       await deps.access.controlIfManager(call.caller)?.getCluster(within);
     });
   } catch (error) {
-    return text(503, `not ready: ${messageOf(error)}`);
+    return textReply(503, `not ready: ${messageOf(error)}`);
   }
-  return text(200, 'ok');
+  return textReply(200, 'ok');
 }
 
-function text(status: number, body: string): Reply {
+function textReply(status: number, body: string): Reply {
   return { kind: 'text', status, body: `${body}\n`, contentType: 'text/plain; charset=utf-8' };
 }

@@ -66,7 +66,7 @@ async function connect(deps: Deps, call: Call): Promise<Reply> {
     await deps.networks.connect(config.id, request);
     await useEmbeddedDns(deps, found, network);
   }
-  await keep(deps, config, network, settings);
+  await saveNetworks(deps, config, network, settings);
   return empty(200);
 }
 
@@ -110,7 +110,7 @@ async function disconnect(deps: Deps, call: Call): Promise<Reply> {
   } else {
     await deps.networks.disconnect(config.id, network.id);
   }
-  await keep(deps, config, network, undefined);
+  await saveNetworks(deps, config, network, undefined);
   return empty(200);
 }
 
@@ -167,7 +167,7 @@ function isOn(config: ContainerConfig, record: StandaloneRecord, { id, name }: J
  * Stores the container's current networks, for inspect and for its next start. It uses the latest record, because
  * concurrent requests may have connected or disconnected other networks.
  */
-async function keep(
+async function saveNetworks(
   deps: Deps,
   { id, network: namespace }: ContainerConfig,
   network: Joinable,

@@ -196,7 +196,7 @@ async function createHere(deps: Deps, spec: HostNetworkSpec, call: Call): Promis
     spec.driver === 'bridge' && !spec.configOnly ? spec.pools.map(({ subnet }) => subnet) : [];
   const overlaps = overlapWarnings(spec.name, subnets, [await deps.hostRoutes()]);
   const network = await deps.networks.create(spec);
-  return created(deps, network.id, spec.name, [warning, ...overlaps]);
+  return createdReply(deps, network.id, spec.name, [warning, ...overlaps]);
 }
 
 /** Returns the warnings for a node-local cluster network. Throws now for options that every host would reject later. */
@@ -244,10 +244,13 @@ async function createInCluster(
       throw error;
     });
   const id = network.kind?.value.id ?? '';
-  return created(deps, id, spec.name, [warning, ...(await subnetWarnings(deps, id, spec, call))]);
+  return createdReply(deps, id, spec.name, [
+    warning,
+    ...(await subnetWarnings(deps, id, spec, call)),
+  ]);
 }
 
-function created(deps: Deps, id: string, name: string, warnings: readonly string[]): Reply {
+function createdReply(deps: Deps, id: string, name: string, warnings: readonly string[]): Reply {
   const warning = warnings.filter(Boolean).join('; ');
   // Log the warning, because the docker CLI does not display it.
   if (warning !== '') deps.log.warn('network created', { network: name, warning });

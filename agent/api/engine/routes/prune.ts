@@ -77,7 +77,7 @@ async function pruneContainers(deps: Deps, call: Call): Promise<Reply> {
       reclaimedBytes += bytes;
     });
   }
-  return answer(deps, 'container', 'ContainersDeleted', orNull(removed), reclaimedBytes);
+  return pruneReply(deps, 'container', 'ContainersDeleted', orNull(removed), reclaimedBytes);
 }
 
 /** Removes dangling images. With `dangling=false`, removes all images that no container uses. */
@@ -103,7 +103,7 @@ async function pruneImages(deps: Deps, call: Call): Promise<Reply> {
   const left = new Set((await images.list()).map(({ id }) => id));
   const remaining = before.filter(({ id }) => left.has(id));
   const bytes = imageSizes(before).totalBytes - imageSizes(remaining).totalBytes;
-  return answer(deps, 'image', 'ImagesDeleted', removedJson(removed), bytes);
+  return pruneReply(deps, 'image', 'ImagesDeleted', removedJson(removed), bytes);
 }
 
 /** Removes unused volumes. Since API 1.42, only anonymous volumes are removed unless the `all` filter is set. */
@@ -131,7 +131,7 @@ async function pruneVolumes(deps: Deps, call: Call): Promise<Reply> {
       reclaimedBytes += bytes;
     });
   }
-  return answer(deps, 'volume', 'VolumesDeleted', removed, reclaimedBytes);
+  return pruneReply(deps, 'volume', 'VolumesDeleted', removed, reclaimedBytes);
 }
 
 /**
@@ -187,7 +187,7 @@ async function unlessUsed(deps: Deps, id: string, remove: () => Promise<void>) {
   }
 }
 
-function answer(
+function pruneReply(
   { events }: Deps,
   type: string,
   field: string,

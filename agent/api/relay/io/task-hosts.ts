@@ -75,7 +75,7 @@ export class RemoteTaskHosts implements TaskHosts {
       CONNECT_TIMEOUT_MS,
     );
     try {
-      await connected(socket, signal);
+      await waitForConnection(socket, signal);
     } catch (error) {
       socket.destroy();
       signal.throwIfAborted();
@@ -100,7 +100,7 @@ function unreachable(location: TaskContainer, why: string, cause?: unknown): Sho
   return new ShoalError('unavailable', `cannot reach node ${nodeName}${at}: ${why}`, { cause });
 }
 
-function connected(socket: TLSSocket, signal: AbortSignal): Promise<void> {
+function waitForConnection(socket: TLSSocket, signal: AbortSignal): Promise<void> {
   return new Promise((resolve, reject) => {
     const abort = () => reject(signal.reason);
     signal.addEventListener('abort', abort, { once: true });

@@ -72,7 +72,7 @@ export class FetchedContexts implements Contexts {
         `unable to prepare context: "${url}" is neither a git repository nor an http(s) URL`,
       );
     }
-    const { isArchive, bytes } = await sniffed(this.#options.download(url, signal));
+    const { isArchive, bytes } = await detectArchive(this.#options.download(url, signal));
     if (isArchive) return { kind: 'files', files: await this.archive(bytes, signal) };
     return { kind: 'dockerfile', content: await textOf(bytes, url) };
   }
@@ -157,7 +157,7 @@ class DirectoryContext implements FetchedContext {
     if (identity !== undefined) this.identity = identity;
   }
 
-  async folder(): Promise<string> {
+  async directory(): Promise<string> {
     return this.#directory;
   }
 
@@ -183,7 +183,7 @@ async function removeTree(directory: string): Promise<void> {
  * Detects an archive by its first bytes, because servers often send the wrong content type. `bytes` is the complete
  * stream.
  */
-async function sniffed(
+async function detectArchive(
   source: AsyncIterable<Uint8Array>,
 ): Promise<{ isArchive: boolean; bytes: AsyncIterable<Uint8Array> }> {
   const { head, rest } = await peek(source, TAR_HEADER_BYTES);

@@ -8,7 +8,7 @@ import type { ContainerdClient } from '../../../host/containerd/io/containerd.ts
 import type { FileTool } from '../../../host/file-tool/io/file-tool.ts';
 import { ContentStore } from '../../../image/io/content.ts';
 import type { Image } from '../../../image/types.ts';
-import { within } from '../../solver/io/layer-files.ts';
+import { mountArguments } from '../../solver/io/layer-files.ts';
 import { toolMount } from '../../solver/io/snapshots.ts';
 import { foundFiles } from '../found-files.ts';
 import { inventoryOf } from '../inventory.ts';
@@ -68,7 +68,7 @@ export class ImagePackages {
         });
       try {
         const mounted = mounts.flatMap((mount) => toolMount(mount, folder));
-        const args = [...within(mounted), 'find', folder, `${MAX_FILE_BYTES}`];
+        const args = [...mountArguments(mounted), 'find', folder, `${MAX_FILE_BYTES}`];
         const patterns = PATTERNS.map((pattern) => `${pattern}\0`).join('');
         const { output } = tool.start(args, signal, patterns);
         return await inventoryOf(foundFiles(output, MAX_FILE_BYTES));

@@ -178,7 +178,7 @@ export class BuildSteps implements Steps {
         const mounts = await Promise.all(
           step.mounts.map(async (mount): Promise<MountInput> => {
             if (mount.kind !== 'bind') return { mount, digest: '' };
-            return { mount, digest: await this.#mounted(mount.from, mount.source, work) };
+            return { mount, digest: await this.#bindMountInput(mount.from, mount.source, work) };
           }),
         );
         return { kind: 'run', step, mounts, network: networkOf(step, work.request) };
@@ -200,7 +200,7 @@ export class BuildSteps implements Steps {
   /**
    * Returns the cache input for a bind mount. A context is identified by its content, and a stage or image by its id.
    */
-  async #mounted(from: FilesFrom, path: string, work: Inputs): Promise<string> {
+  async #bindMountInput(from: FilesFrom, path: string, work: Inputs): Promise<string> {
     const source = await work.sources(from);
     if (source.kind === 'files') return `${source.files.id} ${path}`;
     const root = await this.#rootOf(from, [path], work);
@@ -241,7 +241,7 @@ export class BuildSteps implements Steps {
     if (source.kind === 'files') {
       return { layers: await this.#deps.snapshots.directories(source.files.snapshot) };
     }
-    return { folder: await contextFiles(source.name, work.request).folder(paths, work.signal) };
+    return { folder: await contextFiles(source.name, work.request).directory(paths, work.signal) };
   }
 
   async #work(

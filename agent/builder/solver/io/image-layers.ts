@@ -75,7 +75,7 @@ export class ImageLayers {
       const { digest, size } = await this.#diff([], [all], signal);
       return plainLayer(digest, size);
     }
-    return this.#packed(directory, signal);
+    return this.#packLayer(directory, signal);
   }
 
   /**
@@ -88,12 +88,12 @@ export class ImageLayers {
     signal: AbortSignal,
   ): Promise<Layer> {
     const [directory = ''] = await this.#snapshots.directories(snapshot);
-    const layer = await this.#packed(directory, signal, latestMs);
+    const layer = await this.#packLayer(directory, signal, latestMs);
     await this.#cache.needBlob(layer.digest);
     return layer;
   }
 
-  async #packed(directory: string, signal: AbortSignal, latestMs?: number): Promise<Layer> {
+  async #packLayer(directory: string, signal: AbortSignal, latestMs?: number): Promise<Layer> {
     const upload = { ref: `build-layer-${randomUUID()}`, lease: this.#snapshots.lease };
     const writing = this.#content.write(upload, async () => ({
       from: 0,

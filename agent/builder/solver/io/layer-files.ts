@@ -51,8 +51,8 @@ export class LayerFiles {
     owner: string,
     signal: AbortSignal,
   ): Promise<string> {
-    const { mounts, path } = this.#from(root);
-    const args = [...within(mounts), 'copy', path, '', '/', owner, ''];
+    const { mounts, path } = this.#resolveRoot(root);
+    const args = [...mountArguments(mounts), 'copy', path, '', '/', owner, ''];
     const hash = createHash('sha256');
     for await (const part of this.#tool.start(args, signal, listOf(choice)).output)
       hash.update(part);
@@ -71,10 +71,10 @@ export class LayerFiles {
     signal: AbortSignal,
     whileRunning?: () => Promise<unknown>,
   ): Promise<void> {
-    const { mounts, path } = this.#from(root);
+    const { mounts, path } = this.#resolveRoot(root);
     const { target, owner, mode } = options;
     const all = [...mounts, ...this.#into(draft)];
-    const args = [...within(all), 'copy', path, this.#target, target, owner, mode];
+    const args = [...mountArguments(all), 'copy', path, this.#target, target, owner, mode];
     for await (const _ of this.#tool.start(args, signal, listOf(choice)).output)
       await whileRunning?.();
   }
@@ -87,7 +87,7 @@ export class LayerFiles {
     signal: AbortSignal,
   ): Promise<void> {
     await this.#tool.read(
-      [...within(this.#into(draft)), 'folder', this.#target, path, owner],
+      [...mountArguments(this.#into(draft)), 'folder', this.#target, path, owner],
       signal,
     );
   }
@@ -100,7 +100,7 @@ export class LayerFiles {
     signal: AbortSignal,
   ): Promise<void> {
     const args = ['unpack', this.#target, options.target, '-', options.owner || '-'];
-    await this.#tool.feed([...within(this.#into(draft)), ...args], tar, signal);
+    await this.#tool.feed([...mountArguments(this.#into(draft)), ...args], tar, signal);
   }
 
   /** Reports whether an overlay layer directory contains whiteouts, which delete files of lower layers. */
@@ -123,7 +123,7 @@ export class LayerFiles {
     await this.#tool.read(['clone', from, to], signal);
   }
 
-  #from(root: Root): { mounts: readonly string[]; path: string } {
+  #resolveRoot(root: Root): { mounts: readonly string[]; path: string } {
     if ('folder' in root) return { mounts: [], path: root.folder };
     return { mounts: toolMount(viewOf(root.layers), this.#source), path: this.#source };
   }
@@ -160,7 +160,7 @@ const CHUNK_BYTES = 1 << 20;
 const MOUNT_ARGS = 5;
 
 /** Returns the arguments that make the helper binary `shoal-files` set up these mounts before it runs its command. */
-export function within(mounts: readonly string[]): readonly string[] {
+export function mountArguments(mounts: readonly string[]): readonly string[] {
   return ['in', `${mounts.length / MOUNT_ARGS}`, ...mounts];
 }
 

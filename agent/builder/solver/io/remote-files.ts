@@ -66,7 +66,7 @@ export class RemoteSources {
     if (files !== undefined) return files;
     if (source.kind === 'git')
       throw new ShoalError('internal', `the checkout of ${source.url} is missing`);
-    const now = await this.#once(build, `files ${JSON.stringify(source)}`, (directory) =>
+    const now = await this.#fetchOnce(build, `files ${JSON.stringify(source)}`, (directory) =>
       this.#file(source, {}, directory, signal),
     );
     if (now.digest === digest && now.files !== undefined) return now.files;
@@ -82,13 +82,17 @@ export class RemoteSources {
   }
 
   #resolve(source: RemoteSource, build: Build, signal: AbortSignal): Promise<Found> {
-    return this.#once(build, JSON.stringify(source), (directory) => {
+    return this.#fetchOnce(build, JSON.stringify(source), (directory) => {
       if (source.kind === 'git') return this.#repository(source, build, directory, signal);
       return this.#file(source, this.#versions.get(source.url)?.version ?? {}, directory, signal);
     });
   }
 
-  #once(build: object, key: string, fetch: (directory: string) => Promise<Found>): Promise<Found> {
+  #fetchOnce(
+    build: object,
+    key: string,
+    fetch: (directory: string) => Promise<Found>,
+  ): Promise<Found> {
     const ofBuild = this.#found.get(build) ?? new Map<string, Promise<Found>>();
     this.#found.set(build, ofBuild);
     const known = ofBuild.get(key) ?? this.#fetch(fetch);

@@ -36,7 +36,7 @@ import type { RunStep } from '../../plan-types.ts';
 import type { BuildRequest } from '../../types.ts';
 import { hostnameOf, networkOf, runConfig } from '../run-config.ts';
 import type { StepOutput } from '../types.ts';
-import { within } from './layer-files.ts';
+import { mountArguments } from './layer-files.ts';
 import { type Draft, toolMount } from './snapshots.ts';
 
 export type StepRuntimeOptions = Readonly<{
@@ -156,7 +156,7 @@ export class StepRuntime {
       );
       const isScope = isSlice(request.limits.cgroupParent ?? '');
       const args = [
-        ...within([...roots, ...outside]),
+        ...mountArguments([...roots, ...outside]),
         'run-piped',
         host.ociRuntime,
         '--root',

@@ -139,7 +139,7 @@ export class NodeStore {
 
   /** Encrypts the TLS key with `key`, or stores it unencrypted if `key` is undefined. */
   async setUnlockKey(key: Uint8Array | undefined): Promise<void> {
-    await this.#serialized(async () => {
+    await this.#serialize(async () => {
       if (sameKey(key, this.#unlockKey)) return;
       const identity = await readIdentity(this.certificateDir, this.#unlockKey);
       await this.#writeIdentity(identity, key);
@@ -148,7 +148,7 @@ export class NodeStore {
   }
 
   async saveIdentity(identity: TlsIdentity): Promise<void> {
-    await this.#serialized(async () => {
+    await this.#serialize(async () => {
       await createDirectory(this.certificateDir, 0o700);
       // Write the roots first, so that a reader of the new certificate finds the root that issued it.
       await replaceFile(join(this.certificateDir, ROOTS_FILE), identity.rootsPem);
@@ -193,7 +193,7 @@ export class NodeStore {
    * Serializes writes to the identity file, so that a certificate renewal and an unlock key change cannot overwrite
    * each other.
    */
-  #serialized(work: () => Promise<void>): Promise<void> {
+  #serialize(work: () => Promise<void>): Promise<void> {
     const done = this.#writing.then(work);
     this.#writing = done.catch(() => undefined);
     return done;

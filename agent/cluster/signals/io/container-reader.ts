@@ -51,7 +51,7 @@ export class ContainerReader implements ResourceReader {
     if (opened === undefined) return undefined;
     const texts: { -readonly [Name in keyof ContainerTexts]: string } = {};
     try {
-      for (const [name, descriptor] of opened) texts[name] = this.#text(descriptor);
+      for (const [name, descriptor] of opened) texts[name] = this.#readText(descriptor);
     } catch {
       // ENODEV means that the cgroup was removed while its files were open.
       this.#close(containerId, opened);
@@ -76,7 +76,7 @@ export class ContainerReader implements ResourceReader {
     return join(root ?? '/nonexistent', cgroup, file);
   }
 
-  #text(descriptor: number): string {
+  #readText(descriptor: number): string {
     const length = readSync(descriptor, this.#buffer, 0, this.#buffer.length, 0);
     return this.#buffer.toString('latin1', 0, length);
   }

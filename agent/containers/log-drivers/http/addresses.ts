@@ -31,6 +31,6 @@ export function cloudAddresses(env: Environment): CloudAddresses {
 }
 
 /** Appends a path to a base URL. Unlike URL resolution, this cannot change the host. */
-export function below(base: string, path: string): string {
+export function appendPath(base: string, path: string): string {
   return `${base.replace(/\/$/, '')}/${path.replace(/^\//, '')}`;
 }

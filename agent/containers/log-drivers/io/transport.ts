@@ -67,7 +67,7 @@ function streamTransport(
   const opened = async () => {
     const socket = connect();
     socket.unref();
-    await within(CONNECT_TIMEOUT_MS, socket, (done, failed) => {
+    await withTimeout(CONNECT_TIMEOUT_MS, socket, (done, failed) => {
       socket.once(connected, done);
       socket.once('error', failed);
     });
@@ -86,7 +86,7 @@ function streamTransport(
         throw error;
       });
       try {
-        await within(SEND_TIMEOUT_MS, socket, (done, failed) => {
+        await withTimeout(SEND_TIMEOUT_MS, socket, (done, failed) => {
           const written = (error?: Error | null) => {
             if (error) failed(error);
             else if (answerTo === undefined) done();
@@ -220,7 +220,7 @@ function startSender(program: string, path: string) {
   };
 }
 
-async function within(
+async function withTimeout(
   limitMs: number,
   socket: Socket,
   start: (done: () => void, failed: (error: Error) => void) => void,

@@ -60,7 +60,7 @@ export class Attachment implements AttachedStreams {
     socket.on('connect', () => socket.write(Buffer.of(this.#flags(waitedFor))));
     const frames = new FrameReader();
     socket.on('data', (bytes) => {
-      for (const { stream, data } of frames.push(bytes)) this.#take(stream, data);
+      for (const { stream, data } of frames.push(bytes)) this.#handleFrame(stream, data);
     });
     await this.#ready.promise;
     if (failure !== undefined) {
@@ -100,7 +100,7 @@ export class Attachment implements AttachedStreams {
     this.#buffer.finish();
   }
 
-  #take(stream: number, data: Uint8Array): void {
+  #handleFrame(stream: number, data: Uint8Array): void {
     if (stream === 0) {
       this.#attachedAtMs = logTimeMs(Buffer.from(data).toString());
       this.#ready.resolve();

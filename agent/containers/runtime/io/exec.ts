@@ -213,7 +213,7 @@ class Exec implements ExecProcess {
       const code = (await this.#calls.wait()) ?? KILLED;
       const endedAtMs = performance.now();
       this.#lastDataAtMs = endedAtMs;
-      while (!this.#drained()) {
+      while (!this.#isDrained()) {
         if (!this.#reading && performance.now() - endedAtMs > UNREAD_MS) this.discard();
         const idle = this.#buffer.isEmpty && performance.now() - this.#lastDataAtMs > LINGER_MS;
         if (idle) break;
@@ -221,7 +221,7 @@ class Exec implements ExecProcess {
       }
       return code;
     } finally {
-      const isOver = this.#drained();
+      const isOver = this.#isDrained();
       if (isOver) this.#buffer.finish();
       const closed = this.#close();
       // If all output has been read, the caller does not need to wait for the shim to delete the process.
@@ -236,7 +236,7 @@ class Exec implements ExecProcess {
     await this.#calls.delete().catch(() => undefined);
     this.#calls.close();
     const untilMs = performance.now() + LINGER_MS;
-    while (!this.#drained() && performance.now() < untilMs) await this.#waitForProgress(POLL_MS);
+    while (!this.#isDrained() && performance.now() < untilMs) await this.#waitForProgress(POLL_MS);
     this.#finished = true;
     this.#buffer.finish();
     await this.#release();
@@ -252,7 +252,7 @@ class Exec implements ExecProcess {
     this.#notifyProgress = undefined;
   }
 
-  #drained(): boolean {
+  #isDrained(): boolean {
     return this.#buffer.isEmpty && this.#readers.every((reader) => reader.ended);
   }
 

@@ -47,7 +47,7 @@ export class LogFile {
    */
   text(): Promise<FileHandle> {
     if (this.#firstAt === undefined) return Promise.resolve(this.#opened);
-    this.#text ??= unpacked(this.#opened, this.#directory);
+    this.#text ??= unpackToTemporary(this.#opened, this.#directory);
     return this.#text;
   }
 
@@ -86,7 +86,7 @@ async function firstTime(file: FileHandle): Promise<string> {
   return buffer.toString('latin1', 0, bytesRead);
 }
 
-async function unpacked(packed: FileHandle, directory: string): Promise<FileHandle> {
+async function unpackToTemporary(packed: FileHandle, directory: string): Promise<FileHandle> {
   const path = join(directory, `.unpacked-${randomUUID()}`);
   const text = await open(path, 'wx+', 0o600);
   try {

@@ -9,8 +9,9 @@ const OLDEST = [1, 8] as const;
 const PATH = `${process.env.PATH ?? '/usr/bin:/bin'}:/usr/local/sbin:/usr/sbin:/sbin`;
 
 /**
- * Returns the OCI runtime for new containers. crun is preferred because it needs half the CPU time of runc, and it is called through
- * the wrapper `logger/with-crun.c`. `directory` must be on disk, because container records keep the path of the wrapper.
+ * Returns the OCI runtime for new containers. crun is preferred because it needs half the CPU time of runc, and it is
+ * called through the wrapper `logger/with-crun.c`. `directory` must be on disk, because container records keep the path
+ * of the wrapper.
  */
 export function chooseOciRuntime(
   mounts: CgroupMounts,

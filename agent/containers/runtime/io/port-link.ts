@@ -14,13 +14,13 @@ export async function linkToPort(program: string, pid: number, port: number): Pr
   const argv = [`/proc/${pid}/ns/net`, String(port)];
   const child = spawn(program, argv, { stdio: ['pipe', 'pipe', 'pipe'], env: {} });
   const { stdin, stdout, stderr } = child;
-  const complaint = { text: '' };
+  const errorOutput = { text: '' };
   stderr.on('data', (part) => {
-    complaint.text += part;
+    errorOutput.text += part;
   });
   stdin.on('error', () => undefined); // The end of the output already signals that the connection is closed.
   const late = setTimeout(() => {
-    complaint.text = `no response within ${CONNECT_TIMEOUT_MS / 1_000} seconds`;
+    errorOutput.text = `no response within ${CONNECT_TIMEOUT_MS / 1_000} seconds`;
     child.kill('SIGKILL');
   }, CONNECT_TIMEOUT_MS);
   const connected = Promise.withResolvers<void>();
@@ -34,7 +34,7 @@ export async function linkToPort(program: string, pid: number, port: number): Pr
   );
   child.once('close', () =>
     connected.reject(
-      new ShoalError('failed-precondition', `cannot connect to port ${port}: ${complaint.text}`),
+      new ShoalError('failed-precondition', `cannot connect to port ${port}: ${errorOutput.text}`),
     ),
   );
   stdout.once('readable', () => {

@@ -43,7 +43,7 @@ export class TtrpcConnection {
 
   call(call: TtrpcCall): Promise<Uint8Array> {
     const { method, timeoutMs, signal } = call;
-    if (this.#isClosed) return Promise.reject(closed());
+    if (this.#isClosed) return Promise.reject(closedError());
     return new Promise((resolve, reject) => {
       const socket = this.#open();
       this.#stream += 2;
@@ -79,7 +79,7 @@ export class TtrpcConnection {
   /** Closes the connection. Pending and future calls fail with `cancelled`. */
   close(): void {
     this.#isClosed = true;
-    this.#lost(this.#socket, closed);
+    this.#onDisconnect(this.#socket, closedError);
   }
 
   #open(): Socket {
@@ -88,14 +88,16 @@ export class TtrpcConnection {
     this.#socket = socket;
     this.#received = Buffer.alloc(0);
     socket.on('data', (chunk) => this.#onData(socket, chunk));
-    socket.on('error', (error) => this.#lost(socket, () => unavailableError(messageOf(error))));
+    socket.on('error', (error) =>
+      this.#onDisconnect(socket, () => unavailableError(messageOf(error))),
+    );
     socket.on('close', () =>
-      this.#lost(socket, () => unavailableError('connection closed by peer')),
+      this.#onDisconnect(socket, () => unavailableError('connection closed by peer')),
     );
     return socket;
   }
 
-  #lost(socket: Socket | undefined, error: () => ShoalError): void {
+  #onDisconnect(socket: Socket | undefined, error: () => ShoalError): void {
     socket?.destroy();
     if (this.#socket !== socket) return;
     this.#socket = undefined;
@@ -108,7 +110,7 @@ export class TtrpcConnection {
     while (this.#received.length >= HEADER_BYTES) {
       const length = this.#received.readUInt32BE(0);
       if (length > MAX_RESPONSE_BYTES || this.#received.readUInt8(8) !== RESPONSE) {
-        this.#lost(socket, () => unavailableError('invalid ttrpc response frame'));
+        this.#onDisconnect(socket, () => unavailableError('invalid ttrpc response frame'));
         return;
       }
       const end = HEADER_BYTES + length;
@@ -151,6 +153,6 @@ function unavailableError(why: string): ShoalError {
   return new ShoalError('unavailable', `shim: ${why}`);
 }
 
-function closed(): ShoalError {
+function closedError(): ShoalError {
   return new ShoalError('cancelled', 'shim: the connection was closed');
 }

@@ -54,7 +54,7 @@ rm -rf "$6"`;
 export class VolumeContents {
   readonly #view: string;
   readonly #tool: string;
-  readonly #locks = new Limiter(1);
+  readonly #lock = new Limiter(1);
 
   /**
    * Takes exclusive ownership of `directory`, which is only used as a mount point. `tool` is the path of the binary
@@ -73,7 +73,7 @@ export class VolumeContents {
     const fresh = mounts.filter((mount) => mount.type === 'volume').filter(canPopulate);
     if (fresh.length === 0) return;
     const layers = layerDirectories(root);
-    await this.#locks.run(async () => {
+    await this.#lock.run(async () => {
       for (const mount of fresh) {
         const directory = resolveDirectoryIn(layers, mount.target);
         if (directory !== undefined && canPopulate(mount))

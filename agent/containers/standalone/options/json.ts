@@ -21,12 +21,12 @@ import type { DockerJson } from '../../runtime/standalone-record.ts';
 
 /** A Go set, which is encoded as an object whose values are empty objects. */
 export const nameSet: Codec<string[]> = {
-  decode: (json, path) => Object.keys(mapOf(anything).decode(json, path)),
+  decode: (json, path) => Object.keys(mapOf(anyJson).decode(json, path)),
   encode: (names) =>
     names.length > 0 ? Object.fromEntries(names.map((name) => [name, {}])) : null,
 };
 
-export const anything: Codec<unknown> = { decode: (json) => json, encode: (value) => value };
+export const anyJson: Codec<unknown> = { decode: (json) => json, encode: (value) => value };
 
 /** A command. Clients can send a string instead of a one-element list. */
 export const command: Codec<string[]> = {

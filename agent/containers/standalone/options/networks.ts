@@ -232,8 +232,8 @@ export function withProtocol(port: string): string {
 const LOCALHOST = '127.0.0.1';
 
 /**
- * Returns the container's /etc/resolv.conf and /etc/hosts. `networkStatus` is undefined if it has no network attachment of its
- * own.
+ * Returns the container's /etc/resolv.conf and /etc/hosts. `networkStatus` is undefined if it has no network attachment
+ * of its own.
  */
 export function nameFilesOf(
   { config, hostConfig, networking }: NetworkOptions,

@@ -5,7 +5,7 @@ import type { DockerJson, StandaloneRecord } from '../../runtime/standalone-reco
 import { checkConfig, checkHostConfig } from './check.ts';
 import { type ConfigRequest, config } from './config.ts';
 import { type HostConfigRequest, hostConfig } from './host-config.ts';
-import { anything, withEmptiesOf } from './json.ts';
+import { anyJson, withEmptiesOf } from './json.ts';
 import { checkNetworking, type NetworkingRequest, networkingConfig } from './networks.ts';
 
 /** The body of `POST /containers/create`. */
@@ -22,8 +22,8 @@ export type CreateRequest = Readonly<{
 }>;
 
 const parts = struct<{ hostConfig: unknown; networking: unknown }>({
-  hostConfig: ['HostConfig', anything],
-  networking: ['NetworkingConfig', anything],
+  hostConfig: ['HostConfig', anyJson],
+  networking: ['NetworkingConfig', anyJson],
 });
 
 /**

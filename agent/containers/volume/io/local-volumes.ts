@@ -75,7 +75,7 @@ export class LocalVolumes implements Volumes, VolumeMounts {
   }
 
   async list(): Promise<readonly Volume[]> {
-    const own = await this.#recorded();
+    const own = await this.#listRecorded();
     const names = new Set(own.map(({ name }) => name));
     const theirs = await this.#plugins?.list();
     this.#warnings = [...own.flatMap(({ damage }) => damage ?? []), ...(theirs?.warnings ?? [])];
@@ -91,7 +91,7 @@ export class LocalVolumes implements Volumes, VolumeMounts {
     return this.#warnings;
   }
 
-  async #recorded(): Promise<readonly Volume[]> {
+  async #listRecorded(): Promise<readonly Volume[]> {
     const names = await readdir(this.#directory).catch(ifNotFound<string[]>([]));
     const volumes = await Promise.all(
       names.map((name) => this.#read(name).catch(this.#asDamaged(name))),
@@ -240,7 +240,7 @@ export class LocalVolumes implements Volumes, VolumeMounts {
   #mountedNames(): Promise<Set<string>> {
     this.#mounted ??= (async () => {
       const mounted = new Set(await this.#plugins?.mounted());
-      for (const volume of await this.#recorded()) {
+      for (const volume of await this.#listRecorded()) {
         if (isPlainDirectory(volume)) continue;
         if (await this.#mounter.isMounted(volume.mountpoint)) mounted.add(volume.name);
       }

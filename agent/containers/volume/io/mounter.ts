@@ -30,8 +30,8 @@ type Run = (
 ) => Promise<{ status: number; printed: string }>;
 
 /**
- * Returns a mounter that uses no mount helpers, like Docker. The options are passed in a file in `directory`, which must
- * be on a tmpfs, so that passwords never appear on a command line.
+ * Returns a mounter that uses no mount helpers, like Docker. The options are passed in a file in `directory`, which
+ * must be on a tmpfs, so that passwords never appear on a command line.
  */
 export function kernelMounter(directory: string, run: Run = runCommand): Mounter {
   const isMounted = async (target: string) =>

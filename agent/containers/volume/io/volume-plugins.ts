@@ -23,7 +23,8 @@ export type PluginVolumeList = Readonly<{
 
 /**
  * Manages volumes through Docker's volume plugin protocol. Each volume is mounted once and shared by all containers on
- * this host. `directory` is on a tmpfs and contains a marker file for each volume that a plugin has mounted for this host.
+ * this host. `directory` is on a tmpfs and contains a marker file for each volume that a plugin has mounted for this
+ * host.
  */
 export class VolumePlugins {
   readonly #client: Pick<PluginClient, 'names' | 'call'>;
@@ -68,7 +69,7 @@ export class VolumePlugins {
   async mount(driver: string, name: string): Promise<string> {
     await mkdir(this.#directory, { recursive: true, mode: 0o700 });
     // Write the marker first. Without it, a crash would leave the volume mounted with no Unmount call to follow.
-    await writeFile(this.#mark(name), driver);
+    await writeFile(this.#markerPath(name), driver);
     try {
       const { Mountpoint: path } = await this.#call(
         driver,
@@ -150,12 +151,12 @@ export class VolumePlugins {
     return this.#client.call(driver, `${DRIVER}.${method}`, body, withinMs);
   }
 
-  #mark(name: string): string {
+  #markerPath(name: string): string {
     return join(this.#directory, name);
   }
 
   async #forget(name: string): Promise<void> {
-    await rm(this.#mark(name), { force: true });
+    await rm(this.#markerPath(name), { force: true });
   }
 }
 

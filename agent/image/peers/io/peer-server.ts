@@ -157,7 +157,7 @@ export class PeerServer {
       if (request.method !== 'GET')
         throw new ShoalError('not-found', 'only GET requests are supported');
       if (path.startsWith(NAMES)) {
-        await this.#named(caller, decodeURIComponent(path.slice(NAMES.length)), response);
+        await this.#serveByName(caller, decodeURIComponent(path.slice(NAMES.length)), response);
         return;
       }
       if (path.startsWith(SIGNATURES)) {
@@ -202,7 +202,11 @@ export class PeerServer {
     );
   }
 
-  async #named(caller: CertificateHolder, name: string, response: ServerResponse): Promise<void> {
+  async #serveByName(
+    caller: CertificateHolder,
+    name: string,
+    response: ServerResponse,
+  ): Promise<void> {
     const { images } = this.#deps;
     if (!this.#isManager(caller)) {
       throw new ShoalError('permission-denied', 'only managers can request images by name');

@@ -55,7 +55,7 @@ export class RegistrySignatures implements RemoteSignatures {
       if (await target.has(descriptor.digest, signal)) continue;
       await target.upload(descriptor, {
         mountFrom: undefined,
-        read: (offset) => one(bytes.subarray(offset)),
+        read: (offset) => singleChunk(bytes.subarray(offset)),
         onOffset: () => undefined,
         signal,
       });
@@ -64,7 +64,7 @@ export class RegistrySignatures implements RemoteSignatures {
   }
 }
 
-async function* one(bytes: Uint8Array): AsyncGenerator<Uint8Array, void, void> {
+async function* singleChunk(bytes: Uint8Array): AsyncGenerator<Uint8Array, void, void> {
   yield bytes;
 }
 

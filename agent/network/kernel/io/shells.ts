@@ -223,7 +223,7 @@ export class NftShell extends Shell {
         this.#isInteractive = false;
       }
     }
-    const { status, stderr } = await once(this.#namespace, [this.#tool, '-f', '-'], transaction);
+    const { status, stderr } = await runOnce(this.#namespace, [this.#tool, '-f', '-'], transaction);
     if (status !== 0) throw new ShoalError('internal', `nft: ${oneLine(stderr)}`);
   }
 
@@ -281,13 +281,13 @@ export class NftReader extends Shell {
   }
 
   async #listOnce(command: string): Promise<string> {
-    const { status, stdout, stderr } = await once(this.#namespace, [this.#tool, '-j', command]);
+    const { status, stdout, stderr } = await runOnce(this.#namespace, [this.#tool, '-j', command]);
     if (status !== 0) throw new ShoalError('internal', `nft: ${oneLine(stderr)}`);
     return stdout;
   }
 }
 
-function once(
+function runOnce(
   namespace: Namespace,
   tool: readonly string[],
   input?: string,

@@ -79,7 +79,7 @@ test.serial(
   'a client can start a build, watch its progress, return its result and store the image',
   async (t) => {
     host.builder.work = async ({ context }, onEvent, signal) => {
-      await context?.folder(['.'], signal);
+      await context?.directory(['.'], signal);
       onEvent({ kind: 'warning', vertex: '', message: 'careful' });
     };
     // Send the calls that refer to the build before the call that starts it.

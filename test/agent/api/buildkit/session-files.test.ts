@@ -58,8 +58,8 @@ test('a second build fetches only what has changed, also after a restart', async
   const options = { ...parts, name: 'context', exclude: ['*.o', 'é'], key: 'app' };
   const first = new SessionFiles({ ...options, folders });
   const [folder, same] = await Promise.all([
-    first.folder(['src', 'b*'], never),
-    first.folder(['src/a'], never),
+    first.directory(['src', 'b*'], never),
+    first.directory(['src/a'], never),
   ]);
   t.is(folder, same);
   t.is((await readFile(join(folder, 'src/a'))).length, 100_000);
@@ -75,7 +75,7 @@ test('a second build fetches only what has changed, also after a restart', async
 
   await writeFile(join(client, 'b'), 'bb');
   const later = new SessionFiles({ ...options, folders: new ContextCache(kept, systemClock) });
-  t.is(await readFile(join(await later.folder(['.'], never), 'b'), 'utf8'), 'bb');
+  t.is(await readFile(join(await later.directory(['.'], never), 'b'), 'utf8'), 'bb');
   t.is(sender.transfers[1]?.bytes, 2);
   await later.close();
   t.is((await readdir(kept)).length, 1);
@@ -85,7 +85,7 @@ test('concurrent builds of the same directory do not share files', async (t) => 
   const { kept, sender: _, client: __, ...parts } = await setUp(t);
   const options = { ...parts, name: 'context', exclude: [], key: 'app' };
   const both = [new SessionFiles(options), new SessionFiles(options)];
-  const folders = await Promise.all(both.map((files) => files.folder(['.'], never)));
+  const folders = await Promise.all(both.map((files) => files.directory(['.'], never)));
   t.not(folders[0], folders[1]);
   await Promise.all(both.map((files) => files.close()));
   t.is((await readdir(kept)).length, 1);
@@ -120,7 +120,7 @@ test('a build that is cancelled during the transfer leaves no files', async (t) 
   await writeFile(join(client, 'large'), Buffer.alloc(30_000_000));
   const files = new SessionFiles({ ...parts, name: 'context', exclude: [], key: 'app' });
   const cancel = new AbortController();
-  const fetching = files.folder(['.'], cancel.signal);
+  const fetching = files.directory(['.'], cancel.signal);
   const failed = t.throwsAsync(fetching, { message: 'enough' });
   while (parts.sender.transfers.length === 0) await new Promise(setImmediate);
   cancel.abort(new Error('enough'));

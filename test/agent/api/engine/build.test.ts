@@ -70,7 +70,7 @@ const lines = (body: string) =>
 test.serial('docker build uploads a directory and produces a tagged image', async (t) => {
   let main = '';
   host.builder.work = async ({ context }, onEvent, signal) => {
-    const files = (await context?.folder(['.'], signal)) ?? '';
+    const files = (await context?.directory(['.'], signal)) ?? '';
     main = readFileSync(join(files, 'src/main'), 'utf8');
     t.false(existsSync(join(files, 'secret')));
     from(onEvent);

@@ -85,7 +85,7 @@ const COMPRESSED: Readonly<Record<string, () => Uint8Array>> = {
 for (const [kind, make] of Object.entries(COMPRESSED)) {
   test.serial(`archive() unpacks a tar: ${kind}`, async (t) => {
     const files = await contexts.archive(parts(make()), signal);
-    const folder = await files.folder(['.'], signal);
+    const folder = await files.directory(['.'], signal);
     t.is(readFileSync(join(folder, 'app/main'), 'utf8'), 'main\n');
     t.is(await textIn(files, 'app/../Dockerfile'), 'FROM scratch\n');
     t.is(await textIn(files, 'app/absolute'), 'FROM scratch\n', 'the context is its root');
@@ -188,7 +188,7 @@ test.serial('remote() fetches a branch, tag, commit or subdirectory of a reposit
     if (made.kind !== 'files') return t.fail(fragment);
     t.is(await textIn(made.files, path), text);
     t.true(made.files.identity?.includes(commit));
-    t.false(existsSync(join(await made.files.folder(['.'], signal), '.git')));
+    t.false(existsSync(join(await made.files.directory(['.'], signal), '.git')));
     await made.files.close();
   }
   await t.throwsAsync(contexts.remote(`${url}#none`, signal), { message: /cannot fetch/ });

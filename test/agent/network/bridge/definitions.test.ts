@@ -5,7 +5,7 @@ import {
   freeSubnet,
   macOf,
 } from '../../../../agent/network/bridge/addresses.ts';
-import { defineNetwork, predefined } from '../../../../agent/network/bridge/definitions.ts';
+import { defineNetwork, predefinedNetworks } from '../../../../agent/network/bridge/definitions.ts';
 import type { AddressPool, HostNetworkSpec } from '../../../../agent/network/bridge/types.ts';
 import {
   cidrContains,
@@ -37,7 +37,7 @@ const define = (spec: Partial<HostNetworkSpec>, used: string[] = []) =>
     {
       id: 'abcdef0123'.padEnd(64, '0'),
       nowMs: 1,
-      networks: predefined('172.17.0.1/16'),
+      networks: predefinedNetworks('172.17.0.1/16'),
       pools: DEFAULT_POOLS,
       used,
       reserved: ['10.0.1.0/24'],

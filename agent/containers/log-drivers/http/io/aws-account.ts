@@ -4,7 +4,7 @@ import { messageOf, ShoalError } from '../../../../../shared/errors.ts';
 import type { AwsKeys } from '../../../../../shared/io/aws-signature.ts';
 import { readTextFile } from '../../../../../shared/io/text-file.ts';
 import { textOf } from '../../../../../shared/json-fields.ts';
-import { below } from '../addresses.ts';
+import { appendPath } from '../addresses.ts';
 import { Expiring, type Lease } from '../expiring.ts';
 import type { CloudHost } from './cloud-host.ts';
 import type { Answer } from './exchange.ts';
@@ -42,7 +42,7 @@ export function awsAccount(host: CloudHost): AwsAccount {
 
 /** Fetches credentials from a path on the ECS agent. */
 export async function containerKeys(host: CloudHost, path: string): Promise<Lease<AwsKeys>> {
-  return leaseOf(host, await host.metadata(below(host.addresses.awsContainers, path)));
+  return leaseOf(host, await host.metadata(appendPath(host.addresses.awsContainers, path)));
 }
 
 async function findKeys(host: CloudHost): Promise<Lease<AwsKeys>> {
@@ -96,12 +96,12 @@ async function readProfile({ env, home }: CloudHost): Promise<ReadonlyMap<string
 async function instanceMetadata({ addresses, metadata }: CloudHost, path: string): Promise<Answer> {
   const base = addresses.awsMetadata;
   if (base === undefined) throw new ShoalError('unavailable', 'AWS_EC2_METADATA_DISABLED is set');
-  const session = await metadata(below(base, 'latest/api/token'), {
+  const session = await metadata(appendPath(base, 'latest/api/token'), {
     method: 'PUT',
     headers: { 'x-aws-ec2-metadata-token-ttl-seconds': '60' },
   });
   const headers = session.status === 200 ? { 'x-aws-ec2-metadata-token': session.text } : {};
-  const answer = await metadata(below(base, `latest/meta-data/${path}`), { headers });
+  const answer = await metadata(appendPath(base, `latest/meta-data/${path}`), { headers });
   if (answer.status === 200) return answer;
   throw new ShoalError(
     'unavailable',

@@ -12,7 +12,7 @@ import { AWS_EVENT_BYTES, awsBatches, awsEncoder, type Options } from '../events
 import { Expiring } from '../expiring.ts';
 import { type AwsAccount, containerKeys } from './aws-account.ts';
 import { type CloudHost, REJECTED } from './cloud-host.ts';
-import { refusal } from './exchange.ts';
+import { responseError } from './exchange.ts';
 
 type Failure = Readonly<{ type: string; error: ShoalError }>;
 
@@ -110,7 +110,7 @@ class LogStream {
       this.#account.keys.forget();
     return {
       type,
-      error: refusal(`CloudWatch Logs (${action})`, answer, [keys.secret, keys.sessionToken]),
+      error: responseError(`CloudWatch Logs (${action})`, answer, [keys.secret, keys.sessionToken]),
     };
   }
 }

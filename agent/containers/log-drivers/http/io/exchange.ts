@@ -39,7 +39,7 @@ export function exchangeBy(clock: Clock, options: HttpOptions, timeoutMs = 30_00
 }
 
 /** Returns the error for an unsuccessful response, with the request's secrets redacted. */
-export function refusal(
+export function responseError(
   server: string,
   { status, text }: Answer,
   secrets: readonly string[],

@@ -2,10 +2,10 @@ import { ShoalError } from '../../../../../shared/errors.ts';
 import { textOf } from '../../encoder.ts';
 import type { Destination } from '../../io/destination.ts';
 import type { Origin } from '../../origin.ts';
-import { below } from '../addresses.ts';
+import { appendPath } from '../addresses.ts';
 import { batches, gcpEncoder, type Options } from '../events.ts';
 import { type CloudHost, REJECTED } from './cloud-host.ts';
-import { refusal } from './exchange.ts';
+import { responseError } from './exchange.ts';
 import type { GoogleAccount } from './google-account.ts';
 
 /** The log name that Docker uses, so that existing queries and sinks keep working. */
@@ -20,14 +20,14 @@ export function gcplogs(
   const write = async (packets: readonly Uint8Array[]): Promise<void> => {
     const body = JSON.stringify(await requestOf(packets, options, account));
     const token = await account.token.get();
-    const answer = await host.remote(below(host.addresses.googleLogging, 'v2/entries:write'), {
+    const answer = await host.remote(appendPath(host.addresses.googleLogging, 'v2/entries:write'), {
       method: 'POST',
       headers: { authorization: `Bearer ${token}`, 'content-type': 'application/json' },
       body,
     });
     if (answer.status === 200) return;
     if (answer.status === 401 || answer.status === 403) account.token.forget();
-    const error = refusal('Cloud Logging', answer, [token]);
+    const error = responseError('Cloud Logging', answer, [token]);
     // WriteLogEntriesPartialErrors means that the valid entries were written.
     if (answer.status !== 400 || !answer.text.includes('WriteLogEntriesPartialErrors')) throw error;
     host.log.warn(REJECTED, { error: error.message });

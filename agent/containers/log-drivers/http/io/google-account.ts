@@ -3,10 +3,10 @@ import { existsSync } from 'node:fs';
 import { messageOf, ShoalError } from '../../../../../shared/errors.ts';
 import { readTextFile } from '../../../../../shared/io/text-file.ts';
 import { type JsonFields, jsonFields, textOf } from '../../../../../shared/json-fields.ts';
-import { below } from '../addresses.ts';
+import { appendPath } from '../addresses.ts';
 import { Expiring, type Lease } from '../expiring.ts';
 import type { CloudHost } from './cloud-host.ts';
-import { type Answer, refusal } from './exchange.ts';
+import { type Answer, responseError } from './exchange.ts';
 
 /** A Compute Engine instance. */
 type Instance = Readonly<{
@@ -80,7 +80,7 @@ async function tokenFromFile(
     body: new URLSearchParams(grant).toString(),
   });
   if (answer.status === 200) return answer;
-  throw refusal(
+  throw responseError(
     url,
     answer,
     Object.values(grant).flatMap((value) => [value, encodeURIComponent(value)]),
@@ -120,8 +120,8 @@ function grantOf(file: JsonFields, aud: string, iat: number): Record<string, str
 }
 
 async function instanceMetadata({ addresses, metadata }: CloudHost, path: string): Promise<Answer> {
-  const url = below(addresses.googleMetadata, `computeMetadata/v1/${path}`);
+  const url = appendPath(addresses.googleMetadata, `computeMetadata/v1/${path}`);
   const answer = await metadata(url, { headers: { 'metadata-flavor': 'Google' } });
-  if (answer.status !== 200) throw refusal('the metadata service', answer, []);
+  if (answer.status !== 200) throw responseError('the metadata service', answer, []);
   return answer;
 }

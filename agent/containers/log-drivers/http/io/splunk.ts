@@ -4,10 +4,10 @@ import { readTextFile } from '../../../../../shared/io/text-file.ts';
 import { isOn } from '../../../../../shared/model/logging/http-log-options.ts';
 import type { Destination } from '../../io/destination.ts';
 import type { Origin } from '../../origin.ts';
-import { below } from '../addresses.ts';
+import { appendPath } from '../addresses.ts';
 import { batches, type Options, splunkEncoder } from '../events.ts';
 import { type CloudHost, REJECTED } from './cloud-host.ts';
-import { type Exchange, exchangeBy, refusal } from './exchange.ts';
+import { type Exchange, exchangeBy, responseError } from './exchange.ts';
 
 /** The collector's codes for an event that is malformed, missing or blank. */
 const BAD_EVENT_CODES: readonly unknown[] = [6, 12, 13];
@@ -17,7 +17,7 @@ export function splunk(
   options: Options,
   { proxies, clock, random, log }: CloudHost,
 ): Destination {
-  const url = below(options['splunk-url'] ?? '', 'services/collector/event/1.0');
+  const url = appendPath(options['splunk-url'] ?? '', 'services/collector/event/1.0');
   const token = options['splunk-token'] ?? '';
   const isCompressed = isOn(options['splunk-gzip']);
   const level = Number(options['splunk-gzip-level'] || -1);
@@ -41,7 +41,7 @@ export function splunk(
     });
     cached = exchange;
     if (answer.status === 200) return;
-    const error = refusal('Splunk', answer, [token]);
+    const error = responseError('Splunk', answer, [token]);
     if (answer.status !== 413 && !BAD_EVENT_CODES.includes(answer.fields.code)) throw error;
     log.warn(REJECTED, { error: error.message });
   };
