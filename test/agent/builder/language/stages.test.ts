@@ -101,7 +101,7 @@ test('an invalid ONBUILD trigger is reported at the line of its FROM', (t) => {
 });
 
 class NoFiles implements ContextFiles {
-  folder = async () => '/nowhere';
+  directory = async () => '/nowhere';
   close = async () => undefined;
 }
 
