@@ -2,7 +2,7 @@
 const LATE_PERIODS = 1.5;
 /** Milliseconds added to the timeout for each millisecond by which heartbeats were recently late. */
 const MARGIN_PER_LATE_MS = 2;
-/** Maximum timeout, as a multiple of the timeout for a regular sender. */
+/** Maximum failure timeout, as a multiple of the timeout for a sender whose heartbeats are on time. */
 const MAX_FACTOR = 2;
 /** The half-life of the longest recorded gap, in heartbeat periods. */
 const HALF_LIFE_PERIODS = 10;

@@ -3,10 +3,10 @@
  * HTTP status codes in the Engine API.
  */
 export type ErrorCode =
-  | 'invalid-argument' // The request is invalid in any state. The message names the field.
+  | 'invalid-argument' // The request is invalid regardless of the system's state. The message names the field.
   | 'not-found'
   | 'already-exists'
-  | 'failed-precondition' // The current state forbids the request. The message says what to do first.
+  | 'failed-precondition' // The system's current state forbids the request. The message says what to do first.
   | 'out-of-sequence' // The given version is stale. Read the object again, then retry.
   | 'permission-denied'
   | 'unauthenticated'

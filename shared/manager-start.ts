@@ -30,8 +30,8 @@ export type ManagerMode =
   /** Start as the first manager of a new cluster. */
   | Readonly<{ kind: 'bootstrap'; bootstrap: ClusterBootstrap }>
   /**
-   * Resume from the Raft log. If there is no log, or this member was removed, ask a manager in `remotes` (host:port) to
-   * add it.
+   * Resume from the Raft log. If there is no log, or this manager was removed from the Raft group, ask a manager in
+   * `remotes` (host:port) to add this one.
    */
   | Readonly<{ kind: 'run'; remotes: readonly string[] }>
   /** Start as the first manager of a cluster that is restored from a backup. */
@@ -41,7 +41,7 @@ export type ManagerMode =
 
 export type ClusterRestore = Readonly<{
   hostname: string;
-  /** The index at which the backup was taken. */
+  /** The store index at which the backup was taken. */
   index: number;
   /** The chunks of the store snapshot, in base64. */
   chunks: readonly string[];

@@ -7,7 +7,7 @@ import { withinTimeLimit } from './io/time-limit.ts';
 /** Reports for each string whether it contains a match. Returns undefined if that exceeds the time limit. */
 export type Pattern = (texts: readonly string[]) => readonly boolean[] | undefined;
 
-/** Limits the memory of a compiled expression. `a{1000}` has about 1,000 instructions. */
+/** Limits the memory of a compiled regular expression. `a{1000}` compiles to about 1,000 instructions. */
 const MAX_INSTRUCTIONS = 20_000;
 const TOO_LARGE = 'expression too large';
 
@@ -26,7 +26,8 @@ export function compilePattern(source: string): Pattern | string {
   if (idle === undefined || idle.programSize() > MAX_INSTRUCTIONS) return TOO_LARGE;
   return (texts) =>
     withinTimeLimit(() => {
-      // An interrupted match can leave the engine's caches inconsistent, so that instance is not reused.
+      // An interrupted match can leave the regular expression engine's caches inconsistent, so the compiled expression
+      // is then not reused.
       const expression = idle ?? compile(source);
       idle = undefined;
       const results = texts.map((text) => expression.test(text));

@@ -1,4 +1,6 @@
-/** Links with a shorter round trip are local, and keep the normal timeouts. */
+/**
+ * Network links with a shorter round trip than this count as local, and connections over them keep the normal timeouts.
+ */
 export const SLOW_ROUND_TRIP_MS = 40;
 /** Linux waits for the round trip plus this time before it retransmits a TCP segment. */
 const MIN_RETRANSMIT_MS = 200;

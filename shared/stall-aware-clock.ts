@@ -2,11 +2,13 @@ import type { Clock, Timer } from './clock.ts';
 
 /** Interval at which the clock samples the time while it is in use. A late sample means that the thread was stalled. */
 const SAMPLE_INTERVAL_MS = 500;
-/** Maximum time that is counted between two samples. */
+/** Maximum time by which this clock advances between two samples of the underlying clock. */
 const STRIDE_MS = 750;
 /** A timer that fires this late may be running ahead of messages that arrived during a stall and are still unread. */
 const LATE_MS = 50;
-/** Grace period after a stall, for reading pending messages and receiving responses to earlier requests. */
+/**
+ * Grace period after the thread was stalled, for reading pending messages and receiving responses to earlier requests.
+ */
 const SETTLE_MS = 250;
 
 /**

@@ -100,7 +100,10 @@ export function topText(states: readonly AutoscalingJson[]): string {
   return table(['SERVICE', 'READY', 'RANGE', 'LOAD', 'OF TARGET', 'REASON'], rows);
 }
 
-/** Returns a note if the decision was not applied, because the count was set manually or the mode is `recommend`. */
+/**
+ * Returns a note if the autoscaler's decision was not applied, because the replica count was set manually or the mode
+ * is `recommend`.
+ */
 function notAppliedNote({
   SetByHand: isManual,
   Effective: effective,
@@ -112,7 +115,7 @@ function notAppliedNote({
   return hasRecommendation ? ` (recommends ${last.To})` : '';
 }
 
-// Helpers that format parts of the output above.
+// Functions that format individual lines and table cells of the autoscaling commands' output.
 
 function headline(state: AutoscalingJson): string {
   const { min = '?', max = '?', mode = 'active' } = state.Effective ?? {};
@@ -202,7 +205,10 @@ function loadText(reading: ReadingJson, shares: number, effective: Effective): s
 
 const BAR_CELLS = 10;
 
-/** Draws a ten-cell bar that is full at the target. Load above the target shows only in the percentage. */
+/**
+ * Draws a service's load as a ten-cell bar that is full at the metric's target. Load above the target shows only in the
+ * percentage.
+ */
 function bar(ratio: number): string {
   const full = Math.min(BAR_CELLS, Math.round(ratio * BAR_CELLS));
   return `${'#'.repeat(full)}${'.'.repeat(BAR_CELLS - full)} ${Math.round(ratio * 100)}%`;

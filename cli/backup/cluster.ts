@@ -37,7 +37,7 @@ export async function clusterRestore(
     const { clusterId, createdAt, objects } = backup.header;
     const { value, legacyVariants } = await passphrase();
     const messages = backup.messages([value, ...legacyVariants], progress);
-    // Read the first message before sending anything, so that a wrong passphrase fails early.
+    // Decrypt the backup's first message before sending anything to the daemon, so that a wrong passphrase fails early.
     const first = await messages.next();
     async function* body(): AsyncGenerator<Uint8Array> {
       for (let next = first; !next.done; next = await messages.next())
@@ -52,7 +52,9 @@ export async function clusterRestore(
   }
 }
 
-/** Adds the root key to the backup header if it has none. The key does not become part of the restored state. */
+/**
+ * Adds the root CA key to a backup header that has none. The key does not become part of the restored cluster state.
+ */
 function withRootKey(encoded: Uint8Array, keyPem: string | undefined): Uint8Array {
   const { message } = BackupMessage.decode(encoded);
   if (!keyPem || message?.$case !== 'header' || message.value.rootKeyPem !== '') return encoded;

@@ -11,7 +11,7 @@ type Change = Readonly<{
   Action: string;
   Kind: string;
   Name: string;
-  /** Absent in responses from older versions. */
+  /** The command line of an action on a task's container. Absent in responses from older versions. */
   Command?: string;
   Result: string;
 }>;

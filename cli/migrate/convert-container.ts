@@ -94,7 +94,8 @@ export function convertContainer(
       Hostname: hostnameOf(container, host),
       // After `--entrypoint ''`, inspect shows no entrypoint. Omitting the field would restore the image's entrypoint.
       Entrypoint: Config.Entrypoint?.length ? Config.Entrypoint : [''],
-      // Inspect lists the image's exposed ports, but a create request cannot combine them with this network mode.
+      // Inspect lists the image's exposed ports, but a create request cannot combine them with `--network
+      // container:NAME`.
       ...(joinsContainer && { ExposedPorts: {} }),
       Labels: { ...Config.Labels, [MIGRATE_SOURCE_LABEL]: Id },
       HostConfig: {

@@ -10,7 +10,7 @@ export type ConvertedNetwork = Readonly<{
   notes: readonly string[];
 }>;
 
-/** An option that Docker allocates and adds to the network automatically. */
+/** The VXLAN ID option, which Docker allocates and adds to an overlay network automatically. */
 const ALLOCATED = 'com.docker.network.driver.overlay.vxlanid_list';
 const BRIDGE_NAME = 'com.docker.network.bridge.name';
 

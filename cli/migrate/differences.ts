@@ -54,7 +54,8 @@ export function containerDifferences(
 ): string[] {
   const { HostConfig, NetworkingConfig, ...Config } = body;
   const expected = {
-    // The command is compared below, and the image by the caller. The other fields have no effect on Linux.
+    // The entrypoint is compared below, and the image by the caller. `ArgsEscaped` and `OnBuild` have no effect on
+    // Linux.
     Config: { ...Config, Entrypoint: null, Image: '', ArgsEscaped: false, OnBuild: null },
     HostConfig: comparable(HostConfig),
     Networks: NetworkingConfig.EndpointsConfig,

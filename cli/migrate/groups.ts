@@ -1,4 +1,7 @@
-/** A named item. `shares` has the names of the resources that it uses and of the other items that it depends on. */
+/**
+ * An item to group, such as a service or container. `shares` has the names of the resources that it uses and of the
+ * other items that it depends on.
+ */
 export type Sharing = Readonly<{ name: string; shares: readonly string[] }>;
 
 /**

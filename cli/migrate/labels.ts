@@ -12,7 +12,7 @@ export const PARKED = 'parked';
 /** The state of a Swarm service before the migration stopped it. */
 export type PreviousState = Readonly<{
   replicas?: number;
-  /** Hostnames of the nodes that ran its tasks and therefore have its local volumes. */
+  /** Hostnames of the nodes that ran the service's tasks and therefore have its local volumes. */
   hosts: readonly string[];
 }>;
 

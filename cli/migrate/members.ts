@@ -30,7 +30,7 @@ type Common = Sharing &
      * a service from a container with the same name.
      */
     title: string;
-    /** Whether the original is running. */
+    /** Whether the original service or container is running in Docker. */
     runs: boolean;
     volumes: readonly string[];
     images: readonly string[];
@@ -55,7 +55,7 @@ export type ContainerMember = Common &
     kind: 'container';
     old: ContainerInspectJson;
     converted: ConvertedContainer;
-    /** Whether an earlier run stopped the running container and did not start its replacement. */
+    /** Whether an earlier migration run stopped the Docker container and did not start its Shoal replacement. */
     wasStopped: boolean;
   }>;
 /**
@@ -184,7 +184,7 @@ export function containerMember(
   };
 }
 
-/** Whether a run of this command stopped the container to copy its volumes. */
+/** Reports whether `shoal migrate` stopped the Docker container to copy its volumes. */
 export function wasStoppedForCopy(
   old: ContainerInspectJson,
   here: ShoalSnapshot['volumes'],

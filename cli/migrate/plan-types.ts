@@ -55,7 +55,7 @@ export type VolumeJob = Readonly<{
   spec: Readonly<{ Name: string; Labels: StringMap }>;
   /** Whether the volume is a directory on the Docker host, so that its files must be copied. */
   copies: boolean;
-  /** Whether an earlier copy must be removed first. */
+  /** Whether Shoal has an earlier copy of the volume that must be removed first. */
   replaces: boolean;
 }>;
 export type ServiceJob = Readonly<{

@@ -105,7 +105,7 @@ function stateOf(volume: VolumeJson, context: Context): Block | 'make' | 'there'
   if (here !== undefined && !here.isEmpty) {
     const copy = here.labels[MIGRATE_COPY_LABEL];
     const isOutdated = copy === 'in-use' || wasUsedSince(volume, here, old.containers);
-    // This complete copy of the volume was left by a rollback. A migrated container must not start with the copy while
+    // A rollback left a complete copy of the volume in Shoal. A migrated container must not start with that copy while
     // the Docker volume has newer files.
     if (copy === 'whole' && isBusy && !here.isUsed) return options.live ? 'make' : 'busy';
     if (copy === undefined || isBusy || !isOutdated) return 'there';

@@ -37,7 +37,7 @@ export function rollback(
     if (here === undefined) {
       return wasStoppedForCopy(source, now.volumes) ? [{ ...item, here: undefined }] : [];
     }
-    // Also roll back a replacement that failed or never started.
+    // Also roll back a Shoal container that was meant to run, but failed or never started.
     const isMeantToRun =
       here.State.Running || here.Config.Labels?.[MIGRATE_STARTS_LABEL] !== undefined;
     const { RestartPolicy: restartPolicy = {} } = here.HostConfig;

@@ -30,7 +30,7 @@ export type DockerSnapshot = Readonly<{
   images: readonly ImageJson[];
 }>;
 
-/** The properties of a Shoal volume that determine whether it can receive a copy. */
+/** The properties of a Shoal volume that determine whether a Docker volume's files can be copied into it. */
 export type ShoalVolume = Readonly<{
   labels: StringMap;
   isEmpty: boolean;

@@ -86,8 +86,8 @@ export async function rotate(
   }
   const isIdle = !services.some(({ Spec }) => idsIn(Spec, kind).includes(id));
   if (users.length === 0 && isIdle) {
-    // No service uses the object, so keep only the copy with the original name. Managers that select configs by label
-    // would otherwise load the same content twice.
+    // No service uses the rotated secret or config, so keep only the copy that has no version suffix. Managers that
+    // select configs by label would otherwise load the same content twice.
     const spare = left.filter(({ ID, Spec }) => ID === id && Spec.Name !== name);
     await removeUnused(engine, kind, spare);
   }

@@ -242,7 +242,8 @@ async function withWantedImages(
         return hasSameImage ? withImage(spec, imageOf(now)) : spec;
       }
       const warn = (error: unknown) => {
-        // If the service does not already use this image name, the daemon returns its own warning.
+        // For an image name that is new to the service, the daemon returns its own warning about the failed registry
+        // lookup.
         if (!hasSameImage) return;
         warnings.push(
           `image ${image} could not be accessed on its registry: ${messageOf(error)}. The service keeps its current image, which may be outdated.`,
@@ -285,7 +286,10 @@ function jobRerunSteps(
 
 type FileChange = Readonly<{
   steps: readonly Step[];
-  /** The object name of the current version, by `secret NAME` or `config NAME` as named in the Compose file. */
+  /**
+   * The cluster's name for the current version of each secret and config. The key is `secret NAME` or `config NAME`,
+   * with the name from the Compose file.
+   */
   names: ReadonlyMap<string, string>;
   notes: readonly string[];
   outdated: StackChange['outdated'];

@@ -22,7 +22,10 @@ export class SignInThrottle {
     this.#freeAttempts = freeTries;
   }
 
-  /** Returns how long the next attempt for this key must wait, or 0 if it can proceed. */
+  /**
+   * Returns how long the next sign-in attempt for `key`, a user name or client address, must wait, or 0 if it can
+   * proceed.
+   */
   waitMs(key: string): number {
     const entry = this.#entries.get(key);
     if (entry === undefined || entry.failures < this.#freeAttempts) return 0;
@@ -34,7 +37,7 @@ export class SignInThrottle {
     const now = this.#clock.monotonicMs();
     const before = this.#entries.get(key);
     const isRecent = before !== undefined && now - before.lastMs < ENTRY_TTL_MS;
-    this.#entries.delete(key); // Reinsert the key as the most recent entry.
+    this.#entries.delete(key); // Move the key to the end of the map's eviction order.
     this.#entries.set(key, { failures: isRecent ? before.failures + 1 : 1, lastMs: now });
     for (const [oldest] of this.#entries) {
       if (this.#entries.size <= MAX_KEYS) break;

@@ -43,7 +43,7 @@ export type AuthorizedControlDeps = Readonly<{
   readListeners?: () => Promise<NodeListeners>;
 }>;
 
-/** Errors that a replica can return because it lags. */
+/** Errors that a manager can return because its replica of the store lags behind the leader's. */
 const STALE_ERRORS = ['permission-denied', 'not-found', 'out-of-sequence'] as const;
 
 /**
@@ -261,7 +261,7 @@ export class AuthorizedControl {
   }
 
   #authorizeCreate(object: StoreObject | undefined, listeners: NodeListeners | undefined): void {
-    if (object !== undefined) this.#authorize(undefined, object, listeners); // `control` rejects a missing object.
+    if (object !== undefined) this.#authorize(undefined, object, listeners); // `Control` rejects a request without an object.
   }
 
   /** A rollback is authorized like an update to the previous spec. */
@@ -277,10 +277,10 @@ export class AuthorizedControl {
       return;
     }
     const service = stored.kind.value;
-    // Reject a version that this replica does not have yet. Otherwise the update could be applied to a later version of
-    // the service than the one that is authorized here.
+    // Reject a service version that this manager's replica does not have yet. Otherwise the update could be applied to
+    // a later version of the service than the one that is authorized here.
     if (version > (service.meta?.version ?? 0)) throw outOfSequence();
-    // Actions such as pause and rebalance have no spec.
+    // An update request that only performs an action, such as pause or rebalance, has no spec.
     const spec = (rollback ? service.previousSpec : kind.value.spec) ?? service.spec;
     this.#authorize(stored, toStoreObject('service', { ...service, spec }), listeners);
   }
@@ -310,7 +310,7 @@ export class AuthorizedControl {
     carryOut: () => Promise<T>,
   ): Promise<T> {
     const { store, consensus, audit } = this.#deps;
-    // Read the subject first, because a removed object cannot be looked up afterwards.
+    // Look up the object's kind, name and id for the audit log first, because that is impossible after a removal.
     let subject = this.#subject(about);
     return await audit.follow(
       this.#caller,

@@ -37,7 +37,7 @@ export async function* backup(
     rootKeyPem: keyPem,
     dataPathPort: cluster.dataPathPort,
   };
-  const chunks = store.snapshot(); // Matches the header's index, because there is no await in between.
+  const chunks = store.snapshot(); // Taken at `header.index`, because there is no await in between.
   yield { message: { $case: 'header', value: header } };
   for (const chunk of chunks) yield { message: { $case: 'chunk', value: Buffer.from(chunk) } };
 }

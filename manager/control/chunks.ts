@@ -8,7 +8,7 @@ import { StoreObject } from '../../shared/gen/shoal/v1/objects.ts';
 
 /** A complete list of encoded objects. `serviceStatus` is either empty or has one element per entry. */
 export type EncodedList = Readonly<{
-  /** Encoded by encoded-objects.ts. */
+  /** The objects, each encoded as a one-object `ListChunk` message by encoded-objects.ts. */
   entries: readonly Uint8Array[];
   serviceStatus: readonly ServiceStatusCount[];
   index: number;

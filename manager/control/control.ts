@@ -124,7 +124,7 @@ export class Control {
     const { kind, found, ...rest } = await this.#find(request, signal, isVisible);
     const entries = found.map((object) => {
       const shown = () => this.#redacted(toStoreObject(kind, object));
-      // Nodes are not cached, because their leader and reachability fields do not come from the store.
+      // Encoded nodes are not cached, because their leader and reachability fields do not come from the store.
       return kind === 'node' ? encodeEntry(shown()) : this.#encoded.entryOf(object, shown);
     });
     return listChunks({ entries, ...rest });
@@ -169,8 +169,8 @@ export class Control {
       }
       case 'secret':
       case 'config': {
-        // No lock is needed. The only check against other objects is that the name is unique, and the store repeats
-        // that check when it applies the write.
+        // Creating a secret or config needs no lock. The only check against other objects is that the name is unique,
+        // and the store repeats that check when it applies the write.
         const spec = required(kind.value.spec, kind.$case);
         return this.#response(kind.$case, await createFile(this.#deps, kind.$case, spec, signal));
       }
@@ -382,7 +382,7 @@ export class Control {
     signal: AbortSignal,
   ): AsyncGenerator<WatchChunk> {
     const { store, consensus } = this.#deps;
-    // The index can come from another manager that is ahead of this replica.
+    // The client may have received the index to resume from (`from`) from a manager that is ahead of this one.
     if (from > store.index) await consensus.readBarrier(signal);
     if (from > store.index)
       throw invalid(`after_index: ${from} is ahead of the current store index`);

@@ -10,7 +10,10 @@ import type { WatchableStore } from '../store/types.ts';
  * version.
  */
 export class NodeVersions {
-  /** Oldest version with the current spec, by node id. There is no entry if that is the current version. */
+  /**
+   * By node id, the oldest object version at which the node had its current spec. There is no entry if that is the
+   * node's current version.
+   */
   readonly #oldest = new Map<string, number>();
 
   constructor(store: Pick<WatchableStore, 'onCommit'>) {

@@ -21,7 +21,8 @@ import type { ControlDeps } from './deps.ts';
 import type { NodeVersions } from './node-versions.ts';
 
 /**
- * Maximum number of attempts. An attempt can only conflict with a write to the same node that was already in flight.
+ * Maximum number of attempts to write a node update. An attempt can only conflict with a write to the same node that
+ * was already in flight.
  */
 const UPDATE_ATTEMPTS = 5;
 
@@ -99,7 +100,8 @@ export async function removeNode(
     removeAction('node', node.id),
     ...orphans.map((task) => orphanAction(task, nowMs)),
   ];
-  // The first transaction removes the node. If it has many tasks, further transactions orphan the rest.
+  // The first transaction removes the node. If the node has many tasks, further transactions mark the remaining ones as
+  // ORPHANED.
   for (const batch of splitActions(actions)) await writer.write(batch, signal);
 }
 

@@ -42,7 +42,7 @@ const LARGE_STEPS = 5;
 const MAX_ROUNDS = 1000;
 /** Maximum number of node evaluations when searching for tasks to preempt. */
 const MAX_EVALUATIONS = 100_000;
-/** Above this number of tasks, the simulation yields to the event loop between rounds. */
+/** Above this number of tasks, the dry run yields to the event loop between its simulated scheduling rounds. */
 const TASKS_WITHOUT_PAUSE = 1000;
 
 /**

@@ -3,8 +3,8 @@ import { hasNewRecord } from '../store/scale-log.ts';
 import type { Change, WatchableStore } from '../store/types.ts';
 
 /**
- * The same number of events that Docker retains. They take a few MiB at most, because secret and config data is
- * dropped.
+ * Number of store changes that are retained for `docker events --since`, which matches Docker's limit. They take a few
+ * MiB at most, because secret and config data is dropped.
  */
 const MAX_CHANGES = 256;
 const NO_DATA = Buffer.alloc(0);

@@ -34,7 +34,7 @@ export function resolveReferences(view: ReadView, spec: ServiceSpec): ServiceSpe
   };
 }
 
-// ---- networks -------------------------------------------------------------------------------
+// ---- Resolving a service's network references -----------------------------------------------
 
 function resolveNetworks(
   view: ReadView,
@@ -81,7 +81,7 @@ function networkId(view: ReadView, target: string): string {
   return network.id;
 }
 
-// ---- secrets and configs --------------------------------------------------------------------
+// ---- Resolving a service's secret and config references -------------------------------------
 
 function resolveSecrets(view: ReadView, refs: readonly SecretReference[]): SecretReference[] {
   const resolved = refs.map((ref) => {
@@ -192,7 +192,7 @@ export function sourceSecrets(spec: ServiceSpec): Map<string, string> {
   return names;
 }
 
-// ---- published ports ------------------------------------------------------------------------
+// ---- Checking published ports for conflicts between services --------------------------------
 
 /**
  * Rejects ports that conflict with another service. An ingress port is open on every node, so it cannot be shared. Two

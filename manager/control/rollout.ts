@@ -60,7 +60,7 @@ function changedStatus(service: Service, action: Action, nowMs: number): UpdateS
   }
   return {
     state: isRollback ? 'rollback_started' : 'updating',
-    // Resetting the start time keeps earlier failures from being counted again.
+    // Resetting the update's start time keeps earlier task failures from being counted again.
     startedAtMs: nowMs,
     completedAtMs: 0,
     message: isRollback ? 'rollback resumed' : 'update in progress',

@@ -31,7 +31,7 @@ export type ServiceUpdateOptions = Readonly<{
   registryAuthFrom: string;
   /** If true, a spec without `autoscale` removes the stored setting. Otherwise the stored setting is kept. */
   removeAutoscale: boolean;
-  /** The stored registry login is not carried over to another repository. */
+  /** If true, the stored registry credentials are dropped when the service's image changes to another repository. */
   confinesLogin?: boolean;
 }>;
 

@@ -7,7 +7,8 @@ import { beginRotation, type SigningRoot, signingRoot } from '../model/trust.ts'
 import type { ControlDeps } from './deps.ts';
 
 /**
- * The signing configuration. All external CAs belong to the signing root. If there are any, they sign the certificates.
+ * The cluster's configuration for signing node certificates. All external CAs belong to the root CA that currently
+ * issues certificates. If there are any external CAs, they do the signing.
  */
 type Signing = Readonly<{ rootCa: RootCa; externalCas: ExternalCa[] }>;
 type Change = Readonly<{ request: UpdateClusterRequest; before: ClusterSpec; spec: ClusterSpec }>;

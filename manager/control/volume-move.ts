@@ -79,7 +79,7 @@ async function tryStep(
   }
   const volumeMove = step === 'hold' || step === 'renew' ? move : undefined;
   const tasks = [...store.tasksOfService(service.id)];
-  // A replacement that is created after this step would start on the old node.
+  // A replacement task that is created after the `place` step would start on the volume's old node.
   if (step === 'place' && tasks.some((task) => hasNoSuccessor(task, tasks, move))) {
     throw new ShoalError(
       'out-of-sequence',

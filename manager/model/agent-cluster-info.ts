@@ -96,7 +96,10 @@ export function updateFor(node: Node, facts: AgentClusterInfo): SessionUpdate {
   };
 }
 
-/** Reports whether a node change leaves the result of `updateFor` the same for its agent. */
+/**
+ * Reports whether a node's agent would receive the same session update (`updateFor`) before and after a change of the
+ * node.
+ */
 export function sameForAgent(before: Node | undefined, after: Node): boolean {
   return (
     before !== undefined &&

@@ -3,7 +3,9 @@ import { ALLOW_FROM_LABEL, STACK_LABEL } from '../../shared/labels/names.ts';
 
 type Labels = Readonly<Record<string, string>>;
 
-/** Validates the label. Throws ShoalError `invalid-argument` if it is not a list of service names. */
+/**
+ * Validates the `shoal.allow-from` label. Throws ShoalError `invalid-argument` if it is not a list of service names.
+ */
 export function checkAllowFrom(labels: Labels): void {
   const value = labels[ALLOW_FROM_LABEL];
   if (value === undefined) return;

@@ -1,11 +1,13 @@
 import { ShoalError } from '../../shared/errors.ts';
 
-/** Returns the error for a request that is invalid in any state. */
+/** Returns the error for a request that is invalid regardless of the cluster's state. */
 export function invalid(message: string): ShoalError {
   return new ShoalError('invalid-argument', message);
 }
 
-/** Returns the error for a request that the current state forbids. The message should say what to do first. */
+/**
+ * Returns the error for a request that the cluster's current state forbids. The message should say what to do first.
+ */
 export function precondition(message: string): ShoalError {
   return new ShoalError('failed-precondition', message);
 }

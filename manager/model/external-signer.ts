@@ -28,7 +28,10 @@ export interface ExternalSigner {
   check(server: ExternalCa, issuerPem: string): Promise<void>;
 }
 
-/** `external` loads the signer. It is omitted in environments where the manager makes no network connections. */
+/**
+ * `external` loads the client for external CAs. It is omitted in environments where the manager makes no network
+ * connections.
+ */
 export type ExternalDeps = Readonly<{ external?: (() => Promise<ExternalSigner>) | undefined }>;
 
 export async function externalSigner({ external }: ExternalDeps): Promise<ExternalSigner> {

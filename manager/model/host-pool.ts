@@ -8,7 +8,8 @@ import { POOL_HOST_LABEL } from '../../shared/labels/names.ts';
 import { sameSecret } from '../../shared/pki/join-token.ts';
 
 /**
- * Returns the pool host that a join secret was issued for, or undefined if there is none or that host is already up.
+ * Returns the host of the autoscaled pool that a join secret was issued for, or undefined if there is none or that host
+ * is already up.
  */
 export function poolHostOf(cluster: Cluster, secret: string): PoolHost | undefined {
   const hosts = cluster.hostPool?.hosts ?? [];

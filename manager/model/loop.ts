@@ -7,7 +7,7 @@ import type { Random } from '../../shared/random.ts';
 import type { ChangeBatch, WatchableStore, Writer } from '../store/types.ts';
 import { sizeOfAction } from '../store/writer.ts';
 
-/** The dependencies of every leader loop. */
+/** The dependencies of every reconciliation loop that runs on the Raft leader. */
 export type LeaderDeps = Readonly<{
   store: WatchableStore;
   writer: Writer;
@@ -19,12 +19,12 @@ export type LeaderDeps = Readonly<{
 /** A group of actions that must be applied atomically. It is never split across transactions. */
 export type Unit = readonly StoreAction[];
 
-/** The result of one round of a loop. */
+/** The result of one iteration (round) of a reconciliation loop. */
 export type Round = Readonly<{
   units: readonly Unit[];
   /**
-   * The delay until the next round if nothing changes. Use 0 if this round handled only part of the work, and undefined
-   * to wait for a change.
+   * The delay until the loop's next iteration if the store does not change. Use 0 if this iteration handled only part
+   * of the work, and undefined to wait for a change.
    */
   wakeInMs?: number | undefined;
 }>;
@@ -36,30 +36,33 @@ export type Round = Readonly<{
 export interface LoopBody {
   readonly name: string;
   /**
-   * Initializes from the whole store. It is called once, before the first `onCommit`. `notify` requests a round for
-   * events that do not come from the store.
+   * Initializes the reconciler from the whole store. It is called once, before the first `onCommit`. `wake` requests a
+   * reconciliation round for events that do not come from the store.
    */
   start(wake: () => void): void;
   /** Called synchronously during a commit, so it should only record what changed. Returns whether a round is needed. */
   onCommit(batch: ChangeBatch): boolean;
-  /** Computes a round. It is synchronous, so that all of its reads see one snapshot. */
+  /**
+   * Computes the store writes of one reconciliation round. It is synchronous, so that all of its reads see one
+   * snapshot.
+   */
   decide(): Round;
   /**
-   * Called after all units of a round are committed. `wrote` is false if there were none. Returns whether another round
-   * is needed.
+   * Called after all writes of a reconciliation round are committed. `wrote` is false if there were none. Returns
+   * whether another round is needed.
    */
   committed?(wrote: boolean): boolean;
   /**
-   * Called if some or all writes of a round may not have been committed. The implementation must requeue the work that
-   * `decide` dequeued.
+   * Called if some or all writes of a reconciliation round may not have been committed. The implementation must requeue
+   * the work that `decide` dequeued.
    */
   failed(code: ErrorCode | undefined): void;
 }
 
-/** Maximum estimated size of a transaction. It is below the writer's limit, to allow for estimation error. */
+/** Maximum estimated size of a store transaction. It is below the store's own limit, to allow for estimation error. */
 const MAX_WRITE_BYTES = 900 * 1024;
 const MAX_WRITE_ACTIONS = 1000;
-/** Minimum pause between rounds, so that changes that arrive together are batched. */
+/** Minimum pause between reconciliation rounds, so that store changes that arrive together are batched. */
 const DEBOUNCE_MS = 3;
 const MAX_DEBOUNCE_MS = 250;
 const CONFLICTS: readonly ErrorCode[] = [

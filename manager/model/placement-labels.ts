@@ -29,7 +29,7 @@ export type PlacementRules = Readonly<{
 type Labels = Readonly<Record<string, string>>;
 type LabelParser = {
   readonly [K in keyof PlacementRules]: Readonly<{
-    /** Returns undefined if the value is invalid. */
+    /** Parses the value of a placement label. Returns undefined if the value is invalid. */
     read(text: string): PlacementRules[K] | undefined;
     expected: string;
     otherwise: PlacementRules[K];

@@ -47,7 +47,8 @@ function latestLocalMs(timezone: string, nowMs: number): number {
 }
 
 function toUtc(timezone: string, localMs: number): number {
-  // Try the offset from before any nearby clock change, which selects the first occurrence of a repeated local time.
+  // Try the UTC offset from before any nearby clock change, which selects the first occurrence of a repeated local
+  // time.
   const before = offsetMs(timezone, localMs - DAY_MS);
   const candidate = localMs - before;
   if (offsetMs(timezone, candidate) === before) return candidate;

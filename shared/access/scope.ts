@@ -1,4 +1,7 @@
-/** Selects the objects whose name starts with one of the prefixes, or that have one of the labels. */
+/**
+ * An access limit of a user or token. It selects the objects whose name starts with one of the prefixes, or that have
+ * one of the labels.
+ */
 export type Limit = Readonly<{
   prefixes: readonly string[];
   /** `key` or `key=value`. */

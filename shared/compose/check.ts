@@ -11,7 +11,10 @@ export type Note = Readonly<{ place: Place; path: string; text: string }>;
 export const noteText = ({ place, path, text }: Note) =>
   `${placeText(place)}: ${path === '' ? '' : `${path} `}${text}`;
 
-/** `faults` are errors. `idle` are warnings about keys that have no effect and values that are likely to be misread. */
+/**
+ * The result of validating a Compose file. `faults` are errors. `idle` are warnings about keys that have no effect and
+ * values that are likely to be misread.
+ */
 export type Findings = Readonly<{ faults: readonly Note[]; idle: readonly Note[] }>;
 
 /**

@@ -317,7 +317,10 @@ function withEnvironments(file: Node, options: LoadOptions, notes: Note[]): Node
   });
 }
 
-/** Fills in empty variables from the environment, as docker does. */
+/**
+ * Fills in the empty values of a service's `environment` from the variables available to the Compose file, as docker
+ * does.
+ */
 function withValues(node: Node, variables: Variables): Node {
   return withEntries(
     node,

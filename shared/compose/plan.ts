@@ -45,7 +45,7 @@ export function planOf(
     ...after.networks
       .filter(({ Name }) => !existingNetworks.has(Name))
       .map((network): Step => ({ kind: 'create-network', name: network.Name, network })),
-    // Remove services first, to free their ports.
+    // Remove obsolete services before creating or updating others, to free their published ports.
     ...[...old.keys()]
       .filter((name) => !wanted.has(name))
       .map((name): Step => ({ kind: 'remove', name })),

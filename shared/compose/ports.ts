@@ -10,7 +10,7 @@ const SHORT =
 export function shortPorts(
   text: string,
 ): Readonly<{ address: string; ports: readonly PortJson[] }> | undefined {
-  // Add an empty address, because `8080:80` would otherwise match as an address and a port.
+  // Prepend an empty host address, because `8080:80` would otherwise match as an address and a port.
   const match = SHORT.exec(/^\d+(-\d+)?:\d/.test(text) ? `:${text}` : text);
   if (match === null) return undefined;
   const [, address = '', from = '', fromLast = from, to = '', toLast = to, protocol = 'tcp'] =

@@ -18,7 +18,7 @@ export function readMounts(service: Entry, around: StackContext): MountJson[] {
   for (const each of [...lines.map(shortTmpfs), ...sharedMemory(service.at('shm_size'))]) {
     if (!mounts.some(({ Target }) => placeOf(Target) === placeOf(each.Target))) mounts.push(each);
   }
-  // Use the same order as `writeStack`, so that a running service compares equal to its file.
+  // Order the mounts as `writeStack` does, so that a running service compares equal to its Compose file.
   return mounts.sort((a, b) => Number(hasTmpfsOptions(a)) - Number(hasTmpfsOptions(b)));
 }
 

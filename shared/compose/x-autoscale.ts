@@ -29,7 +29,7 @@ export function settingsOfTree(tree: unknown): Record<string, string> {
         });
         break;
       case 'on-error':
-        // `hold` is the default and needs no setting.
+        // `on-error: hold` is the default and needs no setting.
         if (value !== 'hold') putLeaves(put, key, value, path);
         break;
       case 'warmup':

@@ -120,7 +120,7 @@ export function sendRequest(request: HttpRequest): Promise<HttpResponse> {
       }
       if (timeouts !== undefined) {
         const { idleMs } = timeouts;
-        // The error is thrown where the response body is read.
+        // If the response body stalls, the timeout error is thrown in the code that reads the body.
         outgoing.setTimeout(idleMs, () => incoming.destroy(stalled('received', idleMs)));
       }
       resolve(responseOf(incoming));
@@ -220,7 +220,7 @@ async function* watchedChunks(
 /** Destroys a request whose upload stalls or whose response does not start in time. */
 class Watchdog {
   readonly #request: Writable;
-  /** Undefined if the request has no timeouts, and after `stop`. */
+  /** The timeouts to enforce. Undefined if the request has none, and after `stop`. */
   #timeouts: HttpTimeouts | undefined;
   #timer: NodeJS.Timeout | undefined;
 

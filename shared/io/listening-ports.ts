@@ -16,7 +16,7 @@ export async function listeningPorts(): Promise<string[]> {
 
 async function portsIn(table: string, protocol: keyof typeof LISTENING): Promise<number[]> {
   await using file = await open(`/proc/net/${table}`).catch((error: NodeJS.ErrnoException) => {
-    if (error.code === 'ENOENT') return undefined; // IPv6 is disabled.
+    if (error.code === 'ENOENT') return undefined; // The IPv6 tables are missing if IPv6 is disabled.
     throw error;
   });
   const ports: number[] = [];

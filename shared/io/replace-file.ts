@@ -84,7 +84,8 @@ async function writeAndRename<T>(path: string, write: Writer<T>): Promise<T> {
     await rename(temporary, path);
     return result;
   } catch (error) {
-    // The first error is the one to report. On a read-only disk the removal fails too.
+    // Report the write error, and ignore a failure to remove the temporary file. On a read-only disk, the removal fails
+    // too.
     await Promise.allSettled([rm(temporary, { force: true })]);
     throw error;
   } finally {

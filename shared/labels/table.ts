@@ -7,7 +7,7 @@ type Names = typeof names;
 export type LabelName = Names[Extract<keyof Names, `${string}_LABEL`>];
 
 export type LabelInfo = Readonly<{
-  /** The section of the reference page. */
+  /** The section of docs/reference/labels.md that lists the label. */
   topic:
     | 'networking'
     | 'updates'

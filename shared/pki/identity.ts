@@ -5,7 +5,7 @@ export type TlsIdentity = Readonly<{
   certificatePem: string;
   keyPem: string;
   rootsPem: string;
-  /** The identity in the certificate. See parseCertificate(). */
+  /** The node ID, role and cluster ID in the certificate's subject. See parseCertificate(). */
   holder: CertificateHolder;
 }>;
 

@@ -21,7 +21,10 @@ export const LINK = {
   end: 5,
   /** Ends a call with an error. The payload is an RpcStatus as JSON. */
   error: 6,
-  /** Client to server, while calls are pending. It detects a host that lost power without closing the connection. */
+  /**
+   * Client to server, while calls are pending: a keepalive. It detects a host that lost power without closing the
+   * connection.
+   */
   ping: 7,
   pong: 8,
   /**

@@ -35,7 +35,7 @@ export type Installed = Readonly<{
   ecosystem: string;
   /** The distribution release, such as `12` in `Debian:12`. Empty if it is unknown or does not apply. */
   release: string;
-  /** The package that advisories name. In a distribution, this is the source package. */
+  /** The package under which advisories list this one. In a Linux distribution, this is the source package. */
   subject: Subject;
   /** The module stream of a modular rpm, such as `nodejs:18`. */
   moduleStream?: string;

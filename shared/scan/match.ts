@@ -102,7 +102,7 @@ export class Matcher {
     const { id, aliases = [], upstream = [], summary = record.details ?? '' } = record;
     const key = [one.ecosystem, one.name, one.version, id].join('\0');
     const known = this.#found.get(key);
-    // If several release branches are affected, prefer the entry that has a fix.
+    // If a vulnerability affects several release branches of a package, prefer the finding that has a fixed version.
     if (known !== undefined && (known.fixedIn !== '' || fixedIn === '')) return;
     this.#found.set(key, {
       package: one.name,

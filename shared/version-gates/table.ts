@@ -46,7 +46,7 @@ export type TaskContext = Readonly<{
 export type NetworkCapability = 'ipv6' | 'encrypted' | 'allow-from' | 'bridge' | 'node-local';
 
 export type VersionGate = Readonly<{
-  /** The name in messages, where it follows "cannot use". */
+  /** The feature's name in error messages, where it follows "cannot use". */
   title: string;
   /** How a user turns the feature on, in Markdown. */
   usage: string;
@@ -114,7 +114,7 @@ const TABLE = {
     usage: '`shoal cluster policy`',
     detect: { cluster: ({ imagePolicy }) => isEnforced(imagePolicy) && imagePolicy },
     requiresAllNodes: true,
-    // An older node that joins later would run images without checking them.
+    // An older node that joins later would run images without checking them against the image policy.
     restrictsTask: ({ spec }, { imagePolicy }) =>
       spec?.container !== undefined && isEnforced(imagePolicy),
   },
@@ -131,7 +131,7 @@ const TABLE = {
       'Signing in with an identity provider. Until all managers support it, sign-in works without binding.',
     since: '0.2.0',
     detect: { user: ({ providerAccount }) => providerAccount !== undefined },
-    // Not required in the Raft log, because a sign-in must never prevent a downgrade.
+    // Raft entries do not list account binding as a required feature, because a sign-in must never prevent a downgrade.
     requiredInLog: false,
   },
   'external-ca': {
@@ -221,7 +221,7 @@ const TABLE = {
     since: '0.2.0',
     detect: { service: ({ task }) => usesTaskOptions(task) },
     requiredInLog: true,
-    // An older node would run the task without the options.
+    // An older node would run the task without its network and mount options.
     restrictsTask: ({ spec }) => usesTaskOptions(spec),
   },
   'extended-specs': {

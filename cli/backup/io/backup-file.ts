@@ -98,7 +98,7 @@ export class BackupReader {
           message = open(key);
           if (message !== undefined) break;
         }
-        // The checksum matched, so a decryption failure means a wrong passphrase and not corruption.
+        // The file's checksum matched, so a decryption failure means a wrong passphrase and not corruption.
         if (message === undefined) throw new BackupFileError('the passphrase is wrong');
       } else message = open(key);
       if (message === undefined) throw damaged(`segment ${segment} cannot be decrypted`);

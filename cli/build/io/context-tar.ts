@@ -20,7 +20,8 @@ export async function contextTar(directory: string, dockerfile: string): Promise
     join(directory, '.dockerignore'),
   ]);
   const rules = parseIgnore(ignore, 'cli');
-  // The daemon needs these files even if they are ignored. It keeps ignored ones out of the image.
+  // The daemon needs the Dockerfile and the ignore files even if they are ignored. It keeps ignored ones out of the
+  // image.
   const always = new Set([dockerfile, `${dockerfile}.dockerignore`, '.dockerignore']);
   const chosen: ContextFilter = {
     ignores: (path) => !always.has(path) && rules.isIgnored(path),

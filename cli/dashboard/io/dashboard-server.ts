@@ -139,7 +139,7 @@ export class DashboardServer {
       if (value !== undefined) response.setHeader(name, value);
     }
     response.writeHead(answer.statusCode ?? 502);
-    response.flushHeaders(); // A stream can stay silent for a long time.
+    response.flushHeaders(); // A stream's first data can take a long time to arrive.
     // If either side disconnects from a stream, the other side is closed too. This is not an error.
     await pipeline(answer, response).catch(() => response.destroy());
   }

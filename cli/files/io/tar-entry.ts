@@ -28,7 +28,7 @@ export async function addEntry(tar: Pack, name: string, path: string, file: Stat
     tar.entry({ ...headers, type: 'symlink', linkname: await readlink(path) });
   } else if (file.isFile()) {
     const entry = tar.entry({ ...headers, size: file.size });
-    // Read only the size in the header, because a file such as a log can grow in the meantime.
+    // Read only as many bytes as the tar header declares, because a file such as a log can grow in the meantime.
     const bytes =
       file.size === 0 ? Readable.from([]) : createReadStream(path, { end: file.size - 1 });
     await pipeline(bytes, entry);

@@ -73,7 +73,7 @@ function runCredentialHelper(
         reject(wrong);
       }
     });
-    child.stdin?.on('error', () => undefined); // The callback above handles an early exit.
+    child.stdin?.on('error', () => undefined); // The execFile callback handles an early exit.
     child.stdin?.end(registry);
   });
 }

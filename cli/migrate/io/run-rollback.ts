@@ -31,7 +31,8 @@ export async function runRollback(
       if (here !== undefined) await stopContainer(engine, here);
       if (restartPolicy !== undefined) await setRestartPolicy(from, old, restartPolicy);
       await startContainer(from, old);
-      // Remove the migrated container last, because a retry uses its labels to find unfinished work.
+      // Remove the migrated container last, because a repeated rollback uses that container's labels to find unfinished
+      // work.
       if (here !== undefined) await removeContainer(engine, here);
     }
     printLine(`${kind} ${name}: restarted in Docker`);

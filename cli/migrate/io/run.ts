@@ -201,7 +201,7 @@ export class Migration {
         restarts.set(item, async () => {
           const successor = created.get(item);
           if (successor !== undefined) await removeContainer(this.#engine, successor);
-          // An earlier run created the new container, so only stop it.
+          // An earlier migration run created the Shoal container, so stop it without removing it.
           else if (item.job.body === undefined) await stopContainer(this.#engine, item.name);
           await startContainer(this.#from, stops);
         });
@@ -253,8 +253,8 @@ export class Migration {
   }
 
   /**
-   * Creates the volume with its labels before anything is stopped. The labels record which containers were running, so
-   * that a later run of the migration can resume.
+   * Creates the Shoal volume with its labels before any Docker container is stopped. The labels record which containers
+   * were running, so that a later run of the migration can resume.
    */
   async #createVolume({ spec, replaces }: VolumeJob): Promise<void> {
     if (replaces) await this.#engine.remove(`/volumes/${encodeURIComponent(spec.Name)}`);

@@ -10,7 +10,10 @@ export type Secret = Readonly<{ id: string; name: string }>;
 const POLL_MS = 200;
 const START_TIMEOUT_MS = 60_000;
 const REMOVAL_TIMEOUT_MS = 20_000;
-/** Lifetime of the helper task, so that it exits even if the CLI is killed before removing it. */
+/**
+ * Lifetime of the temporary task that reads Docker's secrets, so that it exits even if the CLI is killed before
+ * removing it.
+ */
 const LIFETIME_S = 600;
 
 /**

@@ -34,7 +34,8 @@ export async function verifyContainer(
   );
   const successor = await engine.get<ContainerInspectJson>(`/containers/${id}/json`);
   const differences = containerDifferences(original, body, successor);
-  // With the containerd image store, Docker has another ID for the same image.
+  // With the containerd image store, Docker reports a different ID than Shoal for the same image, so compare the layers
+  // too.
   const isSameImage =
     original.Image === successor.Image ||
     (await layersOf(from, original.Image)) === (await layersOf(engine, successor.Image));

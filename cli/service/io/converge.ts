@@ -31,7 +31,7 @@ export async function converge(engine: Engine, id: string, signal?: AbortSignal)
       (desired > 0 || wanted === 0)
     )
       break;
-    // The timeout does not apply to jobs.
+    // The convergence timeout does not apply to jobs.
     if (job === undefined && Date.now() > end)
       throw new Error(
         `timed out after ${CONVERGE_TIMEOUT_MS / 1000} s with ${text}: see "shoal service ps ${service.Spec.Name}"`,

@@ -67,7 +67,7 @@ async function statesOf(
 ): Promise<ReadonlyMap<string, ServiceState>> {
   if (names.length === 0) return new Map();
   const all = await engine.get<ServiceJson[]>('/services?status=true', { name: names });
-  // The name filter also matches prefixes.
+  // The API's `name` filter also matches prefixes, so keep only exact matches.
   const services = all.filter(({ Spec }) => names.includes(Spec.Name));
   const gone = names.find((name) => !services.some(({ Spec }) => Spec.Name === name));
   if (gone !== undefined)

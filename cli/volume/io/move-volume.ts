@@ -178,7 +178,7 @@ async function whileHeld(
     await step('place', placed);
   } catch (error) {
     await step('release').catch(() => {
-      // The hold that keeps the tasks stopped expires automatically.
+      // The managers resume the tasks automatically when the volume move is no longer renewed.
       printNote('the stopped tasks will resume within a minute\n');
     });
     if (isCopied && placed.length === 0) await engine.remove(pathAt(to, volume));
@@ -202,8 +202,8 @@ async function untilUnused(engine: Engine, route: Route, signal: AbortSignal): P
 }
 
 /**
- * Verifies that the copy is consistent. Removes the copy and throws if a container started to use the source volume in
- * the meantime, or if the move was aborted at the last moment.
+ * Verifies that the volume's copy on the destination node is consistent. Removes the copy and throws if a container
+ * started to use the source volume in the meantime, or if the move was aborted at the last moment.
  */
 async function verifyConsistent(engine: Engine, route: Route, signal: AbortSignal): Promise<void> {
   const { volume, from, to } = route;

@@ -7,7 +7,7 @@ import { warn } from '../../output/io/output.ts';
 
 type Progress = (bytes: number) => void;
 
-/** The fastest level. It already halves the size of typical compressible data. */
+/** The fastest gzip level. It already halves the size of typical compressible data. */
 const GZIP_LEVEL = 1;
 export const TAR = 'application/x-tar';
 

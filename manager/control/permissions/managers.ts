@@ -131,7 +131,7 @@ function changesResolution(
   address: Address,
 ): boolean {
   if (spec.name !== address.host && !spec.name.endsWith(`_${address.host}`)) return false;
-  // The allocator may not have assigned the published ports yet.
+  // The allocator may not have assigned the published ports yet, so use a placeholder for each unassigned port.
   const ports = (spec.endpoint?.ports ?? []).map((port) => ({
     ...port,
     protocol: port.protocol || 'tcp',

@@ -53,8 +53,8 @@ function onNetwork(
 }
 
 /**
- * Returns the names that services outside the scope resolve, if any of them is on the network. A container searches all its
- * networks for a name, so the names on those services' other networks count too.
+ * Returns the DNS names that services outside the caller's scope can resolve, if any such service is on the network. A
+ * container searches all its networks for a name, so the names on those services' other networks count too.
  */
 function foreignNames(networkId: string, context: ServiceContext): Set<string> | undefined {
   const foreign = [...context.view.all('service')].flatMap(({ spec }) =>

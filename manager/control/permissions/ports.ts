@@ -32,7 +32,8 @@ export function publishedPort(
   if (listening !== undefined) {
     return restricted('hosts', `a process on node ${listening.description?.hostname} listens on`);
   }
-  // Only host-mode ports need this check. Spec validation rejects all other port conflicts between services.
+  // Only host-mode ports need to be compared with those of other services. Spec validation rejects all other port
+  // conflicts between services.
   if (port.publishMode !== 'host') return [];
   for (const other of view.all('service')) {
     const isShared = other.spec?.endpoint?.ports.some(

@@ -65,7 +65,10 @@ function findFile(view: ReadView, kind: 'secret' | 'config', id: string, name: s
   return view.get(kind, id) ?? view.byName(kind, name);
 }
 
-/** Changes of the reference are detected by the object's name, because clients send names where the store has ids. */
+/**
+ * Requires the permission to use an object that a service refers to. A changed reference is detected by the object's
+ * name, because clients send names where the store has ids.
+ */
 function use(kind: AccessKind, { name, labels }: Named): Finding[] {
   const object = { kind, name, labels };
   return [...workload(name), grant({ action: 'use', object }, `the ${kind} ${name}`)];

@@ -4,6 +4,7 @@ import type { Named } from '../../../shared/access/scope.ts';
 import type { ReadView } from '../../store/types.ts';
 
 /**
+ * The permission that a restricted setting requires:
  * - `hosts`: the permission to use hosts.
  * - `unscoped`: a caller without a scope, who can change every service anyway, or with the permission to use hosts.
  * - `admin`: the admin role.
@@ -20,13 +21,15 @@ export type Restriction = Readonly<{
   /** Completes the sentence "The service asks for ...". */
   reason: string;
   /**
-   * - `setting`: checked when the setting is added or changed.
-   * - `grant`: the containers can use the privilege, so it is also checked when the workload changes.
-   * - `object`: checked for every update, and for the removal of the object.
+   * Determines when the permission is checked:
+   * - `setting`: when the setting is added or changed.
+   * - `grant`: also when the workload changes, because the containers can use the privilege.
+   * - `object`: for every update, and for the removal of the object.
    */
   kind: 'setting' | 'grant' | 'object';
   /**
-   * Additional values to compare. If they or `reason` differ from the stored object's, the setting counts as changed.
+   * Additional values that identify the restricted setting. If they or `reason` differ between the stored and the new
+   * spec, the setting counts as changed.
    */
   details?: unknown;
 }>;
@@ -76,10 +79,13 @@ type Entry<Value, Parent, Spec extends Named> = [Value] extends [Scalar]
           : never
         : Table<Value, Spec>;
 
-/** Rule for a value that affects only its own object. */
+/** Rule for a spec field that affects only the object that it belongs to, and so needs no additional permission. */
 export const own = (): readonly Finding[] => [];
 
-/** Rule for a value that affects only its own containers, but controls what they do with the privileges that they have. */
+/**
+ * Rule for a spec field that affects only the service's own containers, but controls what they do with the privileges
+ * that they have.
+ */
 export const workload = (value: unknown): readonly Finding[] => [{ kind: 'workload', value }];
 
 export function setting(permission: Permission, reason: string, details?: unknown): Restriction {
@@ -137,7 +143,7 @@ function visit(
   const message = value as Readonly<Record<string, unknown>>;
   const fields: [string, unknown][] =
     typeof message.$case === 'string' ? [[message.$case, message.value]] : Object.entries(message);
-  // Sorted, because equal messages can list their fields in different orders.
+  // Sort the fields by name, because equal protobuf messages can list their fields in different orders.
   return fields
     .sort(([a], [b]) => (a < b ? -1 : 1))
     .flatMap(([name, field]) =>

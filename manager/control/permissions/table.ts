@@ -96,9 +96,9 @@ type KeyRules<Spec extends Named, Key extends string = string> = Readonly<
 >;
 type OfService<Message> = Table<Message, ServiceSpec>;
 
-// ---- labels ---------------------------------------------------------------------------------
+// ---- Permission rules for labels ------------------------------------------------------------
 
-/** Labels outside these namespaces have no meaning to Shoal, unless they are listed below. */
+/** Labels outside the `shoal.` and `io.shoal.` namespaces have no meaning to Shoal, unless they have a rule below. */
 const SHOAL_LABEL = /^(io\.)?shoal\./;
 
 const SERVICE_LABELS: KeyRules<ServiceSpec> &
@@ -132,7 +132,7 @@ const SERVICE_LABELS: KeyRules<ServiceSpec> &
   [CRON_SUSPEND_LABEL]: own,
   [MIGRATE_SOURCE_LABEL]: migrationMark,
   [MIGRATE_BEFORE_LABEL]: migrationMark,
-  // The labels autoscale.* and swarm.autoscaler* are parsed into a spec, which AUTOSCALE classifies.
+  // The labels autoscale.* and swarm.autoscaler* are parsed into an autoscaling spec, whose rules are in `AUTOSCALE`.
 };
 
 /** The labels of a service have no effect on a container or a volume. */
@@ -154,7 +154,7 @@ const CONFIG_LABELS: KeyRules<Named> = {
   [SIGN_IN_LABEL]: () => [wholeObject('admin', "control of the cluster's sign-in configuration")],
 };
 
-// ---- services -------------------------------------------------------------------------------
+// ---- Permission rules for the fields of a service spec --------------------------------------
 
 const FILE_TARGET: OfService<FileTarget> = {
   name: workload,
@@ -175,7 +175,7 @@ const MOUNT: OfService<Mount> = {
   target: workload,
   readOnly: workload,
   consistency: own,
-  // These options need no restriction, because every bind mount is already restricted.
+  // The options of a bind mount need no permission of their own, because every bind mount already requires one.
   bind: {
     propagation: workload,
     nonRecursive: workload,
@@ -186,7 +186,7 @@ const MOUNT: OfService<Mount> = {
   volume: {
     noCopy: workload,
     labels: labels(INERT_LABELS),
-    // Other drivers are plugins that run on the host.
+    // Volume drivers other than `local` are plugins that run on the host.
     driver: (driver) =>
       driver === 'local' ? [] : hostGrant(driver, `the volume driver ${driver}`),
     // Options of the local driver can mount any directory or device.
@@ -372,12 +372,12 @@ export const SERVICE: OfService<ServiceSpec> = {
   autoscale: AUTOSCALE,
 };
 
-// ---- networks, secrets and configs ----------------------------------------------------------
+// ---- Permission rules for the fields of network, secret and config specs --------------------
 
 export const NETWORK: Table<NetworkSpec, NetworkSpec> = {
   name: objectName,
   labels: labels(NETWORK_LABELS),
-  // The other drivers create interfaces on the hosts' own links.
+  // Network drivers other than `overlay` create interfaces on the hosts' own links.
   driver: (driver) => (driver === 'overlay' ? [] : [setting('admin', `the driver ${driver}`)]),
   driverOptions: keys(
     'network option',
@@ -393,7 +393,7 @@ export const NETWORK: Table<NetworkSpec, NetworkSpec> = {
   attachable: own,
   ingress: () => [wholeObject('admin', 'the ingress traffic of all services')],
   ipv6: own,
-  // Validation keeps the other addresses inside the subnet.
+  // Only the subnet needs a rule, because validation keeps the range, gateway and auxiliary addresses inside it.
   ipam: { subnet, range: own, gateway: own, auxAddresses: own },
   configFrom: (name) => [setting('admin', `the configuration of the host-local network ${name}`)],
 };
@@ -417,9 +417,12 @@ export const CONFIG: Table<ConfigSpec, ConfigSpec> = {
   templating: own,
 };
 
-// ---- rules that are used above --------------------------------------------------------------
+// ---- Functions that implement the permission rules in the tables above ----------------------
 
-/** Returns the rule for a map. `hasMeaning` selects the keys that are denied if they have no rule. */
+/**
+ * Returns the permission rule for a string map, such as labels or driver options. `hasMeaning` selects the keys that
+ * are denied if they have no entry in `rules`.
+ */
 function keys<Spec extends Named>(
   what: string,
   rules: KeyRules<Spec>,

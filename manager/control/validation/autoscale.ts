@@ -22,7 +22,8 @@ const DAY_NS = 24 * HOUR_NS;
 const MAX_SCHEDULES = 32;
 const MAX_POLICIES = 8;
 /**
- * The same maximums as in the Kubernetes HPA. Past recommendations and scaling events are retained for these durations.
+ * The maximum stabilization window and scaling policy period, as in the Kubernetes HPA. Past recommendations and
+ * scaling events are retained for these durations.
  */
 const MAX_STABILIZE_NS = HOUR_NS;
 const MAX_PERIOD_NS = HOUR_NS / 2;
@@ -77,7 +78,7 @@ function checkRange(errors: AutoscaleErrors, spec: AutoscaleSpec): void {
   const { max, min } = spec;
   const maxPath: SettingPath = ['Max', 'max'];
   if (max <= 0) {
-    // The value is also 0 if an API client omits the field.
+    // `max` is also 0 if an API client omits the field.
     errors.add(maxPath, `must be at least 1, not ${max}: specify the maximum number of replicas`);
     return;
   }

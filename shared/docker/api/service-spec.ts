@@ -1,4 +1,4 @@
-// Durations are in nanoseconds.
+// The Engine API's JSON types for a service spec. All durations are in nanoseconds.
 import type { DriverJson, StringMap } from './common.ts';
 
 export type ServiceSpecJson = Readonly<{

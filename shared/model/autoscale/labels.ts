@@ -22,7 +22,7 @@ type Labels = Readonly<Record<string, string>>;
 
 export type LabelsResult =
   | Readonly<{ ok: true; spec: AutoscaleSpec; warnings: readonly string[] }>
-  /** Each error message names its label. */
+  /** The labels are invalid. Each error message names the label that it is about. */
   | Readonly<{ ok: false; errors: readonly string[] }>;
 
 /**

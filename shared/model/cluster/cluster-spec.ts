@@ -29,7 +29,7 @@ export const DEFAULT_CLUSTER_SPEC: ClusterSpec = ClusterSpec.fromPartial({
   snapshotInterval: 10_000,
   keepOldSnapshots: 0,
   logEntriesForSlowFollowers: 500,
-  electionTick: 10, // A tick is 100 ms.
+  electionTick: 10, // A Raft tick is 100 ms.
   heartbeatTick: 1,
   dispatcherHeartbeatNs: NS_PER_SECOND,
   nodeCertExpiryNs: 90 * 24 * HOUR_NS,
@@ -52,7 +52,7 @@ export function completeClusterSpec(given: ClusterSpec, before: ClusterSpec): Cl
     nodeCertExpiryNs: given.nodeCertExpiryNs || before.nodeCertExpiryNs,
     longCertExpiryMs: (given.nodeCertExpiryNs ? given : before).longCertExpiryMs,
     forceRotate: given.forceRotate || before.forceRotate,
-    // Docker clients are unaware of these fields and omit them when they send the spec back.
+    // Docker clients do not support the following Shoal fields, and omit them when they send the spec back.
     imagePolicy: given.imagePolicy ?? before.imagePolicy,
     backupSchedule: given.backupSchedule ?? before.backupSchedule,
     hostPool: given.hostPool ?? before.hostPool,

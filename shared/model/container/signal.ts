@@ -13,7 +13,7 @@ const NUMBERS = new Map<string, number>([
 ]);
 export const SIGKILL = 9;
 export const SIGTERM = 15;
-const RTMIN = 34; // The C library's value, which Docker also uses.
+const RTMIN = 34; // The C library's SIGRTMIN, which Docker also uses.
 const RTMAX = 64;
 
 /**

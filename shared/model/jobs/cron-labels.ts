@@ -26,7 +26,7 @@ export type CronSettings = ZonedCron &
 type Labels = Readonly<Record<string, string>>;
 export type CronResult =
   | Readonly<{ ok: true; settings: CronSettings }>
-  /** Each error message names its label. */
+  /** The labels are invalid. Each error message names the label that it is about. */
   | Readonly<{ ok: false; errors: readonly string[] }>;
 
 /**
@@ -67,7 +67,7 @@ const PARSERS = {
     expected: 'a duration from 1m to 744h, for example 1h',
     otherwise: 10 * MINUTE_MS,
   } satisfies LabelParser<number>,
-  // These defaults match those of a Kubernetes CronJob.
+  // The default numbers of completed and failed runs to keep match those of a Kubernetes CronJob.
   'keep-completed': retentionParser(3),
   'keep-failed': retentionParser(1),
   suspend: {

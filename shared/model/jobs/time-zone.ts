@@ -29,7 +29,7 @@ export function momentOf(timezone: string, localMs: number): number {
   return changeMs;
 }
 
-// ---- caches ---------------------------------------------------------------------------------
+// ---- Cached date formatters and UTC offsets, by time zone -----------------------------------
 
 const MAX_CACHED = 1_000;
 const formatters = new Map<string, Intl.DateTimeFormat>();

@@ -50,7 +50,8 @@ const FORMS: Readonly<Record<string, Form>> = {
   'splunk-gzip': SWITCH,
   'splunk-gzip-level': [/^(-1|\d)$/, '-1 to 9'],
   'splunk-format': [/^(inline|json|raw)$/, 'inline, json or raw'],
-  // These two values become part of URLs that receive or supply the host's credentials, so validate them strictly.
+  // The region and the credentials endpoint become part of URLs that receive or supply the host's AWS credentials, so
+  // validate them strictly.
   'awslogs-region': [/^[a-z]+(-[a-z]+)+-\d+$/, 'for example eu-west-1'],
   'awslogs-credentials-endpoint': [/^\/\S*$/, 'a path, for example /v2/credentials/ID'],
   'awslogs-group': [/^[\w./#-]{1,512}$/, 'up to 512 letters, digits and _-/.#'],

@@ -32,7 +32,8 @@ const TIME_CODES: Readonly<Record<string, string>> = {
 };
 
 /**
- * Older versions translated these parts of Go's syntax and passed the rest to JavaScript's regular expression engine.
+ * Constructs of Go's regular expression syntax and their JavaScript equivalents. Older Shoal versions translated these
+ * and passed the rest of a pattern to JavaScript's engine.
  */
 const FROM_GO: Readonly<Record<string, string>> = {
   '\\A': '^',

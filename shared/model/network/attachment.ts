@@ -7,7 +7,7 @@ import type { Task } from '../../gen/shoal/v1/objects.ts';
 /** Docker's runtime name for an attachment task. Other tasks have the runtime `container`. */
 export const ATTACHMENT_RUNTIME = 'attachment';
 
-/** Options on the network in the task's spec that request specific addresses. */
+/** The network options with which an attachment task requests a specific IPv4 or IPv6 address. */
 export const ADDRESS_OPTION = 'address';
 export const ADDRESS6_OPTION = 'address6';
 

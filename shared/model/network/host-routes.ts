@@ -1,7 +1,10 @@
 import type { NodeDescription } from '../../gen/shoal/v1/objects.ts';
 import { type Cidr, cidrsOverlap, parseCidr } from './cidr.ts';
 
-/** A host's routes and DNS servers. Containers cannot reach those that overlap the subnet of one of their networks. */
+/**
+ * A host's routes and DNS servers. A container cannot reach a route or server that overlaps the subnet of one of the
+ * container's networks.
+ */
 export type HostRoutes = Readonly<Pick<NodeDescription, 'routes' | 'dnsServers'>>;
 export type NamedHostRoutes = HostRoutes & Readonly<{ hostname: string }>;
 

@@ -1,7 +1,7 @@
 import { parseLabelDuration } from '../../docker/duration.ts';
 import { DRAIN_DELAY_LABEL } from '../../labels/names.ts';
 
-/** The maximum is one hour. For longer shutdowns, use the stop grace period of the process. */
+/** The maximum drain delay is one hour. For longer shutdowns, use the stop grace period of the process. */
 const MAX_MS = 3_600_000;
 
 /**

@@ -293,7 +293,7 @@ function keyIdOf(spki: Uint8Array): Uint8Array {
 
 function newSerial(): Uint8Array {
   const serial = randomBytes(SERIAL_BYTES);
-  serial[0] = ((serial[0] ?? 0) & 0x7f) | 0x40; // Make it positive, with no leading zero byte.
+  serial[0] = ((serial[0] ?? 0) & 0x7f) | 0x40; // Make the serial positive, with no leading zero byte.
   return serial;
 }
 

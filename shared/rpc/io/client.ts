@@ -33,7 +33,7 @@ const CHANNEL_OPTIONS: ChannelOptions = {
   'grpc.enable_channelz': 0,
   'grpc.enable_http_proxy': 0, // Never send cluster traffic through an HTTP proxy.
   'grpc.service_config_disable_resolution': 1,
-  // This is also sent as the TLS server name (SNI), which must not be an IP address.
+  // The target name is also sent as the TLS server name (SNI), which must not be an IP address.
   'grpc.ssl_target_name_override': 'swarm-manager',
 };
 

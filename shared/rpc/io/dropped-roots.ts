@@ -4,7 +4,7 @@ import { splitPem } from '../../pki/io/trust.ts';
 import { isIssuedByAny } from '../../pki/io/x509.ts';
 import { toPem } from '../../pki/pem.ts';
 
-/** Maximum number of cached results. The cache is cleared when it is full. */
+/** Maximum number of peer certificates for which the issuer check is cached. The cache is cleared when it is full. */
 const MAX_CACHED = 4_096;
 
 /**

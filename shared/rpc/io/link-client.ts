@@ -184,7 +184,7 @@ export class LinkClient {
 
   #ping(): void {
     const open = this.#open;
-    if (open === undefined || !open.isConnected) return; // Connecting has its own timeout.
+    if (open === undefined || !open.isConnected) return; // A connection attempt has its own timeout.
     if (open.isAlive) {
       open.isAlive = false;
       open.writer.put(LINK.ping, 0);
