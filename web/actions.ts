@@ -4,7 +4,7 @@ import { nextForceUpdate } from '../shared/json-integers.ts';
 /** An action that the user must confirm. If the dialog asks for a count, `run` receives it. */
 export type Action = Readonly<{
   title: string;
-  /** Describes the effect on the users of the service. */
+  /** Describes the action's effect on the users of the service. */
   effect: (count: number) => string;
   button: string;
   /** Whether the action is irreversible. */

@@ -15,7 +15,7 @@ export type PageName = (typeof PAGES)[number];
 /** The current route: a list page, and optionally one object that is open in a dialog over it. */
 export type Route = Readonly<{
   page: PageName;
-  /** The kind, ID and tab of the open object. All are empty if nothing is open. */
+  /** The kind, ID and tab of the object that is open in a dialog. All are empty if no dialog is open. */
   kind: string;
   id: string;
   tab: string;

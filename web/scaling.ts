@@ -6,7 +6,7 @@ export type Sample = Readonly<{ atMs: number; tasks: number; load: number | unde
 /** Maximum number of samples, which covers half an hour at one sample per second. */
 const MAX_SAMPLES = 1_800;
 
-/** Appends new samples from the response's recorded decisions and latest evaluation. */
+/** Appends chart samples for the recorded decisions and the latest evaluation in the autoscaling status `shown`. */
 export function withSamples(seen: readonly Sample[], shown: AutoscalingJson): readonly Sample[] {
   const last = seen.at(-1)?.atMs ?? 0;
   const added = [...shown.Records, ...(shown.Last ? [shown.Last] : [])]

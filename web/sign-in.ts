@@ -67,6 +67,6 @@ if (location.hash.startsWith(LINK)) {
   // A signed-in user who follows a link from another site arrives without the SameSite cookie, so check for a session.
   fetch('session').then(
     (answer) => answer.ok && openDashboard(location.hash),
-    () => undefined, // Submitting the form reports connection errors.
+    () => undefined, // Connection errors are reported when the user submits the sign-in form.
   );
 }

@@ -6,7 +6,7 @@ export type StackRow = Readonly<{
   running: number;
   wanted: number;
   level: Level;
-  /** The reason from the stack's first unhealthy service. */
+  /** The reason why the stack's first unhealthy service is not running as desired. */
   reason: string;
 }>;
 

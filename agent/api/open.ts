@@ -102,8 +102,9 @@ export function openApi(context: DaemonContext) {
     },
 
     /**
-     * Opens the socket that survives a restart of shoald. Call it before the first container starts, which may
-     * bind-mount it. Without it, containers get the daemon's own socket, which stops working at the next restart.
+     * Opens the API socket that survives a restart of shoald. Call this before the first container starts, because
+     * containers may bind-mount the socket. Otherwise they get the daemon's own socket, which stops working at the next
+     * restart.
      */
     keepSocket: (): Promise<number | undefined> =>
       openPersistentSocket(paths.keptSocket, {
@@ -123,7 +124,10 @@ export function openApi(context: DaemonContext) {
   };
 }
 
-/** Serves the Engine API to managers and clients, then the metrics and the dashboard if they are configured. */
+/**
+ * Starts serving the Engine API, to clients and to managers that relay calls. Then starts the metrics endpoint and the
+ * dashboard if they are configured.
+ */
 async function serve(context: DaemonContext, options: ServeOptions): Promise<void> {
   const { flags, paths, lifetime, log } = context;
   const { membership, hostUsers, identity } = options.node;

@@ -71,7 +71,7 @@ export type AttestRequest = Readonly<{
 /** An OCI annotation for one document of a built image. */
 export type Annotation = Readonly<{
   level: 'manifest' | 'manifest-descriptor' | 'index';
-  /** Empty for all platforms. */
+  /** The platform that the annotation applies to, or empty for all platforms. */
   platform: string;
   key: string;
   value: string;
@@ -149,7 +149,7 @@ export type BuildEvent =
   | Readonly<{ kind: 'warning'; vertex: string; message: string; line?: number }>;
 
 export type Vertex = Readonly<{
-  /** A digest of the form `sha256:...`. */
+  /** Id of the vertex, which is a digest of the form `sha256:...`. */
   id: string;
   inputs: readonly string[];
   /** Progress title, such as `[build 2/5] RUN make`. */

@@ -10,10 +10,10 @@ import { ApiError, get, stream } from './api.ts';
 import { pause, poll, untilVisible } from './poll.ts';
 
 export type Overview = Readonly<{
-  /** The most recently fetched state, or undefined before the first fetch. */
+  /** The most recently fetched cluster state, or undefined before the first fetch. */
   cluster: Cluster | undefined;
   scaled: readonly AutoscalingJson[];
-  /** The reason why the state is stale, or empty if it is current. */
+  /** The reason why the displayed cluster state is stale, or empty if it is current. */
   problem: string;
 }>;
 
@@ -40,7 +40,7 @@ export function watchCluster(onUpdate: (overview: Overview) => void, signal: Abo
         get<AutoscalingJson[]>('autoscale', signal),
         get<NodeLoadJson[]>('cluster/load', signal).catch(withoutLoads),
       ]);
-      // The task list is by far the largest, so fetch it only if the cluster's index has changed.
+      // The task list is by far the largest response, so fetch it only if the cluster's store index has changed.
       if (tasksIndex === null || tasksIndex !== services.index) {
         const answer = await get<TaskJson[]>('tasks', signal);
         tasks = answer.value.map(taskOf);
@@ -52,7 +52,7 @@ export function watchCluster(onUpdate: (overview: Overview) => void, signal: Abo
         problem: '',
       };
     } catch (error) {
-      tasksIndex = null; // Another manager may report a different index.
+      tasksIndex = null; // Another manager may report a different store index.
       now = { ...now, problem: messageOf(error) };
     }
     if (!signal.aborted) onUpdate(now);
@@ -60,7 +60,7 @@ export function watchCluster(onUpdate: (overview: Overview) => void, signal: Abo
   poll(round, signal, changes);
 }
 
-/** Treats a 404 as no load data, because `shoal dashboard` may be connected to an older daemon. */
+/** Treats a 404 as an empty list of node loads, because `shoal dashboard` may be connected to an older daemon. */
 function withoutLoads(error: unknown): Readonly<{ value: readonly NodeLoadJson[] }> {
   if (error instanceof ApiError && error.status === 404) return { value: [] };
   throw error;

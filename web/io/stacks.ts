@@ -144,7 +144,7 @@ function fileStep(
   return { kind: `create-${kind}`, name, file };
 }
 
-/** Applies the steps in order, and calls `onUpdate` before each one. */
+/** Applies the steps of a deployment plan in order, and calls `onUpdate` before each one. */
 export async function apply(steps: readonly Step[], onUpdate: (step: Step) => void): Promise<void> {
   try {
     for (const step of steps) {

@@ -66,7 +66,8 @@ export function Editor({ stack, service, taken, close }: Props) {
       close();
     } catch (error) {
       setProblem(messageOf(error));
-      // The steps before the failure were applied, so reload the state that the next diff is based on.
+      // The deployment steps before the failure were applied, so reload the deployed state that the next diff is based
+      // on.
       const now = await loadOriginal({ stack: name, service }).catch(() => original);
       setOriginal(now);
       setActiveStep(undefined);

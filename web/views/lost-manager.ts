@@ -19,7 +19,7 @@ export function LostManager({ problem, others, hasShown }: Props) {
     const stop = new AbortController();
     findReachableManager(others, stop.signal).then(
       (other) => other && moveTo(other),
-      () => undefined, // The manager is reachable again.
+      () => undefined, // The manager that serves this page is reachable again.
     );
     return () => stop.abort();
   }, [isLost, others]);

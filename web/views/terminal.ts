@@ -79,7 +79,7 @@ async function run(
 
 /**
  * Runs `open` and adds the page's nonce to the style elements that xterm.js creates. The Content Security Policy blocks
- * styles without it.
+ * styles without the nonce.
  */
 function withNonce(open: () => void): void {
   const nonce = document.querySelector<HTMLScriptElement>('script[nonce]')?.nonce;

@@ -8,7 +8,10 @@ const INTERVAL_MS = 2_000;
 const MAX_PORTS = 1_024;
 
 export type ListenerReportDeps = Readonly<{
-  /** Reports whether the cluster has users. Without users, every caller is an administrator and no report is needed. */
+  /**
+   * Reports whether the cluster has users. Without users, every caller is an administrator, so the host's listening
+   * ports need not be reported.
+   */
   hasUsers: () => boolean;
   /** Calls `listener` when the result of `hasUsers` may have changed. Returns a function that unsubscribes. */
   onUsersChange: (listener: () => void) => () => void;
@@ -46,7 +49,7 @@ export async function reportListeners(
       if (!sameValue(ports, reported)) deps.report(ports);
       reported = ports;
       if (!hasUsers) {
-        // Nothing was awaited since `hasUsers` was called, so no change can be missed.
+        // Nothing was awaited since `hasUsers` was called, so no change to the cluster's users can be missed.
         await usersChanged(deps, signal);
         continue;
       }

@@ -38,7 +38,8 @@ function sourceOf({ source }: BuildError): RpcStatus['details'] {
   const { name, content, firstLine, lastLine } = source;
   const isNear = (line: number) =>
     line >= firstLine - CONTEXT_LINES && line <= lastLine + CONTEXT_LINES;
-  // Blank the other lines to keep the status small while preserving line numbers.
+  // Blank the Dockerfile lines that are far from the error, to keep the gRPC status small while preserving line
+  // numbers.
   const text = content.split('\n').map((line, i) => (isNear(i + 1) ? line : ''));
   const value = JSON.stringify({
     info: { filename: name, data: Buffer.from(text.join('\n')).toString('base64') },

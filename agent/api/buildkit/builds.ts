@@ -87,7 +87,7 @@ export type BuildsDeps = Readonly<{
   ) => Promise<Readonly<Record<string, string>>>;
   history: BuildHistory;
   disk: Pick<DiskMonitor, 'explained'>;
-  /** Returns the digest as `sha256:...`. */
+  /** Hashes `bytes` and returns the digest as `sha256:...`. */
   digest: (bytes: Uint8Array) => string;
   newId: () => string;
   clock: Clock;
@@ -197,7 +197,7 @@ export class Builds {
     return this.#solve(build, request);
   }
 
-  /** Completes the client's part of a build with its final result or error. */
+  /** Handles the gateway `Return` call, in which the client reports the final result or error of its build. */
   async return(ref: string, { result, error }: ReturnRequest, signal: AbortSignal): Promise<void> {
     const { returned } = await this.#builds.wait(ref, signal);
     if (error !== undefined && error.code !== 0) {

@@ -1,7 +1,7 @@
 import { isPrunable, pruneTargetBytes } from '../../builder/solver/cache-table.ts';
 import type { Builder, CacheRecord } from '../../builder/types.ts';
 
-/** Client contexts that are cached for the next build. */
+/** Build contexts that clients uploaded, which are cached for the next build. */
 export interface CachedContexts {
   usage(): Promise<readonly CacheRecord[]>;
   remove(ids: readonly string[]): Promise<void>;

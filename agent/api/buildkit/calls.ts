@@ -8,7 +8,10 @@ import type { BuildRequest } from '../../builder/types.ts';
 /** A query that inspects a Dockerfile without building it (`docker build --check` or `--call`). */
 export type Call = 'check' | 'outline' | 'targets';
 
-/** Returns the result metadata for a call. Clients render tables and excerpts from the JSON in it. */
+/**
+ * Returns the result metadata for `docker build --check` or `--call`. Clients render tables and Dockerfile excerpts
+ * from the JSON in that metadata.
+ */
 export async function answerCall(
   call: Call,
   request: BuildRequest,

@@ -9,7 +9,10 @@ const TYPES = ['moby', 'image', 'local', 'tar', 'docker', 'oci'] as const;
 /** One `--output` of a build. */
 export type Output = Readonly<{
   type: (typeof TYPES)[number];
-  /** Position in the request. The client identifies its destination file or directory by it. */
+  /**
+   * Position among the build request's exporters. The client identifies the destination file or directory by this
+   * index.
+   */
   index: number;
   names: readonly string[];
   push: boolean;
@@ -26,7 +29,7 @@ export type Output = Readonly<{
    */
   splitsPlatforms: boolean | undefined;
   annotations: readonly Annotation[];
-  /** Attributes that have no effect here, as `name=value`. The client receives a warning for each. */
+  /** Exporter attributes that have no effect in Shoal, as `name=value`. The client receives a warning for each. */
   ignored: readonly string[];
 }>;
 

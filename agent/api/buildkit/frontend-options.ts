@@ -31,7 +31,7 @@ export type FrontendOptions = Pick<
     platforms: readonly string[];
     /** Creates an index even for one platform (`BUILDKIT_MULTI_PLATFORM`). */
     forcesIndex?: boolean;
-    /** Names of the options that have no effect here. The client receives a warning for each. */
+    /** Names of the frontend options that have no effect in Shoal. The client receives a warning for each. */
     ignored?: readonly string[];
     /** Path of the Dockerfile within its directory. */
     filename: string;
@@ -87,7 +87,10 @@ const KNOWN_PREFIX =
 /** Build arguments that configure BuildKit features that the builder lacks. */
 const IGNORED_ARGUMENT = /^build-arg:BUILDKIT_(CONTEXT_KEEP_GIT_DIR|CACHE_MOUNT_NS|SBOM_SCAN_\w+)$/;
 
-/** Parses the options. Throws ShoalError `unimplemented` or `invalid-argument`, which names the offending flag. */
+/**
+ * Parses the options of BuildKit's Dockerfile frontend. Throws ShoalError `unimplemented` or `invalid-argument`, which
+ * names the offending flag.
+ */
 export function parseFrontendOptions(options: Options): FrontendOptions {
   if (Object.keys(options).some((name) => OTHER_ATTESTATION.test(name))) {
     throw notSupported('attestations other than --provenance and --sbom');
@@ -135,7 +138,10 @@ function callOf(id: string): Call | undefined {
   );
 }
 
-/** Returns the options with a prefix, sorted. A protobuf map has no order, and the order of labels affects the image id. */
+/**
+ * Returns the options whose names start with `prefix`, without the prefix and sorted by name. A protobuf map has no
+ * order, and the order of labels affects the image id.
+ */
 function optionsWithPrefix(options: Options, prefix: string): Record<string, string> {
   const found = Object.entries(options)
     .filter(([name]) => name.startsWith(prefix))

@@ -62,7 +62,7 @@ export function readStat(bytes: Uint8Array): Stat {
 }
 
 export function statPacket(stat: Stat | undefined): Buffer {
-  if (stat === undefined) return Buffer.alloc(0); // STAT is the default type, so the message is empty.
+  if (stat === undefined) return Buffer.alloc(0); // STAT is the default packet type, so it encodes as no bytes.
   return Buffer.concat(bytesField(2, writeStat(stat)));
 }
 

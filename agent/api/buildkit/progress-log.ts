@@ -73,7 +73,7 @@ export class ProgressLog {
     }
   }
 
-  /** Drops half of the buffer at once, so that the remainder is rarely copied. */
+  /** Drops the older half of the buffered build output at once, so that the remainder is rarely copied. */
   #dropOldest(): void {
     let count = 0;
     while (this.#outputBytes > MAX_OUTPUT_BYTES / 2 && count < this.#output.length - 1) {
@@ -113,7 +113,7 @@ function bytesOf(event: Output): number {
 
 function responseOf(events: readonly BuildEvent[], missed: number, nowMs: number): StatusResponse {
   const response: StatusResponse = { vertexes: [], statuses: [], logs: [], warnings: [] };
-  /** Position of each unfinished step in the response. A later state of the step overwrites that entry. */
+  /** Position of each unfinished step in `response.vertexes`. A later state of the step overwrites the earlier one. */
   const open = new Map<string, number>();
   for (const event of events) {
     switch (event.kind) {

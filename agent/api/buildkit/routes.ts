@@ -1,7 +1,9 @@
 import { HttpError } from '../http/http.ts';
 import type { Route } from '../http/router.ts';
 
-/** Rejects requests to these paths that do not upgrade to HTTP/2. `io/server.ts` serves the requests that do. */
+/**
+ * Rejects requests to `/session` and `/grpc` that do not upgrade to HTTP/2. `io/server.ts` serves the requests that do.
+ */
 export const buildkitRoutes: readonly Route[] = ['POST /session', 'POST /grpc'].map((pattern) => [
   pattern,
   () => {

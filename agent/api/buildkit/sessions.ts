@@ -3,7 +3,7 @@ import { ShoalError } from '../../../shared/errors.ts';
 import { WaitableMap } from './waitable-map.ts';
 
 export type SessionCallOptions = Readonly<{
-  /** Each value is sent as a separate header. */
+  /** gRPC metadata of the call. Each value is sent as a separate header. */
   metadata?: readonly (readonly [name: string, value: string])[];
   signal: AbortSignal;
 }>;
@@ -22,7 +22,7 @@ export interface SessionCall {
 export interface Session {
   readonly id: string;
   readonly name: string;
-  /** Equal for builds of the same directory. Can be empty. */
+  /** A key that is the same for all builds of the same client directory. Can be empty. */
   readonly sharedKey: string;
   /** Whether the client has this method, such as `/moby.filesync.v1.FileSync/DiffCopy`. */
   offers(method: string): boolean;

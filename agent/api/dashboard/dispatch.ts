@@ -85,7 +85,7 @@ async function handleRequest(
   if (!isEntry && !isSameOrigin({ method, host, origin, site })) {
     throw new HttpError(403, 'cross-origin requests are not allowed');
   }
-  // These routes do their own authentication.
+  // The routes in `OWN`, such as `/sign-in`, do their own authentication.
   if (OWN.has(path))
     return own({ ...request, caller: { ...SOCKET_CALLER, from: request.caller.from } });
   const route = routeOf(method, path.slice(1), query);
@@ -141,8 +141,8 @@ async function file(deps: DashboardDeps, name: string, request: RawRequest): Pro
 }
 
 /**
- * Reports whether the request has a valid session. Also returns false while no manager is available, and signing in
- * then reports the reason.
+ * Reports whether the request has a valid session. Also returns false while no manager is available. The user then sees
+ * that error when trying to sign in.
  */
 async function isSignedIn(deps: DashboardDeps, request: RawRequest): Promise<boolean> {
   try {

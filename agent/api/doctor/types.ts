@@ -33,7 +33,7 @@ export type NetworkCheck = Readonly<{
     state: 'unused' | 'disabled' | 'restricted' | 'router' | 'open';
   }>[];
   dnsServers: readonly Readonly<{ address: string; error?: string }>[];
-  /** This host and, on a manager, all other nodes. */
+  /** The routes of this host and, on a manager, of all other nodes. */
   hosts: readonly NamedHostRoutes[];
   networks: readonly Readonly<{ name: string; subnets: readonly string[] }>[];
   /** Nodes that do not accept inbound connections. */
@@ -69,7 +69,7 @@ export type HostCheck = Readonly<{
         nodes: readonly ClusterNode[] | undefined;
       }>
     | undefined;
-  /** Absent if the check failed. */
+  /** Results of the network checks. Absent if they could not be run. */
   network?: NetworkCheck | undefined;
 }>;
 

@@ -3,9 +3,9 @@ import type { Settings } from '../../../shared/model/autoscale/settings.ts';
 import { settingsOf } from '../../../shared/model/autoscale/settings-of.ts';
 
 /**
- * Returns the settings of a spec after applying `set` and `unset`. Unsetting a key such as `up` or `redis-list.mails`
- * also removes the keys under it, and `*` removes all keys. If autoscaling was off, it is turned back on unless `set`
- * includes `mode`.
+ * Returns an autoscaling spec as key-value settings, after applying `set` and `unset`. Unsetting a key such as `up` or
+ * `redis-list.mails` also removes the keys under it, and `*` removes all keys. If autoscaling was off, it is turned
+ * back on unless `set` includes `mode`.
  */
 export function changedSettings(
   spec: AutoscaleSpec | undefined,

@@ -28,7 +28,8 @@ export function autoscaleWarnings(
     if (labels === undefined) warnings.push(...containerLabelWarning(spec));
     else if (labels.ok) warnings.push(...labels.warnings);
   } else if (labels !== undefined) {
-    // Warn only if this request changes the labels, because only then does the client expect them to take effect.
+    // The `Autoscale` field overrides the autoscaling labels. Warn only if this request changes those labels, because
+    // only then does the client expect them to take effect.
     const known = parseAutoscaleLabels(before?.spec?.labels ?? {});
     if (!sameValue(known, labels)) warnings.push(ignoredLabelsWarning(spec));
   }
@@ -74,7 +75,8 @@ function countWarning(
     requested === before.declaredReplicas
   )
     return undefined;
-  // A count of 0 pauses autoscaling, unless the minimum is 0 and the autoscaler could have chosen that count itself.
+  // A replica count of 0 pauses autoscaling, unless the minimum is 0 and the autoscaler could have chosen that count
+  // itself.
   if (set === 0 && effectiveAutoscale(spec)?.min !== 0) {
     return 'autoscaling is paused while the service is scaled to 0: set a nonzero replica count to resume it';
   }

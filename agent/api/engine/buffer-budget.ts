@@ -1,4 +1,4 @@
-/** One tracked allocation. `release` is idempotent. */
+/** Memory that is buffered for one client and counted against a `BufferBudget`. `release` is idempotent. */
 export type BufferAllocation = Readonly<{ grow: (bytes: number) => void; release: () => void }>;
 
 /**
@@ -8,7 +8,7 @@ export type BufferAllocation = Readonly<{ grow: (bytes: number) => void; release
  */
 export class BufferBudget {
   readonly #maxBytes: number;
-  /** Ordered from oldest to newest. */
+  /** The tracked buffer allocations, from oldest to newest. */
   readonly #allocations = new Map<object, { bytes: number; readonly cut: () => void }>();
   #bytes = 0;
 

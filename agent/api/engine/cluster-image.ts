@@ -95,7 +95,7 @@ async function pin(
     if (await isImageId(deps, name)) return unchanged;
     lookup = await lookUp(deps, name, registryAuth(headers['x-registry-auth']), signal);
   } catch (error) {
-    // The managers reject an invalid reference.
+    // Pass an invalid image reference on unchanged, for the managers to reject.
     if (isShoalError(error, 'invalid-argument')) return unchanged;
     throw error;
   }

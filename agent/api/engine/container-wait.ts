@@ -11,8 +11,8 @@ export function checkCondition(condition: string): void {
 }
 
 /**
- * Waits for the condition and returns the container's exit code. Removing the container ends the wait for any
- * condition.
+ * Waits until a container meets a `docker wait` condition, and returns its exit code. Removing the container ends the
+ * wait for any condition.
  * - `not-running` returns immediately if the container is not running.
  * - `next-exit` ignores exits that happened before the call.
  * - `removed` waits until the container is removed.

@@ -68,7 +68,7 @@ export class ControlAccess {
     const isKnown = (id: string) => this.#networks.has(id);
     if (![...ids].every(isKnown)) {
       const { objects } = await this.control(caller, reads).list('network', {});
-      // Replace the whole cache, so that it never grows beyond the cluster's list of networks.
+      // Replace the whole network cache, so that it never grows beyond the cluster's list of networks.
       this.#networks.clear();
       for (const network of objects) {
         if (network.ipam.length > 0) this.#networks.set(network.id, network);
@@ -120,8 +120,8 @@ function withRpcErrors(client: ControlClient, by: Reads | undefined): ControlCli
     nodeLoads: (signal) => client.nodeLoads(signal).catch(raise),
     issueServerCertificate: (csrPem, names) =>
       client.issueServerCertificate(csrPem, names).catch(raise),
-    // Errors of these two calls concern a single host, so they keep the format of local errors, without the `rpc error`
-    // prefix.
+    // Errors of `findTaskContainer` and `findVolumeHost` concern a single host, so they keep the format of local
+    // errors, without the `rpc error` prefix.
     findTaskContainer: (request, signal) => client.findTaskContainer(request, signal),
     findVolumeHost: (request, signal) => client.findVolumeHost(request, signal),
     unlockKey: (signal) => client.unlockKey(signal).catch(raise),

@@ -18,8 +18,8 @@ export type Exec = {
 };
 
 /**
- * Maximum size of the table. Finished execs are kept so that clients can read their exit codes, and are evicted oldest
- * first.
+ * Maximum number of exec instances to track. Finished execs are kept so that clients can read their exit codes, and are
+ * evicted oldest first.
  */
 const MAX_EXECS = 1024;
 

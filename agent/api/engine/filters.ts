@@ -92,7 +92,7 @@ export function labelsMatch(
   });
 }
 
-/** True when the filter was not given, or any of its values satisfies `accepts`. */
+/** Reports whether the filter `name` is absent or any of its values satisfies `accepts`. */
 export function anyOf(
   filters: Filters,
   name: string,

@@ -1,7 +1,10 @@
 import { ShoalError } from '../../../shared/errors.ts';
 import { ListChunk, type ServiceStatusCount } from '../../../shared/gen/shoal/v1/control.ts';
 
-/** A list chunk whose objects are still encoded. Most objects are already cached and never need decoding. */
+/**
+ * One message of a manager's list response, with its objects still encoded. Most objects are already cached as JSON and
+ * never need decoding.
+ */
 export type SplitChunk = Readonly<{
   /** Encoded `StoreObject`s. The buffers share memory with the chunk. */
   entries: readonly Buffer[];
@@ -26,7 +29,7 @@ export function splitChunk(bytes: Buffer): SplitChunk {
     at.skip(1);
     entries.push(at.take(at.number()));
   }
-  // Managers encode fields in order, so the remainder contains no objects.
+  // Managers encode protobuf fields in order, so the rest of the message contains no objects.
   const { objects, serviceStatus, index } = ListChunk.decode(at.rest());
   if (objects.length > 0) throw malformedChunk();
   return { entries, serviceStatus, index };

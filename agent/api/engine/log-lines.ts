@@ -1,7 +1,8 @@
 import type { LogMessage } from '../../../shared/gen/shoal/v1/logs.ts';
 
 /**
- * Maximum bytes buffered for one incomplete line and for all of them. Beyond either limit, a line is emitted in pieces.
+ * Maximum bytes buffered for one incomplete log line, and for all incomplete lines together. Beyond either limit, a
+ * line is emitted in pieces.
  */
 const LINE_BYTES_MAX = 1 << 20;
 const MAX_BUFFERED_BYTES = 8 << 20;

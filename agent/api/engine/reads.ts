@@ -1,9 +1,9 @@
 import type { Reads, Reply } from '../http/http.ts';
 
 /**
- * Tracks the cluster reads of one request and reports their freshness in response headers. `Shoal-Index` is the
- * replica's index at the oldest read, so a watch from that index misses no change. `Shoal-Stale` is set if the reads
- * did not consult the leader.
+ * Tracks one request's reads of cluster state and reports their freshness in response headers. `Shoal-Index` is the
+ * store index of this manager's replica at the oldest read, so a watch from that index misses no change. `Shoal-Stale`
+ * is set if the reads did not consult the leader.
  */
 export class ReadTracker implements Reads {
   readonly stale: boolean;

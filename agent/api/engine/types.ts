@@ -34,9 +34,9 @@ import type { Head } from './list-chunk.ts';
 /** This host's cluster status, as `docker info` shows it. */
 export type LocalNodeStatus = Readonly<{
   localState: 'inactive' | 'active' | 'locked' | 'error';
-  /** Set in the `error` state. Names the damaged file and the remedy. */
+  /** Set if `localState` is `error`. The message names the damaged file and the remedy. */
   error?: string | undefined;
-  nodeId: string; // Empty when inactive.
+  nodeId: string; // Empty if `localState` is `inactive`.
   nodeAddress: string;
   isManager: boolean;
   remoteManagers: readonly Readonly<{ nodeId: string; address: string }>[];
@@ -144,7 +144,7 @@ export interface ControlClient {
   ): Promise<
     Readonly<{
       objects: readonly ObjectOf<K>[];
-      /** When services are listed with `withStatus`, has one entry per object in the same order. */
+      /** Task counts for each service, in the order of `objects`. Set when services are listed with `withStatus`. */
       serviceStatus: readonly ServiceStatusCount[];
     }>
   >;

@@ -1,11 +1,11 @@
 import type { Caller } from '../../../shared/access/caller.ts';
 import { type ErrorCode, isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
 
-/** Sets the consistency of one request's reads and records the index of each. */
+/** Sets the consistency of one request's reads of cluster state, and records the store index of each read. */
 export interface Reads {
-  /** If true, reads use this manager's replica however old it is, and work without a leader. */
+  /** If true, reads use this manager's replica of the cluster state however old it is, and work without a leader. */
   readonly stale: boolean;
-  /** Called with the replica's index for each read. */
+  /** Called for each read with the store index of the replica that served it. */
   note(index: number): void;
 }
 
@@ -72,7 +72,10 @@ export type Reply =
   /** Turns the connection into a raw bidirectional stream, and closes it when `run` finishes. */
   | Readonly<{
       kind: 'hijack';
-      /** Used if the client requested an upgrade. Otherwise the response has the type `RAW_STREAM`. */
+      /**
+       * Content type of the response if the client requested an upgrade. Otherwise the response has the type
+       * `RAW_STREAM`.
+       */
       contentType: string;
       run(duplex: Duplex): Promise<void>;
     }>;

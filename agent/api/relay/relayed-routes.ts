@@ -62,7 +62,7 @@ async function atExec(
   const body = call.method === 'POST' ? await call.optionalJson() : undefined;
   const reply = await hosts.send(location, toRelayedCall(call, pattern, call.path, textOf(body)));
   if (reply.kind !== 'hijack') return reply;
-  // An attached client will later resize the exec and request its exit code.
+  // Protect the exec from eviction, because an attached client will later resize it and request its exit code.
   const release = execs.hold(id);
   return { ...reply, run: (duplex) => reply.run(duplex).finally(release) };
 }

@@ -130,7 +130,7 @@ class Expander {
         continue;
       }
       const next = this.#text.charAt(this.#at + 1);
-      // Before any other character, the escape character is literal.
+      // Inside double quotes, the escape character is literal unless it precedes `"`, `$` or another escape character.
       const isEscape = char === escapeChar && ['"', '$', escapeChar].includes(next);
       parts.push(isEscape && !keepsEscapes ? next : char + (isEscape ? next : ''));
       this.#at += isEscape ? 2 : 1;

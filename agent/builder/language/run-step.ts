@@ -28,7 +28,7 @@ export function runStep(
       .map(([name, value]) => `${name}=${value}`),
     workingDir: workingDirOf(state),
     user: state.config.User ?? '',
-    // `default` means the network of the build.
+    // `--network=default` means the network that the whole build uses.
     network: instruction.network === 'default' ? '' : instruction.network,
     isPrivileged: instruction.isPrivileged,
     mounts,
@@ -37,7 +37,7 @@ export function runStep(
   return { work, createdBy: `RUN ${[...argsText(state), ...args].join(' ')} # buildkit` };
 }
 
-/** Formats the build arguments for a history entry, as in `|2 A=1 B=2`. */
+/** Formats the build arguments for an image history entry, as in `|2 A=1 B=2`. */
 function argsText({ args, variables }: StageState): string[] {
   const pairs = [...args].map(([name, value]) => `${name}=${variables.get(name) ?? value}`);
   return pairs.length === 0 ? [] : [`|${pairs.length}`, ...pairs];
@@ -49,7 +49,7 @@ function withHeredocs({ command, heredocs }: InstructionOf<'run'>): {
 } {
   const [first] = heredocs;
   if (command.kind === 'words' || first === undefined) return { command, scripts: [] };
-  // If the line contains more than the marker, pass the heredoc to the shell unchanged.
+  // If the RUN line contains more than a heredoc marker such as `<<EOF`, pass the heredoc to the shell unchanged.
   if (heredocWord(command.text) === undefined) {
     return {
       command: { kind: 'shell', text: command.text + heredocs.map(asWritten).join('') },

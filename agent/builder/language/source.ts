@@ -40,8 +40,8 @@ export function lineError(
 }
 
 /**
- * Runs `action` and strips the location from its errors, so that the caller's lines are used. This is for text that
- * does not come from the Dockerfile.
+ * Runs `action` and strips the Dockerfile location from its errors, so that an enclosing `atLines` supplies the
+ * location. Use it for text that does not come from the Dockerfile, such as a base image's ONBUILD triggers.
  */
 export function withoutLines<T>(action: () => T): T {
   try {

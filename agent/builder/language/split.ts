@@ -30,7 +30,7 @@ export function jsonWords(text: string): readonly string[] | undefined {
   try {
     parsed = JSON.parse(text);
   } catch {
-    return undefined; // For example, `[ -f x ] && y` is a shell command.
+    return undefined; // Not JSON. For example, `[ -f x ] && y` is a shell command.
   }
   if (!Array.isArray(parsed)) return undefined;
   const words = parsed.filter((word) => typeof word === 'string');

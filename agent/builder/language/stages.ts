@@ -21,7 +21,7 @@ export type Stage = Readonly<{
   index: number;
   text: StageText;
   start: Source;
-  /** The properties of the base, if it is an image or a finished build. */
+  /** The properties of the stage's FROM source, if that is an image or a finished build. */
   base: BaseImage | undefined;
   platform: Platform;
   /** The stage's instructions, preceded by the ONBUILD triggers of its base. */

@@ -49,7 +49,7 @@ export class Titles {
       const options = { escapeChar: this.#escapeChar, keepsQuotes: true, keepsUnset: true };
       return expand(text, lookup, options);
     } catch {
-      return text; // The text may still be valid for the shell that runs it.
+      return text; // Text that cannot be expanded may still be valid for the shell that runs it.
     }
   }
 }

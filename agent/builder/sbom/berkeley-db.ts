@@ -3,7 +3,9 @@ const META_BYTES = 512;
 const PAGE_HEADER_BYTES = 26;
 /** Offsets in the metadata page. */
 const META = { magic: 12, pageSize: 20 };
-/** Offsets in the header of any other page. In an overflow page, `used` is the length of its data. */
+/**
+ * Offsets in the header of every page except the metadata page. In an overflow page, `used` is the length of its data.
+ */
 const PAGE = { next: 16, entries: 20, used: 22, type: 25 };
 const HASH_PAGE_TYPES = [2, 13];
 const OVERFLOW_PAGE_TYPE = 7;

@@ -8,7 +8,7 @@ export function tomlLock(type: 'cargo' | 'pypi'): (text: string) => Package[] {
       .split(/^\[\[package\]\][ \t]*$/m)
       .slice(1)
       .flatMap((table) => {
-        // Stop at the next table, which can have its own `version`.
+        // Stop at the next TOML table, which can have its own `version`.
         const own = table.split(/^\[/m, 1)[0] ?? '';
         const value = (key: string) =>
           new RegExp(`^${key}[ \\t]*=[ \\t]*"([^"\\n]+)"`, 'm').exec(own)?.[1];

@@ -29,7 +29,7 @@ export function pipfileLock(text: string): Package[] {
 /** Returns the requirements that are pinned to an exact version. A range does not identify the installed version. */
 export function requirements(text: string): Package[] {
   return text.split('\n').flatMap((line) => {
-    // Remove whitespace first so that the expression cannot backtrack excessively.
+    // Remove whitespace first so that the regular expression cannot backtrack excessively.
     const [, name, version] =
       /^([A-Za-z0-9][A-Za-z0-9._-]*)(?:\[[^\]]*\])?===?([^;,#\\*]+?)(?:$|[;#\\]|--)/.exec(
         line.replaceAll(/\s/g, ''),

@@ -17,7 +17,7 @@ export type BuildMetadata = Readonly<{
   images: readonly ImageUsed[];
   startedMs: number;
   endedMs: number;
-  /** Whether to include the build arguments and the Dockerfile. */
+  /** Whether the provenance includes the build arguments and the Dockerfile. */
   isWhole: boolean;
 }>;
 

@@ -35,7 +35,10 @@ type Deps = Readonly<{
 }>;
 
 type Imported = readonly [string, ImportedStep][];
-/** Calls `use`, and returns undefined after a warning if the named cache is unusable. */
+/**
+ * Calls `use` to read the `--cache-from` source `name`. If that source is unusable, emits a warning and returns
+ * undefined.
+ */
 type TryCache = <T>(name: string, use: () => Promise<T>) => Promise<T | undefined>;
 
 /**

@@ -151,7 +151,7 @@ export class BuiltIndex implements Built {
     return show(this.#parts, []);
   }
 
-  /** Does nothing. The caller closes the individual builds. */
+  /** Does nothing. The caller closes the individual builds that this index combines. */
   close(): Promise<void> {
     return Promise.resolve();
   }

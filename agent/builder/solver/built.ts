@@ -162,7 +162,10 @@ export class BuiltImage implements Built {
     return shared;
   }
 
-  /** Returns the chain ID that a step starts from, or undefined if other hosts cannot identify its base. */
+  /**
+   * Returns the chain ID of the layers that a step starts from, or undefined if other hosts cannot identify those
+   * layers.
+   */
   async #parentChainId(
     base: FilesFrom | undefined,
     chains: ReadonlyMap<number, string>,

@@ -4,7 +4,10 @@ import type { CacheRecord, PruneRequest } from '../types.ts';
 export type CacheEntry = Readonly<{
   /** The cache key of a step, or the directory name of a cache mount. */
   key: string;
-  /** Uniquely identifies these files. `base` is the id of the parent files, or '' if there are none. */
+  /**
+   * Uniquely identifies the file system tree that this entry caches. `base` is the id of the parent tree, or '' if
+   * there is none.
+   */
   id: string;
   base: string;
   kind: CacheRecord['kind'];
@@ -65,7 +68,8 @@ export class CacheTable {
     let bytes = [...left.values()].reduce((sum, { sizeBytes = 0 }) => sum + sizeBytes, 0);
     const gone: CacheEntry[] = [];
     const oldestFirst = [...left.values()].sort((a, b) => a.lastUsedMs - b.lastUsedMs);
-    // Evicting an entry can make its parent evictable. The parent may be earlier in the list, so repeat the pass.
+    // Evicting an entry can make its parent evictable. The parent may come earlier in `oldestFirst`, so repeat the
+    // loop.
     const isOver = () => bytes > keepBytes || left.size > keepCount;
     for (let found = true; found && isOver(); ) {
       found = false;

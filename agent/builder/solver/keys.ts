@@ -7,7 +7,7 @@ const FORMAT = 2;
 /** The cache key of a step. Two steps with the same `text` are assumed to produce equivalent files. */
 export type StepKey = Readonly<{
   text: string;
-  /** Digest of all of the step's inputs except its base. */
+  /** Digest of all of the step's inputs except the files that it starts from. */
   inputs: string;
 }>;
 

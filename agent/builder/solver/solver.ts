@@ -39,7 +39,7 @@ export type Job = Readonly<{
 }>;
 
 export type Solved = Readonly<{
-  /** The result of each step. */
+  /** The resulting file system tree of each step in the plan. */
   steps: readonly Files[];
   result: Files;
 }>;

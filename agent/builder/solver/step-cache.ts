@@ -36,7 +36,7 @@ export class StepCache {
   readonly #snapshots: LeasedSnapshots;
   readonly #clock: Clock;
   readonly #table = new CacheTable();
-  /** The ids of the files that each open build needs. */
+  /** The ids of the file system trees (`Files`) that each open build needs. */
   readonly #needed = new Map<object, Set<string>>();
   /**
    * Blobs that are protected from garbage collection for running builds. They are the manifests of source images, and
@@ -100,7 +100,10 @@ export class StepCache {
     this.#files.write(result);
   }
 
-  /** Records that an entry's files have been copied to another snapshot, which the lease also holds. */
+  /**
+   * Records that a cache entry's files have been copied to another snapshot, which the builder's containerd lease also
+   * holds.
+   */
   moved(result: CacheEntry & Required<Pick<CacheEntry, 'layer'>>, snapshot: string): void {
     const now = this.#table.get(result.key);
     const moved = { ...(now?.id === result.id ? now : result), snapshot, layer: result.layer };
@@ -137,7 +140,7 @@ export class StepCache {
     await this.#snapshots.holdBlob(digest);
   }
 
-  /** Protects files from eviction until the build ends. */
+  /** Protects the cached file system tree with this id from eviction until the build ends. */
   need(build: object, id: string): void {
     const ids = this.#needed.get(build) ?? new Set();
     this.#needed.set(build, ids.add(id));
@@ -161,7 +164,7 @@ export class StepCache {
     await this.#releasing;
   }
 
-  /** Persists the last-used times so that they survive a restart. */
+  /** Persists the last-used times of cache entries so that they survive a restart. */
   writeUses(): void {
     this.#usesWrittenMs = this.#clock.now();
     for (const key of this.#used) {

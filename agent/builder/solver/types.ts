@@ -11,12 +11,14 @@ export type Files = Readonly<{
 
 export const NO_FILES: Files = { id: 'scratch', snapshot: '' };
 
-/** A resolved `FilesFrom`. */
+/**
+ * A resolved reference to a source of files (`FilesFrom`), which is either a local file system tree or a build context.
+ */
 export type Source =
   | Readonly<{ kind: 'files'; files: Files }>
   | Readonly<{ kind: 'context'; name: string }>;
 
-/** Resolves a reference in the plan. If it refers to a step, waits for that step. */
+/** Resolves a build plan's reference to a source of files. If the source is a step, waits for that step. */
 export type Sources = (from: FilesFrom) => Promise<Source>;
 
 export type StepOutput = Readonly<{ stream: 'stdout' | 'stderr'; data: Uint8Array; atMs: number }>;

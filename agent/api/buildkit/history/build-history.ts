@@ -56,7 +56,7 @@ export type FinishedBuild = Readonly<{
 
 type Deps = Readonly<{
   files: HistoryFiles;
-  /** Returns the digest as `sha256:...`. */
+  /** Hashes `bytes` and returns the digest as `sha256:...`. */
   digest: (bytes: Uint8Array) => string;
   clock: Clock;
   log: Log;

@@ -61,7 +61,10 @@ function conditionOf(text: string, nowMs: number): Condition {
   );
 }
 
-/** Parses the bound of a comparison. A time can be a timestamp or a duration before now. */
+/**
+ * Parses the value that a filter compares a time or duration field with. A time can be a timestamp or a duration before
+ * now.
+ */
 function boundOf(field: string, value: string, nowMs: number): number | undefined {
   const ms = parseSignedDuration(value);
   if (field === 'duration') return ms;

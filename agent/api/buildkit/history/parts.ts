@@ -1,6 +1,6 @@
 const LENGTH_BYTES = 4;
 
-/** Concatenates the parts, prefixing each with its length. */
+/** Concatenates byte arrays, prefixing each with its length. */
 export function joinParts(parts: readonly Uint8Array[]): Buffer {
   const all = Buffer.alloc(parts.reduce((sum, { length }) => sum + LENGTH_BYTES + length, 0));
   let at = 0;
@@ -12,7 +12,7 @@ export function joinParts(parts: readonly Uint8Array[]): Buffer {
   return all;
 }
 
-/** Splits length-prefixed parts. Omits the last part if it is truncated. */
+/** Splits the output of `joinParts` into its length-prefixed byte arrays. Omits the last one if it is truncated. */
 export function* splitParts(bytes: Buffer): Generator<Buffer> {
   for (let at = 0; at + LENGTH_BYTES <= bytes.length; ) {
     const begin = at + LENGTH_BYTES;

@@ -55,7 +55,7 @@ function plainCaches(text: string): string {
   try {
     entries = JSON.parse(text);
   } catch {
-    return ''; // Invalid JSON also fails the build, so the record does not need the value.
+    return ''; // Invalid JSON also fails the build, so the history record does not need the cache list.
   }
   if (!Array.isArray(entries)) return '';
   const plain = entries.filter(isObject).map(({ Type, Attrs }) => ({

@@ -36,7 +36,7 @@ export class SecretRedactor {
     return shown;
   }
 
-  /** Overwrites secrets with asterisks in place, including secrets that span several pieces. */
+  /** Overwrites secrets with asterisks in place, including secrets that span several of the buffers in `pieces`. */
   redact(pieces: readonly Uint8Array[]): void {
     if (this.#secrets.size === 0) return;
     // Latin-1 decodes each byte to one character, so string offsets equal byte offsets.

@@ -17,7 +17,7 @@ export function contentService(history: BuildHistory): readonly Route[] {
     try {
       return await history.blob(digest);
     } catch (error) {
-      // This is containerd's content API, whose clients check the status code.
+      // Clients of containerd's content API check the gRPC status code, so report a missing blob as NOT_FOUND.
       if (!isShoalError(error, 'not-found')) throw error;
       throw new ClientFailure({ code: NOT_FOUND, message: messageOf(error), details: [] });
     }

@@ -50,7 +50,8 @@ export function controlService(deps: ControlServiceDeps): readonly Route[] {
     }),
     tunnel(ControlService.session, (all, connection) => {
       const own = Object.entries(all).filter(([name]) => name.startsWith(SESSION_HEADER));
-      // Repeated headers arrive joined by commas. The values of these headers never contain a comma.
+      // Repeated headers arrive joined by commas. Splitting them is safe, because session header values never contain a
+      // comma.
       const headers = own.map(([name, value]) => [name, String(value).split(/, */)]);
       deps.acceptSession(Object.fromEntries(headers), connection);
     }),

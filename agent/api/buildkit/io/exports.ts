@@ -179,6 +179,6 @@ async function sendBytes(
     onBytes(chunk.length);
   }
   call.end();
-  // The client ends the call when it has written everything.
+  // The client ends the call when it has written the whole archive.
   for await (const _ of call.messages);
 }

@@ -3,8 +3,8 @@ import { readStat, type Stat, writeStat } from '../packets.ts';
 
 const BLOCK_BYTES = 256 * 1024;
 /**
- * Size of an entry's header, which holds the entry's length and a flag for whether the file's content must be
- * requested.
+ * Size of an index entry's header, which holds the entry's length and a flag for whether the file's content must be
+ * requested from the client.
  */
 const HEAD_BYTES = 5;
 
@@ -99,7 +99,7 @@ export class IndexReader {
     return { id: this.#id++, stat, isWanted };
   }
 
-  /** Buffers at least `length` bytes. Returns false if the file has fewer left. */
+  /** Buffers at least `length` bytes of the index file. Returns false if fewer bytes remain. */
   #ensureBuffered(length: number): boolean {
     while (this.#block.length < length) {
       const more = Buffer.allocUnsafe(BLOCK_BYTES);

@@ -47,17 +47,17 @@ type RequestedFile = Readonly<{ id: number; stat: Stat }>;
 export class ReceivedTree {
   readonly #root: string;
   readonly #index: string;
-  /** If true, existing entries must not change, because the build is already using them. */
+  /** If true, files already in the directory must not change, because the build is already using them. */
   readonly #onlyAdds: boolean;
   readonly #request: (id: number) => void;
   readonly #check = new ListingCheck();
   readonly #old: IndexReader | undefined;
   readonly #new: IndexWriter;
-  /** Path of the entry that was last removed, together with its contents. */
+  /** Path of the file or directory that was last removed, together with its contents. */
   #removed: string | undefined;
   #count = 0;
   readonly #requestedFiles: RequestedFile[] = [];
-  /** Position in the index of the first pending file that did not fit in `#requestedFiles`. */
+  /** Position in the on-disk file index of the first pending file that did not fit in `#requestedFiles`. */
   #overflowStart: { position: number; id: number } | undefined;
   #rest: IndexReader | undefined;
   readonly #inFlight = new Map<number, { stat: Stat; file: number | undefined }>();
@@ -83,8 +83,8 @@ export class ReceivedTree {
     mkdirSync(this.#root, { recursive: true, mode: 0o755 });
     if (existsSync(this.#index)) {
       this.#old = new IndexReader(this.#index);
-      // The open reader can still read the deleted index. If the daemon crashes, the missing index marks the directory
-      // as incomplete.
+      // `#old` can still read the index file after it is deleted. If the daemon crashes, the missing index marks the
+      // directory as incomplete.
       rmSync(this.#index);
     }
     this.#new = new IndexWriter(`${this.#index}.new`);
@@ -122,7 +122,8 @@ export class ReceivedTree {
     if (kind === 'file') this.allBytes += stat.size;
     const before = this.#before(stat.path);
     if (kind === 'special') {
-      // Images do not include pipes and sockets. Add a placeholder, because ids are positions in the listing.
+      // Images do not include pipes and sockets. Add a placeholder to the file index, because file ids are positions in
+      // the client's listing.
       if (before !== undefined) this.#onDeleted(before);
       this.#new.add({ ...stat, path: '' }, false);
       return;

@@ -121,7 +121,7 @@ export class BuildkitServer implements Http2Handler {
       labels: {
         'org.mobyproject.buildkit.worker.executor': 'oci',
         'org.mobyproject.buildkit.worker.hostname': host.hostname,
-        // This label signals to clients that images can be exported to them.
+        // The snapshotter label signals to clients that this builder can export images to them.
         'org.mobyproject.buildkit.worker.snapshotter': 'overlayfs',
         ...(hostGateway !== '' && {
           'org.mobyproject.buildkit.worker.moby.host-gateway-ip': hostGateway,

@@ -100,7 +100,7 @@ export class SessionBlobs implements ImageSource, BlobTarget {
     return false;
   }
 
-  /** Uploads a manifest. The name is unused, because the client records the manifest in its own index. */
+  /** Uploads a manifest. `_name` is unused, because the client records the manifest in its own index. */
   async putManifest(
     _name: string,
     mediaType: string,

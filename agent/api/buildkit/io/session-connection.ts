@@ -169,6 +169,6 @@ function decodeText(text: string): string {
   try {
     return decodeURIComponent(text);
   } catch {
-    return text; // If the message cannot be decoded, return it as it was received.
+    return text; // Return an error message with invalid percent-encoding unchanged.
   }
 }

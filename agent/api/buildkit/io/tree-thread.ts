@@ -7,7 +7,7 @@ export type ToTreeThread =
   | Readonly<{ kind: 'open'; job: number; folder: string; onlyAdds: boolean }>
   /** A batch of length-prefixed packets. */
   | Readonly<{ kind: 'packets'; job: number; packets: Uint8Array<ArrayBuffer> }>
-  /** The client has stopped sending. */
+  /** The client has stopped sending packets for this transfer. */
   | Readonly<{ kind: 'end'; job: number }>
   | Readonly<{ kind: 'close'; job: number }>;
 
@@ -18,7 +18,8 @@ export type FromTreeThread =
       bytes: number;
       requests: readonly number[];
       /**
-       * The batch's buffer, returned for reuse. Otherwise hundreds of buffers would pile up until garbage collection.
+       * The buffer that held the processed packets, which the worker returns for reuse. Otherwise hundreds of buffers
+       * would pile up until garbage collection.
        */
       buffer: ArrayBuffer;
     }>
@@ -75,7 +76,8 @@ export class TreeThread {
     const post = (message: ToTreeThread, transfer: ArrayBuffer[] = []) =>
       worker.postMessage(message, transfer);
     const { promise: received, resolve: done, reject: fail } = Promise.withResolvers<Received>();
-    // Send requests concurrently with reading. Otherwise the two sides could deadlock.
+    // Send file requests concurrently with reading the client's packets. Otherwise the daemon and the client could
+    // deadlock.
     const request = (ids: readonly number[]) => {
       for (const id of ids) call.send(requestPacket(id)).catch(fail);
     };

@@ -37,7 +37,7 @@ port.on('message', (message: ToTreeThread) => {
 
 function handlePackets(job: number, packets: Uint8Array<ArrayBuffer>): void {
   const found = open.get(job);
-  if (found === undefined) return; // The job has already failed.
+  if (found === undefined) return; // This file transfer has already failed.
   const { tree, requests } = found;
   const lengths = new DataView(packets.buffer, packets.byteOffset, packets.length);
   for (let at = 0; at < packets.length; ) {

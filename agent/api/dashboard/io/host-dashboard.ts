@@ -30,7 +30,7 @@ export async function openHostDashboard(at: DashboardAddress, deps: HostDashboar
   const { membership, control, hostname, clock } = deps;
   const log = deps.log.with({ part: 'dashboard' });
   const ofFiles = at.files && certificateOfFiles(at.files);
-  await ofFiles?.(); // Report invalid files at startup.
+  await ofFiles?.(); // Report invalid certificate files at startup.
   const names = () => {
     const { nodeAddress } = membership.localStatus();
     return [...new Set([hostname, nodeAddress, at.address, ...LOOPBACK])].filter(

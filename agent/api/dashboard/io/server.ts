@@ -35,7 +35,7 @@ export class DashboardServer {
     this.#options = options;
     const { log, clock } = options;
     this.#http = new EngineServer(dashboardDispatch({ ...options, file: pageFile }), {
-      socketPath: '', // This server never listens on a socket.
+      socketPath: '', // Unused, because connections are passed to accept().
       identify: ({ address }) => ({ ...VISITOR, from: address }),
       log,
       clock,

@@ -33,7 +33,7 @@ type ClusterObjects = Readonly<{ nodes: readonly Node[]; networks: readonly Netw
 export type ExamineDeps = Readonly<{
   stateDir: string;
   forwarding: ForwardingSettings;
-  /** The setting `dns`, which replaces the host's servers for containers. */
+  /** The daemon's `dns` setting, which replaces the host's DNS servers for containers. */
   dnsServers: readonly string[];
   hostRoutes: () => Promise<NamedHostRoutes>;
   membership: Readonly<{ localStatus: () => LocalStatus; networks: () => readonly Network[] }>;

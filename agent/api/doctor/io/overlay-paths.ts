@@ -16,7 +16,7 @@ type Route = Readonly<{ dst: string; dev?: string; gateway?: string }>;
 type Probe = Readonly<{ host: string; isEncrypted: boolean; from: string; to: string }>;
 
 const MAX_PROBES = 64;
-/** Allows for two lost SYN packets. */
+/** Connection timeout of a probe, which is long enough to survive two lost SYN packets. */
 const CONNECT_SECONDS = 4;
 /** curl's exit code for a timeout. A refused connection still proves that the path works. */
 const TIMED_OUT = 28;

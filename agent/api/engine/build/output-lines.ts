@@ -16,7 +16,10 @@ export class OutputLines implements AsyncIterable<string> {
     this.#maxBuffered = maxBuffered;
   }
 
-  /** Appends a line regardless of the limit. The number of such lines is bounded by the number of instructions. */
+  /**
+   * Appends a line even if the buffer is full. The number of such lines is bounded by the number of Dockerfile
+   * instructions.
+   */
   write(line: string): void {
     if (this.#isOver) return;
     this.#lines.push(line);

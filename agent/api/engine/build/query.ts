@@ -9,7 +9,7 @@ import { HttpError, isTrue } from '../../http/http.ts';
 export type BuildQuery = Readonly<{
   /** 1 for the classic output, or 2 for clients that read BuildKit's progress stream. */
   version: 1 | 2;
-  /** Defaults to `Dockerfile` if empty. */
+  /** Path of the Dockerfile. Defaults to `Dockerfile` if empty. */
   dockerfile: string;
   names: readonly string[];
   remote: string;
@@ -48,7 +48,7 @@ const LIMITS = {
   cgroupParent: 'cgroupparent',
 } as const;
 
-/** Parses the query. Throws HttpError 400, which names the invalid parameter. */
+/** Parses the query of `POST /build`. Throws HttpError 400, which names the invalid parameter. */
 export function parseBuildQuery(query: URLSearchParams): BuildQuery {
   const text = (name: string) => query.get(name) ?? '';
   const flag = (name: string) => isTrue(query.get(name));

@@ -51,13 +51,17 @@ export async function hostFacts(
   };
 }
 
-/** Returns the id in the state directory, and creates one at the first start or if the file is damaged. */
+/**
+ * Returns the engine id that is stored in the state directory. Creates an id at the first start or if the file is
+ * damaged.
+ */
 async function engineId(stateDirectory: string): Promise<string> {
   const path = join(stateDirectory, 'engine-id');
   const stored = (await readFile(path, 'utf8').catch(() => '')).trim();
   if (/^[\w:-]+$/.test(stored)) return stored;
   const id = randomUUID();
-  // A full disk must not keep shoald from starting. The next start then tries again.
+  // Ignore a failed write, because a full disk must not keep shoald from starting. The next start tries again to store
+  // an id.
   return replaceFile(path, `${id}\n`).then(
     () => id,
     () => id,

@@ -2,7 +2,10 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 
-/** Marks the end of a request's headers. If it also occurs in a body, the body is merely split into extra chunks. */
+/**
+ * Marks the end of a request's headers. If this sequence also occurs in a body, the body is merely split into extra
+ * chunks.
+ */
 const HEAD_END = Buffer.from('\r\n\r\n');
 /** The first bytes from a client that starts HTTP/2 without an upgrade request. */
 const HTTP2_PREFACE = Buffer.from('PRI * HTTP/2.0\r\n\r\n');
@@ -41,7 +44,7 @@ export class PacedConnection extends Duplex {
     socket.on('data', this.#onData);
     socket.once('end', this.#onEnd);
     socket.on('timeout', () => this.emit('timeout'));
-    socket.on('error', (error) => this.destroy(error)); // A TLS socket can emit several errors.
+    socket.on('error', (error) => this.destroy(error)); // Not once(), because a TLS socket can emit several errors.
     socket.once('close', () => this.destroy());
   }
 
@@ -98,7 +101,8 @@ export class PacedConnection extends Duplex {
   /** Closes the connection after all data is written, even if the client keeps its side open. */
   destroySoon(): void {
     if (this.#request?.complete === false) {
-      // Closing now would fail the client's next write before it reads the response. The server limits this wait.
+      // The request is still arriving. Closing now would fail the client's next write before it reads the response.
+      // `EngineServer` limits the wait for the rest of the request.
       this.#request.once('end', () => this.destroySoon());
       this.end();
       return;

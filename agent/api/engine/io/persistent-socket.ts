@@ -10,13 +10,19 @@ import { grantSocket } from './socket-access.ts';
 // restart would be unreachable from it. A keeper process of a few hundred KiB therefore holds the listening socket
 // open, and each new shoald takes it over. Connections that arrive in between wait in the backlog.
 
-/** The keeper's script. It exits within a minute after the socket file at $0 is removed. */
+/**
+ * Shell script of the keeper process, which holds the API socket open while shoald restarts. It exits within a minute
+ * after the socket file at $0 is removed.
+ */
 const KEEPER = 'while [ -S "$0" ]; do sleep 60; done';
-/** The socket's file descriptor in the keeper. */
+/** File descriptor number of the API socket in the keeper process that holds it open. */
 const KEPT_FD = 3;
 
 export type KeeperOptions = Readonly<{
-  /** Wraps the keeper's command so that a restart of the daemon does not kill it. */
+  /**
+   * Wraps the command of the keeper process, which holds the socket open, so that a restart of the daemon does not kill
+   * that process.
+   */
   place: (argv: readonly [string, ...string[]]) => readonly [string, ...string[]];
 }>;
 
@@ -76,7 +82,10 @@ function descriptorOf(server: Server): number {
 
 const pidFile = (path: string) => `${path}.pid`;
 
-/** Returns the keeper's pid, or undefined if it has exited or another process has reused the pid. */
+/**
+ * Returns the pid of the keeper process that holds the socket at `path` open. Returns undefined if the keeper has
+ * exited or another process has reused the pid.
+ */
 function keeperOf(path: string): number | undefined {
   if (!existsSync(path)) return undefined;
   try {

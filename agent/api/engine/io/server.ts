@@ -99,7 +99,7 @@ export class EngineServer {
   readonly #connections = new Set<PacedConnection>();
   /** Identity of each connection that presented a certificate. */
   readonly #clients = new WeakMap<PacedConnection, Client>();
-  /** Connections that arrived after the limit was reached. */
+  /** Connections that arrived after the connection limit was reached. */
   readonly #extra = new WeakSet<PacedConnection>();
 
   constructor(dispatch: Dispatch, options: EngineServerOptions) {
@@ -109,7 +109,7 @@ export class EngineServer {
     this.#bufferBudget = new BufferBudget(options.mostHeldBytes ?? MAX_BUFFERED_BYTES);
     this.#server = createServer(
       {
-        requestTimeout: 0, // Loads and imports can take any time, as long as data keeps arriving (`stall-timeout.ts`).
+        requestTimeout: 0, // Image loads and imports can take any time while data keeps arriving (`stall-timeout.ts`).
         headersTimeout: HEADERS_TIMEOUT_MS,
         keepAliveTimeout: KEEP_ALIVE_MS,
         noDelay: true,
@@ -265,7 +265,10 @@ export class EngineServer {
     });
   }
 
-  /** Reports whether the connection arrived after the limit was reached and the server is still full. */
+  /**
+   * Reports whether the request's connection arrived after the connection limit was reached and the server is still
+   * full.
+   */
   #isRefused(request: IncomingMessage): boolean {
     return this.#isFull() && this.#extra.has(pacedConnection(request));
   }
@@ -279,7 +282,8 @@ export class EngineServer {
       discardBody(request, connection, this.#options.clock ?? systemClock);
     });
     if (this.#isRefused(request)) response.setHeader('Connection', 'close');
-    // The default iterator destroys the request when a route stops reading, and the client could not finish sending.
+    // Keep the request open when a route stops reading. The default iterator would destroy it, and the client could not
+    // finish sending.
     const content = () => request.iterator({ destroyOnReturn: false });
     const { reply, error } = await this.#handleRequest(request, content, gone.signal);
     if (error !== undefined) this.#report(request, error);
@@ -374,8 +378,8 @@ export class EngineServer {
 
   #release(connection: PacedConnection): Socket {
     const socket = connection.release();
-    // Ignore errors on the wrapper. It is destroyed with its socket, and the HTTP/2 handler reports the socket's
-    // errors.
+    // Ignore errors on the PacedConnection wrapper. It is destroyed with its socket, and the HTTP/2 handler reports the
+    // socket's errors.
     connection.on('error', () => undefined);
     this.#upgraded.add(socket);
     socket.once('close', () => this.#upgraded.delete(socket));

@@ -124,7 +124,8 @@ class TcpListeners {
         server.setSecureContext(contextOptions(files));
         log.info("reloaded the API's TLS certificates", { certificate: files.cert });
       } catch (error) {
-        // Only some of the files may have been replaced so far. Keep the old credentials until the rest follow.
+        // Only some of the TLS files may have been replaced so far. Keep the old credentials until the other files are
+        // replaced too.
         log.warn("failed to reload the API's TLS certificates, keeping the previous ones", {
           error: messageOf(error),
         });

@@ -16,7 +16,7 @@ export function autoscalingJson(shown: ServiceAutoscaling): Record<string, unkno
     SetByHand: shown.setByHand,
     ...(spec && {
       Autoscale: autoscaleSpec.encode(spec),
-      // The same spec as key-value settings, both as declared and with defaults filled in.
+      // The autoscaling spec again as key-value settings, both as declared and with defaults filled in.
       Settings: settingsOf(spec),
       Effective: settingsOf(withAutoscaleDefaults(spec)),
     }),

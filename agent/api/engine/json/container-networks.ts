@@ -42,7 +42,7 @@ export function networkSettingsJson(container: Subject, ports: object, api: numb
     LinkLocalIPv6PrefixLen: 0,
     SecondaryIPAddresses: null,
     SecondaryIPv6Addresses: null,
-    // These fields predate user-defined networks, and describe the default bridge.
+    // The top-level endpoint and address fields predate user-defined networks, and describe the default bridge.
     EndpointID: onBridge?.endpointId ?? '',
     ...addressesJson(onBridge),
     MacAddress: (onBridge ?? endpoints[0])?.macAddress ?? '',

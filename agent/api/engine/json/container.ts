@@ -51,7 +51,7 @@ function healthText(health: HealthView | undefined): string {
   return health.status === 'starting' ? ' (health: starting)' : ` (${health.status})`;
 }
 
-/** Returns the ports that the list shows and filters by. A container that is not running has none. */
+/** Returns the ports that `docker ps` shows and filters by. A container that is not running has none. */
 export function openPortsJson({ config, state }: ShownContainer, image: ImageConfig | undefined) {
   return state.pid > 0 ? portsJson(config, reachablePorts(config, image)) : [];
 }

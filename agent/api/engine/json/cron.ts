@@ -23,7 +23,10 @@ const FIELDS = {
 type Cron = { [K in keyof typeof FIELDS]: ReturnType<(typeof FIELDS)[K][1]['decode']> };
 export const cronSettings = exact<Cron>(FIELDS);
 
-/** Null removes the schedule. Undefined leaves the schedule to the labels. */
+/**
+ * The `Cron` field of a request. Null removes the schedule. If the field is undefined, the `cron.*` labels determine
+ * the schedule.
+ */
 export type CronField = Cron | null | undefined;
 
 export const cronField: Codec<CronField> = {

@@ -79,8 +79,8 @@ export function withDefaults(spec: ServiceSpec): ServiceSpec {
 }
 
 /**
- * Returns `given` with each unchanged part replaced by its stored form. Clients send back the defaults that they were shown, and
- * managers would take those for a change and replace the tasks.
+ * Returns the service spec `given` with each unchanged part replaced by its stored form. Clients send back the default
+ * values that they were shown, and managers would treat those as a change and replace the tasks.
  */
 export function withStoredParts(given: ServiceSpec, stored: ServiceSpec | undefined): ServiceSpec {
   if (stored === undefined) return given;

@@ -180,7 +180,7 @@ export function serviceJson(service: Service, insertDefaults = false): Record<st
         ...(!(hasSchedule && service.lastExecutionAtMs === undefined) && {
           LastExecution: rfc3339(service.lastExecutionAtMs ?? service.meta?.updatedAtMs ?? 0),
         }),
-        // Not in Docker's API.
+        // `NextExecution` and `Cron` are not in Docker's API.
         ...(nextMs !== undefined && { NextExecution: rfc3339(nextMs) }),
         ...(hasSchedule && { Cron: cronJson(spec) }),
       },
@@ -190,7 +190,10 @@ export function serviceJson(service: Service, insertDefaults = false): Record<st
   };
 }
 
-/** With dnsrr the allocator records each network without an address. Clients expect an address in every entry. */
+/**
+ * Returns a service's `Endpoint` field. In `dnsrr` endpoint mode, the allocator records each network without a virtual
+ * IP. Those entries are omitted, because clients expect an address in every entry.
+ */
 function endpointJson(endpoint: ServiceEndpoint | undefined, spec: ServiceSpec) {
   const { ports = [], virtualIps = [] } = endpoint ?? {};
   const allocated = virtualIps.filter(({ address }) => address !== '');

@@ -67,7 +67,7 @@ function statusJson(task: Task) {
     ...(err && { Err: err }),
     ...(container && {
       ContainerStatus: {
-        // The id of a rejected task's container was chosen, but the container was never created.
+        // A rejected task has a container id, but that container was never created.
         ContainerID: status?.state === TaskState.REJECTED ? '' : container.containerId,
         PID: container.pid,
         ExitCode: container.exitCode,

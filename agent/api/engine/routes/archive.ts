@@ -22,7 +22,7 @@ export function archiveRoutes(deps: FileDeps): Route[] {
   ];
 }
 
-/** Runs `work` with the container and the path that the call names. */
+/** Runs `work` with the container and the file path that the API request specifies. */
 async function withContainerPath<T>(
   deps: FileDeps,
   { params, query }: Call,

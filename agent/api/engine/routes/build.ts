@@ -143,8 +143,8 @@ async function buildAndTag(deps: BuildDeps, job: Job, onEvent: OnEvent): Promise
 }
 
 /**
- * Adds the Dockerfile line to an error, because these clients display no excerpt. Failed commands and parse errors keep
- * Docker's exact message, which scripts match on.
+ * Adds the Dockerfile line to an error, because clients of `POST /build` display no Dockerfile excerpt. Failed commands
+ * and parse errors keep Docker's exact message, which scripts match on.
  */
 function throwWithLine(error: unknown): never {
   if (!(error instanceof BuildError) || error.exitCode !== undefined) throw error;

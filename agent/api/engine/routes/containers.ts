@@ -220,10 +220,10 @@ async function wait(deps: Deps, call: Call): Promise<Reply> {
   const condition = call.query.get('condition') ?? '';
   checkCondition(condition);
   const container = await findContainer(deps.runtime, call.params.id ?? '');
-  // Start waiting now instead of when the client reads, because the client starts the container as soon as it has the
-  // headers.
+  // Start waiting for the container now instead of when the client reads the response body, because the client starts
+  // the container as soon as it has the headers.
   const waiting = untilCondition(deps, container, condition, call.signal).then(async (code) => {
-    // Wait for the cleanup, so that the container's ports are free for the next container.
+    // Wait for the cleanup after the container's exit, so that its ports are free for the next container.
     await deps.lifecycle.handleExit(container.config.id);
     return code;
   });

@@ -186,7 +186,7 @@ async function watch(
   while (!signal.aborted) {
     const before = clusterId;
     clusterId = membership.localStatus().clusterId;
-    if (clusterId !== before) start = 'now'; // A different cluster has unrelated indexes.
+    if (clusterId !== before) start = 'now'; // Another cluster's store indexes are unrelated.
     const past: EngineEvent[] = [];
     let isPast = sinceMs > 0 && start !== 'now' && start.kind === 'since';
     try {
@@ -197,8 +197,8 @@ async function watch(
           sink.past(past);
           isPast = false;
         }
-        // Remember the index, so that events that happen while the manager is unavailable are delivered after it
-        // returns.
+        // Remember the store index to resume from, so that events that happen while the manager is unavailable are
+        // delivered after it returns.
         if (!isPast) start = { kind: 'after', index };
         for (const change of events) {
           for (const event of swarmEvents(change)) {

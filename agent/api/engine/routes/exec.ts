@@ -44,7 +44,7 @@ const SIGHUP = 1;
 /** Time for a shell to save its history after its terminal is closed. */
 const HANG_UP_MS = 10_000;
 
-/** Like Go's StrSlice, it accepts a single string as a list with one element. */
+/** Codec for an exec command. Like Docker's StrSlice, it accepts a single string as a list with one element. */
 const command: Codec<string[]> = {
   decode: (value, path) => (typeof value === 'string' ? [value] : texts.decode(value, path)),
   encode: texts.encode,
@@ -82,7 +82,7 @@ export function execRoutes(deps: Deps, execs: ExecTable): Route[] {
   return [
     ['POST /containers/{id}/exec', (call) => create(deps, execs, call)],
     ['POST /exec/{id}/start', async (call) => start(deps, execs, call, await startOptions(call))],
-    // Not in Docker's API. Browsers can attach to streams only over WebSocket.
+    // The WebSocket route is not in Docker's API. Browsers can attach to streams only over WebSocket.
     [
       'GET /exec/{id}/ws',
       (call) =>
@@ -213,7 +213,8 @@ async function begin(deps: Deps, exec: Exec): Promise<ExecProcess> {
   exec.state = 'running';
   // A client without a terminal sends a size of 0 by 0.
   if (config.tty && exec.size !== undefined && exec.size.width > 0) {
-    // Do not wait or fail, because a short command may already have exited and its output must still be delivered.
+    // Do not wait for the resize or fail on its error, because a short command may already have exited and its output
+    // must still be delivered.
     process.resize(exec.size.width, exec.size.height).catch((error: unknown) => {
       deps.log.debug('failed to resize the exec terminal', {
         exec: exec.id,
@@ -337,7 +338,8 @@ async function resize(execs: ExecTable, call: Call): Promise<Reply> {
   const exec = execs.get(call.params.id ?? '');
   const wanted = terminalSize(call.query);
   exec.size = wanted;
-  // The CLI sends the resize concurrently with the start. If it arrives first, the stored size is applied at the start.
+  // The CLI sends the resize and start requests concurrently. If the resize arrives first, the stored size is applied
+  // when the process starts.
   if (exec.state === 'running') await exec.process?.resize(wanted.width, wanted.height);
   return empty(200);
 }
@@ -352,8 +354,8 @@ function execJson(exec: Exec) {
   const [entrypoint = '', ...args] = exec.config.cmd;
   return {
     ID: exec.id,
-    // Clients start polling as soon as the start request returns, and treat false as meaning that the process has
-    // exited.
+    // Clients start polling as soon as the start request returns, and treat `Running: false` as meaning that the
+    // process has exited.
     Running: exec.state === 'starting' || exec.state === 'running',
     ExitCode: exec.exitCode ?? null,
     ProcessConfig: {

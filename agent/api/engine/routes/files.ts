@@ -83,7 +83,7 @@ function routesOf(deps: Deps, type: Kind): Route[] {
 
   async function update(call: Call): Promise<Reply> {
     const body = await call.json();
-    type.fromBody(body, ''); // Report an invalid body before a missing object.
+    type.fromBody(body, ''); // Validate the body first, so that its errors take precedence over "not found".
     const version = versionOf(call, kind);
     const { id, spec: before } = await find(call);
     const object = { kind: type.fromBody(body, id) };

@@ -55,7 +55,7 @@ function optionsOf(call: Call, nowMs: number): LogOptions {
   };
 }
 
-/** Drops the lines outside the range. */
+/** Drops the log lines whose timestamps are outside `range`. */
 function filterByTime<T extends Readonly<{ at: string }>>(
   batches: AsyncIterable<readonly T[]>,
   range: TimeRange,
@@ -140,7 +140,7 @@ async function clusterLogs(deps: Deps, call: Call, kind: 'service' | 'task'): Pr
     },
     call.signal,
   );
-  // As in Swarm, `until` does not apply to services.
+  // As in Swarm, `until` does not apply to service logs.
   const lines = filterByTime(batches, { ...options.range, untilNs: undefined });
   return logsReply(call, tty, clusterChunks(lines, options, tty, call.signal));
 }

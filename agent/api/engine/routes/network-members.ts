@@ -164,8 +164,8 @@ function isOn(config: ContainerConfig, record: StandaloneRecord, { id, name }: J
 }
 
 /**
- * Stores the container's current networks, for inspect and for its next start. It uses the latest record, because
- * concurrent requests may have connected or disconnected other networks.
+ * Stores the container's current networks, for inspect and for its next start. It updates the container's latest stored
+ * configuration, because concurrent requests may have connected or disconnected other networks.
  */
 async function saveNetworks(
   deps: Deps,

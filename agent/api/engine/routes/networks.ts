@@ -54,7 +54,7 @@ async function list(deps: Deps, call: Call): Promise<Reply> {
   const badType = valuesIn(filters, 'type').find((type) => type !== 'builtin' && type !== 'custom');
   if (badType !== undefined) throw new HttpError(400, `invalid filter: 'type'='${badType}'`);
   const control = deps.access.controlIfManager(call.caller, call.reads);
-  // Only inspect shows members, because a list would have to scan all containers for each network.
+  // Only inspect shows a network's containers, because a list would have to scan all containers for each network.
   const overlays = await clusterNetworks(deps, call);
   const own = usesHosts(call.caller) ? deps.networks.list() : [];
   const all: NetworkView[] = [

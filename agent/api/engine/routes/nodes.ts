@@ -12,8 +12,8 @@ type Deps = Pick<EngineDeps, 'access' | 'clock'>;
 
 const NODE_FILTERS = ['id', 'label', 'node.label', 'membership', 'name', 'role'];
 /**
- * Lifetime of the cached TLS information. It changes during a root rotation, and clients poll `GET /nodes` five times a
- * second.
+ * How long the cluster's TLS information is cached. That information changes during a root CA rotation, and clients
+ * poll `GET /nodes` five times a second.
  */
 const TLS_INFO_MS = 1000;
 

@@ -30,8 +30,8 @@ async function connectToPort(deps: Deps, { params, signal }: Call): Promise<Repl
         server.end();
       })();
       sent.catch(() => server.close());
-      // In the input, a disconnect looks the same as a half-close. Close explicitly so that the server does not keep
-      // sending.
+      // In the client's input stream, a disconnect looks the same as a half-close. Close the connection to the
+      // container's port explicitly, so that the container does not keep sending.
       aborted(signal).then(() => server.close());
       try {
         for await (const data of server.output()) await client.write(data);

@@ -33,7 +33,7 @@ export async function* progressLines(lines: AsyncIterable<ProgressLine>): AsyncG
 
 export const line = (value: unknown) => `${JSON.stringify(value)}\r\n`;
 
-/** Reports an error that occurs after the response has started as its last line. */
+/** Yields `lines`. An error that occurs after the response has started is sent as the last line of the response. */
 async function* withLastError(
   lines: AsyncIterable<string>,
   disk: DiskMonitor | undefined,
@@ -57,7 +57,10 @@ function errorLine(error: unknown, disk: DiskMonitor | undefined): object {
   return { errorDetail: { ...(isCommand && { code }), message }, error: message };
 }
 
-/** Pass `disk` for operations that write to the state disk, so that their errors name it. */
+/**
+ * Returns a streaming reply of JSON progress lines. Pass `disk` for operations that write to the state disk, so that
+ * their error messages name that disk.
+ */
 export function progress(lines: AsyncIterable<string>, disk?: DiskMonitor): Reply {
   return {
     kind: 'stream',

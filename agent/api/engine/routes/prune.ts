@@ -91,7 +91,8 @@ async function pruneImages(deps: Deps, call: Call): Promise<Reply> {
   for (const image of before) {
     if (onlyDangling && image.tags.length > 0) continue;
     if (!isWanted(image.config.labels, Date.parse(image.createdAt) || 0)) continue;
-    // Check again for each image, because removals take time and containers can be created meanwhile.
+    // Look up the images in use again for each image, because removals take time and containers can be created
+    // meanwhile.
     const inUse = await imageUsers(deps.runtime);
     if (inUse(image.id) !== undefined) continue;
     await unlessUsed(deps, image.id, async () => {
@@ -124,7 +125,8 @@ async function pruneVolumes(deps: Deps, call: Call): Promise<Reply> {
     if (volumeUsers(await runtime.list(), deps, name).length > 0) continue;
     await unlessUsed(deps, name, async () => {
       const bytes = await volumes.sizeBytes(name);
-      // Check again, because measuring a large volume is slow and a container may have started using it.
+      // Look up the volume's containers again, because measuring a large volume is slow and a container may have
+      // started using it.
       const users = volumeUsers(await runtime.list(), deps, name);
       await volumes.remove(name, { force: false, users });
       removed.push(name);

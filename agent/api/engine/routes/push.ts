@@ -21,7 +21,7 @@ type Push = Readonly<{
   /** The full and the short repository name, such as `docker.io/library/web` and `web`. */
   fullName: string;
   repository: string;
-  /** Undefined pushes all local tags. */
+  /** The tag to push. If undefined, all local tags are pushed. */
   tag: string | undefined;
   auth: RegistryAuth | undefined;
   platform: string | undefined;

@@ -53,7 +53,7 @@ export function serviceRoutes(deps: Deps): Route[] {
     ['POST /services/create', (call) => create(deps, call)],
     ['GET /services/{id}', (call) => inspect(deps, rendered, call)],
     ['POST /services/{id}/update', (call) => update(deps, call)],
-    // Not in Docker's API.
+    // The rollout, rebalance, volume-move, explain and plan routes are not in Docker's API.
     ['POST /services/{id}/rollout', (call) => changeRollout(deps, call)],
     ['POST /services/{id}/rebalance', (call) => rebalance(deps, call)],
     ['POST /services/{id}/volume-move', (call) => moveVolume(deps, call)],
@@ -284,8 +284,8 @@ async function moveVolume(deps: Deps, call: Call): Promise<Reply> {
     (name) => call.query.get(name) ?? '',
   ) as [string, string, string, string];
   const volumeMove = { volume, fromNodeId, toNodeId, untilMs: 0 };
-  // Skip the version check, because each step depends only on the previous step and not on other changes to the
-  // service.
+  // Skip the check of the service's version, because each step of a volume move depends only on the previous step and
+  // not on other changes to the service.
   await actOn(deps, call, { serviceAction: step, volumeMove }, 0);
   return empty();
 }

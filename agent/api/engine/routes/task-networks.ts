@@ -56,7 +56,8 @@ export async function connectTask(
       await deps.networks.connect(config.id, { ...request, interfaceName }),
     );
   } catch (error) {
-    // If the task stopped in the meantime, detach now, because nothing else would release the attachment.
+    // If the task stopped in the meantime, detach its container from the host's networks now, because nothing else
+    // would release the attachment.
     if (!isAttached) await deps.networks.detach(config.id);
     throw error;
   }

@@ -74,7 +74,10 @@ function isEnded({ state }: Container): boolean {
   return state.status === 'exited' || state.status === 'dead';
 }
 
-/** Returns a volume's state for a move to or from this host. It also succeeds if this host does not have the volume. */
+/**
+ * Returns a volume's state, for moving the volume to or from this host. The request also succeeds if this host does not
+ * have the volume.
+ */
 async function state(deps: Deps, { params }: Call): Promise<Reply> {
   const name = params.name ?? '';
   const found = await deps.volumeArchives.state(name);

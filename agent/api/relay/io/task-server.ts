@@ -33,11 +33,11 @@ export class TaskServer {
       socket.destroy();
       return;
     }
-    socket.allowHalfOpen = true; // Output continues after the end of the input.
+    socket.allowHalfOpen = true; // A relayed stream's output continues after its input ends.
     socket.setNoDelay(true);
     socket.setKeepAlive(true, KEEP_ALIVE_AFTER_MS);
     this.#http ??= new EngineServer(this.#dispatch, {
-      socketPath: '', // This server never listens on a socket.
+      socketPath: '', // Unused, because connections are passed to accept().
       identify: callerFor,
       log: this.#log,
     });
@@ -50,7 +50,9 @@ export class TaskServer {
   }
 }
 
-/** Identifies the original caller for event attributes. The manager has already authorized the call. */
+/**
+ * Identifies the user whose call a manager relayed, for event attributes. The manager has already authorized the call.
+ */
 function callerFor({ address }: Client, authorization: string | undefined) {
   if (authorization === undefined) return { ...SOCKET_CALLER, from: address };
   const { name, way, from } = parseClaim(authorization);

@@ -95,7 +95,7 @@ function run(
         ...(header && {
           GIT_CONFIG_KEY_1: `http.${header.origin}/.extraHeader`,
           GIT_CONFIG_VALUE_1: `Authorization: ${header.value}`,
-          // Git would forward the header to the target of a redirect.
+          // Disable redirects, because Git would forward the Authorization header to the redirect's target.
           GIT_CONFIG_KEY_2: `http.${header.origin}/.followRedirects`,
           GIT_CONFIG_VALUE_2: 'false',
         }),

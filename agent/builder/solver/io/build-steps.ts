@@ -51,7 +51,7 @@ export type BuildStepsDeps = Readonly<{
   runtime: StepRuntime;
   mounts: StepMounter;
   remote: RemoteSources;
-  /** On-disk directory for the exclusive use of this object. */
+  /** On-disk directory for the exclusive use of `BuildSteps`. */
   folder: string;
   random: Random;
 }>;
@@ -86,7 +86,8 @@ export class BuildSteps implements Steps {
     const { base, imported, signal } = work;
     const found = cache.find(key.text);
     if (found !== undefined || imported.size === 0) return found;
-    // A locally built base can also be matched by its chain ID, once it has been part of an image.
+    // An imported cache can also identify a step's locally built base by its chain ID, once that base has been part of
+    // an image.
     const chain = cache.byId(base.id)?.snapshot ?? '';
     const other =
       imported.get(importKey(base.id, key.inputs)) ?? imported.get(importKey(chain, key.inputs));
@@ -198,7 +199,8 @@ export class BuildSteps implements Steps {
   }
 
   /**
-   * Returns the cache input for a bind mount. A context is identified by its content, and a stage or image by its id.
+   * Returns a bind mount's contribution to a step's cache key. A build context is identified by its content, and a
+   * stage or image by its id.
    */
   async #bindMountInput(from: FilesFrom, path: string, work: Inputs): Promise<string> {
     const source = await work.sources(from);

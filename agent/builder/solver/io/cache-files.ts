@@ -24,12 +24,15 @@ const RESULT = objectWith({
   layer: optional(objectWith({ diffId: isString, digest: isString, sizeBytes: isNumber })),
 });
 
-/** Records of the build cache, one small file each. They are written in the background, so that no step waits for them. */
+/**
+ * Stores the build cache's entries, each in one small file. The files are written in the background, so that no step
+ * waits for them.
+ */
 export class CacheFiles {
   readonly #directory: string;
   readonly #log: Log;
   readonly #writes = new Limiter(1);
-  /** The latest unwritten change for each key. Undefined means a removal. */
+  /** The latest unwritten cache entry for each key. Undefined means that the entry's file must be removed. */
   readonly #pending = new Map<string, CacheEntry | undefined>();
 
   constructor(directory: string, log: Log) {
@@ -38,7 +41,7 @@ export class CacheFiles {
     mkdirSync(directory, { recursive: true, mode: 0o700 });
   }
 
-  /** Returns all records. Corrupt records are deleted, so their steps run again. */
+  /** Returns all stored cache entries. Corrupt entries are deleted, so their build steps run again. */
   read(): readonly CacheEntry[] {
     return readdirSync(this.#directory).flatMap((name) => {
       const path = join(this.#directory, name);

@@ -9,7 +9,8 @@ export function emptyDirectory(path: string): void {
     for (const name of readdirSync(path))
       rmSync(join(path, name), { recursive: true, force: true });
   } catch (error) {
-    // On a read-only disk the files stay until the next start. New files get unique names.
+    // On a read-only disk, leftover files stay until the next start. They cause no conflict, because new files get
+    // unique names.
     if (!isDiskFault(error)) throw error;
   }
 }

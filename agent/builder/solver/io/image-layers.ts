@@ -62,7 +62,7 @@ export class ImageLayers {
   ): Promise<Readonly<{ layer: Layer; name: string }>> {
     const layer = await this.#layerOf(draft.folders[0] ?? '', signal);
     const name = chainId(below, layer);
-    // The snapshot may already exist as part of an image.
+    // Add the snapshot to the builder's lease, because it may already exist as part of an image.
     await this.#snapshots.hold(name);
     return { layer, name };
   }
@@ -103,7 +103,10 @@ export class ImageLayers {
     return plainLayer(digest, sizeBytes);
   }
 
-  /** The builder's lease never expires, so it would keep a partial layer on the disk. */
+  /**
+   * Discards a partially written layer if `writing` fails. The builder's containerd lease never expires, so it would
+   * otherwise keep that layer on the disk.
+   */
   async #discardOnFailure<T>(ref: string, writing: Promise<T>): Promise<T> {
     try {
       return await writing;

@@ -45,7 +45,7 @@ export class RemoteSources {
   /** The last known version and digest of each URL, with the most recently used entry last. */
   readonly #versions = new Map<string, Readonly<{ version: UrlVersion; digest: string }>>();
 
-  /** `directory` is an on-disk directory for the exclusive use of this object. */
+  /** `directory` is an on-disk directory for fetched files. Nothing else may use it. */
   constructor(directory: string, downloads: Downloads, proxies: ProxySettings) {
     this.#directory = directory;
     this.#downloads = downloads;

@@ -9,7 +9,7 @@ import { layerDirectories, syncLayer } from '../../../host/containerd/io/snapsho
 
 /** The lease that protects all of the builder's resources from containerd's garbage collector. It never expires. */
 const LEASE = 'shoal-build-cache';
-/** Name prefix of the leases that `ContainerdImages.add` creates. */
+/** Name prefix of the containerd leases that `ContainerdImages.add` creates while it stores a built image. */
 const STORING = 'shoal-build-';
 const WORK = 'shoal-build-work-';
 const DONE = 'shoal-build-step-';
@@ -161,7 +161,8 @@ export class BuildSnapshots {
     const { mounts } = await this.#client.call(SnapshotsService.view, view, { lease: LEASE });
     await this.#discard(key);
     const directories = layerDirectories(mounts);
-    // Do not cache an image's snapshot, because it can be removed and recreated in different directories.
+    // Do not cache the directories of an image's snapshot, because the snapshot can be removed and recreated in
+    // different directories.
     if (!isChain(name)) this.#cacheDirectories(name, directories);
     return directories;
   }
@@ -178,7 +179,8 @@ export class BuildSnapshots {
       if (resource.id.startsWith(WORK)) await this.#discard(resource.id);
       await this.#drop(resource);
     }
-    // Delete the leases of images that were being stored. They would otherwise last for a day.
+    // Delete the leases of built images that were being stored when the daemon stopped. These leases would otherwise
+    // last for a day.
     const { leases } = await this.#client.call(LeasesService.list, { filters: [] });
     for (const { id } of leases) {
       if (id === LEASE || !id.startsWith(STORING)) continue;

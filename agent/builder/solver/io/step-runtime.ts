@@ -40,7 +40,7 @@ import { mountArguments } from './layer-files.ts';
 import { type Draft, toolMount } from './snapshots.ts';
 
 export type StepRuntimeOptions = Readonly<{
-  /** Directory on a tmpfs for the exclusive use of this object. */
+  /** Directory on a tmpfs for the exclusive use of `StepRuntime`. */
   runDir: string;
   stateDir: string;
   /** Path of the helper binary `shoal-files`, which sets up the mounts of a step. */
@@ -393,6 +393,6 @@ function readOr(path: string): string {
   try {
     return readFileSync(path, 'utf8');
   } catch {
-    return ''; // The file has not been written yet.
+    return ''; // The step's log or OCI spec has not been written yet.
   }
 }

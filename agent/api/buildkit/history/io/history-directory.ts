@@ -71,7 +71,9 @@ function write(
   return replaceFile(file, bytes);
 }
 
-/** Decodes the record in a file. Returns undefined if the file is damaged, for example by a power loss. */
+/**
+ * Decodes the build record in a history file. Returns undefined if the file is damaged, for example by a power loss.
+ */
 function wholeRecord(bytes: Buffer): BuildHistoryRecord | undefined {
   const [first = Buffer.alloc(0)] = splitParts(bytes);
   try {
