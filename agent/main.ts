@@ -18,12 +18,13 @@ import { type DaemonContext, openSettings } from './settings/open.ts';
 import { tcpHostUrl } from './settings/tcp-host.ts';
 import { USAGE } from './settings/usage.ts';
 
-/** Runs the daemon until SIGTERM or SIGINT. The subsystems stop in the reverse order of the phases below. */
+/** Runs the daemon until SIGTERM or SIGINT. The subsystems stop in the reverse of their start order. */
 async function run(context: DaemonContext): Promise<void> {
   const { flags, paths, log } = context;
   await using lifetime = context.lifetime;
 
-  // Opening a subsystem only registers its factories. The second argument lists all it needs from the ones above it.
+  // Opening a subsystem only registers the factories of its components. The second argument of an `open…` call lists
+  // what that subsystem needs from those opened earlier.
   const cluster = openCluster(context);
   const api = openApi(context);
   const builder = openBuilder(context);

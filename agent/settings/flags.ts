@@ -68,7 +68,7 @@ export type AgentFlags = Readonly<{
 
 export type DashboardAddress = TcpAddress &
   Readonly<{
-    /** The operator's certificate and key. If undefined, a certificate from the cluster's root CA is used. */
+    /** The dashboard's TLS certificate and key. If undefined, a certificate from the cluster's root CA is used. */
     files: Readonly<{ cert: string; key: string }> | undefined;
   }>;
 

@@ -50,9 +50,9 @@ export type HostSettings = Readonly<{
 
 export type HostConfig = Readonly<{
   settings: Partial<HostSettings>;
-  /** shoald flags that the file sets. Command-line flags take precedence. */
+  /** shoald flags that the configuration file sets. Command-line flags take precedence. */
   flags?: RawFlags;
-  /** The line number of each of these flags. */
+  /** The line number in the configuration file of each entry in `flags`. */
   flagLines?: Readonly<Record<string, number>>;
   /** Keys that have no effect in Shoal, in file order. */
   ignored: readonly string[];
@@ -61,8 +61,8 @@ export type HostConfig = Readonly<{
 export const NO_HOST_CONFIG: HostConfig = { settings: {}, ignored: [] };
 
 /**
- * Converts a key's value to settings, or to undefined if it sets nothing. Throws an Error that describes the expected
- * value.
+ * Converts the value of a daemon.json key to settings, or to undefined if the value sets nothing. Throws an Error that
+ * describes the expected value.
  */
 type Reader = (value: unknown, ignore: (part: string) => void) => Partial<HostSettings> | undefined;
 

@@ -1,8 +1,8 @@
 import type { LogPosition } from '../../../shared/gen/shoal/v1/logs.ts';
 
 /**
- * Returns a filter that accepts the lines after the position `seen`. Call it with one task's lines in order. Once it
- * accepts a line, it accepts all later ones.
+ * Returns a filter that accepts the log lines after the position `seen`. Call the filter with one task's lines in
+ * order. Once it accepts a line, it accepts all later ones.
  */
 export function linesAfter(
   seen: LogPosition | undefined,

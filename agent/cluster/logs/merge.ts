@@ -1,6 +1,6 @@
 import { Channel } from '../../../shared/channel.ts';
 
-/** Number of buffered items. Each item is the batch from one read of a log file. */
+/** Maximum number of items that a merged stream buffers. Each item holds the log lines from one read of a log file. */
 const CAPACITY = 4;
 
 /**

@@ -35,7 +35,9 @@ export class LogPublisher {
     this.#deps = deps;
   }
 
-  /** Opens a subscription, adds tasks to one that is following, or closes one. */
+  /**
+   * Applies a manager's request to open a log subscription, add tasks to a subscription in follow mode, or close one.
+   */
   handle(change: LogSubscriptionChange): void {
     const subscription = change.subscription;
     if (subscription === undefined) return;
@@ -130,8 +132,8 @@ function queryOf({ options, resume }: LogSubscription, seenAt: string | undefine
     stdout: stdout || both,
     stderr: stderr || both,
     follow,
-    // When resuming, send everything after the last seen line. The tail limit was applied when the stream first
-    // started.
+    // When a log stream resumes, send everything after the last line that the manager received. The tail limit was
+    // applied when the stream first started.
     tail: seenAt === undefined ? (resume?.tail ?? tail) : -1,
     sinceMs: seenAt === undefined ? sinceMs : Math.max(sinceMs, Math.floor(logTimeMs(seenAt))),
     untilMs: 0,

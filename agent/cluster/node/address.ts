@@ -46,7 +46,7 @@ export function currentAdvertiseAddress(
   flag: string,
   interfaces: readonly InterfaceAddress[],
 ): string {
-  if (found === undefined) return recorded; // Older versions did not record how the address was chosen.
+  if (found === undefined) return recorded; // Older Shoal versions did not record how the advertised address was chosen.
   if (flag !== '' && flag !== found.flag) return resolveAdvertised(flag, interfaces);
   const requested = found.asked || flag;
   const isNamed = requested !== '' && !interfaces.some(({ name }) => name === requested);

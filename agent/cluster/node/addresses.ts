@@ -38,7 +38,10 @@ export function requestedAddresses(
   };
 }
 
-/** Returns the record updated with the host's current address, or the same object if the address has not changed. */
+/**
+ * Returns the node's membership record with the host's current address, or the same object if the address has not
+ * changed.
+ */
 export function withCurrentAddress(
   record: NodeRecord,
   { flag, interfaces }: HostAddresses,

@@ -47,7 +47,7 @@ export interface LocalManager {
 
 export type ClusterMemberDeps = Readonly<{
   record: NodeRecord;
-  /** Creates a manager for this host from the current record, without starting it. */
+  /** Creates this host's manager process from the node's current membership record, without starting the process. */
   createManager(): LocalManager;
   /** Deletes the manager's data on disk. */
   clearManager(): Promise<void>;
@@ -74,7 +74,7 @@ export type ClusterMemberDeps = Readonly<{
   renew(signal: AbortSignal): Promise<TlsIdentity>;
   /** Called when the cluster has removed this node. */
   onRemoved(): void;
-  /** Saves the record for the next start. */
+  /** Saves the node's membership record for the next start of the daemon. */
   remember(record: NodeRecord): Promise<void>;
   clock: Clock;
   log: Log;
@@ -115,7 +115,10 @@ export class ClusterMember implements Member {
     });
   }
 
-  /** Returns the session handler, which dispatches messages from the managers to the components. */
+  /**
+   * Returns the session handler, which dispatches messages from the managers to this node's components, such as the
+   * task manager.
+   */
   static handler(member: () => ClusterMember): SessionHandler {
     return {
       assignments: (change) => {
@@ -143,13 +146,13 @@ export class ClusterMember implements Member {
     return this.#deps.identity;
   }
 
-  /** Adopts the running tasks and then opens the session. */
+  /** Adopts the running tasks and then opens the session with a manager. */
   async start(): Promise<void> {
     const { session, tasks, dataPlane, certificates, signals, identity, log } = this.#deps;
     if (this.#record.role === 'manager') {
-      // If the record says manager but the certificate says worker, the leader has removed this node from the Raft
-      // group and shoald exited before it stopped the manager. Do not restart that manager. It could never rejoin, and
-      // the session would wait for it.
+      // If the saved role is manager but the certificate's role is worker, the leader has removed this node from the
+      // Raft group and shoald exited before it stopped the manager process. Do not restart that manager. It could never
+      // rejoin, and the agent's session would wait for it.
       if (identity.current().holder.role === 'manager') this.#runManager();
       else await this.#retireManager();
     }
@@ -337,7 +340,10 @@ export class ClusterMember implements Member {
     );
   }
 
-  /** Updates and saves the record. Writes are serialized, and each stores the whole record as it is at that time. */
+  /**
+   * Updates and saves the node's membership record. Writes are serialized, and each stores the whole record as it is at
+   * that time.
+   */
   #remember(change: Partial<NodeRecord>): Promise<void> {
     this.#record = { ...this.#record, ...change };
     const saved = this.#saving.then(() => this.#deps.remember(this.#record));

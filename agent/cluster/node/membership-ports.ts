@@ -18,7 +18,7 @@ import type { NodeRecord } from './record.ts';
  * the data plane.
  */
 export interface Member {
-  /** The current record. The role and the list of managers can change at run time. */
+  /** The node's current membership record. Its role and its list of managers can change at run time. */
   readonly record: NodeRecord;
   /** Certificate and key of this node. */
   readonly identity: IdentitySource;
@@ -85,7 +85,7 @@ export type MembershipDeps = Readonly<{
   clock: Clock;
   log: Log;
   hostname: string;
-  /** The default for requests that do not specify an address. */
+  /** The default address to advertise, for init and join requests that do not specify one. */
   advertiseAddress: string;
   interfaces(): readonly InterfaceAddress[];
   describe(): NodeDescription;

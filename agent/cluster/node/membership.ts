@@ -136,7 +136,8 @@ export class NodeMembership implements Membership {
     }
     return this.#exclusively(async () => {
       const where = requestedAddresses(request, this.#host());
-      // Validate everything here. On invalid input, the manager process would only exit and be restarted.
+      // Validate the whole init request before the manager process starts. On invalid input, that process would only
+      // exit and be restarted.
       const autolockManagers = request.spec.autolockManagers || request.autoLock;
       const spec = newClusterSpec({ ...request.spec, autolockManagers });
       const pools = newAddressPools(request);

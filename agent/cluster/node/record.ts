@@ -2,7 +2,7 @@ import type { HostUsers } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import type { ImagePolicy } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { CertificateRole } from '../../../shared/pki/roles.ts';
 
-/** A placeholder for an unreadable record, so that the node's tasks and networks can still be removed. */
+/** A placeholder for an unreadable `node.json`, so that the node's tasks and networks can still be removed. */
 export const UNKNOWN_NODE: NodeRecord = {
   nodeId: '',
   clusterId: '',

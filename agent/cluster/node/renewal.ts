@@ -126,8 +126,8 @@ export class CertificateRenewer {
   }
 
   /**
-   * Trusts the roots from the last session update. If none of them issued the current certificate, it must be renewed
-   * first.
+   * Trusts the root CA certificates that a manager last sent. If none of them issued this node's certificate, that
+   * certificate must be renewed first.
    */
   async #followRoots(): Promise<void> {
     const { identity, log } = this.#deps;

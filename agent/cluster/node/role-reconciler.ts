@@ -80,7 +80,7 @@ export class RoleReconciler {
       const step = nextRoleStep({ ...update, certificate, runsManager: manager.isRunning });
       switch (step) {
         case 'none':
-        case 'await-removal': // A later session update reports the removal.
+        case 'await-removal': // A manager later reports this node's removal from the Raft group.
           return;
         case 'renew': {
           const fresh = await renew(signal);

@@ -2,7 +2,7 @@ import type { CertificateRole } from '../../../shared/pki/roles.ts';
 
 /** A node's desired role and its progress towards that role. */
 export type RoleView = Readonly<{
-  /** The role in the node object, as last reported by a manager whose state may be stale. */
+  /** The node's desired role, as last reported by a manager whose state may be stale. */
   wanted: CertificateRole;
   /** Whether the node is still a member of the Raft group. */
   isMember: boolean;

@@ -38,7 +38,7 @@ export async function followUnlockKey(deps: UnlockKeyDeps, signal: AbortSignal):
     try {
       await sleep(clock, RETRY_MS, signal);
     } catch {
-      return; // The signal was aborted.
+      return; // The sleep rejects only when `signal` aborts.
     }
   }
 }

@@ -52,8 +52,8 @@ const MIN_SILENT_MS = 1_500;
  */
 const TOLERATED_LOSSES = 2;
 /**
- * Delay before the agent reports that it has applied a network revision. The report does not wait for the next regular
- * heartbeat, because rolling updates depend on it.
+ * Delay before the agent reports that it has applied a revision of the cluster's network state. The report does not
+ * wait for the next regular heartbeat, because rolling updates depend on the report.
  */
 const APPLIED_HEARTBEAT_DELAY_MS = 50;
 
@@ -77,7 +77,10 @@ export class OpenSession {
   readonly #ownTime: Clock;
   readonly #adaptiveTimeout = new AdaptiveTimeout();
   readonly #roundTrip: RoundTrip;
-  /** Time of the last message from the manager. It uses `#ownTime`, which advances only while this process runs. */
+  /**
+   * Time of the last message from the manager, measured with `#ownTime`, a clock that advances only while this process
+   * runs.
+   */
   #lastMessageMs: number;
   /** Send time of the oldest heartbeat that the manager has not answered. */
   #unansweredSinceMs: number | undefined;

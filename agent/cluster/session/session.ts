@@ -205,7 +205,8 @@ export class AgentSession implements Session {
         : randomInt(random, backoff.delayMs / 2, backoff.delayMs);
       if (wasWelcomed) backoff.reset();
       else backoff.next(maxDelayMs);
-      // Subtract the time spent on unresponsive managers, so that a manager that returns is found quickly.
+      // Subtract the time spent on unresponsive managers from the backoff, so that the agent soon finds a manager that
+      // recovers.
       const spentMs = wasWelcomed ? 0 : clock.monotonicMs() - startMs;
       if (this.#isOver()) return;
       try {
@@ -237,7 +238,9 @@ export class AgentSession implements Session {
   }
 }
 
-/** Wraps each batch of log lines in a publication, and ends with one that reports completion or the error. */
+/**
+ * Wraps each batch of log lines in a `LogPublication` message. A final message reports completion or the read error.
+ */
 async function* publications(
   subscriptionId: string,
   batches: AsyncIterable<readonly LogMessage[]>,

@@ -51,8 +51,8 @@ export interface Session {
    */
   sample(samples: TaskSamples): void;
   /**
-   * Streams log lines for a subscription. `isResumed` means that they continue after the position recorded in the
-   * subscription.
+   * Streams log lines to the manager for a log subscription. `isResumed` means that the lines continue after the
+   * position recorded in the subscription.
    */
   publishLogs(
     subscriptionId: string,

@@ -22,12 +22,18 @@ export const CONTAINER_FILES = {
 
 export type ContainerFile = keyof (typeof CONTAINER_FILES)[1];
 
-/** The content of each file, omitting files that the host does not have. `network` is /proc/PID/net/dev. */
+/**
+ * The contents of a container's cgroup files, without those that the host does not have. `network` is
+ * /proc/PID/net/dev.
+ */
 export type ContainerTexts = Readonly<Partial<Record<ContainerFile | 'network', string>>>;
 
 const NS_PER_US = 1_000;
 
-/** Parses the files. If a file is missing or malformed, its metric is undefined, never 0. */
+/**
+ * Parses a container's cgroup and network counter files. If a file is missing or malformed, its metric is undefined,
+ * never 0.
+ */
 export function resourcesOf(version: 1 | 2, texts: ContainerTexts): Resources {
   return {
     cpuNs: cpuNs(version, texts.cpu),
@@ -50,6 +56,6 @@ function workingSet(version: 1 | 2, { memory, memoryStat }: ContainerTexts): num
   // On v1, the key without `total_` excludes child cgroups.
   const inactive = keyedNumber(memoryStat, version === 1 ? 'total_inactive_file' : 'inactive_file');
   if (used === undefined || inactive === undefined) return undefined;
-  // The two files are not read atomically, so the difference can be negative.
+  // Memory usage and memory.stat are read at different moments, so the difference can be negative.
   return Math.max(0, used - inactive);
 }

@@ -61,7 +61,7 @@ export class Sampler {
         log.warn('failed to collect task metrics', { error: messageOf(error) });
       }
       const nowMs = clock.monotonicMs();
-      // After a late round, do not run a burst of rounds to catch up.
+      // If a sample was late, do not take a burst of samples to catch up.
       dueMs = Math.max(dueMs + PERIOD_MS, nowMs);
       try {
         await sleep(clock, dueMs - nowMs, signal);

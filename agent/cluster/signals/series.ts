@@ -12,7 +12,10 @@ export type Reading = Readonly<{
 export type Rates = Omit<TaskSample, 'taskId' | 'serviceId'>;
 
 const NS_PER_MS = 1e6;
-/** Decay factor per second for client writes that have no matching write by the task, and vice versa. */
+/**
+ * Requests are estimated by pairing the TCP writes of clients with those of the task. The count of unpaired writes
+ * decays by this factor per second.
+ */
 const DECAY_FACTOR = 0.5;
 
 /** Converts the readings of one task to rates over the interval since the previous reading. */

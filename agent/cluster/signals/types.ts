@@ -30,6 +30,6 @@ export interface ResourceReader {
   open(containerId: string, pid: number): void;
   /** Returns the current values. If the container is gone, closes its files and returns undefined. */
   read(containerId: string): Resources | undefined;
-  /** Closes the files of all other containers. */
+  /** Closes the counter files of all containers that are not in `containerIds`. */
   keepOnly(containerIds: ReadonlySet<string>): void;
 }

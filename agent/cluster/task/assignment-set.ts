@@ -10,7 +10,7 @@ type Item = NonNullable<AssignmentItem['item']>;
 type Case = Item['$case'];
 type Values = { [C in Case]: Extract<Item, { $case: C }>['value'] };
 
-/** The changes from one assignment message, including whether the network view has changed. */
+/** The task changes from one assignment message, and whether that message changed this host's network state. */
 export type AssignmentDiff = Readonly<{
   tasks: readonly Task[];
   removedTasks: readonly string[];
@@ -58,8 +58,8 @@ export class AssignmentSet {
         removedTasks.push(key.slice('task/'.length));
       }
     }
-    // The network view includes the revision number, so a new revision changes the view even if no network item
-    // changed.
+    // The `NetworkView` for the data plane includes the revision number, so a new revision counts as a network change
+    // even if no network assignment changed.
     networkChanged ||= message.revision !== this.#revision;
     this.#revision = message.revision;
     return { tasks, removedTasks, networkChanged };
@@ -113,8 +113,8 @@ export class AssignmentSet {
   }
 
   /**
-   * Returns the set as one complete message that is safe to save to disk. It omits secrets, configs, registry
-   * credentials and transient state.
+   * Returns all assignments as one complete message that is safe to save to disk. The message omits secrets, configs,
+   * registry credentials and transient state.
    */
   forDisk(): Assignments {
     const changes = [...this.#items]
@@ -135,7 +135,7 @@ export class AssignmentSet {
     return item?.$case === kind ? (item.value as Values[C]) : undefined;
   }
 
-  /** Returns the items of one kind, with the kind's prefix removed from their keys. */
+  /** Returns the assignments of one kind. The kind's prefix, such as `task/`, is removed from their keys. */
   #all<C extends Case>(kind: C): [string, Values[C]][] {
     const found: [string, Values[C]][] = [];
     for (const [key, { item }] of this.#items) {

@@ -119,9 +119,9 @@ export type ConfigInputs = Readonly<{
   host: HostFacts;
   image: Image;
   wiring: TaskNetworking | undefined;
-  /** The volumes, in the order of `volumeRequests`. */
+  /** The task's volumes, in the order in which `volumeRequests` returns them. */
   volumes: readonly VolumeMount[];
-  /** The result of `fileContents`. */
+  /** The contents of the task's secrets and configs, as returned by `fileContents`. */
   files: readonly FileContent[];
   networkName: (networkId: string) => string;
   names: HostNameFiles;

@@ -29,7 +29,7 @@ export class Drain {
   readonly #clock: Clock;
   readonly #log: Log;
   readonly #unlisted = new AbortController();
-  /** A description of the slow hosts, or undefined if the task is not draining. */
+  /** A description of the hosts that are slow to stop routing to the task, or undefined if the task is not draining. */
   #waitsFor: string | undefined;
   #changed: () => void = () => undefined;
 

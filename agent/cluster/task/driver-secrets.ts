@@ -8,7 +8,10 @@ export type FetchSecret = (
   signal: AbortSignal,
 ) => Promise<DriverSecret>;
 
-/** A value shared by the tasks in `users`. It resolves to undefined if the fetch failed or the driver forbids reuse. */
+/**
+ * A secret's value, shared by the tasks in `users`. The value is undefined if the fetch failed or the secret driver
+ * forbids reuse.
+ */
 type Shared = Readonly<{ value: Promise<Buffer | undefined>; users: Set<string> }>;
 
 /**
@@ -36,7 +39,7 @@ export class DriverSecrets {
     const answer = this.#fetch({ taskId: task.id, secretId }, signal);
     const value = answer.then(
       (secret) => (secret.doNotReuse ? undefined : secret.value),
-      () => undefined, // This task gets the error below. Other tasks make their own request.
+      () => undefined, // Only this task gets the fetch error. Other tasks make their own request.
     );
     this.#shared.set(key, { value, users });
     return (await answer).value;

@@ -23,7 +23,10 @@ export class LoadBalancerSync {
     this.#clock = clock;
   }
 
-  /** Records that a complete assignment set arrived with this revision. The tables may be stale until it is applied. */
+  /**
+   * Records that a complete assignment set arrived with this revision. This host's load balancing tables may be stale
+   * until the data plane has applied that revision.
+   */
   renewed(revision: number): void {
     const shown = Promise.withResolvers<void>();
     const check = (applied: number) => {
@@ -38,7 +41,10 @@ export class LoadBalancerSync {
     this.#renewal = renewal;
   }
 
-  /** Waits until the tables reflect the last complete set. Returns false if they already did. */
+  /**
+   * Waits until this host's load balancing tables reflect the last complete assignment set. Returns false if they
+   * already did.
+   */
   async caughtUp(): Promise<boolean> {
     const renewal = this.#renewal;
     await renewal;

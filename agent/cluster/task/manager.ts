@@ -221,8 +221,8 @@ export class TaskManager {
   }
 
   /**
-   * Adopts the networking of running containers whose tasks were missing from the saved assignments. Their ports are
-   * only known now.
+   * Adopts the networking of running containers whose tasks were missing from the saved assignments. The ports of these
+   * tasks are unknown until the managers send the tasks again.
    */
   #adoptNamed(tasks: readonly Task[]): void {
     const { dataPlane, host, log } = this.#deps;

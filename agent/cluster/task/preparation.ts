@@ -1,6 +1,8 @@
 import type { Clock, Timer } from '../../../shared/clock.ts';
 
-/** Delay before slow steps are reported. Most tasks are prepared within this time. */
+/**
+ * Delay before slow preparation steps, such as an image pull, are reported. Most tasks are prepared within this time.
+ */
 const SHOWN_AFTER_MS = 5_000;
 
 /** Reports the reason why a step has to be retried. */

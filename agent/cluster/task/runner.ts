@@ -104,7 +104,10 @@ export class TaskRunner {
     for (const report of reports) this.#report(report);
   }
 
-  /** This operation is synchronous, so that a task is accepted before the constructor returns. */
+  /**
+   * Returns the state of the task's existing container, if any. This method is synchronous, so that a task is accepted
+   * before the runner's constructor returns.
+   */
   #inspect(): Result {
     const observed = this.#task.status?.state ?? TaskState.NEW;
     return {
@@ -114,7 +117,7 @@ export class TaskRunner {
     };
   }
 
-  /** Performs the operation of a phase. */
+  /** Performs the work of the task's current lifecycle phase, such as preparing, starting or stopping its container. */
   async #perform(state: Exclude<RunnerState, { phase: 'assigned' | 'removed' }>): Promise<Result> {
     const container = this.#container;
     switch (state.phase) {
@@ -195,7 +198,7 @@ function failedResult(error: unknown): Result {
   return { kind: 'failed', error: messageOf(error) };
 }
 
-/** Returns the container id or the process, which an earlier phase has set. */
+/** Returns a task's container id or process. Throws if no earlier phase of the task's lifecycle has set the value. */
 function required<T>(value: T | undefined): T {
   if (value === undefined) throw new ShoalError('internal', 'the task has no container');
   return value;

@@ -39,7 +39,7 @@ export type RunnerState = Readonly<
   | { phase: 'removed' }
 >;
 
-/** The result of a phase's operation. It always ends the phase. */
+/** The outcome of the work in one phase of a task's lifecycle. A result always ends its phase. */
 export type Result = Readonly<
   | {
       kind: 'inspected';
@@ -55,7 +55,10 @@ export type Result = Readonly<
   | { kind: 'failed'; error: string }
 >;
 
-/** Progress of an operation. It never changes the phase, and it is ignored if it arrives after its phase has ended. */
+/**
+ * A progress event within one phase of a task's lifecycle. The event never changes the phase, and is ignored if it
+ * arrives after that phase has ended.
+ */
 export type Progress = Readonly<
   | { kind: 'preparation-slow'; steps: string }
   | { kind: 'not-listening'; ports: readonly string[] }

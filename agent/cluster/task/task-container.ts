@@ -188,7 +188,7 @@ export class TaskContainer {
     try {
       await detachTask(this.#deps, this.#task().id, this.#attachedId);
     } catch (error) {
-      // This does not fail the task. Reconciliation removes any leftovers.
+      // A failed detach does not fail the task. Network reconciliation removes any leftovers.
       this.#deps.log.warn('failed to detach the networks of a task', {
         task: this.#task().id,
         error: messageOf(error),
@@ -232,7 +232,7 @@ export class TaskContainer {
 
   #files(note: Note): Promise<FileContent[]> {
     const deps = this.#deps;
-    // Keep fetched values across retries, because a driver can issue new credentials for each request.
+    // Keep fetched secrets across retries, because a secret driver can issue new credentials for each request.
     const fetched = new Map<string, Secret>();
     const secret = (id: string) => fetched.get(id) ?? deps.secret(id);
     return this.#retry(async () => {

@@ -41,7 +41,7 @@ export function freeSubnet(
       const subnet: Cidr = { family: range.family, prefix: size, base: at, address: at };
       const wall = taken.find((other) => cidrsOverlap(other, subnet));
       if (wall === undefined) return formatCidr(subnet);
-      // Skip the whole conflicting subnet, because one route can cover the entire range.
+      // Skip past the whole conflicting subnet, because a single route can cover the entire address pool.
       const after = wall.base + (1n << BigInt(bitsOf(wall.family) - wall.prefix));
       at = after > at + step ? after : at + step;
     }

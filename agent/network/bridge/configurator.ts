@@ -161,7 +161,7 @@ export class BridgeConfigurator {
     const wanted = bridgeTable(bridges, containers.flatMap(portFacts));
     const { change } = diffTable(before, wanted);
     if (change.kind === 'none') return;
-    this.#table = undefined; // The state is unknown until the update succeeds.
+    this.#table = undefined; // The nftables table's state is unknown until the update succeeds.
     await this.#kernel.applyTable(
       tableTransactions(BRIDGE_SHAPE, wanted, change, 0),
       staleUdpFlows(before, wanted),
@@ -179,7 +179,8 @@ export class BridgeConfigurator {
     this.#prepared = false; // The host's sysctls may have been reloaded.
     for (const network of networks) {
       await this.#repairBridge(network, state).catch((error) => {
-        // Continue with the other networks. The next attach to this one retries and reports the error.
+        // Continue with the other networks. The next attach to the failed network retries creating its bridge and
+        // reports the error.
         const reason = messageOf(error);
         this.#log.error('failed to create a bridge', { network: network.name, error: reason });
         this.#bridged.delete(network.id);

@@ -104,7 +104,7 @@ export class ContainerTable {
     for (const link of links) {
       if (link.containerId !== containerId.slice(0, SHORT_ID)) continue;
       const network = networks.find(({ id }) => id.startsWith(link.networkId));
-      if (network === undefined) continue; // The network is unknown. Reconciliation removes the link later.
+      if (network === undefined) continue; // Reconciliation later removes links of unknown networks.
       addEndpoint(
         adoptedEndpoint(network, requestFor(network) ?? { network: network.id }, attachment, link),
       );

@@ -269,7 +269,8 @@ function choosePools(spec: HostNetworkSpec, context: DefinitionContext): Address
     if (chosen.some(({ subnet }) => parseCidr(subnet)?.family === family)) continue;
     const subnet = freeSubnet(rangesOf(context, family), [...own, ...context.used]);
     if (subnet === undefined) throw subnetsExhaustedError();
-    // The request cannot have a gateway or an address range here, because validation rejects those without a subnet.
+    // A gateway or an address range cannot have been requested for this pool, because validation rejects both without a
+    // subnet.
     chosen.push({ subnet, gateway: firstAddress(subnet), range: '', auxAddresses: {} });
   }
   return chosen;

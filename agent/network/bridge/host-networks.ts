@@ -124,7 +124,7 @@ export class HostNetworkController implements HostNetworks {
         await this.#begin();
       } catch (error) {
         // Only log the error, because throwing at startup would make the host leave its cluster. The next operation on
-        // these networks retries and reports the error.
+        // a host-local network retries the initialization and reports the error.
         const reason = messageOf(error);
         this.#deps.log.error('local networks are not initialized yet', { error: reason });
       }
@@ -321,7 +321,10 @@ export class HostNetworkController implements HostNetworks {
     return this.list().filter((one) => isClusterScoped(one) && this.members(one.id).length === 0);
   }
 
-  /** Removes the links of a network that has already been deleted from the table. */
+  /**
+   * Removes the bridge or unused parent VLAN link of a network that has already been deleted from this host's list of
+   * networks.
+   */
   async #removeLinks(network: HostNetwork): Promise<void> {
     if (!isOnParent(network)) return this.#configurator.removeBridge(network);
     await this.#configurator.removeParents(this.list(), await this.#deps.kernel.read());
@@ -428,13 +431,13 @@ export class HostNetworkController implements HostNetworks {
     await this.#configurator.createBridge(isDefault ? this.get(BRIDGE_ID) : network, state);
   }
 
-  /** Rolls back a failed connect. The caller reports the original error. */
+  /** Rolls back a failed attempt to connect a container to a network. The caller reports the original error. */
   async #leave(container: AttachedContainer, endpoint: BridgeEndpoint): Promise<void> {
     try {
       await this.#configurator.leave(container, endpoint);
       await this.#syncRulesAndNames();
     } catch (error) {
-      // The next periodic check of the kernel state removes the leftovers.
+      // The next periodic check of the kernel state removes any leftover links and rules.
       this.#deps.log.warn('failed to disconnect a container from a network', {
         container: container.attachment.name,
         network: endpoint.network.name,
@@ -465,7 +468,7 @@ export class HostNetworkController implements HostNetworks {
       await this.#configurator.detach(container);
       for (const network of this.#unusedClusterNetworks()) await this.#removeNetwork(network);
     } catch (error) {
-      // The next periodic check of the kernel state removes the leftovers.
+      // The next periodic check of the kernel state removes any leftover links and rules.
       this.#deps.log.warn('failed to remove the network attachments of a container', {
         container: name,
         error: messageOf(error),
@@ -501,7 +504,7 @@ export class HostNetworkController implements HostNetworks {
   async #reconcileParents(state: HostState): Promise<void> {
     for (const network of this.list().filter(isOnParent)) {
       await this.#configurator.createParent(network, state).catch((error) => {
-        // Continue with the other networks. An attach to this one reports the error.
+        // Continue with the other networks. Attaching a container to the failed network reports the error.
         const reason = messageOf(error);
         this.#deps.log.error('failed to create the parent interface of a network', {
           network: network.name,

@@ -30,7 +30,7 @@ export type LinkPlan = Readonly<{
   endpointId: string;
   /** IPv4 address in CIDR notation. */
   address: string;
-  /** Empty without IPv6. */
+  /** IPv6 address in CIDR notation, or empty if the network has no IPv6. */
   address6: string;
   macAddress: string;
   interfaceName: string;
@@ -39,8 +39,8 @@ export type LinkPlan = Readonly<{
   /** Whether the container can reach only the host on this bridge. */
   isIsolated: boolean;
   /**
-   * Link type for macvlan and ipvlan, or empty for a bridge. If set, `bridge` is the parent link and there is no end on
-   * the host.
+   * Link type for macvlan and ipvlan, or empty for a bridge network. If set, `bridge` names the parent interface, and
+   * the container's link has no peer in the host's namespace.
    */
   linkType: string;
 }>;
@@ -179,7 +179,7 @@ export type InterfacePlan = Readonly<{
   macAddress: string;
   /** IPv4 address in CIDR notation. */
   address: string;
-  /** Empty without IPv6. */
+  /** IPv6 address in CIDR notation, or empty if the network has no IPv6. */
   address6: string;
   /** Additional link-local addresses in CIDR notation. */
   linkLocal: readonly string[];
@@ -249,8 +249,8 @@ export function routeCommands(interfaces: readonly InterfacePlan[]): string[] {
     lines.push(`route replace default${viaOf(gateway.host)} dev ${gateway.name}`);
   }
   if (gateway6 !== undefined) {
-    // Without a gateway address, `ip` would take "default" to mean IPv4, and a line in a batch cannot use the option
-    // -6.
+    // Without a gateway address, `ip` would take "default" to mean IPv4, and a command in `ip -batch` cannot use the
+    // option -6.
     const destination = gateway6.host6 === '' ? '::/0' : 'default';
     lines.push(`route replace ${destination}${viaOf(gateway6.host6)} dev ${gateway6.name}`);
   }

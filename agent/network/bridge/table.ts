@@ -6,7 +6,7 @@ import { BRIDGE_TABLE } from '../model/names.ts';
 import type { GatewayMode } from './options.ts';
 import type { PublishedPort } from './types.ts';
 
-/** Sets that exist for both address families have the suffix 6 for IPv6. */
+/** The address families of the bridge rules. The IPv6 version of an nftables set has the suffix 6 in its name. */
 const FAMILIES = [
   { version: 4, suffix: '', ip: 'ip', icmp: 'icmp' },
   { version: 6, suffix: '6', ip: 'ip6', icmp: 'ipv6-icmp' },
@@ -90,7 +90,8 @@ export const BRIDGE_SHAPE = shape(
       rules: [
         // Masquerade if the reply would bypass this host or would be indistinguishable from the host's own traffic.
         'oifname @bridges ip saddr 127.0.0.0/8 masquerade',
-        // Match by address, because a packet that stays on its bridge has no input interface at this hook.
+        // Identify containers by source address, because a packet that stays on its bridge has no input interface in
+        // postrouting.
         'oifname @bridges ip saddr @subnets ct status dnat masquerade',
         'oifname @bridges ip6 saddr @subnets6 ct status dnat masquerade',
         'oifname != @bridges ip saddr @egress masquerade',
@@ -106,7 +107,8 @@ export const BRIDGE_SHAPE = shape(
         // networking.
         'oifname @bridges iifname != "loopback0" ct direction original ct original ip daddr 127.0.0.0/8 drop',
         'ct state established,related accept',
-        // This includes traffic within one bridge, if the kernel passes bridged packets to netfilter.
+        // Accept traffic between containers on the same bridge, which reaches this chain if the kernel passes bridged
+        // packets to netfilter.
         'iifname . oifname @loops accept',
         'iifname @internal drop',
         'oifname @internal drop',

@@ -122,9 +122,9 @@ export type HostEndpoint = Readonly<{
   networkName: string;
   /** IPv4 address in CIDR notation. */
   address: string;
-  /** Empty on an internal network. */
+  /** IPv4 gateway address, or empty on an internal network. */
   gateway: string;
-  /** Empty without IPv6. */
+  /** IPv6 address in CIDR notation, or empty if the network has no IPv6. */
   address6: string;
   gateway6: string;
   macAddress: string;

@@ -55,7 +55,7 @@ export function encodeResponse(
   return response;
 }
 
-/** Returns undefined if the answer cannot be encoded. */
+/** Encodes the resource records of a DNS answer. Returns undefined if the answer cannot be encoded. */
 function recordsOf(answer: LocalAnswer, random: Random): number[][] | undefined {
   if (answer.kind === 'name') {
     const name = encodeName(answer.name);

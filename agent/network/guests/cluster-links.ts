@@ -85,7 +85,7 @@ export class ClusterLinks {
   #connected: PromiseWithResolvers<void> | undefined;
   #reported: ReadonlyMap<string, Task> | undefined;
   #reportedRevision = 0;
-  /** Attachments that have been released but that the managers still report. */
+  /** Network attachments that this host has released but that the managers still report. */
   readonly #released = new Set<string>();
   #reconciling: Promise<void> | undefined;
   #isStale = false;
@@ -105,7 +105,10 @@ export class ClusterLinks {
     return this.#plane !== undefined || this.#connected !== undefined;
   }
 
-  /** Connects to the cluster. Call this before the data plane adopts the running tasks. */
+  /**
+   * Makes cluster networks available to standalone containers. Call this before the data plane adopts the running
+   * tasks.
+   */
   join(plane: ClusterPlane): void {
     this.#plane = plane;
     this.#connected?.resolve();
@@ -114,7 +117,8 @@ export class ClusterLinks {
   }
 
   /**
-   * Disconnects from the cluster. `isOver` means that the host has left it, so the containers lose their attachments.
+   * Makes cluster networks unavailable to standalone containers. `isOver` means that the host has left the cluster, so
+   * the containers lose their attachments.
    */
   leave(isOver: boolean): void {
     this.#plane = undefined;
@@ -154,7 +158,8 @@ export class ClusterLinks {
     }
     const id = newId(random);
     const endpoint = endpointOf(guest, request, { id, networkId: '', networkName: network });
-    // Register the entry now, because the managers may report the attachment before their response arrives.
+    // Register the attachment before requesting it, because the managers may list it for this host before their
+    // response arrives.
     const entry: Entry = { link: { guest, request, endpoint }, revision: NEVER };
     this.#links.set(id, entry);
     const untilMs = clock.monotonicMs() + REQUEST_TIMEOUT_MS;
@@ -176,13 +181,13 @@ export class ClusterLinks {
           continue;
         }
         this.#links.delete(id);
-        this.#reconcileSoon(); // The request may have succeeded even though its response was lost.
+        this.#reconcileSoon(); // The managers may have created the attachment although their response was lost.
         throw attachError(network, error);
       }
     }
   }
 
-  /** Creates the interface in the container's namespace, which must already exist. */
+  /** Creates an attachment's network interface in the container's namespace, which must already exist. */
   async attach(
     link: ClusterLink,
     interfaceName: string,
@@ -209,7 +214,7 @@ export class ClusterLinks {
     }
   }
 
-  /** Removes the interfaces. Call this while the container's namespace still exists. */
+  /** Removes the network interfaces of these attachments. Call this while the container's namespace still exists. */
   async detach(links: readonly ClusterLink[]): Promise<void> {
     const { dataPlane } = this.#plane ?? {};
     await Promise.all(links.map(({ endpoint }) => dataPlane?.detach(endpoint.endpointId)));
@@ -342,7 +347,7 @@ export class ClusterLinks {
     entry.revision = revision;
   }
 
-  // ---- Reconciliation with the managers --------------------------------------------------------
+  // ---- Reconciliation: match the managers' list of attachments with the local containers ----
 
   #reconcileLater(): void {
     this.#failures += 1;
@@ -403,7 +408,8 @@ export class ClusterLinks {
       if (TRANSIENT_CODES.some((code) => isShoalError(error, code))) throw error;
       if (isShoalError(error, 'unimplemented')) throw error; // The cluster's leader runs an older version that does not implement this request.
       if (this.#links.get(id) !== entry) return;
-      // Another container may have been given the address, so remove the interface.
+      // The attachment could not be restored, and another container may have its IP address by now, so remove the
+      // container's interface.
       this.#links.delete(id);
       await this.#plane?.dataPlane.detach(id);
       const reason = messageOf(error);
@@ -454,7 +460,10 @@ function localTask({ guest, endpoint }: ClusterLink): LocalTask {
   };
 }
 
-/** Reports whether a requested IPv6 address is missing. A manager of an earlier version ignores that field. */
+/**
+ * Reports whether the managers' response lacks the IPv6 address that a container requested. A manager of an earlier
+ * version ignores requested IPv6 addresses.
+ */
 function lacksAddress6(
   { address6 = '' }: EndpointRequest,
   { addresses }: AttachNetworkResponse,

@@ -7,9 +7,9 @@ export type Connection = Readonly<{
   isTcp: boolean;
   source: IpAddress;
   destination: IpAddress;
-  /** The destination after translation. */
+  /** The source address of replies, which is the connection's destination after NAT. */
   replySource: IpAddress;
-  /** The attributes that identify the entry. */
+  /** The encoded netlink attributes that identify the conntrack entry. */
   key: readonly number[];
 }>;
 
@@ -23,7 +23,7 @@ const PROTOCOL_NUMBER = 1;
 const TCP = 6;
 const NONE = new Uint8Array();
 
-/** Returns a request for all entries of both address families. */
+/** Returns a netlink request that lists all IPv4 and IPv6 conntrack entries. */
 export function dumpRequest(): Uint8Array {
   return Uint8Array.from(message(MESSAGE.get, NLM_F_DUMP, [0, 0, 0, 0]));
 }

@@ -21,19 +21,19 @@ export type StaleFlow = Readonly<{ key: string; backend: string; isIpv6?: boolea
 export type Changes = Readonly<{
   /** Links to create, with their desired state. Container links are created from inside the container's namespace. */
   createLinks: ReadonlyMap<string, LinkState>;
-  /** Lines for `ip -batch` to run before the table change. Lines for `ip -6` start with `-6 `. */
+  /** Commands for `ip -batch` to run before the nftables update. Commands for `ip -6` start with `-6 `. */
   before: readonly string[];
-  /** Lines for `bridge -batch` to run before the table change. */
+  /** FDB commands for `bridge -batch` to run before the nftables update. */
   forwarding: readonly string[];
   table: TableChange;
   table6?: TableChange;
   cut: readonly StaleFlow[];
   /**
-   * Subnets whose routes leave the host's main routing table during an upgrade. Their open connections must be marked
-   * before the `after` lines remove the routes. See `legacy-flows.ts`.
+   * Subnets whose routes leave the host's main routing table during a Shoal upgrade. Open connections to these subnets
+   * must get a conntrack mark before the commands in `after` remove the routes. See `legacy-flows.ts`.
    */
   pinned?: readonly string[];
-  /** Lines for `ip -batch` to run after the table change. */
+  /** Commands for `ip -batch` to run after the nftables update. */
   after: readonly string[];
 }>;
 
@@ -64,7 +64,7 @@ export function diff(actual: NamespaceState, desired: NamespaceState, vxlan: str
 
   for (const entry of desired.addresses) {
     if (base.addresses.has(entry)) continue;
-    // The address is unique, so skip IPv6 duplicate address detection, which takes a second.
+    // Shoal assigns each address only once, so skip IPv6 duplicate address detection, which takes a second.
     before.push(`addr replace ${addressArgs(entry)}${entry.includes(':') ? ' nodad' : ''}`);
   }
   // Add neighbors first, because a route through an unresolved next hop would briefly drop packets.
@@ -105,8 +105,8 @@ export function diff(actual: NamespaceState, desired: NamespaceState, vxlan: str
   return {
     createLinks: links.make,
     before,
-    // FDB entries of departed peers can be deleted early, because their routes are already gone or are removed in
-    // `after`.
+    // FDB entries of departed peer hosts can be deleted before the nftables update, because the routes to those hosts
+    // are already gone or are removed by the commands in `after`.
     forwarding: [...forwarding, ...forwardingAfter],
     table: table.change,
     ...(table6 && { table6: table6.change }),

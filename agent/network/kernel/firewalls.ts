@@ -20,7 +20,7 @@ export type FirewallChain = Readonly<{
   policy: string;
 }>;
 
-/** A base chain with its listing. For firewalld, `text` is the listing of the whole table. */
+/** Another tool's base chain, with its `nft list` output in `text`. For firewalld, `text` lists the whole table. */
 export type FirewallFilter = FirewallChain & Readonly<{ text: string }>;
 
 /** Shoal's links that a firewall must allow. Each pattern is an interface name or a prefix that ends in `*`. */
@@ -28,7 +28,7 @@ export type ManagedLinks = Readonly<{
   patterns: readonly string[];
   /** Earlier versions added input rules for a DNS server at this address. These rules are only ever removed. */
   legacyDnsAddress: string;
-  /** Description of the traffic, for warning messages. */
+  /** Description of the traffic on these links, for firewall warnings. */
   of: string;
 }>;
 
@@ -234,7 +234,10 @@ export function legacyRevokeCommands(
 }
 
 type AllowPlan = Readonly<{
-  /** Missing accept rules. They are inserted after the rule at index `after`, or at the top if that is undefined. */
+  /**
+   * Accept rules that a firewall chain lacks. They are inserted after the rule at index `after`, or at the top of the
+   * chain if `after` is undefined.
+   */
   accepts: readonly string[];
   after: number | undefined;
   /** Missing jumps to DOCKER-USER. They are inserted at the top, above the accept rules. */

@@ -9,7 +9,7 @@ export type ForwardPolicy = 'accept' | 'drop';
 /** The policy of the iptables chain FORWARD. The chain is missing after `nft flush ruleset`. */
 export type ForwardChain = ForwardPolicy | 'missing';
 
-/** The state of one address family. */
+/** The host's IP forwarding state for one address family. */
 export type ForwardingState = Readonly<{
   isForwarding: boolean;
   /**

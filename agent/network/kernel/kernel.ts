@@ -21,7 +21,10 @@ export interface Kernel {
   createNamespaces(names: readonly string[]): Promise<void>;
   /** Removes namespaces and ignores missing ones. The kernel deletes their links asynchronously. */
   removeNamespaces(names: readonly string[]): Promise<void>;
-  /** Applies the sysctls of a network's namespace or of the host's links. Repeated after each `dump`. */
+  /**
+   * Applies the sysctls of an overlay network's namespace, or of Shoal's links on the host. Called again each time
+   * `dump` has read the namespace.
+   */
   tune(namespace: Namespace, links: readonly string[], ipv6?: boolean): Promise<void>;
   /** Reads the state of a namespace. IPv6 state is read only if `table6` is given. */
   dump(namespace: Namespace, table: TableShape, table6?: TableShape): Promise<NamespaceState>;
@@ -43,9 +46,15 @@ export interface Kernel {
    * undefined for each container.
    */
   configureContainers(containers: readonly ContainerScript[]): Promise<(string | undefined)[]>;
-  /** Applies all changes except `createLinks`. If this throws, the state of the namespace is unknown. */
+  /**
+   * Applies `changes` to a namespace, except for `changes.createLinks`. If this throws, the state of the namespace is
+   * unknown.
+   */
   apply(namespace: Namespace, changes: Changes, transactions: readonly string[]): Promise<void>;
-  /** Removes the host's table, links and addresses, and what `allowInFirewalls` added. */
+  /**
+   * Removes Shoal's nftables table, links and addresses from the host's namespace, and everything that
+   * `allowInFirewalls` added to other firewalls.
+   */
   removeHost(table: string): Promise<void>;
   close(): Promise<void>;
 }

@@ -19,7 +19,7 @@ export type Dump = Readonly<{
   forwarding: string;
   /** nft -j list table ip NAME; empty when there is none */
   table: string;
-  /** The IPv6 equivalents, if they were requested. */
+  /** The IPv6 routes, routing rules and nftables table, if they were requested. */
   ipv6?: Readonly<{ routes: string; rules: string; table: string; ruleCount: number }>;
 }>;
 
@@ -220,7 +220,8 @@ function elementText(value: unknown): string {
     return `${text(addr)}/${Number(len)}`;
   }
   if (goto !== undefined) return `goto ${text(object(goto).target)}`;
-  // Shoal never writes this form. It matches no plan, so the element is removed or the table is replaced.
+  // Shoal never writes any other form of set element. The JSON text matches no desired element, so the element is
+  // removed or the nftables table is replaced.
   return JSON.stringify(value);
 }
 

@@ -13,9 +13,9 @@ export function isGuarded({ network, vips }: NetworkSlice): boolean {
 }
 
 /**
- * Returns the slice including removed services whose tasks are still stopping. Until those tasks are gone, their
- * policies and their access to other services still apply. Their VIPs are cleared, because they may have been
- * reassigned.
+ * Returns a network's current state `now`, plus the removed services from `before` whose tasks are still stopping.
+ * Until those tasks are gone, the services' network policies and their access to other services still apply. The
+ * services' VIPs are cleared, because the addresses may have been reassigned.
  */
 export function withEndingServices(before: NetworkSlice, now: NetworkSlice): NetworkSlice {
   if (!isGuarded(before)) return now;
@@ -28,8 +28,8 @@ export function withEndingServices(before: NetworkSlice, now: NetworkSlice): Net
 }
 
 /**
- * Clears a service's VIPs. Returns the same object if they are already empty, so that slices still compare as
- * identical.
+ * Clears a service's VIPs. Returns the same object if they are already empty, because changes to a network are detected
+ * by object identity.
  */
 function withoutAddress(vip: ServiceVip): ServiceVip {
   return vip.address || vip.address6 ? { ...vip, address: '', address6: undefined } : vip;

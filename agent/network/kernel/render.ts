@@ -7,8 +7,9 @@ import { type TableShape, tableText } from './tables.ts';
 const ELEMENTS_PER_TRANSACTION = 5_000;
 
 /**
- * Returns the nft transactions that apply `change`, in order. Each must be applied atomically, and the last one also
- * records the revision. Returns an empty array if nothing changes.
+ * Returns the nft transactions that apply `change` to an nftables table, in order. Each must be applied atomically, and
+ * the last one also stores `revision`, the version of the managers' network state. Returns an empty array if nothing
+ * changes.
  */
 export function tableTransactions(
   shape: TableShape,
@@ -28,7 +29,8 @@ export function tableTransactions(
       const lines = [
         ...elements('delete', shape, change.remove),
         ...elements('add', shape, change.add),
-        // nft deletes elements by key, so the revision can be replaced without reading its old value.
+        // nft deletes map elements by key, so the revision number stored in the table can be replaced without reading
+        // its old value.
         ...revisionLines(shape, revision),
       ];
       return [lines.join('\n')];
@@ -64,10 +66,11 @@ function replacement(shape: TableShape, desired: TableState, revision: number): 
       [tableText(shape), ...elements('add', shape, [...slots, ...others, ...marks])].join('\n'),
     ];
   }
-  // The table is too large for one transaction, so split it in a safe order:
-  // 1. The rules, together with the policy elements, because the rules would otherwise accept everything.
-  // 2. The backend slots, before the verdict map entries that use them.
-  // 3. The fingerprint, so that a partially written table is detected as outdated.
+  // The nftables table is too large for one transaction, so split it in a safe order:
+  // 1. The rules, together with the set elements of network policies, because the rules would otherwise accept
+  // everything.
+  // 2. The load-balancing map elements, before the verdict map entries that use them.
+  // 3. The table's fingerprint (a hash of its definition), so that a partially written table is detected as outdated.
   const isPolicy = ({ set }: ElementChange) => POLICY_SETS.some((name) => name === set);
   const first = [tableText(shape), ...elements('add', shape, others.filter(isPolicy))].join('\n');
   const rest = others.filter((element) => !isPolicy(element));
@@ -79,9 +82,9 @@ function replacement(shape: TableShape, desired: TableState, revision: number): 
 }
 
 /**
- * Returns the commands that store the revision in the map `gen`. The revision is split into two elements, because a map
- * value has 32 bits and a revision has up to 53. Deleting the old elements cannot fail, because Shoal's tables always
- * have both.
+ * Returns the commands that store the revision of the managers' network state in the nftables map `gen`. The revision
+ * is split into two elements, because a map value has 32 bits and a revision has up to 53. Deleting the old elements
+ * cannot fail, because Shoal's tables always have both.
  */
 function revisionLines({ family, name }: TableShape, revision: number): string[] {
   const [low, high] = [revision % 2 ** 32, Math.floor(revision / 2 ** 32)];

@@ -1,6 +1,6 @@
 /**
- * The state that Shoal manages in a network namespace, either planned from the view or parsed from the kernel. Keys and
- * values use command syntax in a canonical form, so that two states can be compared as strings.
+ * The state that Shoal manages in a network namespace, either the desired state or the state parsed from the kernel.
+ * Keys and values use command syntax in a canonical form, so that two states can be compared as strings.
  */
 export type NamespaceState = Readonly<{
   links: ReadonlyMap<string, LinkState>;
@@ -23,14 +23,17 @@ export type NamespaceState = Readonly<{
 export type LinkState = Readonly<{
   kind: 'veth' | 'vxlan';
   up: boolean;
-  /** If a plan leaves these undefined, the link keeps the values that it was created with. */
+  /** If the desired state leaves `mtu` or `mac` undefined, the link keeps the value that it was created with. */
   mtu?: number | undefined;
   mac?: string | undefined;
   vxlan?: Readonly<{ vni: number; port: number; local: string }>;
 }>;
 
 export type TableState = Readonly<{
-  /** Hash of the table's fixed part. If the kernel has a different one, the whole table is replaced. */
+  /**
+   * Hash of the nftables table's definition, without the elements of its sets and maps. If the table in the kernel has
+   * a different hash, it is replaced completely.
+   */
   fingerprint: number;
   /** Elements by set or map name and then by key. Set elements have an empty value. */
   sets: ReadonlyMap<string, ReadonlyMap<string, string>>;

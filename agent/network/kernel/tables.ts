@@ -116,7 +116,8 @@ export function networkTable(kind: {
       },
       ...(ingress ? ingressChains(family) : []),
       {
-        // This runs before dstnat, which cannot reject packets, and after conntrack, so that draining flows continue.
+        // This chain runs before dstnat, which cannot reject packets, and after conntrack, so that open connections to
+        // draining tasks continue.
         name: 'guard',
         hook: 'type filter hook prerouting priority -150',
         rules: [
@@ -214,12 +215,14 @@ function ingressChains(family: Family): TableShape['chains'] {
 
 function ingressGuards({ ip, protocol }: Family, published: string): string[] {
   return [
-    // Set the mark on every packet, because a client's next flow from the same port may arrive through another host.
+    // Record the peer host that sent the packet in the conntrack mark. Do that for every packet, because a client's
+    // next flow from the same port may arrive through another host.
     `iifname "${VXLAN_LINK}" ct direction original ct mark set ether saddr map @vtep`,
     `${FROM_TASK} ct state new ${ip} daddr @subnets jump outside`,
     `ct mark ${OUTBOUND_MARK} ct direction original meta mark set ${HOST_MARK} accept`,
-    // This port's service has no task, so new connections must wait. The host's table does that, but it is updated
-    // after this table. Drop the packets in the meantime, so that clients retransmit them.
+    // New connections to a published port in the set `held` must wait, because its service has no task. The host's
+    // nftables table makes them wait, but it is updated after this network's table. Drop the packets in the meantime,
+    // so that clients retransmit them.
     `ct state new ${protocol} . th dport @held ${published} drop`,
   ];
 }
@@ -364,7 +367,10 @@ export function hostTable(kind: { dataPathPort: number; family?: Family }): Tabl
   );
 }
 
-/** Builds a table shape. It adds the map `gen`, which stores the fingerprint and the revision. */
+/**
+ * Builds the definition of an nftables table. Adds the map `gen`, which stores a hash of the definition and the applied
+ * revision of the managers' network state.
+ */
 export function shape(
   name: string,
   declarations: readonly string[],

@@ -4,7 +4,7 @@ import type { Family } from '../model/family.ts';
 // task starts. The rules use sets with per-element counters. Looking up a packet's address increments its counter, so
 // one rule serves all tasks.
 
-/** The counters of a task. Each is the name of a set of task addresses. */
+/** The traffic counters of a task. Each is the name of an nftables set of task addresses. */
 export const TASK_COUNTERS = ['requests', 'replies', 'connections'] as const;
 export type TaskCounter = (typeof TASK_COUNTERS)[number];
 /**

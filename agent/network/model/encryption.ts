@@ -14,7 +14,7 @@ const KEY = /^[A-Za-z0-9+/]{42}[AEIMQUYcgkosw048]=$/;
 
 export type KeyPair = Readonly<{ privateKey: string; publicKey: string }>;
 
-/** The public keys of this host and its peers. */
+/** The WireGuard public keys of this host and its peers. */
 export type KnownKeys = Readonly<{ own: string; peers: ReadonlySet<string> }>;
 
 /** The WireGuard configuration of a host, except for its private key. */
@@ -30,7 +30,10 @@ export type TunnelPlan = Readonly<{
 }>;
 
 export interface EncryptedTunnel {
-  /** Applies the plan, or throws. With `verify`, it checks the kernel instead of trusting the cached state. */
+  /**
+   * Applies a WireGuard configuration, or throws. With `verify`, checks the kernel instead of trusting the cached
+   * state.
+   */
   apply(plan: TunnelPlan, verify: boolean): Promise<void>;
   /** Removes the WireGuard setup. Succeeds if there is none. */
   remove(): Promise<void>;

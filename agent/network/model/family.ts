@@ -3,7 +3,7 @@ import { formatIp, parseIp } from '../../../shared/model/network/cidr.ts';
 import { hasIpv6 } from './facts.ts';
 import { HOST_INNER_ADDRESS, NETWORK_INNER_ADDRESS } from './names.ts';
 
-/** The values in which plans and nftables tables differ between IPv4 and IPv6. */
+/** The addresses and the `ip` and nftables syntax that differ between IPv4 and IPv6. */
 export type Family = Readonly<{
   version: 4 | 6;
   /** The nftables table family, and the prefix of address expressions in rules. */
@@ -13,7 +13,9 @@ export type Family = Readonly<{
   protocol: 'ip protocol' | 'meta l4proto';
   icmp: 'icmp' | 'icmpv6';
   loopback: '127.0.0.0/8' | '::1';
-  /** The addresses of the host and of a network's namespace on the link between them. */
+  /**
+   * The addresses on the veth pair between the host (`hostInner`) and an overlay network's namespace (`networkInner`).
+   */
   hostInner: string;
   networkInner: string;
   /**
@@ -23,7 +25,7 @@ export type Family = Readonly<{
   toThisHost: string;
   /** Prefix length of a single address. */
   bits: 32 | 128;
-  /** Destination of the default route in route keys. */
+  /** Destination of the default route, as written in the keys of `NamespaceState.routes`. */
   anywhere: 'default' | '::/0';
   /** Prefix for `ip rule` commands, which need `-6` for IPv6. */
   rulePrefix: '' | '-6 ';

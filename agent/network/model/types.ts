@@ -14,7 +14,7 @@ export type LocalTask = Readonly<{
   nameservers?: readonly string[] | undefined;
   attachments: readonly Readonly<{
     networkId: string;
-    /** CIDR, as allocated by the manager. */
+    /** The task's IPv4 address in CIDR notation, as allocated by the manager. */
     address: string;
     /** IPv6 address in CIDR notation, if the network has IPv6. */
     address6?: string | undefined;
@@ -29,8 +29,8 @@ export type LocalTask = Readonly<{
   /** Host-mode ports, which are bound on this host's addresses and forwarded to the task. */
   hostPorts: readonly PortConfig[];
   /**
-   * Set for a standalone container whose namespace is managed elsewhere. It gets one additional interface, with routes
-   * only to that network.
+   * Set for a standalone container, whose namespace the data plane does not own. The container gets one additional
+   * interface, with routes only to the attached overlay network.
    */
   guest?: StandaloneLink;
 }>;
@@ -78,9 +78,9 @@ export type NetworkView = Readonly<{
   nodeId: string;
   dataPathPort: number;
   networks: ReadonlyMap<string, Network>;
-  vips: ReadonlyMap<string, ServiceVip>; // key "NETWORK/SERVICE"
-  endpoints: ReadonlyMap<string, Endpoint>; // key "NETWORK/TASK"
-  hosts: ReadonlyMap<string, Host>; // key node id, this host included
+  vips: ReadonlyMap<string, ServiceVip>; // Keyed by "NETWORK_ID/SERVICE_ID".
+  endpoints: ReadonlyMap<string, Endpoint>; // Keyed by "NETWORK_ID/TASK_ID".
+  hosts: ReadonlyMap<string, Host>; // Keyed by node ID. Includes this host.
 }>;
 
 /** Cumulative traffic counters of one task. They reset when the nftables table is replaced. */
@@ -106,14 +106,14 @@ export interface TrafficMeter {
 }
 
 /**
- * The data plane of this host. All kernel state is derived from the view and the local tasks. It is verified and
- * repaired at startup, after an error, and once a minute, or every ten minutes while unused. A crash or shutdown leaves
- * the kernel state unchanged.
+ * The overlay data plane of this host. All kernel state is derived from the managers' network state (`NetworkView`) and
+ * the local tasks. The kernel state is verified and repaired at startup, after an error, and once a minute, or every
+ * ten minutes while unused. A crash or shutdown leaves it unchanged.
  */
 export interface DataPlane {
   /**
-   * Sets a new view and returns immediately. Changes are coalesced. `appliedRevision` is the last revision applied to
-   * the kernel.
+   * Sets the latest network state from the managers and returns immediately. Changes are coalesced. `appliedRevision`
+   * is the last revision applied to the kernel.
    */
   setView(view: NetworkView): void;
   readonly appliedRevision: number;
@@ -139,7 +139,7 @@ export interface DataPlane {
    * known at that time.
    */
   adopt(tasks: readonly LocalTask[]): Promise<void>;
-  /** Registers tasks that are already attached. The next call of `adopt` treats them as part of its argument. */
+  /** Registers tasks that are already attached to their networks. The next call of `adopt` adopts them too. */
   expect(tasks: readonly LocalTask[]): void;
   /** Removes all of the data plane's kernel state when the host leaves a cluster. */
   removeAll(): Promise<void>;

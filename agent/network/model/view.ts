@@ -4,7 +4,7 @@ import { parseCidr } from '../../../shared/model/network/cidr.ts';
 import { hasIpv6, isAllocated } from './facts.ts';
 import type { LocalTask, NetworkView } from './types.ts';
 
-/** One network's part of a view. */
+/** One overlay network with its service VIPs and task endpoints, as the managers last sent them. */
 export type NetworkSlice = Readonly<{
   network: Network;
   vips: readonly ServiceVip[];
@@ -13,7 +13,9 @@ export type NetworkSlice = Readonly<{
 
 const sliced = new WeakMap<NetworkView, ReadonlyMap<string, NetworkSlice>>();
 
-/** Splits a view by network and memoizes the result. Networks without a VNI or subnet are omitted. */
+/**
+ * Splits the managers' network state by network and memoizes the result. Networks without a VNI or subnet are omitted.
+ */
 export function sliceView(view: NetworkView): ReadonlyMap<string, NetworkSlice> {
   const known = sliced.get(view);
   if (known !== undefined) return known;
@@ -37,7 +39,10 @@ function cut(view: NetworkView): Map<string, NetworkSlice> {
 
 const reduced = new WeakMap<Network, Network>();
 
-/** Removes IPv6 subnets from a view, for a kernel without IPv6. Unchanged networks keep their object identity. */
+/**
+ * Removes IPv6 subnets from the managers' network state, for a kernel without IPv6. Unchanged networks keep their
+ * object identity.
+ */
 export function withoutIpv6(view: NetworkView): NetworkView {
   const networks = [...view.networks].map(([id, network]) => {
     if (!hasIpv6(network)) return [id, network] as const;
@@ -65,8 +70,8 @@ export function publishedEverywhere(view: NetworkView | undefined): ReadonlySet<
 }
 
 /**
- * Reports whether two slices contain identical objects. Unchanged items keep their identity between views, so each item
- * needs only one comparison.
+ * Reports whether two states of a network have the same network, VIP and endpoint objects. Unchanged objects keep their
+ * identity across updates from the managers, so each needs only one comparison.
  */
 export function sameSlice(a: NetworkSlice, b: NetworkSlice): boolean {
   return (

@@ -38,7 +38,8 @@ import { TrafficReader } from './traffic.ts';
  */
 const COALESCE_MS = 10;
 /**
- * Delay that batches tasks that start together into one round. It is short so that a single task does not wait long.
+ * Delay that batches tasks that start together into one reconciliation round. The delay is short so that a single task
+ * does not wait long.
  */
 const ATTACH_COALESCE_MS = 2;
 const VERIFY_MS = 60_000;
@@ -68,7 +69,10 @@ export type DataPlaneDeps = Readonly<{
   hostNamespace: string;
   netnsDir: string;
   encryption: EncryptedTunnel;
-  /** Updates the DNS servers with the current view and tasks. Called in each round before attach calls resolve. */
+  /**
+   * Updates the containers' DNS servers with the managers' network state and the local tasks. Called in each
+   * reconciliation round before attach calls resolve.
+   */
   onNames: (view: NetworkView | undefined, tasks: readonly AttachedTask[]) => Promise<void>;
 }>;
 
@@ -90,15 +94,21 @@ export class NetworkController implements DataPlane, TrafficMeter {
   #fault = '';
   #appliedRevision = 0;
   #warnings: readonly string[] = [];
-  /** Whether the next round must list the existing namespaces. Set at startup and for each verification. */
+  /**
+   * Whether the next reconciliation must list the existing namespaces. Set at startup and for each periodic check of
+   * the kernel state.
+   */
   #unlisted = true;
-  /** Whether the next round must check the firewall rules of other tools. */
+  /** Whether the next reconciliation must check the firewall rules of other tools. */
   #filtersChanged = false;
   #isUsed = false;
   #isBehindNat = false;
   #encrypts = false;
   #encryptionFault = '';
-  /** No round runs before `adopt`, because until then any namespace might belong to a running container. */
+  /**
+   * Whether `adopt` has been called. No reconciliation runs before that, because any namespace might belong to a
+   * running container.
+   */
   #adopted = false;
   readonly #rounds: RoundScheduler;
   #verify: Timer | undefined;
@@ -289,7 +299,7 @@ export class NetworkController implements DataPlane, TrafficMeter {
     });
   }
 
-  /** Resolves after a round that includes all changes made so far. */
+  /** Resolves after a reconciliation round that includes all changes made so far. */
   #roundDone(): Promise<void> {
     if (this.#stopped) return Promise.reject(stoppedError());
     return new Promise((resolve, reject) => {
@@ -347,7 +357,7 @@ export class NetworkController implements DataPlane, TrafficMeter {
     const startedMs = clock.monotonicMs();
     const verifying = this.#unlisted;
     this.#unlisted = false;
-    // Repeat this for each verification, because the host's sysctls may have been reloaded.
+    // Prepare the host again for each full check of the kernel state, because its sysctls may have been reloaded.
     if (verifying) await kernel.prepareHost();
     if (verifying) this.#isBehindNat = !(await kernel.hasAddress(this.#deps.hostAddress));
     const settings = this.#settings(view);
@@ -435,13 +445,14 @@ export class NetworkController implements DataPlane, TrafficMeter {
   }
 
   /**
-   * Removes Shoal namespaces that are no longer needed. Network namespaces are removed only after a view has arrived.
+   * Removes Shoal namespaces that are no longer needed. Those of overlay networks are removed only once the managers'
+   * network state is known (`hasView`).
    */
   async #removeLeftovers(existing: ReadonlySet<string>, hasView: boolean): Promise<void> {
     const wanted = new Set([
       ...this.#namespaces.names(),
       ...this.#tasks.ids().map(taskNamespace),
-      // A view saved before a crash may lack the network that a container joined most recently.
+      // Network state that was saved before a crash may lack the network that a container joined most recently.
       ...[...this.#tasks.usedNetworks()].map(networkNamespace),
     ]);
     const left = [...existing].filter(
@@ -515,7 +526,8 @@ export class NetworkController implements DataPlane, TrafficMeter {
 }
 
 /**
- * Reports whether any service may be using a network. Without a view, networks from before the restart may be in use.
+ * Reports whether any service may be using an overlay network. Until the managers' network state is known, networks
+ * from before the daemon's restart may be in use.
  */
 function isServing(view: NetworkView | undefined): boolean {
   return view === undefined || view.vips.size + view.endpoints.size > 0;

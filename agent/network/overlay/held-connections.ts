@@ -61,7 +61,10 @@ export function heldPorts(slice: NetworkSlice | undefined): HeldServices {
   );
 }
 
-/** Memoizes the result per slice, because it is requested several times a second. */
+/**
+ * Returns a network's services that hold connections until a task starts. The result is memoized per `slice`, because
+ * it is requested several times a second.
+ */
 function memoize(
   memo: WeakMap<NetworkSlice, HeldServices>,
   slice: NetworkSlice,

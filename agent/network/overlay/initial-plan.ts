@@ -4,8 +4,9 @@ import type { NamespaceState } from '../kernel/state.ts';
 import { EGRESS_LINK_PREFIX, VXLAN_LINK } from '../model/names.ts';
 
 /**
- * Returns the plan for the host's namespace before the first view arrives. Networks and published ports left by the
- * previous shoald process are assumed to be correct and are kept. Containers without networks are planned as usual.
+ * Returns the desired state of the host's namespace while the managers' network state is still unknown. Networks and
+ * published ports left by the previous shoald process are assumed to be correct and are kept. Containers without
+ * networks are planned as usual.
  */
 export function planBeforeFirstView(
   actual: NamespaceState,
@@ -17,8 +18,9 @@ export function planBeforeFirstView(
 }
 
 /**
- * Returns the host's state without the containers that have no networks, because those can be planned without a view.
- * Containers in `unplanned` have both networks and a direct host link, and they keep their state.
+ * Returns the state of the host's namespace without the containers that have no networks, because their setup does not
+ * depend on the managers' network state. Containers in `unplanned` have both networks and a direct host link, and they
+ * keep their state.
  */
 function withoutEgress(
   state: NamespaceState,
@@ -59,7 +61,7 @@ function mergeState(actual: NamespaceState, planned: NamespaceState): NamespaceS
       sets.set(name, new Map([...(sets.get(name) ?? []), ...entries]));
     }
   }
-  // IPv6 exists only on networks, so keep the IPv6 table as it is.
+  // Containers without networks have no IPv6, so keep the IPv6 nftables table as it is.
   const table6 = actual.table6 ?? planned.table6;
   const whole = table !== undefined && actual.table?.fingerprint === table.fingerprint;
   return {

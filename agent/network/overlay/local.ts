@@ -31,7 +31,7 @@ export type Interface = Readonly<{
   address: string;
   /** IPv4 address with its prefix length, as allocated. */
   cidr: string;
-  /** The IPv6 equivalents, if the network has IPv6. */
+  /** IPv6 address without (`address6`) and with (`cidr6`) its prefix length, if the network has IPv6. */
   address6?: string | undefined;
   cidr6?: string | undefined;
   mac: string;

@@ -43,7 +43,10 @@ import {
 
 const PARALLEL_NAMESPACES = 4;
 
-/** A managed namespace, with its cached kernel state and the inputs of its last applied plan. */
+/**
+ * A managed network namespace, with its cached kernel state and the inputs from which its last applied state was
+ * computed.
+ */
 type CachedNamespace = {
   /** Undefined if the state must be read from the kernel. */
   state: NamespaceState | undefined;
@@ -67,8 +70,8 @@ export type LocalFacts = Readonly<{
 }>;
 
 /**
- * Manages the host's namespace and the namespace of each network. It caches their state and reconciles them with the
- * view and the local tasks. Methods that change state must not run concurrently.
+ * Manages the host's namespace and the namespace of each overlay network. Caches their state and reconciles it with the
+ * managers' network state and the local tasks. Methods that change state must not run concurrently.
  */
 export class Namespaces {
   readonly #kernel: Kernel;
@@ -148,8 +151,8 @@ export class Namespaces {
   }
 
   /**
-   * Adopts the networks in the view. Networks in `used` are kept even if they left the view. Returns the namespaces to
-   * remove.
+   * Selects the networks to set up on this host from the managers' network state. Networks in `used` are kept even if
+   * the managers no longer list them. Returns the namespaces to remove.
    */
   choose(view: NetworkView, used: ReadonlySet<string>): string[] {
     const slices = sliceView(view);
@@ -200,8 +203,8 @@ export class Namespaces {
     if (view !== undefined && !sameHosts(this.#hosts, view.hosts)) this.#hosts = view.hosts;
     const host = this.#host.state;
     if (host === undefined) return false;
-    // Before the first view arrives, leave a table from an earlier Shoal version unchanged. It keeps working, and
-    // migrating it requires the view.
+    // Until the managers' network state is known, leave an nftables table from an earlier Shoal version unchanged. The
+    // table keeps working, and migrating it requires that state.
     if (view === undefined && hasLegacyTable(host)) return true;
     const networks = this.slices().map(({ network }) => network);
     const natIndexes = assignNatIndexes(networks, host.routes);
@@ -273,8 +276,8 @@ export class Namespaces {
   }
 
   /**
-   * Reads a namespace, or recreates it if its name is stale. Returns undefined if it exists but cannot be read. It is
-   * then left unchanged, because containers may depend on it.
+   * Reads a namespace's state, or recreates the namespace if only its file under /run/netns is left. Returns undefined
+   * if the namespace exists but cannot be read. It is then left unchanged, because containers may depend on it.
    */
   async #readOrRecreate(name: string, shapes: Shapes): Promise<NamespaceState | undefined> {
     try {

@@ -34,7 +34,7 @@ import type { NetworkSlice } from '../model/view.ts';
 import { heldAddresses, heldPorts, publishedKeys, readyByService } from './held-connections.ts';
 import { natAddress } from './nat-addresses.ts';
 
-/** Settings shared by all plans of this host. */
+/** Host-wide settings for computing the desired state of each network namespace. */
 export type HostSettings = Readonly<{
   nodeId: string;
   /** Underlay address of this host, as the other hosts see it. */
@@ -63,7 +63,10 @@ export type NetworkInputs = Readonly<{
   isNatDeferred?: boolean;
 }>;
 
-/** Cache of slot tables. Unchanged backends yield the identical array, which lets the diff skip it. */
+/**
+ * Cache of the load-balancing tables that map hash slots to backends. Unchanged backends yield the identical array,
+ * which lets `diff` skip that table.
+ */
 export type SlotMemo = Map<string, Readonly<{ signature: string; slots: readonly string[] }>>;
 
 export function networkTableOf(slice: NetworkSlice, family = IPV4): TableShape {
@@ -128,7 +131,7 @@ export function planNetwork(
   return { links, ...routing, forwarding, table, ...(table6 && { table6 }) };
 }
 
-/** The routing state of a namespace, which the IPv4 and IPv6 parts of a plan both add to. */
+/** The desired addresses, routes, neighbors and routing rules of a namespace, for IPv4 and IPv6 together. */
 type RoutingState = {
   addresses: Set<string>;
   routes: Map<string, string>;
@@ -136,7 +139,7 @@ type RoutingState = {
   rules: Set<string>;
 };
 
-/** The slot table cache, and the keys that the current plan has used. */
+/** The cache of load-balancing tables, and the cache keys used so far while computing one namespace's desired state. */
 type Memory = Readonly<{ memo: SlotMemo; seen: Set<string> }>;
 
 function networkPart(
@@ -183,7 +186,7 @@ function networkPart(
     if (peer === undefined || address === '') continue;
     routes.set(`main ${address}`, via(nextHop(family, peer), VXLAN_LINK));
   }
-  // Local tasks override the remote routes above, because the view may be stale.
+  // Routes to local tasks override routes to remote endpoints, because the managers' endpoint list may be stale.
   const here: { address: string; counted: boolean; serviceId: string }[] = [];
   const hairpin = new Map<string, string>();
   const otherSubnets: string[] = [];

@@ -1,6 +1,9 @@
 import type { Clock, Timer } from '../../../shared/clock.ts';
 
-/** Runs a job on request, one round at a time. Requests that arrive close together share a round. */
+/**
+ * Runs a job on request, never concurrently. Each run is called a round, and requests that arrive close together share
+ * one.
+ */
 export class RoundScheduler {
   readonly #clock: Clock;
   readonly #work: () => Promise<void>;
@@ -14,7 +17,10 @@ export class RoundScheduler {
     this.#work = work;
   }
 
-  /** Requests a round that starts after this call, within `delayMs` from now or from the end of the running round. */
+  /**
+   * Requests a run of the scheduled job that starts after this call, within `delayMs` from now or from the end of the
+   * run in progress.
+   */
   request(delayMs: number): void {
     if (this.#running !== undefined) {
       this.#pending = Math.min(this.#pending ?? delayMs, delayMs);
@@ -37,7 +43,7 @@ export class RoundScheduler {
     this.#timer = { timer, dueMs };
   }
 
-  /** Cancels requested rounds and waits for the running one. */
+  /** Cancels requested runs of the scheduled job and waits for the run in progress. */
   async stop(): Promise<void> {
     this.#timer?.timer.cancel();
     this.#timer = undefined;

@@ -6,20 +6,23 @@ import type { Namespaces } from './namespaces.ts';
 import type { HostSettings } from './plan.ts';
 import { type Entry, rejectAll, type TaskTable } from './task-table.ts';
 
-/** Number of failed rounds after which `attach` rejects. */
+/** Number of failed reconciliation rounds after which attaching a task to its networks fails. */
 const ATTACH_ROUNDS = 3;
 
 export type TaskAttacherDeps = Readonly<{ kernel: Kernel; log: Log; hostNamespace: string }>;
 
 /** Callbacks for tasks that could not be attached. */
 export type AttachFailureHandlers = Readonly<{
-  /** Requests another round to retry a failed task. */
+  /** Requests another reconciliation round to retry a task that failed to attach. */
   retry(): void;
   /** Abandons a task and removes everything that was created for it. */
   abandon(entry: Entry): void;
 }>;
 
-/** Sets up the container side of links and resolves pending `attach` calls. Only one round can use it at a time. */
+/**
+ * Sets up the network interfaces inside containers and resolves pending `attach` calls. Only one reconciliation round
+ * can use this class at a time.
+ */
 export class TaskAttacher {
   readonly #deps: TaskAttacherDeps;
   readonly #tasks: TaskTable;
@@ -82,7 +85,8 @@ export class TaskAttacher {
       const { plan } = entry;
       if (plan === undefined || entry.waiters.size === 0) continue;
       const up = plan.interfaces.every((link) => this.#namespaces.peerLink(link)?.up === true);
-      // Without the host's rules, there is no DNS, egress or port publishing.
+      // Also require the host's namespace to be set up. Without its rules, the task has no DNS, egress or published
+      // ports.
       if (entry.state === 'attaching' && up && this.#namespaces.hostState !== undefined) {
         entry.state = 'attached';
       }
@@ -95,7 +99,10 @@ export class TaskAttacher {
     }
   }
 
-  /** Returns a task's plan, or undefined if its networks are not set up yet or it should be skipped in this round. */
+  /**
+   * Returns a task's planned interfaces. Returns undefined if its networks are not set up yet or if this reconciliation
+   * round should skip the task.
+   */
   async #planOf(
     entry: Entry,
     settings: HostSettings,
@@ -125,7 +132,8 @@ export class TaskAttacher {
       entry.state = 'broken';
       return;
     }
-    // Start over, because an earlier attempt may have left partial state or the namespace name may be stale.
+    // Remove the task's namespace before the retry, because an earlier attempt may have left partial state or a stale
+    // file under /run/netns.
     if (!plan.isGuest) await kernel.removeNamespaces([plan.namespace]);
     this.#failOnce(entry, problem);
   }

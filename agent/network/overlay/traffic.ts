@@ -7,7 +7,7 @@ import type { HeldConnections, TaskTraffic } from '../model/types.ts';
 import type { NetworkSlice } from '../model/view.ts';
 import { type HeldServices, heldAddresses, heldPorts } from './held-connections.ts';
 
-/** The namespace and table that contain a set of counters. */
+/** The network namespace and nftables table that contain traffic counters. */
 type CounterLocation = Readonly<{ namespace: Namespace; table: string }>;
 
 /** Reads the counters of `traffic-rules.ts`, with one call per namespace and table. */
@@ -54,7 +54,10 @@ export class TrafficReader {
     return slices.some((slice) => heldAddresses(slice).size > 0 || heldPorts(slice).size > 0);
   }
 
-  /** Returns the number of held connection attempts for each set element, with the service that it belongs to. */
+  /**
+   * Returns the number of connection attempts to each VIP or published port of a service without tasks, with the
+   * service's ID.
+   */
   async heldConnections(
     slices: readonly NetworkSlice[],
     used: ReadonlySet<string>,

@@ -31,7 +31,7 @@ function isOnPath(command: string): boolean {
       accessSync(join(directory, command), constants.X_OK);
       return true;
     } catch {
-      return false; // Try the next directory.
+      return false; // Try the next directory in PATH.
     }
   });
 }

@@ -32,6 +32,6 @@ function read(): LoadTexts | undefined {
       memory: readFileSync('/proc/meminfo', 'utf8'),
     };
   } catch {
-    return undefined; // The node is then shown without its load.
+    return undefined; // Without /proc, the node reports no CPU or memory load.
   }
 }

@@ -205,7 +205,7 @@ export class ImageSharing {
     });
   }
 
-  /** Queries a node with a timeout. Returns `nothing` if the node is unreachable or slow. */
+  /** Queries another node with a timeout. Returns the fallback value `nothing` if that node is unreachable or slow. */
   async #queryWithTimeout<T>(
     signal: AbortSignal,
     query: (signal: AbortSignal) => Promise<T>,

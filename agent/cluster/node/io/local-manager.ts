@@ -22,7 +22,10 @@ const STOP_GRACE_MS = 5_000;
 const CALL_TIMEOUT_MS = 5_000;
 const RETRY_MS = 500;
 
-/** Returns this host's supervised manager process. It first starts in `mode`, and it restarts as an existing member. */
+/**
+ * Returns this host's supervised manager process. Only the first start uses `mode`. After a restart, the process runs
+ * as an existing member of the cluster.
+ */
 export function localManager(options: {
   argv: readonly [string, ...string[]];
   pidFile: string;

@@ -150,7 +150,8 @@ export class NodeStore {
   async saveIdentity(identity: TlsIdentity): Promise<void> {
     await this.#serialize(async () => {
       await createDirectory(this.certificateDir, 0o700);
-      // Write the roots first, so that a reader of the new certificate finds the root that issued it.
+      // Write the root CA certificates first, so that a reader of the new node certificate finds the root that issued
+      // it.
       await replaceFile(join(this.certificateDir, ROOTS_FILE), identity.rootsPem);
       await this.#writeIdentity(identity, this.#unlockKey);
     });
@@ -161,7 +162,10 @@ export class NodeStore {
     await removeDurably(this.managerDir);
   }
 
-  /** Deletes all cluster state, which is the record, the certificates, the manager's log and the saved assignments. */
+  /**
+   * Deletes this node's cluster state, which is `node.json`, the certificates, the Raft log and the saved task
+   * assignments.
+   */
   async clear(): Promise<void> {
     this.#unlockKey = undefined;
     this.#remember({});

@@ -22,7 +22,7 @@ export type LinuxHostNetworksOptions = DnsResolversOptions &
     overlaySubnets?: (() => readonly string[]) | undefined;
     /** Path of the file that stores user-defined networks. */
     definitionFile: string;
-    /** The table to store the containers' DNS names in. The overlay data plane also reads it. */
+    /** Stores the DNS names of the containers on host-local networks. The overlay data plane also reads these names. */
     names?: ContainerNames | undefined;
   }>;
 

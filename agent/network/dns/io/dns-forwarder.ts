@@ -31,7 +31,7 @@ export type ForwardRequest = Readonly<{
   signal: AbortSignal;
 }>;
 
-/** Receives a message, or undefined if the exchange has failed. */
+/** Receives a DNS message from an upstream server, or undefined if the query has failed. */
 type OnResponse = (response: Uint8Array | undefined) => void;
 
 /** Forwards the queries of containers to upstream DNS servers, trying one server after another. */
@@ -115,7 +115,7 @@ export class DnsForwarder {
   }
 }
 
-/** Returns a function that closes the socket. */
+/** Sends a query to an upstream DNS server. Returns a function that closes the socket. */
 function sendUdp(
   { address, netnsPath }: Upstream,
   port: number,
@@ -138,7 +138,7 @@ function sendUdp(
   };
 }
 
-/** Returns a function that closes the socket. */
+/** Sends a query to an upstream DNS server. Returns a function that closes the socket. */
 function sendTcp(
   { address, netnsPath }: Upstream,
   port: number,

@@ -13,13 +13,16 @@ import {
   tableRequest,
 } from '../redirect.ts';
 
-/** Minimum time between two checks. It bounds the work for a container that changes its firewall constantly. */
+/**
+ * Minimum time between two checks that a container's DNS redirect rules still exist. The interval bounds the work for a
+ * container that changes its firewall constantly.
+ */
 const CHECK_INTERVAL_MS = 20;
 /** A socket's receive buffer holds fewer messages than this. */
 const MAX_REPLIES = 1024;
 const NOT_FOUND = -constants.errno.ENOENT;
 
-// These calls can wait for kernel locks, so they run in the thread pool.
+// Writing to or closing a netlink socket can wait for kernel locks, so both run in the thread pool.
 const writeAsync = promisify(write);
 const closeAsync = promisify(close);
 
@@ -33,7 +36,7 @@ let encoded: (ListenerPorts & { transaction: Uint8Array }) | undefined;
 
 export type DnsRedirectDeps = Readonly<{
   netnsPath: string;
-  /** A netfilter socket in the namespace. `close()` closes it. */
+  /** A netfilter netlink socket in the container's network namespace. `DnsRedirect.close()` closes it. */
   netfilter: number;
   clock: Clock;
   log: Log;
@@ -128,13 +131,16 @@ async function addRules(fd: number, ports: ListenerPorts): Promise<void> {
   if (errno !== 0) throw systemError('add nftables rules', errno);
 }
 
-/** Returns the first negative errno, or 0. The kernel queues all replies before the write returns. */
+/**
+ * Sends netlink messages and returns the first negative errno in the replies, or 0. The kernel queues all replies
+ * before the write returns.
+ */
 async function request(fd: number, messages: Uint8Array): Promise<number> {
   await writeAsync(fd, messages);
   return readReplies(fd);
 }
 
-/** Empties the socket. Returns the first negative errno in its messages, or 0. */
+/** Reads all queued messages from a netlink socket. Returns the first negative errno in them, or 0. */
 function readReplies(fd: number): number {
   let errno = 0;
   for (let count = 0; count < MAX_REPLIES; count++) {

@@ -64,13 +64,16 @@ export class DnsResolvers {
     );
   }
 
-  /** Starts the client's server unless it is running. If that fails, no socket stays open. */
+  /**
+   * Starts the DNS server of the container `client`, unless that server is running. After a failure, no socket stays
+   * open.
+   */
   async start(client: string, namespace: string): Promise<void> {
     const netnsPath = `${NETNS_DIR}/${namespace}`;
     let resolver = this.#resolvers.get(client);
     try {
       const inode = statSync(netnsPath).ino;
-      // A repair can replace a namespace with a new one of the same name.
+      // Compare inodes, because network reconciliation can replace a namespace with a new one of the same name.
       if (resolver?.inode !== inode) {
         this.stop(client);
         resolver = { inode, ...this.#create(client, netnsPath) };
@@ -102,7 +105,7 @@ export class DnsResolvers {
     for (const [client, { namespace }] of [...this.#failures]) await this.adopt(client, namespace);
   }
 
-  /** Closes the client's sockets, so that the kernel can free its namespace. */
+  /** Closes the DNS sockets of the container `client`, so that the kernel can free its network namespace. */
   stop(client: string): void {
     this.#failures.delete(client);
     const resolver = this.#resolvers.get(client);

@@ -15,7 +15,7 @@ import { errorMessage, isResponse, RCODE } from '../wire.ts';
 import type { DnsForwarder, ForwardRequest } from './dns-forwarder.ts';
 import { FrameReader, frame } from './dns-frames.ts';
 
-// All limits apply to each container separately.
+// The limits below apply to each container's DNS server separately.
 /** Docker's limit on concurrently forwarded queries, and the time that a further query waits before it is refused. */
 const MAX_FORWARDED = 1024;
 const QUEUE_TIMEOUT_MS = 4_000;
@@ -28,7 +28,7 @@ const MAX_TCP_CONNECTIONS = 1024;
 const TCP_IDLE_MS = 10_000;
 
 export type DnsServerDeps = Readonly<{
-  /** The container's id in `names`. */
+  /** The id of the container that this server answers. Name lookups in `names` use this id. */
   client: string;
   names: NameSource;
   forwarder: Pick<DnsForwarder, 'forward'>;
@@ -161,7 +161,7 @@ export class DnsServer {
   }
 }
 
-/** Returns undefined for a message that is malformed or exceeds a limit. */
+/** Decodes a DNS query. Returns undefined if it is malformed, is too large or has too many records. */
 function decodeQuery(bytes: Uint8Array): Packet | undefined {
   const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   try {

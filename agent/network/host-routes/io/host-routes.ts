@@ -17,7 +17,7 @@ export async function hostRoutes(): Promise<HostRoutes> {
 }
 
 function head(path: string): string {
-  if (!existsSync(path)) return ''; // The kernel has no IPv6.
+  if (!existsSync(path)) return ''; // A kernel without IPv6 has no /proc/net/ipv6_route.
   const buffer = Buffer.allocUnsafe(MAX_TABLE_BYTES);
   const file = openSync(path, 'r');
   try {

@@ -29,7 +29,10 @@ export class HostForwarding {
     if (existsSync(this.#marker('ip6'))) await this.#reconcile('ip6');
   }
 
-  /** Returns true if it set the drop policy. The caller must then add the rules that accept its own traffic. */
+  /**
+   * Enables IPv6 forwarding. Returns true if that set the FORWARD chain's policy to drop, in which case the caller must
+   * add the rules that accept its own traffic.
+   */
   async enableIpv6(): Promise<boolean> {
     if (!existsSync(SYSCTLS.ip6)) {
       throw new ShoalError('failed-precondition', 'IPv6 is not available on this host');
@@ -56,7 +59,10 @@ export class HostForwarding {
     return steps.policy === 'drop';
   }
 
-  /** The file exists if Shoal has set the drop policy since the host booted. */
+  /**
+   * Returns the path of a marker file that exists if Shoal has set the FORWARD chain's policy to drop since the host
+   * booted.
+   */
   #marker(family: IptablesFamily): string {
     return join(this.#runDir, `forward-drop-${family}`);
   }

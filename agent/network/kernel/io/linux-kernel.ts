@@ -60,7 +60,7 @@ export class LinuxKernel implements Kernel {
 
   async prepareHost(): Promise<void> {
     await this.#forwarding.prepare();
-    // Run this in the background, because the file can be large.
+    // Remove the nft history file left by earlier Shoal versions in the background, because the file can be large.
     this.#cleanedUp ??= removeOldHistory(this.#closing.signal, this.#log);
   }
 
@@ -175,8 +175,8 @@ export class LinuxKernel implements Kernel {
   }
 
   async createLinks(lines: readonly string[], namespace?: Namespace): Promise<void> {
-    // "File exists" is an error here. Such a link belongs to a namespace that is being destroyed, so a retry will
-    // succeed.
+    // Do not tolerate "File exists". An existing link of the same name belongs to a namespace that is being destroyed,
+    // so a retry will succeed.
     check(lines, await this.#shellsOf(namespace).ip.run(lines), /^$/);
     // The namespace may be recreated under the same name, and a running tool would keep operating on the old one.
     if (namespace !== undefined) await this.#closeShells(namespace);
@@ -248,7 +248,7 @@ export class LinuxKernel implements Kernel {
     });
   }
 
-  /** Runs `ip` lines. Those with the `-6` prefix go to a separate `ip -6` process. */
+  /** Runs `ip -batch` commands. Commands with the `-6` prefix go to a separate `ip -6` process. */
   async #runIp(namespace: Namespace, lines: readonly string[], tolerated: RegExp): Promise<void> {
     const { ip, ip6 } = this.#shellsOf(namespace);
     const { rulePrefix } = IPV6;
@@ -436,7 +436,7 @@ function hasNoIpv6(line: string, message: string): boolean {
   return line.endsWith('addrgenmode none') && /Address family not supported/.test(message);
 }
 
-/** Throws for the first line whose error does not match `tolerated`. */
+/** Throws for the first failed `ip -batch` command whose error message does not match `tolerated`. */
 function check(lines: readonly string[], errors: readonly LineError[], tolerated: RegExp): void {
   const real = errors.filter(({ message }) => !tolerated.test(message));
   const [first] = real;
@@ -451,7 +451,7 @@ function check(lines: readonly string[], errors: readonly LineError[], tolerated
 export async function writeSetting(name: string, value: string): Promise<void> {
   const path = `/proc/sys/net/${name}`;
   const now = await readFile(path, 'utf8').catch(() => undefined);
-  // The file is missing if its link has been deleted.
+  // The sysctl file of a network interface is missing if that interface has been deleted.
   if (now === undefined || now.trim() === value) return;
   await writeFile(path, value);
 }

@@ -4,7 +4,10 @@ import { getSystemErrorMessage } from 'node:util';
 import { messageOf, ShoalError } from '../../../../shared/errors.ts';
 import { LIB_DIRECTORY } from '../../../../shared/io/lib-directory.ts';
 
-/** The order matches `enum kind` in ../namespace-sockets/namespace-sockets.c. */
+/**
+ * The kinds of socket that the native addon can open, in the order of `enum kind` in
+ * ../namespace-sockets/namespace-sockets.c.
+ */
 const KINDS = [
   'udp-listener',
   'tcp-listener',
@@ -15,7 +18,10 @@ const KINDS = [
 ] as const;
 type Kind = (typeof KINDS)[number];
 
-/** Each function returns a negative errno on failure. */
+/**
+ * The native addon that opens and watches sockets in other network namespaces. Each function returns a negative errno
+ * on failure.
+ */
 type Addon = Readonly<{
   openSockets(path: string, address: string, port: number, ...kinds: number[]): number[] | number;
   startWatcher(): number;
@@ -57,7 +63,7 @@ export function onNftablesChange(fd: number, listener: () => void): () => void {
   };
 }
 
-/** `errno` is negative. */
+/** Converts the negative `errno` of a failed system call to a ShoalError. */
 export function systemError(action: string, errno: number): ShoalError {
   return new ShoalError('internal', `cannot ${action}: ${getSystemErrorMessage(errno)}`);
 }

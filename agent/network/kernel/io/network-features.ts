@@ -43,6 +43,6 @@ export function hasIpv6(): boolean {
   try {
     return readFileSync('/proc/sys/net/ipv6/conf/lo/disable_ipv6', 'utf8').trim() === '0';
   } catch {
-    return false; // A kernel without IPv6 has no such file.
+    return false; // A kernel without IPv6 has no `disable_ipv6` sysctl.
   }
 }

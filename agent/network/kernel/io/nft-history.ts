@@ -47,6 +47,6 @@ async function isShoalHistory(path: string, signal: AbortSignal): Promise<boolea
   } finally {
     input.destroy();
   }
-  signal.throwIfAborted(); // After an abort, the rest of the file was not checked.
+  signal.throwIfAborted(); // After an abort, the rest of the history file is unchecked.
   return markers > 0;
 }

@@ -54,7 +54,7 @@ export class RuleWatch extends RuleChanges {
       if (line === 'lost' || line === 'changed') this.notice(line);
     });
     child.on('close', () => {
-      if (this.#child !== child) return; // The watch was closed.
+      if (this.#child !== child) return; // close() stopped the child process, so do not restart it.
       this.#failures += 1;
       if (this.#failures === 1) {
         this.#log.warn('cannot watch firewall changes, polling once a minute instead', { reason });

@@ -4,22 +4,25 @@ import { messageOf, ShoalError } from '../../../../shared/errors.ts';
 import type { Namespace } from '../kernel.ts';
 import { type CommandResult, run, TOOL_ENV } from './run.ts';
 
-/** Idle time after which a tool is stopped. Each uses about 6 MiB (nft) or 1 MiB (ip). */
+/** Idle time after which a long-running `nft` or `ip` process is stopped. Each uses about 6 MiB (nft) or 1 MiB (ip). */
 const IDLE_MS = 5_000;
-/** Timeout for one batch, after which the tool is killed. */
+/** Timeout for one batch of commands, after which the `ip` or `nft` process that runs them is killed. */
 const RESPONSE_TIMEOUT_MS = 30_000;
 /**
- * Amount of input after which a tool is restarted, because nft keeps every line in its in-memory history. With one
- * query per second, this happens every few minutes and costs 5 ms.
+ * Amount of input after which a long-running process such as `nft -i` is restarted, because nft keeps every line in its
+ * in-memory history. With one query per second, a restart happens every few minutes and costs 5 ms.
  */
 const RENEW_BYTES = 256 * 1024;
 /** Maximum line length for `nft -i`. A longer transaction runs in a separate process. */
 const MAX_LINE_BYTES = 60_000;
 
-/** A failed line, identified by its index in the batch. */
+/** A command that failed in an `ip -batch` run. `index` is its position among the commands of that run. */
 export type LineError = Readonly<{ index: number; message: string }>;
 
-/** A tool's response to one batch. `output` is its stderr, and `shown` is its stdout if that is captured. */
+/**
+ * The output of a process such as `ip` or `nft` for one batch of commands. `output` is stderr, and `shown` is stdout if
+ * that is captured.
+ */
 type BatchOutput = Readonly<{ output: string; linesBefore: number; shown: string }>;
 
 /**
@@ -32,14 +35,17 @@ abstract class Shell {
   readonly #capturesStdout: boolean;
   #child: ChildProcess | undefined;
   #output = '';
-  /** The tool's stdout, if it is captured. */
+  /** The child process's stdout, if it is captured. */
   #stdout = '';
   #waiting: { done: () => boolean; reject: (error: Error) => void } | undefined;
   #idle: Timer | undefined;
-  /** The end of the queue of batches. This promise never rejects. */
+  /** Resolves when all queued batches of commands have finished. This promise never rejects. */
   #queue: Promise<void> = Promise.resolve();
   #sequence = 0;
-  /** Number of lines sent to the current process. `ip` reports line numbers relative to its start. */
+  /**
+   * Number of lines sent to the current child process. In errors, `ip -batch` counts lines from the start of the
+   * process.
+   */
   #linesWritten = 0;
   #bytesWritten = 0;
 
@@ -49,7 +55,7 @@ abstract class Shell {
     this.#command = inNamespace(namespace, tool);
   }
 
-  /** Stops the tool after the queued batches. The next batch starts it again. */
+  /** Stops the child process after the queued commands have run. The next batch of commands starts a new process. */
   close(): Promise<void> {
     this.#idle?.cancel();
     const ended = this.#queue.then(() => this.#stop());
@@ -58,8 +64,8 @@ abstract class Shell {
   }
 
   /**
-   * Sends `text` and returns the tool's stderr up to the `end` marker. Batches run one at a time. Stdout is a separate
-   * pipe, so `complete` must report whether all of it has arrived.
+   * Sends the commands in `text` to the child process and returns its stderr up to the string from `end`. Calls run one
+   * at a time. Stdout is a separate pipe, so `complete` must report whether all of stdout has arrived.
    */
   protected batch(
     text: (sequence: number) => string,
@@ -131,7 +137,7 @@ abstract class Shell {
     this.#linesWritten = 0;
     this.#bytesWritten = 0;
     const fail = (reason: string) => {
-      if (this.#child !== child) return; // This process has been replaced.
+      if (this.#child !== child) return; // This child process has been replaced.
       this.#child = undefined;
       this.#waiting?.reject(
         new ShoalError('internal', `${this.#command.join(' ')} ${reason}: ${this.#output.trim()}`),
@@ -169,7 +175,7 @@ export class IpShell extends Shell {
     super(clock, namespace, [tool, ...options, '-force', '-batch', '-']);
   }
 
-  /** Runs all lines, continuing after failures, and returns the failures. */
+  /** Runs all commands, continuing after failures, and returns the ones that failed. */
   async run(lines: readonly string[]): Promise<LineError[]> {
     if (lines.length === 0) return [];
     const { output, linesBefore } = await this.batch(
@@ -239,7 +245,10 @@ export class NftShell extends Shell {
   }
 }
 
-/** Lists nftables sets in one namespace. Each takes 0.3 ms, compared with 5 ms for a new process. */
+/**
+ * Lists nftables sets in one namespace through a long-running `nft -i`. A listing takes 0.3 ms, compared with 5 ms for
+ * a new process.
+ */
 export class NftReader extends Shell {
   readonly #namespace: Namespace;
   readonly #tool: string;
@@ -317,14 +326,17 @@ function responsesIn(text: string): string[] {
   return answers;
 }
 
-/** Returns the errors in nft's output, except for the last one, which the marker command causes. */
+/**
+ * Returns the errors in nft's output, except for the last one, which Shoal causes deliberately to mark the end of a
+ * batch of commands.
+ */
 function errorsOf(output: string): string[] {
   return output.split(/^Error: /m).slice(1, -1);
 }
 
 /**
- * Parses the pairs of a message and a "Command failed -:LINE" line from `ip`. `before` is the number of lines in
- * earlier batches.
+ * Parses the errors of `ip -batch`. Each is a message followed by a "Command failed -:LINE" line. `before` is the
+ * number of lines that the same process received before these commands.
  */
 export function lineErrors(output: string, count: number, before: number): LineError[] {
   const errors: LineError[] = [];

@@ -14,7 +14,7 @@ import { WireGuard } from './wireguard.ts';
 export type LinuxDataPlaneOptions = DnsResolversOptions &
   Readonly<{
     nodeId: string;
-    /** This host's underlay address in the cluster's view, which is the source of its VXLAN packets. */
+    /** This host's underlay address as the cluster knows it, which is the source of the host's VXLAN packets. */
     hostAddress: string;
     forwarding: HostForwarding;
     /** Port reservations, shared with everything else that publishes ports on this host. */

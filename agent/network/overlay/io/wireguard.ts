@@ -38,10 +38,10 @@ export class WireGuard implements EncryptedTunnel {
   #key: KeyPair;
   /** The next key. It is announced, but not used until the managers have distributed it. */
   #next: KeyPair | undefined;
-  /** The applied plan. If undefined, the device may be partially configured. */
+  /** The applied tunnel settings and peers. If undefined, the WireGuard device may be partially configured. */
   #plan: TunnelPlan | undefined;
   #config = '';
-  /** The keys in `#config`. */
+  /** The public keys of this host and its peers in the applied WireGuard configuration. */
   #keys: KnownKeys | undefined;
   #rotation: Timer | undefined;
 
@@ -124,7 +124,7 @@ export class WireGuard implements EncryptedTunnel {
 
   async #create({ address, mtu }: TunnelPlan): Promise<void> {
     this.#forget();
-    // A crash can leave a stale name without a namespace.
+    // A crash can leave a file under /run/netns that no longer refers to a namespace.
     if (existsSync(NETNS) && !(await isNamespace(ENCRYPTED_NAMESPACE))) await rm(NETNS);
     if (!existsSync(NETNS)) await runOrThrow('ip', ['netns', 'add', ENCRYPTED_NAMESPACE]);
     if ((await inNamespace('ip', ['link', 'show', DEVICE])).status !== 0)
