@@ -36,7 +36,7 @@ export function stoppedSpec(spec: ServiceSpecJson, hosts: readonly string[]): Se
   return withoutTasks(marked);
 }
 
-/** Reverses `stoppedSpec`. */
+/** Returns a service's spec as it was before the migration stopped the service. This is the inverse of `stoppedSpec`. */
 export function restartedSpec(spec: ServiceSpecJson): ServiceSpecJson {
   const before = previousStateOf(spec);
   if (before === undefined) return spec;
