@@ -1,5 +1,5 @@
 import { createDirectory } from '../shared/io/disk-sync.ts';
-import 'reflect-metadata'; // tsyringe does not load without it
+import 'reflect-metadata'; // tsyringe does not load without this polyfill
 import { dirname, join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { container, type InjectionToken, instanceCachingFactory as once } from 'tsyringe';

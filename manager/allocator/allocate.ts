@@ -44,7 +44,10 @@ const LOCAL_NETWORKS = new Set(['host', 'bridge', 'none']);
 /** An allocation failure. The message says what is missing and how to fix it. */
 export class AllocationFailure {
   readonly message: string;
-  /** The network on which a released address could resolve the failure. Undefined if the cause is something else. */
+  /**
+   * The network on which a released address could resolve this allocation failure. Undefined if the failure has another
+   * cause.
+   */
   readonly networkId: string | undefined;
   constructor(message: string, networkId?: string) {
     this.message = message;
@@ -68,7 +71,10 @@ export function networkNeedsAllocation(network: Network): boolean {
   return !isNodeLocal(network.spec) && (network.ipam.length === 0 || network.vni === 0);
 }
 
-/** Assigns a VNI, subnets and gateways to the network, and reserves them tentatively in the ledger. */
+/**
+ * Assigns a VXLAN id (VNI), subnets and gateways to the network, and reserves them tentatively in `ledger`, which
+ * tracks all allocated resources.
+ */
 export function allocateNetwork(
   ledger: Ledger,
   network: Network,
@@ -204,7 +210,7 @@ function nextVni(ledger: Ledger): number | undefined {
   return undefined;
 }
 
-// ---- services -------------------------------------------------------------------------------
+// ---- Services: allocate published ports and virtual IPs ----
 
 /**
  * Returns the service with the ports and virtual IPs that its spec requires, keeping existing allocations that are
@@ -311,7 +317,7 @@ function networkTargets(networks: readonly Readonly<{ target: string }>[]): Set<
   return new Set(targets);
 }
 
-// ---- tasks ----------------------------------------------------------------------------------
+// ---- Tasks: allocate an address on each attached network ----
 
 /**
  * Returns the task in state PENDING, with its addresses and its service's ports. Allocates either all addresses or

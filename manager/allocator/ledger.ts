@@ -119,7 +119,7 @@ export class Ledger {
     return [...this.networks.values()].flatMap(({ pools }) => pools.map((pool) => pool.subnet));
   }
 
-  // ---- tentative allocations, until their commit is applied ----------------------------------
+  // ---- Tentative allocations: reserved until their store write is applied or fails ----
 
   tryNetwork(network: Network): void {
     this.addNetwork(network);
@@ -186,7 +186,7 @@ export class Ledger {
     this.#tentative.clear();
   }
 
-  // ---- committed allocations -----------------------------------------------------------------
+  // ---- Committed allocations: track the addresses and ports that stored objects hold ----
 
   #swap(
     before: readonly Holding[] | undefined,

@@ -27,7 +27,7 @@ import {
 } from './allocate.ts';
 import { Ledger, nothingReleased, type Released } from './ledger.ts';
 
-/** Maximum number of tasks per round, so that the allocator does not block the event loop. */
+/** Maximum number of tasks that one pass of the allocator handles, so that it does not block the event loop. */
 const BATCH_SIZE = 2000;
 
 /** Runs the allocator on the leader until `signal` aborts. */
@@ -81,7 +81,8 @@ class Allocator implements LoopBody {
   decide(): Round {
     this.#round = emptyRound();
     const units: Unit[] = [];
-    // The order matters. Services depend on networks and tasks depend on both, and all three can be new in one round.
+    // The order matters. Services depend on networks and tasks depend on both, and all three can be new in one pass of
+    // the allocator.
     const allocatedServices = new Map<string, Service>();
     this.#decideNetworks(units);
     this.#decideServices(units, allocatedServices);
@@ -104,7 +105,7 @@ class Allocator implements LoopBody {
     this.#round = emptyRound();
   }
 
-  // ---- pending work --------------------------------------------------------------------------
+  // ---- Pending work: queue the objects that need allocation or a retry ----
 
   #trackChange(change: Change): boolean {
     const { store } = this.#deps;
@@ -185,7 +186,7 @@ class Allocator implements LoopBody {
     return ids.length > 0;
   }
 
-  // ---- rounds --------------------------------------------------------------------------------
+  // ---- Allocation rounds: allocate resources for the queued networks, services and tasks ----
 
   #decideNetworks(units: Unit[]): void {
     const context = this.#networks.size > 0 ? this.#allocationContext() : undefined;

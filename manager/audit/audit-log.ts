@@ -37,7 +37,9 @@ export interface AuditTrail {
 /** `sequence` orders entries of the same millisecond that are stored in different files. */
 type StoredLine = Readonly<{ line: AuditLine; sequence: number }>;
 
-/** Maximum number of lines per category that are waiting to be written. Further lines are dropped and counted. */
+/**
+ * Maximum number of audit log lines per category that can wait to be written. Further lines are dropped and counted.
+ */
 const MAX_WAITING = 10_000;
 
 /**

@@ -56,8 +56,8 @@ export function lineLimit(limit: number): number {
 }
 
 /**
- * Returns the newest `limit` entries of all lists, oldest first. Each category other than `changes` is limited to a
- * fifth of the result, as long as other entries can fill the rest. A flood of rejected requests or sign-ins therefore
+ * Returns the newest `limit` audit entries of all lists, oldest first. Each category other than `changes` is limited to
+ * a fifth of the result, as long as other entries can fill the rest. A flood of rejected requests or sign-ins therefore
  * cannot hide changes from a reader.
  */
 export function mergeLines(lists: readonly (readonly AuditLine[])[], limit: number): AuditLine[] {

@@ -33,7 +33,7 @@ export class Autoscaler {
     this.#deps = deps;
   }
 
-  /** Runs the leader loop until leadership ends. */
+  /** Runs the autoscaling loop until this manager loses leadership. */
   async run(signal: AbortSignal): Promise<void> {
     const outside = this.#deps.openOutside();
     const loop = new AutoscaleLoop({ ...this.#deps, outside });

@@ -5,7 +5,7 @@ import { inForceSince } from '../model/schedule.ts';
 
 export type Limits = Readonly<{
   min: number;
-  /** Never below `min`. */
+  /** Maximum replica count. It is never below `min`. */
   max: number;
   /** The active schedule and its end time, or undefined if the spec's own limits apply. */
   schedule: Readonly<{ cron: string; untilMs: number }> | undefined;

@@ -72,7 +72,7 @@ export class AutoscaleLoop implements LoopBody {
     this.#deps = deps;
   }
 
-  // ---- public API ----
+  // ---- Public API: look up autoscaled services and accept load samples ----
 
   service(id: string): WatchedService | undefined {
     return this.#services.get(id);
@@ -108,7 +108,7 @@ export class AutoscaleLoop implements LoopBody {
     if (isUrgent) this.#wake();
   }
 
-  // ---- the loop ----
+  // ---- Leader loop callbacks: follow store commits and evaluate the services that are due ----
 
   start(wake: () => void): void {
     const { store, clock } = this.#deps;
@@ -172,7 +172,7 @@ export class AutoscaleLoop implements LoopBody {
   failed(): void {
     for (const [id, { knocks }] of this.#pending) {
       this.#due.add(id);
-      this.#services.get(id)?.addHeldConnections(knocks); // the connections are still held
+      this.#services.get(id)?.addHeldConnections(knocks); // the client connections are still waiting for a task
     }
     this.#pending.clear();
   }
@@ -182,7 +182,7 @@ export class AutoscaleLoop implements LoopBody {
     return { nowMs: clock.now(), monotonicMs: clock.monotonicMs() };
   }
 
-  // ---- tracking services ----
+  // ---- Service tracking: start and stop watching services as their autoscaling is switched on or off ----
 
   #watch(service: Service): void {
     const { store } = this.#deps;
@@ -236,7 +236,7 @@ export class AutoscaleLoop implements LoopBody {
     return units;
   }
 
-  // ---- one decision ----
+  // ---- Scaling decisions: evaluate one service and record the result ----
 
   /**
    * Evaluates a service and returns the writes, if any. If `canRecord` is true, a decision is also recorded if it keeps
@@ -252,7 +252,7 @@ export class AutoscaleLoop implements LoopBody {
     if (service.last?.reason !== record.reason) service.reasonSinceMs = monotonicMs;
     service.last = record;
     service.knocks = 0;
-    // In `recommend` mode, the count is never written.
+    // In `recommend` mode, the replica count is never written to the service.
     const changes = service.isActive && decision.replicas !== input.replicas;
     const isReasonStable = monotonicMs - service.reasonSinceMs >= REASON_STABLE_MS;
     const last = service.stored?.records.at(-1);

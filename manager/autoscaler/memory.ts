@@ -6,7 +6,7 @@ import type {
 } from '../../shared/gen/shoal/v1/autoscale.ts';
 import type { FilledAutoscaleSpec } from '../../shared/model/autoscale/autoscale.ts';
 
-/** After this long without a recommendation, the recommendation history is treated as incomplete. */
+/** After this long without a replica recommendation, a service's recommendation history is treated as incomplete. */
 export const GAP_MS = 5_000;
 
 /**

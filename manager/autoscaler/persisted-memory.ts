@@ -21,9 +21,10 @@ export function persistedMemory(memory: ScaleMemory, replicas: number, nowMs: nu
 }
 
 /**
- * Decides whether to store the scaling history although there is no decision to record. Returns `now` if
- * recommendations exceed the stored ceiling, and `soon` if the ceiling can be lowered. `stored.atMs` is the time of the
- * last write, or 0 if there was none.
+ * Decides whether to store the scaling history although there is no decision to record. The stored history has a
+ * ceiling, which is an upper bound on recent replica recommendations. Returns `now` if recommendations exceed the
+ * ceiling, and `soon` if the ceiling can be lowered. `stored.atMs` is the time of the last write, or 0 if there was
+ * none.
  */
 export function shouldPersistMemory(
   stored: Readonly<{ memory: ScaleMemory | undefined; atMs: number }>,
@@ -36,7 +37,7 @@ export function shouldPersistMemory(
   const known = stored.memory?.ceiling;
   if (known !== undefined && ceiling > known) return 'now';
   const sinceMs = nowMs - stored.atMs;
-  const isSteady = sinceMs >= STEADY_MS || sinceMs < 0; // the clock stepped back
+  const isSteady = sinceMs >= STEADY_MS || sinceMs < 0; // negative if the wall clock stepped back
   return isSteady && ceiling < Math.min(replicas, known ?? replicas) ? 'soon' : undefined;
 }
 

@@ -3,7 +3,7 @@
  * change the meaning of a code. Add a new one instead.
  */
 export const SCALE_REASONS = [
-  /** The mode is `off`. */
+  /** The service's autoscaling mode is `off`. */
   'off',
   /** An operator scaled the service to zero although its minimum is higher, which suspends autoscaling. */
   'disabled-at-zero',

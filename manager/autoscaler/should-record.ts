@@ -36,5 +36,6 @@ export function shouldRecord(last: ScaleRecord | undefined, next: ScaleRecord): 
   if (sameReason(last, next)) return false;
   const isRoutine = ROUTINE_REASONS.has(last.reason) && ROUTINE_REASONS.has(next.reason);
   const sinceMs = next.atMs - last.atMs;
-  return sinceMs >= (isRoutine ? ROUTINE_INTERVAL_MS : DEFAULT_INTERVAL_MS) || sinceMs < 0; // the clock stepped back
+  // `sinceMs` is negative if the wall clock stepped back.
+  return sinceMs >= (isRoutine ? ROUTINE_INTERVAL_MS : DEFAULT_INTERVAL_MS) || sinceMs < 0;
 }

@@ -2,7 +2,7 @@ import type { Recommendation } from '../../shared/gen/shoal/v1/autoscale.ts';
 
 export type Stabilized = Readonly<{
   replicas: number;
-  /** The earlier recommendation that kept the count from following the proposal, if any. */
+  /** The earlier recommendation, if any, that kept the replica count from moving to the currently proposed count. */
   by: Recommendation | undefined;
 }>;
 

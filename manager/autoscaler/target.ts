@@ -31,7 +31,7 @@ export type RecommendationInput = Readonly<{
   nowMs: number;
 }>;
 
-/** The desired count, before checking whether anything blocks applying it. */
+/** The desired replica count, before checking whether anything blocks applying it. */
 export type ReplicaTarget = Readonly<{
   to: number;
   reason: ScaleReason;

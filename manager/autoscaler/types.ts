@@ -30,9 +30,9 @@ export type MetricInput =
  * replayed.
  */
 export type DecisionInput = Readonly<{
-  /** The current count in the service's spec. */
+  /** The current replica count in the service's spec. */
   replicas: number;
-  /** The count that the autoscaler last set, if any. */
+  /** The replica count that the autoscaler last set, if any. */
   setReplicas: number | undefined;
   tasks: readonly TaskView[];
   /** The readings, in the order of the spec's metrics. */
@@ -46,7 +46,7 @@ export type DecisionInput = Readonly<{
 }>;
 
 export type Decision = Readonly<{
-  /** The count to set. It equals the current count if nothing changes. */
+  /** The replica count to set. It equals the current count if nothing changes. */
   replicas: number;
   /**
    * Explains the decision, even if nothing changes. The caller adds `inputJson` before storing it (recorded-inputs.ts).

@@ -88,7 +88,7 @@ export class WatchedService {
     return replicasOf(this.#service.spec) ?? 0;
   }
 
-  /** The count that the autoscaler last set. It is undefined in `recommend` mode, which sets no count. */
+  /** The replica count that the autoscaler last set. It is undefined in `recommend` mode, which sets no count. */
   get setReplicas(): number | undefined {
     return this.isActive ? this.stored?.setReplicas : undefined;
   }

@@ -1,7 +1,7 @@
 import type { BackupStore } from './backup-store.ts';
 import { backupName, backupsOf, expired, type Limits } from './names.ts';
 
-/** Bounds the time spent on a store that has become unreachable. */
+/** Deleting expired backups stops after this many failures, which bounds the time spent on an unreachable store. */
 const MAX_FAILURES = 10;
 
 /**

@@ -21,7 +21,7 @@ export type BackupsDeps = LeaderDeps &
   BackupDeps &
   Readonly<{
     openStore: OpenBackupStore;
-    /** Encrypts the messages into a backup file (see `shared/io/sealed-backup.ts`). */
+    /** Encrypts a stream of backup messages into a backup file (see `shared/io/sealed-backup.ts`). */
     seal(
       passphrase: string,
       messages: AsyncIterable<Uint8Array>,
@@ -65,7 +65,7 @@ export async function runBackups(deps: BackupsDeps, signal: AbortSignal): Promis
         clock,
         Math.min(MAX_SLEEP_MS, untilMs === undefined ? MAX_SLEEP_MS : untilMs - nowMs),
         AbortSignal.any([signal, woken.signal]),
-      ).catch(() => undefined); // aborted by either signal, so check again
+      ).catch(() => undefined); // an abort only ends the sleep early
       await Promise.race([timer, wakeup.wait(AbortSignal.any([signal, woken.signal]))]);
       woken.abort();
     }
@@ -134,7 +134,7 @@ function passphraseOf({ store }: BackupsDeps, name: string): string {
   return backupPassphrase(data);
 }
 
-/** Stores the outcome, and retries if the cluster object is updated concurrently. */
+/** Stores a backup's success or failure in the cluster object, and retries if that object is updated concurrently. */
 async function recordOutcome(
   { store, writer, clock }: BackupsDeps,
   outcome: Outcome,

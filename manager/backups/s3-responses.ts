@@ -3,7 +3,7 @@ import { ShoalError } from '../../shared/errors.ts';
 export type S3Response = Readonly<{ status: number; text: string }>;
 export type S3Query = Readonly<Record<string, string>>;
 
-/** A page has up to 1,000 keys. */
+/** Maximum number of pages to read from an S3 object listing. A page has up to 1,000 keys. */
 const MAX_PAGES = 100;
 const ENTITIES: Readonly<Record<string, string>> = {
   lt: '<',

@@ -38,7 +38,7 @@ export class AppliedWaits {
   /** For each lagging node, the first revision that it missed and the time at which the wait began. */
   readonly #lagging = new Map<string, Readonly<{ revision: number; sinceMs: number }>>();
 
-  /** Starts a wait for the given nodes, except those that have already reported the revision. */
+  /** Starts waiting for the given nodes to apply a store revision. Skips nodes that have already reported it. */
   open(
     revision: number,
     nodeIds: Iterable<string>,
@@ -59,7 +59,7 @@ export class AppliedWaits {
     return wait;
   }
 
-  /** Records that the node has applied the revision. */
+  /** Records that the node has applied the store revision to its network configuration. */
   reached(nodeId: string, revision: number): void {
     const lag = this.#lagging.get(nodeId);
     if (lag !== undefined && lag.revision <= revision) this.#lagging.delete(nodeId);
@@ -72,7 +72,7 @@ export class AppliedWaits {
     for (const wait of this.#waits) found(wait, nodeId);
   }
 
-  /** Ends a wait, finished or not, and returns the nodes that are still behind. */
+  /** Ends a wait, finished or not, and returns the nodes that have not applied its store revision yet. */
   close(
     wait: AppliedWait,
     progress: (nodeId: string) => NodeProgress,

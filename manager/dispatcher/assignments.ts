@@ -81,7 +81,10 @@ export class AssignmentIndex {
     for (const task of view.all('task')) if (isHeld(task)) this.#hold(task, undefined);
   }
 
-  /** Returns the current item for a key, or undefined if it does not exist or is not visible to this node. */
+  /**
+   * Returns the current assignment item, such as a task or secret, for a key. Returns undefined if the item does not
+   * exist or is not visible to this node.
+   */
   item(nodeId: string, key: string): AssignmentItem | undefined {
     const parsed = parseKey(key);
     const item = this.#isSeenBy(nodeId, parsed) ? itemOf(this.#view, parsed) : undefined;
@@ -117,7 +120,7 @@ export class AssignmentIndex {
     return bytes;
   }
 
-  /** Yields the key of every item for this node, without duplicates. Some keys may have no item. */
+  /** Yields the key of every assignment item for this node, without duplicates. Some keys may have no item. */
   *keysOf(nodeId: string): Generator<string> {
     for (const task of this.#view.tasksOfNode(nodeId)) if (isKnown(task)) yield keyOf.task(task.id);
     for (const id of this.#secrets.objectsOf(nodeId)) yield keyOf.secret(id);
@@ -161,19 +164,19 @@ export class AssignmentIndex {
         this.#usersTouched(this.#configs, id, keyOf.config(id));
         break;
       case 'cluster':
-        break; // Cluster settings are sent in the session update, not as an item.
+        break; // Cluster settings are sent in the session update, not as an assignment item.
       case 'autoscaling':
       case 'sink':
       case 'alert':
       case 'user':
       case 'credential':
-        break; // Only managers use these tables.
+        break; // Only managers use these store tables, so nodes receive nothing.
       default:
         unreachable(change);
     }
   }
 
-  // ---- one item ----
+  // ---- Assignment items: decide whether a node receives an item, and build it ----
 
   #isSeenBy(nodeId: string, { kind, first }: ParsedKey): boolean {
     switch (kind) {
@@ -212,7 +215,7 @@ export class AssignmentIndex {
     for (const id of this.#tasksOn.get(networkId) ?? []) yield keyOf.endpoint(networkId, id);
   }
 
-  // ---- changes ----
+  // ---- Store changes: find the nodes and assignment items that a change affects ----
 
   #taskChanged(previous: Task | undefined, object: Task | undefined): void {
     const knownBefore = previous !== undefined && isKnown(previous) ? previous : undefined;

@@ -205,7 +205,7 @@ export class Dispatcher {
     }
   }
 
-  // ---- one session ----
+  // ---- Agent sessions: open one session and handle its messages ----
 
   /**
    * Throws if the node is not in the cluster. Catches up first, because that error makes the node leave permanently.
@@ -341,7 +341,7 @@ export class Dispatcher {
     });
   }
 
-  // ---- all sessions ----
+  // ---- Session supervision: apply commits to all sessions and close those that must end ----
 
   #committed(batch: ChangeBatch): void {
     this.#index.apply(batch);

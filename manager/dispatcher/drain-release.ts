@@ -22,7 +22,7 @@ export type DrainReleaseDeps = Readonly<{
   log: Log;
 }>;
 
-/** Delay for batching tasks that stop at about the same time into one request. */
+/** Delay for batching tasks that stop at about the same time into one request to the leader. */
 const BATCH_DELAY_MS = 10;
 const RETRY_MS = 100;
 /**
@@ -101,7 +101,10 @@ export class DrainRelease {
     }
   }
 
-  /** Waits until the nodes have applied the group's revision, the tasks have terminated, or the signal aborts. */
+  /**
+   * Waits until the nodes have applied the store revision that removed the group's tasks from the load balancers, the
+   * tasks have terminated, or the signal aborts.
+   */
   async #allApplied(group: DrainGroup, signal: AbortSignal): Promise<void> {
     const { drains, revision, networkIds, isResumed } = group;
     const { clock, log, hasSession } = this.#deps;
@@ -117,8 +120,10 @@ export class DrainRelease {
       const { behind, lagging } = await this.#queryLeader(request, signal);
       const awaited = lagging.filter(({ givenUp }) => !givenUp);
       if (awaited.length === 0) {
-        const nodes = (lagging.length > 0 ? lagging.map((node) => this.#describe(node)) : behind) // An older leader only sets `behind`.
-          .join(', ');
+        // A leader of an older version only sets `behind`.
+        const nodes = (
+          lagging.length > 0 ? lagging.map((node) => this.#describe(node)) : behind
+        ).join(', ');
         if (nodes !== '') {
           log.warn('stopping tasks although some nodes may still route connections to them', {
             nodes,
@@ -143,7 +148,10 @@ export class DrainRelease {
     return fault === '' ? name : `${name} (${fault})`;
   }
 
-  /** Sends the request, retrying until a leader responds or the signal aborts. */
+  /**
+   * Asks the leader which nodes have not applied a store revision. Retries until a leader responds or the signal
+   * aborts.
+   */
   async #queryLeader(
     request: AwaitAppliedRequest,
     signal: AbortSignal,

@@ -22,7 +22,7 @@ export type Drain = Readonly<{
   networkIds: readonly string[];
 }>;
 
-/** Drains that share one request to the leader. */
+/** Stopping tasks that wait together for their removal from the load balancers, and share one request to the leader. */
 export type DrainGroup = Readonly<{
   drains: readonly Drain[];
   revision: number;

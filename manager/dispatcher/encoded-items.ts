@@ -1,9 +1,9 @@
-/** The cache is cleared when it exceeds this size. */
+/** The cache of encoded assignment items is cleared when it exceeds this size. */
 const MAX_BYTES = 64 * 1024 * 1024;
 /** Estimated overhead per entry for the key, the array view and the map slot. */
 const ENTRY_BYTES = 256;
 
-/** Caches encoded items by key, so that an item that many nodes receive is encoded only once. */
+/** Caches encoded assignment items, such as networks, by key. An item that many nodes receive is encoded only once. */
 export class EncodedItems {
   readonly #items = new Map<string, Uint8Array>();
   #bytes = 0;

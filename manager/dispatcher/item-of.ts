@@ -11,8 +11,8 @@ import { samplingOf } from '../model/scaling.ts';
 import type { ReadView } from '../store/types.ts';
 
 /**
- * Returns the current item for a key, or undefined if there is none. The item is the same for every node that receives
- * it.
+ * Returns the current assignment item, such as a task or network, for a key, or undefined if there is none. The item is
+ * the same for every node that receives it.
  */
 export function itemOf(view: ReadView, { kind, first, second }: ParsedKey): Item | undefined {
   switch (kind) {

@@ -169,7 +169,10 @@ export class LeaderLiveness {
     return members.some(({ member, active }) => active && member.nodeId === nodeId);
   }
 
-  /** Writes all node changes together. Returns false if the write failed and the decision must be repeated. */
+  /**
+   * Writes all node updates to the store together. Returns false if the write failed, in which case the liveness of the
+   * nodes must be evaluated again.
+   */
   async #write(changes: readonly NodeChange[], signal: AbortSignal): Promise<boolean> {
     const { store, writer, log } = this.#deps;
     const actions = changedNodes(store, changes).map((node) => updateAction('node', node));

@@ -15,10 +15,11 @@ import type { DispatcherSession } from './session.ts';
  */
 const DIGEST_PERIOD_MS = 500;
 /**
- * Maximum interval between digests if the only session is the local agent's. It is just over the 1 s heartbeat period.
+ * Maximum interval between liveness digests to the leader if the only session is the local agent's. It is just over the
+ * 1 s heartbeat period.
  */
 const SINGLE_NODE_PERIOD_MS = 1_100;
-/** Delay before reporting a session that opened or closed, so that several changes share one digest. */
+/** Delay before reporting a session that opened or closed, so that several changes share one liveness digest. */
 const DIGEST_SOON_MS = 20;
 const DIGEST_RETRY_MS = 100;
 /**
@@ -56,7 +57,7 @@ export class LivenessReport {
   readonly #deps: LivenessReportDeps;
   readonly #wakeup = new WakeSignal();
   readonly #busy: BusyAgents | undefined;
-  /** Nodes whose goodbye has not been reported to the leader yet. */
+  /** Nodes whose agent announced its shutdown with a goodbye message that has not been reported to the leader yet. */
   readonly #departed = new Set<string>();
   /** Sessions with changes to report before the next full digest. */
   readonly #changedSessions = new Set<DispatcherSession>();
@@ -67,7 +68,7 @@ export class LivenessReport {
   /** Send time of the last full digest that the leader accepted. */
   #reportedAtMs = 0;
   #isAllDue = false;
-  /** Timer for the next full digest. It is set if a heartbeat arrived too early to trigger one. */
+  /** Timer for the next full liveness digest. It is set if an agent's heartbeat arrived too early to trigger one. */
   #behind: Timer | undefined;
   #ownAgent: { address: string; endedAtMs: number } | undefined;
 
@@ -85,7 +86,7 @@ export class LivenessReport {
     this.#wakeup.notify();
   }
 
-  /** Handles a heartbeat by sending or scheduling a full digest. */
+  /** Handles an agent's heartbeat by sending or scheduling a full liveness digest to the leader. */
   beat(): void {
     const { clock } = this.#deps;
     const waitMs = this.#allAtMs - clock.monotonicMs();
@@ -100,7 +101,7 @@ export class LivenessReport {
     this.#wakeup.notify();
   }
 
-  /** Records that the node has sent a goodbye. */
+  /** Records that the node's agent has announced its shutdown with a goodbye message. */
   departed(nodeId: string): void {
     this.#departed.add(nodeId);
     if (nodeId === this.#deps.nodeId) this.#ownAgent = undefined;

@@ -30,9 +30,9 @@ export type LivenessDecision = Readonly<{
 type Seen = {
   /** Monotonic time at which the node was last granted a full timeout. Earlier silence does not count. */
   grantedAtMs: number;
-  /** The node's last heartbeat, or undefined if no digest has listed the node. */
+  /** The node's last heartbeat, or undefined if no manager's liveness digest has listed the node. */
   heard: { atMs: number; managerId: string; session: NodeSession } | undefined;
-  /** Time of the node's goodbye. Earlier heartbeats no longer count. */
+  /** When the node's agent announced its shutdown with a goodbye message. Earlier heartbeats no longer count. */
   departedAtMs: number | undefined;
   description: NodeDescription | undefined;
   readonly rhythm: AdaptiveTimeout;
@@ -45,7 +45,10 @@ type Seen = {
   isExcused: boolean;
 };
 
-/** A manager's digest is overdue after this time, and the state of its nodes is then unknown. */
+/**
+ * A manager's liveness digest is overdue after this time, and the state of the nodes connected to that manager is then
+ * unknown.
+ */
 const DIGEST_LATE_MS = 650;
 /** A manager that has missed two digests is considered gone. */
 const MANAGER_SILENT_MS = 1_250;
@@ -82,7 +85,10 @@ export class Liveness {
   readonly #failureDetector = new FailureDetector();
   #periodMs = DEFAULT_HEARTBEAT_MS;
 
-  /** Records a digest. Returns true if `decide` could now return new changes. */
+  /**
+   * Records a manager's liveness digest, which lists its connected agents. Returns true if `decide` could now return
+   * new changes.
+   */
   digest(digest: LivenessDigest, view: ReadView, nowMs: number): boolean {
     this.#digestAtMs.set(digest.managerId, nowMs);
     let hasChanged = false;

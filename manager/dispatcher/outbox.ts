@@ -1,6 +1,6 @@
 import { encodeAssignments, encodeRemoval, sizeInMessage } from './wire.ts';
 
-/** The source of an outbox's items. It is one node's view of an `AssignmentIndex`. */
+/** Provides the assignment items that an outbox sends to an agent. It is one node's view of an `AssignmentIndex`. */
 export interface ItemSource {
   keys(): Iterable<string>;
   /** Returns undefined if the node currently has no item with this key. */
@@ -25,7 +25,7 @@ export class Outbox {
   readonly #chunkMaxBytes: number;
   readonly #dirtyMaxKeys: number;
   readonly #dirty = new Set<string>();
-  /** Progress through the complete set, or undefined once it has been sent. */
+  /** Progress in sending the complete set of assignments, or undefined once the set has been sent. */
   #listing: Listing | undefined;
   #needsRelist = false;
   #sequence = 0;
@@ -81,7 +81,7 @@ export class Outbox {
   }
 
   #list(): void {
-    // Later changes are sent after the complete set, so the complete set carries the current revision.
+    // Later changes are sent after the complete set of assignments, so that set carries the current store revision.
     this.#dirty.clear();
     this.#needsRelist = false;
     this.#listing = { keys: [...this.#source.keys()], next: 0, revision: this.#source.revision() };

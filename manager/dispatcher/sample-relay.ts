@@ -6,8 +6,8 @@ import type { Log } from '../../shared/log.ts';
 import { WakeSignal } from '../model/wake-signal.ts';
 
 /**
- * Minimum interval between batches. Wake-ups (`Knock`), which ask to scale a service up from zero, bypass the interval
- * because a client is waiting.
+ * Minimum interval between batches of load samples to the leader. Wake-ups (`Knock`), which ask to scale a service up
+ * from zero, bypass the interval because a client is waiting.
  */
 const BATCH_PERIOD_MS = 500;
 /** Delay for batching wake-ups that arrive together. */
@@ -29,7 +29,7 @@ const ID_MAX_LENGTH = 64;
 const TOO_OLD_MS = 10_000;
 
 export type SampleRelayDeps = Readonly<{
-  /** Sends a batch to the leader. */
+  /** Sends a batch of load samples and wake-ups to the leader. */
   send: (batch: SampleBatch, signal: AbortSignal) => Promise<void>;
   clock: Clock;
   log: Log;
@@ -38,7 +38,7 @@ export type SampleRelayDeps = Readonly<{
 type Received = Readonly<{ atMs: number; samples: readonly TaskSample[] }>;
 type Pending = {
   messages: Received[];
-  /** By service id, the number of held connections and the arrival time of the first. */
+  /** By service id, the number of client connections that wait for a task, and the arrival time of the first. */
   knocks: Map<string, { connections: number; atMs: number }>;
 };
 type NodeBatch = Readonly<{ nodeId: string; pending: Pending }>;
@@ -98,7 +98,8 @@ export class SampleRelay {
         log.debug('failed to send autoscaling metric samples to the leader', {
           error: messageOf(error),
         });
-        // Wait a full period even if wake-ups are pending, because a new leader will not be available within 5 ms.
+        // Wait a full batch period even if requests to scale up from zero are pending, because a new leader will not be
+        // available within their usual delay of 5 ms.
         await sleep(clock, BATCH_PERIOD_MS, signal).catch(() => undefined);
         this.#requeue(taken.slice(sent));
       }

@@ -36,7 +36,7 @@ export class Samplings {
   /** Records that the task is on its node. */
   hold({ id, serviceId, nodeId }: Task): void {
     const nodes = this.#tasks.get(serviceId);
-    if (nodes === undefined) return; // The service is not sampled.
+    if (nodes === undefined) return; // The service needs no load samples.
     const known = nodes.get(nodeId);
     if (known !== undefined) {
       known.add(id);
@@ -55,7 +55,7 @@ export class Samplings {
     this.#forget(nodeId, serviceId);
   }
 
-  /** Handles a change of a service. Returns true if its sampling settings changed. */
+  /** Handles a change of a service. Returns true if its load sampling settings changed. */
   changed(serviceId: string, before: Service | undefined, after: Service | undefined): boolean {
     const was: Sampling | undefined = samplingOf(before);
     const is = samplingOf(after);

@@ -77,7 +77,7 @@ export class DispatcherSession {
     this.lastHeardMs = stallAwareClock(deps.clock).monotonicMs();
   }
 
-  // ---- incoming ----
+  // ---- Incoming messages: record the agent's hello, heartbeats and goodbye ----
 
   /** Resolves when the node is marked as up in the store, or when the session closes. */
   get up(): Promise<void> {
@@ -115,7 +115,7 @@ export class DispatcherSession {
     this.#wakeup.notify();
   }
 
-  /** Acknowledges that all reports up to this sequence number are committed. */
+  /** Acknowledges to the agent that all task status reports up to this sequence number are committed. */
   acknowledge(sequence: number): void {
     this.#acknowledged = Math.max(this.#acknowledged, sequence);
     this.#isAckPending = true;
@@ -137,7 +137,7 @@ export class DispatcherSession {
     return this.#isDeparting;
   }
 
-  // ---- outgoing ----
+  // ---- Outgoing messages: queue and send assignments, updates and log subscriptions to the agent ----
 
   /** Starts sending the items of `source` to the agent, and keeps them up to date. */
   feed(source: ItemSource): void {

@@ -10,7 +10,7 @@ import { WakeSignal } from '../model/wake-signal.ts';
 import type { ReadView } from '../store/types.ts';
 import type { DispatcherSession } from './session.ts';
 
-/** Delay after the first report, so that others can join its batch. */
+/** Delay after the first task status report, so that further reports can join the same batch. */
 const BATCH_DELAY_MS = 10;
 /**
  * Minimum interval between batches. Each batch is a Raft entry on every manager's disk, and when many tasks start, the
@@ -104,7 +104,10 @@ export class StatusRelay {
     }
   }
 
-  /** Takes all pending changes of each chosen session, so that one sequence number acknowledges them all. */
+  /**
+   * Takes the next batch of task statuses. A session in the batch contributes all of its pending statuses, so that one
+   * sequence number acknowledges them all.
+   */
   #take(): SessionBatch[] {
     const taken: SessionBatch[] = [];
     let count = 0;

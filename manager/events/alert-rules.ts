@@ -21,7 +21,8 @@ export type AlertKind =
   | 'quorum-at-risk';
 
 /**
- * The result of a rule. `message` is set if the alert is active. `recheckAtMs` is when time alone can change the result.
+ * The result of an alert rule. `message` is set if the alert is active. `recheckAtMs` is when the passing of time alone
+ * can change the result.
  */
 export type Finding = Readonly<{ message?: string; recheckAtMs?: number }>;
 

@@ -46,7 +46,7 @@ class Alerts implements LoopBody {
   readonly #deps: AlertDeps;
   /** How long a task can be pending before it raises an alert, or undefined if there is no event sink. */
   #pendingMs: number | undefined;
-  /** Ids of the services and nodes that changed since the last round. */
+  /** Ids of the services and nodes that changed since the alert rules were last evaluated. */
   readonly #services = new Set<string>();
   readonly #nodes = new Set<string>();
   /** When to check each service again, by service id. */

@@ -7,16 +7,16 @@ const GATHER_MS = 50;
 
 export type Gathered = Readonly<{
   events: readonly CloudEvent[];
-  /** Index of the last entry in the batch. */
+  /** Index of the last Raft entry whose events are in this batch. */
   index: number;
-  /** Whether the entries changed anything other than the stored delivery positions of sinks. */
+  /** Whether the batch's Raft entries changed anything other than the stored delivery positions of event sinks. */
   hasChanges: boolean;
 }>;
 
 /**
- * Combines the events of consecutive entries into batches. It reads at most one entry ahead, which bounds memory for a
- * slow consumer. A batch can exceed `maxEvents` by the events of one entry. An error from `batches` is thrown after the
- * preceding events have been yielded.
+ * Combines the events of consecutive Raft entries into batches. It reads at most one entry ahead, which bounds memory
+ * for a slow consumer. A batch can exceed `maxEvents` by the events of one entry. An error from `batches` is thrown
+ * after the preceding events have been yielded.
  */
 export async function* gather(
   batches: AsyncIterable<ChangeBatch>,

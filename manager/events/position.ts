@@ -5,8 +5,8 @@ import { WakeSignal } from '../model/wake-signal.ts';
 import { createAction, updateAction } from '../store/tables.ts';
 
 /**
- * Minimum interval between position writes, each of which is a Raft entry. A crash repeats at most this period's
- * events.
+ * Minimum interval between writes of a sink's delivery position, each of which is a Raft entry. After a crash, at most
+ * this period's events are delivered again.
  */
 const STORE_INTERVAL_MS = 2_000;
 
@@ -39,7 +39,7 @@ export class Position {
     if (shouldPersist) this.#wakeup.notify();
   }
 
-  /** Stores the position whenever it has advanced, until the signal aborts. Never rejects. */
+  /** Stores the sink's delivery position whenever it has advanced, until the signal aborts. Never rejects. */
   async keep(signal: AbortSignal): Promise<void> {
     const { store, writer, clock, log } = this.#deps;
     while (!signal.aborted) {

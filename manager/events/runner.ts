@@ -11,8 +11,8 @@ const RESTART_AFTER_MS = 10_000;
 type Delivery = Readonly<{ stop: AbortController; ended: Promise<void> }>;
 
 /**
- * Runs the leader loop that maintains one delivery per declared sink. Without sinks, it only watches for config
- * changes.
+ * Runs the leader loop that keeps one event delivery running for each declared sink. Without sinks, the loop only
+ * watches for config changes.
  */
 export async function runEvents(deps: DeliveryDeps, signal: AbortSignal): Promise<void> {
   const { store } = deps;
@@ -31,7 +31,7 @@ export async function runEvents(deps: DeliveryDeps, signal: AbortSignal): Promis
       for (const [id, { stop, ended }] of deliveries) {
         if (ids.has(id)) continue;
         stop.abort(new Error('the event sink was removed'));
-        await ended; // wait, or the delivery could store its position again
+        await ended; // otherwise the delivery could store the removed sink's position again
         deliveries.delete(id);
       }
       await forget(deps, ids, signal);

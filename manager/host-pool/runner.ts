@@ -30,7 +30,7 @@ import { type HostProgram, programInput } from './program.ts';
 import { spareNodes } from './spare.ts';
 import { dueCalls, type PoolEffect, type PoolNode, type ProgramResult, stepPool } from './step.ts';
 
-/** Minimum interval between decisions, because tasks change far more often than hosts need to. */
+/** Minimum interval between node autoscaling decisions, because tasks change far more often than hosts need to. */
 const PERIOD_MS = 1_000;
 /**
  * Maximum sleep time. Timers do not follow wall clock changes, so this limits how long a clock change goes unnoticed.
@@ -74,7 +74,7 @@ class PoolLoop implements LoopBody {
   /** Running invocations of the provisioning executable, by host name. */
   readonly #calls = new Map<string, Promise<void>>();
   #results: ProgramResult[] = [];
-  /** Number of `#results` that the current round has processed. */
+  /** Number of results of the provisioning executable (`#results`) that the current pass of the loop has processed. */
   #consumedResults = 0;
   #reports: PoolEffect[] = [];
   #decidedAtMs = Number.NEGATIVE_INFINITY;
@@ -156,7 +156,7 @@ class PoolLoop implements LoopBody {
     }
     this.#reports = [];
     this.#call();
-    return false; // a finished provisioning call triggers its own round
+    return false; // a finished provisioning call wakes the loop itself
   }
 
   failed(): void {

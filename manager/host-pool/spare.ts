@@ -61,7 +61,7 @@ function groupsOf(tasks: readonly Task[], { pluginsOf }: SpareView): Group[] {
   const groups = new Map<string, Task[]>();
   for (const task of tasks) {
     const key = groupKey(task);
-    // Clear the assignment to model the replacement task.
+    // Clear the task's node and assigned resources to model its replacement, which is not scheduled yet.
     groups.set(key, [...(groups.get(key) ?? []), { ...task, nodeId: '', assignedResources: [] }]);
   }
   return [...groups].flatMap(([key, members]) => {

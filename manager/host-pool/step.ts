@@ -38,7 +38,9 @@ export type PoolEffect =
   | Readonly<{ kind: 'drain' | 'activate' | 'forget'; nodeId: string }>
   | Readonly<{ kind: 'report'; level: 'info' | 'warn'; host: string; message: string }>;
 
-/** The result of a step. `atMs` is when to run again even if nothing changes, or undefined if there is no need. */
+/**
+ * The result of `stepPool`. `atMs` is when to call it again even if nothing changes, or undefined if there is no need.
+ */
 export type PoolStep = Readonly<{
   pool: HostPool;
   effects: readonly PoolEffect[];
@@ -107,7 +109,7 @@ class Step {
 
   applyResult({ name, action, error }: ProgramResult): void {
     const host = this.#hosts.get(name);
-    // Ignore the result if the host has joined or been abandoned since the call.
+    // Ignore the provisioning executable's result if the host has joined or been abandoned since it was started.
     if (host === undefined || actionFor(host) !== action) return;
     if (error !== undefined) {
       const failures = host.failures + 1;

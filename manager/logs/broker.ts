@@ -27,7 +27,7 @@ interface LogSessions {
   onSession(listener: (nodeId: string, isOpen: boolean) => void): () => void;
 }
 
-/** Calls `LogBroker.local` on the manager at `address`. */
+/** Fetches task logs from the agents of another manager, by calling `LogBroker.local` on the manager at `address`. */
 export interface PeerLogs {
   logs(
     address: string,
@@ -50,7 +50,7 @@ export type LogBrokerDeps = Readonly<{
 type Round = Readonly<{
   /** Nodes that have sent all their logs. */
   ends: readonly LogNodeEnd[];
-  /** True if an older manager did not report which nodes finished, so missing logs cannot be detected. */
+  /** True if a manager of an older version did not report which nodes finished, so missing logs cannot be detected. */
   isWithoutEnds: boolean;
   hasRead: boolean;
 }>;
@@ -219,7 +219,7 @@ export class LogBroker {
       if (signal.aborted) return;
       subscription.start();
       check();
-      yield { messages: [], ends: [] }; // shows that this version reports finished nodes
+      yield { messages: [], ends: [] }; // an empty `ends` shows that this manager's version reports finished nodes
       yield* subscription.batches;
       yield { messages: [], ends: subscription.ends };
     } finally {
@@ -239,7 +239,7 @@ export class LogBroker {
         if (subscription === undefined) {
           subscription = this.#open.get(publication.subscriptionId);
           if (subscription?.publishStarts(nodeId) !== true) {
-            subscription = undefined; // no reader, or this node was not requested
+            subscription = undefined; // the subscription has no reader, or did not request this node's logs
             return;
           }
         }
@@ -255,8 +255,9 @@ export class LogBroker {
   }
 
   /**
-   * Streams another manager's part. An unreachable manager has no agent sessions, so it is skipped, or retried when
-   * following. Returns true if it is an older version that does not report which nodes finished.
+   * Streams the logs that another manager collects from its agents. An unreachable manager has no agent sessions, so it
+   * is skipped, or retried when following. Returns true if that manager runs an older version that does not report
+   * which nodes finished.
    */
   async #peerPart(
     address: string,

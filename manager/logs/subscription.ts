@@ -128,7 +128,7 @@ export class LocalSubscription {
       if (this.isFollowing) this.batches.close();
     } else if (this.#subscription.resume === undefined || end.isResumed) {
       this.ends.push({ nodeId, error: end.error });
-    } // otherwise an older agent ignored `resume` and sent nothing
+    } // otherwise an agent of an older version ignored `resume` and sent no logs
     if (this.isFollowing || request.publishing > 0) return;
     this.#requests.delete(nodeId);
     this.#endWhenDone();
@@ -155,7 +155,10 @@ export class LocalSubscription {
     this.#requests.clear();
   }
 
-  /** Returns the tasks to request now, by node. When following, `taskChanged` adds the others once they start. */
+  /**
+   * Returns the tasks whose logs to request now, by node. When following logs, `taskChanged` adds the other tasks once
+   * they start.
+   */
   #tasks(): Map<string, Set<string>> {
     const isWanted = this.isFollowing ? hasStarted : () => true;
     return tasksByNode(this.#deps.view, this.#selector, isWanted);

@@ -2,7 +2,10 @@ import { LogBatch, LogMessage } from '../../shared/gen/shoal/v1/logs.ts';
 
 const NOTHING = LogMessage.fromPartial({});
 
-/** Converts batches to messages: one per batch, or one per line for an older manager that does not support batches. */
+/**
+ * Converts batches of log lines to RPC messages: one per batch, or one per line for an older manager that does not
+ * support batches.
+ */
 export async function* toMessages(
   batches: AsyncIterable<LogBatch>,
   isBatched: boolean,

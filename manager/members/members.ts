@@ -127,7 +127,7 @@ export class Members {
           });
         }
       } catch (error) {
-        if (signal.aborted || isShoalError(error, 'unavailable')) return; // left to the next leader
+        if (signal.aborted || isShoalError(error, 'unavailable')) return; // the next leader reconciles the membership
         log.warn('cannot reconcile Raft membership', {
           nodeId,
           step: step.kind,

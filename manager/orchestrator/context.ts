@@ -43,5 +43,5 @@ export function nodeOf({ cluster }: ServiceContext, task: Task): Node | undefine
   return task.nodeId === '' ? undefined : cluster.node(task.nodeId);
 }
 
-/** The writes for one service, and when to reconcile it again even if nothing changes. */
+/** The store writes for one service, and when to reconcile the service again even if nothing changes. */
 export type Outcome = Readonly<{ units: readonly Unit[]; wakeAtMs: number | undefined }>;

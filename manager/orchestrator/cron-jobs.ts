@@ -95,7 +95,8 @@ function isStopping({ draft, context }: Run): boolean {
 }
 
 /**
- * Deletes runs beyond the history limits. The newest is always kept, because clients read the result from its tasks.
+ * Deletes a cron job's runs beyond the history limits. The newest run is always kept, because clients read the result
+ * from its tasks.
  */
 function forgetRuns(
   past: readonly Run[],

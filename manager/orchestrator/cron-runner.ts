@@ -76,7 +76,7 @@ class CronLoop implements LoopBody {
         continue;
       }
       const decision = decideCron(service, nowMs);
-      // After a write, the commit schedules the next check.
+      // If the decision writes the service, the commit of that write schedules the next check.
       const nextMs = decision.kind === 'wait' ? decision.atMs : undefined;
       this.#checkAtMs.set(id, nextMs ?? Number.POSITIVE_INFINITY);
       earliestMs = Math.min(earliestMs, nextMs ?? Number.POSITIVE_INFINITY);

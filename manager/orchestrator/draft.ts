@@ -10,7 +10,7 @@ import {
   updateAction,
 } from '../store/tables.ts';
 
-/** A task as it will be after this round. */
+/** A task as it will be once the writes of the current reconciliation are applied. */
 export type Entry = {
   task: Task;
   /** The task in the store, or undefined if this round creates it. */
@@ -129,7 +129,8 @@ export class ServiceDraft {
   }
 
   /**
-   * Returns the writes as atomic units. One updates the service, and one per slot stops old tasks and creates new ones.
+   * Returns the store writes in atomic groups. One group updates the service, and one group per slot stops old tasks
+   * and creates new ones.
    */
   units(): Unit[] {
     const units: Unit[] = [];

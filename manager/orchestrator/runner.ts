@@ -25,7 +25,10 @@ import { isDown } from './nodes.ts';
 import { reconcileService } from './reconcile.ts';
 import { isUpdating } from './update.ts';
 
-/** Maximum units written per round. The rest wait for the next round, so that the event loop is not blocked. */
+/**
+ * Maximum number of atomic groups of store writes per pass of the orchestrator. The rest wait for the next pass, so
+ * that the event loop is not blocked.
+ */
 const BATCH_SIZE = 5000;
 /** Retry delay for a service whose reconciliation throws. Other services are not affected. */
 const BROKEN_RETRY_MS = 5000;
@@ -150,7 +153,7 @@ class Orchestrator implements LoopBody {
       : Math.min(Math.max(1, earliestMs - nowMs), 86_400_000);
   }
 
-  // ---- changes -------------------------------------------------------------------------------
+  // ---- Store changes: mark the services that need reconciling ----
 
   #onTask(change: Extract<Change, { table: 'task' }>, nowMs: number): void {
     const { object, previous, action } = change;
@@ -175,7 +178,7 @@ class Orchestrator implements LoopBody {
       this.#dirty.add(object.serviceId);
     } else if (
       object.desiredState !== previous.desiredState ||
-      // An update waits for its new tasks to be ready.
+      // A rolling update waits for its new tasks to be ready, so a change in health matters.
       (is === TaskState.RUNNING && object.status?.healthy !== previous.status?.healthy)
     ) {
       this.#dirty.add(object.serviceId);
@@ -226,7 +229,7 @@ class Orchestrator implements LoopBody {
     for (const task of this.#deps.store.tasksOfNode(nodeId)) this.#dirty.add(task.serviceId);
   }
 
-  // ---- observed task lifetimes ----------------------------------------------------------------
+  // ---- Task lifetimes: record when the tasks of an updating service start and exit ----
 
   #follow(service: Service, nowMs: number): void {
     const mode = service.spec?.mode?.$case;

@@ -10,7 +10,7 @@ import { isFromFuture, startDueMs } from './tasks.ts';
 const STOP_ALLOWANCE_MS = 15_000;
 /** Recheck interval while waiting for an exclusive task to stop. Its exit also triggers a reconciliation. */
 const RECHECK_MS = 60_000;
-const MIN_STOP_LIMIT_MS = 60_000; // Swarm's limit, regardless of the grace period
+const MIN_STOP_LIMIT_MS = 60_000; // as in Swarm, wait this long for an old task, regardless of its grace period
 
 /**
  * Moves tasks from desired state READY to RUNNING once their restart delay has passed and the tasks that they replace

@@ -307,7 +307,7 @@ function failureReason({ task, lateMs }: Failure): string {
   return `due to no progress for ${lateMs / 1000} s: task ${slotName(task)}: ${why}`;
 }
 
-/** Applies the failure action. Returns false if the update continues. */
+/** Applies the rolling update's failure action. Returns false if the update continues. */
 function fail(
   draft: ServiceDraft,
   service: Service,

@@ -19,7 +19,10 @@ export type MoveOptions = Readonly<{
   avoids?: (node: Node) => boolean;
 }>;
 
-/** The search stops after the scheduler has declined this many moves, because some other factor is blocking them. */
+/**
+ * The search for task moves stops after the scheduler has declined this many, because some other factor is blocking
+ * them.
+ */
 const MAX_REFUSALS = 20;
 
 /**

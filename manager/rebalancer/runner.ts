@@ -20,7 +20,10 @@ export const MOVE_TIMEOUT_MS = 600_000;
 const RECHECK_MS = 60_000;
 /** Maximum time for which one service's moves block other services. */
 const TURN_MS = 60_000;
-/** Time for the scheduler to place the last replacement. */
+/**
+ * Time for the scheduler to place the replacement of a service's last moved task, before the next service is
+ * rebalanced.
+ */
 const PLACED_TIMEOUT_MS = 1_000;
 /** Timer delays are limited to 32 bits of milliseconds. */
 const MAX_SLEEP_MS = 86_400_000;

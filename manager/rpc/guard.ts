@@ -32,7 +32,8 @@ export type Admitted = Readonly<{
   /** Whether another manager forwarded the call. If so, it is not forwarded again. */
   isForwarded: boolean;
   /**
-   * The user on whose behalf the node calls, with their current permissions. Without a claim, it is the node itself.
+   * The user on whose behalf the node calls, with their current permissions. If the call's metadata names no user, this
+   * is the node itself.
    */
   user: User;
 }>;
@@ -44,13 +45,13 @@ export type GuardDeps = Readonly<{
   clock: Pick<Clock, 'now' | 'after'>;
 }>;
 
-/** An admitted stream from a node. */
+/** An open, authorized RPC stream from a node. */
 type OpenStream = Readonly<{
   path: MethodPath;
   caller: Caller;
   revoked: AbortController;
 }>;
-/** An admitted stream on behalf of a user, with the claim that identified the user. */
+/** An open, authorized RPC stream on behalf of a user. `claim` is the call metadata that identified the user. */
 type UserStream = Readonly<{ claim: string; user: User; revoked: AbortController }>;
 
 /** Authorizes every RPC call, and revokes open streams whose authorization changes. */

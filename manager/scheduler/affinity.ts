@@ -4,7 +4,7 @@ import type { PlacementRules } from '../model/placement-labels.ts';
 import type { ReadView } from '../store/types.ts';
 import type { Filter, NodeInfo } from './filter.ts';
 
-/** An affinity (`near`) or anti-affinity (`apart`) between a group and the tasks of a service. */
+/** An affinity (`near`) or anti-affinity (`apart`) between a group of pending tasks and the tasks of a service. */
 export type AffinityRule = Readonly<{
   kind: 'near' | 'apart';
   /** Undefined if no service has this name yet. */

@@ -26,7 +26,7 @@ export interface ClusterView {
 export type Group = Readonly<{
   key: string;
   serviceId: string;
-  /** Never empty. */
+  /** The group's tasks. The list is never empty. */
   tasks: readonly Task[];
   /** The preassigned node, for tasks of a global service. */
   nodeId?: string | undefined;
@@ -184,7 +184,7 @@ function placeAtVolumes(
       for (const filter of filters) filter.placed?.(seen.node);
       return false;
     }
-    // Waiting for the predecessor to stop only helps if capacity is the sole obstacle.
+    // Waiting for the slot's previous task to stop only helps if capacity is the sole obstacle.
     const lacksCapacity = seen && filters.every((filter) => filter.changes || filter.passes(seen));
     const isHeld = !isFailing && lacksCapacity && group.heldAtVolume?.has(task.id);
     if (rule !== 'require' && !isHeld) return true;

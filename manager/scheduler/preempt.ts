@@ -239,7 +239,7 @@ function fewest(
     chosen.push(next);
     usage.subtract(claimOf(next));
   }
-  // A later choice can make an earlier one unnecessary.
+  // A task that was chosen later can free enough to make stopping an earlier one unnecessary.
   return chosen.filter((task) => {
     usage.add(claimOf(task));
     if (fits()) return false;

@@ -1,7 +1,7 @@
 import type { Task } from '../../shared/gen/shoal/v1/objects.ts';
 import { groupKey } from './plan.ts';
 
-/** The pending tasks of one group. */
+/** A group of pending tasks that the scheduler treats as equivalent. */
 export type WaitingGroup = {
   /** The group's key in the queue. */
   readonly id: string;
@@ -9,7 +9,7 @@ export type WaitingGroup = {
   readonly serviceId: string;
   readonly nodeId: string | undefined;
   readonly tasks: Map<string, Task>;
-  /** Time at which the tasks' pending reason was last replaced. */
+  /** Time at which the scheduler last changed the status message that explains why these tasks are pending. */
   wordedAtMs: number;
 };
 
@@ -39,7 +39,7 @@ export class Queue {
       };
       this.#groups.set(id, group);
     }
-    // An update of a queued task is usually the scheduler writing its pending reason, which must not trigger a retry.
+    // An update of a queued task is usually the scheduler writing why it is pending, which must not trigger a retry.
     if (!group.tasks.has(task.id)) this.#fresh.add(id);
     group.tasks.set(task.id, task);
   }
@@ -64,7 +64,7 @@ export class Queue {
     this.#fresh.delete(group.id);
   }
 
-  /** Marks all groups as fresh. */
+  /** Marks all groups of pending tasks as needing another scheduling attempt. */
   refresh(): void {
     for (const id of this.#groups.keys()) this.#fresh.add(id);
   }

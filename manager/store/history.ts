@@ -9,7 +9,7 @@ export class History {
   /** Batches before `#head` have been evicted. The array is compacted only occasionally. */
   #batches: (ChangeBatch | undefined)[] = [];
   #head = 0;
-  /** Position of `#batches[0]`. */
+  /** Position of `#batches[0]` in the sequence of all change batches, including the evicted ones. */
   #base = 0;
   #changes = 0;
   #droppedThroughIndex = 0;
@@ -24,7 +24,7 @@ export class History {
     this.#changes += batch.changes.length;
     while (this.#changes > this.#maxChanges && this.#head < this.#batches.length - 1) {
       const oldest = this.#batches[this.#head];
-      this.#batches[this.#head] = undefined; // release its objects before the array is compacted
+      this.#batches[this.#head] = undefined; // release the batch's objects before the array is compacted
       this.#head += 1;
       this.#changes -= oldest?.changes.length ?? 0;
       this.#droppedThroughIndex = oldest?.index ?? this.#droppedThroughIndex;

@@ -4,7 +4,7 @@ import type { Autoscaling } from '../../shared/gen/shoal/v1/objects.ts';
 // The decision log of an autoscaled service. Every replica trims it while applying a decision, so these limits are part
 // of the state machine. Replicas with different limits would diverge.
 
-/** Maximum number of records per service. */
+/** Maximum number of scaling decision records per service. */
 const MAX_RECORDS = 50;
 /**
  * Maximum number of records of decisions that kept the replica count, so that a flapping reason cannot evict the actual

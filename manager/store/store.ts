@@ -32,7 +32,7 @@ export class Store implements WatchableStore, StateMachine {
     this.#history = new History(this.#historyChanges);
   }
 
-  // ---- reading ----
+  // ---- Reads: look up objects in this manager's replica ----
 
   get index(): number {
     return this.#index;
@@ -79,7 +79,7 @@ export class Store implements WatchableStore, StateMachine {
     return undefined;
   }
 
-  // ---- watching ----
+  // ---- Watches: notify listeners of committed changes ----
 
   onCommit(listener: (batch: ChangeBatch) => void): () => void {
     this.#listeners.add(listener);
@@ -112,7 +112,7 @@ export class Store implements WatchableStore, StateMachine {
     return () => this.#outcomeListeners.delete(listener);
   }
 
-  // ---- state machine ----
+  // ---- Raft state machine: apply entries, and take and restore snapshots ----
 
   apply(index: number, data: Uint8Array): void {
     if (index <= this.#index) {
@@ -148,7 +148,8 @@ export class Store implements WatchableStore, StateMachine {
     this.#tables = tables;
     this.#index = index;
     const batch = { index, changes };
-    // A very large difference would keep two copies of the state alive, so fail the watchers instead.
+    // A very large difference between the old state and the restored snapshot would keep two copies of the state alive,
+    // so fail the watchers instead.
     if (changes.length <= this.#historyChanges) this.#history.pushDifference(batch);
     else this.#history.clear(index);
     if (changes.length > 0) this.#notify(batch);
@@ -179,7 +180,7 @@ export class Store implements WatchableStore, StateMachine {
     }
   }
 
-  /** Resolves at the next batch, or when the signal aborts. */
+  /** Resolves when the next batch of changes is applied, or when the signal aborts. */
   #nextCommit(signal: AbortSignal): Promise<void> {
     return new Promise((resolve) => {
       const wake = () => {

@@ -50,7 +50,7 @@ export function toStoreObject<K extends TableName>(table: K, object: Tables[K]):
   return { kind: { $case: table, value: object } as unknown as NonNullable<StoreObject['kind']> };
 }
 
-// ---- actions --------------------------------------------------------------------------------
+// ---- Store actions: build the writes that make up a transaction ----
 
 /** Creates an object. Fails with `already-exists` if the id or unique name is taken. */
 export function createAction<K extends TableName>(table: K, object: Tables[K]): StoreAction {

@@ -58,7 +58,7 @@ export class SourcePoller implements ExternalReader {
       if (known?.metric === one.metric) continue;
       const identity = identityOf(one.metric);
       if (known?.identity === identity) {
-        known.metric = one.metric; // the same metric in a newer version of the service
+        known.metric = one.metric; // a newer version of the service has the same metric, so keep polling it
         continue;
       }
       if (known !== undefined) this.#stopPolling(one.key, known);
@@ -93,7 +93,7 @@ export class SourcePoller implements ExternalReader {
     this.#stopping.add(forgotten);
   }
 
-  /** Never rejects. */
+  /** Polls one metric's source until the signal aborts. Never rejects. */
   async #run(key: string, source: Source, readings: Readings, signal: AbortSignal): Promise<void> {
     const { clock, random } = this.#deps;
     const log = this.#deps.log.with({ metric: key });

@@ -10,7 +10,7 @@ import { stallAwareClock } from '../../../shared/stall-aware-clock.ts';
 
 /** Allows for two lost SYN packets, which are retransmitted after 1 s and 3 s. */
 const CONNECT_TIMEOUT_MS = 4_000;
-/** The node can be busy with its first tasks. */
+/** Timeout for the TLS handshake. It is long because the node can be busy starting its first tasks. */
 const HANDSHAKE_TIMEOUT_MS = 10_000;
 
 /** Reports whether the node itself accepts a TLS connection at the address. No data is sent. */

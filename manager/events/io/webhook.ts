@@ -59,7 +59,7 @@ export class WebhookSink implements Sink {
   }
 
   close(): void {
-    // No connection is kept between batches.
+    // There is nothing to close, because no connection is kept between batches of events.
   }
 }
 

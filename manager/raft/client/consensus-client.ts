@@ -42,8 +42,8 @@ export type ClientPorts = Readonly<{
   /** Runs `fn` after the current turn of the event loop. */
   defer: (fn: () => void) => void;
   /**
-   * Called if the node fails or the state machine throws. The state may then differ from the log, so the process must
-   * exit.
+   * Called if the Raft node fails or the state machine throws. The state may then differ from the log, so the process
+   * must exit.
    */
   fatal: (error: Error) => void;
   pulse: Pick<Pulse, 'silentMs'>;
@@ -64,7 +64,7 @@ export class ConsensusClient implements Consensus {
   #outbox: ToNode[] = [];
   #proposals: { firstId: number; data: Uint8Array[] } | undefined;
   #flushDue = false;
-  #nextId = 1; // id 0 is reserved for the node
+  #nextId = 1; // request id 0 is reserved for requests that the Raft node starts itself
   #appliedIndex = 0;
   #reportedApplied = 0;
   #unreportedBytes = 0;
@@ -96,12 +96,12 @@ export class ConsensusClient implements Consensus {
     });
   }
 
-  /** Resolves with the Raft id once the log is loaded and the state is restored from its snapshot. */
+  /** Resolves with this member's Raft id once the log is loaded and the state machine is restored from its snapshot. */
   get started(): Promise<string> {
     return this.#started.promise;
   }
 
-  /** Processes a batch of events from the node. */
+  /** Processes a batch of events from the Raft node's thread. */
   take(batch: readonly FromNode[]): void {
     this.#progressReportedMs = this.#ports.clock.monotonicMs();
     try {
@@ -115,7 +115,7 @@ export class ConsensusClient implements Consensus {
     this.#notifyIfChanged();
   }
 
-  // ------------------------------------------------------------------------------------- public API
+  // ---- Public API: propose, read, change the membership and shut down ----
 
   status(): ConsensusStatus {
     const node = this.#node;
@@ -146,7 +146,7 @@ export class ConsensusClient implements Consensus {
         `invalid Raft proposal size of ${data.length} bytes: must be 1 to ${MAX_SINGLE_PROPOSAL_BYTES} bytes`,
       );
     }
-    // Fail early based on the cached status, which saves a round trip. The node checks again.
+    // Fail early based on the cached status, which saves a round trip. The Raft thread checks leadership again.
     if (this.#node?.role !== 'leader') throw new NotLeaderError(this.#leaderNodeId());
     const tooMany = this.#writes.size >= MAX_PROPOSALS;
     if (tooMany || this.#writes.bytes + data.length > MAX_PROPOSAL_BYTES) {
@@ -212,7 +212,7 @@ export class ConsensusClient implements Consensus {
     await this.#ended.promise;
   }
 
-  /** Called when the node has stopped. `error` is the cause if the stop was not requested. */
+  /** Called when the Raft node has stopped. `error` is the cause if the stop was not requested. */
   ended(error?: Error): void {
     const why = error ?? new ShoalError('unavailable', 'this manager is stopping');
     this.#stateWriter.stop();
@@ -231,7 +231,7 @@ export class ConsensusClient implements Consensus {
     this.#ended.resolve();
   }
 
-  // ----------------------------------------------------------------------------------------- events
+  // ---- Events from the Raft thread: apply committed entries and track the status ----
 
   #handleMessage(event: FromNode): void {
     switch (event.kind) {
@@ -329,7 +329,7 @@ export class ConsensusClient implements Consensus {
     this.#lastContactMs = Math.max(this.#lastContactMs, contactAtMs);
   }
 
-  // ---------------------------------------------------------------------------------------- helpers
+  // ---- Helpers: report leadership and batch the messages to the Raft thread ----
 
   #isLeader(): boolean {
     const from = this.#node?.role === 'leader' ? this.#node.leaderFromIndex : undefined;

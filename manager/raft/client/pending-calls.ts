@@ -6,7 +6,7 @@ type Call = Readonly<{
   settle: () => void;
 }>;
 
-/** Tracks the calls that were sent to the node and are awaiting their outcome, by id. */
+/** Tracks the calls that were sent to the Raft thread and are awaiting their outcome, by id. */
 export class PendingCalls {
   readonly #calls = new Map<number, Call>();
   #bytes = 0;

@@ -9,7 +9,7 @@ const MAX_WAITING = 16_384;
 export type ReadPorts = Readonly<{
   clock: Clock;
   timeoutMs: number;
-  /** Sends a ReadIndex request to the core. The reply carries the same context. */
+  /** Sends a ReadIndex request to the Raft core. The reply carries the same `context`, which identifies the request. */
   ask: (context: number) => void;
   /**
    * Reports whether this member's disk has free space. A member with a full disk does not take part in Raft and cannot
@@ -142,7 +142,7 @@ export class ReadBarriers {
     this.#ports.ask(context);
   }
 
-  /** Closes the current group after its request has been sent. Later reads need a new request. */
+  /** Closes the current group of reads after its ReadIndex request has been sent. Later reads need a new request. */
   sent(): void {
     this.#open = undefined;
   }

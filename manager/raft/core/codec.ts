@@ -64,7 +64,7 @@ const MAX_HEADER_BYTES = 128;
 
 const typeNumbers = new Map(MESSAGE_TYPES.map((type, i) => [type, i]));
 
-// --------------------------------------------------------------------------------------- messages
+// ---- Encoding of the messages between Raft members ----
 
 /** Encodes a message. `reservedBytes` is the number of bytes reserved before it for the caller to fill in. */
 export function encodeMessage(message: Message, reservedBytes = 0): Uint8Array {
@@ -252,7 +252,7 @@ function readEntry(reader: Reader, index: number): Entry {
   return { term, index, type, data: reader.blob() };
 }
 
-// ----------------------------------------------------------------------------------- stored values
+// ---- Encoding of stored values: log entries, hard state and snapshot metadata ----
 
 /** Encodes one entry for the on-disk log. The index is omitted because it is the record's key. */
 export function encodeEntry(entry: Entry): Uint8Array {

@@ -24,7 +24,10 @@ export function isMember(conf: ConfState, id: RaftId): boolean {
   return isVoter(conf, id) || conf.learners.includes(id);
 }
 
-/** Returns all members without duplicates: the voters of both halves, then the learners. */
+/**
+ * Returns all members without duplicates. Voters come first, including the outgoing voters of a joint configuration,
+ * and then learners.
+ */
 export function members(conf: ConfState): readonly RaftId[] {
   return [...new Set([...conf.voters, ...conf.votersOutgoing, ...conf.learners])];
 }

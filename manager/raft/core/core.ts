@@ -119,7 +119,7 @@ export class RaftCore implements Raft {
     this.#roles.leadership?.stalled();
   }
 
-  // ------------------------------------------------------------------------------ leader operations
+  // ---- Leader operations: proposals, leadership transfer and delivery reports ----
 
   propose(data: readonly Uint8Array[]): ProposeResult {
     return this.#roles.leadership?.propose(data) ?? { kind: 'dropped', reason: 'not-leader' };
@@ -147,7 +147,7 @@ export class RaftCore implements Raft {
     this.#roles.leadership?.reportSnapshot(id, ok);
   }
 
-  // -------------------------------------------------------------------------------------- applying
+  // ---- Applying: record the entries and membership changes that the caller has applied ----
 
   applyConfChange(entry: Entry): ConfState {
     if (this.#membership.apply(entry)) this.#roles.membersChanged();
@@ -159,7 +159,7 @@ export class RaftCore implements Raft {
     this.#log.appliedTo(index);
   }
 
-  // -------------------------------------------------------------------------------------- Ready
+  // ---- Ready cycle: return pending work to the caller and record its completion ----
 
   hasReady(): boolean {
     if (this.#outstanding !== undefined) return false;

@@ -57,7 +57,8 @@ function takeSnapshot(log: RaftLog, membership: Membership, snapshot: SnapshotMe
   const { index, term } = snapshot;
   if (index <= log.commit || !membership.accepts(snapshot)) return accepted(log.commit);
   if (log.matches(index, term)) {
-    // The log already contains that entry, and committing it is cheaper than restoring.
+    // The log already contains the snapshot's last entry, and committing that entry is cheaper than restoring the
+    // snapshot.
     log.commitTo(index);
     return accepted(index);
   }

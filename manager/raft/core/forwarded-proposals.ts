@@ -55,7 +55,7 @@ export class ForwardedProposals {
   tick(output: Output): void {
     this.#now++;
     for (const [requestId, { deadline }] of this.#pending) {
-      if (deadline > this.#now) break; // the map is ordered by deadline
+      if (deadline > this.#now) break; // `#pending` is ordered by deadline
       this.#pending.delete(requestId);
       output.forwarded({ requestId, outcome: 'unknown', reason: 'timed-out' });
     }

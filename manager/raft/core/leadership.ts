@@ -80,7 +80,7 @@ export class Leadership {
     return this.#leadershipTransfer.to;
   }
 
-  // ---------------------------------------------------------------------------------------- time
+  // ---- Ticks: send heartbeats and check that a quorum still responds ----
 
   /**
    * Advances time by one tick. Returns false if the leader must step down because a quorum has not responded for an
@@ -118,7 +118,8 @@ export class Leadership {
 
   #sendHeartbeats(): void {
     this.#heartbeatTicks = 0;
-    if (this.#options.readMode === 'lease') this.#reads.skipPosition(); // a new sequence number per round
+    // Leases need a new sequence number for each heartbeat round.
+    if (this.#options.readMode === 'lease') this.#reads.skipPosition();
     this.#lease.sent(this.#reads.seq);
     for (const [id, progress] of this.#progress.all) {
       if (id === this.#options.id) continue;
@@ -135,7 +136,7 @@ export class Leadership {
     }
   }
 
-  // ----------------------------------------------------------------------------------- proposals
+  // ---- Proposals: append entries and membership changes to the log ----
 
   propose(data: readonly Uint8Array[]): ProposeResult {
     if (this.transferee !== undefined) return { kind: 'dropped', reason: 'transferring' };
@@ -218,7 +219,7 @@ export class Leadership {
     this.#uncommitted.handedOut(entries);
   }
 
-  // ------------------------------------------------------------------------------------- replies
+  // ---- Replies from members: track replication progress and advance the commit index ----
 
   /**
    * Called when the local log is durable up to `RaftLog.stableIndex`. Only then does the leader's own copy count
@@ -316,7 +317,7 @@ export class Leadership {
     return this.#log.matches(this.#log.commit, this.#term);
   }
 
-  // --------------------------------------------------------------------------------------- reads
+  // ---- Linearizable reads: confirm leadership with heartbeats or the lease ----
 
   /**
    * Invalidates the lease after this process was paused. No ticks were counted here during the pause, but the election
@@ -371,7 +372,7 @@ export class Leadership {
     this.#output.send({ type: 'read-index-reply', ...envelope, requestId: key, index });
   }
 
-  // ------------------------------------------------------------------------- members and transfer
+  // ---- Membership changes and leadership transfer ----
 
   /** Called after a membership change has been applied. */
   setConf(conf: ConfState): void {
@@ -404,7 +405,7 @@ export class Leadership {
     this.#output.send({ type: 'timeout-now', from: this.#options.id, to, term: this.#term });
   }
 
-  // ------------------------------------------------------------------------------------- sending
+  // ---- Sending: build the pending messages for each member ----
 
   needsFlush(): boolean {
     if (this.#canRead() || this.#shouldLeaveJoint()) return true;

@@ -42,13 +42,16 @@ export function sliceBytes(
  */
 export class RaftLog {
   readonly #view: LogView;
-  /** Entries that may not be durable yet, starting at index `#offset`. They shadow the view. */
+  /**
+   * Entries that may not be durable yet, starting at index `#offset`. They take precedence over the durable entries in
+   * `LogView`.
+   */
   #unstable: Entry[] = [];
   #offset: number;
-  /** A received snapshot that is not durable yet. While it is set, the view's content is obsolete. */
+  /** A received snapshot that is not durable yet. While it is set, the durable entries in `LogView` are obsolete. */
   #snapshot: SnapshotMeta | undefined;
   #commit: number;
-  /** Highest index handed out for applying. */
+  /** Highest log index that a `Ready` has returned to the caller for applying. */
   #applying: number;
   #applied: number;
   /** Last index and size of each batch that was handed out but not reported as applied, oldest first. */
@@ -211,7 +214,7 @@ export class RaftLog {
     return this.#snapshot ?? this.#view.snapshot();
   }
 
-  // ------------------------------------------------------------------------ for Ready and advance
+  // ---- Ready cycle: track which entries are durable, returned for applying and applied ----
 
   unstableSnapshot(): SnapshotMeta | undefined {
     return this.#snapshot;
@@ -274,7 +277,7 @@ export class RaftLog {
   }
 
   appliedTo(index: number): void {
-    if (index <= this.#applied) return; // a duplicate, or predates a snapshot restore
+    if (index <= this.#applied) return; // a repeated report, or one from before a snapshot restore
     if (index > this.#applying)
       throw invariantViolation(
         `applied index ${index} exceeds the last entry returned for applying (${this.#applying})`,

@@ -16,7 +16,7 @@ export class Membership {
   #conf: ConfState;
   /** Index of the last entry reflected in `#conf`. */
   #index: number;
-  /** Indexes of the membership changes that were handed out but not yet applied. */
+  /** Log indexes of the membership changes that were returned to the caller for applying but are not applied yet. */
   #out: number[] = [];
 
   constructor(id: RaftId, conf: ConfState, index: number) {

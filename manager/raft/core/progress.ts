@@ -1,7 +1,7 @@
 import { Inflights } from './inflights.ts';
 import type { ConfState, ProgressState, ProgressView, RaftId, RaftOptions } from './types.ts';
 
-/** The SEND_* levels specify what the next flush sends to a member. */
+/** The SEND_* levels specify what the leader sends to a member when it next builds its outgoing messages. */
 export const SEND_NOTHING = 0;
 /** Send an append if there are new entries or the commit index has advanced. */
 export const SEND_UPDATES = 1;

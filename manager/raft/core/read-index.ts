@@ -22,7 +22,7 @@ export class ReadQueue {
     this.#max = max;
   }
 
-  /** Sequence number of the latest round. Every heartbeat carries it. */
+  /** Sequence number of the latest heartbeat round that confirms reads. Every heartbeat carries this number. */
   get seq(): number {
     return this.#seq;
   }
@@ -116,7 +116,7 @@ export class ForwardedReads {
     this.#now++;
     const expired: number[] = [];
     for (const [requestId, { context, deadline }] of this.#pending) {
-      if (deadline > this.#now) break; // the map is ordered by deadline
+      if (deadline > this.#now) break; // `#pending` is ordered by deadline
       expired.push(context);
       this.#pending.delete(requestId);
     }

@@ -89,7 +89,7 @@ export class Roles {
     return this.#leadership === undefined ? this.#election.elapsed : 0;
   }
 
-  // ---------------------------------------------------------------------------------------- time
+  // ---- Ticks: run the election timer ----
 
   tick(): void {
     if (this.#silentTicks > 0) this.#silentTicks--;
@@ -125,7 +125,7 @@ export class Roles {
     this.#campaignIfEligible();
   }
 
-  // ----------------------------------------------------------------------------------- elections
+  // ---- Elections: campaign, count votes and change roles ----
 
   /** Starts a campaign if this node is eligible. */
   #campaignIfEligible(): void {
@@ -234,7 +234,7 @@ export class Roles {
     return this.#leader !== undefined && this.#election.withinShortestTimeout();
   }
 
-  // ------------------------------------------------------------------------------------ messages
+  // ---- Incoming messages: check their term and dispatch them ----
 
   step(message: Message): void {
     if (message.to !== this.#id) return;
@@ -275,7 +275,7 @@ export class Roles {
     if (term > this.#term) this.#becomeFollower(term, undefined);
     if (granted) {
       this.#vote = from;
-      // Only a granted vote restarts the timer. A rejection must not delay a better candidate.
+      // Only a granted vote restarts the election timer. A rejection must not delay a better candidate.
       this.#election.restart();
     }
     this.#messenger.answerVote('vote-reply', from, this.#term, granted);
@@ -379,7 +379,7 @@ export class Roles {
     this.#requestVotes(true);
   }
 
-  // ------------------------------------------------------------------------- reads and proposals
+  // ---- Reads and proposals: serve them as the leader, or forward them to the leader ----
 
   readIndex(context: number): void {
     this.#requests.read(context, this);
@@ -393,7 +393,7 @@ export class Roles {
     this.#requests.asked.handedOut(index, this.#log);
   }
 
-  // ---------------------------------------------------------------------------- called by RaftCore
+  // ---- Called by RaftCore: persist this node's own vote and apply membership changes ----
 
   /**
    * Returns the term in which this node voted for itself since the last call, if any. The caller must persist that

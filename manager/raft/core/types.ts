@@ -18,7 +18,7 @@ export function parseRaftId(raw: string): RaftId {
   return raw as RaftId;
 }
 
-// ---------------------------------------------------------------------------------- log and state
+// ---- Log entries, persistent state and membership ----
 
 /** A `normal` entry without data is the no-op that a new leader appends. Applying it has no effect. */
 export type EntryType = 'normal' | 'conf-change';
@@ -79,7 +79,7 @@ export type ConfTransition = ConfChange | EnterJoint | LeaveJoint;
  */
 export type SnapshotMeta = Readonly<{ index: number; term: number; confState: ConfState }>;
 
-// --------------------------------------------------------------------------------------- messages
+// ---- Messages between Raft members ----
 
 type Envelope = Readonly<{ from: RaftId; to: RaftId; term: number }>;
 
@@ -128,12 +128,15 @@ export type TimeoutNow = Envelope & Readonly<{ type: 'timeout-now' }>;
 export type ReadIndexRequest = Envelope & Readonly<{ type: 'read-index'; requestId: number }>;
 export type ReadIndexReply = Envelope &
   Readonly<{ type: 'read-index-reply'; requestId: number; index: number }>;
-/** A forwarded batch that only the leader of `term` may append. `requestId` works as for reads. */
+/**
+ * A batch of proposals that a member forwards to its leader. Only the leader of `term` may append it. The sender picks
+ * a new `requestId` for each request and each retry.
+ */
 export type ProposeRequest = Envelope &
   Readonly<{ type: 'propose'; requestId: number; data: readonly Uint8Array[] }>;
 /**
- * Reports where the batch was appended, which does not mean that it is committed. Accepted entries have the term of the
- * envelope.
+ * Reports where the leader appended a forwarded batch of proposals, which does not mean that the batch is committed.
+ * Accepted entries have the term of this message.
  */
 export type ProposeReply = Envelope &
   Readonly<{ type: 'propose-reply'; requestId: number; result: ProposeResult }>;
@@ -153,7 +156,7 @@ export type Message =
   | ProposeReply;
 export type MessageType = Message['type'];
 
-// ----------------------------------------------------------------------------------------- output
+// ---- Output of the Raft core: `Ready`, request results and status ----
 
 export type Role = 'follower' | 'pre-candidate' | 'candidate' | 'leader';
 /** Volatile state: this node's role and its view of the current leader. */
@@ -169,9 +172,9 @@ export type ReadDropReason =
 export type DroppedRead = Readonly<{ context: number; reason: ReadDropReason }>;
 
 /**
- * The outcome of a forwarded batch. `refused` means that it is in no log and never will be. `unknown` means that it may
- * have been applied or may be applied later, so a retry is safe only if the state machine detects duplicates (see
- * Sessions).
+ * The outcome of a batch of proposals that was forwarded to the leader. `refused` means that the batch is in no log and
+ * never will be. `unknown` means that it may have been applied or may be applied later, so a retry is safe only if the
+ * state machine detects duplicates (see Sessions).
  */
 export type ForwardOutcome = Readonly<{ requestId: number }> &
   (
@@ -182,8 +185,8 @@ export type ForwardOutcome = Readonly<{ requestId: number }> &
 export type ForwardResult =
   | Readonly<{ kind: 'sent'; requestId: number }>
   /**
-   * The batch was not sent. For `is-leader`, call `propose` instead. For `too-large`, the batch exceeds
-   * `maxMessageBytes` and must be split. A single payload is never too large.
+   * The batch of proposals was not forwarded to the leader. For `is-leader`, call `propose` instead. For `too-large`,
+   * the batch exceeds `maxMessageBytes` and must be split. A single payload is never too large.
    */
   | Readonly<{ kind: 'dropped'; reason: 'no-leader' | 'is-leader' | 'too-many' | 'too-large' }>;
 
@@ -278,7 +281,7 @@ export type RaftStatus = Readonly<{
   progress: readonly ProgressView[];
 }>;
 
-// ---------------------------------------------------------------------------------------- options
+// ---- Options of the Raft core: timeouts, size limits and read mode ----
 
 export type RaftOptions = Readonly<{
   id: RaftId;
@@ -306,7 +309,7 @@ export type RaftOptions = Readonly<{
   readMode: 'quorum' | 'lease';
 }>;
 
-// --------------------------------------------------------------------------------- core interface
+// ---- Public interface of the Raft core ----
 
 /** The interface that core.ts implements. No method blocks, performs I/O or reads a clock. */
 export interface Raft {
@@ -361,7 +364,7 @@ export interface Raft {
   ready(): Ready;
   /** Reports that the outstanding `Ready` is durable and has been added to the `LogView`. */
   advance(): void;
-  /** Firewall change notifications. Without them, changes are only detected by the check that runs once a minute. */
+  /** Reports that entries up to `index` are in the state machine, and thus in its next snapshot. */
   applied(index: number): void;
   status(): RaftStatus;
 }

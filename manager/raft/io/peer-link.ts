@@ -30,7 +30,10 @@ const PONG_TIMEOUT_MS = 3_000;
 const PING_MS = 1_000;
 /** Maximum bytes buffered for a socket. Further messages are dropped, and Raft resends what it needs. */
 const MAX_QUEUED_BYTES = 16 << 20;
-/** Limits of the queue while connecting. The oldest frames are dropped, which keeps recent votes and heartbeats. */
+/**
+ * Limits of the send queue while the connection to the peer is being established. The oldest frames are dropped, which
+ * keeps recent votes and heartbeats.
+ */
 const MAX_EARLY_FRAMES = 64;
 const MAX_EARLY_BYTES = 1 << 20;
 

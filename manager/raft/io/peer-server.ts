@@ -30,7 +30,7 @@ export type ServerPorts = Readonly<{
   identity: IdentitySource;
   log: Log;
   events: TransportEvents;
-  /** Returns a member's node id from the directory, or undefined if it is not listed. */
+  /** Returns the node id of the known peer that has the Raft id `id`, or undefined if there is no such peer. */
   nodeIdOf: (id: string) => string | undefined;
   /** Called when a manager of this cluster announces its Raft address. */
   introduced: (id: RaftId, nodeId: string, address: string) => void;

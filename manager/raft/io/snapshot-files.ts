@@ -153,7 +153,7 @@ class FileSink implements FileSnapshotSink {
   }
 
   write(chunk: Uint8Array): void {
-    if (chunk.length === 0) return; // an empty chunk would mark the end
+    if (chunk.length === 0) return; // an empty chunk would mark the end of the snapshot file
     if (chunk.length > MAX_CHUNK_BYTES) {
       throw new ShoalError('internal', `invalid snapshot chunk size of ${chunk.length} bytes`);
     }

@@ -248,14 +248,14 @@ export class WalLog implements NodeStorage {
     this.#spares.close();
   }
 
-  // ------------------------------------------------------------------------------------- writing
+  // ---- Writing: append records, start new segments and delete old files ----
 
   #mark(): void {
     try {
       this.#write({ ...NOTHING, hardState: this.#hardState });
       this.#marked = true;
     } catch (error) {
-      // The marker is optional, so skip it while the disk is full.
+      // The marker record only helps to distinguish corruption from a torn write, so skip it while the disk is full.
       if (!(error instanceof DiskFullError)) throw error;
     }
   }

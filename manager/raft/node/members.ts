@@ -8,7 +8,10 @@ const FORMAT = 1;
 /** Number of most recently removed ids to keep, so that a member that was offline can be notified of its removal. */
 const MAX_REMOVED = 256;
 
-/** The members and their addresses. Every snapshot stores the directory before the state machine's chunks. */
+/**
+ * The Raft members with their addresses, and the removed ids. Every snapshot stores this list before the state
+ * machine's chunks.
+ */
 export type Directory = Readonly<{
   members: readonly RaftMember[];
   removed: readonly RaftId[];
@@ -25,7 +28,7 @@ export class MemberRegistry {
   /** Versions, oldest first. The first is from the last snapshot or restart. */
   #history: { index: number; confState: ConfState; directory: Directory }[] = [];
 
-  /** Resets the members from a snapshot, or from the directory stored at startup (`index` 0). */
+  /** Resets the members from a snapshot, or from the member list that was stored at startup (`index` 0). */
   reset(index: number, confState: ConfState, directory: Directory): void {
     this.#members = new Map(directory.members.map((member) => [idOf(member), member]));
     this.#removed = [...directory.removed];
@@ -113,7 +116,7 @@ function unknownMember(id: RaftId): RaftMember {
   return { raftId: id, nodeId: '', address: '', raftAddress: '' };
 }
 
-// ---------------------------------------------------------------------------------------- codec
+// ---- Binary encoding of members and member lists ----
 
 /** Encodes a member. This avoids protobuf because the generated code would load all of gRPC into the worker. */
 export function encodeMember(member: RaftMember): Uint8Array {

@@ -6,7 +6,7 @@ import { isAddress } from './frames.ts';
 import { encodeMember, idOf, type MemberRegistry } from './members.ts';
 import type { FromNode, PlainError } from './protocol.ts';
 
-/** How long a request is retried while another change blocks it. */
+/** How long a request to add or remove a member is retried while another change blocks it. */
 const TIMEOUT_TICKS = 50;
 const NO_CONTEXT = new Uint8Array(0);
 
@@ -116,7 +116,7 @@ export class NodeAdmin {
     this.#promote();
   }
 
-  // ----------------------------------------------------------------------------------- members
+  // ---- Membership changes: validate and propose additions, removals and promotions ----
 
   #try(waiting: Waiting): void {
     const { raft, notLeader } = this.#ports;
@@ -128,7 +128,7 @@ export class NodeAdmin {
     }
     const isPresent = isMember(status.confState, order.raftId);
     if (order.kind === 'remove' ? !isPresent : isPresent && !this.#hasMoved(order)) {
-      this.#ports.post({ kind: 'done', id: order.id }); // nothing to change
+      this.#ports.post({ kind: 'done', id: order.id }); // the membership already matches the request
       return;
     }
     const refusal =

@@ -22,7 +22,7 @@ export type InboxPorts = Readonly<{
   close: () => void;
 }>;
 
-/** Dispatches the client's messages to the node's components. */
+/** Dispatches the messages from the state machine's thread to the Raft node's components. */
 export class NodeInbox {
   readonly #ports: InboxPorts;
 

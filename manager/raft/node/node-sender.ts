@@ -58,7 +58,7 @@ export class NodeSender {
       this.#lingering ??= this.#ports.clock.after(LINGER_MS, () => this.#release());
       return;
     }
-    // A new append supersedes the held one, and its reply covers both.
+    // A new append supersedes the append that was held back for the same member, and its reply covers both.
     for (const { type, to } of messages) if (type === 'append') this.#held.delete(to);
     this.#sendHeld();
     const { transport } = this.#ports;

@@ -20,7 +20,7 @@ export function hasStatusChanged(status: NodeStatus, reported: NodeStatus | unde
   return !sameValue({ ...status, leaderSilentMs: reported?.leaderSilentMs }, reported);
 }
 
-/** Builds the status for the client, including this node's view of the other members. */
+/** Builds the Raft status for the state machine's thread, including this node's view of the other members. */
 export function statusOf({ raft, registry, isActive, ...rest }: StatusInput): NodeStatus {
   const progress = new Map(raft.progress.map((view) => [view.id, view]));
   const leads = raft.role === 'leader' && !rest.parked;

@@ -142,7 +142,8 @@ export class RaftNode {
       heartbeatMs: heartbeatTicks * tickMs,
       snapshotEnded: (to, ok) => this.#turns.guard(() => this.#raft.reportSnapshot(to, ok)),
       snapshotDamaged: ({ index }) => this.#turns.guard(() => this.#snapshots.renew(index)),
-      // Report a failure. The next heartbeat reply then triggers sending the newer snapshot.
+      // A newer snapshot has replaced the one to send, so report a failed transfer. The next heartbeat reply then
+      // triggers sending the newer snapshot.
       snapshotGone: (to) =>
         ports.defer(() => this.#turns.guard(() => this.#raft.reportSnapshot(to, false))),
     });
@@ -174,7 +175,7 @@ export class RaftNode {
     });
     if (snapshot === undefined) this.#members.reset(0, EMPTY_CONF, loaded.directory);
     else this.#applying.restore(snapshot);
-    // Post this after the restore, so that a failed restore fails the start.
+    // Post `started` only after the snapshot is restored, so that a failed restore fails the start.
     this.#post({ kind: 'started', raftId: this.#id });
     this.#applying.acknowledge(snapshot?.index ?? 0);
     this.#peers.link(entries);
@@ -202,7 +203,7 @@ export class RaftNode {
     this.#turns.schedule();
   }
 
-  /** Processes a batch of messages from the client. */
+  /** Processes a batch of messages from the state machine's thread. */
   take(batch: readonly ToNode[]): void {
     this.#turns.guard(() => {
       for (const message of batch) this.#inbox.take(message);
@@ -221,11 +222,11 @@ export class RaftNode {
     return this.#ports.transport.close();
   }
 
-  // ----------------------------------------------------------------------------------------- inputs
+  // ---- Inputs: peer messages, incoming snapshots and ticks ----
 
   #step(message: Message): void {
     this.#peers.heard(message.from);
-    if (this.#parked !== undefined) return; // treat the message as lost
+    if (this.#parked !== undefined) return; // while the disk is full, treat the message as lost
     this.#turns.guard(() => this.#raft.step(message));
   }
 
@@ -259,7 +260,7 @@ export class RaftNode {
     this.#admin.transfer(0, undefined);
   }
 
-  // ----------------------------------------------------------------------------------------- a turn
+  // ---- Processing: persist each `Ready`, send its messages and deliver its committed entries ----
 
   #turn(): void {
     while (this.#parked === undefined && this.#raft.hasReady()) {
@@ -391,7 +392,7 @@ export class RaftNode {
     this.#ports.log.warn('this manager was removed from the Raft group', { why });
   }
 
-  // ---------------------------------------------------------------------------------------- outputs
+  // ---- Outputs: post events and errors to the state machine's thread ----
 
   #notLeader(): PlainError {
     const { leader, transferringTo, role } = this.#raft.status();

@@ -76,7 +76,10 @@ export interface TransportEvents {
   message(message: Message): void;
   unreachable(id: RaftId): void;
   snapshotSent(to: RaftId, ok: boolean): void;
-  /** Returns the sink for an incoming snapshot. The transport delivers the message after committing the sink. */
+  /**
+   * Returns the sink that writes an incoming snapshot to disk. The transport delivers the snapshot message after
+   * committing the sink.
+   */
   receiveSnapshot(message: SnapshotRequest): SnapshotSink;
   /** Called when another member reports that this one has been removed. */
   removed(): void;

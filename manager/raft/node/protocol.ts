@@ -131,7 +131,7 @@ export function unpack(lengths: readonly number[], bytes: Uint8Array): Uint8Arra
  */
 const MIN_TRANSFER_BYTES = 16 << 10;
 
-/** Returns the buffers of a batch that should be transferred instead of copied. */
+/** Returns the buffers in a batch of messages that should be transferred to the other thread instead of copied. */
 export function buffersOf(batch: readonly (ToNode | FromNode)[]): ArrayBuffer[] {
   const buffers: ArrayBuffer[] = [];
   const add = (bytes: Uint8Array) => {

@@ -2,7 +2,7 @@ import { doubledMs } from '../../../shared/backoff.ts';
 import type { Clock, Timer } from '../../../shared/clock.ts';
 import type { RaftId } from '../core/types.ts';
 
-/** Backoff that applies from the second consecutive failure. */
+/** Backoff for sending a snapshot to a member. It applies from the second consecutive failure. */
 const PAUSES = { firstMs: 1_000, lastMs: 5_000 };
 
 export type SnapshotBackoffPorts = Readonly<{

@@ -46,7 +46,7 @@ export function accessHandlers(methods: Methods, deps: AccessHandlerDeps) {
     signIn: handleUnary(
       methods.onLeader(service.signIn, (request, signal, caller) => {
         const { proof, from } = request;
-        // For a link or provider sign-in, the name is known only after authentication succeeds.
+        // With a sign-in link or an identity provider, the user name is known only after authentication succeeds.
         let name = proof?.$case === 'password' ? proof.value.name : '';
         const subject = () => ({ action: 'sign-in', kind: proof?.$case ?? '', name, id: '' });
         const user = { ...caller.user, name, way: 'session', from } as const;

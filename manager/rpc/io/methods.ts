@@ -18,7 +18,10 @@ export type MethodDeps = ForwardDeps &
 
 type Definition<Req, Res> = Parameters<typeof LinkClient.prototype.unary<Req, Res>>[0];
 
-/** The deadline for forwarding a call that has none, so that it cannot wait forever on another host. */
+/**
+ * The deadline for forwarding a call that has no deadline of its own, so that the call cannot wait forever on another
+ * host.
+ */
 const FORWARD_DEADLINE_MS = 30_000;
 
 /** Wrappers for RPC handlers. Each one first authorizes the call against the table in `../authorization.ts`. */
