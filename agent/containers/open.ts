@@ -232,7 +232,7 @@ function registerRuntime({ flags, paths, log }: Context): void {
       runDir: paths.containerRun,
       cgroupParent: () => containerd.cgroupParent(),
       runcRoot: paths.runcRoot,
-      // For an external containerd, only the socket is known.
+      // Only the private containerd has a known state directory. For an external containerd, only the socket is known.
       ...(flags.containerd === '' ? { containerdState: paths.containerdRun } : {}),
       loggerPath: paths.logger,
       fileToolPath: paths.fileTool,
@@ -292,7 +292,7 @@ function registerStorage({ flags, paths, log }: Context): void {
     () =>
       new MountedVolumes({
         folders: resolve(VOLUMES),
-        // Resolve the runtime lazily. It needs this object to mount volumes, so it does not exist yet.
+        // Resolve the container runtime lazily. It depends on MountedVolumes, so it does not exist yet.
         containers: () => resolve(RUNTIME).list(),
         log,
       }),

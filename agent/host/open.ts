@@ -1,7 +1,7 @@
 // Registers the containerd client and the helper for container files as components. Also defines the dependency
 // injection functions that the open.ts file of every subsystem uses.
 
-import 'reflect-metadata'; // tsyringe does not load without it
+import 'reflect-metadata'; // The tsyringe library requires this polyfill to load.
 import { container, type InjectionToken, instanceCachingFactory } from 'tsyringe';
 import type { Log } from '../../shared/log.ts';
 import { ContainerdClient } from './containerd/io/containerd.ts';

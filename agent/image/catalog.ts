@@ -161,7 +161,7 @@ export function planRemoval(
   if (byName) {
     const removed = removedNames(nameOrId, found, own);
     const untagged = removed.map((name) => familiarName(parseReference(name)));
-    // If the image has other names, it remains. A dangling name does not count.
+    // If the image has other names, it remains. The placeholder name of an untagged image does not count.
     if (own.some(({ name }) => !isDangling(name) && !removed.includes(name))) {
       return { names: removed, untagged, deletes: false, keepDangling: false };
     }

@@ -61,7 +61,7 @@ export class ImageCollector {
     const uses = usesAt(all, usedAtMs, await file.load(), nowMs);
     await file.save(uses);
     for (const image of garbage(all, uses, nowMs, settings)) {
-      // Check again for each image, because new containers and tasks can appear during the removals.
+      // Check again that each image is unused, because new containers and tasks can appear during the removals.
       const now = await users();
       if (now(image.id) !== undefined || (await this.#wanted()).has(image.id)) continue;
       await images.remove(image.id, { force: true, inUse: now });

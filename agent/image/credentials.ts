@@ -13,7 +13,7 @@ export type CredentialHelper =
 /** The server URL under which credential helpers store Docker Hub. */
 const HUB_URL = 'https://index.docker.io/v1/';
 
-/** Returns the command line and stdin for a helper. */
+/** Returns the command line and stdin with which to ask a credential helper for a registry's credentials. */
 export function helperCall(
   helper: CredentialHelper,
   host: string,
@@ -40,7 +40,7 @@ export function helperFor(
   return helpers[patterns[0] ?? ''];
 }
 
-/** Parses a helper's output. Throws `unavailable` without quoting the output, which can contain a secret. */
+/** Parses a credential helper's output. Throws `unavailable` without quoting the output, which can contain a secret. */
 export function credentialsFrom(helper: CredentialHelper, output: string): RegistryAuth {
   if (helper.kind === 'command') {
     const password = output.trim();
@@ -52,7 +52,7 @@ export function credentialsFrom(helper: CredentialHelper, output: string): Regis
   try {
     answer = JSON.parse(output);
   } catch {
-    // The check below reports the error.
+    // Invalid JSON is reported below, like output that lacks the expected fields.
   }
   const { Username: username, Secret: secret } = answer ?? {};
   if (typeof username !== 'string' || typeof secret !== 'string') {
@@ -61,7 +61,7 @@ export function credentialsFrom(helper: CredentialHelper, output: string): Regis
       'expected output of the form {"Username": "...", "Secret": "..."}',
     );
   }
-  // Helpers use this user name to mark an identity token.
+  // Credential helpers return the user name `<token>` if the secret is an identity token.
   return username === '<token>'
     ? { username: '', password: '', identityToken: secret }
     : { username, password: secret, identityToken: '' };

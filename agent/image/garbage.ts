@@ -27,7 +27,7 @@ export function usesAt(
 }
 
 /**
- * Returns the images to remove so that the rest fit the limit, least recently used first. Images that were built,
+ * Returns the images to remove so that the rest fit in `keepBytes`, least recently used first. Images that were built,
  * loaded or committed locally are kept. This host may have the only copy, which tasks on other nodes or future tasks
  * need.
  */
@@ -43,7 +43,8 @@ export function garbage(
     .sort((a, b) => usedAtMs(a) - usedAtMs(b) || (a.id < b.id ? -1 : 1));
   const removed = new Set<Image>();
   for (const image of candidates) {
-    // Recompute the total, because removing shared layers frees no space.
+    // Recompute the total size of the remaining images, because removing an image does not free the layers that it
+    // shares.
     if (imageSizes(images.filter((each) => !removed.has(each))).totalBytes <= keepBytes) break;
     removed.add(image);
   }

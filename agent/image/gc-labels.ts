@@ -2,7 +2,7 @@ import type { Descriptor, Index, Manifest } from './manifest.ts';
 
 /** Returns the label that links a configuration to its snapshot for containerd's garbage collector. */
 export function configLabels(snapshotter: string, chainId: string): Record<string, string> {
-  // Without this label, the unpacked layers are collected as soon as their lease ends.
+  // Without this label, containerd garbage collects the unpacked layers as soon as their lease ends.
   return chainId === '' ? {} : { [`containerd.io/gc.ref.snapshot.${snapshotter}`]: chainId };
 }
 

@@ -12,7 +12,7 @@ const NAMES_FRESH_MS = 5_000;
 
 export type Catalog = Readonly<{
   named: readonly NamedImage[];
-  /** Image contents, keyed by target digest. */
+  /** Parsed image contents, keyed by the digest of the image's manifest or index. */
   contents: ReadonlyMap<string, ImageContent>;
 }>;
 

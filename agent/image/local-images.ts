@@ -169,7 +169,7 @@ function imageOf(content: ImageContent, named: readonly NamedImage[]): Image {
   const { parent } = content.document;
   return {
     id: content.id,
-    // The parent may have been removed, or may only exist on another host.
+    // Report the parent image only if it is present. It may have been removed, or may only exist on another host.
     ...(named.some(({ imageId }) => imageId === parent) && { parent }),
     ...namesOf(content.id, named),
     isLocallyCreated: isLocallyCreated(content.id, named),

@@ -210,7 +210,7 @@ export function parseJson(bytes: Uint8Array, what: string): object {
     const value: unknown = JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(bytes));
     if (typeof value === 'object' && value !== null) return value;
   } catch {
-    // The error is thrown below.
+    // Invalid UTF-8 or JSON gets the same error, below, as a value that is not an object.
   }
   throw new ShoalError('invalid-argument', `the ${what} is not valid JSON`);
 }

@@ -1,7 +1,7 @@
 import { parseReference, type Reference } from '../../shared/docker/reference.ts';
 import type { Catalog } from './image-names.ts';
 
-/** Maximum number of source repositories. Each adds a scope to the token request. */
+/** Maximum number of repositories that one push mounts layers from. Each adds a scope to the registry token request. */
 const MAX_SOURCES = 8;
 
 /**

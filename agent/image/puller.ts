@@ -101,7 +101,8 @@ export class ImagePuller {
       if (!isShoalError(error) || signal.aborted) throw error;
       this.#log.warn('failed to pull image', { image: reference, error: error.message });
       const missing = noSuchImage(reference, error);
-      // If other nodes were queried, keep the detailed message, which includes the result of that search.
+      // If other nodes were asked for the image, keep the detailed error message, which includes the result of that
+      // search.
       const wasShared = peers !== undefined && digestOfName(reference) !== undefined;
       if (error.code === 'not-found' && !wasShared) throw missing;
       throw new ShoalError(error.code, `${missing.message} (${error.message})`, { cause: error });
@@ -178,7 +179,8 @@ export class ImagePuller {
 
   /**
    * After a task's image was pulled as `name:tag@digest`, also tags it locally as `name:tag`, if the registry confirms
-   * that the tag still has this digest. The tag is not taken away from an image that was built or loaded on this host.
+   * that the tag still has this digest. The tag is not moved if it points to an image that was built or loaded on this
+   * host.
    */
   async #updateTag(
     reference: Reference,

@@ -60,7 +60,7 @@ export class ImagePusher {
     }
     const { content } = this.#store;
     return content.withLease('push', async (lease) => {
-      // Hold the image in case it is removed during the push.
+      // Add the image to the lease, so that it is not garbage collected if it is removed during the push.
       await content.hold(lease, 'content', image.target.digest);
       const uploads = this.#uploads;
       const work = { lease, uploads, onProgress, signal };
@@ -87,14 +87,14 @@ export class ImagePusher {
       const isSame =
         now?.targetDigest === image.target.digest && pushed.digest === sent.target.digest;
       if (isSame && !options.byDigest && !(now.pulled && sent === image)) {
-        // Point the name at the manifest that the registry has.
+        // Point the local image name at the manifest that was pushed to the registry.
         await this.#names.set(name, sent.target, { [PULLED_LABEL]: 'true' }, lease);
       }
       return pushed;
     });
   }
 
-  /** Pushes layers that belong to no image. */
+  /** Pushes layers that belong to no image, such as a build cache. */
   async sendLayers(
     loose: LooseLayers,
     to: LayersTarget,

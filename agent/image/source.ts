@@ -4,12 +4,12 @@ import type { RegistryAuth } from './types.ts';
 export type FetchedManifest = Readonly<{ descriptor: Descriptor; bytes: Buffer }>;
 
 export type BlobData = Readonly<{
-  /** The offset at which the data starts. It can be earlier than the requested offset. */
+  /** The offset in the blob at which `data` starts. It can be earlier than the requested offset. */
   from: number;
   data: AsyncIterable<Uint8Array>;
   /**
-   * Call this if the data is corrupt or truncated, so that the next request uses another source. Undefined if there is
-   * no other source.
+   * Call this if the blob's data is corrupt or truncated, so that the next request goes to another mirror, host or
+   * registry. Undefined if there is no other source.
    */
   giveUp?: (() => void) | undefined;
 }>;

@@ -53,8 +53,8 @@ export class ImageTagger {
       await this.#names.set(danglingName(content.target.digest), content.target, {});
     }
     for (const [index, each] of plan.names.entries()) {
-      // The last removal waits for garbage collection, so that only layers that are really gone are reported as
-      // deleted.
+      // Removing the image's last name waits for containerd's garbage collection, so that only layers that are really
+      // gone are reported as deleted.
       await this.#store.removeName(each, plan.deletes && index === plan.names.length - 1);
     }
     this.#names.changed();

@@ -51,7 +51,7 @@ export class Transfers {
     try {
       return await work(transfer);
     } finally {
-      // Another pull of the same image under a different name may have replaced this entry.
+      // Another pull of the same image under a different name may have replaced this transfer in the map.
       if (this.#running.get(imageDigest) === transfer) this.#running.delete(imageDigest);
       transfer.isOver = true;
       transfer.changed();

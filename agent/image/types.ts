@@ -163,7 +163,7 @@ export interface Images {
     options: {
       auth?: RegistryAuth;
       platform?: string;
-      /** Creates no tag in the registry. */
+      /** Pushes the image by digest only, without creating a tag in the registry. */
       byDigest?: boolean;
       /** Allows plain HTTP and untrusted certificates. The host's own credentials are then not sent. */
       isInsecure?: boolean;
@@ -194,7 +194,7 @@ export interface Images {
       reference: string | undefined;
       message: string;
       config: RawImageConfig;
-      /** Defaults to the host's platform. */
+      /** The platform of the imported image. Defaults to the host's platform. */
       platform?: string;
       signal: AbortSignal;
     },
@@ -244,7 +244,9 @@ export type ImageVariant = Readonly<{
   descriptor: Descriptor;
   /** Size of the manifest, configuration and layers. Undefined if this host lacks any of them. */
   contentBytes: number | undefined;
-  /** Undefined for an attestation, and if the content is missing. */
+  /**
+   * The local image for this platform. Undefined for an attestation manifest, and if the image's content is missing.
+   */
   image: Image | undefined;
 }>;
 

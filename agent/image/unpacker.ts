@@ -40,7 +40,7 @@ export class ImageUnpacker {
     this.#unpacked.add(image.id);
   }
 
-  /** Clears the record of an image that was deleted. */
+  /** Removes a deleted image from the set of images that are known to be unpacked. */
   forget(imageId: string): void {
     this.#unpacked.delete(imageId);
   }

@@ -20,7 +20,8 @@ export async function execInContainer(
   signal: AbortSignal,
 ): Promise<ExecResult> {
   const late = new AbortController();
-  // The command may finish while the daemon is stalled. stallAwareClock() lets its result be read before the timeout fires.
+  // The command may finish while shoald's event loop is stalled. stallAwareClock() lets the command's result be read
+  // before the timeout fires.
   const timer = stallAwareClock(clock).after(timeoutMs, () => late.abort());
   try {
     const process = await runtime.exec(

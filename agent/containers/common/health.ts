@@ -133,7 +133,7 @@ async function sleepUnlessAborted(
     await sleep(clock, delayMs, signal);
     return true;
   } catch {
-    // The sleep was aborted, because the container has exited or is being stopped.
+    // The wait for the next probe was aborted, because the container has exited or is being stopped.
     return false;
   }
 }

@@ -15,8 +15,8 @@ export type HostNameFiles = Readonly<{
   resolvConf: string;
   hosts: string;
   /**
-   * The content of the file that lists the upstream servers. Set if /etc/resolv.conf only names the systemd-resolved
-   * stub.
+   * The content of systemd-resolved's file that lists the upstream DNS servers. Set if /etc/resolv.conf only names the
+   * systemd-resolved stub.
    */
   upstreamResolvConf?: string;
 }>;
@@ -109,7 +109,8 @@ export function hostsFile(
   });
   if (host !== undefined) return lines([host.hosts.trimEnd(), ...extra]);
   const interfaces = networking?.interfaces ?? [];
-  // Applications advertise their hostname's address to peers, which cannot reach an address on the ingress network.
+  // Do not map the hostname to an address on the ingress network. Applications advertise their hostname's address to
+  // peers, which could not reach it there.
   const reachable = interfaces.filter(({ isIngress }) => !isIngress);
   return lines([
     '127.0.0.1\tlocalhost',

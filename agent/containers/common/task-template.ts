@@ -44,8 +44,8 @@ export function templateData(task: Task, host: HostFacts): Fields {
 /** Throws ShoalError `invalid-argument` if a template would cause every task of the service to be rejected. */
 export function checkTemplates({ name, labels, task }: ServiceSpec): void {
   const { hostname = '', env = [], mounts = [] } = task?.container ?? {};
-  // Test with placeholder values that are as long as the longest hostname, because a template can take a substring of
-  // them.
+  // Expand the service's templates with placeholder values that are as long as the longest hostname, because a template
+  // can take a substring of a value.
   const any = 'x'.repeat(64);
   const data = templateData(
     Task.fromPartial({

@@ -58,7 +58,7 @@ export class DiskMonitor {
     return () => this.#listeners.delete(listener);
   }
 
-  /** Checks the disks and maintains the reserve until the signal aborts. */
+  /** Periodically checks the disks and replenishes the emergency reserve of disk space, until the signal aborts. */
   async run(signal: AbortSignal): Promise<void> {
     const { reserve, clock, log } = this.#deps;
     while (!signal.aborted) {

@@ -11,7 +11,7 @@ export type DiskUsage = Readonly<{
   isWritable: boolean;
 }>;
 
-/** An absolute amount, or a share of the file system's total. */
+/** A minimum of free bytes or inodes, as an absolute amount or as a percentage of the file system's total. */
 export type Threshold = Readonly<{ amount: number }> | Readonly<{ percent: number }>;
 
 /** A threshold of 0 disables its check. An absent threshold has the default. */

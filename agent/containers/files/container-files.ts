@@ -123,7 +123,8 @@ export class ContainerFiles {
       opened.resolve(await open(output));
       await ended;
     });
-    // Once the stream has been returned, errors surface at the end of the stream instead.
+    // Once the caller has the output stream, this rejection has no effect. Errors then surface at the end of the
+    // stream.
     work.catch(opened.reject);
     return opened.promise;
   }

@@ -43,7 +43,7 @@ export function fluentdEncoder(
   };
 }
 
-/** Returns the chunk id of a message, which is stored in its last bytes. */
+/** Returns the chunk id by which Fluentd acknowledges a message. The id is in the message's last bytes. */
 export function chunkOf(packet: Uint8Array): string {
   return textOf(packet.subarray(-CHUNK_CHARS));
 }

@@ -19,7 +19,10 @@ export type ForwarderOptions = Readonly<{
 }>;
 
 const POLL = { firstMs: 50, lastMs: 1_000 };
-/** Interval for saving the log position. After a crash, at most this much of the log is sent again. */
+/**
+ * Interval for saving how far a log has been forwarded. After a crash, the lines sent since the last save are sent
+ * again.
+ */
 const SAVE_EVERY_MS = 1_000;
 const RETRY = { firstMs: 200, lastMs: 15_000 };
 /**
@@ -160,7 +163,7 @@ class Forwarder {
     await this.#flush(to);
   }
 
-  /** Sends one batch of lines that was read from the log. Returns false if the forwarder gave up. */
+  /** Sends the lines from one read of the container's log. Returns false if sending was abandoned. */
   async #sendBatch(
     to: Destination,
     lines: readonly LogLine[],
@@ -168,9 +171,9 @@ class Forwarder {
   ): Promise<boolean> {
     const events = to.joiner?.push(lines) ?? lines.map((line) => this.#parts.mark(line));
     if (!(await this.#send(to, events))) return false;
-    // While a multiline event is buffered, the saved position must stay before its first line, or a crash would lose
-    // the event. If this batch completed an earlier event, the buffered event began in this batch, so the position can
-    // advance to the start of the batch.
+    // While a multiline event is buffered, the saved log position must stay before the event's first line, or a crash
+    // would lose the event. If these lines completed an earlier event, the buffered event began among them, so the
+    // position can advance to where they start.
     if (!to.joiner?.isHolding) this.#advance(position);
     else if (events.length > 0) this.#advance(this.#readTo);
     const from = this.#readTo?.inode === position.inode ? this.#readTo.offset : 0;

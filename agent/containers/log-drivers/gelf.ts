@@ -38,7 +38,7 @@ export function gelfEncoder(origin: Origin, { transport, compress, random }: Gel
   };
   return (line) => {
     const short_message = textOf(line.data);
-    // Receivers reject empty messages.
+    // GELF receivers reject empty messages.
     if (short_message === '') return [];
     const timestamp = Math.round(logTimeMs(line.at)) / 1_000;
     const message = bytesOf(

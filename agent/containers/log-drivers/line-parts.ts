@@ -1,7 +1,10 @@
 import type { Random } from '../../../shared/random.ts';
 import type { LogLine } from '../runtime/types.ts';
 
-/** Position of a part in a line that was split. `ordinal` starts at 1, and all parts of a line have the same `id`. */
+/**
+ * Identifies one part of a long log line that was split. `ordinal` starts at 1, and all parts of a line have the same
+ * `id`.
+ */
 type Part = Readonly<{ id: string; ordinal: number; isLast: boolean }>;
 export type LogMessage = LogLine & Readonly<{ part?: Part }>;
 

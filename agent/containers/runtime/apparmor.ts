@@ -1,4 +1,4 @@
-/** Docker's name for the profile. Operators' tools and policies refer to it. */
+/** Docker's name for the default AppArmor profile. Operators' tools and policies refer to this name. */
 export const APPARMOR_PROFILE = 'docker-default';
 
 /**
@@ -15,7 +15,7 @@ export function apparmorProfile(
   const senders = new Set(['unconfined', 'runc', 'crun', daemon]);
   const deny = (path: string, access: string) => `  deny ${path} ${access},`;
   return [
-    // Pin the ABI, because in later policy versions the `network` rule does not cover Unix sockets.
+    // Pin the AppArmor policy ABI, because in later versions the `network` rule does not cover Unix sockets.
     ...(has.abi ? ['abi <abi/3.0>,'] : []),
     has.tunables ? '#include <tunables/global>' : '@{PROC}=/proc/',
     `profile ${APPARMOR_PROFILE} flags=(attach_disconnected,mediate_deleted) {`,

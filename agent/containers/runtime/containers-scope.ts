@@ -4,8 +4,8 @@ const DAEMONS = 'daemons';
 /** Parent cgroup for hosts without systemd and for cgroup v1, where nothing else manages this path. */
 const PLAIN_PARENT = '/shoal';
 
-// Shell script that moves itself into the daemons' cgroup. $0 is the cgroup of the systemd scope. containerd and its
-// shims get the maximum CPU weight, because 100 busy containers would otherwise leave them 1% of the CPU.
+// Shell script that moves itself into the leaf cgroup for containerd and its shims. $0 is the cgroup of the systemd
+// scope. The leaf gets the maximum CPU weight, because 100 busy containers would otherwise leave it 1% of the CPU.
 const ENTER = `cd "/sys/fs/cgroup$0" && mkdir -p ${DAEMONS} && echo $$ >${DAEMONS}/cgroup.procs &&
 echo +cpu >cgroup.subtree_control && echo 10000 >${DAEMONS}/cpu.weight
 unset ENTER; cd / && exec "$@"`;

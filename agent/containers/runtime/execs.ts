@@ -29,13 +29,13 @@ export type ExecDeps = Readonly<{
  */
 const MAX_CACHED = 32;
 
-/** The init process spec and the shim endpoint of one run of a container. */
+/** What execs need to know about a running container: its init process's PID and OCI spec, and its shim's endpoint. */
 type Run = Readonly<{ pid: number; process: OciProcess; shim: ShimEndpoint }>;
 
 /** Starts exec processes in running containers. */
 export class Execs {
   readonly #deps: ExecDeps;
-  /** Cached runs by container ID. */
+  /** Cached init process details and shim endpoints of running containers, by container ID. */
   readonly #runs = new Map<string, Run>();
 
   constructor(parts: ExecDeps) {
@@ -47,7 +47,7 @@ export class Execs {
     const { id } = entry.config;
     const { pid } = entry.state;
     const { process: first, shim } = await this.#run(id, pid);
-    // Read the current files, because users may have been added since the container was created.
+    // Read the container's current /etc/passwd and /etc/group, because users may have been added since its creation.
     const users = runningUserFiles(`/proc/${pid}/root`);
     const process = execProcess(entry.config, first, exec, users, capabilities);
     const streams = {

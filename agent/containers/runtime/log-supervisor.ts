@@ -20,7 +20,10 @@ type Supervision = { stop: AbortController; keepsStdin: boolean; pipes?: Contain
 /** Maximum time that a container's start waits for an unresponsive log helper. */
 const GREETING_TIMEOUT_MS = 2_000;
 const RESTART_BACKOFF = { firstMs: 50, lastMs: 5_000 };
-/** Maximum number of consecutive restarts. The count is reset when a helper has run for `STABLE_MS`. */
+/**
+ * Maximum number of consecutive restarts of a container's log helper. The count is reset when a log helper has run for
+ * `STABLE_MS`.
+ */
 const MAX_RESTARTS = 10;
 const STABLE_MS = 60_000;
 
@@ -72,7 +75,7 @@ export class LogSupervisor {
     supervision.pipes?.releaseStdin();
   }
 
-  /** Stops supervising. The helpers keep running. */
+  /** Stops supervising all log helper processes. They keep running. */
   close(): void {
     this.#isClosed = true;
     for (const { stop } of this.#supervised.values()) stop.abort();

@@ -6,8 +6,8 @@ const TIME_LENGTH = 30;
 const HEAD_LENGTH = TIME_LENGTH + ' stdout F '.length;
 const NEWLINE = 10;
 /**
- * Upper bound for a line. The helper writes at most 16 KiB plus the header, so longer data without a newline is
- * corrupt.
+ * Maximum length of a line in a log file. The log helper writes at most 16 KiB plus the timestamp, stream and flag, so
+ * longer data without a newline is corrupt.
  */
 const MAX_LINE_BYTES = 64 << 10;
 

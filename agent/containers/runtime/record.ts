@@ -79,7 +79,7 @@ const STATUS_SCHEMA = objectWith({
   error: optional(isString),
 });
 
-/** A container whose record is missing or damaged counts as never started. */
+/** Parses a container's status file. If the file is missing or damaged, the container counts as never started. */
 export function decodeStatus(text: string | undefined): StatusRecord {
   const status = parseJson(text ?? '{}');
   return STATUS_SCHEMA(status)

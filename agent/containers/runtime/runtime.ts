@@ -312,8 +312,8 @@ export class ContainerdRuntime implements Runtime {
         entry.isClean = true;
         this.#followLog(config);
       } catch (error) {
-        // If the rollback fails because containerd is down, the leftovers are found when the containers are next listed
-        // from containerd.
+        // Roll back the container's creation. If that fails because containerd is down, the leftovers are found when
+        // the containers are next listed from containerd.
         await this.#discard(entry).catch(() => undefined);
         this.#table.drop(entry);
         throw error;
@@ -333,7 +333,8 @@ export class ContainerdRuntime implements Runtime {
     try {
       return await entry.serial.run(() =>
         this.#starts.run(() => {
-          // Apply the configuration change in memory only. The start regenerates the OCI spec and stores both together.
+          // Apply the configuration change in memory only. Starting the container regenerates the OCI spec and stores
+          // it together with the configuration.
           if (change !== undefined && !entry.alive) this.#change(entry, change);
           return this.#starter.start(entry, signal);
         }, signal),
@@ -350,7 +351,7 @@ export class ContainerdRuntime implements Runtime {
     }
     if (!entry.alive) return;
     await this.#signal(entry, signal);
-    // A frozen process receives signals only after it resumes. As in Docker, SIGKILL and the stop signal unpause it.
+    // A paused container receives signals only after it resumes. As in Docker, SIGKILL and the stop signal unpause it.
     const isLast = signal === SIGKILL || signal === signalNumber(entry.config.stopSignal || 'TERM');
     if (isLast && entry.state.status === 'paused') await this.unpause(id);
   }
@@ -459,7 +460,7 @@ export class ContainerdRuntime implements Runtime {
     if (entry.alive) return withRunningRoot(entry.state.pid, use);
     return entry.serial.run(async () => {
       if (entry.alive) return withRunningRoot(entry.state.pid, use);
-      // The caller may change /etc/passwd or /etc/group.
+      // Rebuild the OCI spec at the next start, because the caller may change /etc/passwd or /etc/group.
       entry.isSpecified = false;
       const release = await this.#options.volumes?.acquire(entry.config);
       try {

@@ -3,11 +3,14 @@ import { ENOSYS } from './seccomp-table.ts';
 import { ABIS, type Abi, X32_BASE } from './system-call-numbers.ts';
 
 type Condition = NonNullable<OciSeccomp['syscalls'][number]['args']>[number];
-/** `result` is the filter's return value if all conditions hold. */
+/** A seccomp rule for one system call. `result` is the filter's return value if all argument conditions hold. */
 type Rule = Readonly<{ result: number; conditions: readonly Condition[] }>;
 /** A classic BPF instruction. Jump offsets count from the next instruction. */
 type Instruction = readonly [code: number, ifTrue: number, ifFalse: number, value: number];
-/** The code for system call numbers from `first` up to the start of the next range. Every path in it returns. */
+/**
+ * The BPF code for the system call numbers from `first` up to the start of the next range. Every branch of the code
+ * ends in a return instruction.
+ */
 type Range = Readonly<{ first: number; code: readonly Instruction[] }>;
 
 const LOAD = 0x20;
@@ -92,7 +95,7 @@ function resultOf(action: string, errno: number | undefined): number | undefined
   return isBelow(value, 2 ** 16) ? result + value : undefined;
 }
 
-/** Returns undefined if any rule is invalid. */
+/** Groups a profile's rules by system call name. Returns undefined if any rule is invalid. */
 function rulesByName({ syscalls }: OciSeccomp): Map<string, Rule[]> | undefined {
   const byName = new Map<string, Rule[]>();
   for (const { names, action, errnoRet, args } of syscalls) {
@@ -122,7 +125,7 @@ function isBelow(value: number, limit: number): boolean {
   return Number.isInteger(value) && value >= 0 && value < limit;
 }
 
-/** Returns the ranges of one ABI in ascending order. */
+/** Returns the ranges of system call numbers of one ABI, each with its BPF code, in ascending order. */
 function rangesOf(abi: Abi, byName: ReadonlyMap<string, Rule[]>, fallback: number): Range[] {
   const calls = [...abi.numbers].sort(([, a], [, b]) => a - b);
   const newest =
@@ -204,7 +207,7 @@ function constant(first: number, result: number): Range {
   return { first, code: [[RETURN, 0, 0, result]] };
 }
 
-/** Joins adjacent ranges that return the same constant. */
+/** Joins adjacent ranges of system call numbers whose BPF code returns the same constant. */
 function mergeRanges(ranges: readonly Range[]): Range[] {
   const result = (range: Range | undefined) =>
     range?.code.length === 1 ? range.code[0]?.[3] : Number.NaN;

@@ -1,9 +1,9 @@
 /** The address of a task's shim, as recorded by containerd in the task's bundle directory. */
 export type ShimEndpoint =
-  /** The start has not yet reached the point where the address is recorded. */
+  /** The task is still starting, and containerd has not recorded the shim's address yet. */
   | Readonly<{ kind: 'none' }>
   | Readonly<{ kind: 'socket'; path: string; version: number }>
-  /** The address has an unsupported format or protocol. Shoal does not touch such a task. */
+  /** The shim's address has an unsupported format or protocol. Shoal does not touch the task of such a shim. */
   | Readonly<{ kind: 'unknown'; why: string }>;
 
 /** The result of reading a file. `missing` means that the file definitely does not exist. */
@@ -21,7 +21,7 @@ export function shimEndpoint(bootstrap: FileText, address: FileText): ShimEndpoi
   if (file === 'missing') return { kind: 'none' };
   if ('error' in file) return { kind: 'unknown', why: file.error };
   const text = file.text.trim();
-  // containerd died between creating the file and writing it.
+  // An empty file means that containerd died between creating the shim's address file and writing it.
   if (text === '') return { kind: 'none' };
   if (!text.startsWith('{')) return socket(text, 2);
   try {

@@ -4,10 +4,16 @@ import type { ContainerConfig } from './types.ts';
  * Maximum number of containers per shim. They all die with the shim, so only containers of the same owner share one.
  */
 const CONTAINERS_PER_SHIM = 16;
-/** Number of groups that are filled in parallel, because a shim creates only one container at a time. */
+/**
+ * Number of shims over which new containers are spread in parallel, because a shim creates only one container at a
+ * time.
+ */
 const PARALLEL_GROUPS = 4;
 const BLOCK = CONTAINERS_PER_SHIM * PARALLEL_GROUPS;
-/** Maximum number of owners to track. The owner that has gone longest without a new container is evicted. */
+/**
+ * Maximum number of container owners, such as services, whose shim groups are tracked. The owner that has gone longest
+ * without a new container is evicted.
+ */
 const MAX_OWNERS = 1024;
 
 /**
@@ -24,8 +30,8 @@ export function shimGroups(
   return (config) => {
     const owner = ownerOf(config);
     if (owner === undefined) return undefined;
-    // If an owner was evicted and comes back, its numbering restarts above all of its earlier groups, so that no group
-    // is filled twice.
+    // Number the containers of each owner, such as a service. If an owner was evicted from `created` and comes back,
+    // its numbering restarts above all of its earlier shim groups, so that no group is filled twice.
     const number = created.get(owner) ?? forgotten;
     created.delete(owner);
     created.set(owner, number + 1);
@@ -39,7 +45,7 @@ export function shimGroups(
   };
 }
 
-/** Rounds up to the start of the next block of groups. */
+/** Rounds a container's sequence number up to the start of the next block of `PARALLEL_GROUPS` shim groups. */
 function roundUpToBlock(number: number): number {
   return Math.ceil(number / BLOCK) * BLOCK;
 }

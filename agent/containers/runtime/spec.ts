@@ -111,7 +111,8 @@ export function buildSpec(
         security.maskedPaths ?? (privileged ? [] : [...MASKED_PATHS, ...host.thermalPaths]),
       readonlyPaths: security.readonlyPaths ?? (privileged ? [] : READONLY_PATHS),
       ...(selinux === undefined ? {} : { mountLabel: selinux.files }),
-      // Keep this after all user-controlled keys, because `cgroupIn` searches for it from the end.
+      // Keep `cgroupsPath` after all user-controlled keys, because `cgroupIn` searches the serialized spec for it from
+      // the end.
       cgroupsPath: cgroupLocation(config, host.cgroupParent).specified,
     },
   };
@@ -167,7 +168,7 @@ function firstProcess(
             hard: hard < 0 ? UNLIMITED : hard,
           })),
         }),
-    // Always set the score. Otherwise, the container would inherit the shim's score, which comes from containerd.
+    // Always set the OOM score. Otherwise, the container would inherit the shim's score, which comes from containerd.
     oomScoreAdj: config.oomScoreAdj,
     ...(apparmorProfile === undefined ? {} : { apparmorProfile }),
   };

@@ -38,7 +38,7 @@ export type StarterDeps = Readonly<{
   log: Log;
 }>;
 
-/** Matches errors from a shared shim that was already exiting when it received the start. */
+/** Matches errors from a shared containerd shim that was already exiting when it was asked to start a container. */
 const SHIM_GONE = /ttrpc: closed|failed to start shim/;
 const START_TRIES = 3;
 
@@ -135,7 +135,8 @@ export class Starter {
   }
 
   /**
-   * Creates the task and returns its PID. If a task is already running, it is adopted and the entry is marked alive.
+   * Creates the container's containerd task and returns its PID. If a task is already running, it is adopted and the
+   * container is marked as running.
    */
   async #createTask(entry: Entry, mounts: readonly Mount[], streams: TaskStreams): Promise<number> {
     const { id } = entry.config;
@@ -149,7 +150,7 @@ export class Starter {
         this.#deps.log.debug('retrying container start', { id, error: error.message });
         if (leftover) await this.#refreshOrThrow(entry);
         if (entry.alive) return entry.state.pid;
-        // The task is left over from a start that was interrupted by a crash of shoald or containerd.
+        // Remove any containerd task left over from a start that was interrupted by a crash of shoald or containerd.
         await this.#deps.store.killAndDeleteTask(id);
         await this.#deps.table.killOrphan(id);
       }
@@ -166,10 +167,10 @@ export class Starter {
   }
 
   async #startFailed(entry: Entry, error: unknown, signal: AbortSignal): Promise<unknown> {
-    // containerd is down. The resync after it returns determines whether the container is running.
+    // containerd is down. When it is back, its tasks are listed again, which shows whether the container is running.
     if (isShoalError(error, 'unavailable')) return error;
-    // The shim may have failed or not responded while containerd was down. The next start or removal retries the
-    // cleanup.
+    // Delete the containerd task of the failed start. The shim may have failed or not responded while containerd was
+    // down, in which case the container's next start or removal retries this cleanup.
     entry.taskLeft = await this.#deps.store.killAndDeleteTask(entry.config.id).then(
       () => false,
       () => true,

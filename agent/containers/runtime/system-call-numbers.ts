@@ -213,7 +213,10 @@ type Numbers = ReadonlyMap<string, number>;
 export type Abi = Readonly<{
   /** The AUDIT_ARCH value that a filter sees. */
   audit: number;
-  /** Offset of all numbers. x32 and x86-64 have the same `audit` value and differ in this offset. */
+  /**
+   * Offset that is added to all system call numbers of the ABI. x32 and x86-64 have the same `audit` value and differ
+   * in this offset.
+   */
   base: number;
   has64BitArguments: boolean;
   numbers: Numbers;

@@ -98,14 +98,17 @@ export class ContainerTable {
     return this.#entries.get(id);
   }
 
-  /** Returns a container's entry, or throws `not-found`. */
+  /** Returns a container's in-memory state, or throws `not-found`. */
   need(id: string): Entry {
     const entry = this.#entries.get(id);
     if (entry === undefined) throw noSuchContainer(id);
     return entry;
   }
 
-  /** Returns the entry of a running container. Throws `not-found`, or `failed-precondition` if it is not running. */
+  /**
+   * Returns the in-memory state of a running container. Throws `not-found`, or `failed-precondition` if the container
+   * is not running.
+   */
   running(id: string): Entry {
     const entry = this.need(id);
     if (entry.state.status === 'running') return entry;
@@ -168,7 +171,8 @@ export class ContainerTable {
     }
     if (event.id !== event.containerId) return;
     const { pid, exitCode, atMs } = event;
-    // Queue the event, because a short-lived container often exits before its start call returns.
+    // Queue the exit event behind the container's current operation, because a short-lived container often exits before
+    // its start call returns.
     this.#enqueue(entry, async () => {
       if (!entry.alive) return;
       // PID 0 means that the shim died and containerd could not query it.
@@ -196,13 +200,13 @@ export class ContainerTable {
   async #resync(): Promise<void> {
     const { store, log } = this.#options;
     const first = this.#entries.size === 0;
-    // Skip busy entries, because a container that is being created may not be listed yet.
+    // Skip containers with an operation in progress, because containerd may not list one that is still being created.
     const before = this.all().filter(({ serial }) => !serial.busy);
     const records = await store.records();
     const tasks = await store.tasks(records.keys());
     for (const entry of before) {
       const { id } = entry.config;
-      // The container was removed from containerd externally.
+      // Forget a container that was removed from containerd externally.
       if (!records.has(id) && !entry.serial.busy && !(await store.exists(id))) this.drop(entry);
     }
     const known = new Set([...records.keys(), ...this.#entries.keys()]);
@@ -213,8 +217,8 @@ export class ContainerTable {
     for (const [id, record] of records) {
       if (record === undefined) continue;
       const known = this.#entries.get(id);
-      // Check that an unknown container still exists. It was either removed during the listing, or left by a create
-      // call that got no response.
+      // containerd listed a container that shoald does not track, so check that it still exists. It was either removed
+      // during the listing, or left by a create call that got no response.
       if (known === undefined && !first && !(await store.exists(id))) continue;
       const { config, cgroup = this.#options.cgroupOf(id) } = record;
       const entry = known ?? new Entry(config, this.#options.folders.readStatus(id), cgroup);
@@ -222,8 +226,8 @@ export class ContainerTable {
       const { busy } = entry.serial;
       const queued = this.#enqueue(entry, async () => {
         const listed = tasks.get(id);
-        // The list omits tasks whose shims responded slowly, and it is stale if the container started or exited in the
-        // meantime. Query the task again in both cases.
+        // containerd's task list omits tasks whose shims responded slowly, and it is stale if the container started or
+        // exited in the meantime. Query the task again in both cases.
         const isCurrent =
           known === undefined
             ? listed !== undefined || !entry.unresolved
@@ -232,7 +236,7 @@ export class ContainerTable {
         else await this.refresh(entry);
       });
       // Do not wait for a container with an operation in progress, because that operation may itself be waiting for
-      // this resync.
+      // this resynchronization with containerd.
       if (!busy) pending.push(queued);
     }
     await Promise.all(pending);
@@ -294,7 +298,10 @@ export class ContainerTable {
     await cgroups.remove(this.#cgroupOf(id));
   }
 
-  /** Updates the entry from containerd. Returns false if containerd reports the task's state as unknown. */
+  /**
+   * Updates a container's in-memory state from containerd. Returns false if containerd reports the state of its task as
+   * unknown.
+   */
   async refresh(entry: Entry): Promise<boolean> {
     const task = await this.#options.store.task(entry.config.id);
     await this.#reconcile(entry, task);
@@ -326,7 +333,7 @@ export class ContainerTable {
         } else await this.dropTask(entry);
         return;
       case undefined:
-        // The shim was killed or the host went down.
+        // containerd has no task for the container, because its shim was killed or the host went down.
         entry.taskLeft = false;
         if (entry.unresolved) {
           const end = this.#outageWatcher.exitOf(entry.config.id);
@@ -346,7 +353,7 @@ export class ContainerTable {
         }
         return;
       case TaskStatus.CREATED:
-        // The task is left over from an interrupted start and never ran.
+        // The containerd task is left over from an interrupted container start and never ran.
         await this.#options.store.killAndDeleteTask(entry.config.id);
         entry.taskLeft = false;
         return;
@@ -378,7 +385,10 @@ export class ContainerTable {
     await this.saveStatus(entry);
   }
 
-  /** Saves the outcome of a start. A failed write is only logged, because it does not change that outcome. */
+  /**
+   * Saves a container's status to disk after a start attempt. A failed write is only logged, because it does not change
+   * the outcome of the start.
+   */
   async saveStatus({ config, life }: Entry): Promise<void> {
     await this.#options.folders.storeStatus(config, life).catch((error: unknown) => {
       const facts = { id: config.id, error: messageOf(error) };
@@ -453,7 +463,7 @@ export function noSuchContainer(id: string): ShoalError {
   return new ShoalError('not-found', `No such container: ${id}`);
 }
 
-/** Reports whether a listed task matches the entry's state. */
+/** Reports whether a task in containerd's list matches the container's in-memory state. */
 function matchesState(entry: Entry, task: TaskProcess | undefined): boolean {
   return task?.status === TaskStatus.RUNNING || task?.status === TaskStatus.PAUSED
     ? entry.alive && entry.state.pid === task.pid

@@ -70,7 +70,7 @@ export type ContainerResources = Readonly<{
   pids: number;
   /** Limit for memory plus swap, or -1 for unlimited swap. Defaults to twice the memory limit. */
   memorySwapBytes?: number;
-  /** 0 to 100. */
+  /** How readily the kernel swaps out the container's memory, from 0 to 100. */
   memorySwappiness?: number;
   /** Makes processes block instead of being killed when the container runs out of memory. */
   oomKillDisable?: boolean;
@@ -102,7 +102,7 @@ export type ContainerNetwork =
 export type ContainerEndpoint = Readonly<{
   networkId: string;
   networkName: string;
-  address: string; // CIDR
+  address: string; // In CIDR notation.
   gateway: string;
   macAddress: string;
   aliases: readonly string[];
@@ -130,7 +130,7 @@ export type ContainerPort = Readonly<{
  * containerd's container record.
  */
 export type ContainerConfig = Readonly<{
-  /** 64 hex characters. */
+  /** The container ID, which has 64 hex characters. */
   id: string;
   /** Container name without a leading slash. */
   name: string;
@@ -170,7 +170,10 @@ export type ContainerConfig = Readonly<{
   security?: ContainerSecurity;
   namespaces?: ContainerNamespaces;
   devices?: ContainerDevices;
-  /** Parent cgroup, as a path from the root of each hierarchy or as a systemd slice. Defaults to the shared parent. */
+  /**
+   * Parent cgroup, as a path from the root of each hierarchy or as a systemd slice. Defaults to the host-wide parent
+   * cgroup for containers.
+   */
   cgroupParent?: string;
   /** Size of /dev/shm. Defaults to 64 MiB. */
   shmBytes?: number;
@@ -188,7 +191,7 @@ export type ContainerConfig = Readonly<{
   /** Contents of /etc/resolv.conf and /etc/hosts. */
   resolvConf: string;
   hosts: string;
-  /** Absent in containers from earlier versions, which use json-file. */
+  /** The log driver. Absent in containers from earlier Shoal versions, which use json-file. */
   logDriver?: LogDriverName;
   /** Log driver options as requested. Set only if they go beyond the rotation limits. */
   logOptions?: Readonly<Record<string, string>>;
@@ -358,7 +361,7 @@ export type LogLine = Readonly<{
   /** RFC 3339 timestamp in UTC with nine fractional digits. */
   at: string;
   data: Uint8Array;
-  /** Whether the line continues in the next entry. */
+  /** Whether this is a part of a long line that continues in the next `LogLine`. */
   partial: boolean;
   /** Whether the process exited without terminating this line with a newline. */
   isOpen?: boolean;
@@ -397,7 +400,7 @@ export type ContainerStats = Readonly<{
   cpuPerCoreNs: readonly number[];
   /** The counters of the cgroup's memory.stat. */
   memoryStat: ReadonlyMap<string, number>;
-  /** 0 with cgroup v2. */
+  /** Peak memory usage. Always 0 with cgroup v2. */
   memoryPeakBytes: number;
   /** Number of times that the memory limit was reached. */
   memoryFailures: number;

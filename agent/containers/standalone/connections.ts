@@ -50,7 +50,7 @@ export class HostConnections {
         if (config.standalone === undefined) return ofTask(config) ?? [];
         const attachment = attachmentFor(config);
         if (attachment === undefined || config.network.mode !== 'netns') return attachment ?? [];
-        // `attachmentChange` stored these endpoints, so they are HostEndpoints.
+        // The cast is safe, because `attachmentChange` stored these network endpoints as `HostEndpoint` values.
         const joined = config.network.endpoints as readonly HostEndpoint[];
         return { ...attachment, joined };
       }),
@@ -118,7 +118,7 @@ export class HostConnections {
   }
 }
 
-/** Returns the change, or undefined if the configuration already has these values. */
+/** Returns `change`, or undefined if the container's configuration already has all of its values. */
 function changeIfDifferent(
   config: ContainerConfig,
   change: ContainerChange,
@@ -135,7 +135,8 @@ function attachmentFor(config: ContainerConfig): HostAttachment | undefined {
 }
 
 /**
- * Returns the configuration change for a new attachment, including name files with the addresses assigned for this run.
+ * Returns the change to a container's configuration after its networks were attached. It includes /etc/hosts and
+ * /etc/resolv.conf with the newly assigned addresses.
  */
 function attachmentChange(
   request: CreateRequest,
@@ -151,7 +152,10 @@ function attachmentChange(
   };
 }
 
-/** Returns the change for `--network container:X`, which shares X's network namespace, hosts file and resolv.conf. */
+/**
+ * Returns the configuration change for a container with `--network container:X`, which shares X's network namespace,
+ * hosts file and resolv.conf.
+ */
 function sharedWith(other: Container | undefined, id: string): ContainerChange {
   if (other === undefined) throw new ShoalError('not-found', `No such container: ${id}`);
   const { config, state } = other;

@@ -28,7 +28,7 @@ import { type RemoveOptions, removeStandalone } from './removal.ts';
 export interface PendingOperations {
   begin(work: Readonly<{ id: string; volumes: readonly string[] }>): void;
   end(id: string): void;
-  /** Makes all earlier calls of `end` survive a power loss. */
+  /** Syncs to disk, so that operations completed with `end` do not reappear as pending after a power loss. */
   sync(): Promise<void>;
   leftovers(): readonly Readonly<{ id: string; volumes: readonly string[]; sinceMs: number }>[];
 }
@@ -106,8 +106,8 @@ export class StandaloneContainers {
   }: ReturnType<PendingOperations['leftovers']>[number]) {
     const { runtime, volumes, volumeClaims, pendingOperations } = this.#deps;
     const startedAtMs = (await runtime.get(id))?.state.startedAtMs ?? 0;
-    // Do not remove a container that was started after the operation was recorded. In that case, the removal failed,
-    // and the user has already received that error.
+    // Do not remove a container that was started after its creation or removal was recorded as pending. In that case,
+    // the removal failed, and the user has already received that error.
     if (startedAtMs <= sinceMs) {
       await runtime.remove(id, { force: true });
       await volumes.removeAnonymous(own);
@@ -175,7 +175,7 @@ export class StandaloneContainers {
     });
   }
 
-  /** Clears the creation marker, after success or failure. */
+  /** Marks a container's creation as no longer in progress, after success or failure. */
   #finishCreate(id: string): void {
     this.#deps.pendingOperations.end(id);
     this.#incomplete.delete(id);
@@ -190,7 +190,7 @@ export class StandaloneContainers {
     return removeStandalone(this.#deps, this.#deps.lifecycle, id, options);
   }
 
-  /** Resolves the images that the request uses as mounts. */
+  /** Looks up the images that a create request mounts with `--mount type=image`. */
   async #imagesOf({ hostConfig: { mounts } }: CreateRequest): Promise<Map<string, Image>> {
     const names = mounts.flatMap(({ type, source }) => (type === 'image' ? [source] : []));
     const get = async (name: string) => {
@@ -297,7 +297,7 @@ export class StandaloneContainers {
   }
 }
 
-/** Throws if the container belongs to a task, because the managers control those. */
+/** Throws if the container belongs to a service task, because the cluster's managers control such containers. */
 export function rejectIfTask(config: ContainerConfig, what: string): void {
   if (config.standalone === undefined) throw taskContainerError(config, what);
 }

@@ -148,7 +148,10 @@ export class Lifecycle implements RemovalGuard {
     return this.#use(id, (supervisor) => supervisor.changes.run(work));
   }
 
-  /** Updates the container's stored record, based on its current value. Does nothing for a task's container. */
+  /**
+   * Updates a standalone container's stored settings, such as its restart policy, based on their current values. Does
+   * nothing for the container of a service task.
+   */
   updateRecord(id: string, change: RecordChange): Promise<void> {
     return this.#records.update(id, change);
   }

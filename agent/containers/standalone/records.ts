@@ -18,7 +18,7 @@ export type RecordChange =
 
 const SAVE_RETRY_MS = 2_000;
 
-/** Updates the stored records of standalone containers. */
+/** Updates the stored settings and restart state of standalone containers (`StandaloneRecord`). */
 export class ContainerRecords {
   readonly #deps: RecordsDeps;
   /** Serializes the updates of each container. It only has entries for updates in progress. */
@@ -34,7 +34,10 @@ export class ContainerRecords {
     this.#deps = deps;
   }
 
-  /** Updates a container's record, based on its current value. Does nothing for a task's container. */
+  /**
+   * Updates a standalone container's stored settings, such as its restart policy, based on their current values. Does
+   * nothing for the container of a service task.
+   */
   async update(id: string, changed: RecordChange): Promise<void> {
     const { runtime } = this.#deps;
     const lock = this.#locks.get(id) ?? new Limiter(1);
@@ -71,7 +74,10 @@ export class ContainerRecords {
     }
   }
 
-  /** Returns the record with `stopped` set if the container was stopped but that could not be saved to disk yet. */
+  /**
+   * Returns a container's stored settings, with `stopped` set if a user stopped the container but the stop could not be
+   * saved to disk yet.
+   */
   withUnsavedStop(id: string, record: StandaloneRecord): StandaloneRecord {
     return this.#unsavedStops.has(id) ? { ...record, stopped: true } : record;
   }

@@ -37,7 +37,7 @@ export async function removeStandalone(
   const container = await requireContainer(runtime, id);
   if (!options.force) rejectIfRunning(lifecycle, container);
   await lifecycle.endFor(id, options.force, async () => {
-    // Check again, because a start may have been in progress.
+    // Check again that the container is not running, because a start may have been in progress during the first check.
     if (!options.force) rejectIfRunning(lifecycle, await requireContainer(runtime, id));
     const own = options.volumes ? exclusiveVolumes(await runtime.list(), id) : [];
     try {

@@ -1,6 +1,6 @@
 import type { StandaloneRecord } from '../runtime/standalone-record.ts';
 
-/** The fields of a container's record that affect restarts. */
+/** The stored fields of a standalone container that affect restarts. */
 export type RestartState = Pick<StandaloneRecord, 'restartPolicy' | 'restartCount' | 'stopped'>;
 
 export type Run = Readonly<{

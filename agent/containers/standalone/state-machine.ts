@@ -17,7 +17,10 @@ export type Phase =
 /** An automatic restart. Its id distinguishes it from earlier restarts that were cancelled or replaced. */
 export type Restart = Readonly<{ id: number; isDaemonStart: boolean }>;
 
-/** The in-memory state of a container. Its process state is in the runtime, and its stored state is in its record. */
+/**
+ * The in-memory lifecycle state of a container. The container runtime holds its process state, and `StandaloneRecord`
+ * holds its persistent state.
+ */
 export type LifecycleState = Readonly<{
   phase: Phase;
   /**
@@ -33,7 +36,7 @@ export type LifecycleState = Readonly<{
   isDaemonStopping: boolean;
 }>;
 
-/** The fields of a container's record that determine what follows an exit. */
+/** The stored fields of a container that determine whether it is restarted or removed after it exits. */
 export type ExitPolicy = Pick<
   StandaloneRecord,
   'autoRemove' | 'restartPolicy' | 'restartCount' | 'stopped'
@@ -47,7 +50,7 @@ export type LifecycleEvent = Readonly<
   | { kind: 'start-requested' }
   | { kind: 'started'; config: ContainerConfig }
   | { kind: 'start-failed'; config: ContainerConfig; mayBeRunning: boolean }
-  /** `config` is undefined if the container no longer exists. */
+  /** The container's process has exited. `config` is undefined if the container no longer exists. */
   | { kind: 'exited'; config: ContainerConfig | undefined }
   | { kind: 'detached' }
   /**
@@ -57,14 +60,17 @@ export type LifecycleEvent = Readonly<
   | { kind: 'run-finished'; policy: ExitPolicy; exitCode: number; ranMs: number }
   | { kind: 'restart-due'; id: number }
   | { kind: 'restart-failed'; id: number; policy: ExitPolicy }
-  /** The restart succeeded, or it was abandoned because the container's state could not be read. */
+  /** The automatic restart succeeded, or it was abandoned because the container's state could not be read. */
   | { kind: 'restart-finished'; id: number }
   | { kind: 'restart-cancelled' }
   | { kind: 'policy-suspended' }
   | { kind: 'policy-resumed' }
 >;
 
-/** A synchronous action. It is applied together with the state change, so no other event can come between them. */
+/**
+ * A synchronous action of a state transition. It is applied together with the state change, so no other event can come
+ * between them.
+ */
 export type Effect = Readonly<
   | { kind: 'set-timer'; id: number; delayMs: number }
   | { kind: 'cancel-timer' }
@@ -72,7 +78,10 @@ export type Effect = Readonly<
   | { kind: 'stop-health-checks' }
 >;
 
-/** An asynchronous action, which follows the effects. The comments name the events that it causes. */
+/**
+ * An asynchronous action of a state transition. It runs after the synchronous effects. The comment on each kind names
+ * the lifecycle events that it causes.
+ */
 export type Operation = Readonly<
   /** Clears the container's `stopped` flag and restart count, and starts it. Causes `started` or `start-failed`. */
   | { kind: 'start' }
@@ -83,7 +92,7 @@ export type Operation = Readonly<
   | { kind: 'restart'; restart: Restart }
   /** Detaches the networks. Causes `detached`. */
   | { kind: 'detach'; config: ContainerConfig | undefined }
-  /** Clears the `stopped` flag in the container's record. Causes `stop-cleared`. */
+  /** Clears the container's stored `stopped` flag. Causes the `stop-cleared` event. */
   | { kind: 'clear-stop' }
   /** Removes the container and its anonymous volumes. */
   | { kind: 'remove' }
@@ -112,7 +121,7 @@ const FAILED_START = { exitCode: 128, ranMs: 0 };
 /** Returns a container's next state and the actions that `ContainerSupervisor` performs for the transition. */
 export function step(state: LifecycleState, event: LifecycleEvent): Transition {
   switch (event.kind) {
-    // The daemon starts or stops.
+    // Events for the daemon's startup and shutdown.
     case 'found-running':
       return run(state, event.config);
     case 'found-stopped':
@@ -128,7 +137,7 @@ export function step(state: LifecycleState, event: LifecycleEvent): Transition {
         effects: [CANCEL_TIMER, STOP_HEALTH_CHECKS],
       };
 
-    // The container starts.
+    // Events for starting the container.
     case 'start-requested':
       return { ...cancelRestart({ ...state, lastDelayMs: 0 }), operation: { kind: 'start' } };
     case 'started':
@@ -137,7 +146,7 @@ export function step(state: LifecycleState, event: LifecycleEvent): Transition {
       if (event.mayBeRunning) return { state: { ...state, phase: 'unknown' } };
       return { state, operation: { kind: 'detach', config: event.config } };
 
-    // The container exits.
+    // Events for the container's exit.
     case 'exited':
       if (state.phase === 'stopped') return { state };
       return {

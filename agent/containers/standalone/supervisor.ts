@@ -38,7 +38,7 @@ type SupervisorDeps = Readonly<{
   records: ContainerRecords;
   /** Removes the container because of `--rm`. Never rejects. */
   autoRemove: (id: string) => Promise<void>;
-  /** Called when the supervisor has no users and no state that must be kept. */
+  /** Called when no call is using the container's supervisor and it has no state to keep, so that it can be dropped. */
   onIdle: () => void;
   clock: Clock;
   log: Log;
@@ -133,15 +133,16 @@ export class ContainerSupervisor {
         ranMs: finishedAtMs - startedAtMs,
       });
     });
-    // Perform the operation outside the lock, because removing the container acquires the lock again.
+    // Run the action that follows the exit outside the lock, because removing a `--rm` container acquires the lock
+    // again.
     if (operation !== undefined) await this.#perform(operation);
   }
 
   /** Cancels a scheduled restart and waits for one that is in progress. */
   async cancelRestart(): Promise<void> {
     this.#dispatch({ kind: 'restart-cancelled' });
-    // Cancel again under the lock, because an exit handler that was holding the lock may have scheduled another
-    // restart.
+    // Cancel the automatic restart again under the lock, because an exit handler that was holding the lock may have
+    // scheduled another one.
     await this.#lock.run(() => this.#handle({ kind: 'restart-cancelled' }));
   }
 
@@ -164,13 +165,16 @@ export class ContainerSupervisor {
     });
   }
 
-  /** Applies a transition and performs its operation. */
+  /** Passes an event to the container's state machine and performs the resulting asynchronous operation, if any. */
   async #handle(event: LifecycleEvent): Promise<void> {
     const operation = this.#dispatch(event);
     if (operation !== undefined) await this.#perform(operation);
   }
 
-  /** Applies a transition and its effects, and returns the operation that remains to be performed. */
+  /**
+   * Passes an event to the container's state machine and applies the synchronous effects. Returns the asynchronous
+   * operation that remains to be performed, if any.
+   */
   #dispatch(event: LifecycleEvent): Operation | undefined {
     const { state, effects = [], operation } = step(this.#state, event);
     this.#state = state;

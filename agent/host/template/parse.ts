@@ -9,7 +9,7 @@ export type Operand = Readonly<{
     | Readonly<{ kind: 'variable'; name: string }>
     | Readonly<{ kind: 'function'; name: string }>
     | Readonly<{ kind: 'pipe'; pipe: Pipe }>;
-  /** The field accesses after the base, as in `.A.B`. */
+  /** The field names that follow the operand's base value, such as `A` and `B` in `$x.A.B`. */
   fields: readonly string[];
 }>;
 export type Pipe = Readonly<{
@@ -228,7 +228,8 @@ class Tokens {
     if (base === undefined) return undefined;
     const fields: string[] = [];
     for (let next = this.#tokens[this.#at]; next?.kind === 'field'; next = this.#tokens[this.#at]) {
-      // In `.A.B`, the first field token also serves as the base, so whitespace before it is allowed.
+      // Whitespace before a field starts a new operand. The exception is the leading `.A` in `.A.B`, which is itself
+      // the start of this operand.
       if (next.apart && next !== token) break;
       fields.push(next.text);
       this.#at += 1;

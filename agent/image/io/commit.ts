@@ -26,7 +26,7 @@ export async function commitContainer(
   const layer = await containerLayer(parent.chainIds.at(-1) ?? '', store, options);
   signal.throwIfAborted();
   const created = new Date(options.nowMs).toISOString();
-  // Start from the parent's raw configuration to preserve other fields, such as the architecture variant.
+  // Start from the parent image's raw configuration to preserve other fields, such as the architecture variant.
   const old = JSON.parse(Buffer.from(await store.content.document(parent.id)).toString());
   const step = { created, created_by: createdBy, author, comment };
   const body = Buffer.from(

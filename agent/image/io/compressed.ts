@@ -21,7 +21,7 @@ const GZIP_LABEL = 'containerd.io/gc.ref.content.gzip';
 
 export type PushWork = Readonly<{
   lease: string;
-  /** Limits concurrency across all pushes. */
+  /** Limits the number of layers that are compressed or uploaded at once, across all pushes. */
   uploads: Limiter;
   onProgress: (line: ImageProgress) => void;
   signal: AbortSignal;

@@ -4,7 +4,7 @@ import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import { type CredentialHelper, credentialsFrom, helperCall, helperFor } from '../credentials.ts';
 import type { RegistryAuth } from '../types.ts';
 
-/** Timeout for a helper. A cloud's token server can be slow just after a host boots. */
+/** Timeout for a credential helper. A cloud's token server can be slow just after a host boots. */
 const HELPER_TIMEOUT_MS = 30_000;
 const MAX_OUTPUT_BYTES = 1 << 20;
 
@@ -49,7 +49,7 @@ function run([program = '', ...args]: readonly string[], input: string): Promise
     child.stdout.on('data', keep(output));
     child.stderr.on('data', keep(stderrChunks));
     child.on('error', reject);
-    // A helper that needs no input may close stdin or exit early.
+    // A credential helper that needs no input may close stdin or exit early.
     child.stdin.on('error', () => undefined);
     child.stdin.end(input);
     child.on('close', (code, signal) => {
@@ -57,8 +57,8 @@ function run([program = '', ...args]: readonly string[], input: string): Promise
       const text = Buffer.concat(output).toString();
       if (code === 0) resolve(text);
       else if (signal !== null) reject(new Error(`timed out after ${HELPER_TIMEOUT_MS / 1000} s`));
-      // Helpers print errors to either stream. Quoting stdout is safe, because a helper only prints a secret when it
-      // exits with 0.
+      // Credential helpers print errors to stdout or stderr. Quoting stdout is safe, because they only print a secret
+      // when they exit with 0.
       else reject(new Error(`${Buffer.concat(stderrChunks)}${text}`.trim() || `exit code ${code}`));
     });
   });

@@ -88,7 +88,7 @@ async function* decompressInProcess(
   plain: ReturnType<typeof createGunzip> | ReturnType<typeof createZstdDecompress>,
   source: AsyncIterable<Uint8Array>,
 ): AsyncGenerator<Uint8Array, void, void> {
-  // Errors surface when `plain` is read below.
+  // Errors surface when the decompressed stream `plain` is read below.
   pipeline(Readable.from(source), plain).catch(() => undefined);
   for await (const chunk of plain as AsyncIterable<Buffer>) yield chunk;
 }
@@ -110,7 +110,7 @@ async function* decompressWithTool(
     child.on('error', reject).on('close', resolve);
   });
   ended.catch(() => undefined);
-  // The tool can close its input early, at the end of the data or on an error.
+  // The decompression program can close its stdin early, at the end of the compressed data or on an error.
   const feeding = pipeline(Readable.from(source), child.stdin).catch(() => undefined);
   try {
     for await (const chunk of child.stdout as AsyncIterable<Buffer>) yield chunk;

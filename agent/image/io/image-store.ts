@@ -229,7 +229,7 @@ export class ImageStore {
     }
   }
 
-  /** Returns how many layers of a chain, from the bottom, are unpacked. */
+  /** Returns how many of an image's layers, counted from the bottom, are unpacked. `chain` holds their chain IDs. */
   async unpackedDepth(chain: readonly string[]): Promise<number> {
     for (let depth = chain.length; depth > 0; depth -= 1) {
       if (await this.hasSnapshot(chain[depth - 1] ?? '')) return depth;
@@ -335,7 +335,9 @@ export class ImageStore {
     }
   }
 
-  /** Serializes work on one blob or chain. A second caller waits and then finds the work already done. */
+  /**
+   * Serializes work on one blob digest or layer chain ID. A second caller waits and then finds the work already done.
+   */
   async serialize<T>(digest: string, signal: AbortSignal, work: () => Promise<T>): Promise<T> {
     const lock = this.#inProgress.get(digest) ?? new Limiter(1);
     this.#inProgress.set(digest, lock);

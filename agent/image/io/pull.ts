@@ -59,7 +59,8 @@ export async function pullImage(
     await content.writeBytes(each.bytes, { lease, digest: each.descriptor.digest });
   }
   transfer?.changed();
-  // Fetch the configuration first. It lists the expected diff IDs, and an invalid one fails the pull early.
+  // Fetch the image configuration before the layers. It lists their expected diff IDs, and an invalid configuration
+  // fails the pull early.
   const config = manifest.config;
   if (config.size > MAX_DOCUMENT_BYTES) {
     throw new ShoalError(
@@ -125,7 +126,7 @@ export async function pullImage(
     onProgress({ id: shortId(layer.digest), status });
   });
 
-  // Set the labels last, so that they never reference missing content.
+  // Set containerd's garbage collection labels last, so that they never reference missing content.
   const labels = configLabels(store.snapshotter, chain.at(-1) ?? '');
   await content.label(config.digest, labels);
   const own = { lease, digest: descriptor.digest, labels: manifestLabels(manifest) };

@@ -74,7 +74,7 @@ export class PushRepository implements BlobTarget {
     let tries = 0;
     const attempt = async () => {
       tries += 1;
-      // The previous attempt may have succeeded even though its response was lost.
+      // The previous upload attempt may have succeeded even though the registry's response was lost.
       if (tries > 1 && (await this.has(blob.digest, signal))) return false;
       const resumed = broken && (await this.#resume(broken.url, signal));
       const upload = resumed ?? (await this.#begin(blob.digest, mountFrom, signal));
@@ -127,7 +127,7 @@ export class PushRepository implements BlobTarget {
         response.body.resume();
         return undefined;
       }
-      // If the mount fails, most registries start a regular upload.
+      // If a cross-repository blob mount fails, most registries start a regular upload.
       if (response.status === 202) return { url: await uploadLocation(response), offset: 0 };
       response.body.resume();
     }

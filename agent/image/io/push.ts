@@ -17,7 +17,7 @@ import type { PushRepository } from './push-repository.ts';
 
 type Document = Readonly<{ descriptor: Descriptor; bytes: Buffer }>;
 type ImageDocument = Document & Readonly<{ manifest: Manifest }>;
-/** The documents to push. `index` is sent last, after the images that it references. */
+/** The manifests and the optional index to push. `index` is sent last, after the manifests that it references. */
 type Plan = Readonly<{ images: readonly ImageDocument[]; index?: Document }>;
 
 /** Pushes an image exactly as it is stored. The caller must protect it from garbage collection. */
@@ -32,7 +32,7 @@ export async function pushImage(
     platform: Platform | undefined;
     /** Maps a layer's digest to another repository that has the layer. */
     mounts: ReadonlyMap<string, string>;
-    /** Limits concurrency across all pushes. */
+    /** Limits the number of concurrent blob uploads across all pushes. */
     uploads: Limiter;
     onProgress: (line: ImageProgress) => void;
     signal: AbortSignal;
@@ -44,7 +44,7 @@ export async function pushImage(
   const configs = distinct(images.map(({ manifest }) => manifest.config));
   for (const { digest } of layers) onProgress({ id: shortId(digest), status: 'Preparing' });
 
-  // The first failure cancels the other uploads, so that none continues after the response has ended.
+  // The first failed upload cancels the others, so that none continues after the API response to the push has ended.
   const stop = new AbortController();
   const signal = AbortSignal.any([options.signal, stop.signal]);
   const send = async (blob: Descriptor, report: (line: ImageProgress) => void) => {
@@ -94,8 +94,8 @@ export async function pushImage(
 }
 
 /**
- * Returns the documents to export. An index is included only if all of its images are local. Otherwise only the local
- * image is returned.
+ * Returns the manifests and the index to push or save for an image. A multi-platform index is included only if all of
+ * its images are local. Otherwise only the local image's manifest is returned.
  */
 export async function storedParts(
   content: ContentStore,

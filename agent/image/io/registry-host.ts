@@ -63,7 +63,7 @@ async function isInsecure(host: string, allowed: readonly string[]): Promise<boo
       ? [name]
       : await lookup(name, { all: true }).then(
           (found) => found.map(({ address }) => address),
-          () => [], // The request that follows reports the DNS error.
+          () => [], // The next request to the registry reports the DNS error.
         );
   return addresses.some((address) => {
     const ip = parseIp(address);

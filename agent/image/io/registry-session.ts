@@ -10,7 +10,7 @@ export type CredentialSource = () => Promise<RegistryAuth | undefined>;
 
 type Authorization = {
   readonly header: string;
-  /** Index of the credential source that produced this authorization. */
+  /** Index into the session's credential sources of the one that produced this Authorization header. */
   readonly source: number;
   /** Whether the registry has accepted this authorization before. If so, a rejection means that it has expired. */
   accepted: boolean;
@@ -98,8 +98,8 @@ export class RegistrySession {
       });
       // A challenge from the target of a redirect must not obtain this registry's credentials.
       if (new URL(response.url).origin !== new URL(url).origin) return response;
-      // If the authorization was accepted before, a 403 means missing permissions, and authenticating again would not
-      // help.
+      // If the registry has accepted this Authorization header before, a 403 means missing permissions, and
+      // authenticating again would not help.
       const refused =
         response.status === 401 || (response.status === 403 && used?.accepted === false);
       if (!refused) {
@@ -178,7 +178,7 @@ export class RegistrySession {
         method: 'POST',
         headers: { 'content-type': 'application/x-www-form-urlencoded' },
         body: new URLSearchParams(form).toString(),
-        // The body contains a secret, which must not follow a redirect.
+        // The request body contains a password or refresh token, which must not be sent to the target of a redirect.
         redirect: 'manual',
         signal,
       });

@@ -14,12 +14,12 @@ const STALLED_MS = 20_000;
  */
 const NOT_STARTED_MS = 5_000;
 const RELOCATE_MS = 250;
-/** How long to wait for unreachable holders of the image to return, so that the transfer can resume. */
+/** How long to wait for unreachable hosts that have the image to come back, so that the transfer can resume. */
 const UNREACHABLE_MS = 60_000;
 const UNREACHABLE_RETRY_MS = 1_000;
 /**
- * Maximum number of referrals to follow. A manager node refers the caller to a node that has the image, and that node
- * makes no further referral.
+ * Maximum number of referrals from one host to another to follow when looking for an image. A manager node refers the
+ * caller to a node that has the image, and that node makes no further referral.
  */
 const MAX_REFERRALS = 2;
 /**
@@ -180,8 +180,8 @@ export class ClusterSource implements ImageSource {
   }
 
   /**
-   * Requests a document from all peers at once and returns the first result, so that an unreachable host causes no
-   * delay.
+   * Requests a manifest or index from all peers at once and returns the first result, so that an unreachable host
+   * causes no delay.
    */
   async #document(
     digest: string,

@@ -23,8 +23,8 @@ export class FanOutLimiter {
   readonly #receivers = new Map<string, Receiver[]>();
 
   /**
-   * Decides whether to serve a request. `address` is where the requester serves images. If it is empty, the requester
-   * is always served and not counted.
+   * Decides whether to send a blob to a requesting host or to refer it to other hosts. `address` is where the requester
+   * serves images. If it is empty, the requester is always served and does not count toward the fan-out limit.
    */
   decide(
     blob: string,
@@ -46,7 +46,7 @@ export class FanOutLimiter {
     }
     const receiver = own ?? { address, atMs: nowMs, referred: 0 };
     receiver.atMs = nowMs;
-    // Move the blob to the end, so that the least recently requested one is evicted first.
+    // Move the blob to the end of the map, so that the least recently requested blob is evicted first.
     this.#receivers.delete(blob);
     this.#receivers.set(blob, [...others, receiver]);
     const [oldest] = this.#receivers.keys();

@@ -129,7 +129,7 @@ export class ImageFinder implements Finder {
   }
 }
 
-/** Stores a value and evicts the oldest entry if the map is full. */
+/** Caches a lookup result for an image digest, and evicts the oldest result if the cache is full. */
 function remember<T>(all: Map<string, T>, digest: string, value: T): void {
   all.delete(digest);
   all.set(digest, value);

@@ -14,7 +14,7 @@ export type RequestingPeer = Readonly<{
 
 export type PeerRequestHandlerDeps = Readonly<{
   images: SharedImages;
-  /** Returns the finder if this node is a manager. */
+  /** Returns the component that searches all nodes for an image, or undefined unless this node is a manager. */
   finder: () => Finder | undefined;
   clock: Clock;
 }>;
@@ -40,7 +40,7 @@ export class PeerRequestHandler {
     for (;;) {
       signal.throwIfAborted();
       const transfer = images.transfer(image);
-      const changed = transfer?.nextChange; // Subscribe before the lookup so that no change is missed.
+      const changed = transfer?.nextChange; // Subscribe before the blob lookup so that no change is missed.
       const sizeBytes = await images.sizeOf(image, digest);
       if (sizeBytes === undefined && transfer === undefined)
         return this.#referral(question, signal);

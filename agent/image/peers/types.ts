@@ -34,7 +34,10 @@ export interface Peers {
   ): Promise<PeerResponse>;
 }
 
-/** The locations of an image according to the managers. This is `ImageSources` with the ticket in its wire encoding. */
+/**
+ * The hosts that have an image, according to the managers. This is `ImageSources` with the ticket, which authorizes
+ * reading the image, in its wire encoding.
+ */
 export type Located = Readonly<{
   ticket: string;
   holders: readonly string[];
@@ -50,7 +53,7 @@ export interface ImagePeers {
   readonly peers: Peers;
   /** Asks the managers where the image is. Undefined means that only the registry should be used. */
   locate(signal: AbortSignal): Promise<Located | undefined>;
-  /** The local finder, if this node is a manager. */
+  /** Searches all nodes for the image. Undefined unless this node is a manager. */
   finder: Pick<Finder, 'known' | 'search'> | undefined;
   /** Returns the image's signatures from all nodes, or none if no manager responds. */
   signatures(digest: string, signal: AbortSignal): Promise<readonly PeerSignature[]>;

@@ -21,7 +21,7 @@ export type TrustDeps = Readonly<{
   /** Verifies a signature. Throws `invalid-argument` for an unusable key. */
   isSignedBy(keyPem: string, payload: Uint8Array, signature: string): boolean;
   readKey(path: string): Promise<string>;
-  /** Runs the policy's command. Throws with the reason if the command rejects the image or fails. */
+  /** Runs the approval command of an image policy. Throws with the reason if the command rejects the image or fails. */
   runCommand(command: readonly string[], signal: AbortSignal): Promise<void>;
   /** Throws an error that lists the image's known vulnerabilities or explains why the scan failed. */
   scan(candidate: Candidate, policy: ScanPolicy, signal: AbortSignal): Promise<void>;
@@ -130,7 +130,7 @@ export class ImageTrust implements ImageGate {
     const known = await this.#deps.local.load(digest);
     const found = new Map(known.map((each) => [each.signature, each]));
     for (const registry of registriesOf(image, name)) {
-      // An unreachable registry is ignored here. The policy is enforced when a container is created.
+      // An unreachable registry is ignored here. The image policy is enforced when a container is created.
       const { signatures } = await this.#read(registry, digest, auth, signal);
       for (const each of signatures) {
         if (signedDigest(each.payload) === digest) found.set(each.signature, each);

@@ -62,7 +62,7 @@ export class DiskReserve implements Reserve {
     try {
       await this.#replenish();
     } catch (error) {
-      // The disk filled up or failed in the meantime. DiskMonitor reports that.
+      // The disk filled up or failed while the reserved space was being allocated. DiskMonitor reports disk faults.
       if (isDiskFault(error)) return;
       this.#retryAtMs = this.#clock.monotonicMs() + RETRY_MS;
       throw error;

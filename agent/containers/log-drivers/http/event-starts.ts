@@ -4,8 +4,8 @@ import { textOf } from '../encoder.ts';
 import type { EventStarts } from '../line-joiner.ts';
 
 /**
- * Returns a function that finds the lines that start a multiline event. Once the pattern exceeds its time limit, every
- * line becomes a separate event.
+ * Returns a function that finds the log lines that start a multiline event. Once matching `pattern` has exceeded its
+ * time limit, every line becomes a separate event.
  */
 export function eventStarts(pattern: Pattern, log: Log): EventStarts {
   let isTooSlow = false;

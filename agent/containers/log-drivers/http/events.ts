@@ -32,7 +32,7 @@ export function splunkEncoder({ tag: given, extra, hostname }: Origin, options: 
     const text = textOf(data);
     const time = `${Math.floor(Date.parse(at) / 1_000)}.${at.slice(20, 26)}`;
     const packet = (event: string) => [bytesOf(withField('event', event, { time, ...common }))];
-    // The collector rejects blank events.
+    // Splunk's HTTP Event Collector rejects blank events.
     if (format === 'raw')
       return text.trim() ? packet(JSON.stringify([...prefix, text].join(' '))) : [];
     const line = format === 'json' && parseJson(text) !== undefined ? text : JSON.stringify(text);

@@ -29,7 +29,7 @@ export type Destination = Readonly<{
    */
   joiner?: LineJoiner;
   holdMs?: number;
-  /** Delay after a small batch, so that the next batch is larger. */
+  /** Delay after sending a small batch of log lines, so that the next batch is larger. */
   gatherMs?: number;
 }>;
 

@@ -49,7 +49,7 @@ export class LogTail {
   open(): Promise<void> {
     return this.#queue.run(async () => {
       await this.#open();
-      // Decompress now, because that needs the log directory, which is about to be deleted.
+      // Decompress rotated files now. That needs a temporary file in the log directory, which is about to be deleted.
       for (const file of this.#files) await file.text();
     });
   }
@@ -96,7 +96,8 @@ export class LogTail {
       return;
     }
     const { inode, offset, at } = this.#position;
-    // Compressing a file frees its inode for reuse, so also compare the first timestamp.
+    // Find the log file to resume in. Compressing a rotated file frees its inode for reuse, so compare the timestamp of
+    // the first line as well as the inode.
     const begins = await Promise.all(found.map((file) => file.firstAt()));
     const index = found.findLastIndex(
       (file, n) => file.inode === inode && begins[n] && begins[n] <= at,

@@ -4,7 +4,7 @@ import { replaceFileSync } from '../../../../shared/io/replace-file.ts';
 import { isNumber, isString, objectWith } from '../../../../shared/json-shape.ts';
 import type { LogPosition } from './log-tail.ts';
 
-/** Name of the file in the container's directory that stores the forwarding position. */
+/** Name of the file in a container's directory that stores how far its log has been forwarded. */
 const NAME = 'log-sent.json';
 
 const POSITION = objectWith({ inode: isNumber, offset: isNumber, at: isString });

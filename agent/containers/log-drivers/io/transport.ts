@@ -182,7 +182,7 @@ function startSender(program: string, path: string) {
   child.stderr.on('data', (chunk) => {
     stderr += chunk;
   });
-  child.stdin.on('error', () => undefined); // The `close` handler reports the cause.
+  child.stdin.on('error', () => undefined); // The child process's `close` handler reports the cause.
   child.stdout.on('data', (answers: Buffer) => {
     waiting -= answers.length;
     if (waiting <= 0) finish.resolve();

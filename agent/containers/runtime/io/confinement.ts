@@ -122,6 +122,6 @@ function readOr(path: string): string {
   try {
     return readFileSync(path, 'utf8').trim();
   } catch {
-    return ''; // The kernel does not have this feature.
+    return ''; // A missing file means that the kernel lacks this security feature.
   }
 }

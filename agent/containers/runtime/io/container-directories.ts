@@ -84,7 +84,7 @@ export class ContainerDirectories {
     if (config.files.some((file) => file.kind === 'secret')) this.#createSecretDirectory(config.id);
     config.files.forEach((file, index) => {
       const path = paths.files[index] ?? '';
-      // Keep the file private until its owner is set.
+      // Keep the secret or config file readable only by root until its owner is set.
       writeFileSync(path, data[index] ?? new Uint8Array(), { mode: 0o600 });
       chownSync(path, file.uid, file.gid);
       chmodSync(path, file.mode);
@@ -105,7 +105,7 @@ export class ContainerDirectories {
   /** Rewrites resolv.conf in place, unless the container has modified it. */
   replaceResolvConf(config: ContainerConfig, text: string): void {
     const path = this.paths(config).resolvConf;
-    // The container controls the size of the file, so check the size before reading it.
+    // The container can make resolv.conf arbitrarily large, so check the size before reading the file.
     const size = statSync(path, { throwIfNoEntry: false })?.size;
     if (size !== Buffer.byteLength(config.resolvConf) || textOf(path) !== config.resolvConf) return;
     writeFileSync(path, text);
@@ -170,7 +170,7 @@ export class ContainerDirectories {
   async storeStatus(config: ContainerConfig, status: StatusRecord): Promise<void> {
     const path = join(this.directory(config.id), 'life.json');
     if (survivesReboot(config)) await replaceFile(path, JSON.stringify(status));
-    // Overwrite the file in place. Renaming a new file over it would make ext4 write to the disk immediately.
+    // Overwrite the status file in place. Renaming a new file over it would make ext4 write to the disk immediately.
     else writeFileSync(path, JSON.stringify(status), { mode: 0o600 });
   }
 

@@ -18,10 +18,10 @@ export class ContainerPipes {
   readonly #fds: number[] = [];
   readonly #args: readonly string[];
 
-  /** Throws unless `helper` is the process that writes to `logs`. */
+  /** Throws unless `helper` is the log helper process that writes to the log directory `logs`. */
   constructor(helper: LogHelperProcess, logs: string) {
     const [, key = '', value = ''] = commandLine(helper.pid) ?? [];
-    // The pid is meaningless if containerd runs in another pid namespace.
+    // Verify the log helper's command line, because its PID is meaningless if containerd runs in another PID namespace.
     if (!value.endsWith(`,${logs}`)) {
       throw new ShoalError('not-found', `process ${helper.pid} is not the container's log helper`);
     }

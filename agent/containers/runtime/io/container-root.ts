@@ -54,8 +54,8 @@ export class StoppedRoots {
     try {
       for (const mount of root) await mountLayers(mount, directory);
       for (const { source, destination, options } of binds) {
-        // Mount through the helper binary in `agent/host/file-tool`, which resolves the path safely. Running containers
-        // that share a volume with this one can insert symlinks into the path.
+        // Mount through the helper binary in `agent/host/file-tool`, which resolves the mount destination safely.
+        // Running containers that share a volume with this container can insert symlinks into that path.
         const mode = options.includes('ro') ? 'ro' : 'rw';
         await this.#tool.read(
           ['mount', directory, source, destination, mode],

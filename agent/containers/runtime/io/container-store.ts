@@ -98,8 +98,8 @@ export class ContainerStore {
   }
 
   /**
-   * Creates the container record and then the snapshot. The record's snapshot key protects the new snapshot from
-   * containerd's garbage collector, which any deletion can trigger.
+   * Creates the container's record in containerd and then its snapshot. The record's snapshot key protects the new
+   * snapshot from containerd's garbage collector, which any deletion can trigger.
    */
   async create(
     config: ContainerConfig,
@@ -184,7 +184,8 @@ export class ContainerStore {
   }
 
   /**
-   * Prepares a new writable layer. The marker file is written last, so its presence means that the layer is complete.
+   * Prepares a container's new writable layer. `/.dockerenv` is written last, so its presence means that the layer is
+   * complete.
    */
   async #prepareLayer({ storageBytes }: ContainerConfig, mounts: readonly Mount[]): Promise<void> {
     if (storageBytes !== undefined) await limitLayer(this.#fileTool, mounts, storageBytes);
@@ -197,8 +198,8 @@ export class ContainerStore {
   }
 
   /**
-   * Deletes a container record. The task must already be deleted. containerd's garbage collector removes the
-   * unreferenced snapshot within a second, in a batch with other snapshots.
+   * Deletes a container from containerd. Its task must already be deleted. containerd's garbage collector removes the
+   * unreferenced snapshot within a second, together with other snapshots.
    */
   async remove(id: string): Promise<void> {
     await ignoreMissing(this.#client.call(ContainersService.delete, { id }));
@@ -385,7 +386,8 @@ export class ContainerStore {
       const { tasks } = await this.#client.call(TasksService.list, { filter: '' }, call);
       return new Map(tasks.map((task) => [task.id || task.containerId, task]));
     } catch (error) {
-      // The list is a single message, which containerd limits to 16 MiB or about 25,000 tasks.
+      // containerd returns its task list as a single message, which is limited to 16 MiB or about 25,000 tasks. If the
+      // list is larger, fetch the tasks individually.
       if (!isShoalError(error, 'resource-exhausted')) throw error;
     }
     const found = new Map<string, TaskProcess>();

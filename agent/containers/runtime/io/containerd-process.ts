@@ -91,7 +91,7 @@ export class ContainerdProcess {
     return cpuDemandMs(this.#pid);
   }
 
-  /** The pid is 0 for an external containerd. */
+  /** The PID of the containerd process, or 0 if containerd is managed externally. */
   get #pid(): number {
     return this.#supervisor?.pid ?? 0;
   }

@@ -30,7 +30,7 @@ export interface ExecCalls {
   resize(width: number, height: number): Promise<void>;
   closeStdin(): Promise<void>;
   delete(): Promise<void>;
-  /** Releases the connection. No calls are allowed afterwards. */
+  /** Releases the connection to the shim or containerd. No calls are allowed afterwards. */
   close(): void;
 }
 

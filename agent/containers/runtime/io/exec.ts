@@ -102,7 +102,8 @@ class Exec implements ExecProcess {
     this.#program = process.args[0] ?? '';
     const { stdin = '', stdout, stderr } = this.#paths;
     const attached = stdout !== undefined || stderr !== undefined || stdin !== '';
-    // The shim rejects a mix of empty and non-empty output paths. If all paths are empty, the process has no streams.
+    // The containerd shim rejects a mix of empty and non-empty stdout and stderr paths, so an unused output goes to
+    // /dev/null. If all stream paths are empty, the process has no streams.
     const silent = attached ? '/dev/null' : '';
     await this.#calls.add({
       stdin,
@@ -114,7 +115,8 @@ class Exec implements ExecProcess {
     try {
       this.pid = await this.#calls.start();
     } catch (error) {
-      // A start that timed out may have succeeded since. Ignore cleanup errors, which would hide the original error.
+      // Kill and delete the exec process, because a start that timed out may have succeeded since. Ignore cleanup
+      // errors, which would hide the original error.
       await this.#calls.kill(SIGKILL).catch(() => undefined);
       await this.#calls.delete().catch(() => undefined);
       throw error;
@@ -164,8 +166,8 @@ class Exec implements ExecProcess {
     const socket = await this.#stdin;
     if (socket === undefined || socket.destroyed) return;
     await new Promise<void>((resolve) => socket.once('close', resolve).end(() => socket.destroy()));
-    // The shim holds its own write end so that stdin outlives the client. This call closes that end. The process still
-    // reads the remaining data first.
+    // The containerd shim holds its own write end of the stdin FIFO, so that stdin outlives the client. Ask the shim to
+    // close that end. The process still reads the remaining data first.
     await ignoreExited(this.#calls.closeStdin());
   }
 
@@ -200,7 +202,10 @@ class Exec implements ExecProcess {
     return path;
   }
 
-  /** If the program cannot be executed, the first output is the runtime's error message. */
+  /**
+   * Handles the first chunk of an exec's output. If the program cannot be executed, that chunk is the OCI runtime's
+   * error message, and crun's wording is replaced with runc's.
+   */
   #firstOutput(data: Buffer): Buffer {
     this.#hasOutput = true;
     const plain = plainExecError(data.toString('utf8', 0, MAX_ERROR_BYTES), this.#program);
@@ -232,7 +237,7 @@ class Exec implements ExecProcess {
   }
 
   async #close(): Promise<void> {
-    // Deleting the process makes the shim close its write ends, so that the readers see EOF.
+    // Deleting the exec process makes the shim close its write ends of the output FIFOs, so that their readers see EOF.
     await this.#calls.delete().catch(() => undefined);
     this.#calls.close();
     const untilMs = performance.now() + LINGER_MS;

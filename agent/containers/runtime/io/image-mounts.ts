@@ -63,7 +63,7 @@ export class ImageMounts {
 
   async #view(key: string, parent: string) {
     const snapshotter = this.#snapshotter;
-    // No container record refers to the view, so protect it from garbage collection.
+    // No container in containerd refers to this snapshot view of the image, so protect it from garbage collection.
     const labels = { 'containerd.io/gc.root': 'mounted into a container' };
     try {
       const view = { snapshotter, key, parent, labels };

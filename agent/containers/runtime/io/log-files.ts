@@ -28,7 +28,7 @@ export async function* readLogFiles(
     const poll = new Backoff(POLL);
     for (;;) {
       signal.throwIfAborted();
-      // Check before reading, so that this read includes everything written before the log ended.
+      // Check for the end of the log before reading, so that this read includes everything written before the end.
       const over = ended();
       const [file] = files;
       const block = file === undefined ? undefined : await readBlock(await file.text(), position);
@@ -82,7 +82,7 @@ function wantedLines(
  * newest to oldest, so a concurrent rotation moves them to names that are still to be opened and none is missed.
  */
 export async function openFiles(directory: string, after: LogFile | undefined): Promise<LogFile[]> {
-  // Fast path for a follower when the log has not rotated.
+  // Fast path when following a log that has not rotated: `after` is still the current file.
   if (await after?.isAt(join(directory, 'log'))) return [];
   const oldest = oldestLogFile(await readdir(directory).catch(() => []));
   const files: LogFile[] = [];
@@ -120,7 +120,7 @@ async function tailStart(
       wanted -= tailInBlock.found;
       end = start;
     }
-    // The file's first line has no newline before it.
+    // Count the file's first line separately, because no newline precedes it.
     if (size > 0) wanted -= 1;
     if (wanted === 0) return { file: index, position: 0 };
   }

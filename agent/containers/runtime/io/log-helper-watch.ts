@@ -10,7 +10,7 @@ const WATCHES = 32;
 const GREETING = 0;
 const FINISHED = 3;
 
-/** `input` is the helper's descriptor for the container's stdin, or -1. */
+/** The process that writes a container's log. `input` is its descriptor for the container's stdin, or -1. */
 export type LogHelperProcess = Readonly<{ pid: number; input: number }>;
 
 export type LogHelperWatch = Readonly<{

@@ -20,9 +20,9 @@ const STDIN = 'stdin';
 const ANONYMOUS = 'anonymous';
 
 export type LogRotation = Readonly<{
-  /** Maximum size of a file. 0 disables rotation. */
+  /** Maximum size of one log file. 0 disables rotation. */
   maxBytes: number;
-  /** Maximum number of files. 0 disables logging. */
+  /** Maximum number of log files per container. 0 disables logging. */
   maxFiles: number;
   /** Whether rotated files are compressed. */
   compress: boolean;
@@ -46,7 +46,7 @@ export class LogHelper {
    * both cgroup v1 and v2.
    */
   readonly wrapsCrun: boolean;
-  /** Whether the helper supports compression and buffering. */
+  /** Whether the log helper binary supports compressing rotated files and buffering for non-blocking logging. */
   readonly #keepsFiles: boolean;
   readonly #createsPipes: boolean;
 
@@ -59,8 +59,8 @@ export class LogHelper {
   }
 
   /**
-   * Returns the helper's `binary://` URI. All options share one query parameter, because containerd passes parameters
-   * in random order.
+   * Returns the `binary://` URI with which containerd starts the log helper. All options share one query parameter,
+   * because containerd passes parameters in random order.
    */
   uri(directory: string, { maxBytes, maxFiles, compress, bufferBytes }: LogRotation): string {
     const path = this.path.split('/').map(encodeURIComponent).join('/');
@@ -89,7 +89,7 @@ export class LogHelper {
   }
 }
 
-/** Reports whether the helper is a compiled binary that supports the feature `what`. */
+/** Reports whether the log helper at `path` is a compiled binary that supports the feature `what`. */
 function isCapable(path: string, what: string): boolean {
   try {
     const file = openSync(path, 'r');
@@ -100,7 +100,7 @@ function isCapable(path: string, what: string): boolean {
     execFileSync(path, [what], { stdio: 'ignore' });
     return true;
   } catch {
-    return false; // If the helper is missing, the first container start reports that.
+    return false; // A missing log helper is reported at the first container start.
   }
 }
 

@@ -99,7 +99,7 @@ export async function cleanUpTask(bundle: Bundle, owner: TaskOwner): Promise<voi
     await killTree(own.map(({ pid }) => pid));
   } else await withShim(optionsOf(shim, owner), (client) => killViaShim(client, id));
   const options = { timeout: TIMEOUT_MS, env: { PATH: `${process.env.PATH}:/usr/sbin:/sbin` } };
-  // The following steps can fail because there is nothing to clean up.
+  // Errors from the following `delete` and `umount` commands are ignored, because there may be nothing to clean up.
   const remove = ['--root', owner.root, 'delete', '--force', id];
   // Use the OCI runtime that containerd recorded, because containers from an earlier version may use a different one.
   const command = textOf(join(path, 'runtime')).trim() || owner.command;
@@ -148,7 +148,8 @@ async function killViaShim(shim: ShimClient, id: string): Promise<void> {
   try {
     await shim.kill(id, '', SIGKILL);
   } catch (error) {
-    // If the creation failed or the process has exited, the kill fails but the task must still be deleted.
+    // The kill fails if the task's creation failed or its process has exited. The task must still be deleted then,
+    // unless the shim is unreachable.
     if (isShoalError(error, 'unavailable')) return;
   }
   for (let attempt = 0; attempt < 50; attempt += 1) {

@@ -18,7 +18,7 @@ export async function linkToPort(program: string, pid: number, port: number): Pr
   stderr.on('data', (part) => {
     errorOutput.text += part;
   });
-  stdin.on('error', () => undefined); // The end of the output already signals that the connection is closed.
+  stdin.on('error', () => undefined); // The end of the child's stdout already signals that the connection is closed.
   const late = setTimeout(() => {
     errorOutput.text = `no response within ${CONNECT_TIMEOUT_MS / 1_000} seconds`;
     child.kill('SIGKILL');
@@ -54,7 +54,7 @@ export async function linkToPort(program: string, pid: number, port: number): Pr
     close: () => {
       stdin.destroy();
       stdout.destroy();
-      child.kill(); // The child may be blocked on a server that does not read.
+      child.kill(); // The child process may be blocked writing to a server that does not read.
     },
   };
 }

@@ -18,7 +18,7 @@ import type { ContainerConfig } from '../types.ts';
 /** An empty marker file in the root directory, which programs use to detect that they run in a container. */
 const MARK = '.dockerenv';
 
-/** Adds /etc/mtab and then the marker file to a new container's layer. */
+/** Adds /etc/mtab and then the marker file /.dockerenv to a new container's writable layer. */
 export function markRoot(mounts: readonly Mount[]): void {
   const [own, ...lower] = layerDirectories(mounts);
   if (own === undefined) return;
@@ -26,7 +26,7 @@ export function markRoot(mounts: readonly Mount[]): void {
   try {
     closeSync(openSync(join(own, MARK), 'wx', 0o755));
   } catch (error) {
-    // The file can already exist if the image has it and the snapshotter copies the lower layers.
+    // /.dockerenv can already exist if the image has it and the snapshotter copies the lower layers.
     if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error;
   }
 }
@@ -50,8 +50,8 @@ function linkMountTable(own: string, lower: readonly string[]): void {
 }
 
 /**
- * Reports whether a container's layer has the marker file, which is missing after a crash during creation. Also true if
- * there is no layer.
+ * Reports whether a container's writable layer has the marker file /.dockerenv, which is missing after a crash during
+ * the container's creation. Also true if there is no layer.
  */
 export function isMarked(mounts: readonly Mount[]): boolean {
   const [own] = layerDirectories(mounts);

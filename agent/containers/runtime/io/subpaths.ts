@@ -35,8 +35,8 @@ export class Subpaths {
   }
 
   /**
-   * Returns the container's mounts with each subpath pinned until `release`. A container that has mounted them is
-   * unaffected by `release`.
+   * Bind-mounts each volume or image subpath at a private host path, and returns the container's mounts with those
+   * paths as sources. `release` unmounts the paths, which does not affect a container that has already mounted them.
    */
   async pin({ id, mounts }: Pick<ContainerConfig, 'id' | 'mounts'>): Promise<{
     mounts: readonly ContainerMount[];
@@ -55,7 +55,7 @@ export class Subpaths {
           continue;
         }
         const mountPoint = join(this.#directory, `${id}-${index}`);
-        // The mount is left over from an earlier start whose cleanup failed.
+        // An existing mount point is left over from an earlier container start whose cleanup failed.
         if (existsSync(mountPoint)) unmount(mountPoint);
         await bindMount(whole, mountPoint, mountPoints);
         held.push({ ...mount, source: mountPoint } as ContainerMount);

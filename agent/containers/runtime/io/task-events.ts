@@ -5,9 +5,12 @@ import type { Timestamp } from '../../../../shared/gen/containerd/types.ts';
 import type { ContainerdClient } from '../../../host/containerd/io/containerd.ts';
 
 export type TaskEvent =
-  /** The subscription is active and no later event will be missed. The receiver should list the current state. */
+  /**
+   * The subscription to containerd's events is active, and no later event will be missed. The receiver should now list
+   * the current tasks.
+   */
   | Readonly<{ kind: 'subscribed' }>
-  /** `id` is the container ID for the init process and the exec ID otherwise. */
+  /** A process has exited. `id` is the container ID for the init process and the exec ID otherwise. */
   | Readonly<{
       kind: 'exit';
       containerId: string;

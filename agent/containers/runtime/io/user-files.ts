@@ -42,11 +42,11 @@ export class ImageUserFiles {
       snapshotter,
       key,
       parent: chainId,
-      // Without this label, the garbage collector could remove the view before it is read.
+      // Without this label, containerd could garbage collect the snapshot view before its files are read.
       labels: { 'containerd.io/gc.root': 'reading user files' },
     };
     const { mounts } = await this.#client.call(SnapshotsService.view, view).catch((error) => {
-      // The view is left over from a process that crashed.
+      // If the snapshot view already exists, it is left over from a shoald process that crashed. Reuse it.
       if (!isShoalError(error, 'already-exists')) throw error;
       return this.#client.call(SnapshotsService.mounts, { snapshotter, key });
     });

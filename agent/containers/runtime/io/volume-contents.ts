@@ -13,7 +13,10 @@ import { resolveDirectoryIn } from './user-files.ts';
 type VolumeMount = Extract<ContainerMount, { type: 'volume' }>;
 
 const run = promisify(execFile);
-/** Staging directory next to a volume's data. If it exists later, the copy was interrupted. */
+/**
+ * Staging directory next to a volume's data, used while an image's files are copied into the volume. A leftover one
+ * means that the copy was interrupted.
+ */
 const COPYING = '.copying';
 
 /**

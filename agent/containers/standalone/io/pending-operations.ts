@@ -28,8 +28,8 @@ export class PendingOperationFiles {
   }
 
   /**
-   * Makes the deletion of markers durable. A marker that reappeared after a power loss would cause its container to be
-   * removed.
+   * Makes the deletion of the marker files of completed operations durable. A file that reappeared after a power loss
+   * would cause its container to be removed.
    */
   sync(): Promise<void> {
     return syncDirectory(this.#directory);
@@ -39,7 +39,8 @@ export class PendingOperationFiles {
     return readdirSync(this.#directory).map((id) => {
       const path = join(this.#directory, id);
       const noted = parseJson(readFileSync(path, 'utf8'));
-      // If the marker is corrupt, the volumes remain until they are pruned.
+      // The marker file of a pending operation lists the container's anonymous volumes. If the file is corrupt, those
+      // volumes remain until they are pruned.
       const volumes = arrayOf(isString)(noted) ? (noted as string[]) : [];
       return { id, volumes, sinceMs: statSync(path).mtimeMs };
     });

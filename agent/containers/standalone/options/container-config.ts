@@ -42,7 +42,7 @@ export type OptionsHost = HostNameFiles &
 /** Looks up a container on this host by name, id or id prefix. */
 export type FindContainer = (reference: string) => ContainerConfig | undefined;
 
-/** The inputs for creating a container, other than the request. */
+/** The inputs for creating a container, other than the body of `POST /containers/create`. */
 export type CreateContext = Readonly<{
   containerId: string;
   /** The container name, without a leading slash. */
@@ -67,7 +67,7 @@ export type PlannedContainer = Readonly<{
   warnings: readonly string[];
 }>;
 
-const STOP_GRACE_S = 10; // Docker's default
+const STOP_GRACE_S = 10; // Docker's default stop timeout.
 const SHM_BYTES = 64 * 1024 * 1024;
 
 /** Plans a container. Throws ShoalError `invalid-argument` with Docker's messages if it cannot be created. */

@@ -158,22 +158,22 @@ export class LocalVolumes implements Volumes, VolumeMounts {
         `remove ${name}: volume is in use - [${options.users.join(', ')}]`,
       );
     }
-    // Unmount a volume whose record is unreadable. It may have a device mounted, and that device's files must not be
-    // deleted.
+    // Unmount a volume whose volume.json is unreadable. The volume may have a device mounted, and that device's files
+    // must not be deleted.
     if (volume.damage !== undefined) await this.unmount(name);
     else if (!isPlainDirectory(volume)) {
       try {
         await this.unmount(name);
         if (volume.driver !== LOCAL_DRIVER) await this.#plugins?.remove(volume.driver, name);
       } catch (error) {
-        // As in Docker, a forced removal drops the local record even if the plugin fails.
+        // As in Docker, a forced removal deletes this host's metadata of the volume even if the volume plugin fails.
         if (volume.driver === LOCAL_DRIVER || !options.force) throw error;
         await this.#mounter.unmount(volume.mountpoint);
       }
       // Never delete recursively here. If the device were still mounted, that would delete its files.
       await rmdir(volume.mountpoint).catch(ifNotFound(undefined));
     }
-    // Delete the record first, so that an interrupted removal leaves a directory that is no longer a volume.
+    // Delete volume.json first, so that an interrupted removal leaves a directory that is no longer a volume.
     await removeDurably(join(this.#directory, name, 'volume.json'));
     await removeDurably(join(this.#directory, name));
     this.#onChange?.({ action: 'destroy', volume });
@@ -188,9 +188,10 @@ export class LocalVolumes implements Volumes, VolumeMounts {
     if (volume === undefined || isPlainDirectory(volume)) return;
     const { mountpoint: target } = volume;
     const mounted = await this.#mountedNames();
-    // Check every time. If the device was unmounted externally, writes would go to the host's disk.
+    // Check the mount point on every call. If the volume's device was unmounted externally, writes would go to the
+    // host's disk.
     if (!(await this.#mounter.isMounted(target))) {
-      // Record a plugin volume first, so that the plugin's mount is undone even if the bind mount fails.
+      // Count a plugin volume as mounted beforehand, so that the plugin's mount is undone even if the bind mount fails.
       if (volume.driver !== LOCAL_DRIVER) mounted.add(name);
       await this.#mounter.mount(await this.#requestFor(volume), target);
     }
@@ -284,7 +285,7 @@ export class LocalVolumes implements Volumes, VolumeMounts {
     return stored && this.#volume(stored);
   }
 
-  /** Returns a `catch` handler that substitutes a placeholder for a volume whose record is corrupt. */
+  /** Returns a `catch` handler that substitutes a placeholder for a volume whose volume.json is corrupt. */
   #asDamaged(name: string): (error: unknown) => Volume {
     const unknown = { name, driver: LOCAL_DRIVER, labels: {}, createdAtMs: 0, anonymous: false };
     return (error) => this.#volume({ ...unknown, damage: ifDamaged(error).message });
@@ -304,7 +305,7 @@ export function isPlainDirectory({ driver, options }: Pick<Volume, 'driver' | 'o
   return driver === LOCAL_DRIVER && mountRequest(options) === undefined;
 }
 
-/** Returns the record for a plugin volume that was not created through this host. */
+/** Returns the volume.json metadata for a plugin volume that was not created through this host. */
 function externalRecord({ name, driver, createdAtMs }: PluginVolume): Stored {
   return { name, driver, createdAtMs, labels: {}, anonymous: false };
 }

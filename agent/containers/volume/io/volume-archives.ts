@@ -107,7 +107,7 @@ export class VolumeArchives {
       await this.#free(name, users);
       const { mountpoint } = before ?? (await volumes.ensure(name, { labels }));
       try {
-        // rename() replaces the target only if it is an empty directory.
+        // rename() replaces the volume's data directory only if that directory is empty.
         await rename(join(dir, TOP), mountpoint);
       } catch (error) {
         if (before === undefined) await volumes.remove(name, { force: true, users: await users() });
@@ -123,7 +123,7 @@ export class VolumeArchives {
   /** Removes the temporary directories of restores that a daemon exit interrupted. Call it at startup. */
   async sweep(): Promise<void> {
     const { directory } = this.#deps;
-    const names = await readdir(directory).catch(() => []); // No volume has been created yet.
+    const names = await readdir(directory).catch(() => []); // Missing until the first volume is created.
     for (const name of names) {
       if (!name.startsWith(UNFINISHED) || this.#restoring.has(name.slice(UNFINISHED.length)))
         continue;

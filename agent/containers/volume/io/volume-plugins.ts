@@ -68,7 +68,8 @@ export class VolumePlugins {
   /** Mounts a volume and returns the path of its files. */
   async mount(driver: string, name: string): Promise<string> {
     await mkdir(this.#directory, { recursive: true, mode: 0o700 });
-    // Write the marker first. Without it, a crash would leave the volume mounted with no Unmount call to follow.
+    // Write the volume's marker file before calling the plugin. Without the file, a crash would leave the volume
+    // mounted in the plugin with no Unmount call to follow.
     await writeFile(this.#markerPath(name), driver);
     try {
       const { Mountpoint: path } = await this.#call(
@@ -126,7 +127,7 @@ export class VolumePlugins {
           const { Volume: one } = await this.#call(driver, 'Get', { Name: name }, SHORT_TIMEOUT_MS);
           return volumeOf(driver, one);
         } catch {
-          return []; // The protocol reports a missing volume as a generic error.
+          return []; // The volume plugin protocol reports a missing volume as a generic error.
         }
       }),
     );

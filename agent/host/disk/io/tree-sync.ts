@@ -53,7 +53,7 @@ async function listSmallTree(root: string): Promise<string[] | undefined> {
       entries += 1;
       if (entries > SMALL_TREE_ENTRIES || entry.name.includes('\ufffd')) return undefined;
       const path = join(directory, entry.name);
-      // Longer paths could exceed PATH_MAX.
+      // Treat a tree with very long paths as large, because its paths could exceed PATH_MAX.
       if (path.length > 1_000) return undefined;
       if (entry.isDirectory()) directories.push(path);
       else if (entry.isFile()) files.push(path);

@@ -8,16 +8,19 @@ import { watchedFor } from '../watched-source.ts';
 const CODES: Readonly<Record<number, ErrorCode>> = {
   3: 'not-found',
   4: 'invalid-argument',
-  5: 'permission-denied', // ROOT_READ_ONLY
-  6: 'permission-denied', // MOUNT_READ_ONLY
+  5: 'permission-denied', // ROOT_READ_ONLY: the container's root file system is read-only.
+  6: 'permission-denied', // MOUNT_READ_ONLY: the destination is on a read-only mount.
 };
 const MAX_STDERR_CHARS = 4_000;
 
-/** One invocation of the tool. */
+/** One invocation of the file-tool binary, which reads and writes a container's files. */
 export type ToolRun = Readonly<{
-  /** The tool's stdout. It throws at the end if the tool failed. Leaving the loop early kills the tool. */
+  /**
+   * The stdout of the file-tool process. It throws at the end if the process failed. Ending the iteration early kills
+   * the process.
+   */
   output: AsyncGenerator<Uint8Array, void, void>;
-  /** Resolves when the tool succeeds and rejects when it fails. */
+  /** Resolves when the file-tool process succeeds and rejects when it fails. */
   ended: Promise<void>;
 }>;
 
@@ -33,18 +36,18 @@ export class FileTool {
     this.#path = path;
   }
 
-  /** Starts the tool. `input` is its entire stdin. */
+  /** Starts the file-tool binary. `input` is its entire stdin. */
   start(args: readonly string[], signal: AbortSignal, input?: string): ToolRun {
     signal.throwIfAborted();
     const stdin = input === undefined ? 'ignore' : 'pipe';
     const child = spawn(this.#path, args, { stdio: [stdin, 'pipe', 'pipe'], env: {} });
     const ended = waitForExit(child, signal);
-    // The tool can exit before it has read all input. Report its error, not the broken pipe.
+    // The file-tool process can exit before it has read all input. Report its error, not the broken pipe.
     child.stdin?.on('error', () => undefined).end(input);
     return { output: outputOf(child, ended), ended };
   }
 
-  /** Runs the tool and returns its entire output. */
+  /** Runs the file-tool binary and returns its entire output. */
   async read(args: readonly string[], signal: AbortSignal, input?: string): Promise<Buffer> {
     const chunks: Uint8Array[] = [];
     for await (const chunk of this.start(args, signal, input).output) chunks.push(chunk);
@@ -52,7 +55,8 @@ export class FileTool {
   }
 
   /**
-   * Runs the tool with a stream as stdin. If the stream fails, the tool is killed and its partial work is not undone.
+   * Runs the file-tool binary with a stream as stdin. If the stream fails, the process is killed and its partial work
+   * is not undone.
    */
   async feed(
     args: readonly string[],
@@ -65,11 +69,11 @@ export class FileTool {
     let broken: unknown;
     const onBroken = (error: unknown) => {
       broken = error;
-      // Kill the tool before its stdin closes, which it could mistake for the end of the input.
+      // Kill the file-tool process before its stdin closes, which it could mistake for the end of the input.
       child.kill('SIGKILL');
     };
     const watched = watchedFor(input, onBroken);
-    // The tool can exit before it has read all input. Report its error, not the broken pipe.
+    // The file-tool process can exit before it has read all input. Report its error, not the broken pipe.
     const feeding = pipeline(Readable.from(watched), child.stdin).catch(() => undefined);
     try {
       await ended;

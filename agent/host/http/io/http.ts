@@ -24,7 +24,9 @@ export type HttpResponse = Response & Readonly<{ url: string }>;
 export type HttpRequest = Readonly<{
   method?: 'GET' | 'HEAD' | 'POST' | 'PATCH' | 'PUT';
   headers?: Readonly<Record<string, string>>;
-  /** A function must return the same bytes on each call, because the request may be repeated. */
+  /**
+   * The request body. If it is a function, each call must yield the same bytes, because the request may be repeated.
+   */
   body?: string | Uint8Array | (() => AsyncIterable<Uint8Array>);
   /** Returns a redirect response instead of following it. */
   redirect?: 'manual';
@@ -102,7 +104,7 @@ export class HttpClient {
   #proxyOf(url: URL): URL | undefined {
     const proxy = proxyFor(url, this.#proxies);
     if (proxy === undefined) return undefined;
-    // Do not quote the value, which can contain a password.
+    // Do not include the proxy URL in the error, because it can contain a password.
     if (!URL.canParse(proxy))
       throw new ShoalError('invalid-argument', 'the proxy address is not a valid URL');
     return new URL(proxy);

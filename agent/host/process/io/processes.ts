@@ -67,7 +67,7 @@ export function killProcess(pid: number): void {
 
 /** Returns a process's start time, or `nowMs` if it cannot be determined. */
 export function processStartMs(pid: number, nowMs: number): number {
-  const ticks = Number(statFields(pid)[19]); // In 10 ms ticks since boot.
+  const ticks = Number(statFields(pid)[19]); // Start time, in 10 ms ticks since boot.
   const uptimeMs = Number(textOf('/proc/uptime').split(' ')[0]) * 1000;
   return Number.isFinite(ticks) && uptimeMs > 0 ? Math.round(nowMs - uptimeMs + ticks * 10) : nowMs;
 }

@@ -108,8 +108,8 @@ export class PeerClient implements Peers {
   }
 
   /**
-   * Fetches the signatures of an image from another host. The ticket authorizes access to the image. Manager nodes need
-   * no ticket and pass an empty one. Hosts that run older versions return no signatures.
+   * Fetches the signatures of an image from another host. `ticket` is a manager's authorization to read the image.
+   * Manager nodes need no ticket and pass an empty one. Hosts that run older versions return no signatures.
    */
   async signatures(
     address: string,

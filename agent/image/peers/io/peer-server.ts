@@ -41,7 +41,9 @@ export type PeerServerDeps = Readonly<{
   images: SharedImages;
   /** Returns the locally stored signatures of an image. */
   signatures: (digest: string) => Promise<readonly PeerSignature[]>;
-  /** Returns the finder if this node is a manager. */
+  /**
+   * Returns the component that queries all nodes for an image's signatures, or undefined unless this node is a manager.
+   */
   finder: () => Pick<Finder, 'signatures'> | undefined;
   /** Reports whether a node is currently a manager. A manager certificate stays valid after a demotion. */
   isManager: (nodeId: string) => boolean;
@@ -124,7 +126,7 @@ export class PeerServer {
     await closed;
   }
 
-  /** Routes connections by ALPN protocol. The HTTP server only receives those for images. */
+  /** Routes TLS connections by ALPN protocol. The HTTP server only receives the connections that request images. */
   #routeConnections(): void {
     const server = this.#server;
     const forImages = server.listeners('secureConnection');
@@ -190,7 +192,10 @@ export class PeerServer {
     return caller?.clusterId === clusterId ? caller : undefined;
   }
 
-  /** Verifies the caller's ticket and returns the digest of the image that it grants access to. */
+  /**
+   * Verifies the caller's ticket, which is a manager's authorization to read one image, and returns that image's
+   * digest.
+   */
   #grantedTo(caller: CertificateHolder, { headers }: IncomingMessage): string {
     const { identity, clock, isManager } = this.#deps;
     const ticket = ticketIn(String(headers[TICKET_HEADER] ?? ''));

@@ -33,7 +33,7 @@ export function runPolicyCommand(command: readonly string[], signal: AbortSignal
         killedBy === null
           ? `exit code ${code}`
           : `killed by ${killedBy} (the time limit is ${TIMEOUT_MS / 1000} s)`;
-      // Allow pending output to arrive first.
+      // Let the command's pending output arrive first, because the error message includes it.
       setImmediate(() => {
         const reason = printed.subarray(0, MAX_REASON_BYTES).toString().trim();
         child.stdout.destroy();

@@ -46,7 +46,8 @@ export class RegistrySignatures implements RemoteSignatures {
     auth: RegistryAuth | undefined,
     signal: AbortSignal,
   ): Promise<void> {
-    // Bypass mirrors. A mirror can be stale, and the signatures that it lacks would be overwritten.
+    // Read the existing signatures from the registry itself. A mirror can be stale, and the signatures that it lacks
+    // would be overwritten.
     const own = new Repository(repository, auth, { ...this.#options, mirrors: {} });
     const { manifest: before } = await manifestOf(own, digest, signal);
     const { payload, config, manifest } = withSignature(before, signature, sha256);

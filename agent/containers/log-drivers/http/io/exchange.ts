@@ -28,8 +28,8 @@ export function exchangeBy(clock: Clock, options: HttpOptions, timeoutMs = 30_00
         return { status: response.status, text, fields: jsonFields(text) };
       });
     } catch (error) {
-      // Do not use the HTTP client's error message. It contains advice that only applies to registries, and it contains
-      // the URL path, which is a secret on ECS.
+      // Prefer the underlying cause to the HTTP client's error message. That message contains advice that only applies
+      // to registries, and the URL path, which is a secret for the Amazon ECS credentials endpoint.
       const cause = error instanceof Error ? error.cause : undefined;
       const reason = messageOf(cause ?? '') || messageOf(error);
       const { origin, pathname } = new URL(url);

@@ -14,7 +14,10 @@ export type HttpDestinations = (driver: HttpLogDriver, config: ContainerConfig) 
 
 /** Timeout for metadata requests. It is short because the service does not exist outside a cloud. */
 const METADATA_MS = 5_000;
-/** Delay after sending a small batch, which lets more lines accumulate. Cloud services limit the number of requests. */
+/**
+ * Delay after sending a small batch of log lines, which lets more lines accumulate. Cloud logging services limit the
+ * number of requests.
+ */
 const GATHER_MS = 1_000;
 
 /** Returns a factory for HTTP log destinations. No request is made until a container writes a line. */

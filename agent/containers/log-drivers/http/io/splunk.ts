@@ -9,7 +9,7 @@ import { batches, type Options, splunkEncoder } from '../events.ts';
 import { type CloudHost, REJECTED } from './cloud-host.ts';
 import { type Exchange, exchangeBy, responseError } from './exchange.ts';
 
-/** The collector's codes for an event that is malformed, missing or blank. */
+/** The error codes of Splunk's HTTP Event Collector for an event that is malformed, missing or blank. */
 const BAD_EVENT_CODES: readonly unknown[] = [6, 12, 13];
 
 export function splunk(
