@@ -46,7 +46,10 @@ function managers(host: Host, names: readonly string[]): Promise<readonly NodeJs
     const found = good.map(({ Description }) => Description.Hostname).sort();
     const hasLeader = good.some(({ ManagerStatus }) => ManagerStatus?.Leader);
     const isSo = hasLeader && members.length === names.length && `${found}` === `${names}`;
-    return isSo ? nodes : undefined;
+    if (!isSo) return undefined;
+    // A new manager is a Raft member shortly before it serves its own host's API.
+    await Promise.all(cluster.hosts.filter(({ name }) => names.includes(name)).map(nodesAt));
+    return nodes;
   });
 }
 
