@@ -99,7 +99,7 @@ suite 'unit tests' --config test/unit/ava.config.js
 # Every other test file runs in its own process, which would spend half of its time loading modules without the compile
 # cache. Many tests wait for sockets and timers, so the concurrency is the number of cores plus one.
 mapfile -t unit < <(node test/unit/files.ts)
-NODE_COMPILE_CACHE="$out/compiled" suite 'integration tests and simulations' --concurrency $(($(nproc) + 1)) "${unit[@]/#/!}"
+NODE_COMPILE_CACHE="$out/compiled" suite 'integration tests and simulations' --concurrency $(($(nproc) + 1)) 'test/**/*.test.ts' "${unit[@]/#/!}"
 if [ -z "$quick" ]; then
   # These tests run alone because they saturate the CPU, measure CPU usage, or count requests that time out.
   alone=(test/e2e/{autoscale,chaos,drain,failures,load,starved,trust}.test.ts)
