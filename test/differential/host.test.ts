@@ -1,5 +1,6 @@
 // Compares version, info, local networks and volumes.
 import { observeContainer, observeEvents, remove, run } from './support/containers.ts';
+import { eventTime } from './support/event-time.ts';
 import { differentialSuite } from './support/suite.ts';
 
 const compare = differentialSuite({ name: 'dh', section: 'Networks, volumes and the host' });
@@ -158,7 +159,7 @@ compare('volumes, disk usage and their events match Docker', async (engine) => {
 
 compare('events since 0 include the buffered events, as in Docker', async (engine) => {
   await engine.ok('volume create buffered');
-  const query = `since=0&until=${Date.now() / 1000}&filters={"volume":["buffered"]}`;
+  const query = `since=0&until=${await eventTime()}&filters={"volume":["buffered"]}`;
   await engine.observe('event', `GET /events?${query}`, { label: 'since=0' });
   await engine.ok('volume rm buffered');
 });

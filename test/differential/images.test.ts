@@ -2,6 +2,7 @@
 import { gzipSync } from 'node:zlib';
 import { IMAGE, until } from '../e2e/support/cluster.ts';
 import type { Engine } from './support/engine.ts';
+import { eventTime } from './support/event-time.ts';
 import { differentialSuite } from './support/suite.ts';
 
 const compare = differentialSuite({ name: 'img', section: 'Images and builds' });
@@ -61,7 +62,7 @@ compare('image import, inspect, list and history match Docker', async (engine) =
 });
 
 compare('image tag, save, delete, load, prune and their events match Docker', async (engine) => {
-  const since = Date.now() / 1000;
+  const since = await eventTime();
   await importImage(engine, 'two');
   await engine.observe('image-tag', 'POST /images/two/tag?repo=copy&tag=1');
   await engine.observe('image-error', 'POST /images/none/tag?repo=copy');
@@ -74,7 +75,7 @@ compare('image tag, save, delete, load, prune and their events match Docker', as
   await engine.observe('image-load', 'POST /images/load?quiet=1', { body });
   const unused = filters({ dangling: ['false'], label: ['kind=two'] });
   await engine.observe('image-prune', `POST /images/prune?${unused}`, { measured });
-  const range = `since=${since}&until=${Date.now() / 1000}&${filters({ type: ['image'] })}`;
+  const range = `since=${since}&until=${await eventTime()}&${filters({ type: ['image'] })}`;
   const { body: events } = await engine.request(`GET /events?${range}`);
   for (const event of events) {
     if (event.Action !== 'prune') engine.record(`image-${event.Action}-event`, event);

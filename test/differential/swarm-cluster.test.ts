@@ -12,6 +12,7 @@ import {
   writeFiles,
 } from '../e2e/tables/cluster-flags.ts';
 import type { Engine } from './support/engine.ts';
+import { eventTime } from './support/event-time.ts';
 import { differentialSuite, IS_FULL_RUN } from './support/suite.ts';
 import { filters, observeService, taskIn, UNORDERED, updateByCli } from './support/swarm.ts';
 
@@ -79,7 +80,7 @@ compare('a new cluster and its node match Docker', async (engine) => {
 
 for (const kind of ['secret', 'config']) {
   compare(`a ${kind} matches Docker from creation to removal`, async (engine) => {
-    const since = (Date.now() / 1000).toFixed(3);
+    const since = await eventTime();
     const [path, Data] = [`/${kind}s`, 'dGV4dA=='];
     for (const body of [
       { Name: 'plain', Data },
@@ -108,7 +109,7 @@ for (const kind of ['secret', 'config']) {
     await engine.observe(kind, `GET ${path}/plain`);
     for (const name of ['full', 'plain']) await engine.observe(kind, `DELETE ${path}/${name}`);
     const events = await until('five events', async () => {
-      const query = `since=${since}&until=${(Date.now() / 1000).toFixed(3)}&${filters({ type: [kind] })}`;
+      const query = `since=${since}&until=${await eventTime()}&${filters({ type: [kind] })}`;
       const { body } = await engine.request(`GET /events?${query}`);
       return Array.isArray(body) && body.length === 5 && body;
     });

@@ -16,6 +16,7 @@ import {
 } from '../e2e/tables/service-flags.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import type { Engine } from './support/engine.ts';
+import { eventTime } from './support/event-time.ts';
 import { ACCEPTED, INVALID, jsonText, WITHOUT_EFFECT } from './support/service-bodies.ts';
 import { differentialSuite, IS_FULL_RUN, pick, SEED, sample } from './support/suite.ts';
 import { filters, observeService, taskIn, UNORDERED, updateByCli } from './support/swarm.ts';
@@ -171,7 +172,7 @@ compare('responses to invalid bodies and requests match Docker', async (engine) 
 });
 
 compare('a running service matches Docker during an update and a rollback', async (engine) => {
-  const since = (Date.now() / 1000).toFixed(3);
+  const since = await eventTime();
   const quick = '--stop-signal KILL --update-monitor 1ms --rollback-monitor 1ms';
   const flags = `--name live --label a=b --network flags-net --publish 7300:80 --publish mode=host,target=81,published=7301 ${quick}`;
   const script = 'echo out; sleep 0.1; echo err >&2; exec sleep 1d';
@@ -225,7 +226,7 @@ compare('a running service matches Docker during an update and a rollback', asyn
   await engine.observe('service-remove', 'DELETE /services/live');
   // The number of updates depends on how often the managers write. Their distinct forms do not.
   await until('the event of the removal', async () => {
-    const query = `since=${since}&until=${(Date.now() / 1000).toFixed(3)}&${filters({ type: ['service'], service: ['live'] })}`;
+    const query = `since=${since}&until=${await eventTime()}&${filters({ type: ['service'], service: ['live'] })}`;
     const events = [(await engine.request(`GET /events?${query}`)).body].flat();
     if (events.at(-1)?.Action !== 'remove') return false;
     engine.record('service-event', [events[0], events.at(-1)]);

@@ -1,5 +1,6 @@
 import { IMAGE, until } from '../../e2e/support/cluster.ts';
 import type { Engine, RequestOptions } from './engine.ts';
+import { eventTime } from './event-time.ts';
 
 /** dockerd or the docker CLI builds these lists from Go maps. */
 const UNORDERED = {
@@ -59,21 +60,17 @@ export async function observeEvents(
   label: string,
   work: () => Promise<void>,
 ): Promise<void> {
-  // Two volumes mark the start and the end, because a timestamp cannot separate events of the same millisecond.
-  const [first, last] = ['first', 'last'].map((end) => `${end}-${label.replace(/\W/g, '')}`);
-  const since = Date.now() / 1000;
-  await engine.request('POST /volumes/create', { body: { Name: first } });
+  const since = await eventTime();
   await work();
-  await engine.request('POST /volumes/create', { body: { Name: last } });
+  // Events arrive in order, so the list is complete once it has this one.
+  const mark = `mark-${label.replace(/\W/g, '')}`;
+  await engine.request('POST /volumes/create', { body: { Name: mark } });
   const events = await until('the last event', async () => {
-    const { body } = await engine.request(`GET /events?since=${since}&until=${Date.now() / 1000}`);
+    const { body } = await engine.request(`GET /events?since=${since}&until=${await eventTime()}`);
     const all = [body].flat();
-    const [start = -1, end = -1] = [first, last].map((name) =>
-      all.findLastIndex(({ Action, Actor }) => Action === 'create' && Actor?.ID === name),
-    );
-    return start >= 0 && end > start && all.slice(start + 1, end + 1);
+    return all.some((event) => event.Actor?.ID === mark) && all;
   });
-  for (const name of [first, last]) await engine.request(`DELETE /volumes/${name}`);
+  await engine.request(`DELETE /volumes/${mark}`);
   for (const [type, ofType] of Map.groupBy(events, ({ Type }) => Type)) {
     const actions = ofType.map(({ Action }) => Action);
     // In dockerd, the order of `stop` and `die` is a race.
