@@ -24,7 +24,7 @@ import { NodeStore } from './node/io/node-store.ts';
 import { startMember } from './node/io/start-member.ts';
 import { describeNode, type HostParts, removeTasks } from './node/io/task-runtime.ts';
 import { NodeMembership } from './node/membership.ts';
-import { nodeLocalAttachment } from './task/wiring.ts';
+import { nodeLocalAttachment } from './task/attach.ts';
 
 const MEMBERSHIP = token<NodeMembership>('Membership');
 const NODE_STORE = token<NodeStore>('NodeStore');

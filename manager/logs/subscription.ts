@@ -40,9 +40,11 @@ export type SubscriptionDeps = Readonly<{
 
 /**
  * One manager's part of a log subscription. It tracks the nodes that this manager requested logs from and buffers their
- * output. A node whose stream breaks is not listed in `ends`, so the manager that serves the client resubscribes from
- * that node's last position. When following, a broken stream closes the whole subscription to trigger the
- * resubscription.
+ * output.
+ *
+ * When the subscription closes, the manager that serves the client resubscribes to every node that `ends` does not
+ * list, from that node's last position. A node whose stream broke is therefore left out of `ends`. A subscription that
+ * follows new output would never close by itself, so a broken stream closes it.
  */
 export class LocalSubscription {
   readonly batches = new Channel<LogBatch>(CAPACITY);

@@ -142,7 +142,7 @@ export class Guard {
     return { signal, release };
   }
 
-  /** The expiry of a token or session changes nothing in the store, so it needs a timer. Returns a function that cancels it. */
+  /** Starts a timer that closes the stream when its token or session expires. Returns a function that cancels the timer. */
   #closeAtExpiry(stream: UserStream): () => void {
     const { store, clock } = this.#deps;
     const expiresAtMs = store.get('credential', stream.user.credentialId)?.expiresAtMs ?? 0;

@@ -18,7 +18,7 @@ export type Named = Readonly<{ name: string; labels: Readonly<Record<string, str
 
 export const WHOLE_CLUSTER: Scope = [];
 
-/** Combines limits into a scope. A limit with no prefixes and no labels is ignored. */
+/** Combines access restrictions into a scope. A restriction that lists no name prefixes and no labels is ignored. */
 export function scopeOf(...limits: readonly (Limit | undefined)[]): Scope {
   return limits.filter(
     (limit) => limit !== undefined && limit.prefixes.length + limit.labels.length > 0,

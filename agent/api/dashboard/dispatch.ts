@@ -141,8 +141,8 @@ async function file(deps: DashboardDeps, name: string, request: RawRequest): Pro
 }
 
 /**
- * Reports whether the request has a valid session. Also returns false while no manager is available. The user then sees
- * that error when trying to sign in.
+ * Reports whether the request has a valid session. Also returns false while no manager is available. The sign-in page
+ * then reports the unavailable manager when the user submits the form.
  */
 async function isSignedIn(deps: DashboardDeps, request: RawRequest): Promise<boolean> {
   try {

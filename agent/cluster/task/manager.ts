@@ -16,12 +16,12 @@ import {
 import type { Container } from '../../containers/runtime/types.ts';
 import type { MeasuredTask } from '../signals/types.ts';
 import { AssignmentSet } from './assignment-set.ts';
+import { attachedTask, detachTask, hasOnlyNodeLocalNetworks } from './attach.ts';
 import { localTask } from './container-config.ts';
 import { DriverSecrets, type FetchSecret } from './driver-secrets.ts';
 import { LoadBalancerSync } from './load-balancer-sync.ts';
 import { PartitionGuard } from './partition-guard.ts';
 import { type RunnerDeps, TaskRunner } from './runner.ts';
-import { attachedTask, detachTask, hasOnlyNodeLocalNetworks } from './wiring.ts';
 
 /** Persists the latest assignments, without secrets, across restarts. */
 export interface AssignmentFile {

@@ -22,6 +22,13 @@ import type { ImageGate } from '../../image/trust/types.ts';
 import type { Images, RegistryAuth } from '../../image/types.ts';
 import type { DataPlane, TaskNetworking } from '../../network/model/types.ts';
 import {
+  type AttachableContainer,
+  type AttachDeps,
+  attachTask,
+  boundPorts,
+  detachTask,
+} from './attach.ts';
+import {
   containerConfig,
   containerSpec,
   type VolumeMount,
@@ -31,13 +38,6 @@ import {
 } from './container-config.ts';
 import type { DriverSecrets } from './driver-secrets.ts';
 import { type Note, Preparation } from './preparation.ts';
-import {
-  type AttachableContainer,
-  type AttachDeps,
-  attachTask,
-  boundPorts,
-  detachTask,
-} from './wiring.ts';
 
 export type TaskContainerDeps = Readonly<{
   runtime: Runtime;

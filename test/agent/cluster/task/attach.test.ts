@@ -3,7 +3,7 @@ import {
   attachedTask,
   hasOnlyNodeLocalNetworks,
   nodeLocalAttachment,
-} from '../../../../agent/cluster/task/wiring.ts';
+} from '../../../../agent/cluster/task/attach.ts';
 import type { ContainerEndpoint } from '../../../../agent/containers/runtime/types.ts';
 import { taskNamespace } from '../../../../agent/network/model/names.ts';
 import { SERVICE_NAME_LABEL, TASK_ID_LABEL } from '../../../../shared/labels/names.ts';
