@@ -116,8 +116,8 @@ test('a manager without external metrics does not load the client libraries', (t
   );
   const program = `
     import { createRequire } from 'node:module';
-    const { createOutsideReader } = await import(${JSON.stringify(file)});
-    createOutsideReader({});
+    const { createExternalReader } = await import(${JSON.stringify(file)});
+    createExternalReader({});
     const files = Object.keys(createRequire('/').cache);
     console.log(files.filter((name) => /ioredis|nats-io/.test(name)).length);
     await import('ioredis');

@@ -79,7 +79,7 @@ test('a number is read from a JSON response', async (t) => {
   t.is(await read(page.http()), 7);
   t.is(await read(page.http({ path: 'items[0].count' })), 3);
   t.regex(await failure(page.http({ path: 'items[1].count' })), /items is an array of length 1/);
-  t.regex(await failure(page.http({ path: 'items[' })), /place 7/);
+  t.regex(await failure(page.http({ path: 'items[' })), /position 7/);
   const url = `https://127.0.0.1:${page.port}/load`;
   t.regex(await failure(page.http({ url })), /does not use TLS on this port/);
 });

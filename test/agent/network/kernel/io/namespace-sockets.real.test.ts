@@ -6,7 +6,7 @@ import { sanitizedAddonEnv } from '../../../../support/c-programs.ts';
 /** Runs in a new network namespace, and prints one line for each result. */
 const SCRIPT = `
 import { execFileSync } from 'node:child_process';
-import { onNftablesChange, openSockets } from './agent/network/io/namespace-sockets.ts';
+import { onNftablesChange, openSockets } from './agent/network/kernel/io/namespace-sockets.ts';
 const run = (program, ...args) => execFileSync(program, args, { env: { PATH: '/usr/sbin:/usr/bin:/sbin:/bin' } });
 run('ip', 'link', 'set', 'lo', 'up');
 const own = '/proc/self/ns/net';
