@@ -225,7 +225,15 @@ export class LinuxKernel implements Kernel {
     const { pinned = [] } = changes;
     // The new nftables table starts to mark connections immediately, so add all routes for marked packets before
     // applying it.
-    for (const subnet of pinned) await exemptNarrowerRoutes(subnet);
+    for (const subnet of pinned) {
+      // As in `#pin`, a failure must not prevent the conversion.
+      await exemptNarrowerRoutes(subnet).catch((error: unknown) => {
+        this.#log.warn('failed to preserve the host routes inside an overlay subnet', {
+          subnet,
+          error: messageOf(error),
+        });
+      });
+    }
     for (const transaction of transactions) await nft.apply(transaction);
     await this.#deleteFlows(namespace, changes.cut);
     await this.#pin(pinned);
