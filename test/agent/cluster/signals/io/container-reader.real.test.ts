@@ -2,7 +2,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { existsSync, mkdirSync, readlinkSync, rmdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import test, { type ExecutionContext } from 'ava';
+import test from 'ava';
 import { ContainerReader } from '../../../../../agent/cluster/signals/io/container-reader.ts';
 import { type Rates, TaskSeries } from '../../../../../agent/cluster/signals/series.ts';
 import type { CgroupMounts } from '../../../../../agent/containers/runtime/cgroup.ts';
@@ -20,7 +20,6 @@ const UNIFIED = '/sys/fs/cgroup/unified';
 const env = { PATH: '/usr/sbin:/usr/bin:/sbin:/bin' };
 
 async function withBusyBox(
-  t: ExecutionContext,
   trees: readonly string[],
   work: (parent: string, pid: number) => Promise<void>,
 ): Promise<void> {
@@ -88,7 +87,7 @@ testOnV1(
   async (t) => {
     if (v1.version !== 1) throw new Error('this test requires cgroups v1');
     const { cpu = '', cpuacct = '', memory = '', pids = '' } = v1.roots;
-    await withBusyBox(t, [...new Set([cpu, cpuacct, memory, pids])], async (parent, pid) => {
+    await withBusyBox([...new Set([cpu, cpuacct, memory, pids])], async (parent, pid) => {
       const found = await rates(v1, parent, pid);
       t.log(found);
       t.true((found.cpuCores ?? 0) > 0.02 && (found.cpuCores ?? 1) < 0.35, `${found.cpuCores}`);
@@ -109,7 +108,7 @@ testOnHybrid(
   async (t) => {
     if (v1.version !== 1) throw new Error('this test requires cgroups v1');
     const { cpu = '' } = v1.roots;
-    await withBusyBox(t, [cpu, UNIFIED], async (parent, pid) => {
+    await withBusyBox([cpu, UNIFIED], async (parent, pid) => {
       const found = await rates({ version: 2, root: UNIFIED }, parent, pid);
       t.true((found.cpuCores ?? 0) > 0.02 && (found.cpuCores ?? 1) < 0.35, `${found.cpuCores}`);
       t.is(found.memoryBytes, undefined);
