@@ -1,0 +1,127 @@
+// Usage: data-path.ts [HOSTS...]
+// Measures the CPU time per byte and per request between two test hosts with the real data plane, and over a bare veth
+// pair. It then repeats the ingress measurement with HOSTS additional hosts in the view. Requires root, iperf3 and wrk.
+// The CPU time is that of the client and the server, because the kernel forwards a packet in its sender's time.
+import { setTimeout as sleep } from 'node:timers/promises';
+import { fileURLToPath } from 'node:url';
+import { sh, UNDERLAY, Underlay } from '../../agent/network/support/underlay.ts';
+import type { PlainView } from '../../agent/network/support/views.ts';
+import { cpuSeconds, hostAddress, median, sum } from './measure.ts';
+
+const HTTP_SERVER = fileURLToPath(
+  new URL('../../agent/network/support/http-server.mjs', import.meta.url),
+);
+const BYTES = 400e6;
+const SECONDS = 2;
+const REPETITIONS = 3;
+const underlay = new Underlay();
+let revision = 0;
+
+/** Returns a view with `others` additional hosts. They come first, so that the rule for host 1 is the last one. */
+function view(others: number, withFirst = true): PlainView {
+  const ports: [number, number, string][] = [
+    [8080, 8080, 'tcp'],
+    [5201, 5201, 'tcp'],
+  ];
+  const service = (network: string, prefix: string) => ({
+    id: 'server',
+    name: 'server',
+    network,
+    vip: `${prefix}.2`,
+    tasks: [{ id: 'server', node: 'node2', address: `${prefix}.12` }],
+  });
+  const clientTasks = [{ id: 'client', node: 'node1', address: '10.0.1.11' }];
+  return {
+    revision: ++revision,
+    networks: [
+      { id: 'ingress', name: 'ingress', vni: 4096, subnet: '10.0.0.0/24', ingress: true },
+      { id: 'overlay', name: 'overlay', vni: 4097, subnet: '10.0.1.0/24' },
+    ],
+    hosts: [
+      ...Array.from({ length: others }, (_, i) => ({ id: `other${i}`, address: hostAddress(i) })),
+      ...(withFirst ? [{ id: 'node1', address: `${UNDERLAY}.1` }] : []),
+      { id: 'node2', address: `${UNDERLAY}.2` },
+    ],
+    services: [
+      service('overlay', '10.0.1'),
+      { ...service('ingress', '10.0.0'), ports },
+      { id: 'client', name: 'client', network: 'overlay', vip: '10.0.1.3', tasks: clientTasks },
+    ],
+  };
+}
+
+async function serve(netns: string): Promise<number[]> {
+  const servers = [
+    underlay.start(netns, 'iperf3', '--server', '--logfile', '/dev/null'),
+    underlay.start(netns, process.execPath, HTTP_SERVER, '8080'),
+  ];
+  await new Promise((resolve) => servers[1]?.stdout?.once('data', resolve));
+  return servers.map(({ pid = 0 }) => pid);
+}
+
+/** Runs a client, and returns its output and the CPU time of both ends. */
+async function load(netns: string, servers: number[], command: string) {
+  const before = sum(servers.map(cpuSeconds));
+  const script = `TIMEFORMAT='cpu %3U %3S %3R'; { time timeout 60 ${command}; } 2>&1`;
+  const output = await sh('nsenter', `--net=${netns}`, 'bash', '-c', script);
+  const [user = 0, system = 0, wall = 0] = (/cpu (.*)/.exec(output)?.[1] ?? '')
+    .split(' ')
+    .map(Number);
+  await sleep(100);
+  return { output, wall, cpu: user + system + sum(servers.map(cpuSeconds)) - before };
+}
+
+async function measure(title: string, from: string, to: string, servers: number[]): Promise<void> {
+  const figures: number[][] = [];
+  for (let i = 0; i < REPETITIONS; i++) {
+    const stream = await load(from, servers, `iperf3 -c ${to} -n ${BYTES}`);
+    const row = [stream.cpu / (BYTES / 1e9), (8 * BYTES) / 1e9 / stream.wall];
+    for (const header of ['', "-H 'Connection: close'"]) {
+      const wrk = `wrk -t1 -c16 -d${SECONDS}s ${header} http://${to}:8080/`;
+      const { output, cpu } = await load(from, servers, wrk);
+      const requests = Number(/(\d+) requests in/.exec(output)?.[1]);
+      row.push((cpu * 1e6) / requests, requests / SECONDS);
+    }
+    figures.push(row);
+  }
+  const of = (column: number, digits = 0) =>
+    median(figures.map((row) => row[column] ?? 0)).toFixed(digits);
+  console.log(
+    `${title.padEnd(36)} ${of(0, 2)} s/GB, ${of(1, 1)} Gbit/s | kept connections ${of(2)} µs, ${of(3)}/s |`,
+    `new ones ${of(4)} µs, ${of(5)}/s`,
+  );
+}
+
+try {
+  await underlay.up(2);
+  const [a, b] = [`${underlay.prefix}-a`, `${underlay.prefix}-b`];
+  for (const name of [a, b]) await sh('ip', 'netns', 'add', name);
+  await sh('ip', ...`link add eth0 netns ${a} type veth peer name eth0 netns ${b}`.split(' '));
+  for (const [i, name] of [a, b].entries()) {
+    await sh('ip', '-n', name, 'addr', 'add', `192.0.2.${i + 1}/24`, 'dev', 'eth0');
+    await sh('ip', '-n', name, 'link', 'set', 'eth0', 'up');
+  }
+  await measure('bare veth', `/run/netns/${a}`, '192.0.2.2', await serve(`/run/netns/${b}`));
+
+  for (const host of underlay.hosts) await host.call('adopt', []);
+  await underlay.setView(view(0));
+  const on = (networkId: string, address: string) => ({ networkId, address: `${address}/24` });
+  const client = await underlay
+    .host(1)
+    .attach({ taskId: 'client', attachments: [on('overlay', '10.0.1.11')] });
+  const server = await underlay.host(2).attach({
+    taskId: 'server',
+    attachments: [on('ingress', '10.0.0.12'), on('overlay', '10.0.1.12')],
+  });
+  const servers = await serve(server.netns);
+  await measure('overlay, by VIP', client.netns, '10.0.1.2', servers);
+  await measure("ingress, at the task's host", underlay.client, `${UNDERLAY}.2`, servers);
+  await measure('ingress, at the other host', underlay.client, `${UNDERLAY}.1`, servers);
+  for (const others of process.argv.slice(2).map(Number)) {
+    await underlay.host(2).call('setView', view(others, false));
+    await underlay.host(2).call('setView', view(others));
+    await measure(`  the same, ${others} more hosts`, underlay.client, `${UNDERLAY}.1`, servers);
+  }
+} finally {
+  await underlay.down();
+}

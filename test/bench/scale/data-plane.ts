@@ -1,0 +1,282 @@
+// Measures one host's real data plane with the assignments of a large cluster. Requires root. It runs in its own
+// isolated network and mount namespaces, so it leaves nothing behind.
+import { execFileSync, spawnSync } from 'node:child_process';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { parseArgs } from 'node:util';
+import { AssignmentSet } from '../../../agent/cluster/task/assignment-set.ts';
+import { HostForwarding } from '../../../agent/network/kernel/io/forwarding.ts';
+import { slotCountFor } from '../../../agent/network/kernel/slots.ts';
+import { LinuxDataPlane } from '../../../agent/network/overlay/io/linux-data-plane.ts';
+import { type Item, keyOf } from '../../../manager/model/items.ts';
+import type { Clock } from '../../../shared/clock.ts';
+import {
+  Assignments,
+  Endpoint,
+  Host,
+  ServiceVip,
+} from '../../../shared/gen/shoal/v1/dispatcher.ts';
+import { Network } from '../../../shared/gen/shoal/v1/objects.ts';
+import { newId } from '../../../shared/ids.ts';
+import { consoleLog } from '../../../shared/io/console-log.ts';
+import { systemRandom as random, systemClock } from '../../../shared/io/system.ts';
+import {
+  bytesText,
+  cpuSeconds,
+  descendantsOf,
+  hostAddress,
+  kernelMiB,
+  median,
+  memoryMiB,
+  pssMiB,
+  sum,
+  threadCpuMs,
+  toolsCpuSeconds,
+} from './measure.ts';
+import { startProfile } from './profiled.ts';
+
+const text = (value: string) => ({ type: 'string', default: value }) as const;
+const { values: flags } = parseArgs({
+  options: {
+    services: text('1000'),
+    tasks: text('10000'),
+    peers: text('500'),
+    networks: text('1'),
+    publish: { type: 'boolean', default: false },
+    verify: { type: 'boolean', default: false },
+    changes: text('11'),
+  },
+});
+const OWN_ADDRESS = '198.18.0.1';
+
+if (process.env.SCALE_INSIDE === undefined) {
+  const script = `mount -t tmpfs tmpfs /run && mkdir /run/netns && ip link set lo up &&
+    ip addr add ${OWN_ADDRESS}/32 dev lo && exec "$@"`;
+  const self = [process.execPath, ...process.execArgv, ...process.argv.slice(1)];
+  const env = { ...process.env, SCALE_INSIDE: '1', MALLOC_ARENA_MAX: '1' };
+  const args = ['--net', '--mount', 'sh', '-c', script, 'sh', ...self];
+  process.exit(spawnSync('unshare', args, { env, stdio: 'inherit' }).status ?? 1);
+}
+
+// ---- the assignments ----
+
+type Change = Readonly<{ key: string; item: { item: Item } }>;
+const change = (key: string, item: Item): Change => ({ key, item: { item } });
+
+function makeNetwork(number: number) {
+  const ingress = number === 0;
+  const network = Network.fromPartial({
+    id: newId(random),
+    vni: 4096 + number,
+    ipam: [{ subnet: `10.${number}.0.0/16`, gateway: `10.${number}.0.1` }],
+    spec: { name: ingress ? 'ingress' : `n${number}`, driver: 'overlay', ingress },
+  });
+  let last = 1;
+  const nextAddress = () => `10.${number}.${++last >> 8}.${last & 255}`;
+  return { network, nextAddress };
+}
+
+const ingress = makeNetwork(0);
+const overlays = Array.from({ length: Number(flags.networks) }, (_, i) => makeNetwork(i + 1));
+const nodeId = newId(random);
+const peerIds: string[] = [];
+const services = Array.from({ length: Number(flags.services) }, (_, i) => {
+  const overlay = overlays[i % Math.max(1, overlays.length)];
+  const networks = [...(overlay ? [overlay] : []), ...(flags.publish ? [ingress] : [])];
+  return { id: newId(random), name: `s${i}`, port: 10_000 + i, networks };
+});
+type Service = (typeof services)[number];
+
+function host(id: string, dataPathAddress: string): Change {
+  const value = Host.fromPartial({ nodeId: id, hostname: id, dataPathAddress, overlayMtu: 1450 });
+  return change(keyOf.host(id), { $case: 'host', value });
+}
+
+function peer(): Change {
+  const id = newId(random);
+  return host(id, hostAddress(peerIds.push(id)));
+}
+
+function vips({ id, name, port, networks }: Service): Change[] {
+  return networks.map(({ network, nextAddress }) => {
+    const published = { publishedPort: port, targetPort: 80, protocol: 'tcp' };
+    const value = ServiceVip.fromPartial({
+      networkId: network.id,
+      serviceId: id,
+      serviceName: name,
+      address: nextAddress(),
+      ports: network.spec?.ingress ? [{ ...published, publishMode: 'ingress' }] : [],
+    });
+    return change(keyOf.vip(network.id, id), { $case: 'vip', value });
+  });
+}
+
+let taskCount = 0;
+function endpoints(service: Service): Change[] {
+  const taskId = newId(random);
+  const on = peerIds[(taskCount++ * 7919) % peerIds.length] ?? '';
+  return service.networks.map(({ network, nextAddress }) => {
+    const value = Endpoint.fromPartial({
+      networkId: network.id,
+      taskId,
+      serviceId: service.id,
+      nodeId: on,
+      address: nextAddress(),
+      name: `${service.name}.${taskCount}.${taskId}`,
+      ready: true,
+      hostNames: [taskId.slice(0, 12)],
+    });
+    return change(keyOf.endpoint(network.id, taskId), { $case: 'endpoint', value });
+  });
+}
+
+let revision = 0;
+function encoded(complete: boolean, changes: Change[]): Uint8Array {
+  return Assignments.encode(
+    Assignments.fromPartial({ complete, revision: ++revision, changes }),
+  ).finish();
+}
+
+const whole = encoded(true, [
+  host(nodeId, OWN_ADDRESS),
+  ...Array.from({ length: Number(flags.peers) }, peer),
+  ...[ingress, ...overlays].map(({ network: value }) =>
+    change(keyOf.network(value.id), { $case: 'network', value }),
+  ),
+  ...services.flatMap((service) => [
+    ...vips(service),
+    ...Array.from({ length: Number(flags.tasks) / services.length }, () =>
+      endpoints(service),
+    ).flat(),
+  ]),
+]);
+
+// ---- the host ----
+
+const log = consoleLog('warn', {});
+/** Long timers never fire, because the periodic kernel check is measured as a separate step. */
+const clock: Clock = {
+  ...systemClock,
+  after: (delayMs, fn) =>
+    delayMs < 30_000 ? systemClock.after(delayMs, fn) : { cancel: () => undefined },
+};
+const forwarding = new HostForwarding({ enable: true, noDrop: false }, '/run');
+const options = {
+  nodeId,
+  hostAddress: OWN_ADDRESS,
+  clock,
+  random,
+  log,
+  forwarding,
+  dnsForwarders: [],
+};
+const plane = new LinuxDataPlane(options);
+const set = new AssignmentSet();
+
+/** Processes a message as the task manager does, and resolves when the kernel has applied it. */
+function take(bytes: Uint8Array): Promise<void> {
+  set.apply(Assignments.decode(bytes));
+  plane.setView(set.view(nodeId, 4789));
+  return new Promise((resolve) => {
+    const stop = plane.onApplied((applied) => {
+      if (applied < set.revision) return;
+      stop();
+      resolve();
+    });
+  });
+}
+
+let longestTurnMs = 0;
+let tickedAtMs = threadCpuMs();
+setInterval(() => {
+  longestTurnMs = Math.max(longestTurnMs, threadCpuMs() - tickedAtMs);
+  tickedAtMs = threadCpuMs();
+}, 50).unref();
+
+/** Prints medians of `times` runs. The tools' CPU time is a mean, because it has a resolution of 10 ms. */
+async function step(title: string, work: (run: number) => unknown, times = 1): Promise<void> {
+  const { pid } = process;
+  const runs: { wall: number; own: number }[] = [];
+  const endProfile = await startProfile(title);
+  const toolsBefore = toolsCpuSeconds(pid);
+  [longestTurnMs, tickedAtMs] = [0, threadCpuMs()];
+  for (let run = 0; run < times; run++) {
+    const [startMs, own] = [performance.now(), cpuSeconds(pid)];
+    await work(run);
+    runs.push({ wall: performance.now() - startMs, own: (cpuSeconds(pid) - own) * 1000 });
+    await sleep(20);
+  }
+  const toolsMs = ((toolsCpuSeconds(pid) - toolsBefore) * 1000) / times;
+  const tools = descendantsOf(pid);
+  console.log(
+    [
+      `${title.padEnd(30)} wall ${median(runs.map(({ wall }) => wall)).toFixed(0)} ms`,
+      `cpu ${median(runs.map(({ own }) => own)).toFixed(1)} ms, tools ${toolsMs.toFixed(1)} ms`,
+      `turn ${longestTurnMs.toFixed(0)} ms`,
+      `rss ${memoryMiB(pid).toFixed(0)} MiB, peak ${memoryMiB(pid, 'VmHWM').toFixed(0)}`,
+      `${tools.length} tools of ${sum(tools.map(pssMiB)).toFixed(0)} MiB`,
+    ].join(' | '),
+  );
+  await endProfile();
+}
+
+function heapMiB(): number {
+  globalThis.gc?.();
+  return process.memoryUsage().heapUsed / 2 ** 20;
+}
+
+function kernelCounts(): string {
+  const script = `for n in "" /run/netns/sw-n-*; do
+    e=\${n:+nsenter --net=$n}
+    echo $($e ip route show table all | wc -l) $($e ip rule | wc -l)
+  done`;
+  const rows = execFileSync('sh', ['-c', script], { encoding: 'utf8' }).trim().split('\n');
+  const total = (column: number) => sum(rows.map((row) => Number(row.split(' ')[column])));
+  const tables = services.length * (Math.min(1, overlays.length) + (flags.publish ? 2 : 0));
+  const slots = tables * slotCountFor(Number(flags.tasks) / services.length);
+  return `${total(0)} routes, ${total(1)} routing rules, ${slots} slots`;
+}
+
+const changes = Number(flags.changes);
+const serviceAt = (run: number) => services[run % services.length] as Service;
+await step('start, no view', () => plane.adopt([]));
+const before = { heap: heapMiB(), kernel: kernelMiB() };
+await step(`the view, ${bytesText(whole.length)}`, () => take(whole));
+console.log(
+  `  heap +${(heapMiB() - before.heap).toFixed(1)} MiB,`,
+  `kernel +${(kernelMiB() - before.kernel).toFixed(0)} MiB, ${kernelCounts()}`,
+);
+
+const [first] = overlays;
+const address = first?.nextAddress() ?? '';
+const local = {
+  taskId: newId(random),
+  serviceId: serviceAt(0).id,
+  hostname: 'here',
+  attachments: first ? [{ networkId: first.network.id, address: `${address}/16` }] : [],
+  hostPorts: [],
+};
+await step('one task of this host', () => plane.attach(local, AbortSignal.timeout(300_000)));
+await step('one more task', (run) => take(encoded(false, endpoints(serviceAt(run)))), changes);
+await step('one more host', () => take(encoded(false, [peer()])), changes);
+await step('an empty message', () => take(encoded(false, [])), changes);
+await step('encode for the disk', () => Assignments.encode(set.forDisk()).finish(), 3);
+if (first !== undefined) {
+  const lookups: number[] = [];
+  for (let run = 0; run < 3; run++) {
+    await take(encoded(false, endpoints(serviceAt(0))));
+    const startMs = threadCpuMs();
+    plane.lookup(address, { name: 's0', type: 'A' });
+    lookups.push(threadCpuMs() - startMs);
+  }
+  console.log(`  the first DNS query after a change: ${median(lookups).toFixed(1)} ms`);
+}
+await step('all tools exit', () => sleep(5500));
+if (flags.verify) {
+  plane.onFault((reason) => reason === '' || console.log(`  fault: ${reason}`));
+  await step('periodic kernel check', () => {
+    plane.rulesChanged('lost');
+    return plane.adopt([]);
+  });
+}
+await plane.close();
+process.exit(0);

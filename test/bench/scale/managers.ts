@@ -1,0 +1,146 @@
+// Runs manager processes on loopback as shoald does, with their Raft logs on disk, but without a local agent.
+import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { managerControl } from '../../../agent/api/engine/io/control-client.ts';
+import type { ControlClient } from '../../../agent/api/engine/types.ts';
+import { NodeStore } from '../../../agent/cluster/node/io/node-store.ts';
+import { SOCKET_CALLER } from '../../../shared/access/caller.ts';
+import type { ManagerMode, ManagerStart } from '../../../shared/manager-start.ts';
+import type { TlsIdentity } from '../../../shared/pki/identity.ts';
+import { freePort } from '../../support/ports.ts';
+import { cpuSeconds } from './measure.ts';
+
+const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
+const COMPILED = join(ROOT, 'node_modules/.cache/shoal/scale');
+const PROBE = fileURLToPath(new URL('probe.mjs', import.meta.url));
+/** The Node flags of deploy/shoald. */
+const FLAGS = ['--expose-gc', '--use-openssl-ca', '--bytecode-old-age=2'];
+
+export function compile(): void {
+  const strip = join(ROOT, 'deploy/strip.ts');
+  execFileSync(process.execPath, ['--disable-warning=ExperimentalWarning', strip, COMPILED]);
+}
+
+/** Turns the managers' keepalive pings on or off, by editing the compiled copy. */
+export function setPings(isPinging: boolean): void {
+  const path = join(COMPILED, 'shared/rpc/io/server.js');
+  const setting = `'grpc.keepalive_time_ms': ${isPinging ? 10_000 : 3_600_000}`;
+  writeFileSync(
+    path,
+    readFileSync(path, 'utf8').replace(/'grpc.keepalive_time_ms': *\w+/, setting),
+  );
+}
+
+type Member = Readonly<{ nodeId: string; clusterId: string; identity: TlsIdentity }>;
+
+export class Manager {
+  readonly name: string;
+  readonly start: Omit<ManagerStart, 'mode'>;
+  readonly control: ControlClient;
+  log = '';
+  readonly #probe: string;
+  readonly #profiles: string | undefined;
+  #child: ChildProcess | undefined;
+  #earlierSeconds = 0;
+
+  /** Prepares a manager's state directory. `profiles` is the directory for CPU profiles. */
+  static async create(directory: string, name: string, member: Member, profiles?: string) {
+    const store = new NodeStore(join(directory, name));
+    await store.saveIdentity(member.identity);
+    mkdirSync(store.managerDir, { recursive: true });
+    const address = `127.0.0.1:${await freePort()}`;
+    const raftAddress = `127.0.0.1:${await freePort()}`;
+    const start = {
+      nodeId: member.nodeId,
+      clusterId: member.clusterId,
+      stateDir: store.managerDir,
+      certificateDir: store.certificateDir,
+      socketPath: join(directory, name, 'manager.sock'),
+      listenAddress: address,
+      advertiseAddress: address,
+      raftListenAddress: raftAddress,
+      raftAdvertiseAddress: raftAddress,
+    };
+    return new Manager(name, start, join(directory, name, 'probe'), profiles);
+  }
+
+  private constructor(name: string, start: Manager['start'], probe: string, profiles?: string) {
+    this.name = name;
+    this.start = start;
+    this.control = managerControl(start.socketPath).by(SOCKET_CALLER);
+    this.#probe = probe;
+    this.#profiles = profiles;
+    writeFileSync(probe, '');
+  }
+
+  get pid(): number {
+    return this.#child?.pid ?? 0;
+  }
+
+  get isAlive(): boolean {
+    return this.#child?.exitCode === null && this.#child.signalCode === null;
+  }
+
+  /** The CPU time of this manager, including its earlier processes. */
+  get cpuSeconds(): number {
+    return this.#earlierSeconds + (this.isAlive ? cpuSeconds(this.pid) : 0);
+  }
+
+  /** Starts the process, and resolves when it serves requests. */
+  run(mode: ManagerMode): Promise<void> {
+    const env = {
+      ...process.env,
+      MALLOC_ARENA_MAX: '1',
+      SHOAL_LIB: join(ROOT, 'node_modules/.cache/shoal'),
+      SCALE_PROBE: this.#probe,
+      SCALE_PROFILE: this.#profiles ?? '',
+    };
+    const args = [...FLAGS, '--import', PROBE, join(COMPILED, 'manager/main.js')];
+    const child = spawn(process.execPath, args, { env });
+    this.#child = child;
+    child.stdin.end(JSON.stringify({ ...this.start, mode }));
+    return new Promise((resolve, reject) => {
+      const onOutput = (data: Buffer) => {
+        this.log += data;
+        if (data.includes('manager is up')) resolve();
+      };
+      child.stdout.on('data', onOutput);
+      child.stderr.on('data', onOutput);
+      child.on('exit', () => reject(new Error(`${this.name} exited: ${this.log.slice(-1000)}`)));
+    });
+  }
+
+  async kill(): Promise<void> {
+    if (this.#child === undefined || !this.isAlive) return;
+    this.#earlierSeconds = this.cpuSeconds;
+    const exited = once(this.#child, 'exit');
+    this.#child.kill('SIGKILL');
+    await exited;
+  }
+
+  /** Returns the CPU time of the main thread's longest event-loop turn. */
+  longestTurnMs(sinceMs: number): number {
+    const rows = readFileSync(this.#probe, 'utf8').trim().split('\n');
+    const recent = rows.map((row) => row.split(' ').map(Number)).filter(([at = 0]) => at > sinceMs);
+    return Math.max(0, ...recent.map(([, ms = 0]) => ms));
+  }
+
+  /** Writes the CPU profile since the last call, if profiling is enabled. */
+  saveProfile(title: string): void {
+    if (this.#profiles === undefined || !this.isAlive) return;
+    const name = `${title.trim().replaceAll(/\W+/g, '-')}.${this.name}.cpuprofile`;
+    mkdirSync(this.#profiles, { recursive: true });
+    writeFileSync(`${this.#probe}.name`, join(this.#profiles, name));
+    this.#child?.kill('SIGUSR2');
+  }
+
+  get diskBytes(): number {
+    const text = execFileSync('du', ['-sk', join(this.start.stateDir, 'raft')], {
+      encoding: 'utf8',
+    });
+    return Number.parseInt(text, 10) * 1024;
+  }
+}

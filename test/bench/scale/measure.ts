@@ -1,0 +1,89 @@
+// CPU and memory of processes, read from /proc.
+import { readdirSync, readFileSync } from 'node:fs';
+
+const TICKS_PER_SECOND = 100;
+
+/** Reads a file of /proc. Returns an empty string if the process has exited. */
+function read(path: string): string {
+  try {
+    return readFileSync(path, 'utf8');
+  } catch {
+    return '';
+  }
+}
+
+function threadsOf(pid: number): string[] {
+  try {
+    return readdirSync(`/proc/${pid}/task`);
+  } catch {
+    return [];
+  }
+}
+
+/** Returns the CPU time of the process's current threads. */
+export function cpuSeconds(pid: number): number {
+  const ns = (thread: string) =>
+    Number(read(`/proc/${pid}/task/${thread}/schedstat`).split(' ')[0]);
+  return sum(threadsOf(pid).map(ns)) / 1e9;
+}
+
+export function descendantsOf(pid: number): number[] {
+  const children = threadsOf(pid)
+    .flatMap((thread) => read(`/proc/${pid}/task/${thread}/children`).split(' '))
+    .filter((text) => text !== '')
+    .map(Number);
+  return children.flatMap((child) => [child, ...descendantsOf(child)]);
+}
+
+/** Returns the CPU time of a process's descendants, including those that have exited. */
+export function toolsCpuSeconds(pid: number): number {
+  const ended = (parent: number) => {
+    const fields = read(`/proc/${parent}/stat`).split(') ')[1]?.split(' ') ?? [];
+    return sum(fields.slice(13, 15).map(Number)) / TICKS_PER_SECOND;
+  };
+  const running = descendantsOf(pid);
+  return sum([pid, ...running].map(ended)) + sum(running.map(cpuSeconds));
+}
+
+/** Returns the current (`VmRSS`) or peak (`VmHWM`) resident memory. */
+export function memoryMiB(pid: number, key: 'VmRSS' | 'VmHWM' = 'VmRSS'): number {
+  return fieldMiB(read(`/proc/${pid}/status`), key);
+}
+
+/** Returns the proportional set size, which divides shared pages among the processes that use them. */
+export function pssMiB(pid: number): number {
+  return fieldMiB(read(`/proc/${pid}/smaps_rollup`), 'Pss');
+}
+
+/** Returns the memory of kernel objects on the whole machine. */
+export function kernelMiB(): number {
+  const text = read('/proc/meminfo');
+  return sum(['SUnreclaim', 'Percpu', 'VmallocUsed'].map((key) => fieldMiB(text, key)));
+}
+
+function fieldMiB(text: string, key: string): number {
+  return Number(new RegExp(`^${key}:\\s+(\\d+)`, 'm').exec(text)?.[1] ?? 0) / 1024;
+}
+
+export function threadCpuMs(): number {
+  const { user, system } = process.threadCpuUsage();
+  return (user + system) / 1000;
+}
+
+export function sum(values: readonly number[]): number {
+  return values.reduce((total, value) => total + value, 0);
+}
+
+export function median(values: readonly number[]): number {
+  return values.toSorted((a, b) => a - b)[values.length >> 1] ?? 0;
+}
+
+export function bytesText(bytes: number): string {
+  if (bytes >= 2 ** 20) return `${(bytes / 2 ** 20).toFixed(1)} MiB`;
+  return bytes >= 2 ** 10 ? `${(bytes / 2 ** 10).toFixed(1)} KiB` : `${bytes.toFixed(0)} B`;
+}
+
+/** Returns an address in 198.18.0.0/15, which is reserved for benchmarks. Nothing is sent to it. */
+export function hostAddress(index: number): string {
+  return `198.18.${1 + Math.floor(index / 250)}.${1 + (index % 250)}`;
+}
