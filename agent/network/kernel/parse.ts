@@ -147,10 +147,11 @@ function parseRoutes6(json = '', ours: (device: string) => boolean): Map<string,
 
 function parseRules(json: string): Set<string> {
   const rules = new Set<string>();
-  for (const { priority, fwmark, table, goto: target } of list(json)) {
+  for (const { priority, fwmark, fwmask, table, goto: target } of list(json)) {
     // Skip the three default rules of every namespace.
     if ([0, 32766, 32767].includes(Number(priority))) continue;
-    const mark = fwmark === undefined ? '' : ` fwmark ${text(fwmark)}`;
+    const mask = fwmask === undefined ? '' : `/${text(fwmask)}`;
+    const mark = fwmark === undefined ? '' : ` fwmark ${text(fwmark)}${mask}`;
     const end = target === undefined ? `lookup ${text(table)}` : `goto ${Number(target)}`;
     rules.add(`pref ${Number(priority)}${mark} ${end}`);
   }

@@ -1,6 +1,7 @@
 import type { Host } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import type { Network } from '../../../shared/gen/shoal/v1/objects.ts';
 import { LEGACY_BACKENDS, LEGACY_RULE, LEGACY_TABLE } from '../kernel/legacy-flows.ts';
+import { peerRules } from '../kernel/peer-rules.ts';
 import { isGuarded, policyElements } from '../kernel/policies.ts';
 import { assignSlots, type Backend, slotCountFor } from '../kernel/slots.ts';
 import type { LinkState, NamespaceState, TableState } from '../kernel/state.ts';
@@ -175,10 +176,8 @@ function networkPart(
     const mark = ipv4Number(address);
     vtep.set(mac, String(mark));
     routes.set(`${mark} ${anywhere}`, via(hop, VXLAN_LINK));
-    rules.add(`${rulePrefix}pref 101 fwmark 0x${mark.toString(16)} lookup ${mark}`);
+    for (const rule of peerRules(family, mark)) rules.add(rule);
   }
-  // Nearly all packets are unmarked, so let them skip the per-peer rules.
-  if (vtep.size > 0) rules.add(`${rulePrefix}pref 100 fwmark 0 goto 32766`);
 
   for (const endpoint of endpoints) {
     const peer = peers.get(endpoint.nodeId);
