@@ -8,6 +8,9 @@ export type Cidr = Readonly<{
   address: bigint;
 }>;
 
+const DOT = '.'.charCodeAt(0);
+const ZERO = '0'.charCodeAt(0);
+
 export function bitsOf(family: 4 | 6): number {
   return family === 4 ? 32 : 128;
 }
@@ -65,15 +68,23 @@ function maskBase(ip: IpAddress, prefix: number): bigint {
 }
 
 function parseIpv4(text: string): bigint | undefined {
-  const parts = text.split('.');
-  if (parts.length !== 4) return undefined;
-  let value = 0n;
-  for (const part of parts) {
+  let value = 0;
+  let octets = 0;
+  let octet = -1;
+  for (let at = 0; at <= text.length; at++) {
+    const code = at < text.length ? text.charCodeAt(at) : DOT;
+    if (code === DOT) {
+      if (octet < 0 || ++octets > 4) return undefined;
+      value = value * 256 + octet;
+      octet = -1;
+      continue;
+    }
     // Reject leading zeros. Some parsers read them as octal, which would make the address ambiguous.
-    if (!/^(0|[1-9]\d{0,2})$/.test(part) || Number(part) > 255) return undefined;
-    value = (value << 8n) | BigInt(part);
+    if (code < ZERO || code > ZERO + 9 || octet === 0) return undefined;
+    octet = Math.max(octet, 0) * 10 + code - ZERO;
+    if (octet > 255) return undefined;
   }
-  return value;
+  return octets === 4 ? BigInt(value) : undefined;
 }
 
 function parseIpv6(text: string): IpAddress | undefined {
@@ -109,7 +120,8 @@ function groupsOf(side: string, endsAddress: boolean): bigint[] | undefined {
 }
 
 function formatIpv4(value: bigint): string {
-  return [24n, 16n, 8n, 0n].map((shift) => String((value >> shift) & 0xffn)).join('.');
+  const bits = Number(BigInt.asUintN(32, value));
+  return `${bits >>> 24}.${(bits >>> 16) & 0xff}.${(bits >>> 8) & 0xff}.${bits & 0xff}`;
 }
 
 function formatIpv6(value: bigint): string {
