@@ -1,7 +1,16 @@
 // Netlink messages that list and mark conntrack entries. `conntrack -U` cannot do this: version 1.4.7 fails after about 200 updates.
 // The numbers are from <linux/netlink.h> and <linux/netfilter/nfnetlink_conntrack.h>.
 import type { IpAddress } from '../../../shared/model/network/cidr.ts';
-import { attribute, HEADER_BYTES, integer, message, NLA_NESTED } from './netlink.ts';
+import {
+  aligned,
+  attribute,
+  HEADER_BYTES,
+  integer,
+  message,
+  NLA_NESTED,
+  NLM_F_DUMP,
+  NLMSG_DONE,
+} from './netlink.ts';
 
 export type Connection = Readonly<{
   isTcp: boolean;
@@ -13,8 +22,7 @@ export type Connection = Readonly<{
   key: readonly number[];
 }>;
 
-const MESSAGE = { done: 3, entry: 0x100, get: 0x101 };
-const NLM_F_DUMP = 0x300;
+const MESSAGE = { entry: 0x100, get: 0x101 };
 const ADDRESS_FAMILY = { 4: 2, 6: 10 };
 const ENTRY = { original: 1, reply: 2, mark: 8, zone: 18, markMask: 21 };
 const TUPLE = { ip: 1, protocol: 2 };
@@ -35,7 +43,7 @@ export function parseDump(bytes: Uint8Array): { connections: Connection[]; isDon
   for (let at = 0; at + HEADER_BYTES <= bytes.length; ) {
     const length = Math.max(HEADER_BYTES, view.getUint32(at, true));
     const type = view.getUint16(at + 4, true);
-    if (type === MESSAGE.done) return { connections, isDone: true };
+    if (type === NLMSG_DONE) return { connections, isDone: true };
     const body = bytes.subarray(at + HEADER_BYTES + 4, at + length);
     const connection = type === MESSAGE.entry ? connectionOf(attributesOf(body)) : undefined;
     if (connection !== undefined) connections.push(connection);
@@ -85,8 +93,4 @@ function attributesOf(bytes: Uint8Array = NONE): Map<number, Uint8Array> {
     at += aligned(length);
   }
   return attributes;
-}
-
-function aligned(length: number): number {
-  return Math.ceil(length / 4) * 4;
 }

@@ -29,6 +29,11 @@ export interface Kernel {
   /** Reads the state of a namespace. IPv6 state is read only if `table6` is given. */
   dump(namespace: Namespace, table: TableShape, table6?: TableShape): Promise<NamespaceState>;
   /**
+   * Reports whether an overlay network's namespace still has the state that was last applied to it. This is much
+   * cheaper than `dump`. Returns false if that is uncertain, and never throws.
+   */
+  matches(namespace: string, applied: NamespaceState): Promise<boolean>;
+  /**
    * Reads the element counters of several sets in one call, which is cheap enough to run several times a second. Throws
    * if a set does not exist. `table` includes the family, as in `ip sw`.
    */

@@ -4,6 +4,10 @@ export type Bytes = readonly number[];
 
 export const NLA_NESTED = 0x8000;
 export const HEADER_BYTES = 16;
+/** Size of a receive buffer. The kernel sends a dump in datagrams of at most 32 KiB. */
+export const DATAGRAM_BYTES = 65_536;
+export const NLM_F_DUMP = 0x300;
+export const NLMSG_DONE = 3;
 const NLM_F_REQUEST = 0x1;
 const NLMSG_ERROR = 2;
 
@@ -26,6 +30,11 @@ export function message(type: number, flags: number, body: Bytes): Bytes {
 export function attribute(type: number, value: Bytes): Bytes {
   const padding = new Array(-value.length & 3).fill(0);
   return littleEndian(4 + value.length, 2).concat(littleEndian(type, 2), value, padding);
+}
+
+/** Rounds a length up to the alignment of messages and attributes. */
+export function aligned(length: number): number {
+  return Math.ceil(length / 4) * 4;
 }
 
 export function integer(type: number, value: number): Bytes {

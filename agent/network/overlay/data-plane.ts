@@ -239,7 +239,7 @@ export class NetworkController implements DataPlane, TrafficMeter {
   /** Triggers an immediate check after another program has changed the host's firewall rules. */
   rulesChanged(change: RuleChange): void {
     if (this.#verify === undefined) return; // Nothing has been set up yet, or everything was removed.
-    if (change === 'lost') this.#invalidate();
+    if (change === 'lost') this.#recheck();
     this.#filtersChanged = true;
     this.#requestRound(0);
   }
@@ -338,6 +338,7 @@ export class NetworkController implements DataPlane, TrafficMeter {
       return;
     }
     this.#failedRounds = 0;
+    if (this.#namespaces.isChecking) this.#requestRound(COALESCE_MS);
     if (view !== undefined && view.revision !== this.#appliedRevision) {
       this.#appliedRevision = view.revision;
       for (const listener of this.#listeners) listener(view.revision);
@@ -515,11 +516,17 @@ export class NetworkController implements DataPlane, TrafficMeter {
     this.#namespaces.invalidate();
   }
 
+  /** Makes the next rounds compare the kernel with its cached state. */
+  #recheck(): void {
+    this.#unlisted = true;
+    this.#namespaces.recheck();
+  }
+
   #verifyLater(isUsed: boolean, lastMs: number): void {
     const minIntervalMs = isUsed ? VERIFY_MS : VERIFY_UNUSED_MS;
     this.#verify?.cancel();
     this.#verify = this.#deps.clock.after(Math.max(minIntervalMs, lastMs * VERIFY_SHARE), () => {
-      this.#invalidate();
+      this.#recheck();
       this.#requestRound(0);
     });
   }

@@ -173,7 +173,7 @@ export function containerCommands(
     if (link === gateway) {
       lines.push(`route replace default ${nextHop} src ${address}`);
     } else {
-      lines.push(...link.subnets.map((to) => `route replace ${to} ${nextHop} src ${address}`));
+      lines.push(...subnetRoutes(link));
     }
     if (link.address6 !== undefined) lines.push(...commands6(link, link === gateway6));
     if (interfaces.length > 1) {
@@ -186,6 +186,22 @@ export function containerCommands(
     }
   }
   return lines;
+}
+
+/**
+ * Returns the commands that route the subnets of networks that have grown. The interface with the default route needs
+ * none. Running the commands again changes nothing.
+ */
+export function addedSubnetCommands({ interfaces, gateway }: ContainerPlan): string[] {
+  return interfaces
+    .filter((link) => link !== gateway && link.subnets.length > 1)
+    .flatMap(subnetRoutes);
+}
+
+function subnetRoutes({ name, address, subnets }: Interface): string[] {
+  return subnets.map(
+    (to) => `route replace ${to} via ${CONTAINER_GATEWAY} dev ${name} onlink src ${address}`,
+  );
 }
 
 /**

@@ -1,4 +1,5 @@
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
+import type { Network } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { Log } from '../../../shared/log.ts';
 import { diff, isEmpty, missingLinks, withoutLinks } from '../kernel/diff.ts';
 import type { Kernel } from '../kernel/kernel.ts';
@@ -78,6 +79,8 @@ export class Namespaces {
   readonly #log: Log;
   readonly #networks = new Map<string, CachedNetworkNamespace>();
   readonly #host: CachedNamespace = { state: undefined, madeFrom: undefined };
+  /** Ids of the networks that the current periodic check has not reached yet. */
+  readonly #unchecked = new Set<string>();
   #hosts: NetworkView['hosts'] = new Map();
   #lastError = 'failed to read a network namespace';
 
@@ -101,8 +104,9 @@ export class Namespaces {
     return this.slices().some(({ network }) => isEncryptedNetwork(network));
   }
 
-  has(networkId: string): boolean {
-    return this.#networks.has(networkId);
+  /** Returns a network that is set up on this host. */
+  network(networkId: string): Network | undefined {
+    return this.#networks.get(networkId)?.slice.network;
   }
 
   names(): string[] {
@@ -145,6 +149,16 @@ export class Namespaces {
     for (const space of this.#networks.values()) space.state = undefined;
   }
 
+  /** Starts a check for changes by other programs. Each call of `prepare` then checks a few networks. */
+  recheck(): void {
+    this.#host.state = undefined;
+    for (const id of this.#networks.keys()) this.#unchecked.add(id);
+  }
+
+  get isChecking(): boolean {
+    return this.#unchecked.size > 0;
+  }
+
   forget(): void {
     this.#networks.clear();
     this.invalidate();
@@ -185,6 +199,7 @@ export class Namespaces {
       );
       this.#host.madeFrom = undefined;
     }
+    await this.#checkNext();
     const unknown = [...this.#networks].filter(([, { state }]) => state === undefined);
     if (unknown.length > 0) {
       const found = existing ?? new Set(await this.#kernel.namespaces());
@@ -258,6 +273,23 @@ export class Namespaces {
     peerNamespace,
   }: ContainerPlan['interfaces'][number]): CachedNamespace | undefined {
     return peerNamespace === undefined ? this.#host : this.#networks.get(networkId);
+  }
+
+  /** Checks the next few networks, and discards the cached state of those that another program has changed. */
+  async #checkNext(): Promise<void> {
+    if (!this.isChecking) return;
+    const ids = [...this.#unchecked].slice(0, PARALLEL_NAMESPACES);
+    for (const id of ids) this.#unchecked.delete(id);
+    await inParallel(ids, async (id) => {
+      const space = this.#networks.get(id);
+      if (space?.state === undefined) return;
+      if (await this.#kernel.matches(networkNamespace(id), space.state)) {
+        // The host's sysctls may have been reloaded.
+        await this.#kernel.tune(undefined, [networkLink(id)], hasIpv6(space.slice.network));
+      } else {
+        space.state = undefined;
+      }
+    });
   }
 
   async #read(
@@ -377,8 +409,8 @@ export class Namespaces {
     const { slice, state } = space;
     if (state === undefined) return false;
     const keys = local.locals.map(
-      ({ taskId, address, address6 = '', counted }) =>
-        `${taskId} ${address} ${address6} ${counted}`,
+      ({ taskId, address, address6 = '', counted, others = [] }) =>
+        `${taskId} ${address} ${address6} ${counted} ${others.map(({ subnets }) => subnets.length)}`,
     );
     const from = [
       slice,

@@ -1,7 +1,9 @@
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
+import type { Network } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { Log } from '../../../shared/log.ts';
 import type { Kernel } from '../kernel/kernel.ts';
-import { type ContainerPlan, containerCommands } from './local.ts';
+import { subnetsOf } from '../model/facts.ts';
+import { addedSubnetCommands, type ContainerPlan, containerCommands } from './local.ts';
 import type { Namespaces } from './namespaces.ts';
 import type { HostSettings } from './plan.ts';
 import { type Entry, rejectAll, type TaskTable } from './task-table.ts';
@@ -10,6 +12,8 @@ import { type Entry, rejectAll, type TaskTable } from './task-table.ts';
 const ATTACH_ROUNDS = 3;
 
 export type TaskAttacherDeps = Readonly<{ kernel: Kernel; log: Log; hostNamespace: string }>;
+
+type PlannedTask = Readonly<{ entry: Entry; plan: ContainerPlan }>;
 
 /** Callbacks for tasks that could not be attached. */
 export type AttachFailureHandlers = Readonly<{
@@ -28,6 +32,9 @@ export class TaskAttacher {
   readonly #tasks: TaskTable;
   readonly #namespaces: Namespaces;
   readonly #onFailure: AttachFailureHandlers;
+  /** Plans whose routes have been added to their container. `false` means that this failed. */
+  readonly #routed = new WeakMap<ContainerPlan, boolean>();
+  readonly #subnetCounts = new WeakMap<Network, number>();
 
   constructor(
     deps: TaskAttacherDeps,
@@ -41,16 +48,23 @@ export class TaskAttacher {
     this.#onFailure = ends;
   }
 
-  /** Creates the links of new tasks and recreates links that have disappeared. */
+  /**
+   * Creates the links of new tasks, recreates links that have disappeared, and adds routes to running containers whose
+   * networks have grown.
+   */
   async attachPending(settings: HostSettings, verifying: boolean): Promise<void> {
     const { kernel, hostNamespace } = this.#deps;
-    const todo: { entry: Entry; plan: ContainerPlan }[] = [];
+    const todo: PlannedTask[] = [];
+    const unrouted: PlannedTask[] = [];
     for (const entry of this.#tasks.all()) {
       const plan = await this.#planOf(entry, settings, verifying);
       if (plan === undefined) continue;
       const whole = plan.interfaces.every((link) => this.#namespaces.peerLink(link) !== undefined);
+      const routed = this.#routed.get(plan);
       if (entry.state === 'attaching' || !whole) todo.push({ entry, plan });
+      else if (routed === undefined || (!routed && verifying)) unrouted.push({ entry, plan });
     }
+    if (unrouted.length > 0) await this.#routeAddedSubnets(unrouted);
     if (todo.length === 0) return;
     // This also recreates missing namespaces of running tasks whose links are being repaired. A running container
     // cannot use a new namespace, but creating it is harmless.
@@ -71,6 +85,7 @@ export class TaskAttacher {
         continue;
       }
       if (entry.state === 'broken') entry.state = 'attached';
+      this.#routed.set(plan, true);
       this.#namespaces.recordLinks(plan);
       for (const { peer, peerNamespace } of plan.interfaces) {
         if (peerNamespace === undefined) direct.push(peer);
@@ -108,9 +123,12 @@ export class TaskAttacher {
     settings: HostSettings,
     verifying: boolean,
   ): Promise<ContainerPlan | undefined> {
-    const known = entry.task.attachments.every(({ networkId }) => this.#namespaces.has(networkId));
+    const known = entry.task.attachments.every(({ networkId }) =>
+      this.#namespaces.network(networkId),
+    );
     if (!known || (entry.state === 'broken' && !verifying)) return undefined;
-    if (entry.plan !== undefined && entry.state !== 'attaching') return entry.plan;
+    const { plan } = entry;
+    if (plan !== undefined && entry.state !== 'attaching' && !this.#lacksSubnets(plan)) return plan;
     try {
       await this.#tasks.plan(entry, {
         slices: this.#namespaces.slices(),
@@ -122,6 +140,44 @@ export class TaskAttacher {
     } catch (error) {
       this.#reject(entry, error);
       return undefined;
+    }
+  }
+
+  /** Reports whether one of a task's networks has grown since the task was planned. */
+  #lacksSubnets({ interfaces }: ContainerPlan): boolean {
+    return interfaces.some(({ networkId, subnets }) => {
+      const network = this.#namespaces.network(networkId);
+      if (network === undefined) return false;
+      const count = this.#subnetCounts.get(network) ?? subnetsOf(network).length;
+      this.#subnetCounts.set(network, count);
+      return count > subnets.length;
+    });
+  }
+
+  /**
+   * Adds routes to running containers. This includes adopted containers, because a network can grow while shoald is
+   * stopped. After a failure, the container keeps its attachment, and the next periodic check tries again.
+   */
+  async #routeAddedSubnets(tasks: readonly PlannedTask[]): Promise<void> {
+    const scripts = tasks
+      .map(({ entry, plan }) => ({
+        entry,
+        plan,
+        namespace: plan.namespace,
+        lines: addedSubnetCommands(plan),
+      }))
+      .filter(({ lines }) => lines.length > 0);
+    const problems =
+      scripts.length === 0 ? [] : await this.#deps.kernel.configureContainers(scripts);
+    for (const { plan } of tasks) this.#routed.set(plan, true);
+    for (const [index, { entry, plan }] of scripts.entries()) {
+      const problem = problems[index];
+      if (problem === undefined) continue;
+      this.#routed.set(plan, false);
+      this.#deps.log.warn('failed to add the new subnet of a network to a container, will retry', {
+        task: entry.task.taskId,
+        problem,
+      });
     }
   }
 

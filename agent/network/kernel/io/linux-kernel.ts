@@ -10,7 +10,7 @@ import {
   TASK_NAMESPACE_PREFIX,
   VXLAN_LINK,
 } from '../../model/names.ts';
-import type { Changes, StaleFlow } from '../diff.ts';
+import { type Changes, diff, isEmpty, type StaleFlow } from '../diff.ts';
 import { OVERLAY_LINKS } from '../firewalls.ts';
 import {
   type ContainerScript,
@@ -23,6 +23,7 @@ import { LEGACY_RULE, LEGACY_TABLE } from '../legacy-flows.ts';
 import { type Dump, parseCounters, parseHost, parseNetwork } from '../parse.ts';
 import type { NamespaceState } from '../state.ts';
 import { ruleCount, type TableShape } from '../tables.ts';
+import { routingDigest, rulesetGeneration } from './change-detection.ts';
 import { allowInFirewalls, removeFromFirewalls } from './firewalls.ts';
 import type { HostForwarding } from './forwarding.ts';
 import { removeOldHistory } from './nft-history.ts';
@@ -40,12 +41,21 @@ const MAX_BLIND_FLOW_DELETES = 4;
 
 type Shells = { ip: IpShell; ip6: IpShell; bridge: IpShell; nft: NftShell; reader: NftReader };
 
+/** The values that a network's namespace has for as long as no other program changes it. */
+type Baseline = {
+  /** The ruleset generation, including Shoal's own transactions. Undefined if it could not be read. */
+  generation: number | undefined;
+  /** The routing digest at the last successful check. Undefined if Shoal has changed the routing since then. */
+  digest?: string | undefined;
+};
+
 /** Implements `Kernel` with iproute2, nft and conntrack. */
 export class LinuxKernel implements Kernel {
   readonly #clock: Clock;
   readonly #log: Log;
   readonly #forwarding: HostForwarding;
   readonly #shells = new Map<Namespace, Shells>();
+  readonly #baselines = new Map<string, Baseline>();
   readonly #scripts: ScriptShell;
   readonly #closing = new AbortController();
   #cleanedUp: Promise<void> | undefined;
@@ -93,12 +103,14 @@ export class LinuxKernel implements Kernel {
   async createNamespaces(names: readonly string[]): Promise<void> {
     // A tool that is still running in an old namespace of the same name would keep operating on that one.
     await Promise.all(names.map((name) => this.#closeShells(name)));
+    for (const name of names) this.#baselines.delete(name);
     const lines = names.map((name) => `netns add ${name}`);
     check(lines, await this.#shellsOf(undefined).ip.run(lines), /File exists/);
   }
 
   async removeNamespaces(names: readonly string[]): Promise<void> {
     await Promise.all(names.map((name) => this.#closeShells(name)));
+    for (const name of names) this.#baselines.delete(name);
     const lines = names.map((name) => `netns del ${name}`);
     const errors = await this.#shellsOf(undefined).ip.run(lines);
     // A crash can leave a stale name that is not a mount point. Only its file needs to be removed.
@@ -134,35 +146,36 @@ export class LinuxKernel implements Kernel {
     table: TableShape,
     table6?: TableShape,
   ): Promise<NamespaceState> {
-    const script = dumpScript(table.name, table6 !== undefined);
-    const outcome =
-      namespace === undefined
-        ? await run('sh', [], script)
-        : await run('nsenter', [`--net=${NETNS_DIR}/${namespace}`, 'sh'], script);
-    const parts = outcome.stdout.split('\n%%\n');
-    const [links, addresses, routes, neighbours, rules, forwarding, tableText] = parts;
-    const [routes6 = '', rules6 = '', text6 = ''] = parts.slice(7);
-    if (outcome.status !== 0 || tableText === undefined) {
-      throw new ShoalError(
-        'internal',
-        `cannot read namespace ${namespace ?? 'of the host'}: ${outcome.stderr.trim()}`,
-      );
-    }
-    const dump: Dump = {
-      links: links ?? '',
-      addresses: addresses ?? '',
-      routes: routes ?? '',
-      neighbours: neighbours ?? '',
-      rules: rules ?? '',
-      forwarding: forwarding ?? '',
-      table: tableText,
-      ...(table6 && {
-        ipv6: { routes: routes6, rules: rules6, table: text6, ruleCount: ruleCount(table6) },
-      }),
-    };
+    if (namespace !== undefined) this.#resetBaseline(namespace);
+    const dump = await readNamespace(namespace, table6 !== undefined, { table, table6 });
     return namespace === undefined
       ? parseHost(dump, ruleCount(table))
       : parseNetwork(dump, ruleCount(table));
+  }
+
+  async matches(namespace: string, applied: NamespaceState): Promise<boolean> {
+    const path = `${NETNS_DIR}/${namespace}`;
+    const baseline = this.#baselines.get(namespace);
+    try {
+      if (baseline === undefined || baseline.generation !== rulesetGeneration(path)) return false;
+      if (baseline.digest !== undefined && baseline.digest === (await routingDigest(path)))
+        return true;
+      const ipv6 = applied.table6 !== undefined;
+      await this.tune(namespace, [], ipv6);
+      // Compute the digest before the listing, so that the next check detects a change that the listing misses.
+      const digest = await routingDigest(path);
+      const routing = parseNetwork(await readNamespace(namespace, ipv6), 0);
+      const wanted = { ...applied, table: undefined, table6: undefined };
+      if (!isEmpty(diff(routing, wanted, VXLAN_LINK))) return false;
+      baseline.digest = digest;
+      return true;
+    } catch (error) {
+      this.#log.debug('cannot check a network namespace for changes', {
+        namespace,
+        error: messageOf(error),
+      });
+      return false;
+    }
   }
 
   async counters(
@@ -220,6 +233,7 @@ export class LinuxKernel implements Kernel {
     transactions: readonly string[],
   ): Promise<void> {
     const { bridge, nft } = this.#shellsOf(namespace);
+    if (namespace !== undefined) this.#expect(namespace, changes, transactions.length);
     await this.#runIp(namespace, changes.before, /File exists/);
     check(changes.forwarding, await bridge.run(changes.forwarding), /No such file/);
     const { pinned = [] } = changes;
@@ -238,6 +252,27 @@ export class LinuxKernel implements Kernel {
     await this.#deleteFlows(namespace, changes.cut);
     await this.#pin(pinned);
     await this.#runIp(namespace, changes.after, NOT_FOUND_PATTERN);
+  }
+
+  /** Records Shoal's own changes, so that `matches` can distinguish them from those of other programs. */
+  #expect(namespace: string, { before, forwarding, after }: Changes, transactions: number): void {
+    const baseline = this.#baselines.get(namespace) ?? this.#resetBaseline(namespace);
+    if (baseline.generation !== undefined) baseline.generation += transactions;
+    if (before.length + forwarding.length + after.length > 0) baseline.digest = undefined;
+  }
+
+  #resetBaseline(namespace: string): Baseline {
+    const baseline: Baseline = { generation: undefined };
+    this.#baselines.set(namespace, baseline);
+    try {
+      baseline.generation = rulesetGeneration(`${NETNS_DIR}/${namespace}`);
+    } catch (error) {
+      this.#log.debug('cannot read the nftables generation', {
+        namespace,
+        error: messageOf(error),
+      });
+    }
+    return baseline;
   }
 
   /**
@@ -415,7 +450,35 @@ echo 0 > all/disable_ipv6
 echo 1 > all/forwarding
 `;
 
-function dumpScript(table: string, ipv6: boolean): string {
+/** Lists the links and the routing state of a namespace, and also its nftables tables if their `shapes` are given. */
+async function readNamespace(
+  namespace: Namespace,
+  ipv6: boolean,
+  shapes?: Readonly<{ table: TableShape; table6: TableShape | undefined }>,
+): Promise<Dump> {
+  const script = dumpScript(shapes?.table.name, ipv6);
+  const outcome =
+    namespace === undefined
+      ? await run('sh', [], script)
+      : await run('nsenter', [`--net=${NETNS_DIR}/${namespace}`, 'sh'], script);
+  const parts = outcome.stdout.split('\n%%\n');
+  const [links = '', addresses = '', routes = '', neighbours = '', rules = ''] = parts;
+  const [forwarding = '', table, routes6 = '', rules6 = '', text6 = ''] = parts.slice(5);
+  if (outcome.status !== 0 || table === undefined) {
+    throw new ShoalError(
+      'internal',
+      `cannot read namespace ${namespace ?? 'of the host'}: ${outcome.stderr.trim()}`,
+    );
+  }
+  const dump = { links, addresses, routes, neighbours, rules, forwarding, table };
+  if (!ipv6) return dump;
+  const count = shapes?.table6 === undefined ? 0 : ruleCount(shapes.table6);
+  return { ...dump, ipv6: { routes: routes6, rules: rules6, table: text6, ruleCount: count } };
+}
+
+function dumpScript(table: string | undefined, ipv6: boolean): string {
+  const listTable = (family: string) =>
+    table === undefined ? 'true' : `nft -j list table ${family} ${table} 2>/dev/null || true`;
   return [
     'ip -d -j link show',
     'ip -j addr show',
@@ -423,12 +486,12 @@ function dumpScript(table: string, ipv6: boolean): string {
     'ip -j neigh show nud permanent',
     'ip -4 -j rule show',
     'bridge -j fdb show',
-    `nft -j list table ip ${table} 2>/dev/null || true`,
+    listTable('ip'),
     ...(ipv6
       ? [
           'ip -6 -j route show table all 2>/dev/null || true',
           'ip -6 -j rule show 2>/dev/null || true',
-          `nft -j list table ip6 ${table} 2>/dev/null || true`,
+          listTable('ip6'),
         ]
       : []),
   ]

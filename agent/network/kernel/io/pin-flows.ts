@@ -5,12 +5,10 @@ import { parseCidr } from '../../../../shared/model/network/cidr.ts';
 import { NETWORK_LINK_PREFIX } from '../../model/names.ts';
 import { dumpRequest, markRequests, parseDump } from '../conntrack.ts';
 import { isLegacyConnection, LEGACY_FLOW_BIT, LEGACY_TABLE } from '../legacy-flows.ts';
-import { errnoOf } from '../netlink.ts';
+import { DATAGRAM_BYTES, errnoOf } from '../netlink.ts';
 import { openSockets, systemError } from './namespace-sockets.ts';
 import { run } from './run.ts';
 
-/** The kernel sends a dump in datagrams of at most 32 KiB. */
-const DATAGRAM_BYTES = 65_536;
 const readAsync = promisify(read);
 const writeAsync = promisify(write);
 

@@ -1,4 +1,4 @@
-import type { Changes } from '../../../../agent/network/kernel/diff.ts';
+import { type Changes, diff, isEmpty } from '../../../../agent/network/kernel/diff.ts';
 import type {
   ContainerScript,
   Counters,
@@ -274,6 +274,12 @@ export class ModelKernel implements Kernel {
       throw new Error('refused by the test');
     }
     return this.space(name).state();
+  }
+
+  async matches(name: string, applied: NamespaceState): Promise<boolean> {
+    this.#note(`matches ${name}`);
+    const actual = this.hollow.has(name) ? undefined : this.spaces.get(name)?.state();
+    return actual !== undefined && isEmpty(diff(actual, applied, 'vx'));
   }
 
   async counters(
