@@ -27,6 +27,7 @@ import type {
 import type { Service, StoreObject } from '../../shared/gen/shoal/v1/objects.ts';
 import { invalid, unimplemented } from '../model/errors.ts';
 import { find, type Kind, parseKind, parseWatchedKind } from '../model/find.ts';
+import { sortedById } from '../store/id-buckets.ts';
 import { hasNewRecord } from '../store/scale-log.ts';
 import { toStoreObject } from '../store/tables.ts';
 import type { Change, ChangeBatch } from '../store/types.ts';
@@ -134,7 +135,7 @@ export class Control {
     const kind = parseKind(request.kind);
     await this.#barrier(request.stale, signal);
     const { store } = this.#deps;
-    const all = listObjects(store, kind, request);
+    const all = [...sortedById(listObjects(store, kind, request))];
     const found = isVisible ? all.filter((object) => isVisible(toStoreObject(kind, object))) : all;
     const counted = request.withStatus && kind === 'service';
     const serviceStatus = counted

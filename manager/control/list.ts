@@ -1,18 +1,13 @@
 import type { ListRequest, ServiceStatusCount } from '../../shared/gen/shoal/v1/control.ts';
-import {
-  NodeState,
-  type Service,
-  type Task,
-  TaskState,
-} from '../../shared/gen/shoal/v1/objects.ts';
+import { type Service, type Task, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
 import { jobIterationOf, shownDesiredState } from '../../shared/model/jobs/jobs.ts';
-import { isAttachment } from '../../shared/model/network/attachment.ts';
 import { replicasOf } from '../../shared/model/service/replicas.ts';
-import { isTerminal, isWanted } from '../../shared/model/service/task-state.ts';
+import { isTerminal } from '../../shared/model/service/task-state.ts';
 import { invalid } from '../model/errors.ts';
 import { displayName, type Kind } from '../model/find.ts';
 import { isUpToDate } from '../model/spec-change.ts';
 import type { ReadView, Tables } from '../store/types.ts';
+import { candidates, hasLabels } from './list-candidates.ts';
 
 const MODE_NAMES: Readonly<Record<string, string>> = {
   replicated: 'replicated',
@@ -21,7 +16,7 @@ const MODE_NAMES: Readonly<Record<string, string>> = {
   globalJob: 'global-job',
 };
 
-/** Returns the objects that match all filters of the request, sorted by id. */
+/** Returns the objects that match all filters of the request, in no particular order. */
 export function listObjects<K extends Kind>(
   view: ReadView,
   kind: K,
@@ -33,52 +28,21 @@ export function listObjects<K extends Kind>(
   for (const object of candidates(view, kind, request)) {
     if (tests.every((test) => test(object))) found.push(object);
   }
-  return found.sort((a, b) => (a.id < b.id ? -1 : 1));
+  return found;
 }
 
 /**
  * Counts the running, desired and completed tasks of a service. A task does not count as running if its node is down or
- * if it has been asked to stop.
+ * if it has been asked to stop. Only the current iteration of a job counts.
  */
 export function countTasks(view: ReadView, service: Service): ServiceStatusCount {
-  let [runningTasks, wantedTasks, completedTasks] = [0, 0, 0];
-  const iteration = jobIterationOf(service);
-  for (const task of view.tasksOfService(service.id)) {
-    const state = task.status?.state ?? TaskState.NEW;
-    // Only the current iteration of a job counts.
-    if (task.jobIteration !== iteration) continue;
-    if (state === TaskState.COMPLETE) completedTasks += 1;
-    if (!isWanted(task.desiredState)) continue;
-    if (iteration !== undefined && state === TaskState.COMPLETE) continue;
-    wantedTasks += 1;
-    const down = view.get('node', task.nodeId)?.status?.state === NodeState.DOWN;
-    if (state === TaskState.RUNNING && !down) runningTasks += 1;
-  }
+  const { wanted, running, completed } = view.taskCounts(service.id, jobIterationOf(service));
   // For a global service, the desired count is the number of tasks that the orchestrator created, one per eligible
   // node.
   const mode = service.spec?.mode;
   const atOnce = mode?.$case === 'replicatedJob' ? mode.value.maxConcurrent : undefined;
-  const desiredTasks = replicasOf(service.spec) ?? atOnce ?? wantedTasks;
-  return { runningTasks, desiredTasks, completedTasks };
-}
-
-/** Returns the objects to filter. Uses an index where possible, so that `service ps` does not scan all tasks. */
-function candidates<K extends Kind>(
-  view: ReadView,
-  kind: K,
-  { serviceIds, nodeIds }: ListRequest,
-): Iterable<Tables[K]> {
-  const byIndex = (ids: readonly string[], tasksOf: (id: string) => Iterable<Task>) =>
-    [...new Set(ids)].flatMap((id) => [...tasksOf(id)]) as Iterable<unknown> as Tables[K][];
-  if (kind !== 'task') return view.all(kind);
-  if (serviceIds.length > 0) return byIndex(serviceIds, (id) => view.tasksOfService(id));
-  if (nodeIds.length > 0) return byIndex(nodeIds, (id) => servicesTasks(view.tasksOfNode(id)));
-  return servicesTasks(view.all('task')) as Iterable<unknown> as Iterable<Tables[K]>;
-}
-
-/** Omits the network attachments of standalone containers, which Docker does not list as tasks either. */
-function* servicesTasks(tasks: Iterable<Task>): Generator<Task> {
-  for (const task of tasks) if (!isAttachment(task)) yield task;
+  const desiredTasks = replicasOf(service.spec) ?? atOnce ?? wanted;
+  return { runningTasks: running, desiredTasks, completedTasks: completed };
 }
 
 type Test<K extends Kind> = (object: Tables[K]) => boolean;
@@ -164,31 +128,21 @@ function labelsOf<K extends Kind>(kind: K, object: Tables[K]): Readonly<Record<s
   return (object as Tables['service' | 'network' | 'secret' | 'config']).spec?.labels ?? {};
 }
 
-function hasLabels(labels: Readonly<Record<string, string>>, wanted: readonly string[]): boolean {
-  return wanted.every((text) => {
-    const equals = text.indexOf('=');
-    const key = equals < 0 ? text : text.slice(0, equals);
-    if (!Object.hasOwn(labels, key)) return false;
-    return equals < 0 || labels[key] === text.slice(equals + 1);
-  });
-}
+/** The filters that apply to only one kind. */
+const OWN_FILTERS = [
+  ['serviceIds', 'task'],
+  ['nodeIds', 'task'],
+  ['desiredStates', 'task'],
+  ['modes', 'service'],
+  ['roles', 'node'],
+  ['nodeLabels', 'node'],
+] as const;
 
 /** Rejects filters that do not apply to the kind, because they would silently match every object. */
 function checkFilters(kind: Kind, request: ListRequest): void {
-  const only = {
-    serviceIds: ['task'],
-    nodeIds: ['task'],
-    desiredStates: ['task'],
-    modes: ['service'],
-    roles: ['node'],
-    nodeLabels: ['node'],
-  } as const;
-  for (const [filter, kinds] of Object.entries(only)) {
-    const given = request[filter as keyof typeof only].length > 0;
-    if (given && !(kinds as readonly string[]).includes(kind)) {
-      throw invalid(
-        `invalid filter '${filter}': it applies to ${kinds.join(', ')}, not to ${kind}`,
-      );
+  for (const [filter, ownKind] of OWN_FILTERS) {
+    if (request[filter].length > 0 && kind !== ownKind) {
+      throw invalid(`invalid filter '${filter}': it applies to ${ownKind}, not to ${kind}`);
     }
   }
   if (request.upToDate && kind !== 'task') {

@@ -1,9 +1,10 @@
 import type { Metric, ServiceAutoscaling } from '../../shared/gen/shoal/v1/control.ts';
-import { NodeRole, NodeState, type Task, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
+import { NodeRole, NodeState, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
 import { metric } from '../../shared/metrics.ts';
 import { POOL_HOST_STATES } from '../../shared/model/cluster/host-pool.ts';
-import { isWanted, taskStateName } from '../../shared/model/service/task-state.ts';
+import { taskStateName } from '../../shared/model/service/task-state.ts';
 import type { ConsensusStatus } from '../raft/client/consensus.ts';
+import { isPending } from '../store/task-index.ts';
 import type { ReadView, TableName } from '../store/types.ts';
 import { countTasks, modeName } from './list.ts';
 
@@ -74,13 +75,6 @@ function raftMetrics(status: ConsensusStatus, nowMs: number): Metric[] {
 
 function clusterMetrics(view: ReadView, nowMs: number): Metric[] {
   const nodes = [...view.all('node')];
-  const tasks = new Map<TaskState, number>(TASK_STATES.map((state) => [state, 0]));
-  let waitingSinceMs = nowMs;
-  for (const task of view.all('task')) {
-    const state = task.status?.state ?? TaskState.NEW;
-    tasks.set(state, (tasks.get(state) ?? 0) + 1);
-    if (isPending(task)) waitingSinceMs = Math.min(waitingSinceMs, task.meta?.createdAtMs ?? nowMs);
-  }
   const inState = (state: NodeState) =>
     nodes.filter(({ status }) => (status?.state ?? NodeState.UNKNOWN) === state).length;
   return [
@@ -105,15 +99,24 @@ function clusterMetrics(view: ReadView, nowMs: number): Metric[] {
     ),
     metric(
       'swarm_manager_tasks_total',
-      [...tasks].map(([state, count]) => [{ state: taskStateName(state) }, count] as const),
+      TASK_STATES.map(
+        (state) => [{ state: taskStateName(state) }, view.countTasksInState(state)] as const,
+      ),
     ),
-    metric('shoal_task_longest_pending_seconds', (nowMs - waitingSinceMs) / 1000),
+    metric('shoal_task_longest_pending_seconds', longestPendingMs(view, nowMs) / 1000),
     ...COUNTED_TABLES.map((table) => metric(`swarm_manager_${table}s_total`, view.count(table))),
   ];
 }
 
-function isPending(task: Task): boolean {
-  return isWanted(task.desiredState) && (task.status?.state ?? TaskState.NEW) <= TaskState.PENDING;
+function longestPendingMs(view: ReadView, nowMs: number): number {
+  let sinceMs = nowMs;
+  for (const { pending, tasks } of view.taskGroups()) {
+    if (pending === 0) continue;
+    for (const task of tasks.values()) {
+      if (isPending(task)) sinceMs = Math.min(sinceMs, task.meta?.createdAtMs ?? nowMs);
+    }
+  }
+  return nowMs - sinceMs;
 }
 
 function serviceMetrics(view: ReadView): Metric[] {

@@ -1,5 +1,10 @@
 import { ShoalError } from '../../shared/errors.ts';
-import { type Network, type NetworkSpec, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
+import {
+  type Network,
+  type NetworkSpec,
+  type TaskSpec,
+  TaskState,
+} from '../../shared/gen/shoal/v1/objects.ts';
 import { newId } from '../../shared/ids.ts';
 import { isAttachment } from '../../shared/model/network/attachment.ts';
 import { cidrsOverlap, formatCidr } from '../../shared/model/network/cidr.ts';
@@ -90,23 +95,27 @@ function checkVxlan(view: ReadView, { driverOptions }: NetworkSpec): void {
  */
 function checkUnused(view: ReadView, { id, spec: networkSpec }: Network): void {
   const name = networkSpec?.name ?? id;
-  const isUser = ({ target }: { target: string }) => target === id;
-  for (const { spec, id: serviceId } of view.all('service')) {
-    if (networkSpec?.ingress && spec?.endpoint?.ports.some((p) => p.publishMode !== 'host')) {
-      throw precondition(
-        `ingress network cannot be removed because service ${spec.name} (${serviceId}) depends on it`,
-      );
-    }
-    if (spec?.task?.networks.some(isUser)) {
-      throw precondition(`network ${name} is in use by service ${spec.name}`);
-    }
+  const [publisher] = networkSpec?.ingress ? view.byKey('service', 'publishMode', 'ingress') : [];
+  if (publisher !== undefined) {
+    throw precondition(
+      `ingress network cannot be removed because service ${publisher.spec?.name} (${publisher.id}) depends on it`,
+    );
   }
-  for (const task of view.all('task')) {
-    const isOwned = isAttachment(task) || view.get('service', task.serviceId) !== undefined;
-    const wanted = task.desiredState <= TaskState.RUNNING && isOwned;
-    const live = (task.status?.state ?? 0) <= TaskState.RUNNING;
-    if (wanted && live && task.spec?.networks.some(isUser)) {
-      throw precondition(`network ${name} is in use by task ${task.id}`);
+  const [user] = view.byKey('service', 'network', id);
+  if (user !== undefined) {
+    throw precondition(`network ${name} is in use by service ${user.spec?.name}`);
+  }
+  const isAttached = (spec: TaskSpec | undefined) =>
+    spec?.networks.some(({ target }) => target === id) === true;
+  for (const { specs, tasks } of view.taskGroups()) {
+    if (!specs.keys().some(isAttached)) continue;
+    for (const task of tasks.values()) {
+      const isOwned = isAttachment(task) || view.get('service', task.serviceId) !== undefined;
+      const wanted = task.desiredState <= TaskState.RUNNING && isOwned;
+      const live = (task.status?.state ?? 0) <= TaskState.RUNNING;
+      if (wanted && live && isAttached(task.spec)) {
+        throw precondition(`network ${name} is in use by task ${task.id}`);
+      }
     }
   }
 }

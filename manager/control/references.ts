@@ -4,7 +4,6 @@ import type {
   FileTarget,
   NetworkAttachmentConfig,
   SecretReference,
-  Service,
   ServiceSpec,
 } from '../../shared/gen/shoal/v1/objects.ts';
 import { ALLOW_FROM_LABEL } from '../../shared/labels/names.ts';
@@ -14,6 +13,7 @@ import { isNodeLocal } from '../../shared/model/network/node-local.ts';
 import { portKey } from '../../shared/model/network/port-key.ts';
 import { invalid, precondition } from '../model/errors.ts';
 import { secretData } from '../model/secret-data.ts';
+import { publishedPorts } from '../store/indexes.ts';
 import type { ReadView } from '../store/types.ts';
 
 /**
@@ -196,7 +196,7 @@ export function sourceSecrets(spec: ServiceSpec): Map<string, string> {
 
 /**
  * Rejects ports that conflict with another service. An ingress port is open on every node, so it cannot be shared. Two
- * services can share a host-mode port, because the scheduler places their tasks on different nodes. Scans all services.
+ * services can share a host-mode port, because the scheduler places their tasks on different nodes.
  */
 export function checkPortConflicts(view: ReadView, spec: ServiceSpec, ownId: string): void {
   const ports = spec.endpoint?.ports ?? [];
@@ -206,10 +206,10 @@ export function checkPortConflicts(view: ReadView, spec: ServiceSpec, ownId: str
   const wanted = new Map(
     ports.filter(({ publishedPort }) => publishedPort !== 0).map((port) => [portKey(port), port]),
   );
-  if (wanted.size === 0) return;
-  for (const other of view.all('service')) {
+  const others = new Set([...wanted.keys()].flatMap((key) => view.byKey('service', 'port', key)));
+  for (const other of others) {
     if (other.id === ownId) continue;
-    for (const otherPort of portsOf(other)) {
+    for (const otherPort of publishedPorts(other)) {
       const ownPort = wanted.get(portKey(otherPort));
       if (ownPort === undefined) continue;
       const shared = ownPort.publishMode === 'host' && otherPort.publishMode === 'host';
@@ -223,14 +223,6 @@ export function checkPortConflicts(view: ReadView, spec: ServiceSpec, ownId: str
   }
 }
 
-/** Returns both the requested and the allocated ports. Dynamic ports appear only among the allocated ones. */
-function portsOf(service: Service) {
-  return [...(service.spec?.endpoint?.ports ?? []), ...(service.endpoint?.ports ?? [])].filter(
-    ({ publishedPort }) => publishedPort !== 0,
-  );
-}
-
 function ingressExists(view: ReadView): boolean {
-  for (const network of view.all('network')) if (network.spec?.ingress) return true;
-  return false;
+  return view.countByKey('network', 'role', 'ingress') > 0;
 }

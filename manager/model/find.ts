@@ -56,10 +56,8 @@ export function find<K extends Kind>(view: ReadView, kind: K, reference: string)
  * name must not receive the labels or role meant for that node.
  */
 function checkOneHost(view: ReadView, hostname: string): void {
-  let live = 0;
-  for (const { description, status } of view.all('node')) {
-    if (description?.hostname === hostname && status?.state !== NodeState.DOWN) live += 1;
-  }
+  const nodes = view.byKey('node', 'name', hostname);
+  const live = nodes.filter(({ status }) => status?.state !== NodeState.DOWN).length;
   if (live < 2) return;
   throw invalid(`node ${hostname} is ambiguous (${live} matches found): use the node ID`);
 }

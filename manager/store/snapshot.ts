@@ -15,11 +15,11 @@ const CHUNK_TARGET_BYTES = 128 * 1024;
  * immutable and the lists are copied up front. Objects are sorted by table and id, so equal state produces equal bytes.
  */
 export function snapshotChunks(tables: TableSet, index: number): Iterable<Uint8Array> {
-  const copies = TABLE_NAMES.map((table) => ({ table, objects: tables.copy(table) }));
+  const copies = TABLE_NAMES.map((table) => ({ table, objects: tables.sorted(table) }));
   return encodeChunks(copies, index);
 }
 
-type TableCopy = { table: TableName; objects: AnyObject[] };
+type TableCopy = { table: TableName; objects: Iterable<AnyObject> };
 
 function* encodeChunks(copies: readonly TableCopy[], index: number): Generator<Uint8Array> {
   const header = encodeWith(StoreSnapshotChunk, { index, objects: [] });
@@ -45,9 +45,9 @@ function* encodeChunks(copies: readonly TableCopy[], index: number): Generator<U
  * Encodes objects in groups. Copying each object out of the encoder's buffer separately would increase the encoding
  * time by half.
  */
-function* encodeGroups(table: TableName, objects: readonly AnyObject[]): Generator<Uint8Array> {
+function* encodeGroups(table: TableName, objects: Iterable<AnyObject>): Generator<Uint8Array> {
   let group: StoreObject[] = [];
-  for (const object of byId(objects)) {
+  for (const object of objects) {
     group.push(toStoreObject(table, object));
     if (group.length < GROUP_OBJECTS) continue;
     yield* encodeGroup(group);
@@ -64,28 +64,6 @@ function encodeGroup(group: readonly StoreObject[]): Uint8Array[] {
 }
 
 const GROUP_OBJECTS = 16;
-
-/** Yields objects in id order, sorting one bucket at a time. Sorting 24,000 objects at once would block for 30 ms. */
-function* byId(objects: readonly AnyObject[]): Generator<AnyObject> {
-  const parts = new Map<number, AnyObject[]>();
-  for (const object of objects) {
-    const prefix = prefixOf(object.id);
-    const part = parts.get(prefix);
-    if (part === undefined) parts.set(prefix, [object]);
-    else part.push(object);
-  }
-  for (const prefix of [...parts.keys()].sort((a, b) => a - b)) {
-    yield* (parts.get(prefix) ?? []).sort((a, b) => (a.id < b.id ? -1 : 1));
-  }
-}
-
-/**
- * Returns a bucket key from the first two characters. Ids are random, so even 100,000 give buckets of a few hundred.
- */
-function prefixOf(id: string): number {
-  const [first, second] = [id.charCodeAt(0), id.charCodeAt(1)];
-  return (Number.isNaN(first) ? 0 : first) * 0x1_0000 + (Number.isNaN(second) ? 0 : second);
-}
 
 /**
  * Decodes the output of `snapshotChunks`. Objects that have the same version in `before` are reused, so watchers see no

@@ -1,12 +1,20 @@
 import { ShoalError } from '../../shared/errors.ts';
-import type { Cluster, Task } from '../../shared/gen/shoal/v1/objects.ts';
+import type { Cluster, Task, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
 import { StoreTransaction } from '../../shared/gen/shoal/v1/store.ts';
 import type { StateMachine } from '../raft/client/consensus.ts';
 import { History } from './history.ts';
 import { difference, snapshotChunks, tablesFromChunks } from './snapshot.ts';
 import { TableSet } from './table-set.ts';
 import { evaluate, type Rejection } from './transaction.ts';
-import type { ChangeBatch, TableName, Tables, WatchableStore } from './types.ts';
+import type {
+  ChangeBatch,
+  IndexNames,
+  TableName,
+  Tables,
+  TaskCounts,
+  TaskGroup,
+  WatchableStore,
+} from './types.ts';
 
 /** Number of changes kept for watchers. Each retains an object's previous value, for about 10 MiB in total. */
 const DEFAULT_HISTORY_CHANGES = 4096;
@@ -56,22 +64,40 @@ export class Store implements WatchableStore, StateMachine {
     return id === undefined ? undefined : this.#tables.get(table, id);
   }
 
-  /** Scans the whole table, so use it for user input and not in control loops. */
   byIdPrefix<K extends TableName>(table: K, prefix: string, limit: number): readonly Tables[K][] {
-    const found: Tables[K][] = [];
-    for (const object of this.#tables.all(table)) {
-      if (found.length >= limit) break;
-      if (object.id.startsWith(prefix)) found.push(object);
-    }
-    return found;
+    return this.#tables.byIdPrefix(table, prefix, limit);
+  }
+
+  byNamePrefix<K extends TableName>(table: K, prefix: string): readonly Tables[K][] {
+    return this.#tables.byNamePrefix(table, prefix);
+  }
+
+  byKey<K extends TableName>(table: K, index: IndexNames[K], key: string): readonly Tables[K][] {
+    return this.#tables.byKey(table, index, key);
+  }
+
+  countByKey<K extends TableName>(table: K, index: IndexNames[K], key: string): number {
+    return this.#tables.countByKey(table, index, key);
   }
 
   tasksOfService(serviceId: string): Iterable<Task> {
-    return this.#tables.tasksOfService(serviceId);
+    return this.#tables.tasks.ofService(serviceId);
   }
 
   tasksOfNode(nodeId: string): Iterable<Task> {
-    return this.#tables.tasksOfNode(nodeId);
+    return this.#tables.tasks.ofNode(nodeId);
+  }
+
+  taskGroups(): Iterable<TaskGroup> {
+    return this.#tables.tasks.groups();
+  }
+
+  taskCounts(serviceId: string, jobIteration: number | undefined): TaskCounts {
+    return this.#tables.tasks.counts(serviceId, jobIteration);
+  }
+
+  countTasksInState(state: TaskState): number {
+    return this.#tables.tasks.countInState(state);
   }
 
   cluster(): Cluster | undefined {

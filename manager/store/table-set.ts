@@ -1,146 +1,115 @@
-import type { Task } from '../../shared/gen/shoal/v1/objects.ts';
-import { type AnyObject, uniqueName } from './tables.ts';
-import type { Change, TableName, Tables } from './types.ts';
+import type { Node, Task } from '../../shared/gen/shoal/v1/objects.ts';
+import { IdBuckets } from './id-buckets.ts';
+import { INDEXES } from './indexes.ts';
+import { KeyIndex } from './key-index.ts';
+import { type AnyObject, TABLE_NAMES } from './tables.ts';
+import { TaskIndex } from './task-index.ts';
+import type { Change, IndexNames, TableName, Tables } from './types.ts';
 
-type Maps = { [K in TableName]: Map<string, Tables[K]> };
+type Table<T extends AnyObject> = Readonly<{
+  objects: Map<string, T>;
+  buckets: IdBuckets<T>;
+  indexes: ReadonlyMap<string, KeyIndex<T>>;
+}>;
 
 /**
  * Holds the objects and their indexes in plain maps. A read is a lookup, and a commit's cost is proportional to its
  * changes. Iteration order differs between replicas, for example after a restore, so sort first if the order matters.
  */
 export class TableSet {
-  readonly #maps: Maps = {
-    cluster: new Map(),
-    node: new Map(),
-    network: new Map(),
-    secret: new Map(),
-    config: new Map(),
-    service: new Map(),
-    task: new Map(),
-    autoscaling: new Map(),
-    sink: new Map(),
-    alert: new Map(),
-    user: new Map(),
-    credential: new Map(),
+  readonly #tables = Object.fromEntries(TABLE_NAMES.map((name) => [name, newTable(name)])) as {
+    [K in TableName]: Table<Tables[K]>;
   };
-  /** Maps names to ids for the tables with unique names. */
-  readonly #names = new Map<TableName, Map<string, string>>();
-  /** Maps each hostname to all of its nodes, so that lookups do not depend on insertion order. */
-  readonly #hostnames = new Map<string, Set<string>>();
-  readonly #tasksOfService = new Map<string, Map<string, Task>>();
-  readonly #tasksOfNode = new Map<string, Map<string, Task>>();
+  readonly tasks = new TaskIndex();
 
   get<K extends TableName>(table: K, id: string): Tables[K] | undefined {
-    return this.#maps[table].get(id);
+    return this.#tables[table].objects.get(id);
   }
 
   all<K extends TableName>(table: K): Iterable<Tables[K]> {
-    return this.#maps[table].values();
+    return this.#tables[table].objects.values();
+  }
+
+  /** Returns the current objects of a table in id order. Later commits are not included. */
+  sorted<K extends TableName>(table: K): Iterable<Tables[K]> {
+    return this.#tables[table].buckets.sorted();
   }
 
   count(table: TableName): number {
-    return this.#maps[table].size;
+    return this.#tables[table].objects.size;
   }
 
+  /** Returns the lowest id with this name, so that nodes with the same hostname resolve equally on all replicas. */
   idOfName(table: TableName, name: string): string | undefined {
-    if (table !== 'node') return this.#names.get(table)?.get(name);
-    const ids = this.#hostnames.get(name);
-    return ids === undefined ? undefined : [...ids].sort()[0];
+    let lowest: string | undefined;
+    for (const id of this.#tables[table].indexes.get('name')?.ids(name) ?? []) {
+      if (lowest === undefined || id < lowest) lowest = id;
+    }
+    return lowest;
   }
 
-  tasksOfService(serviceId: string): Iterable<Task> {
-    return this.#tasksOfService.get(serviceId)?.values() ?? [];
+  byIdPrefix<K extends TableName>(table: K, prefix: string, limit: number): Tables[K][] {
+    return this.#tables[table].buckets.withPrefix(prefix, limit);
   }
 
-  tasksOfNode(nodeId: string): Iterable<Task> {
-    return this.#tasksOfNode.get(nodeId)?.values() ?? [];
+  byNamePrefix<K extends TableName>(table: K, prefix: string): Tables[K][] {
+    const names = this.#tables[table].indexes.get('name')?.keysWithPrefix(prefix) ?? [];
+    return names.flatMap((name) => this.byKey(table, 'name', name));
+  }
+
+  byKey<K extends TableName>(table: K, index: IndexNames[K] | 'name', key: string): Tables[K][] {
+    const { objects, indexes } = this.#tables[table];
+    const found: Tables[K][] = [];
+    for (const id of indexes.get(index)?.ids(key) ?? []) {
+      const object = objects.get(id);
+      if (object !== undefined) found.push(object);
+    }
+    return found;
+  }
+
+  countByKey<K extends TableName>(table: K, index: IndexNames[K], key: string): number {
+    return this.#tables[table].indexes.get(index)?.count(key) ?? 0;
   }
 
   /** Applies changes that have already been validated. */
   commit(changes: readonly Change[]): void {
-    // Remove old index entries first, because a transaction can move a name from one object to another.
-    for (const change of changes) {
-      if (change.previous !== undefined && !keepsIndexes(change)) {
-        this.#unindex(change.table, change.previous);
-      }
-    }
-    for (const { action, table, object } of changes) {
-      if (action === 'remove') this.#maps[table].delete(object.id);
-      else this.put(table, object);
+    for (const { action, table, object, previous } of changes) {
+      this.#replace(table, object.id, previous, action === 'remove' ? undefined : object);
     }
   }
 
   /** Adds a new object. Use `commit` to replace an existing one. */
   put(table: TableName, object: AnyObject): void {
-    (this.#maps[table] as Map<string, AnyObject>).set(object.id, object);
-    this.#index(table, object);
+    this.#replace(table, object.id, undefined, object);
   }
 
-  /** Returns a copy of a table's object list, in no particular order. */
-  copy(table: TableName): AnyObject[] {
-    return [...this.#maps[table].values()];
-  }
-
-  #index(table: TableName, object: AnyObject): void {
-    const name = uniqueName(table, object);
-    if (name !== undefined) getOrAdd(this.#names, table, newNames).set(name, object.id);
-    if (table === 'node') {
-      const hostname = (object as Tables['node']).description?.hostname;
-      if (hostname) getOrAdd(this.#hostnames, hostname, () => new Set<string>()).add(object.id);
+  #replace(
+    table: TableName,
+    id: string,
+    previous: AnyObject | undefined,
+    next: AnyObject | undefined,
+  ): void {
+    const { objects, buckets, indexes } = this.#tables[table] as unknown as Table<AnyObject>;
+    if (next === undefined) {
+      objects.delete(id);
+      buckets.delete(id);
+    } else {
+      objects.set(id, next);
+      buckets.set(next);
     }
     if (table === 'task') {
-      const task = object as Task;
-      for (const [index, key] of this.#taskIndexes(task)) {
-        // Unassigned tasks are not indexed by node. Network attachments are indexed under the empty service id.
-        if (key !== '' || index === this.#tasksOfService)
-          getOrAdd(index, key, () => new Map<string, Task>()).set(task.id, task);
-      }
+      this.tasks.replaceTask(previous as Task | undefined, next as Task | undefined);
+      return;
     }
-  }
-
-  #unindex(table: TableName, object: AnyObject): void {
-    const name = uniqueName(table, object);
-    if (name !== undefined) this.#names.get(table)?.delete(name);
-    if (table === 'node') {
-      const hostname = (object as Tables['node']).description?.hostname ?? '';
-      const ids = this.#hostnames.get(hostname);
-      ids?.delete(object.id);
-      if (ids?.size === 0) this.#hostnames.delete(hostname);
-    }
-    if (table === 'task') {
-      for (const [index, key] of this.#taskIndexes(object as Task)) {
-        const tasks = index.get(key);
-        tasks?.delete(object.id);
-        if (tasks?.size === 0) index.delete(key);
-      }
-    }
-  }
-
-  #taskIndexes(task: Task): [Map<string, Map<string, Task>>, string][] {
-    return [
-      [this.#tasksOfService, task.serviceId],
-      [this.#tasksOfNode, task.nodeId],
-    ];
+    for (const index of indexes.values()) index.replace(previous, next);
+    if (table === 'node') this.tasks.replaceNode(id, next as Node | undefined);
   }
 }
 
-/** Reports whether a change keeps all index keys, like most task status updates. It then only replaces the value. */
-function keepsIndexes(change: Change): boolean {
-  return (
-    change.table === 'task' &&
-    change.action === 'update' &&
-    change.object.serviceId === change.previous?.serviceId &&
-    change.object.nodeId === change.previous.nodeId
+function newTable(name: TableName): unknown {
+  const definitions = (INDEXES[name] ?? {}) as Record<string, (object: AnyObject) => string[]>;
+  const indexes = Object.entries(definitions).map(
+    ([index, keysOf]) => [index, new KeyIndex(keysOf)] as const,
   );
-}
-
-const newNames = () => new Map<string, string>();
-
-function getOrAdd<K, V>(map: Map<K, V>, key: K, create: () => V): V {
-  let value = map.get(key);
-  if (value === undefined) {
-    value = create();
-    map.set(key, value);
-  }
-  return value;
+  return { objects: new Map(), buckets: new IdBuckets(), indexes: new Map(indexes) };
 }

@@ -10,6 +10,8 @@ import type {
   Secret,
   Service,
   Task,
+  TaskSpec,
+  TaskState,
   User,
 } from '../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../shared/gen/shoal/v1/store.ts';
@@ -30,6 +32,47 @@ export interface Tables {
 }
 export type TableName = keyof Tables;
 
+/** The secondary indexes of each table. `indexes.ts` defines their keys. */
+export interface IndexNames extends Record<TableName, string> {
+  /** `name` is the hostname, `label` holds the engine labels, and `role` is the desired role: `manager` or `worker`. */
+  node: 'name' | 'label' | 'nodeLabel' | 'role';
+  /** The keys of `port` look like `tcp/80`, those of `network` are ids, and `publishMode` is `host` or `ingress`. */
+  service: 'name' | 'label' | 'port' | 'network' | 'publishMode';
+  /** The only key of `role` is `ingress`. */
+  network: 'name' | 'label' | 'role';
+  secret: 'name' | 'label';
+  config: 'name' | 'label';
+  user: 'name';
+  cluster: never;
+  task: never;
+  autoscaling: never;
+  sink: never;
+  alert: never;
+  credential: never;
+}
+
+/** The task counts of a service, or of one iteration of a job. */
+export type TaskCounts = Readonly<{
+  /** Tasks that have not been asked to stop, except the completed tasks of a job. */
+  wanted: number;
+  /** Wanted tasks that are running on a node that is not down. */
+  running: number;
+  completed: number;
+}>;
+
+/**
+ * The tasks with one service id, and the distinct values among them with their numbers of tasks. A search checks these
+ * values to skip the group. A group changes with the next commit, so do not keep it across an await.
+ */
+export type TaskGroup = Readonly<{
+  tasks: ReadonlyMap<string, Task>;
+  serviceNames: ReadonlyMap<string, number>;
+  labelSets: ReadonlyMap<Task['serviceLabels'], number>;
+  specs: ReadonlyMap<TaskSpec | undefined, number>;
+  /** Number of tasks that should run but have not been assigned yet. */
+  pending: number;
+}>;
+
 /**
  * A view of the replicated tables at `index`. Objects are immutable. Reads are synchronous, so all reads between two
  * awaits see a consistent snapshot.
@@ -44,8 +87,18 @@ export interface ReadView {
   byName<K extends TableName>(table: K, name: string): Tables[K] | undefined;
   /** Returns at most `limit` objects whose id starts with `prefix`. */
   byIdPrefix<K extends TableName>(table: K, prefix: string, limit: number): readonly Tables[K][];
+  /** Returns the objects whose name, as in `byName`, starts with `prefix`. */
+  byNamePrefix<K extends TableName>(table: K, prefix: string): readonly Tables[K][];
+  /** Returns the objects that have `key` in a secondary index, in no particular order. */
+  byKey<K extends TableName>(table: K, index: IndexNames[K], key: string): readonly Tables[K][];
+  countByKey<K extends TableName>(table: K, index: IndexNames[K], key: string): number;
   tasksOfService(serviceId: string): Iterable<Task>;
   tasksOfNode(nodeId: string): Iterable<Task>;
+  /** Returns all tasks, grouped by service id. The service of a group may have been removed. */
+  taskGroups(): Iterable<TaskGroup>;
+  /** Returns the task counts of a service in constant time. `jobIteration` is undefined unless the service is a job. */
+  taskCounts(serviceId: string, jobIteration: number | undefined): TaskCounts;
+  countTasksInState(state: TaskState): number;
   /** Returns the single Cluster object, or undefined before bootstrap. */
   cluster(): Cluster | undefined;
 }

@@ -1,0 +1,61 @@
+import { NodeRole, type Service } from '../../shared/gen/shoal/v1/objects.ts';
+import { portKey } from '../../shared/model/network/port-key.ts';
+import type { IndexNames, TableName, Tables } from './types.ts';
+
+type Labels = Readonly<Record<string, string>>;
+type Specified = Readonly<{ spec?: Readonly<{ name: string; labels: Labels }> | undefined }>;
+
+/** Only this many characters of a label value are indexed, so that the index does not copy large values. */
+const LABEL_VALUE_CHARACTERS = 128;
+
+const OF_SPEC = {
+  name: ({ spec }: Specified) => (spec?.name ? [spec.name] : []),
+  label: ({ spec }: Specified) => labelKeys(spec?.labels),
+};
+
+/** The secondary indexes. Each function returns the keys under which an object is found. */
+export const INDEXES: {
+  readonly [K in TableName]?: Readonly<Record<IndexNames[K], (object: Tables[K]) => string[]>>;
+} = {
+  node: {
+    name: ({ description }) => (description?.hostname ? [description.hostname] : []),
+    label: ({ description }) => labelKeys(description?.engineLabels),
+    nodeLabel: ({ spec }) => labelKeys(spec?.labels),
+    role: ({ spec }) => [spec?.role === NodeRole.MANAGER ? 'manager' : 'worker'],
+  },
+  service: {
+    ...OF_SPEC,
+    port: (service) => publishedPorts(service).map(portKey),
+    network: ({ spec }) => spec?.task?.networks.map(({ target }) => target) ?? [],
+    publishMode: ({ spec }) =>
+      spec?.endpoint?.ports.map((port) => (port.publishMode === 'host' ? 'host' : 'ingress')) ?? [],
+  },
+  network: { ...OF_SPEC, role: ({ spec }) => (spec?.ingress ? ['ingress'] : []) },
+  secret: OF_SPEC,
+  config: OF_SPEC,
+  user: { name: ({ spec }) => (spec?.name ? [spec.name] : []) },
+};
+
+/** Returns both the requested and the allocated ports. Dynamic ports appear only among the allocated ones. */
+export function publishedPorts({ spec, endpoint }: Service) {
+  return [...(spec?.endpoint?.ports ?? []), ...(endpoint?.ports ?? [])].filter(
+    ({ publishedPort }) => publishedPort !== 0,
+  );
+}
+
+/**
+ * Returns the index key for a label filter, which is `KEY` or `KEY=VALUE`. Different labels can have the same key, so
+ * the caller must check the objects that it finds.
+ */
+export function labelFilterKey(filter: string): string {
+  const equals = filter.indexOf('=');
+  return equals < 0 ? filter : filter.slice(0, equals + 1 + LABEL_VALUE_CHARACTERS);
+}
+
+function labelKeys(labels: Labels = {}): string[] {
+  const keys: string[] = [];
+  for (const [key, value] of Object.entries(labels)) {
+    keys.push(key, `${key}=${value.slice(0, LABEL_VALUE_CHARACTERS)}`);
+  }
+  return keys;
+}
