@@ -229,7 +229,7 @@ export function diffTable(
 }
 
 /**
- * Returns the pairs of service and backend that were removed, even if the service's slot table changed size.
+ * Returns the pairs of service and backend that were removed.
  *
  * A UDP port that gets its first backend is also returned, with the backend ''. Until now, the namespace itself
  * answered flows to that port. Their conntrack entries would bypass the new backend for as long as the client keeps

@@ -1,7 +1,9 @@
 import { IPV4, IPV6 } from '../model/family.ts';
 import { GATEWAY_LINK, HOST_LINK_PREFIX, VXLAN_LINK } from '../model/names.ts';
 import { LEGACY_RULE } from './legacy-flows.ts';
+import { LARGE_RANGE } from './slots.ts';
 import type { LinkState, NamespaceState, TableState } from './state.ts';
+import { isSlotMap } from './tables.ts';
 
 /** JSON output of `ip`, `bridge` and `nft` for one namespace. An empty string is parsed as an empty list. */
 export type Dump = Readonly<{
@@ -173,21 +175,25 @@ export function parseTable(json: string, rulesExpected: number): TableState | un
     const set = object(item.set ?? item.map);
     if (set.name === undefined) continue;
     const name = text(set.name);
-    const size = /^p?m(\d+)$/.exec(name)?.[1];
     const entries = array(set.elem).map((entry): [string, string] =>
       Array.isArray(entry)
         ? [elementText(entry[0]), elementText(entry[1])]
         : [elementText(entry), ''],
     );
-    if (size === undefined) {
+    if (!isSlotMap(name)) {
       sets.set(name, new Map(entries));
       continue;
     }
     for (const [key, value] of entries) {
       const at = key.lastIndexOf(' . ');
       const slotsKey = `${name} ${key.slice(0, at)}`;
-      const values = slots.get(slotsKey) ?? new Array<string>(Number(size)).fill('');
-      values[Number(key.slice(at + 3))] = value;
+      const values = slots.get(slotsKey) ?? [];
+      const slot = Number(key.slice(at + 3));
+      // Only another program can have added such an element. Replace the table instead of allocating a huge array.
+      if (slot >= LARGE_RANGE)
+        return { fingerprint: Number.NaN, sets: new Map(), slots: new Map() };
+      while (values.length < slot) values.push('');
+      values[slot] = value;
       slots.set(slotsKey, values);
     }
   }

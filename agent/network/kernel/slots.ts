@@ -1,49 +1,65 @@
+import type { Network } from '../../../shared/gen/shoal/v1/objects.ts';
+import { subnetsOf } from '../model/facts.ts';
 import { hash32 } from '../model/hash.ts';
+
+// A service's load-balancing table has one slot for each backend, numbered from 0. An nftables rule can only hash
+// modulo a constant, so a connection is hashed into a range whose size is the next power of two. If that slot does not
+// exist, the next rule hashes again with another seed. See `slotModuli`.
 
 export type Backend = Readonly<{ taskId: string; address: string }>;
 
-/**
- * Possible sizes of a service's slot table, the load-balancing table that maps a hash of the connection to a backend.
- * Each size has its own nftables map and chain.
- */
-export const SLOT_COUNTS = [16, 64, 256, 1024, 4096] as const;
-export type SlotCount = (typeof SLOT_COUNTS)[number];
+const ATTEMPTS = 4;
+const SMALL_RANGE = 2 ** 8;
+/** Exceeds the maximum number of replicas of a service. */
+export const LARGE_RANGE = 2 ** 20;
 
 /**
- * Returns the slot table size for a number of backends. Each backend gets at least eight slots, so their shares differ
- * by at most 12%. Above 512 backends, the largest size is used. All hosts compute the same size.
+ * Returns the largest hash range that a network's table needs. Most networks have at most 256 addresses, and their
+ * tables load faster without the chains of the larger ranges.
  */
-export function slotCountFor(backends: number): SlotCount {
-  return SLOT_COUNTS.find((count) => count >= backends * 8) ?? 4096;
+export function maxHashRange(network: Network): number {
+  const [first = '', ...others] = subnetsOf(network);
+  return others.length === 0 && Number(first.split('/')[1]) >= 24 ? SMALL_RANGE : LARGE_RANGE;
+}
+
+/** Returns the hash ranges up to `maxRange`, which are the powers of two. Each has an nftables chain. */
+export function hashRanges(maxRange = SMALL_RANGE): number[] {
+  return Array.from({ length: Math.log2(maxRange) + 1 }, (_, bits) => 2 ** bits);
+}
+
+/** Returns the smallest hash range that covers a positive number of backends. */
+export function hashRangeFor(backends: number): number {
+  return 2 ** (32 - Math.clz32(backends - 1));
 }
 
 /**
- * Assigns a backend address to each slot of a service, using Maglev hashing (Eisenbud et al. 2016, section 3.4).
- * Backends take turns claiming their next preferred slot. Their shares therefore differ by at most one slot, and adding
- * or removing a backend moves few other slots.
+ * Returns the modulus of each rule in the chain of a hash range. More than half of the range's slots exist, so fewer
+ * than one connection in 16 reaches the last rule. That rule uses the lower half of the range and always finds a slot.
+ * The shares of the backends therefore differ by less than 7%.
+ */
+export function slotModuli(range: number): number[] {
+  return range <= 2 ? [range] : [...new Array<number>(ATTEMPTS).fill(range), range / 2];
+}
+
+/**
+ * Returns the backend address of each slot. As in Maglev hashing (Eisenbud et al. 2016, section 3.4), each backend
+ * claims the first free slot of its own permutation. Adding or removing one of R backends moves about ln R others, so
+ * few nftables elements change.
  *
- * The result depends only on the arguments, so every host computes the same table. `key` identifies the service, for
- * example by its VIP. The expected cost is S ln S steps for S slots, or 34,000 for the largest table.
+ * The result depends only on the arguments, so a restart changes nothing. `key` identifies the service, for example by
+ * its VIP. The expected cost is R ln R steps.
  */
 export function assignSlots(key: string, backends: readonly Backend[]): readonly string[] {
-  const count = slotCountFor(backends.length);
-  if (backends.length === 0) return [];
-  const sorted = [...backends].sort((a, b) => (a.taskId < b.taskId ? -1 : 1));
-  const claims = sorted.map(({ taskId, address }) => ({
-    address,
-    next: hash32(`${key}/${taskId}`, 1) % count,
-    // The step is odd and the slot count is a power of two, so the sequence visits every slot once.
-    step: (hash32(`${key}/${taskId}`, 2) % count) | 1,
-  }));
-  const slots = new Array<string | undefined>(count).fill(undefined);
-  let free: number = count;
-  while (free > 0) {
-    for (const claim of claims) {
-      while (slots[claim.next] !== undefined) claim.next = (claim.next + claim.step) % count;
-      slots[claim.next] = claim.address;
-      free -= 1;
-      if (free === 0) break;
-    }
+  const count = backends.length;
+  const mask = hashRangeFor(count) - 1;
+  const seed = hash32(key);
+  const slots = new Array<string>(count).fill('');
+  for (const { taskId, address } of backends.toSorted((a, b) => (a.taskId < b.taskId ? -1 : 1))) {
+    let slot = hash32(taskId, seed) & mask;
+    // The step is odd and the mask covers a power of two, so the sequence visits every slot.
+    const step = hash32(taskId, seed + 1) | 1;
+    while (slot >= count || slots[slot] !== '') slot = (slot + step) & mask;
+    slots[slot] = address;
   }
-  return slots.map((slot) => slot ?? '');
+  return slots;
 }

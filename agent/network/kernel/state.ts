@@ -39,7 +39,7 @@ export type TableState = Readonly<{
   sets: ReadonlyMap<string, ReadonlyMap<string, string>>;
   /**
    * The load-balancing tables. The key is `MAP KEY`, and the value lists the backend of each slot, or an empty string
-   * for a missing slot. The name of each nftables map ends in its number of slots.
+   * for a missing slot.
    */
   slots: ReadonlyMap<string, readonly string[]>;
 }>;

@@ -13,7 +13,7 @@ import {
 } from '../model/names.ts';
 import { legacyChains, legacySets } from './legacy-flows.ts';
 import { policyChain, policySets } from './policies.ts';
-import { SLOT_COUNTS } from './slots.ts';
+import { hashRanges, slotModuli } from './slots.ts';
 import {
   countChain,
   countedSets,
@@ -35,7 +35,7 @@ export type TableShape = Readonly<{
   fingerprint: number;
 }>;
 
-const SEED = 'seed 0x5eed';
+const SEED = 0x5eed;
 /**
  * Placeholder expression that declares the type of a slot number. nft 1.0.6 accepts the real hash expression here, but
  * then crashes when the table is listed.
@@ -52,12 +52,29 @@ const FROM_TASK = `iifname "${CONTAINER_LINK_PREFIX}*"`;
 /** Load-balancing slot tables exist for VIPs and, on the ingress network, for published ports. */
 export type SlotKind = 'vip' | 'port';
 
-/** Returns the chain name for a slot table. Chain `s64` uses map `m64`, and chain `ps64` uses map `pm64`. */
-export function slotChain(count: number, kind: SlotKind = 'vip'): string {
-  return `${kind === 'port' ? 'p' : ''}s${count}`;
+/** The names of the maps that contain the slot tables. */
+export const SLOT_MAPS = { vip: 'slots', port: 'pslots' } as const;
+
+/** Reports whether a map contains slot tables. Earlier versions had one map for each table size, such as `m64`. */
+export function isSlotMap(name: string): boolean {
+  return /^p?(slots|m\d+)$/.test(name);
 }
-export function slotMap(count: number, kind: SlotKind = 'vip'): string {
-  return `${kind === 'port' ? 'p' : ''}m${count}`;
+
+/** Returns the name of the chain that selects a slot within a hash range. */
+export function slotChain(range: number, kind: SlotKind): string {
+  return `${kind === 'port' ? 'p' : ''}s${range}`;
+}
+
+/** Returns a chain for each hash range. `rule` receives the modulus and seed of a hash. */
+function slotChains(
+  kind: SlotKind,
+  ranges: readonly number[],
+  rule: (parameters: string) => string,
+): TableShape['chains'] {
+  return ranges.map((range) => ({
+    name: slotChain(range, kind),
+    rules: slotModuli(range).map((modulus, index) => rule(`mod ${modulus} seed ${SEED + index}`)),
+  }));
 }
 
 /**
@@ -73,22 +90,22 @@ export function networkTable(kind: {
   ingress: boolean;
   /** Whether any service on the network has a network policy. */
   guarded?: boolean;
+  /** See `maxHashRange` in `slots.ts`. */
+  maxHashRange?: number;
   family?: Family;
 }): TableShape {
   const { family = IPV4, guarded = false, ingress } = kind;
   const { ip, addressType, icmp, protocol, hostInner } = family;
+  const ranges = hashRanges(kind.maxHashRange);
   // nft 1.0.6 does not have enough registers for two IPv6 addresses plus the map key, so IPv6 hashes the port instead.
   const service = family.version === 4 ? 'ip daddr' : 'th dport';
-  const hash = (count: number) =>
-    `${ip} daddr . jhash ${ip} saddr . th sport . ${service} mod ${count} ${SEED}`;
+  const slot = `${ip} daddr . jhash ${ip} saddr . th sport . ${service}`;
   const published = `${FROM_HOST} fib daddr type local`;
   const markReplies = `ct direction reply ct mark != { 0, ${OUTBOUND_MARK} } meta mark set ct mark`;
   return shape(
     NETWORK_TABLE,
     [
-      ...SLOT_COUNTS.map(
-        (n) => `map ${slotMap(n)} { typeof ${ip} daddr . ${SLOT_NUMBER} : ${ip} daddr; }`,
-      ),
+      `map ${SLOT_MAPS.vip} { typeof ${ip} daddr . ${SLOT_NUMBER} : ${ip} daddr; }`,
       `map svc { type ${addressType} : verdict; }`,
       `set empty { type ${addressType}; }`,
       `set hairpin { type ${addressType} . ${addressType}; }`,
@@ -103,10 +120,7 @@ export function networkTable(kind: {
       ...(guarded ? policySets(family) : []),
     ],
     [
-      ...SLOT_COUNTS.map((n) => ({
-        name: slotChain(n),
-        rules: [`dnat to ${hash(n)} map @${slotMap(n)}`],
-      })),
+      ...slotChains('vip', ranges, (hash) => `dnat to ${slot} ${hash} map @${SLOT_MAPS.vip}`),
       {
         name: 'refuse',
         rules: [
@@ -114,7 +128,7 @@ export function networkTable(kind: {
           `reject with ${icmp} type port-unreachable`,
         ],
       },
-      ...(ingress ? ingressChains(family) : []),
+      ...(ingress ? ingressChains(family, ranges) : []),
       {
         // This chain runs before dstnat, which cannot reject packets, and after conntrack, so that open connections to
         // draining tasks continue.
@@ -180,25 +194,18 @@ function portsMap({ addressType }: Family): string {
 
 function ingressSets({ ip, addressType, protocol }: Family): string[] {
   return [
-    ...SLOT_COUNTS.map(
-      (n) =>
-        `map ${slotMap(n, 'port')} { typeof ${protocol} . th dport . ${SLOT_NUMBER} : ${ip} daddr . th dport; }`,
-    ),
+    `map ${SLOT_MAPS.port} { typeof ${protocol} . th dport . ${SLOT_NUMBER} : ${ip} daddr . th dport; }`,
     'map pub { type inet_proto . inet_service : verdict; }',
     'set held { type inet_proto . inet_service; }',
     `set targets { type ${addressType} . inet_proto . inet_service; }`,
   ];
 }
 
-function ingressChains(family: Family): TableShape['chains'] {
+function ingressChains(family: Family, ranges: readonly number[]): TableShape['chains'] {
   const { ip, protocol } = family;
-  const hash = (count: number) =>
-    `${protocol} . th dport . jhash ${ip} saddr . th sport . th dport mod ${count} ${SEED}`;
+  const slot = `${protocol} . th dport . jhash ${ip} saddr . th sport . th dport`;
   return [
-    ...SLOT_COUNTS.map((n) => ({
-      name: slotChain(n, 'port'),
-      rules: [`dnat ${ip} to ${hash(n)} map @${slotMap(n, 'port')}`],
-    })),
+    ...slotChains('port', ranges, (hash) => `dnat ${ip} to ${slot} ${hash} map @${SLOT_MAPS.port}`),
     peerZoneChain(),
     {
       // Marks traffic to ingress subnet addresses as outbound, unless it is for a service's target port. Tasks join the
@@ -253,7 +260,7 @@ function peerZoneChain(): TableShape['chains'][number] {
     name: 'apart',
     hook: 'type filter hook prerouting priority -300', // before conntrack
     rules: [
-      `iifname "${VXLAN_LINK}" ct original zone set jhash ether saddr mod 65535 ${SEED} offset 1`,
+      `iifname "${VXLAN_LINK}" ct original zone set jhash ether saddr mod 65535 seed ${SEED} offset 1`,
     ],
   };
 }

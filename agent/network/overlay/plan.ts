@@ -3,9 +3,15 @@ import type { Network } from '../../../shared/gen/shoal/v1/objects.ts';
 import { LEGACY_BACKENDS, LEGACY_RULE, LEGACY_TABLE } from '../kernel/legacy-flows.ts';
 import { peerRules } from '../kernel/peer-rules.ts';
 import { isGuarded, policyElements } from '../kernel/policies.ts';
-import { assignSlots, type Backend, slotCountFor } from '../kernel/slots.ts';
+import { assignSlots, type Backend, hashRangeFor, maxHashRange } from '../kernel/slots.ts';
 import type { LinkState, NamespaceState, TableState } from '../kernel/state.ts';
-import { hostTable, networkTable, slotChain, slotMap, type TableShape } from '../kernel/tables.ts';
+import {
+  hostTable,
+  networkTable,
+  SLOT_MAPS,
+  slotChain,
+  type TableShape,
+} from '../kernel/tables.ts';
 import { countedElements } from '../kernel/traffic-rules.ts';
 import {
   disjoint,
@@ -72,7 +78,13 @@ export type SlotMemo = Map<string, Readonly<{ signature: string; slots: readonly
 
 export function networkTableOf(slice: NetworkSlice, family = IPV4): TableShape {
   const { internal = false, ingress = false } = slice.network.spec ?? {};
-  return networkTable({ internal, ingress, guarded: isGuarded(slice), family });
+  return networkTable({
+    internal,
+    ingress,
+    guarded: isGuarded(slice),
+    maxHashRange: maxHashRange(slice.network),
+    family,
+  });
 }
 
 export function hostTableOf(
@@ -392,10 +404,10 @@ function vipElements(slice: NetworkSlice, family: Family, memory: Memory, sets: 
       empty.set(address, '');
       continue;
     }
-    const count = slotCountFor(ready.length);
-    verdicts.set(address, `goto ${slotChain(count)}`);
+    const count = hashRangeFor(ready.length);
+    verdicts.set(address, `goto ${slotChain(count, 'vip')}`);
     const key = `${network.id}/${address}`;
-    slots.set(`${slotMap(count)} ${address}`, memoize(memory, key, address, ready));
+    slots.set(`${SLOT_MAPS.vip} ${address}`, memoize(memory, key, address, ready));
   }
   const heldElements = elementsOf(heldAddresses(slice, family).keys());
   const own = { svc: verdicts, empty, knocks: heldElements };
@@ -421,10 +433,10 @@ function publishedElements(ingress: NetworkSlice, family: Family, memory: Memory
   const pub = new Map<string, string>();
   const slots = new Map<string, readonly string[]>();
   for (const [key, backends] of publishedBackends(ingress, family)) {
-    const count = slotCountFor(backends.length);
+    const count = hashRangeFor(backends.length);
     pub.set(key, `goto ${slotChain(count, 'port')}`);
     const assigned = memoize(memory, `${family.ip} ${key}`, key, backends);
-    slots.set(`${slotMap(count, 'port')} ${key}`, assigned);
+    slots.set(`${SLOT_MAPS.port} ${key}`, assigned);
   }
   const held = elementsOf(heldPorts(ingress).keys());
   const targets = elementsOf(ingressTargets(ingress, family));

@@ -5,7 +5,6 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { AssignmentSet } from '../../../agent/cluster/task/assignment-set.ts';
 import { HostForwarding } from '../../../agent/network/kernel/io/forwarding.ts';
-import { slotCountFor } from '../../../agent/network/kernel/slots.ts';
 import { LinuxDataPlane } from '../../../agent/network/overlay/io/linux-data-plane.ts';
 import { type Item, keyOf } from '../../../manager/model/items.ts';
 import type { Clock } from '../../../shared/clock.ts';
@@ -232,7 +231,7 @@ function kernelCounts(): string {
   const rows = execFileSync('sh', ['-c', script], { encoding: 'utf8' }).trim().split('\n');
   const total = (column: number) => sum(rows.map((row) => Number(row.split(' ')[column])));
   const tables = services.length * (Math.min(1, overlays.length) + (flags.publish ? 2 : 0));
-  const slots = tables * slotCountFor(Number(flags.tasks) / services.length);
+  const slots = (tables * Number(flags.tasks)) / services.length;
   return `${total(0)} routes, ${total(1)} routing rules, ${slots} slots`;
 }
 

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import test from 'ava';
 import { diff } from '../../../../agent/network/kernel/diff.ts';
 import { tableTransactions } from '../../../../agent/network/kernel/render.ts';
+import { LARGE_RANGE } from '../../../../agent/network/kernel/slots.ts';
 import { EMPTY_NAMESPACE, type NamespaceState } from '../../../../agent/network/kernel/state.ts';
 import {
   hostTable,
@@ -24,7 +25,7 @@ const SETTINGS = {
 const INGRESS = 'netingress';
 const NAT_INDEXES = new Map([[INGRESS, 0]]);
 const HOST_SHAPE = hostTable(SETTINGS);
-const INGRESS_KIND = { internal: false, ingress: true };
+const INGRESS_KIND = { internal: false, ingress: true, maxHashRange: LARGE_RANGE };
 const INGRESS_SHAPE = networkTable(INGRESS_KIND);
 type Shapes = readonly [TableShape, TableShape];
 

@@ -156,7 +156,8 @@ test('table elements are parsed into the notation that created them', (t) => {
             ],
           },
         },
-        { map: { name: 'm16', elem: [[{ concat: ['10.78.0.2', 3] }, '10.78.0.11']] } },
+        { map: { name: 'slots', elem: [[{ concat: ['10.78.0.2', 3] }, '10.78.0.11']] } },
+        // A map of an earlier version.
         {
           map: {
             name: 'm64',
@@ -180,9 +181,15 @@ test('table elements are parsed into the notation that created them', (t) => {
     ['vtep', ['02:44:0a:09:00:02', '2887647233']],
     ['ports'],
   ]);
-  t.is(table?.slots.get('m16 10.78.0.2')?.[3], '10.78.0.11');
-  t.is(table?.slots.get('m16 10.78.0.2')?.[4], '');
+  t.is(table?.slots.get('slots 10.78.0.2')?.[3], '10.78.0.11');
+  t.is(table?.slots.get('slots 10.78.0.2')?.[2], '');
   t.is(table?.slots.get('m64 tcp . 80')?.[63], '10.78.0.11 . 8080');
+});
+
+test('a table with a slot number that no service can have counts as a different table', (t) => {
+  const slots = { name: 'slots', elem: [[{ concat: ['10.78.0.2', 2 ** 31] }, '10.78.0.11']] };
+  const dump = { ...EMPTY, table: nft({ map: { name: 'gen', elem: [[0, 77]] } }, { map: slots }) };
+  t.is(parseNetwork(dump, 0).table?.fingerprint, Number.NaN);
 });
 
 test('a table with an extra or missing rule counts as a different table', (t) => {

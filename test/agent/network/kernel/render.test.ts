@@ -17,7 +17,7 @@ const table = (services: number) => ({
   ]),
   slots: new Map(
     Array.from({ length: services }, (_, i) => [
-      `m64 10.0.${i}.1`,
+      `slots 10.0.${i}.1`,
       new Array<string>(64).fill(`10.1.${i}.1`),
     ]),
   ),
@@ -26,16 +26,16 @@ const table = (services: number) => ({
 test('a change of elements is one transaction that also records the revision', (t) => {
   const change = {
     kind: 'update' as const,
-    remove: [{ set: 'm16', key: '10.0.0.1 . 3', value: '10.1.0.1' }],
+    remove: [{ set: 'slots', key: '10.0.0.1 . 3', value: '10.1.0.1' }],
     add: [
-      { set: 'm16', key: '10.0.0.1 . 3', value: '10.1.0.2' },
+      { set: 'slots', key: '10.0.0.1 . 3', value: '10.1.0.2' },
       { set: 'empty', key: '10.0.0.9', value: '' },
     ],
   };
   t.deepEqual(tableTransactions(shape, table(0), change, 2 ** 33 + 5), [
     [
-      'delete element ip sw m16 { 10.0.0.1 . 3 }',
-      'add element ip sw m16 { 10.0.0.1 . 3 : 10.1.0.2 }',
+      'delete element ip sw slots { 10.0.0.1 . 3 }',
+      'add element ip sw slots { 10.0.0.1 . 3 : 10.1.0.2 }',
       'add element ip sw empty { 10.0.0.9 }',
       'delete element ip sw gen { 1, 2 }',
       'add element ip sw gen { 1 : 5, 2 : 2 }',

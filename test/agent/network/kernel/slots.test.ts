@@ -1,5 +1,13 @@
 import test from 'ava';
-import { assignSlots, slotCountFor } from '../../../../agent/network/kernel/slots.ts';
+import {
+  assignSlots,
+  hashRangeFor,
+  hashRanges,
+  maxHashRange,
+  slotModuli,
+} from '../../../../agent/network/kernel/slots.ts';
+import { MAX_REPLICAS } from '../../../../manager/control/validation/limits.ts';
+import { Network } from '../../../../shared/gen/shoal/v1/objects.ts';
 import fc from '../../../support/properties.ts';
 
 const backends = (count: number) =>
@@ -13,32 +21,60 @@ const shares = (slots: readonly string[]) => {
   return counts;
 };
 
-for (const [count, slots] of [
-  [1, 16],
-  [2, 16],
-  [3, 64],
-  [8, 64],
-  [9, 256],
-  [32, 256],
-  [128, 1024],
-  [129, 4096],
-  [5000, 4096],
+const numbered = (length: number) =>
+  Array.from({ length }, (_, i) => ({ taskId: `task${i}`, address: `a${i}` }));
+
+for (const [count, range] of [
+  [1, 1],
+  [2, 2],
+  [3, 4],
+  [8, 8],
+  [9, 16],
+  [32, 32],
+  [128, 128],
+  [129, 256],
+  [5000, 8192],
 ] as const) {
-  test(`slotCountFor() returns ${slots} slots for ${count} backends`, (t) => {
-    t.is(slotCountFor(count), slots);
+  test(`hashRangeFor() returns ${range} for ${count} backends`, (t) => {
+    t.is(hashRangeFor(count), range);
   });
 }
 
-test('assignSlots() fills every slot, and shares differ by at most one', (t) => {
+test("a network's table has a chain for every number of backends that fits into the network", (t) => {
+  const ranges = (...subnets: string[]) =>
+    hashRanges(maxHashRange(Network.fromPartial({ ipam: subnets.map((subnet) => ({ subnet })) })));
+  t.deepEqual(ranges('10.0.0.0/24', 'fd00::/64'), [1, 2, 4, 8, 16, 32, 64, 128, 256]);
+  t.true(ranges('10.0.0.0/23').includes(hashRangeFor(MAX_REPLICAS)));
+  t.true(ranges('10.0.0.0/24', '10.0.1.0/24').includes(hashRangeFor(MAX_REPLICAS)));
+});
+
+test('every connection finds a slot, and the shares of the backends differ by less than 7%', (t) => {
+  for (let count = 1; count <= 10_000; count++) {
+    let [unplaced, first, last] = [1, 0, 0];
+    for (const modulus of slotModuli(hashRangeFor(count))) {
+      first += unplaced / modulus;
+      if (count <= modulus) last += unplaced / modulus;
+      unplaced *= Math.max(0, 1 - count / modulus);
+    }
+    if (unplaced > 0 || first / last >= 1.07) return t.fail(`${count} backends`);
+  }
+  t.pass();
+});
+
+test('assignSlots() leaves out no backend of a very large service', (t) => {
+  t.is(new Set(assignSlots('10.0.255.1', numbered(5000))).size, 5000);
+});
+
+test('assignSlots() gives each backend exactly one slot', (t) => {
   t.notThrows(() =>
     fc.assert(
       fc.property(backends(60), (list) => {
         const slots = assignSlots('10.0.255.1', list);
         const counts = [...shares(slots).values()];
         return (
-          slots.length === slotCountFor(list.length) &&
+          slots.length === list.length &&
           !slots.includes('') &&
-          Math.max(...counts) - Math.min(...counts) <= 1 &&
+          Math.max(...counts) - Math.min(...counts) === 0 &&
           counts.length === list.length
         );
       }),
@@ -61,15 +97,14 @@ test('assignSlots() does not depend on the order of the backends', (t) => {
 test('assignSlots() moves few other slots when a backend is removed', (t) => {
   let moved = 0;
   let kept = 0;
-  for (let n = 4; n <= 32; n++) {
-    const list = Array.from({ length: n }, (_, i) => ({ taskId: `task${i}`, address: `a${i}` }));
+  for (let n = 66; n <= 128; n += 4) {
+    const list = numbered(n);
     const before = assignSlots('10.0.255.1', list);
     for (let gone = 0; gone < n; gone++) {
       const after = assignSlots(
         '10.0.255.1',
         list.filter((_, i) => i !== gone),
       );
-      if (after.length !== before.length) continue;
       for (const [slot, address] of before.entries()) {
         if (address === `a${gone}`) continue;
         if (after[slot] === address) kept += 1;
@@ -77,12 +112,12 @@ test('assignSlots() moves few other slots when a backend is removed', (t) => {
       }
     }
   }
-  // Hashing modulo the number of backends would move nearly all slots.
+  // A sorted list would move half of the slots.
   t.true(moved / (moved + kept) < 0.15, `${moved} of ${moved + kept}`);
 });
 
 test('assignSlots() places the same backends differently for another service', (t) => {
-  const list = [1, 2, 3].map((i) => ({ taskId: `task${i}`, address: `a${i}` }));
+  const list = numbered(8);
   t.notDeepEqual(assignSlots('10.0.255.1', list), assignSlots('10.0.255.2', list));
 });
 
@@ -90,10 +125,7 @@ test('assignSlots() returns no slots without backends', (t) => {
   t.deepEqual(assignSlots('10.0.255.1', []), []);
 });
 
-test('assignSlots() is stable for a fixed input, because hosts of different versions must agree', (t) => {
-  const list = ['aa', 'bb', 'cc'].map((taskId) => ({ taskId, address: taskId }));
-  t.is(
-    assignSlots('10.0.0.2', list).join(' '),
-    'aa aa aa aa cc cc bb bb cc cc cc cc bb cc cc cc cc cc cc cc cc cc cc bb bb bb bb aa cc bb bb bb bb aa cc bb bb bb aa cc aa bb bb cc aa cc aa bb bb aa aa aa bb bb aa aa aa aa bb aa aa aa aa aa',
-  );
+test('assignSlots() is stable for a fixed input, so that an upgrade rewrites no elements', (t) => {
+  const list = ['aa', 'bb', 'cc', 'dd', 'ee', 'ff'].map((taskId) => ({ taskId, address: taskId }));
+  t.is(assignSlots('10.0.0.2', list).join(' '), 'bb ff cc ee dd aa');
 });

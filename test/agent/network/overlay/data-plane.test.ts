@@ -113,8 +113,8 @@ test('applying a view creates its namespaces and reports its revision', async (t
   const space = kernel.space(NS);
   t.is(space.routes.get('main 10.0.1.12'), 'via 192.0.2.2 dev vx onlink');
   t.is(space.routes.get('main 10.0.1.0/24'), 'unreachable');
-  t.is(space.sets?.get('svc')?.get('10.0.1.2'), 'goto s16');
-  t.is(space.sets?.get('m16')?.size, 16);
+  t.is(space.sets?.get('svc')?.get('10.0.1.2'), 'goto s2');
+  t.is(space.sets?.get('slots')?.size, 2);
   t.deepEqual(
     [...(kernel.space(undefined).sets?.get('nodes')?.keys() ?? [])],
     ['192.0.2.1', '192.0.2.2'],
@@ -347,7 +347,7 @@ test('manual changes to the kernel state are reverted once a minute', async (t) 
   await world.run(61_000);
   t.is(space.routes.get('main 10.0.1.12'), 'via 192.0.2.2 dev vx onlink');
   t.false(space.routes.has('main 10.0.1.99'));
-  t.is(space.sets?.get('svc')?.get('10.0.1.2'), 'goto s16');
+  t.is(space.sets?.get('svc')?.get('10.0.1.2'), 'goto s2');
   t.is(space.routes.get('main 10.0.1.11'), 'dev cweb1 scope link');
   t.is(world.kernel.space(undefined).links.get('sw-nfront000')?.up, true);
   t.false(world.kernel.spaces.has('sw-t-stray'));

@@ -5,9 +5,8 @@ import type {
   Kernel,
   Namespace,
 } from '../../../../agent/network/kernel/kernel.ts';
-import { SLOT_COUNTS } from '../../../../agent/network/kernel/slots.ts';
 import type { LinkState, NamespaceState } from '../../../../agent/network/kernel/state.ts';
-import type { TableShape } from '../../../../agent/network/kernel/tables.ts';
+import { isSlotMap, SLOT_MAPS, type TableShape } from '../../../../agent/network/kernel/tables.ts';
 import type { EncryptedTunnel } from '../../../../agent/network/model/encryption.ts';
 
 /** A model of a network namespace. It interprets Shoal's commands and fails where the kernel would. */
@@ -40,9 +39,7 @@ export class ModelNamespace {
           ['2', '0'],
         ]),
       );
-      for (const count of SLOT_COUNTS) {
-        for (const map of ['m', 'pm']) model.sets.set(`${map}${count}`, new Map());
-      }
+      for (const map of Object.values(SLOT_MAPS)) model.sets.set(map, new Map());
       for (const [name, slots] of state.table.slots) {
         const [map = '', key = ''] = split(name);
         const elements = model.sets.get(map) ?? new Map<string, string>();
@@ -59,16 +56,17 @@ export class ModelNamespace {
     const sets = new Map<string, Map<string, string>>();
     const slots = new Map<string, string[]>();
     for (const [name, elements] of this.sets ?? []) {
-      const size = /^p?m(\d+)$/.exec(name)?.[1];
-      if (size === undefined) {
+      if (!isSlotMap(name)) {
         if (name !== 'gen') sets.set(name, new Map(elements));
         continue;
       }
       for (const [key, value] of elements) {
         const at = key.lastIndexOf(' . ');
         const slotKey = `${name} ${key.slice(0, at)}`;
-        const values = slots.get(slotKey) ?? new Array<string>(Number(size)).fill('');
-        values[Number(key.slice(at + 3))] = value;
+        const values = slots.get(slotKey) ?? [];
+        const slot = Number(key.slice(at + 3));
+        while (values.length < slot) values.push('');
+        values[slot] = value;
         slots.set(slotKey, values);
       }
     }
