@@ -66,6 +66,13 @@ export class AppliedWaits {
     for (const wait of this.#waits) if (wait.revision <= revision) found(wait, nodeId);
   }
 
+  /** Returns the nodes for which a call to `reached` could have an effect. */
+  pending(): ReadonlySet<string> {
+    const nodeIds = new Set(this.#lagging.keys());
+    for (const wait of this.#waits) for (const nodeId of wait.behind) nodeIds.add(nodeId);
+    return nodeIds;
+  }
+
   /** Stops waiting for a node that is down or removed. */
   lost(nodeId: string): void {
     this.#lagging.delete(nodeId);

@@ -6,6 +6,7 @@ import type {
   AwaitAppliedRequest,
   AwaitAppliedResponse,
   LivenessDigest,
+  LivenessResponse,
   SampleBatch,
   TaskStatusBatch,
 } from '../../shared/gen/shoal/v1/peer.ts';
@@ -28,6 +29,7 @@ import { keyOf } from '../model/items.ts';
 import { unknownNode } from '../model/unknown-node.ts';
 import type { Consensus } from '../raft/client/consensus.ts';
 import type { ChangeBatch, WatchableStore } from '../store/types.ts';
+import { Admission } from './admission.ts';
 import { AssignmentIndex } from './assignments.ts';
 import type { Connections } from './busy-agents.ts';
 import { DrainRelease } from './drain-release.ts';
@@ -40,7 +42,7 @@ import { StatusRelay } from './status-relay.ts';
 export interface LeaderLink {
   /** Resolves when the task statuses are committed. Retrying is safe, because task states only move forward. */
   reportTaskStatuses(batch: TaskStatusBatch, signal: AbortSignal): Promise<void>;
-  reportLiveness(digest: LivenessDigest, signal: AbortSignal): Promise<void>;
+  reportLiveness(digest: LivenessDigest, signal: AbortSignal): Promise<LivenessResponse>;
   reportSamples(batch: SampleBatch, signal: AbortSignal): Promise<void>;
   /**
    * Resolves when all live nodes that use the networks have applied the store revision, or when the request times out.
@@ -85,6 +87,7 @@ export class Dispatcher {
   readonly #samples: SampleRelay;
   readonly #sessions = new Map<string, DispatcherSession>();
   readonly #sessionListeners = new Set<(nodeId: string, isOpen: boolean) => void>();
+  readonly #admission: Admission;
   readonly #liveness: LivenessReport;
   readonly #drains: DrainRelease;
   readonly #unsubscribe: () => void;
@@ -111,8 +114,10 @@ export class Dispatcher {
       log: deps.log,
     });
     this.#drains.resume(store);
+    this.#admission = new Admission(clock);
     this.#liveness = new LivenessReport({
       ...deps,
+      admission: this.#admission,
       sessions: () => this.#sessions.values(),
       heartbeatPeriodMs: () => this.#facts.heartbeatPeriodMs,
       hasSession: (nodeId) => this.#sessions.has(nodeId),
@@ -231,6 +236,7 @@ export class Dispatcher {
     const replaced = new ShoalError('cancelled', 'the node has opened another session');
     this.#sessions.get(nodeId)?.close(replaced);
     this.#sessions.set(nodeId, session);
+    this.#admission.arrived();
     log.debug('session opened', { nodeId, session: session.id });
     return session;
   }
@@ -311,7 +317,7 @@ export class Dispatcher {
   }
 
   /**
-   * Starts sending assignments once the replica is current and the node is marked as up.
+   * Starts sending assignments once the replica is current, the node is marked as up and the session is admitted.
    *
    * The agent treats the complete set of assignments as authoritative. A set from a lagging replica would make the
    * agent stop valid tasks. A set that is built while the node is marked as down does not list the node's running tasks
@@ -333,6 +339,7 @@ export class Dispatcher {
     }
     const { nodeId } = session;
     if (isDown(store.get('node', nodeId))) await within(clock, UP_TIMEOUT_MS, session.up);
+    await this.#admission.admit(session);
     if (session.isClosed) return;
     session.feed({
       keys: () => this.#index.keysOf(nodeId),
@@ -365,7 +372,7 @@ export class Dispatcher {
     const { log } = this.#deps;
     const clock = stallAwareClock(this.#deps.clock);
     while (!signal.aborted) {
-      const leaseMs = this.#leaderSeenMs + LEADER_LEASE_MS - clock.monotonicMs();
+      const leaseMs = this.#leaderSeenMs + this.#leaderLeaseMs() - clock.monotonicMs();
       await sleep(clock, Math.max(SUPERVISE_MS, leaseMs + 1), signal).catch(() => undefined);
       if (!this.#hasLeader() && this.#sessions.size > 0) {
         log.warn('no leader: closing agent sessions', { sessions: this.#sessions.size });
@@ -387,7 +394,12 @@ export class Dispatcher {
     const status = consensus.status();
     const silentMs = status.isLeader ? 0 : clock.monotonicMs() - status.leaderHeardAtMs;
     this.#leaderSeenMs = Math.max(this.#leaderSeenMs, nowMs - silentMs);
-    return nowMs - this.#leaderSeenMs <= LEADER_LEASE_MS;
+    return nowMs - this.#leaderSeenMs <= this.#leaderLeaseMs();
+  }
+
+  /** A large cluster waits longer for an election, because reopening all sessions is expensive. */
+  #leaderLeaseMs(): number {
+    return LEADER_LEASE_MS + 2 * this.#facts.reconnectSpreadMs;
   }
 
   #closeAll(error: ShoalError): void {

@@ -3,7 +3,11 @@ import type { Clock, Timer } from '../../shared/clock.ts';
 import { messageOf, NotLeaderError } from '../../shared/errors.ts';
 import type { NodeLoad } from '../../shared/gen/shoal/v1/dispatcher.ts';
 import { type Node, NodeState } from '../../shared/gen/shoal/v1/objects.ts';
-import type { AwaitAppliedResponse, LivenessDigest } from '../../shared/gen/shoal/v1/peer.ts';
+import type {
+  AwaitAppliedResponse,
+  LivenessDigest,
+  LivenessResponse,
+} from '../../shared/gen/shoal/v1/peer.ts';
 import type { Log } from '../../shared/log.ts';
 import { stallAwareClock } from '../../shared/stall-aware-clock.ts';
 import { agentClusterInfo } from '../model/agent-cluster-info.ts';
@@ -54,7 +58,7 @@ export class LeaderLiveness {
   }
 
   /** Processes a digest. Throws NotLeaderError, and ignores the digest, if `run` is not active. */
-  report(digest: LivenessDigest): void {
+  report(digest: LivenessDigest): LivenessResponse {
     const liveness = this.#liveness;
     if (liveness === undefined) throw new NotLeaderError(undefined);
     const { store } = this.#deps;
@@ -63,6 +67,7 @@ export class LeaderLiveness {
     for (const { nodeId } of digest.sessions) {
       this.#waits.reached(nodeId, liveness.appliedRevision(nodeId) ?? 0);
     }
+    return {};
   }
 
   /**

@@ -1,6 +1,10 @@
 import { type Clock, sleep, type Timer } from '../../shared/clock.ts';
 import { messageOf } from '../../shared/errors.ts';
-import type { LivenessDigest, NodeSession } from '../../shared/gen/shoal/v1/peer.ts';
+import type {
+  LivenessDigest,
+  LivenessResponse,
+  NodeSession,
+} from '../../shared/gen/shoal/v1/peer.ts';
 import type { Log } from '../../shared/log.ts';
 import { RoundTrip } from '../../shared/round-trip.ts';
 import { stallAwareClock } from '../../shared/stall-aware-clock.ts';
@@ -39,8 +43,9 @@ export type LivenessReportDeps = Readonly<{
   store: Readonly<{ index: number }>;
   consensus: Pick<Consensus, 'status'>;
   leader: Readonly<{
-    reportLiveness(digest: LivenessDigest, signal: AbortSignal): Promise<void>;
+    reportLiveness(digest: LivenessDigest, signal: AbortSignal): Promise<LivenessResponse>;
   }>;
+  admission: Readonly<{ isSurging: boolean }>;
   sessions: () => Iterable<DispatcherSession>;
   hasSession: (nodeId: string) => boolean;
   connections?: Connections;

@@ -6,7 +6,7 @@ import type {
 import { ImagePolicy, Node } from '../../shared/gen/shoal/v1/objects.ts';
 import { sameValue } from '../../shared/model/equal.ts';
 import type { ChangeBatch, ReadView } from '../store/types.ts';
-import { heartbeatPeriodMs } from './heartbeat.ts';
+import { sessionTiming } from './heartbeat.ts';
 import { signingRoot, trustedRootsPem, validityMsOf } from './trust.ts';
 
 /** The cluster-wide information that every agent receives in addition to its assignments. */
@@ -18,22 +18,27 @@ export type AgentClusterInfo = Readonly<{
   renewWithinMs: number;
   dataPathPort: number;
   heartbeatPeriodMs: number;
+  reconnectSpreadMs: number;
   imagePolicy: ImagePolicy;
   hostUsers: HostUsers;
 }>;
 
-export function agentClusterInfo(view: ReadView): AgentClusterInfo {
-  const managers: ManagerPeer[] = [];
-  for (const node of view.all('node')) {
-    const address = node.managerStatus?.address ?? '';
-    if (address !== '') managers.push({ nodeId: node.id, address });
-  }
+/** Returns the nodes that are members of the Raft group, sorted by id. */
+export function raftManagers(view: ReadView): Node[] {
+  const managers = [...view.all('node')].filter(({ managerStatus }) => managerStatus?.address);
   // Sort the managers, because the table is unordered and a different order must not count as a change.
-  managers.sort((a, b) => (a.nodeId < b.nodeId ? -1 : 1));
+  return managers.sort((a, b) => (a.id < b.id ? -1 : 1));
+}
+
+export function agentClusterInfo(view: ReadView): AgentClusterInfo {
+  const managers = raftManagers(view);
   const cluster = view.cluster();
   const root = cluster?.rootCa;
   return {
-    managers,
+    managers: managers.map(({ id, managerStatus }) => ({
+      nodeId: id,
+      address: managerStatus?.address ?? '',
+    })),
     rootCaPem: root === undefined ? '' : trustedRootsPem(root),
     signingRootPem: root === undefined ? '' : signingRoot(root).certificatePem,
     // An external CA sets the certificate validity itself. Send 0 in that case, so that nodes do not keep renewing in
@@ -41,7 +46,7 @@ export function agentClusterInfo(view: ReadView): AgentClusterInfo {
     certificateValidityMs: cluster?.spec?.externalCas.length ? 0 : validityMsOf(cluster?.spec),
     renewWithinMs: renewWithinMs(view.count('node')),
     dataPathPort: cluster?.dataPathPort ?? 0,
-    heartbeatPeriodMs: heartbeatPeriodMs(view, managers.length),
+    ...sessionTiming(view, managers),
     imagePolicy: cluster?.spec?.imagePolicy ?? ImagePolicy.fromPartial({}),
     hostUsers: hostUsersOf(view),
   };
@@ -73,7 +78,13 @@ export function affectsAgentClusterInfo(batch: ChangeBatch): boolean {
     if (change.table === 'cluster' || change.table === 'user') return true;
     if (change.table !== 'node') return false;
     if (change.action !== 'update') return true; // The node count affects the heartbeat period.
-    return !sameValue(change.object.managerStatus, change.previous?.managerStatus);
+    const { object, previous } = change;
+    if (!sameValue(object.managerStatus, previous?.managerStatus)) return true;
+    // The session timing depends on the features of the managers.
+    const features = object.description?.features;
+    return (
+      object.managerStatus !== undefined && !sameValue(features, previous?.description?.features)
+    );
   });
 }
 
@@ -91,6 +102,7 @@ export function updateFor(node: Node, facts: AgentClusterInfo): SessionUpdate {
     renewWithinMs: facts.renewWithinMs,
     dataPathPort: facts.dataPathPort,
     heartbeatPeriodMs: facts.heartbeatPeriodMs,
+    reconnectSpreadMs: facts.reconnectSpreadMs || undefined,
     imagePolicy: facts.imagePolicy,
     hostUsers: facts.hostUsers,
   };

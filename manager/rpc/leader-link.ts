@@ -3,6 +3,7 @@ import type {
   AwaitAppliedRequest,
   AwaitAppliedResponse,
   LivenessDigest,
+  LivenessResponse,
   SampleBatch,
   TaskStatusBatch,
 } from '../../shared/gen/shoal/v1/peer.ts';
@@ -20,7 +21,7 @@ export interface LeaderHandlers {
   /** Writes task statuses, and resolves when they are committed. */
   takeStatuses(batch: TaskStatusBatch, signal: AbortSignal): Promise<void>;
   /** Processes a liveness digest. Throws NotLeaderError if this manager is not ready to act as the leader. */
-  takeDigest(digest: LivenessDigest): void;
+  takeDigest(digest: LivenessDigest): LivenessResponse;
   /** Processes metric samples. Throws NotLeaderError as `takeDigest` does. */
   takeSamples(batch: SampleBatch): void;
   /** Waits for the nodes on the given networks to apply a revision. Throws NotLeaderError as `takeDigest` does. */
@@ -50,7 +51,11 @@ export function leaderHandlers(
 /** The RPC calls that send reports to another manager. */
 export interface ReportCalls {
   reportTaskStatuses(address: string, batch: TaskStatusBatch, signal: AbortSignal): Promise<void>;
-  reportLiveness(address: string, digest: LivenessDigest, signal: AbortSignal): Promise<void>;
+  reportLiveness(
+    address: string,
+    digest: LivenessDigest,
+    signal: AbortSignal,
+  ): Promise<LivenessResponse>;
   reportSamples(address: string, batch: SampleBatch, signal: AbortSignal): Promise<void>;
   awaitApplied(
     address: string,
@@ -81,8 +86,9 @@ export function leaderLink(
     },
     async reportLiveness(digest, signal) {
       const leaderAddress = address();
-      if (leaderAddress === undefined) side.takeDigest(digest);
-      else await calls.reportLiveness(leaderAddress, digest, signal);
+      return leaderAddress === undefined
+        ? side.takeDigest(digest)
+        : calls.reportLiveness(leaderAddress, digest, signal);
     },
     async reportSamples(batch, signal) {
       const leaderAddress = address();

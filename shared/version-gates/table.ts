@@ -232,6 +232,14 @@ const TABLE = {
     detect: { service: isExtended, cluster: ({ longCertExpiryMs }) => Boolean(longCertExpiryMs) },
     requiredInLog: true,
   },
+  'paced-sessions': {
+    title: 'paced sessions',
+    usage:
+      'Automatic. Large clusters use a longer heartbeat period, and their agents spread their reconnects',
+    since: '0.2.0',
+    detect: {},
+    requiredInLog: false,
+  },
 } satisfies Record<string, VersionGate>;
 
 export type Feature = keyof typeof TABLE;

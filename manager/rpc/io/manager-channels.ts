@@ -105,11 +105,9 @@ export class ManagerChannels implements ReportCalls, PeerLogs {
     await this.linkTo(address).unary(PeerService.reportTaskStatuses, batch, options);
   }
 
-  async reportLiveness(
-    ...[address, digest, signal]: Parameters<ReportCalls['reportLiveness']>
-  ): Promise<void> {
+  reportLiveness(...[address, digest, signal]: Parameters<ReportCalls['reportLiveness']>) {
     const options = { signal, deadlineMs: DIGEST_DEADLINE_MS };
-    await this.linkTo(address).unary(PeerService.reportLiveness, digest, options);
+    return this.linkTo(address).unary(PeerService.reportLiveness, digest, options);
   }
 
   async reportSamples(

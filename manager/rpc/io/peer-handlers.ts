@@ -45,8 +45,7 @@ export function peerHandlers(methods: Methods, { members, leader, logs, audit }:
     reportLiveness: handleUnary(
       methods.here(PeerService.reportLiveness.path, (request, _signal, { nodeId }) => {
         requireOwnId('manager_id', request.managerId, nodeId);
-        leader.takeDigest(request);
-        return {};
+        return leader.takeDigest(request);
       }),
     ),
     reportSamples: handleUnary(

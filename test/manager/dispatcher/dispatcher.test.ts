@@ -138,6 +138,7 @@ async function setUp(tasks: readonly Task[] = []) {
       reportLiveness: async (digest) => {
         if (leader.digestError !== undefined) throw leader.digestError;
         digests.push(digest);
+        return {};
       },
       reportSamples: async () => undefined,
       awaitApplied: (request, signal) => {

@@ -146,8 +146,9 @@ export async function openHosts(
             await sleep(clock, delayMs(nodeId, LEADER), signal);
             await runs(LEADER);
           }
-          if (!dead.has(nodeId)) liveness.report(digest);
+          const response = dead.has(nodeId) ? {} : liveness.report(digest);
           if (isSlow(nodeId, LEADER)) await sleep(clock, delayMs(nodeId, LEADER), signal);
+          return response;
         },
       },
       log: silentLog,

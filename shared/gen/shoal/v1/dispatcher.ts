@@ -212,7 +212,14 @@ export interface SessionUpdate {
     | ImagePolicy
     | undefined;
   /** If absent, the agent keeps the last value, as for `image_policy`. */
-  hostUsers?: HostUsers | undefined;
+  hostUsers?:
+    | HostUsers
+    | undefined;
+  /**
+   * After losing a session, agents spread their connection attempts randomly over this period, and extend their
+   * timeouts in proportion to it. Absent in a small cluster.
+   */
+  reconnectSpreadMs?: number | undefined;
 }
 
 /**
@@ -2032,6 +2039,7 @@ function createBaseSessionUpdate(): SessionUpdate {
     renewWithinMs: 0,
     imagePolicy: undefined,
     hostUsers: undefined,
+    reconnectSpreadMs: undefined,
   };
 }
 
@@ -2066,6 +2074,9 @@ export const SessionUpdate: MessageFns<SessionUpdate> = {
     }
     if (message.hostUsers !== undefined) {
       HostUsers.encode(message.hostUsers, writer.uint32(82).fork()).join();
+    }
+    if (message.reconnectSpreadMs !== undefined) {
+      writer.uint32(320).uint32(message.reconnectSpreadMs);
     }
     return writer;
   },
@@ -2163,6 +2174,14 @@ export const SessionUpdate: MessageFns<SessionUpdate> = {
             message.hostUsers = HostUsers.decode(reader, reader.uint32());
             continue;
           }
+          case 40: {
+            if (tag !== 320) {
+              break;
+            }
+
+            message.reconnectSpreadMs = reader.uint32();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2194,6 +2213,7 @@ export const SessionUpdate: MessageFns<SessionUpdate> = {
     message.hostUsers = (object.hostUsers !== undefined && object.hostUsers !== null)
       ? HostUsers.fromPartial(object.hostUsers)
       : undefined;
+    message.reconnectSpreadMs = object.reconnectSpreadMs ?? undefined;
     return message;
   },
 };

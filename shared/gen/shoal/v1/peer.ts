@@ -80,18 +80,60 @@ export interface NodeSession {
     | NodeLoad
     | undefined;
   /** The longer of the round trips from the node to this manager and from this manager to the leader. Set only on a slow link. */
-  roundTripMs?: number | undefined;
+  roundTripMs?:
+    | number
+    | undefined;
+  /**
+   * True if the session is on time and has applied all its assignments. Later digests of the series omit it until that
+   * changes, and their `steady` field reports for it.
+   */
+  steady?: boolean | undefined;
 }
 
 export interface LivenessDigest {
   managerId: string;
-  /** A full digest, every half second, lists all sessions. Digests in between list only the sessions that changed. */
+  /**
+   * A periodic digest, every half second, lists all sessions except those that `series` covers. Digests in between
+   * list only the sessions that changed.
+   */
   sessions: NodeSession[];
   /** Nodes that sent a goodbye since the last digest. */
   departed: string[];
+  /** How long messages currently wait for the manager's thread. Set only while the manager is behind. */
+  lagMs?:
+    | number
+    | undefined;
+  /** True while agents connect in a surge, so that more of them may be waiting for a connection. */
+  surging?:
+    | boolean
+    | undefined;
+  /** Set by a manager that has many sessions. */
+  series?: DigestSeries | undefined;
+}
+
+/** Links consecutive digests of a manager, so that they can omit steady sessions. */
+export interface DigestSeries {
+  /** Position in the series. A digest with 0 lists all sessions and starts a new series. */
+  sequence: number;
+  /** Nodes whose session was steady and has ended. */
+  ended: string[];
+  /** Set in periodic digests. */
+  steady?: SteadySessions | undefined;
+}
+
+/** The state of all steady sessions of a manager. */
+export interface SteadySessions {
+  /** The longest time since any of these agents sent a message. */
+  silentMs: number;
+  appliedRevision: number;
 }
 
 export interface LivenessResponse {
+  /**
+   * True if the leader has received the whole series so far. Otherwise the next digest must start a new series. An
+   * older leader never sets this field, and therefore always receives all sessions.
+   */
+  continuesSeries?: boolean | undefined;
 }
 
 export interface NodeSamples {
@@ -602,6 +644,7 @@ function createBaseNodeSession(): NodeSession {
     networkFault: undefined,
     load: undefined,
     roundTripMs: undefined,
+    steady: undefined,
   };
 }
 
@@ -633,6 +676,9 @@ export const NodeSession: MessageFns<NodeSession> = {
     }
     if (message.roundTripMs !== undefined) {
       writer.uint32(72).uint32(message.roundTripMs);
+    }
+    if (message.steady !== undefined) {
+      writer.uint32(80).bool(message.steady);
     }
     return writer;
   },
@@ -722,6 +768,14 @@ export const NodeSession: MessageFns<NodeSession> = {
             message.roundTripMs = reader.uint32();
             continue;
           }
+          case 10: {
+            if (tag !== 80) {
+              break;
+            }
+
+            message.steady = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -750,12 +804,13 @@ export const NodeSession: MessageFns<NodeSession> = {
     message.networkFault = object.networkFault ?? undefined;
     message.load = (object.load !== undefined && object.load !== null) ? NodeLoad.fromPartial(object.load) : undefined;
     message.roundTripMs = object.roundTripMs ?? undefined;
+    message.steady = object.steady ?? undefined;
     return message;
   },
 };
 
 function createBaseLivenessDigest(): LivenessDigest {
-  return { managerId: "", sessions: [], departed: [] };
+  return { managerId: "", sessions: [], departed: [], lagMs: undefined, surging: undefined, series: undefined };
 }
 
 export const LivenessDigest: MessageFns<LivenessDigest> = {
@@ -768,6 +823,15 @@ export const LivenessDigest: MessageFns<LivenessDigest> = {
     }
     for (const v of message.departed) {
       writer.uint32(26).string(v!);
+    }
+    if (message.lagMs !== undefined) {
+      writer.uint32(32).uint32(message.lagMs);
+    }
+    if (message.surging !== undefined) {
+      writer.uint32(40).bool(message.surging);
+    }
+    if (message.series !== undefined) {
+      DigestSeries.encode(message.series, writer.uint32(50).fork()).join();
     }
     return writer;
   },
@@ -809,6 +873,30 @@ export const LivenessDigest: MessageFns<LivenessDigest> = {
             message.departed.push(reader.string());
             continue;
           }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.lagMs = reader.uint32();
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.surging = reader.bool();
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.series = DigestSeries.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -829,16 +917,172 @@ export const LivenessDigest: MessageFns<LivenessDigest> = {
     message.managerId = object.managerId ?? "";
     message.sessions = object.sessions?.map((e) => NodeSession.fromPartial(e)) || [];
     message.departed = object.departed?.map((e) => e) || [];
+    message.lagMs = object.lagMs ?? undefined;
+    message.surging = object.surging ?? undefined;
+    message.series = (object.series !== undefined && object.series !== null)
+      ? DigestSeries.fromPartial(object.series)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseDigestSeries(): DigestSeries {
+  return { sequence: 0, ended: [], steady: undefined };
+}
+
+export const DigestSeries: MessageFns<DigestSeries> = {
+  encode(message: DigestSeries, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.sequence !== 0) {
+      writer.uint32(8).uint32(message.sequence);
+    }
+    for (const v of message.ended) {
+      writer.uint32(18).string(v!);
+    }
+    if (message.steady !== undefined) {
+      SteadySessions.encode(message.steady, writer.uint32(26).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): DigestSeries {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseDigestSeries();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.sequence = reader.uint32();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.ended.push(reader.string());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.steady = SteadySessions.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<DigestSeries>): DigestSeries {
+    return DigestSeries.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<DigestSeries>): DigestSeries {
+    const message = createBaseDigestSeries();
+    message.sequence = object.sequence ?? 0;
+    message.ended = object.ended?.map((e) => e) || [];
+    message.steady = (object.steady !== undefined && object.steady !== null)
+      ? SteadySessions.fromPartial(object.steady)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseSteadySessions(): SteadySessions {
+  return { silentMs: 0, appliedRevision: 0 };
+}
+
+export const SteadySessions: MessageFns<SteadySessions> = {
+  encode(message: SteadySessions, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.silentMs !== 0) {
+      writer.uint32(8).uint32(message.silentMs);
+    }
+    if (message.appliedRevision !== 0) {
+      writer.uint32(16).int64(message.appliedRevision);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SteadySessions {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSteadySessions();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.silentMs = reader.uint32();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.appliedRevision = longToNumber(reader.int64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<SteadySessions>): SteadySessions {
+    return SteadySessions.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<SteadySessions>): SteadySessions {
+    const message = createBaseSteadySessions();
+    message.silentMs = object.silentMs ?? 0;
+    message.appliedRevision = object.appliedRevision ?? 0;
     return message;
   },
 };
 
 function createBaseLivenessResponse(): LivenessResponse {
-  return {};
+  return { continuesSeries: undefined };
 }
 
 export const LivenessResponse: MessageFns<LivenessResponse> = {
-  encode(_: LivenessResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+  encode(message: LivenessResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.continuesSeries !== undefined) {
+      writer.uint32(8).bool(message.continuesSeries);
+    }
     return writer;
   },
 
@@ -855,6 +1099,14 @@ export const LivenessResponse: MessageFns<LivenessResponse> = {
       while (reader.pos < end) {
         const tag = reader.uint32();
         switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.continuesSeries = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -870,8 +1122,9 @@ export const LivenessResponse: MessageFns<LivenessResponse> = {
   create(base?: DeepPartial<LivenessResponse>): LivenessResponse {
     return LivenessResponse.fromPartial(base ?? {});
   },
-  fromPartial(_: DeepPartial<LivenessResponse>): LivenessResponse {
+  fromPartial(object: DeepPartial<LivenessResponse>): LivenessResponse {
     const message = createBaseLivenessResponse();
+    message.continuesSeries = object.continuesSeries ?? undefined;
     return message;
   },
 };
