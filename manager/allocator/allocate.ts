@@ -1,5 +1,4 @@
 import {
-  type Cluster,
   type IpamConfig,
   type Network,
   type NetworkAttachment,
@@ -9,10 +8,6 @@ import {
   TaskState,
   type VirtualIp,
 } from '../../shared/gen/shoal/v1/objects.ts';
-import {
-  DEFAULT_ADDRESS_POOLS,
-  DEFAULT_SUBNET_SIZE,
-} from '../../shared/model/cluster/cluster-spec.ts';
 import { sameValue } from '../../shared/model/equal.ts';
 import {
   ADDRESS_OPTION,
@@ -31,7 +26,8 @@ import {
 } from '../../shared/model/network/cidr.ts';
 import { requestedVxlanId } from '../../shared/model/network/network-options.ts';
 import { isNodeLocal } from '../../shared/model/network/node-local.ts';
-import { chooseSubnet, defaultGateway } from './ipam.ts';
+import { type AllocationContext, defaultPools, freeSubnet } from './default-pools.ts';
+import { defaultGateway } from './ipam.ts';
 import type { Ledger, NetworkPools } from './ledger.ts';
 import { FIRST_DYNAMIC_PORT, isIngress, LAST_DYNAMIC_PORT } from './ports.ts';
 
@@ -55,13 +51,10 @@ export class AllocationFailure {
   }
 }
 
-/** The cluster's address pools, and the host addresses that a new subnet must not shadow. */
-export type AllocationContext = Readonly<{
-  cluster: Cluster | undefined;
-  hostAddresses: readonly IpAddress[];
-  /** Routes and DNS servers of the nodes. A new subnet overlaps them only if no other subnet is free. */
-  hostRoutes: readonly Cidr[];
-}>;
+/** The failure of a network that has no free IPv4 address, but that can get a further subnet. */
+export class NetworkFull extends AllocationFailure {
+  declare readonly networkId: string;
+}
 
 function isLocalNetwork(target: string): boolean {
   return LOCAL_NETWORKS.has(target);
@@ -138,20 +131,12 @@ function fromDefaultPools(
   ledger: Ledger,
   config: IpamConfig,
   ownSubnets: readonly Cidr[],
-  { cluster, hostAddresses, hostRoutes }: AllocationContext,
+  context: AllocationContext,
 ): Filled | AllocationFailure {
-  const given = cluster?.defaultAddressPools ?? [];
-  const texts = given.length > 0 ? given : DEFAULT_ADDRESS_POOLS;
-  const prefix = cluster?.subnetSize || DEFAULT_SUBNET_SIZE;
+  const { texts, prefix } = defaultPools(context.cluster);
   const choose = (routes: readonly Cidr[]) =>
-    chooseSubnet({
-      pools: texts.flatMap((text) => parseCidr(text) ?? []),
-      prefix,
-      taken: [...ledger.subnets(), ...ownSubnets, ...routes],
-      avoid: hostAddresses,
-      after: ledger.lastSubnet,
-    });
-  const subnet = choose(hostRoutes) ?? choose([]);
+    freeSubnet(context, prefix, [...ledger.subnets(), ...ownSubnets, ...routes], ledger.lastSubnet);
+  const subnet = choose(context.hostRoutes) ?? choose([]);
   if (subnet === undefined) {
     return new AllocationFailure(
       `no free /${prefix} subnet in ${texts.join(', ')}: remove a network or specify a subnet`,
@@ -183,14 +168,11 @@ function fromConfiguredSubnets(
     if (cidrsOverlap(other, subnet))
       return new AllocationFailure(`subnet ${config.subnet} is specified more than once`);
   }
-  for (const { network, pools } of ledger.networks.values()) {
-    const overlapping = pools.find((pool) => cidrsOverlap(pool.subnet, subnet));
-    if (overlapping !== undefined) {
-      const otherSubnet = formatCidr(overlapping.subnet);
-      return new AllocationFailure(
-        `subnet ${config.subnet} overlaps with ${otherSubnet} of network ${network.spec?.name ?? ''}`,
-      );
-    }
+  const used = ledger.overlapping(subnet);
+  if (used !== undefined) {
+    return new AllocationFailure(
+      `subnet ${config.subnet} overlaps with ${formatCidr(used.subnet)} of network ${used.network.spec?.name ?? ''}`,
+    );
   }
   return { config: { ...config, subnet: formatCidr(subnet), gateway: formatIp(gateway) }, subnet };
 }
@@ -299,7 +281,7 @@ function allocateVips(
     }
     const known = ledger.networks.get(networkId);
     if (known === undefined) return unallocated(networkId);
-    for (const family of familiesOf(known)) {
+    for (const family of known.families.keys()) {
       const held = service.endpoint?.virtualIps.find(
         (vip) => vip.networkId === networkId && parseCidr(vip.address)?.family === family,
       );
@@ -340,10 +322,12 @@ export function allocateTask(
     // here.
     const options = isAttachment(task) ? driverOptions : {};
     const { [ADDRESS_OPTION]: address, [ADDRESS6_OPTION]: address6 } = options;
-    requested.set(
-      target,
-      [address, address6].flatMap((one) => one || []),
-    );
+    if (address || address6) {
+      requested.set(
+        target,
+        [address, address6].flatMap((one) => one || []),
+      );
+    }
     aliases.set(target, [...(aliases.get(target) ?? []), ...given]);
   }
   const networks: NetworkAttachment[] = [];
@@ -396,16 +380,15 @@ function takeAddresses(
   if (ledger.nodeLocal.has(networkId)) return [];
   const known = ledger.networks.get(networkId);
   if (known === undefined) return unallocated(networkId);
-  const families = familiesOf(known);
+  const { families } = known;
   const wanted = new Map<number, IpAddress>();
   for (const text of requested) {
     const ip = parseIp(text);
-    if (ip === undefined || !families.includes(ip.family))
-      return outsideSubnetsFailure(known, text);
+    if (ip === undefined || !families.has(ip.family)) return outsideSubnetsFailure(known, text);
     wanted.set(ip.family, ip);
   }
   const addresses: string[] = [];
-  for (const family of families) {
+  for (const family of families.keys()) {
     const own = wanted.get(family);
     const address =
       own === undefined
@@ -430,9 +413,8 @@ function takeRequestedAddress(
   const address = formatIp(wanted);
   const pool = known.pools.find(({ subnet }) => cidrContains(subnet, wanted));
   if (pool === undefined) return outsideSubnetsFailure(known, address);
-  if (ledger.tryAddress(id, pool, wanted.value) !== undefined) {
-    return `${address}/${pool.subnet.prefix}`;
-  }
+  const taken = ledger.tryRequestedAddress(id, pool, wanted.value);
+  if (taken !== undefined) return taken;
   return pool.has(wanted.value)
     ? new AllocationFailure('Address already in use', id)
     : new AllocationFailure(
@@ -449,23 +431,20 @@ function outsideSubnetsFailure({ network }: NetworkPools, address: string): Allo
   );
 }
 
-/** Allocates an address from the first subnet of the family that is not full, and returns it in CIDR form. */
+/** Allocates the network's next address of the family, and returns it in CIDR form. */
 function takeAddress(
   ledger: Ledger,
   known: NetworkPools,
   family: 4 | 6,
 ): string | AllocationFailure {
   const networkId = known.network.id;
-  const pools = known.pools.filter((pool) => pool.subnet.family === family);
-  for (const pool of pools) {
-    const value = ledger.tryAddress(networkId, pool);
-    if (value !== undefined) {
-      return `${formatIp({ family, value })}/${pool.subnet.prefix}`;
-    }
-  }
+  const group = known.families.get(family);
+  const address = group && ledger.tryAddress(networkId, group);
+  if (address !== undefined) return address;
   const name = known.network.spec?.name ?? networkId;
-  const subnets = pools.map((pool) => formatCidr(pool.subnet)).join(', ');
-  return new AllocationFailure(`network ${name} has no free address in ${subnets}`, networkId);
+  const subnets = group?.pools.map((pool) => formatCidr(pool.subnet)).join(', ');
+  const Failure = family === 4 && known.canGrow ? NetworkFull : AllocationFailure;
+  return new Failure(`network ${name} has no free address in ${subnets}`, networkId);
 }
 
 function unallocated(networkId: string): AllocationFailure {
@@ -476,14 +455,5 @@ function unallocated(networkId: string): AllocationFailure {
 }
 
 function releaseAddresses(ledger: Ledger, { networkId, addresses }: NetworkAttachment): void {
-  for (const address of addresses) {
-    const cidr = parseCidr(address);
-    const pools = ledger.networks.get(networkId)?.pools;
-    const pool = cidr && pools?.find(({ subnet }) => subnet.base === cidr.base);
-    if (cidr && pool) ledger.releaseTentativeAddress(networkId, pool, cidr.address);
-  }
-}
-
-function familiesOf({ pools }: NetworkPools): (4 | 6)[] {
-  return [...new Set(pools.map((pool) => pool.subnet.family))];
+  for (const address of addresses) ledger.releaseTentativeAddress(networkId, address);
 }

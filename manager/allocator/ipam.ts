@@ -5,8 +5,8 @@ import {
   type IpAddress,
 } from '../../shared/model/network/cidr.ts';
 
-/** Maximum number of addresses that are used from one pool. No practical network needs more. */
-const MAX_ADDRESSES = 2 ** 20;
+/** At most 2^20 addresses are used from one pool. No practical network needs more. */
+export const MAX_HOST_BITS = 20;
 
 export type AddressPoolConfig = Readonly<{
   subnet: Cidr;
@@ -34,9 +34,14 @@ export class AddressPool {
     const pool = range ?? subnet;
     const hostBits = bitsOf(pool.family) - pool.prefix;
     this.#first = pool.base;
-    this.#count = hostBits >= 20 ? MAX_ADDRESSES : 2 ** hostBits;
+    this.#count = 2 ** Math.min(hostBits, MAX_HOST_BITS);
     this.#taken = new BitSet(this.#count);
     for (const value of [...unusable(subnet), ...reserved]) this.#mark(value);
+  }
+
+  /** Number of addresses, including the reserved ones. */
+  get size(): number {
+    return this.#count;
   }
 
   /** Number of addresses that are still available. */
@@ -45,10 +50,15 @@ export class AddressPool {
   }
 
   take(): bigint | undefined {
+    return this.takeNext() ?? this.takeNext();
+  }
+
+  /** Like `take`, but returns undefined at the end of the pool. The next call then starts at the beginning. */
+  takeNext(): bigint | undefined {
     const offset = this.#taken.nextClear(this.#cursor);
+    this.#cursor = offset === undefined ? 0 : offset + 1;
     if (offset === undefined) return undefined;
     this.#taken.add(offset);
-    this.#cursor = (offset + 1) % this.#count;
     return this.#first + BigInt(offset);
   }
 
@@ -59,7 +69,7 @@ export class AddressPool {
   claim(value: bigint): boolean {
     const offset = this.#offsetOf(value);
     if (offset === undefined || !this.#taken.add(offset)) return false;
-    if (offset >= this.#cursor) this.#cursor = (offset + 1) % this.#count;
+    if (offset >= this.#cursor) this.#cursor = offset + 1;
     return true;
   }
 
@@ -79,8 +89,8 @@ export class AddressPool {
   }
 
   #offsetOf(value: bigint): number | undefined {
-    const offset = value - this.#first;
-    return offset >= 0n && offset < BigInt(this.#count) ? Number(offset) : undefined;
+    const offset = Number(value - this.#first);
+    return offset >= 0 && offset < this.#count ? offset : undefined;
   }
 }
 
@@ -99,6 +109,35 @@ function unusable(subnet: Cidr): bigint[] {
   if (hostBits <= 1) return [];
   const last = subnet.base + (1n << BigInt(hostBits)) - 1n;
   return subnet.family === 4 ? [subnet.base, last] : [subnet.base];
+}
+
+/** Allocates the addresses of a network's subnets of one IP family. */
+export class AddressPools {
+  pools: readonly AddressPool[] = [];
+  readonly #rotates: boolean;
+  /** Index of the pool in use. A new leader starts with the last pool, which is the newest. */
+  #current: number | undefined;
+
+  /**
+   * If `rotates` is true, the round-robin order spans all pools. Otherwise, a pool is used only while all earlier ones
+   * are full.
+   */
+  constructor(rotates: boolean) {
+    this.#rotates = rotates;
+  }
+
+  /** Returns a newly allocated address and its pool, or undefined if all pools are full. */
+  take(): { pool: AddressPool; value: bigint } | undefined {
+    const count = this.pools.length;
+    const first = this.#rotates ? (this.#current ?? count - 1) : 0;
+    for (let step = 0; step <= count; step++) {
+      this.#current = (first + step) % count;
+      const pool = this.pools[this.#current];
+      const value = this.#rotates ? pool?.takeNext() : pool?.take();
+      if (pool !== undefined && value !== undefined) return { pool, value };
+    }
+    return undefined;
+  }
 }
 
 export type SubnetRequest = Readonly<{
@@ -212,13 +251,10 @@ class BitSet {
     this.size -= 1;
   }
 
-  /** Returns the lowest number at or after `from` that is not in the set, wrapping around to 0. */
+  /** Returns the lowest number at or after `from` that is not in the set. */
   nextClear(from: number): number | undefined {
     if (this.size >= this.#limit) return undefined;
-    return this.#clearIn(from, this.#limit) ?? this.#clearIn(0, from);
-  }
-
-  #clearIn(from: number, until: number): number | undefined {
+    const until = this.#limit;
     let index = from;
     while (index < until) {
       const word = this.#words[index >>> 5];

@@ -1,9 +1,23 @@
-import type { Network, PortConfig, Service, Task } from '../../shared/gen/shoal/v1/objects.ts';
-import { type Cidr, parseCidr, parseIp } from '../../shared/model/network/cidr.ts';
+import type {
+  IpamConfig,
+  Network,
+  NetworkAttachment,
+  PortConfig,
+  Service,
+  Task,
+} from '../../shared/gen/shoal/v1/objects.ts';
+import {
+  type Cidr,
+  cidrsOverlap,
+  formatCidr,
+  formatIp,
+  parseCidr,
+  parseIp,
+} from '../../shared/model/network/cidr.ts';
 import { isNodeLocal } from '../../shared/model/network/node-local.ts';
 import { isTerminal } from '../../shared/model/service/task-state.ts';
 import type { Change, ReadView } from '../store/types.ts';
-import { AddressPool } from './ipam.ts';
+import { AddressPool, AddressPools } from './ipam.ts';
 import { PortRegistry } from './ports.ts';
 
 /** An allocated network and its address pools. */
@@ -11,6 +25,10 @@ export type NetworkPools = Readonly<{
   network: Network;
   /** IPv4 pools come first. Within a family, the order is that of `network.ipam`. */
   pools: readonly AddressPool[];
+  /** The same pools by IP family, with IPv4 first. */
+  families: ReadonlyMap<4 | 6, AddressPools>;
+  /** Whether the IPv4 subnets come from the default address pools, so that the network can get more of them. */
+  canGrow: boolean;
 }>;
 
 /** The network resources that were released. Failed allocations that need these resources are retried. */
@@ -40,16 +58,27 @@ export class Ledger {
   lastSubnet: Cidr | undefined;
   lastVni = 0;
   readonly #vnis = new Map<number, string>();
+  /** Subnets that are being added to networks, by the key of their tentative allocation. */
+  readonly #addedSubnets = new Map<string, Readonly<{ network: Network; subnet: Cidr }>>();
+  readonly #allocatedFrom = new Set<string>();
   readonly #tentative = new Map<string, Undo>();
   readonly #unconfirmed = new Map<string, Undo>();
 
+  /** Loads the networks and services. Every task must then be passed to `loadTask` before addresses are allocated. */
   load(view: ReadView): void {
     const byVersion = [...view.all('network')].sort(
       (a, b) => (a.meta?.version ?? 0) - (b.meta?.version ?? 0),
     );
     for (const network of byVersion) this.addNetwork(network);
     for (const service of view.all('service')) this.#hold(serviceHoldings(service));
-    for (const task of view.all('task')) this.#hold(taskHoldings(task));
+  }
+
+  /** Marks the addresses of a stored task as used. Commits can be applied between the calls. */
+  loadTask(task: Task): void {
+    if (isTerminal(task.status?.state ?? 0)) return;
+    for (const { networkId, addresses } of task.networks) {
+      for (const address of addresses) this.#claim(networkId, address);
+    }
   }
 
   /** Applies one committed change, and adds the resources that it frees to `released`. */
@@ -88,17 +117,16 @@ export class Ledger {
     if (isNodeLocal(network.spec)) this.nodeLocal.add(network.id);
     if (network.ipam.length === 0) return;
     const known = this.networks.get(network.id);
-    if (known !== undefined) {
-      this.networks.set(network.id, { ...known, network });
-      return;
-    }
-    if (network.vni > 0) {
+    if (network.vni > 0 && network.vni !== known?.network.vni) {
+      if (known !== undefined) this.#vnis.delete(known.network.vni);
       this.#vnis.set(network.vni, network.id);
       this.lastVni = network.vni;
     }
-    const pools = poolsOf(network);
-    this.networks.set(network.id, { network, pools });
-    if ((network.spec?.ipam.length ?? 0) === 0) this.lastSubnet = pools[0]?.subnet;
+    const now = poolsOf(network, known);
+    this.networks.set(network.id, now);
+    if (known === undefined && (network.spec?.ipam.length ?? 0) === 0) {
+      this.lastSubnet = now.pools[0]?.subnet;
+    }
   }
 
   removeNetwork(id: string): void {
@@ -115,8 +143,21 @@ export class Ledger {
     return this.#vnis.has(vni);
   }
 
+  /** Returns all subnets that are in use or reserved. */
   subnets(): Cidr[] {
-    return [...this.networks.values()].flatMap(({ pools }) => pools.map((pool) => pool.subnet));
+    return Array.from(this.#subnets(), ({ subnet }) => subnet);
+  }
+
+  /** Returns a used or reserved subnet that overlaps `wanted`, and its network. */
+  overlapping(wanted: Cidr): Readonly<{ network: Network; subnet: Cidr }> | undefined {
+    return this.#subnets().find(({ subnet }) => cidrsOverlap(subnet, wanted));
+  }
+
+  *#subnets(): Generator<Readonly<{ network: Network; subnet: Cidr }>> {
+    for (const { network, pools } of this.networks.values()) {
+      for (const { subnet } of pools) yield { network, subnet };
+    }
+    yield* this.#addedSubnets.values();
   }
 
   // ---- Tentative allocations: reserved until their store write is applied or fails ----
@@ -129,20 +170,53 @@ export class Ledger {
     });
   }
 
-  /** Tentatively allocates an address. If `wanted` is given, allocates exactly that address or fails. */
-  tryAddress(networkId: string, pool: AddressPool, wanted?: bigint): bigint | undefined {
-    const value = wanted === undefined || pool.claim(wanted) ? (wanted ?? pool.take()) : undefined;
-    if (value === undefined) return undefined;
-    this.#tentative.set(addressKey(networkId, value), (released) => {
+  /**
+   * Reserves a subnet for a network until the outcome of the write is known. If the write was committed, the network
+   * itself holds the subnet by then.
+   */
+  trySubnet(network: Network, subnet: Cidr): void {
+    const key = `subnet/${formatCidr(subnet)}`;
+    this.#addedSubnets.set(key, { network, subnet });
+    this.#tentative.set(key, (released) => {
+      this.#addedSubnets.delete(key);
+      if (this.overlapping(subnet) === undefined) released.subnets = true;
+    });
+  }
+
+  /** Tentatively allocates the next address of a network, and returns it in CIDR form. */
+  tryAddress(networkId: string, pools: AddressPools): string | undefined {
+    const taken = pools.take();
+    return taken && this.#reserve(networkId, taken.pool, taken.value);
+  }
+
+  /** Like `tryAddress`, but allocates exactly the address `wanted`. */
+  tryRequestedAddress(networkId: string, pool: AddressPool, wanted: bigint): string | undefined {
+    return pool.claim(wanted) ? this.#reserve(networkId, pool, wanted) : undefined;
+  }
+
+  #reserve(networkId: string, pool: AddressPool, value: bigint): string {
+    const { family, prefix } = pool.subnet;
+    const address = `${formatIp({ family, value })}/${prefix}`;
+    this.#tentative.set(addressKey(networkId, address), (released) => {
       pool.release(value);
       released.networks.add(networkId);
     });
-    return value;
+    this.#allocatedFrom.add(networkId);
+    return address;
+  }
+
+  /** Returns the ids of the networks in which addresses were allocated since the last call. */
+  takeAllocatedFrom(): string[] {
+    const ids = [...this.#allocatedFrom];
+    this.#allocatedFrom.clear();
+    return ids;
   }
 
   /** Releases a tentative address that the current round no longer needs. */
-  releaseTentativeAddress(networkId: string, pool: AddressPool, value: bigint): void {
-    if (this.#tentative.delete(addressKey(networkId, value))) pool.release(value);
+  releaseTentativeAddress(networkId: string, address: string): void {
+    const key = addressKey(networkId, address);
+    this.#tentative.get(key)?.(nothingReleased());
+    this.#tentative.delete(key);
   }
 
   tryPort(port: PortConfig, serviceId: string): void {
@@ -193,9 +267,13 @@ export class Ledger {
     after: readonly Holding[],
     released: Released,
   ): void {
+    if (before === undefined || before.length === 0) {
+      this.#hold(after);
+      return;
+    }
     const kept = new Set(after.map(holdingKey));
     const previous = new Set<string>();
-    for (const holding of before ?? []) {
+    for (const holding of before) {
       const key = holdingKey(holding);
       previous.add(key);
       if (!kept.has(key)) this.#release(holding, released);
@@ -206,12 +284,10 @@ export class Ledger {
   #hold(holdings: readonly Holding[]): void {
     for (const holding of holdings) {
       const key = holdingKey(holding);
-      const expected = this.#tentative.delete(key) || this.#unconfirmed.delete(key);
-      if (holding.kind === 'port') {
-        if (!expected) this.ports.claim(holding.port, holding.serviceId);
-      } else if (!expected) {
-        this.#poolOf(holding)?.claim(holding.value);
-      }
+      if (this.#tentative.delete(key)) continue;
+      this.#unconfirmed.delete(key);
+      if (holding.kind === 'port') this.ports.claim(holding.port, holding.serviceId);
+      else this.#claim(holding.networkId, holding.address);
     }
   }
 
@@ -221,51 +297,67 @@ export class Ledger {
       released.ports = true;
       return;
     }
-    this.#poolOf(holding)?.release(holding.value);
+    const cidr = parseCidr(holding.address);
+    if (cidr !== undefined) this.#poolOf(holding.networkId, cidr)?.release(cidr.address);
     released.networks.add(holding.networkId);
   }
 
-  #poolOf(holding: AddressHolding): AddressPool | undefined {
-    const pools = this.networks.get(holding.networkId)?.pools;
-    return pools?.find((pool) => pool.subnet.base === holding.base);
+  #claim(networkId: string, address: string): void {
+    const cidr = parseCidr(address);
+    if (cidr !== undefined) this.#poolOf(networkId, cidr)?.claim(cidr.address);
+  }
+
+  #poolOf(networkId: string, { base }: Cidr): AddressPool | undefined {
+    return this.networks.get(networkId)?.pools.find(({ subnet }) => subnet.base === base);
   }
 }
 
-type AddressHolding = Readonly<{
-  kind: 'address';
-  networkId: string;
-  base: bigint;
-  value: bigint;
-}>;
+/** `address` is in CIDR form. */
+type AddressHolding = Readonly<{ kind: 'address'; networkId: string; address: string }>;
 type PortHolding = Readonly<{ kind: 'port'; serviceId: string; port: PortConfig }>;
 type Holding = AddressHolding | PortHolding;
 
 function holdingKey(holding: Holding): string {
   return holding.kind === 'address'
-    ? addressKey(holding.networkId, holding.value)
+    ? addressKey(holding.networkId, holding.address)
     : portKey(holding.port, holding.serviceId);
 }
 
-const addressKey = (networkId: string, value: bigint) => `${networkId}/${value}`;
+const addressKey = (networkId: string, address: string) => `${networkId}/${address}`;
 const portKey = ({ publishMode, protocol, publishedPort }: PortConfig, serviceId: string) =>
   `port/${serviceId}/${publishMode}/${protocol}/${publishedPort}`;
 
+/** Reports whether two versions of a task hold the same addresses. */
 function sameHold(before: Task, after: Task): boolean {
-  return before.networks === after.networks
-    ? isTerminal(before.status?.state ?? 0) === isTerminal(after.status?.state ?? 0)
-    : before.networks.length === 0 && after.networks.length === 0;
-}
-
-function taskHoldings(task: Task): Holding[] {
-  if (task.networks.length === 0 || isTerminal(task.status?.state ?? 0)) return [];
-  return task.networks.flatMap(({ networkId, addresses }) =>
-    addresses.flatMap((address) => addressHolding(networkId, address)),
+  if (before.networks.length === 0) return after.networks.length === 0;
+  return (
+    isTerminal(before.status?.state ?? 0) === isTerminal(after.status?.state ?? 0) &&
+    (before.networks === after.networks ||
+      (before.networks.length === after.networks.length &&
+        before.networks.every((one, index) => sameAddresses(one, after.networks[index]))))
   );
 }
 
+function sameAddresses(a: NetworkAttachment, b: NetworkAttachment | undefined): boolean {
+  return (
+    a.networkId === b?.networkId &&
+    a.addresses.length === b.addresses.length &&
+    a.addresses.every((address, index) => address === b.addresses[index])
+  );
+}
+
+function taskHoldings(task: Task): Holding[] {
+  const holdings: Holding[] = [];
+  if (isTerminal(task.status?.state ?? 0)) return holdings;
+  for (const { networkId, addresses } of task.networks) {
+    for (const address of addresses) holdings.push({ kind: 'address', networkId, address });
+  }
+  return holdings;
+}
+
 function serviceHoldings(service: Service): Holding[] {
-  const holdings: Holding[] = (service.endpoint?.virtualIps ?? []).flatMap((vip) =>
-    addressHolding(vip.networkId, vip.address),
+  const holdings: Holding[] = (service.endpoint?.virtualIps ?? []).flatMap(
+    ({ networkId, address }) => (address === '' ? [] : [{ kind: 'address', networkId, address }]),
   );
   for (const port of service.endpoint?.ports ?? []) {
     if (port.publishedPort !== 0) holdings.push({ kind: 'port', serviceId: service.id, port });
@@ -273,23 +365,28 @@ function serviceHoldings(service: Service): Holding[] {
   return holdings;
 }
 
-function addressHolding(networkId: string, address: string): Holding[] {
-  const cidr = parseCidr(address);
-  if (cidr === undefined) return [];
-  return [{ kind: 'address', networkId, base: cidr.base, value: cidr.address }];
+/** Returns the pools of a network. Subnets that are also in `known` keep their pools, with the allocated addresses. */
+function poolsOf(network: Network, known: NetworkPools | undefined): NetworkPools {
+  const pools = network.ipam.flatMap((config) => poolOf(config, known) ?? []);
+  pools.sort((a, b) => a.subnet.family - b.subnet.family);
+  const canGrow = !network.spec?.ipam.some(({ subnet }) => parseCidr(subnet)?.family === 4);
+  const families = new Map<4 | 6, AddressPools>();
+  for (const family of new Set(pools.map(({ subnet }) => subnet.family))) {
+    const group = known?.families.get(family) ?? new AddressPools(canGrow && family === 4);
+    group.pools = pools.filter(({ subnet }) => subnet.family === family);
+    families.set(family, group);
+  }
+  return { network, pools, families, canGrow };
 }
 
-function poolsOf(network: Network): AddressPool[] {
-  const pools: AddressPool[] = [];
-  for (const config of network.ipam) {
-    const subnet = parseCidr(config.subnet);
-    if (subnet === undefined) continue;
-    const reserved = [config.gateway, ...Object.values(config.auxAddresses)].flatMap((text) => {
-      const ip = parseIp(text);
-      return ip === undefined ? [] : [ip.value];
-    });
-    const range = config.range === '' ? undefined : parseCidr(config.range);
-    pools.push(new AddressPool({ subnet, range, reserved }));
-  }
-  return pools.sort((a, b) => a.subnet.family - b.subnet.family);
+function poolOf(config: IpamConfig, known: NetworkPools | undefined): AddressPool | undefined {
+  const subnet = parseCidr(config.subnet);
+  if (subnet === undefined) return undefined;
+  const existing = known?.pools.find((pool) => formatCidr(pool.subnet) === formatCidr(subnet));
+  if (existing !== undefined) return existing;
+  const reserved = [config.gateway, ...Object.values(config.auxAddresses)].flatMap(
+    (text) => parseIp(text)?.value ?? [],
+  );
+  const range = config.range === '' ? undefined : parseCidr(config.range);
+  return new AddressPool({ subnet, range, reserved });
 }

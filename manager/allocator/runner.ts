@@ -5,8 +5,7 @@ import {
   type Task,
   TaskState,
 } from '../../shared/gen/shoal/v1/objects.ts';
-import { type IpAddress, parseIp } from '../../shared/model/network/cidr.ts';
-import { destinationsOf } from '../../shared/model/network/host-routes.ts';
+import { sameValue } from '../../shared/model/equal.ts';
 import { isWanted } from '../../shared/model/service/task-state.ts';
 import {
   type LeaderDeps,
@@ -18,17 +17,23 @@ import {
 import { taskStatusAction, updateAction } from '../store/tables.ts';
 import type { Change, ChangeBatch } from '../store/types.ts';
 import {
-  type AllocationContext,
   AllocationFailure,
   allocateNetwork,
   allocateService,
   allocateTask,
+  NetworkFull,
   networkNeedsAllocation,
 } from './allocate.ts';
+import { allocationContext } from './default-pools.ts';
+import { growNetwork, needsGrowth, upgradeRequired } from './growth.ts';
 import { Ledger, nothingReleased, type Released } from './ledger.ts';
+import { isIngress } from './ports.ts';
 
-/** Maximum number of tasks that one pass of the allocator handles, so that it does not block the event loop. */
-const BATCH_SIZE = 2000;
+/** Maximum numbers of tasks and services that one round allocates, so that it does not block the event loop. */
+const TASKS_PER_ROUND = 2000;
+const SERVICES_PER_ROUND = 1000;
+/** Maximum number of tasks that one round reads without allocating them, at startup or to size a new subnet. */
+const READS_PER_ROUND = 10_000;
 
 /** Runs the allocator on the leader until `signal` aborts. */
 export function runAllocator(deps: LeaderDeps, signal: AbortSignal): Promise<void> {
@@ -51,7 +56,13 @@ class Allocator implements LoopBody {
   /** Services whose allocation failed, with the reason. */
   readonly #waitingServices = new Map<string, AllocationFailure>();
   readonly #waitingTasks = new Waiting();
-  #round: { networks: string[]; services: string[]; tasks: string[] } = emptyRound();
+  /** Networks that may need a further subnet. */
+  readonly #growthCandidates = new Set<string>();
+  /** Networks that could not grow, with the reason. They are tried again when a node or the free subnets change. */
+  readonly #growthRefusals = new Map<string, string>();
+  /** The tasks that existed at startup and that the ledger has not loaded yet. */
+  #unloaded: Iterator<Task> | undefined;
+  #round = emptyRound();
 
   constructor(deps: LeaderDeps) {
     this.#deps = deps;
@@ -63,9 +74,10 @@ class Allocator implements LoopBody {
     this.#ledger.load(store);
     for (const network of store.all('network')) {
       if (networkNeedsAllocation(network)) this.#networks.add(network.id);
+      else this.#growthCandidates.add(network.id);
     }
     for (const service of store.all('service')) this.#services.add(service.id);
-    for (const task of store.all('task')) if (isNew(task)) this.#tasks.add(task.id);
+    this.#unloaded = [...store.all('task')].values();
   }
 
   onCommit(batch: ChangeBatch): boolean {
@@ -81,13 +93,15 @@ class Allocator implements LoopBody {
   decide(): Round {
     this.#round = emptyRound();
     const units: Unit[] = [];
+    if (!this.#loadTasks()) return { units, wakeInMs: 0 };
     // The order matters. Services depend on networks and tasks depend on both, and all three can be new in one pass of
     // the allocator.
     const allocatedServices = new Map<string, Service>();
     this.#decideNetworks(units);
     this.#decideServices(units, allocatedServices);
-    this.#decideTasks(units, allocatedServices);
-    return { units, wakeInMs: this.#tasks.size > 0 ? 0 : undefined };
+    if (this.#services.size === 0) this.#decideTasks(units, allocatedServices);
+    this.#decideGrowth(units);
+    return { units, wakeInMs: this.#tasks.size + this.#services.size > 0 ? 0 : undefined };
   }
 
   committed(wrote: boolean): boolean {
@@ -100,12 +114,29 @@ class Allocator implements LoopBody {
     const refused = code !== undefined && code !== 'unknown-outcome' && code !== 'internal';
     this.#retry(this.#ledger.failed(!refused));
     for (const id of this.#round.networks) this.#networks.add(id);
+    for (const id of this.#round.growing) this.#growthCandidates.add(id);
     for (const id of this.#round.services) this.#services.add(id);
     for (const id of this.#round.tasks) this.#tasks.add(id);
     this.#round = emptyRound();
   }
 
   // ---- Pending work: queue the objects that need allocation or a retry ----
+
+  /** Loads the next tasks that existed at startup. Returns true once all of them are loaded. */
+  #loadTasks(): boolean {
+    for (let count = 0; this.#unloaded !== undefined && count < READS_PER_ROUND; count++) {
+      const next = this.#unloaded.next();
+      if (next.done) this.#unloaded = undefined;
+      else if (next.value.networks.length > 0 || isNew(next.value)) {
+        // The task may have changed since startup.
+        const task = this.#deps.store.get('task', next.value.id);
+        if (task === undefined) continue;
+        this.#ledger.loadTask(task);
+        if (isNew(task)) this.#tasks.add(task.id);
+      }
+    }
+    return this.#unloaded === undefined;
+  }
 
   #trackChange(change: Change): boolean {
     const { store } = this.#deps;
@@ -114,12 +145,14 @@ class Allocator implements LoopBody {
         const { id } = change.object;
         this.#networks.delete(id);
         this.#waitingNetworks.delete(id);
+        this.#growthRefusals.delete(id);
         if (change.action === 'remove') return false;
         if (networkNeedsAllocation(change.object)) {
           // Writing the allocation error must not trigger another attempt.
           if (isAllocationErrorUpdate(change)) this.#waitingNetworks.add(id);
           else this.#networks.add(id);
         } else {
+          this.#growthCandidates.add(id);
           this.#wakeWaitersOf(id);
         }
         return true;
@@ -148,6 +181,12 @@ class Allocator implements LoopBody {
         this.#tasks.add(id);
         return true;
       }
+      case 'node': {
+        if (this.#growthRefusals.size === 0) return false;
+        const { action, object, previous } = change;
+        const isSame = sameValue(object.description?.features, previous?.description?.features);
+        return (action === 'remove' || !isSame) && this.#retryGrowth();
+      }
       default:
         return false;
     }
@@ -158,7 +197,7 @@ class Allocator implements LoopBody {
     if (subnets) {
       for (const id of this.#waitingNetworks) this.#networks.add(id);
       this.#waitingNetworks.clear();
-      woken = this.#networks.size > 0;
+      woken = this.#retryGrowth() || this.#networks.size > 0;
     }
     if (ports || subnets || networks.size > 0) {
       for (const [id, { networkId }] of this.#waitingServices) {
@@ -170,6 +209,11 @@ class Allocator implements LoopBody {
     }
     for (const networkId of networks) if (this.#wakeTasksOf(networkId)) woken = true;
     return woken;
+  }
+
+  #retryGrowth(): boolean {
+    for (const id of this.#growthRefusals.keys()) this.#growthCandidates.add(id);
+    return this.#growthRefusals.size > 0;
   }
 
   #wakeWaitersOf(networkId: string): void {
@@ -189,7 +233,7 @@ class Allocator implements LoopBody {
   // ---- Allocation rounds: allocate resources for the queued networks, services and tasks ----
 
   #decideNetworks(units: Unit[]): void {
-    const context = this.#networks.size > 0 ? this.#allocationContext() : undefined;
+    const context = this.#networks.size > 0 ? allocationContext(this.#deps.store) : undefined;
     for (const id of this.#networks) {
       this.#networks.delete(id);
       const network = this.#deps.store.get('network', id);
@@ -211,16 +255,20 @@ class Allocator implements LoopBody {
   }
 
   #decideServices(units: Unit[], allocated: Map<string, Service>): void {
+    let examined = 0;
     for (const id of this.#services) {
+      if (examined >= SERVICES_PER_ROUND) break;
+      examined += 1;
       this.#services.delete(id);
       this.#waitingServices.delete(id);
       const service = this.#deps.store.get('service', id);
       if (service === undefined) continue;
       this.#round.services.push(id);
-      const result = this.#guarded('service', id, () => allocateService(this.#ledger, service));
+      let result = this.#guarded('service', id, () => allocateService(this.#ledger, service));
+      if (result instanceof NetworkFull) result = this.#growFull(result, units);
       if (result instanceof AllocationFailure) {
         this.#waitingServices.set(id, result);
-        if (service.allocationError !== result.message) {
+        if (!(result instanceof NetworkFull) && service.allocationError !== result.message) {
           units.push([updateAction('service', { ...service, allocationError: result.message })]);
         }
       } else if (result !== undefined) {
@@ -235,18 +283,23 @@ class Allocator implements LoopBody {
     const nowMs = clock.now();
     let examined = 0;
     for (const id of this.#tasks) {
-      if (examined >= BATCH_SIZE) break;
+      if (examined >= TASKS_PER_ROUND) break;
       examined += 1;
       this.#tasks.delete(id);
       const task = store.get('task', id);
       if (task === undefined || !isNew(task)) continue;
       this.#round.tasks.push(id);
       const service = allocated.get(task.serviceId) ?? store.get('service', task.serviceId);
-      const result = this.#guarded('task', id, () => this.#tryTask(task, service, nowMs));
+      let result = this.#guarded('task', id, () => this.#tryTask(task, service, nowMs));
+      if (result instanceof NetworkFull) result = this.#growFull(result, units);
       if (result instanceof AllocationFailure) {
         this.#waitingTasks.add(id, result.networkId);
         const status = task.status;
-        if (status !== undefined && status.err !== result.message) {
+        if (
+          !(result instanceof NetworkFull) &&
+          status !== undefined &&
+          status.err !== result.message
+        ) {
           const atMs = Math.max(nowMs, status.atMs);
           units.push([taskStatusAction(id, { ...status, atMs, err: result.message })]);
         }
@@ -261,6 +314,65 @@ class Allocator implements LoopBody {
     const refusal = this.#waitingServices.get(task.serviceId);
     if (refusal !== undefined) return refusal;
     return allocateTask(this.#ledger, task, service, nowMs);
+  }
+
+  // ---- Growth: add subnets to networks that are running out of addresses ----
+
+  #decideGrowth(units: Unit[]): void {
+    for (const id of this.#ledger.takeAllocatedFrom()) {
+      if (!this.#growthRefusals.has(id)) this.#growthCandidates.add(id);
+    }
+    for (const id of this.#growthCandidates) {
+      const known = this.#ledger.networks.get(id);
+      const before = this.#growthRefusals.get(id);
+      this.#growthRefusals.delete(id);
+      if (known === undefined || !needsGrowth(known)) continue;
+      const refusal = this.#grow(id, units);
+      // Update the error messages of the waiting services and tasks.
+      if (refusal !== undefined && refusal !== before) this.#wakeWaitersOf(id);
+    }
+    this.#growthCandidates.clear();
+  }
+
+  /**
+   * Grows a network that has no free address. Returns `failure` itself if the network is growing, in which case there
+   * is no error to report, and the commit of the network triggers a retry.
+   */
+  #growFull(failure: NetworkFull, units: Unit[]): AllocationFailure {
+    const { message, networkId } = failure;
+    const refusal = this.#growthRefusals.get(networkId) ?? this.#grow(networkId, units);
+    if (refusal === undefined) return failure;
+    return new AllocationFailure(`${message}, and it cannot grow because ${refusal}`, networkId);
+  }
+
+  /** Adds a subnet to a network, at most once in a round. Returns the reason if that is not possible. */
+  #grow(id: string, units: Unit[]): string | undefined {
+    const { store } = this.#deps;
+    const known = this.#ledger.networks.get(id);
+    // A network that this round allocates cannot be updated again until that write is committed.
+    const isStored = (store.get('network', id)?.ipam.length ?? 0) > 0;
+    if (known === undefined || !isStored || this.#round.growing.has(id)) return undefined;
+    const result =
+      upgradeRequired(store.all('node')) ??
+      growNetwork(this.#ledger, known, this.#demandOn(known.network), allocationContext(store));
+    if (typeof result === 'string') {
+      this.#growthRefusals.set(id, result);
+      return result;
+    }
+    this.#round.growing.add(id);
+    units.push([networkUpdate(result)]);
+    return undefined;
+  }
+
+  /** Estimates the number of tasks that still need an address on a network. */
+  #demandOn({ id, spec }: Network): number {
+    let demand = this.#waitingTasks.count(id);
+    for (const taskId of this.#tasks.values().take(READS_PER_ROUND)) {
+      const task = this.#deps.store.get('task', taskId);
+      const isAttached = task?.spec?.networks.some(({ target }) => target === id);
+      if (isAttached || (spec?.ingress && task?.ports.some(isIngress))) demand += 1;
+    }
+    return demand;
   }
 
   /**
@@ -278,25 +390,6 @@ class Allocator implements LoopBody {
       return new AllocationFailure(`network allocation failed: ${messageOf(error)}`);
     }
   }
-
-  #allocationContext(): AllocationContext {
-    const hostAddresses: IpAddress[] = [];
-    for (const node of this.#deps.store.all('node')) {
-      for (const text of [node.status?.address, node.description?.dataPathAddress]) {
-        const ip = text ? parseIp(text) : undefined;
-        if (ip !== undefined) hostAddresses.push(ip);
-      }
-    }
-    const descriptions = [...this.#deps.store.all('node')].flatMap(
-      (node) => node.description ?? [],
-    );
-    // Remove duplicates, because most nodes have the same routes.
-    const hostRoutes = destinationsOf({
-      routes: [...new Set(descriptions.flatMap(({ routes }) => routes))],
-      dnsServers: [...new Set(descriptions.flatMap(({ dnsServers }) => dnsServers))],
-    }).map(({ cidr }) => cidr);
-    return { cluster: this.#deps.store.cluster(), hostAddresses, hostRoutes };
-  }
 }
 
 /** Tasks whose allocation failed, indexed by the network that they wait for. */
@@ -310,6 +403,10 @@ class Waiting {
     const tasks = this.#byNetwork.get(networkId);
     if (tasks === undefined) this.#byNetwork.set(networkId, new Set([taskId]));
     else tasks.add(taskId);
+  }
+
+  count(networkId: string): number {
+    return this.#byNetwork.get(networkId)?.size ?? 0;
   }
 
   has(taskId: string): boolean {
@@ -334,7 +431,12 @@ class Waiting {
 }
 
 function emptyRound() {
-  return { networks: [] as string[], services: [] as string[], tasks: [] as string[] };
+  return {
+    networks: [] as string[],
+    services: [] as string[],
+    tasks: [] as string[],
+    growing: new Set<string>(),
+  };
 }
 
 function networkUpdate(network: Network) {

@@ -240,6 +240,16 @@ const TABLE = {
     detect: {},
     requiredInLog: false,
   },
+  'subnet-growth': {
+    title: 'networks that grow automatically',
+    usage:
+      'An overlay network without `--subnet` that has used three quarters of its addresses. Until all nodes support it, the network keeps its size.',
+    since: '0.2.0',
+    // The allocator checks this gate. Every version can use a network that has already grown.
+    detect: {},
+    requiredInLog: false,
+    requiresAllNodes: true,
+  },
 } satisfies Record<string, VersionGate>;
 
 export type Feature = keyof typeof TABLE;

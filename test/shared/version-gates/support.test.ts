@@ -14,7 +14,13 @@ const MANAGER = { role: NodeRole.MANAGER };
 const CURRENT = { features: [...FEATURES], shoalVersion: '0.2.0' };
 
 test('every name that was ever announced is still announced', (t) => {
-  const later = ['s3-options', 'provider-accounts', 'extended-specs', 'paced-sessions'];
+  const later = [
+    's3-options',
+    'provider-accounts',
+    'extended-specs',
+    'subnet-growth',
+    'paced-sessions',
+  ];
   const of020 = ['scheduled-jobs', 'event-sinks', 'backup-schedules', 'image-policy'];
   t.deepEqual([...FEATURES].sort(), [...B03E9246_FEATURES, ...later, ...of020].sort());
 });
@@ -22,7 +28,7 @@ test('every name that was ever announced is still announced', (t) => {
 test('supports() accepts commit b03e9246 for the features that it has, and faa161a for none', (t) => {
   t.deepEqual(
     FEATURES.filter((feature) => !supports(B03E9246_FEATURES, feature)),
-    ['provider-accounts', 's3-options', 'extended-specs', 'paced-sessions'],
+    ['provider-accounts', 's3-options', 'extended-specs', 'paced-sessions', 'subnet-growth'],
   );
   t.false(FEATURES.some((feature) => supports([], feature)));
 });
