@@ -31,6 +31,14 @@ export class AdaptiveTimeout {
     this.#longestMs = Math.max(gapMs, decayed);
   }
 
+  /** Records that all heartbeats up to `atMs` were on time, when their exact times are unknown. */
+  punctualUntil(atMs: number, periodMs: number): void {
+    const passedMs = atMs - (this.#lastHeartbeatMs ?? atMs);
+    if (passedMs < 0) return;
+    this.#lastHeartbeatMs = atMs;
+    this.#longestMs *= 0.5 ** (passedMs / (HALF_LIFE_PERIODS * periodMs));
+  }
+
   /** Returns the failure timeout, which is `minMs` for a regular sender and at most twice that. */
   timeoutMs(minMs: number, periodMs: number): number {
     const lateMs = Math.max(0, this.#longestMs - LATE_PERIODS * periodMs);

@@ -14,10 +14,14 @@ export function changedNodes(view: ReadView, changes: readonly NodeChange[]): No
     if (node === undefined) continue;
     changed.set(nodeId, { ...node, status, description: description ?? node.description });
   }
-  if (changed.size === 0) return [];
-  const withKey = [...view.all('node')]
-    .map((node) => changed.get(node.id) ?? node)
-    .filter(({ description }) => description?.wireguardKey);
+  const candidates = new Map(changed);
+  for (const { description } of changed.values()) {
+    if (!description?.wireguardKey) continue;
+    for (const node of view.byKey('node', 'wireguardAddress', description.dataPathAddress)) {
+      if (!candidates.has(node.id)) candidates.set(node.id, node);
+    }
+  }
+  const withKey = [...candidates.values()].filter(({ description }) => description?.wireguardKey);
   const isDown = ({ status }: Node) => status?.state === NodeState.DOWN;
   const live = new Set(
     withKey.filter((node) => !isDown(node)).map((node) => node.description?.dataPathAddress),

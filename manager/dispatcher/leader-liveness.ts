@@ -9,8 +9,10 @@ import type {
   LivenessResponse,
 } from '../../shared/gen/shoal/v1/peer.ts';
 import type { Log } from '../../shared/log.ts';
+import { sameValue } from '../../shared/model/equal.ts';
 import { stallAwareClock } from '../../shared/stall-aware-clock.ts';
-import { agentClusterInfo } from '../model/agent-cluster-info.ts';
+import { raftManagers } from '../model/agent-cluster-info.ts';
+import { type SessionTiming, sessionTiming } from '../model/heartbeat.ts';
 import { WakeSignal } from '../model/wake-signal.ts';
 import type { Consensus } from '../raft/client/consensus.ts';
 import { updateAction } from '../store/tables.ts';
@@ -35,6 +37,8 @@ const RETRY_MS = 50;
  * their manager.
  */
 const STALL_MS = 1_000;
+/** Minimum interval between evaluations of all nodes, per node. It limits their cost when many nodes are overdue. */
+const SWEEP_MS_PER_NODE = 0.1;
 /** Upper limit on the timeout of `awaitApplied`, regardless of the request. */
 const MAX_WAIT_MS = 10_000;
 
@@ -64,10 +68,12 @@ export class LeaderLiveness {
     const { store } = this.#deps;
     this.#recordStall(liveness);
     if (liveness.digest(digest, store, this.#stallAwareClock.monotonicMs())) this.#wakeup.notify();
-    for (const { nodeId } of digest.sessions) {
+    const reached = (nodeId: string) =>
       this.#waits.reached(nodeId, liveness.appliedRevision(nodeId) ?? 0);
-    }
-    return {};
+    for (const { nodeId } of digest.sessions) reached(nodeId);
+    if (digest.series?.steady !== undefined)
+      for (const nodeId of this.#waits.pending()) reached(nodeId);
+    return { continuesSeries: liveness.continuesSeries(digest.managerId) };
   }
 
   /**
@@ -121,7 +127,6 @@ export class LeaderLiveness {
   /** Runs the liveness loop for as long as this manager is the leader. */
   async run(signal: AbortSignal): Promise<void> {
     const { store, log } = this.#deps;
-    const clock = this.#stallAwareClock;
     const liveness = new Liveness();
     this.#liveness = liveness;
     this.#waits = new AppliedWaits();
@@ -130,26 +135,14 @@ export class LeaderLiveness {
       if (affectsNodes(batch)) this.#wakeup.notify();
       for (const change of batch.changes) {
         if (change.table !== 'node') continue;
+        if (change.action === 'create') liveness.added(change.object.id);
         const isLost = change.action === 'remove' || !isUp(change.object);
         if (isLost) this.#waits.lost(change.object.id);
       }
     });
     this.#wakeup.notify();
     try {
-      while (!signal.aborted) {
-        await this.#wakeup.wait(signal);
-        if (signal.aborted) return;
-        this.#recordStall(liveness);
-        const nowMs = clock.monotonicMs();
-        const { heartbeatPeriodMs } = agentClusterInfo(store);
-        const answers = (nodeId: string) => this.#isResponding(nodeId);
-        const { changes, nextCheckMs } = liveness.decide(store, heartbeatPeriodMs, nowMs, answers);
-        const isWritten = await this.#write(changes, signal);
-        const waitMs = isWritten ? nextCheckMs && Math.max(1, nextCheckMs - nowMs) : RETRY_MS;
-        this.#alarm?.cancel();
-        this.#alarm =
-          waitMs === undefined ? undefined : clock.after(waitMs, () => this.#wakeup.notify());
-      }
+      await this.#decideRepeatedly(liveness, signal);
     } catch (error) {
       log.error('node liveness tracking failed', { error: messageOf(error) });
       throw error;
@@ -158,6 +151,35 @@ export class LeaderLiveness {
       this.#alarm?.cancel();
       this.#liveness = undefined;
       this.#ended.abort();
+    }
+  }
+
+  /** Evaluates the changed nodes on each wake-up, and all nodes only when a timeout can have expired. */
+  async #decideRepeatedly(liveness: Liveness, signal: AbortSignal): Promise<void> {
+    const { store } = this.#deps;
+    const clock = this.#stallAwareClock;
+    const answers = (nodeId: string) => this.#isResponding(nodeId);
+    let sweptTiming: SessionTiming | undefined;
+    let sweepAtMs = 0;
+    while (!signal.aborted) {
+      await this.#wakeup.wait(signal);
+      if (signal.aborted) return;
+      this.#recordStall(liveness);
+      const nowMs = clock.monotonicMs();
+      const timing = sessionTiming(store, raftManagers(store));
+      const isSweep = nowMs >= sweepAtMs || !sameValue(timing, sweptTiming);
+      sweptTiming = timing;
+      const { changes, nextCheckMs = Number.POSITIVE_INFINITY } = isSweep
+        ? liveness.decide(store, timing, nowMs, answers)
+        : liveness.decideChanged(store, nowMs);
+      const checkAtMs = Math.max(nextCheckMs, nowMs + SWEEP_MS_PER_NODE * store.count('node'));
+      sweepAtMs = isSweep ? checkAtMs : Math.min(sweepAtMs, checkAtMs);
+      const isWritten = await this.#write(changes, signal);
+      if (!isWritten) sweepAtMs = clock.monotonicMs() + RETRY_MS;
+      this.#alarm?.cancel();
+      this.#alarm = Number.isFinite(sweepAtMs)
+        ? clock.after(Math.max(1, sweepAtMs - clock.monotonicMs()), () => this.#wakeup.notify())
+        : undefined;
     }
   }
 

@@ -1,5 +1,6 @@
 import { type Clock, sleep, type Timer } from '../../shared/clock.ts';
 import { messageOf } from '../../shared/errors.ts';
+import { NodeState } from '../../shared/gen/shoal/v1/objects.ts';
 import type {
   LivenessDigest,
   LivenessResponse,
@@ -10,11 +11,14 @@ import { RoundTrip } from '../../shared/round-trip.ts';
 import { stallAwareClock } from '../../shared/stall-aware-clock.ts';
 import { WakeSignal } from '../model/wake-signal.ts';
 import type { Consensus } from '../raft/client/consensus.ts';
+import type { ReadView } from '../store/types.ts';
 import { BusyAgents, type Connections } from './busy-agents.ts';
+import { SeriesWriter } from './digest-series.ts';
 import type { DispatcherSession } from './session.ts';
+import { ThreadLag } from './thread-lag.ts';
 
 /**
- * Minimum interval between full liveness digests to the leader. An incoming heartbeat triggers the digest, which saves
+ * Minimum interval between periodic liveness digests to the leader. An incoming heartbeat triggers the digest, which saves
  * a separate timer wake-up and reports the sending node without delay.
  */
 const DIGEST_PERIOD_MS = 500;
@@ -23,8 +27,10 @@ const DIGEST_PERIOD_MS = 500;
  * 1 s heartbeat period.
  */
 const SINGLE_NODE_PERIOD_MS = 1_100;
-/** Delay before reporting a session that opened or closed, so that several changes share one liveness digest. */
+/** Minimum interval between digests that report changed sessions, so that several changes share one digest. */
 const DIGEST_SOON_MS = 20;
+/** Replaces `DIGEST_SOON_MS` during a surge of sessions, because each such digest causes a Raft entry. */
+const DIGEST_SURGE_MS = 100;
 const DIGEST_RETRY_MS = 100;
 /**
  * How long this manager reports its own node as alive after the local agent disconnects without a goodbye message. The
@@ -40,7 +46,7 @@ const AGENT_START_MS = 120_000;
 export type LivenessReportDeps = Readonly<{
   /** Id of this manager's node. */
   nodeId: string;
-  store: Readonly<{ index: number }>;
+  store: Pick<ReadView, 'index' | 'get'>;
   consensus: Pick<Consensus, 'status'>;
   leader: Readonly<{
     reportLiveness(digest: LivenessDigest, signal: AbortSignal): Promise<LivenessResponse>;
@@ -64,21 +70,24 @@ export class LivenessReport {
   readonly #busy: BusyAgents | undefined;
   /** Nodes whose agent announced its shutdown with a goodbye message that has not been reported to the leader yet. */
   readonly #departed = new Set<string>();
-  /** Sessions with changes to report before the next full digest. */
+  /** Sessions with changes to report before the next periodic digest. */
   readonly #changedSessions = new Set<DispatcherSession>();
   /** The node description that the current leader has already received, by session. */
   readonly #described = new WeakMap<DispatcherSession, DescribedTo>();
   readonly #toLeader = new RoundTrip();
+  readonly #series = new SeriesWriter();
+  readonly #lag: ThreadLag;
   #allAtMs = 0;
-  /** Send time of the last full digest that the leader accepted. */
+  /** Send time of the last periodic digest that the leader accepted. */
   #reportedAtMs = 0;
   #isAllDue = false;
-  /** Timer for the next full liveness digest. It is set if an agent's heartbeat arrived too early to trigger one. */
+  /** Timer for the next periodic liveness digest. It is set if an agent's heartbeat arrived too early to trigger one. */
   #behind: Timer | undefined;
   #ownAgent: { address: string; endedAtMs: number } | undefined;
 
   constructor(deps: LivenessReportDeps) {
     this.#deps = deps;
+    this.#lag = new ThreadLag(deps.clock);
     this.#busy = deps.connections && new BusyAgents(stallAwareClock(deps.clock), deps.connections);
   }
 
@@ -91,7 +100,7 @@ export class LivenessReport {
     this.#wakeup.notify();
   }
 
-  /** Handles an agent's heartbeat by sending or scheduling a full liveness digest to the leader. */
+  /** Handles an agent's heartbeat by sending or scheduling a periodic liveness digest to the leader. */
   beat(): void {
     const { clock } = this.#deps;
     const waitMs = this.#allAtMs - clock.monotonicMs();
@@ -126,36 +135,64 @@ export class LivenessReport {
 
   /** Sends digests to the leader until the signal aborts. */
   async run(signal: AbortSignal): Promise<void> {
-    const { clock, leader, log } = this.#deps;
+    const { clock, admission, log } = this.#deps;
     let latestMs = clock.monotonicMs() + this.#periodMs();
+    let partialAtMs = Number.NEGATIVE_INFINITY;
     while (!signal.aborted) {
       const waitMs = Math.max(0, latestMs - clock.monotonicMs());
       const timer = clock.after(waitMs, () => this.#reportAll());
       await this.#wakeup.wait(signal);
       timer.cancel();
-      if (!this.#isAllDue) await sleep(clock, DIGEST_SOON_MS, signal).catch(() => undefined);
+      const gapMs = admission.isSurging ? DIGEST_SURGE_MS : DIGEST_SOON_MS;
+      const pauseMs = this.#isAllDue ? 0 : partialAtMs + gapMs - clock.monotonicMs();
+      if (pauseMs > 0) await sleep(clock, pauseMs, signal).catch(() => undefined);
       if (signal.aborted) break;
       this.#wakeup.clear();
       const isAll = this.#isAllDue;
       this.#isAllDue = false;
-      if (isAll) await this.#checkSilentAgents();
-      const { digest, told } = this.#digest(isAll ? this.#deps.sessions() : this.#changedSessions);
-      this.#changedSessions.clear();
+      if (!isAll) partialAtMs = clock.monotonicMs();
       try {
-        const reportedAtMs = clock.monotonicMs();
-        await leader.reportLiveness(digest, signal);
-        this.#toLeader.add(clock.monotonicMs() - reportedAtMs);
-        told();
+        await this.#send(isAll, signal);
         if (!isAll) continue;
-        this.#reportedAtMs = reportedAtMs;
         this.#allAtMs = clock.monotonicMs() + DIGEST_PERIOD_MS;
         latestMs = clock.monotonicMs() + this.#periodMs();
       } catch (error) {
+        this.#series.answered(false);
         latestMs = clock.monotonicMs() + DIGEST_RETRY_MS;
         log.debug('failed to report node liveness to the leader', { error: messageOf(error) });
       }
     }
     this.#behind?.cancel();
+    this.#lag.stop();
+  }
+
+  /** Sends one digest. It must wait for nothing but the leader, which treats a manager without digests as lost. */
+  async #send(isAll: boolean, signal: AbortSignal): Promise<void> {
+    const { clock, leader, sessions } = this.#deps;
+    if (isAll) {
+      this.#lag.sample();
+      void this.#checkSilentAgents();
+    }
+    const { digest, told } = this.#digest(isAll ? sessions() : this.#changedSessions);
+    this.#changedSessions.clear();
+    const sent = isAll ? this.#shortened(digest) : this.#series.partial(digest);
+    const sentAtMs = clock.monotonicMs();
+    const { continuesSeries = false } = await leader.reportLiveness(sent, signal);
+    this.#toLeader.add(clock.monotonicMs() - sentAtMs);
+    this.#series.answered(continuesSeries);
+    told();
+    // A leader that has lost the series learns nothing about the omitted sessions.
+    if (isAll && (continuesSeries || !sent.series?.sequence)) this.#reportedAtMs = sentAtMs;
+  }
+
+  #shortened(digest: LivenessDigest): LivenessDigest {
+    const { store, clock, heartbeatPeriodMs } = this.#deps;
+    return this.#series.periodic(digest, {
+      nowMs: stallAwareClock(clock).monotonicMs(),
+      periodMs: heartbeatPeriodMs(),
+      revision: store.index,
+      isReady: (nodeId) => store.get('node', nodeId)?.status?.state === NodeState.READY,
+    });
   }
 
   #periodMs(): number {
@@ -165,17 +202,17 @@ export class LivenessReport {
   }
 
   async #checkSilentAgents(): Promise<void> {
-    const { sessions, heartbeatPeriodMs } = this.#deps;
-    const silentMs = (session: DispatcherSession) => this.#silentMs(session);
-    await this.#busy?.look(sessions(), silentMs, heartbeatPeriodMs());
-  }
-
-  #silentMs(session: DispatcherSession): number {
-    return stallAwareClock(this.#deps.clock).monotonicMs() - session.lastHeardMs;
+    const { sessions, heartbeatPeriodMs, clock } = this.#deps;
+    const nowMs = stallAwareClock(clock).monotonicMs();
+    const silentMs = (session: DispatcherSession) => nowMs - session.lastHeardMs;
+    const alive = await this.#busy?.look(sessions(), silentMs, heartbeatPeriodMs());
+    for (const session of alive ?? []) this.reportSoon(session);
   }
 
   #digest(of: Iterable<DispatcherSession>): { digest: LivenessDigest; told: () => void } {
-    const { store, consensus, nodeId } = this.#deps;
+    const { store, consensus, nodeId, admission, clock } = this.#deps;
+    const nowMs = stallAwareClock(clock).monotonicMs();
+    const toLeaderMs = this.#toLeader.slowMs ?? 0;
     const { term, leaderRaftId } = consensus.status();
     const leader = `${term}/${leaderRaftId ?? ''}`;
     const departed = [...this.#departed];
@@ -193,7 +230,7 @@ export class LivenessReport {
         description: hasChanged ? description : undefined,
         silentMs: Math.round(
           Math.min(
-            this.#silentMs(session),
+            nowMs - session.lastHeardMs,
             this.#busy?.silentMs(session) ?? Number.POSITIVE_INFINITY,
           ),
         ),
@@ -201,7 +238,7 @@ export class LivenessReport {
         vouched: false,
         networkFault: session.networkFault,
         load: session.load,
-        roundTripMs: Math.max(session.roundTripMs ?? 0, this.#toLeader.slowMs ?? 0) || undefined,
+        roundTripMs: Math.max(session.roundTripMs ?? 0, toLeaderMs) || undefined,
       });
     }
     if (this.#ownAgent && this.#isRestarting(this.#ownAgent.endedAtMs)) {
@@ -213,7 +250,11 @@ export class LivenessReport {
       for (const id of departed) this.#departed.delete(id);
       for (const [session, to] of descriptions) this.#described.set(session, to);
     };
-    return { digest: { managerId: nodeId, sessions, departed }, told };
+    const digest: LivenessDigest = { managerId: nodeId, sessions, departed };
+    const lagMs = Math.round(Math.max(this.#lag.lagMs, this.#busy?.overdueMs ?? 0));
+    if (lagMs > 0) digest.lagMs = lagMs;
+    if (admission.isSurging) digest.surging = true;
+    return { digest, told };
   }
 
   #isRestarting(endedAtMs: number): boolean {

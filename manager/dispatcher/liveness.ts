@@ -9,9 +9,11 @@ import {
 import type { LivenessDigest, NodeSession } from '../../shared/gen/shoal/v1/peer.ts';
 import { sameValue } from '../../shared/model/equal.ts';
 import { retransmissionMs } from '../../shared/round-trip.ts';
-import { DEFAULT_HEARTBEAT_MS, MISSED_HEARTBEATS } from '../model/heartbeat.ts';
+import { DEFAULT_HEARTBEAT_MS, MISSED_HEARTBEATS, type SessionTiming } from '../model/heartbeat.ts';
 import type { ReadView } from '../store/types.ts';
+import { SeriesReader } from './digest-series.ts';
 import { FailureDetector, type Overdue } from './failure-detector.ts';
+import { type ClusterSize, Overload, reconnectMs } from './overload.ts';
 
 /** An update to write to a node object. */
 export type NodeChange = Readonly<{
@@ -27,11 +29,29 @@ export type LivenessDecision = Readonly<{
   nextCheckMs: number | undefined;
 }>;
 
+type Heard = Readonly<{
+  atMs: number;
+  managerId: string;
+  session: NodeSession;
+  /** Arrival time of the last digest that reported the session. */
+  reportedAtMs: number;
+  appliedRevision: number;
+  /** True if the session was steady. `atMs` is then only the earliest possible time of the last heartbeat. */
+  isSteady: boolean;
+}>;
+
+type Reporter = {
+  /** Arrival time of the manager's last digest, or the time since which its first digest is expected. */
+  digestAtMs: number;
+  isLagging: boolean;
+  readonly series: SeriesReader;
+};
+
 type Seen = {
   /** Monotonic time at which the node was last granted a full timeout. Earlier silence does not count. */
   grantedAtMs: number;
   /** The node's last heartbeat, or undefined if no manager's liveness digest has listed the node. */
-  heard: { atMs: number; managerId: string; session: NodeSession } | undefined;
+  heard: Heard | undefined;
   /** When the node's agent announced its shutdown with a goodbye message. Earlier heartbeats no longer count. */
   departedAtMs: number | undefined;
   description: NodeDescription | undefined;
@@ -72,6 +92,8 @@ const SLOW_LINK_TTL_MS = 10_000;
  * - If a manager stops sending digests, the timeout of its nodes starts at its last digest and includes one more period
  *   to reconnect. This does not apply to the manager's own node.
  * - A node behind a slow link gets additional time for TCP retransmissions.
+ * - A node that no manager can observe gets additional time while any manager is overloaded (`overload.ts`). A manager
+ *   is overloaded if it reports so, or if it sends no digests although it is active in Raft.
  * - A doubtful decision is delayed and checked again (`failure-detector.ts`).
  * - A new leader gives every node the full timeout. Nodes that are down stay down until they send a heartbeat.
  * - A node that sends a goodbye is down immediately.
@@ -81,27 +103,51 @@ const SLOW_LINK_TTL_MS = 10_000;
  */
 export class Liveness {
   readonly #nodes = new Map<string, Seen>();
-  readonly #digestAtMs = new Map<string, number>();
+  readonly #managers = new Map<string, Reporter>();
+  /** Nodes that `decideChanged` has to evaluate. */
+  readonly #changed = new Set<string>();
+  readonly #overload = new Overload();
   readonly #failureDetector = new FailureDetector();
   #periodMs = DEFAULT_HEARTBEAT_MS;
+  #size: ClusterSize = { nodes: 0, reconnectSpreadMs: 0 };
 
   /**
-   * Records a manager's liveness digest, which lists its connected agents. Returns true if `decide` could now return
-   * new changes.
+   * Records a manager's liveness digest, which lists its connected agents. Returns true if `decideChanged` could now
+   * return new changes.
    */
   digest(digest: LivenessDigest, view: ReadView, nowMs: number): boolean {
-    this.#digestAtMs.set(digest.managerId, nowMs);
+    const { managerId, lagMs = 0, surging } = digest;
+    const manager = this.#manager(managerId, nowMs);
+    manager.digestAtMs = nowMs;
+    manager.isLagging = lagMs > 0;
+    if (lagMs > 0 || surging) this.#overloaded(lagMs, nowMs);
+    const { series } = manager;
+    // Apply the last summary to the sessions that it covers before the series forgets them.
+    if (!series.isContinuedBy(digest))
+      for (const nodeId of series.sessions.keys()) this.#known(nodeId);
     let hasChanged = false;
     for (const session of digest.sessions) {
-      if (this.#named(session, digest.managerId, view.get('node', session.nodeId), nowMs)) {
-        hasChanged = true;
-      }
+      if (!this.#named(session, managerId, view.get('node', session.nodeId), nowMs)) continue;
+      this.#changed.add(session.nodeId);
+      hasChanged = true;
     }
     for (const nodeId of digest.departed) {
       this.#seen(nodeId, nowMs).departedAtMs = nowMs;
+      this.#changed.add(nodeId);
       hasChanged = true;
     }
+    series.read(digest, nowMs);
     return hasChanged;
+  }
+
+  /** Reports whether the manager's next digest is allowed to omit its steady sessions. */
+  continuesSeries(managerId: string): boolean {
+    return this.#managers.get(managerId)?.series.isIntact ?? false;
+  }
+
+  /** Records that a node was added to the store. Its timeout starts with the next decision. */
+  added(nodeId: string): void {
+    this.#changed.add(nodeId);
   }
 
   /**
@@ -110,7 +156,8 @@ export class Liveness {
    * that stalls repeatedly would otherwise never detect a dead node.
    */
   returned(nowMs: number): void {
-    for (const seen of this.#nodes.values()) {
+    for (const nodeId of this.#nodes.keys()) {
+      const seen = this.#seen(nodeId, nowMs);
       if (seen.isExcused) continue;
       seen.isExcused = true;
       seen.grantedAtMs = nowMs;
@@ -120,19 +167,22 @@ export class Liveness {
   /** Evaluates every node in the store. `answers` reports whether a silent node's host is known to be running. */
   decide(
     view: ReadView,
-    periodMs: number,
+    { heartbeatPeriodMs: periodMs, reconnectSpreadMs }: SessionTiming,
     nowMs: number,
     answers: (nodeId: string) => boolean = () => false,
   ): LivenessDecision {
     this.#periodMs = periodMs;
+    this.#size = { nodes: view.count('node'), reconnectSpreadMs };
+    this.#changed.clear();
+    const isAnyStuck = this.#findStuckManagers(view, nowMs, answers);
     const changes: NodeChange[] = [];
     const overdue: Overdue[] = [];
-    let nextCheckMs = Number.POSITIVE_INFINITY;
+    let nextCheckMs = isAnyStuck ? nowMs + periodMs : Number.POSITIVE_INFINITY;
     let upCount = 0;
     let missingCount = 0;
     for (const node of view.all('node')) {
       const seen = this.#seen(node.id, nowMs);
-      const deadlineMs = this.#deadlineMs(node.id, seen, periodMs, nowMs);
+      const deadlineMs = this.#deadlineMs(node.id, seen, nowMs);
       const isMonitored = node.status?.state !== NodeState.DOWN && seen.departedAtMs === undefined;
       if (isMonitored) upCount++;
       if (isMonitored && nowMs - lastSignMs(seen) >= MISSING_PERIODS * periodMs) missingCount++;
@@ -143,7 +193,7 @@ export class Liveness {
       const change = evaluateNode(node, seen, { deadlineMs, periodMs, nowMs });
       if (change !== undefined) changes.push(change);
       if (deadlineMs > nowMs && seen.departedAtMs === undefined) {
-        nextCheckMs = Math.min(nextCheckMs, deadlineMs);
+        nextCheckMs = Math.min(nextCheckMs, this.#checkAtMs(deadlineMs, nowMs));
       }
     }
     const evaluation = this.#failureDetector.evaluate(overdue, {
@@ -163,14 +213,35 @@ export class Liveness {
     return { changes, nextCheckMs: Number.isFinite(nextCheckMs) ? nextCheckMs : undefined };
   }
 
+  /**
+   * Evaluates only the nodes that were added or changed since the last decision. It never marks a silent node as down,
+   * so `decide` is still due at the earliest `nextCheckMs` of all decisions.
+   */
+  decideChanged(view: ReadView, nowMs: number): LivenessDecision {
+    const changes: NodeChange[] = [];
+    let nextCheckMs = Number.POSITIVE_INFINITY;
+    for (const nodeId of this.#changed) {
+      const node = view.get('node', nodeId);
+      if (node === undefined) continue;
+      const seen = this.#seen(nodeId, nowMs);
+      const deadlineMs = this.#deadlineMs(nodeId, seen, nowMs);
+      const change = evaluateNode(node, seen, { deadlineMs, periodMs: this.#periodMs, nowMs });
+      if (change !== undefined) changes.push(change);
+      if (deadlineMs > nowMs)
+        nextCheckMs = Math.min(nextCheckMs, this.#checkAtMs(deadlineMs, nowMs));
+    }
+    this.#changed.clear();
+    return { changes, nextCheckMs: Number.isFinite(nextCheckMs) ? nextCheckMs : undefined };
+  }
+
   /** Returns the store index that the node has applied to its kernel, or undefined if it has not been heard from. */
   appliedRevision(nodeId: string): number | undefined {
-    return this.#nodes.get(nodeId)?.heard?.session.appliedRevision;
+    return this.#known(nodeId)?.heard?.appliedRevision;
   }
 
   /** Returns the node's last data plane error, or an empty string if none is known. */
   networkFault(nodeId: string): string {
-    return this.#nodes.get(nodeId)?.heard?.session.networkFault ?? '';
+    return this.#known(nodeId)?.heard?.session.networkFault ?? '';
   }
 
   /** Returns the resource usage of each node that has reported it, by node id. */
@@ -197,7 +268,16 @@ export class Liveness {
     if (seen.departedAtMs !== undefined && atMs <= seen.departedAtMs) return false;
     seen.departedAtMs = undefined;
     if (atMs > seen.grantedAtMs) seen.isExcused = false;
-    seen.heard = { atMs: Math.max(atMs, known?.atMs ?? atMs), managerId, session };
+    seen.heard = {
+      atMs: Math.max(atMs, known?.atMs ?? atMs),
+      managerId,
+      session,
+      reportedAtMs: nowMs,
+      appliedRevision: session.appliedRevision,
+      isSteady: false,
+    };
+    if (known?.isSteady && known.managerId === managerId)
+      seen.rhythm.punctualUntil(seen.heard.atMs, this.#periodMs);
     seen.rhythm.heard(seen.heard.atMs, this.#periodMs);
     const { roundTripMs } = session;
     if (roundTripMs !== undefined) seen.slowLink = { roundTripMs, atMs };
@@ -211,22 +291,90 @@ export class Liveness {
     );
   }
 
-  #deadlineMs(nodeId: string, seen: Seen, periodMs: number, nowMs: number): number {
+  /**
+   * Records an overload if a manager has stopped sending digests while its process runs. Its agents may still be
+   * connected to it, so the leader cannot expect them to appear on another manager. Returns true if there is such a
+   * manager.
+   */
+  #findStuckManagers(view: ReadView, nowMs: number, answers: (nodeId: string) => boolean): boolean {
+    let isFound = false;
+    const stuckMs = Math.max(MANAGER_SILENT_MS, MISSED_HEARTBEATS * this.#periodMs);
+    for (const { id } of view.byKey('node', 'raft', 'member')) {
+      const ageMs = nowMs - this.#manager(id, nowMs).digestAtMs;
+      if (ageMs < stuckMs || !answers(id)) continue;
+      this.#overloaded(ageMs, nowMs);
+      isFound = true;
+    }
+    return isFound;
+  }
+
+  #overloaded(lagMs: number, nowMs: number): void {
+    const recoveryMs = 2 * MISSED_HEARTBEATS * this.#periodMs + reconnectMs(this.#size);
+    this.#overload.record(lagMs, nowMs, recoveryMs);
+  }
+
+  /** An extended deadline is checked earlier, because it moves back if a manager observes the node again. */
+  #checkAtMs(deadlineMs: number, nowMs: number): number {
+    return Math.min(deadlineMs, nowMs + MISSED_HEARTBEATS * this.#periodMs);
+  }
+
+  #deadlineMs(nodeId: string, seen: Seen, nowMs: number): number {
+    const periodMs = this.#periodMs;
+    const { heard } = seen;
     const windowMs =
       seen.rhythm.timeoutMs(MISSED_HEARTBEATS * periodMs, periodMs) +
       retransmissionMs(seen.slowLink?.roundTripMs, TOLERATED_LOSSES);
-    const ownMs = lastSignMs(seen) + windowMs;
-    if (seen.heard === undefined || seen.heard.managerId === nodeId) return ownMs;
-    const digestAtMs = this.#digestAtMs.get(seen.heard.managerId) ?? nowMs;
-    const digestAgeMs = nowMs - digestAtMs;
-    if (digestAgeMs <= DIGEST_LATE_MS) return ownMs;
-    if (digestAgeMs <= MANAGER_SILENT_MS)
-      return Math.max(ownMs, digestAtMs + MANAGER_SILENT_MS + 1);
-    return Math.max(ownMs, digestAtMs + windowMs + periodMs);
+    let deadlineMs = lastSignMs(seen) + windowMs;
+    if (heard === undefined) return this.#overload.extend(deadlineMs, windowMs, this.#size);
+    const { digestAtMs, isLagging } = this.#manager(heard.managerId, nowMs);
+    const digestAgeMs = heard.managerId === nodeId ? 0 : nowMs - digestAtMs;
+    if (digestAgeMs > MANAGER_SILENT_MS) {
+      deadlineMs = Math.max(deadlineMs, digestAtMs + windowMs + periodMs);
+    } else if (digestAgeMs > DIGEST_LATE_MS) {
+      deadlineMs = Math.max(deadlineMs, digestAtMs + MANAGER_SILENT_MS + 1);
+    }
+    const observedUntilMs = heard.reportedAtMs + MANAGER_SILENT_MS;
+    // A summary proves only that the session was not late.
+    if (heard.isSteady) deadlineMs = Math.max(deadlineMs, observedUntilMs + 1);
+    const isObserved = nowMs <= observedUntilMs && !isLagging;
+    return isObserved ? deadlineMs : this.#overload.extend(deadlineMs, windowMs, this.#size);
+  }
+
+  #manager(managerId: string, nowMs: number): Reporter {
+    const manager = this.#managers.get(managerId) ?? {
+      digestAtMs: nowMs,
+      isLagging: false,
+      series: new SeriesReader(),
+    };
+    this.#managers.set(managerId, manager);
+    return manager;
+  }
+
+  /** Returns the node's record, after applying the summaries of the managers on which its session is steady. */
+  #known(nodeId: string): Seen | undefined {
+    const seen = this.#nodes.get(nodeId);
+    if (seen === undefined || seen.departedAtMs !== undefined) return seen;
+    for (const [managerId, { series }] of this.#managers) {
+      const session = series.sessions.get(nodeId);
+      if (session === undefined) continue;
+      const { heard } = seen;
+      const { heardAtMs, arrivedAtMs: reportedAtMs, appliedRevision } = series.summary;
+      const isNewer =
+        heard === undefined ||
+        (heard.managerId === managerId
+          ? reportedAtMs >= heard.reportedAtMs
+          : heardAtMs > heard.atMs);
+      if (!isNewer) continue;
+      const atMs = Math.max(heardAtMs, heard?.atMs ?? heardAtMs);
+      seen.heard = { atMs, managerId, session, reportedAtMs, appliedRevision, isSteady: true };
+      seen.rhythm.punctualUntil(atMs, this.#periodMs);
+      if (atMs > seen.grantedAtMs) seen.isExcused = false;
+    }
+    return seen;
   }
 
   #seen(nodeId: string, nowMs: number): Seen {
-    const present = this.#nodes.get(nodeId);
+    const present = this.#known(nodeId);
     if (present !== undefined) return present;
     const created: Seen = {
       grantedAtMs: nowMs,

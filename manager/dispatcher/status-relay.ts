@@ -10,13 +10,13 @@ import { WakeSignal } from '../model/wake-signal.ts';
 import type { ReadView } from '../store/types.ts';
 import type { DispatcherSession } from './session.ts';
 
-/** Delay after the first task status report, so that further reports can join the same batch. */
-const BATCH_DELAY_MS = 10;
 /**
- * Minimum interval between batches. Each batch is a Raft entry on every manager's disk, and when many tasks start, the
- * overhead per entry costs more CPU than the statuses do.
+ * Average interval between batches under sustained load. Each batch is a Raft entry on every manager's disk, and when
+ * many tasks start, the overhead per entry costs more CPU than the statuses do.
  */
 const BATCH_PERIOD_MS = 80;
+/** Number of batches that are sent without delay after a quiet period, because task starts and updates wait for them. */
+const BURST_BATCHES = 4;
 /** Maximum number of changes per batch. */
 const BATCH_MAX_CHANGES = 1_000;
 /**
@@ -80,14 +80,16 @@ export class StatusRelay {
   async run(signal: AbortSignal): Promise<void> {
     const { clock, random, log } = this.#deps;
     let failures = 0;
-    let sentAtMs = Number.NEGATIVE_INFINITY;
+    let nextAtMs = Number.NEGATIVE_INFINITY;
     while (!signal.aborted) {
       await this.#wakeup.wait(signal);
       const taken: SessionBatch[] = [];
       try {
-        const nextAtMs = sentAtMs + BATCH_PERIOD_MS;
-        await sleep(clock, Math.max(BATCH_DELAY_MS, nextAtMs - clock.monotonicMs()), signal);
-        sentAtMs = clock.monotonicMs();
+        // Even without a delay, the timer lets reports that have already arrived join the batch.
+        await sleep(clock, Math.max(0, nextAtMs - clock.monotonicMs()), signal);
+        const burstFromMs = clock.monotonicMs() - (BURST_BATCHES - 1) * BATCH_PERIOD_MS;
+        nextAtMs = Math.max(nextAtMs, burstFromMs) + BATCH_PERIOD_MS;
+        this.#wakeup.clear();
         taken.push(...this.#take());
         await this.#relay(taken, signal);
         failures = 0;
@@ -112,10 +114,11 @@ export class StatusRelay {
     const taken: SessionBatch[] = [];
     let count = 0;
     for (const [session, pending] of this.#pending) {
+      count += pending.changes.size;
+      // Exceeding the limit would cost a second Raft entry for the few remaining statuses.
+      if (count > BATCH_MAX_CHANGES && taken.length > 0) break;
       taken.push({ session, pending });
       this.#pending.delete(session);
-      count += pending.changes.size;
-      if (count >= BATCH_MAX_CHANGES) break;
     }
     return taken;
   }
@@ -130,26 +133,34 @@ export class StatusRelay {
   }
 
   async #relay(taken: readonly SessionBatch[], signal: AbortSignal): Promise<void> {
+    let changes = this.#ownTaskChanges(taken);
     // An unknown task may have been sent to the node by a manager that is ahead of this replica.
-    if (taken.some((one) => this.#ownTaskChanges(one).length < one.pending.changes.size)) {
+    if (changes.length < taken.reduce((count, { pending }) => count + pending.changes.size, 0)) {
       await this.#deps.barrier(signal);
+      changes = this.#ownTaskChanges(taken);
     }
-    const changes = taken.flatMap((one) => this.#ownTaskChanges(one));
     for (let at = 0; at < changes.length; at += BATCH_MAX_CHANGES) {
       await this.#deps.send({ changes: changes.slice(at, at + BATCH_MAX_CHANGES) }, signal);
     }
     for (const { session, pending } of taken) session.acknowledge(pending.sequence);
   }
 
-  #ownTaskChanges({ session, pending }: SessionBatch): TaskStatusChange[] {
-    const isOwn = ({ taskId }: TaskStatusChange) =>
-      this.#deps.view.get('task', taskId)?.nodeId === session.nodeId;
-    return [...pending.changes.values()].filter(isOwn);
+  #ownTaskChanges(taken: readonly SessionBatch[]): TaskStatusChange[] {
+    const { view } = this.#deps;
+    const changes: TaskStatusChange[] = [];
+    for (const { session, pending } of taken) {
+      for (const change of pending.changes.values()) {
+        if (view.get('task', change.taskId)?.nodeId === session.nodeId) changes.push(change);
+      }
+    }
+    return changes;
   }
 }
 
-function truncated({ taskId, status }: TaskStatusChange): TaskStatusChange {
-  if (status === undefined) return { taskId, status };
+function truncated(change: TaskStatusChange): TaskStatusChange {
+  const { taskId, status } = change;
+  if (status === undefined) return change;
+  if (Math.max(status.message.length, status.err.length) <= TEXT_MAX_CHARACTERS) return change;
   const clip = (text: string) => text.slice(0, TEXT_MAX_CHARACTERS);
   return { taskId, status: { ...status, message: clip(status.message), err: clip(status.err) } };
 }

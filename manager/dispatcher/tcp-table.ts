@@ -1,7 +1,10 @@
 import { parseIp } from '../../shared/model/network/cidr.ts';
 
-/** The code for the ESTABLISHED state in /proc/net/tcp. */
-const ESTABLISHED = '01';
+/**
+ * Matches a row in the ESTABLISHED state (01) that has an empty send queue and no retransmissions. Captures the remote
+ * address and port.
+ */
+const ACKNOWLEDGED_ROW = /^ *\d+: \S+ (\w+):(\w+) 01 00000000:\S+ \S+ 00000000 /gm;
 /** Prefix of IPv4-mapped addresses, which appear on dual-stack sockets. */
 const MAPPED = 0xffffn << 32n;
 
@@ -13,20 +16,18 @@ export function peerKey(peer: string): string | undefined {
 }
 
 /**
- * Parses `/proc/net/tcp` or `tcp6`, and returns the `peerKey` of each established connection that has no unacknowledged
- * data.
+ * Parses `/proc/net/tcp` or `tcp6`, and returns those of the `peerKey`s whose connection is established and has no
+ * unacknowledged data.
  */
-export function acknowledgedPeers(table: string): string[] {
-  return table
-    .split('\n')
-    .slice(1)
-    .flatMap((row) => {
-      const [, , remote = '', state, queues = '', , retransmits] = row.trim().split(/\s+/);
-      const isAcknowledged = queues.startsWith('00000000:') && retransmits === '00000000';
-      if (state !== ESTABLISHED || !isAcknowledged) return [];
-      const [address = '', port = ''] = remote.split(':');
-      return [keyOf(addressOf(address), Number.parseInt(port, 16))];
-    });
+export function acknowledgedPeers(table: string, peers: ReadonlySet<string>): string[] {
+  // Parsing an address is slow, so select the rows by port first.
+  const ports = new Set([...peers].map((key) => Number(key.slice(key.indexOf(':') + 1))));
+  const found: string[] = [];
+  for (const [, address = '', hexPort = ''] of table.matchAll(ACKNOWLEDGED_ROW)) {
+    const port = Number.parseInt(hexPort, 16);
+    if (ports.has(port)) found.push(keyOf(addressOf(address), port));
+  }
+  return found.filter((key) => peers.has(key));
 }
 
 /**

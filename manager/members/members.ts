@@ -114,7 +114,12 @@ export class Members {
   /** Reconciles members, roles and statuses (see reconcile.ts). A failed step does not block the others. */
   async sweep(signal: AbortSignal): Promise<void> {
     const { store, log } = this.#deps;
-    for (const step of memberSteps(store.all('node'), this.#views())) {
+    // A member whose node is not among these is a worker or was removed, and leaves in both cases.
+    const managers = new Set([
+      ...store.byKey('node', 'role', 'manager'),
+      ...store.byKey('node', 'raft', 'member'),
+    ]);
+    for (const step of memberSteps(managers, this.#views())) {
       const { nodeId } = step;
       try {
         await this.#applyStep(step, signal);

@@ -25,7 +25,9 @@ export type AgentClusterInfo = Readonly<{
 
 /** Returns the nodes that are members of the Raft group, sorted by id. */
 export function raftManagers(view: ReadView): Node[] {
-  const managers = [...view.all('node')].filter(({ managerStatus }) => managerStatus?.address);
+  const managers = [...view.byKey('node', 'raft', 'member')].filter(
+    ({ managerStatus }) => managerStatus?.address,
+  );
   // Sort the managers, because the table is unordered and a different order must not count as a change.
   return managers.sort((a, b) => (a.id < b.id ? -1 : 1));
 }

@@ -22,6 +22,9 @@ export const INDEXES: {
     label: ({ description }) => labelKeys(description?.engineLabels),
     nodeLabel: ({ spec }) => labelKeys(spec?.labels),
     role: ({ spec }) => [spec?.role === NodeRole.MANAGER ? 'manager' : 'worker'],
+    raft: ({ managerStatus }) => (managerStatus === undefined ? [] : ['member']),
+    wireguardAddress: ({ description }) =>
+      description?.wireguardKey ? [description.dataPathAddress] : [],
   },
   service: {
     ...OF_SPEC,

@@ -34,8 +34,11 @@ export type TableName = keyof Tables;
 
 /** The secondary indexes of each table. `indexes.ts` defines their keys. */
 export interface IndexNames extends Record<TableName, string> {
-  /** `name` is the hostname, `label` holds the engine labels, and `role` is the desired role: `manager` or `worker`. */
-  node: 'name' | 'label' | 'nodeLabel' | 'role';
+  /**
+   * `name` is the hostname, `label` holds the engine labels, and `role` is the desired role: `manager` or `worker`. The
+   * only key of `raft` is `member`. `wireguardAddress` is the data path address of a node that has a WireGuard key.
+   */
+  node: 'name' | 'label' | 'nodeLabel' | 'role' | 'raft' | 'wireguardAddress';
   /** The keys of `port` look like `tcp/80`, those of `network` are ids, and `publishMode` is `host` or `ingress`. */
   service: 'name' | 'label' | 'port' | 'network' | 'publishMode';
   /** The only key of `role` is `ingress`. */

@@ -7,6 +7,8 @@ export type ManagerAddress = Readonly<{ nodeId: string; address: string }>;
  * others are shuffled, so that the agents of a failed manager spread over the remaining ones.
  */
 export class ManagerDirectory {
+  /** The period over which the cluster's agents spread their reconnects, as last sent by a manager. */
+  reconnectSpreadMs = 0;
   readonly #random: Random;
   readonly #nodeId: string;
   #local: string | undefined;

@@ -37,6 +37,8 @@ const WELCOME_TIMEOUT_MS = 2_000;
  */
 const ROUNDS_BEFORE_LONGER_TIMEOUT = 3;
 const MAX_WELCOME_MS = 5_000;
+/** In a large cluster, a connection can wait behind those of other agents for this many reconnect spreads. */
+const WELCOME_SPREADS = 2;
 /**
  * Number of heartbeat periods without a message after which the manager is considered dead. Managers answer every
  * heartbeat. The leader marks a node as down after three periods, so a limit of two leaves time to reach another
@@ -116,7 +118,9 @@ export class OpenSession {
     this.#reports.restart();
     this.send({ message: { $case: 'hello', value: { description, address: this.#deps.address } } });
     const spareMs = 1_000 * Math.max(0, failures - ROUNDS_BEFORE_LONGER_TIMEOUT);
-    const welcomeMs = Math.min(MAX_WELCOME_MS, WELCOME_TIMEOUT_MS + spareMs) + this.#slowLinkMs();
+    const queuedMs = WELCOME_SPREADS * this.#deps.managers.reconnectSpreadMs;
+    const welcomeMs =
+      Math.min(MAX_WELCOME_MS, WELCOME_TIMEOUT_MS + spareMs) + queuedMs + this.#slowLinkMs();
     this.#watchdog = this.#ownTime.after(welcomeMs, () =>
       this.#fail('timed out waiting for the manager to accept the session'),
     );
@@ -237,7 +241,14 @@ export class OpenSession {
 
   #update(update: NonNullable<Welcome['update']>): void {
     this.#deps.managers.learn(update.managers);
-    this.#periodMs = update.heartbeatPeriodMs || this.#periodMs;
+    this.#deps.managers.reconnectSpreadMs = update.reconnectSpreadMs ?? 0;
+    const previousMs = this.#periodMs;
+    this.#periodMs = update.heartbeatPeriodMs || previousMs;
+    // The leader already applies the shorter timeout, so the next regular heartbeat could be too late.
+    if (this.#periodMs < previousMs) {
+      this.#sendHeartbeat();
+      this.#scheduleHeartbeat();
+    }
     this.#deps.handler.update(update);
   }
 
@@ -251,6 +262,7 @@ export class OpenSession {
   }
 
   #scheduleHeartbeat(): void {
+    this.#heartbeatTimer?.cancel();
     this.#heartbeatTimer = this.#deps.clock.after(this.#periodMs, () => {
       this.#sendHeartbeat();
       this.#scheduleHeartbeat();
@@ -280,7 +292,9 @@ export class OpenSession {
 
   #watch(): void {
     const periodMs = this.#periodMs;
-    const minSilenceMs = Math.max(MIN_SILENT_MS, SILENT_PERIODS * periodMs);
+    // In a large cluster, agents that abandon a slow manager would overload the remaining ones.
+    const minSilenceMs =
+      Math.max(MIN_SILENT_MS, SILENT_PERIODS * periodMs) + this.#deps.managers.reconnectSpreadMs;
     const maxSilenceMs =
       this.#adaptiveTimeout.timeoutMs(minSilenceMs, periodMs) + this.#slowLinkMs();
     const nowMs = this.#ownTime.monotonicMs();

@@ -44,6 +44,8 @@ const LOCAL_START_MS = 10_000;
 const MAX_BACKOFF_PERIODS = 2;
 /** Maximum jitter after a lost session, so that the agents of a failed manager do not all reconnect at once. */
 const SPREAD_MS = 50;
+/** After a round in which no manager accepted the session, the attempts are spread over this many reconnect spreads. */
+const FAILED_SPREADS = 2;
 const GOODBYE_TIMEOUT_MS = 1_000;
 
 export class AgentSession implements Session {
@@ -165,6 +167,8 @@ export class AgentSession implements Session {
       const startMs = clock.monotonicMs();
       const localOnly = lost === undefined && clock.monotonicMs() < localOnlyUntilMs;
       for (const target of managers.targets(lost, localOnly)) {
+        const spreadMs = this.#spreadMs(failures);
+        if (spreadMs > 0) await this.#pause(randomInt(random, 0, spreadMs));
         if (this.#isOver()) return;
         const progress = () => ({
           appliedRevision: this.#applied,
@@ -209,12 +213,23 @@ export class AgentSession implements Session {
       // recovers.
       const spentMs = wasWelcomed ? 0 : clock.monotonicMs() - startMs;
       if (this.#isOver()) return;
-      try {
-        await sleep(clock, Math.max(0, pauseMs - spentMs), this.#end.signal);
-      } catch {
-        return; // The session was closed.
-      }
+      await this.#pause(Math.max(0, pauseMs - spentMs));
     }
+  }
+
+  /**
+   * Returns the maximum pause before each connection attempt, which limits the rate of TLS handshakes that a large
+   * cluster causes on its managers. The few agents that have their own manager do not pause.
+   */
+  #spreadMs(failures: number): number {
+    const { managers } = this.#deps;
+    if (managers.hasLocal) return 0;
+    return managers.reconnectSpreadMs * (failures === 0 ? 1 : FAILED_SPREADS);
+  }
+
+  /** Resolves after the delay, or as soon as the session is closed. */
+  #pause(delayMs: number): Promise<void> {
+    return sleep(this.#deps.clock, delayMs, this.#end.signal).catch(() => undefined);
   }
 
   /**

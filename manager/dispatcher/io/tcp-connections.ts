@@ -4,11 +4,14 @@ import { acknowledgedPeers } from '../tcp-table.ts';
 
 const TABLES = ['/proc/net/tcp', '/proc/net/tcp6'];
 
-/** Reads this host's TCP connections from /proc. */
+/**
+ * Reads this host's TCP connections from /proc. The kernel returns one page of 27 rows per read, and each read takes a
+ * turn of the event loop. On a busy manager with many connections, the result can therefore take seconds.
+ */
 export const tcpConnections: Connections = {
-  acknowledged: async () => {
+  acknowledged: async (peers) => {
     // The tcp6 table is missing on a kernel without IPv6.
     const tables = await Promise.all(TABLES.map((path) => readFile(path, 'utf8').catch(() => '')));
-    return new Set(tables.flatMap(acknowledgedPeers));
+    return new Set(tables.flatMap((table) => acknowledgedPeers(table, peers)));
   },
 };

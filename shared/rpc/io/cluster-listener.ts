@@ -1,4 +1,4 @@
-import type { AddressInfo } from 'node:net';
+import { type AddressInfo, createServer as createTcpServer } from 'node:net';
 import { connect, createServer, type PeerCertificate, type TLSSocket } from 'node:tls';
 import { messageOf, ShoalError } from '../../errors.ts';
 import { systemClock } from '../../io/system.ts';
@@ -9,6 +9,7 @@ import { holderOf, peerRefusal } from '../../pki/roles.ts';
 import { stallAwareClock } from '../../stall-aware-clock.ts';
 import type { Caller } from '../caller.ts';
 import { contextOptions } from './credentials.ts';
+import { HandshakeQueue } from './handshake-queue.ts';
 import { LinkClient } from './link-client.ts';
 
 /**
@@ -21,6 +22,13 @@ const GRPC_PROTOCOL = 'h2';
 const CONNECT_TIMEOUT_MS = 3_000;
 /** The server's handshake timeout. With a backlog, a handshake can take a few hundred milliseconds. */
 const HANDSHAKE_TIMEOUT_MS = 10_000;
+/** Number of connections that the kernel queues while this process is busy. Node's default is 511. */
+const BACKLOG = 4_096;
+/**
+ * Idle time after which the kernel probes a connection. It closes the connection if ten probes, one second apart, are
+ * not answered. A connection that carries heartbeats is never idle, and the probes cost this process nothing.
+ */
+const KEEPALIVE_IDLE_MS = 5_000;
 
 export type ClusterListener = Readonly<{ port: number; close: () => void }>;
 
@@ -43,7 +51,7 @@ export async function listenForCluster(
   }>,
 ): Promise<ClusterListener> {
   const { host, port, identity, log } = options;
-  const server = createServer(
+  const tls = createServer(
     {
       ...contextOptions(identity.current()),
       requestCert: true,
@@ -63,24 +71,30 @@ export async function listenForCluster(
       else options.grpc(socket);
     },
   );
-  server.on('tlsClientError', (error, socket) => {
+  tls.on('tlsClientError', (error, socket) => {
     log.debug('TLS handshake failed', { error: error.message });
     socket.destroy(); // Node leaves the socket open after a handshake timeout, which would leak its descriptor.
   });
-  const stop = identity.onChange((next) => server.setSecureContext(contextOptions(next)));
+  const queue = new HandshakeQueue(systemClock, (socket) => tls.emit('connection', socket));
+  const server = createTcpServer(
+    { pauseOnConnect: true, keepAlive: true, keepAliveInitialDelay: KEEPALIVE_IDLE_MS },
+    (socket) => queue.add(socket),
+  );
+  const stop = identity.onChange((next) => tls.setSecureContext(contextOptions(next)));
   await new Promise<void>((resolve, reject) => {
     server.once('error', (cause) => {
       stop();
       const why = `cannot listen on ${host}:${port}: ${messageOf(cause)}`;
       reject(new ShoalError('failed-precondition', why, { cause }));
     });
-    server.listen({ host, port }, resolve);
+    server.listen({ host, port, backlog: BACKLOG }, resolve);
   });
   return {
     port: (server.address() as AddressInfo).port,
     close: () => {
       stop();
       server.close();
+      queue.close();
     },
   };
 }

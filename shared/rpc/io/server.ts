@@ -186,8 +186,10 @@ export class RpcServer {
     const limits = {
       'grpc.max_receive_message_length': MESSAGE_MAX_BYTES,
       'grpc.max_send_message_length': MESSAGE_MAX_BYTES,
-      'grpc.keepalive_time_ms': 10_000,
-      'grpc.keepalive_timeout_ms': 5_000,
+      // TCP keepalive detects a lost client on an idle connection. Pings are needed only for a client that is lost while
+      // data is in flight, or whose process hangs. Their timeout must outlast a stall of this process.
+      'grpc.keepalive_time_ms': 60_000,
+      'grpc.keepalive_timeout_ms': 30_000,
       'grpc.enable_channelz': 0,
     };
     this.#remote = new Server(limits);

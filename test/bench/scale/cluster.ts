@@ -23,7 +23,7 @@ import { nodeFixture } from '../../support/objects.ts';
 import { applyDirect } from '../../support/store.ts';
 import type { Join, Tally } from './agents.ts';
 import { measureApi } from './api.ts';
-import { compile, Manager, setPings } from './managers.ts';
+import { compile, Manager } from './managers.ts';
 import { bytesText, cpuSeconds, memoryMiB, sum } from './measure.ts';
 import { describeHost, seededId } from './simulated-host.ts';
 
@@ -47,6 +47,9 @@ const { values: flags } = parseArgs({
     changes: text('10'),
     api: off,
     failover: off,
+    throttle: { type: 'string' },
+    'throttle-seconds': text('60'),
+    'throttle-tasks': text('0'),
     limit: text('150'),
     'max-mib': text('6500'),
     profiles: { type: 'string' },
@@ -55,6 +58,10 @@ const { values: flags } = parseArgs({
   },
 });
 const CLIENTS = 32;
+/** The default period of a cgroup's CPU quota. */
+const THROTTLE_PERIOD_MS = 100;
+/** How long a step keeps watching for nodes that go down after all sessions are back. */
+const AFTERMATH_MS = 5000;
 const replicas = Number(flags.replicas);
 const directory = mkdtempSync(join(tmpdir(), 'shoal-scale-'));
 const managers: Manager[] = [];
@@ -335,6 +342,31 @@ async function snapshotBytes(): Promise<number> {
   return bytes;
 }
 
+/** Lets the managers run for only `share` of each period, as a CPU quota does, until `endMs`. */
+async function limitManagers(share: number, endMs: number): Promise<void> {
+  while (Date.now() < endMs) {
+    for (const manager of managers) manager.setPaused(true);
+    await sleep((1 - share) * THROTTLE_PERIOD_MS);
+    for (const manager of managers) manager.setPaused(false);
+    await sleep(share * THROTTLE_PERIOD_MS);
+  }
+}
+
+async function throttle(share: number): Promise<void> {
+  const limited = limitManagers(share, Date.now() + Number(flags['throttle-seconds']) * 1000);
+  const added = Number(flags['throttle-tasks']);
+  const created = added > 0 ? createTasks(tasks + added).catch(messageOf) : undefined;
+  await step(`managers limited to ${share}`, () => limited);
+  await step('the limit is lifted', async () => {
+    const startMs = Date.now();
+    await until('not all back', ({ connected }) => connected >= hosts);
+    const back = `all sessions back after ${Date.now() - startMs} ms`;
+    await sleep(AFTERMATH_MS);
+    return created === undefined ? back : `${back} | ${await created}`;
+  });
+  await findLeader();
+}
+
 async function failover(): Promise<void> {
   const sizes = `snapshot ${bytesText(await snapshotBytes())}, on disk ${bytesText(leader.diskBytes)}`;
   const old = leader;
@@ -350,8 +382,9 @@ async function failover(): Promise<void> {
       const writtenMs = Date.now() - startMs;
       await findLeader();
       await until('not all back', (now) => now.lost > lost && now.connected >= hosts);
-      await quiet(3000);
-      return `first write after ${writtenMs} ms`;
+      const backMs = Date.now() - startMs;
+      await quiet(AFTERMATH_MS);
+      return `first write after ${writtenMs} ms, all sessions back after ${backMs} ms`;
     });
   }
   await old.kill();
@@ -380,7 +413,6 @@ process.once('SIGTERM', () => {
 
 try {
   if (!flags.compiled) compile();
-  setPings(!flags.patient);
   for (let i = 0; i < Number(flags.processes); i++)
     agents.push(fork(new URL('agents.ts', import.meta.url)));
   await startManagers();
@@ -408,6 +440,7 @@ try {
   };
   if (changes > 0) await step('one more node', joinSome, changes);
   if (flags.api) await measureApi(leader);
+  if (flags.throttle !== undefined) await throttle(Number(flags.throttle));
   if (flags.failover) await failover();
 } catch (error) {
   console.log(`FAILED: ${messageOf(error)}`);

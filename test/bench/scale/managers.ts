@@ -24,16 +24,6 @@ export function compile(): void {
   execFileSync(process.execPath, ['--disable-warning=ExperimentalWarning', strip, COMPILED]);
 }
 
-/** Turns the managers' keepalive pings on or off, by editing the compiled copy. */
-export function setPings(isPinging: boolean): void {
-  const path = join(COMPILED, 'shared/rpc/io/server.js');
-  const setting = `'grpc.keepalive_time_ms': ${isPinging ? 10_000 : 3_600_000}`;
-  writeFileSync(
-    path,
-    readFileSync(path, 'utf8').replace(/'grpc.keepalive_time_ms': *\w+/, setting),
-  );
-}
-
 type Member = Readonly<{ nodeId: string; clusterId: string; identity: TlsIdentity }>;
 
 export class Manager {
@@ -119,6 +109,11 @@ export class Manager {
     const exited = once(this.#child, 'exit');
     this.#child.kill('SIGKILL');
     await exited;
+  }
+
+  /** Stops or continues the process. */
+  setPaused(isPaused: boolean): void {
+    if (this.isAlive) this.#child?.kill(isPaused ? 'SIGSTOP' : 'SIGCONT');
   }
 
   /** Returns the CPU time of the main thread's longest event-loop turn. */

@@ -8,6 +8,7 @@ import { nodeFixture } from '../../support/objects.ts';
 import { applyDirect } from '../../support/store.ts';
 
 const PERIOD_MS = 1_000;
+const TIMING = { heartbeatPeriodMs: PERIOD_MS, reconnectSpreadMs: 0 };
 const { READY } = NodeState;
 
 function storeOf(states: Record<string, NodeState>) {
@@ -37,7 +38,7 @@ function digest(managerId: string, silent: Record<string, number>, departed: str
 function verdict(liveness: Liveness, store: Store, atMs: number): string[] {
   const names = new Map(Object.entries(NodeState).map(([name, value]) => [value, name]));
   return liveness
-    .decide(store, PERIOD_MS, atMs)
+    .decide(store, TIMING, atMs)
     .changes.map(({ nodeId, status }) => `${nodeId} ${names.get(status.state)}`);
 }
 
@@ -201,7 +202,7 @@ for (const row of ROWS) {
       while (pending[0] !== undefined && pending[0].atMs <= atMs) {
         const event = pending.shift();
         if (event !== undefined) liveness.digest(event.digest, store, event.atMs);
-        if (event !== undefined && event.atMs < atMs) liveness.decide(store, PERIOD_MS, event.atMs);
+        if (event !== undefined && event.atMs < atMs) liveness.decide(store, TIMING, event.atMs);
       }
       t.deepEqual(verdict(liveness, store, atMs), [...expected], `at ${atMs} ms`);
     }
@@ -247,13 +248,13 @@ test('a silent node whose host is otherwise reachable gets twice the time', (t) 
   liveness.digest(digest('m1', { n1: 0, m1: 0 }), store, 0);
   liveness.digest(digest('m1', { m1: 0 }), store, 3_000);
   const answers = () => true;
-  const { changes, nextCheckMs } = liveness.decide(store, PERIOD_MS, 3_000, answers);
+  const { changes, nextCheckMs } = liveness.decide(store, TIMING, 3_000, answers);
   t.deepEqual(changes, []);
   t.true((nextCheckMs ?? 0) <= 3_250, 'it may cease to answer');
-  t.is(liveness.decide(store, PERIOD_MS, 3_250).changes.length, 1);
+  t.is(liveness.decide(store, TIMING, 3_250).changes.length, 1);
   liveness.digest(digest('m1', { m1: 0 }), store, 5_900);
-  t.is(liveness.decide(store, PERIOD_MS, 5_999, answers).changes.length, 0);
-  t.is(liveness.decide(store, PERIOD_MS, 6_000, answers).changes.length, 1);
+  t.is(liveness.decide(store, TIMING, 5_999, answers).changes.length, 0);
+  t.is(liveness.decide(store, TIMING, 6_000, answers).changes.length, 1);
 });
 
 test('when most nodes go silent, the leader waits and then marks a few down at a time', (t) => {
@@ -264,7 +265,7 @@ test('when most nodes go silent, the leader waits and then marks a few down at a
   const down = new Map<string, number>();
   for (let atMs = 1_000; atMs <= 20_000; atMs += 250) {
     liveness.digest(digest('n0', { n0: 0 }), store, atMs);
-    const { changes } = liveness.decide(store, PERIOD_MS, atMs);
+    const { changes } = liveness.decide(store, TIMING, atMs);
     for (const { nodeId, status } of changes) {
       down.set(nodeId, atMs);
       const node = store.get('node', nodeId);
@@ -293,7 +294,7 @@ test('no node is marked down if the cluster recovers while the leader waits', (t
 test('a node created long after the election gets the full timeout from its creation', (t) => {
   const store = storeOf({});
   const liveness = new Liveness();
-  liveness.decide(store, PERIOD_MS, 0);
+  liveness.decide(store, TIMING, 0);
   applyDirect(store, [
     createAction('node', nodeFixture({ id: 'n9', status: { state: NodeState.UNKNOWN } })),
   ]);
@@ -306,9 +307,9 @@ test('decide() returns the earliest deadline as the time of the next check', (t)
   const store = storeOf({ n1: NodeState.READY, n2: NodeState.READY });
   const liveness = new Liveness();
   liveness.digest(digest('m1', { n1: 400, n2: 0 }), store, 1_000);
-  liveness.decide(store, PERIOD_MS, 1_000);
+  liveness.decide(store, TIMING, 1_000);
   liveness.digest(digest('m1', { n1: 400, n2: 0 }), store, 2_000);
-  t.is(liveness.decide(store, PERIOD_MS, 2_000).nextCheckMs, 4_600);
+  t.is(liveness.decide(store, TIMING, 2_000).nextCheckMs, 4_600);
 });
 
 test('a node description is written only when it changes', (t) => {
@@ -320,10 +321,10 @@ test('a node description is written only when it changes', (t) => {
   if (session === undefined || same === undefined) throw new Error('no session');
   session.description = { ...same };
   liveness.digest(told, store, 0);
-  t.deepEqual(liveness.decide(store, PERIOD_MS, 0).changes, []);
+  t.deepEqual(liveness.decide(store, TIMING, 0).changes, []);
   session.description = { ...same, engineVersion: '99' };
   t.true(liveness.digest(told, store, 500));
-  t.is(liveness.decide(store, PERIOD_MS, 500).changes[0]?.description?.engineVersion, '99');
+  t.is(liveness.decide(store, TIMING, 500).changes[0]?.description?.engineVersion, '99');
 });
 
 test('digest() reports a change only when it can affect a decision', (t) => {
@@ -339,7 +340,7 @@ test('the down message includes the host and how long it has been silent', (t) =
   const liveness = new Liveness();
   liveness.digest(digest('m1', { n1: 0 }), store, 0);
   liveness.digest(digest('m1', { n1: 3_000 }), store, 3_000);
-  const [change] = liveness.decide(store, PERIOD_MS, 3_000).changes;
+  const [change] = liveness.decide(store, TIMING, 3_000).changes;
   t.is(change?.status.message, 'heartbeat failure for node host-n1: no heartbeat for 3000 ms');
 });
 
@@ -365,7 +366,7 @@ test("a description from a node's session is not overwritten when its own manage
       atMs,
     );
   const decided = (atMs: number) =>
-    liveness.decide(store, PERIOD_MS, atMs).changes.map((change) => change.description?.hostname);
+    liveness.decide(store, TIMING, atMs).changes.map((change) => change.description?.hostname);
   vouch(0);
   t.true(says('first', 100));
   t.deepEqual(decided(100), ['first']);
@@ -378,8 +379,8 @@ test('the only node is not marked down while its host is reachable', (t) => {
   const lostAt = (states: Record<string, NodeState>, atMs: number, answers: boolean) => {
     const liveness = new Liveness();
     const store = storeOf(states);
-    liveness.decide(store, PERIOD_MS, 0, () => answers);
-    const { changes, nextCheckMs } = liveness.decide(store, PERIOD_MS, atMs, () => answers);
+    liveness.decide(store, TIMING, 0, () => answers);
+    const { changes, nextCheckMs } = liveness.decide(store, TIMING, atMs, () => answers);
     if (changes.length === 0) t.is(typeof nextCheckMs, 'number');
     return changes.map(({ nodeId }) => nodeId);
   };

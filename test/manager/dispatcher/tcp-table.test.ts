@@ -16,8 +16,13 @@ test('acknowledgedPeers() excludes connections that are backlogged, retransmitti
     row('000000FD000000000000000001000000:0FA0', '01', '00000000'),
     '',
   ].join('\n');
+  const asked = (peers: string[]) => new Set(peers.map((peer) => peerKey(peer) ?? ''));
+  const hosts = ['10.0.1.2', '10.0.1.3', '10.0.1.4', '10.0.1.5', '10.0.1.6', 'fd00::1'];
+  t.deepEqual(acknowledgedPeers(table, asked(['10.0.1.6:4000', '10.0.1.2:4001'])), [
+    peerKey('10.0.1.6:4000'),
+  ]);
   t.deepEqual(
-    acknowledgedPeers(table),
+    acknowledgedPeers(table, asked(hosts.map((host) => `${host}:4000`))),
     ['10.0.1.2:4000', '10.0.1.6:4000', 'fd00::1:4000'].map(peerKey),
   );
   t.is(peerKey('::ffff:10.0.1.6:4000'), peerKey('10.0.1.6:4000'));
@@ -34,8 +39,9 @@ test('the kernel acknowledges data for a process that does not read', async (t) 
   const silent = await accepted.promise;
   await new Promise((resolve) => client.write('unread', resolve));
   const key = peerKey(`127.0.0.1:${address.port}`) ?? '';
-  let found = await tcpConnections.acknowledged();
-  while (!found.has(key)) found = await tcpConnections.acknowledged();
+  const peers = new Set([key, peerKey('127.0.0.1:1') ?? '']);
+  let found = await tcpConnections.acknowledged(peers);
+  while (!found.has(key)) found = await tcpConnections.acknowledged(peers);
   t.false(found.has(peerKey('127.0.0.1:1') ?? ''), 'of one that is not connected nothing is known');
   client.destroy();
   silent.destroy();

@@ -20,6 +20,8 @@ import type { ManagerLink, SessionStream } from '../link.ts';
  * Gives a channel its own connection. With gRPC's shared pool, a dead connection to a powered-off host would be reused.
  */
 const OWN_CONNECTION = { 'grpc.use_local_subchannel_pool': 1 };
+/** A session needs no keepalive pings, because it has heartbeats. A ping would only close it when its manager is slow. */
+const SESSION_CONNECTION = { ...OWN_CONNECTION, 'grpc.keepalive_time_ms': -1 };
 
 /** Interval between keepalive pings. It can be long because a session has its own heartbeats. */
 const LINK_PING_MS = 30_000;
@@ -47,7 +49,7 @@ export function managerLink(identity: IdentitySource): ManagerLink {
   const channelTo = (target: string): Channel => {
     const known = channels.get(target);
     if (known !== undefined) return known;
-    const channel = openChannel(target, credentialsFor(target), OWN_CONNECTION);
+    const channel = openChannel(target, credentialsFor(target), SESSION_CONNECTION);
     channels.set(target, channel);
     opened.add(channel);
     return channel;

@@ -85,7 +85,7 @@ export interface NodeSession {
     | undefined;
   /**
    * True if the session is on time and has applied all its assignments. Later digests of the series omit it until that
-   * changes, and their `steady` field reports for it.
+   * changes or the session ends, and their summary reports for it.
    */
   steady?: boolean | undefined;
 }
@@ -115,8 +115,6 @@ export interface LivenessDigest {
 export interface DigestSeries {
   /** Position in the series. A digest with 0 lists all sessions and starts a new series. */
   sequence: number;
-  /** Nodes whose session was steady and has ended. */
-  ended: string[];
   /** Set in periodic digests. */
   steady?: SteadySessions | undefined;
 }
@@ -927,7 +925,7 @@ export const LivenessDigest: MessageFns<LivenessDigest> = {
 };
 
 function createBaseDigestSeries(): DigestSeries {
-  return { sequence: 0, ended: [], steady: undefined };
+  return { sequence: 0, steady: undefined };
 }
 
 export const DigestSeries: MessageFns<DigestSeries> = {
@@ -935,11 +933,8 @@ export const DigestSeries: MessageFns<DigestSeries> = {
     if (message.sequence !== 0) {
       writer.uint32(8).uint32(message.sequence);
     }
-    for (const v of message.ended) {
-      writer.uint32(18).string(v!);
-    }
     if (message.steady !== undefined) {
-      SteadySessions.encode(message.steady, writer.uint32(26).fork()).join();
+      SteadySessions.encode(message.steady, writer.uint32(18).fork()).join();
     }
     return writer;
   },
@@ -970,14 +965,6 @@ export const DigestSeries: MessageFns<DigestSeries> = {
               break;
             }
 
-            message.ended.push(reader.string());
-            continue;
-          }
-          case 3: {
-            if (tag !== 26) {
-              break;
-            }
-
             message.steady = SteadySessions.decode(reader, reader.uint32());
             continue;
           }
@@ -999,7 +986,6 @@ export const DigestSeries: MessageFns<DigestSeries> = {
   fromPartial(object: DeepPartial<DigestSeries>): DigestSeries {
     const message = createBaseDigestSeries();
     message.sequence = object.sequence ?? 0;
-    message.ended = object.ended?.map((e) => e) || [];
     message.steady = (object.steady !== undefined && object.steady !== null)
       ? SteadySessions.fromPartial(object.steady)
       : undefined;
