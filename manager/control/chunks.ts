@@ -5,30 +5,43 @@ import {
   type WatchEvent,
 } from '../../shared/gen/shoal/v1/control.ts';
 import { StoreObject } from '../../shared/gen/shoal/v1/objects.ts';
+import { encodeWith } from '../store/encode.ts';
 
-/** A complete list of encoded objects. `serviceStatus` is either empty or has one element per entry. */
+/** A list of encoded objects. `serviceStatus` is either empty or has one element per entry. */
 export type EncodedList = Readonly<{
   /** The objects, each encoded as a one-object `ListChunk` message by encoded-objects.ts. */
-  entries: readonly Uint8Array[];
+  entries: Iterable<Uint8Array>;
   serviceStatus: readonly ServiceStatusCount[];
   index: number;
 }>;
 
-/** Target size of a message. It is far below the transport's limit, so that clients receive the first objects early. */
+/** Target size of a list message. Encoding it, or converting it to JSON, blocks the event loop for about 5 ms. */
+const LIST_CHUNK_BYTES = 48 * 1024;
+/** Target size of a watch message. It is far below the transport's limit. */
 const CHUNK_BYTES = 512 * 1024;
 
 /**
- * Splits a list into encoded messages. Yields at least one message, so that an empty list still reports its index. An
- * object that is larger than `maxBytes` gets its own message.
+ * Splits a list into encoded messages, and reads the entries only as messages are requested. Yields at least one
+ * message, so that an empty list still reports its index. An object that is larger than `maxBytes` gets its own message.
  */
-export function* listChunks(list: EncodedList, maxBytes = CHUNK_BYTES): Generator<Buffer> {
+export function* listChunks(list: EncodedList, maxBytes = LIST_CHUNK_BYTES): Generator<Buffer> {
   const { entries, serviceStatus, index } = list;
+  let parts: Uint8Array[] = [];
+  let bytes = 0;
   let start = 0;
-  for (const end of cuts(entries, ({ length }) => length, maxBytes)) {
+  const finish = () => {
+    const end = start + parts.length;
     const statusChunk = { objects: [], serviceStatus: serviceStatus.slice(start, end), index };
-    yield Buffer.concat([...entries.slice(start, end), ListChunk.encode(statusChunk).finish()]);
-    start = end;
+    const message = Buffer.concat([...parts, encodeWith(ListChunk, statusChunk)]);
+    [parts, bytes, start] = [[], 0, end];
+    return message;
+  };
+  for (const entry of entries) {
+    if (bytes > 0 && bytes + entry.length > maxBytes) yield finish();
+    parts.push(entry);
+    bytes += entry.length;
   }
+  yield finish();
 }
 
 /**

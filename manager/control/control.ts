@@ -27,6 +27,7 @@ import type {
 import type { Service, StoreObject } from '../../shared/gen/shoal/v1/objects.ts';
 import { invalid, unimplemented } from '../model/errors.ts';
 import { find, type Kind, parseKind, parseWatchedKind } from '../model/find.ts';
+import type { ConsensusStatus } from '../raft/client/consensus.ts';
 import { sortedById } from '../store/id-buckets.ts';
 import { hasNewRecord } from '../store/scale-log.ts';
 import { toStoreObject } from '../store/tables.ts';
@@ -72,6 +73,8 @@ const OPT_IN_KINDS: ReadonlySet<string> = new Set([
  * of the changes that the store retains, so the client always has an index from which it can resume.
  */
 const CHANGES_PER_MARK = 256;
+/** A longer task list bypasses the cache of encoded objects, because it would only evict the other entries. */
+const MAX_CACHED_TASKS = 1_024;
 
 /** Reports whether the caller is allowed to read a stored object. */
 export type VisibilityFilter = (object: StoreObject) => boolean;
@@ -112,21 +115,27 @@ export class Control {
   }
 
   async list(request: ListRequest, signal?: AbortSignal): Promise<ListResult> {
-    const { kind, found, ...rest } = await this.#find(request, signal);
-    return { objects: found.map((object) => this.#redacted(toStoreObject(kind, object))), ...rest };
+    const { kind, sorted, serviceStatus, index } = await this.#find(request, signal);
+    const objects = Array.from(sorted, (object) => this.#redacted(toStoreObject(kind, object)));
+    return { objects, serviceStatus, index };
   }
 
-  /** Like `list`, but returns the encoded messages of the response stream. */
+  /**
+   * Like `list`, but returns the messages of the response stream. They are sorted and encoded as they are read. They
+   * still show the state at one index, because the objects are selected up front and are immutable.
+   */
   async listChunks(
     request: ListRequest,
     signal?: AbortSignal,
     isVisible?: VisibilityFilter,
   ): Promise<Iterable<Buffer>> {
-    const { kind, found, ...rest } = await this.#find(request, signal, isVisible);
-    const entries = found.map((object) => {
-      const shown = () => this.#redacted(toStoreObject(kind, object));
-      // Encoded nodes are not cached, because their leader and reachability fields do not come from the store.
-      return kind === 'node' ? encodeEntry(shown()) : this.#encoded.entryOf(object, shown);
+    const { kind, count, sorted, ...rest } = await this.#find(request, signal, isVisible);
+    const status = kind === 'node' ? this.#deps.consensus.status() : undefined;
+    // Encoded nodes are not cached, because their leader and reachability fields do not come from the store.
+    const isCached = kind !== 'node' && count <= (kind === 'task' ? MAX_CACHED_TASKS : Infinity);
+    const entries = Iterator.from(sorted).map((object) => {
+      const shown = () => this.#redacted(toStoreObject(kind, object), status);
+      return isCached ? this.#encoded.entryOf(object, shown) : encodeEntry(shown());
     });
     return listChunks({ entries, ...rest });
   }
@@ -135,13 +144,15 @@ export class Control {
     const kind = parseKind(request.kind);
     await this.#barrier(request.stale, signal);
     const { store } = this.#deps;
-    const all = [...sortedById(listObjects(store, kind, request))];
+    const all = listObjects(store, kind, request);
     const found = isVisible ? all.filter((object) => isVisible(toStoreObject(kind, object))) : all;
-    const counted = request.withStatus && kind === 'service';
-    const serviceStatus = counted
-      ? (found as Service[]).map((service) => countTasks(store, service))
-      : [];
-    return { kind, found, serviceStatus, index: store.index };
+    const common = { kind, count: found.length, index: store.index };
+    if (!request.withStatus || kind !== 'service') {
+      return { ...common, sorted: sortedById(found), serviceStatus: [] };
+    }
+    const sorted = [...sortedById(found)];
+    const serviceStatus = (sorted as Service[]).map((service) => countTasks(store, service));
+    return { ...common, sorted, serviceStatus };
   }
 
   create(request: CreateRequest, signal?: AbortSignal): Promise<StoreObject> {
@@ -419,9 +430,9 @@ export class Control {
     return this.#redacted(toStoreObject(kind, find(this.#deps.store, kind, reference)));
   }
 
-  #redacted(object: StoreObject): StoreObject {
+  #redacted(object: StoreObject, status?: ConsensusStatus): StoreObject {
     if (object.kind?.$case !== 'node') return redact(object);
-    const node = withManagerState(object.kind.value, this.#deps.consensus.status());
+    const node = withManagerState(object.kind.value, status ?? this.#deps.consensus.status());
     return { kind: { $case: 'node', value: node } };
   }
 

@@ -32,6 +32,11 @@ export const LINK = {
    * empty.
    */
   request: 9,
+  /**
+   * Client to server: limits a response stream. The payload is a `u32` with the total number of messages that the
+   * server can send for this call. A stream has no limit until its first credit. Older servers ignore this frame.
+   */
+  credit: 10,
 } as const;
 export type LinkKind = (typeof LINK)[keyof typeof LINK];
 
@@ -49,6 +54,18 @@ export function frameParts(kind: LinkKind, call: number, payload?: Uint8Array): 
   header.writeUInt8(kind, 4);
   header.writeUInt32LE(call, 5);
   return payload === undefined || payload.length === 0 ? [header] : [header, payload];
+}
+
+export function encodeCredit(totalMessages: number): Uint8Array {
+  const payload = Buffer.allocUnsafe(4);
+  payload.writeUInt32LE(totalMessages);
+  return payload;
+}
+
+/** Decodes the payload of a `credit` frame. Throws ShoalError `invalid-argument` if it is malformed. */
+export function decodeCredit(payload: Uint8Array): number {
+  if (payload.length < 4) throw malformed('truncated credit');
+  return new DataView(payload.buffer, payload.byteOffset).getUint32(0, true);
 }
 
 export type CallHead = Readonly<{

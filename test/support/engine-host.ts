@@ -18,7 +18,7 @@ import { type Dispatch, engineDispatch } from '../../agent/api/engine/dispatch.t
 import { watchRequest } from '../../agent/api/engine/io/control-client.ts';
 import { processTable } from '../../agent/api/engine/io/process-table.ts';
 import { EngineServer } from '../../agent/api/engine/io/server.ts';
-import { headOf, splitChunk } from '../../agent/api/engine/list-chunk.ts';
+import { splitChunk } from '../../agent/api/engine/list-chunk.ts';
 import { engineRoutes } from '../../agent/api/engine/routes/all.ts';
 import type {
   ControlClient,
@@ -523,19 +523,14 @@ export class EngineHost {
         reads?.note(result.index);
         return { ...result, objects: result.objects.map((object) => value(kind, object)) };
       },
-      listHeads: async (kind, request, each, _signal, reads) => {
+      listParts: async function* (kind, request, _signal, reads) {
         const stale = reads?.stale ?? false;
         const message = ListRequest.fromPartial({ ...request, kind, stale });
-        const chunks = [...(await control.listChunks(message))].map(splitChunk);
-        for (const { index } of chunks) reads?.note(index);
-        return {
-          items: chunks.flatMap(({ entries }) =>
-            entries.map((entry) =>
-              each(headOf(entry), () => value(kind, StoreObject.decode(entry))),
-            ),
-          ),
-          serviceStatus: chunks.flatMap(({ serviceStatus }) => serviceStatus),
-        };
+        for (const chunk of await control.listChunks(message)) {
+          const { index, ...part } = splitChunk(chunk);
+          reads?.note(index);
+          yield { ...part, decode: (entry) => value(kind, StoreObject.decode(entry)) };
+        }
       },
       create: (object) => control.create({ object }),
       update: (request) => control.update(request),

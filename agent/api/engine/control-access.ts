@@ -100,8 +100,13 @@ function withRpcErrors(client: ControlClient, by: Reads | undefined): ControlCli
       }),
     list: (kind, request, signal, reads = by) =>
       client.list(kind, request, signal, reads).catch(raise),
-    listHeads: (kind, request, each, signal, reads = by) =>
-      client.listHeads(kind, request, each, signal, reads).catch(raise),
+    listParts: async function* (kind, request, signal, reads = by) {
+      try {
+        yield* client.listParts(kind, request, signal, reads);
+      } catch (error) {
+        raise(error);
+      }
+    },
     create: (object, signal) => client.create(object, signal).catch(raise),
     update: (request, signal) => client.update(request, signal).catch(raise),
     remove: (kind, id, force, signal) =>

@@ -12,6 +12,15 @@ export type SplitChunk = Readonly<{
   index: number;
 }>;
 
+/** Consecutive objects of a list. */
+export type ListPart<T> = Readonly<{
+  /** Encoded `StoreObject`s, for `headOf` and `decode`. */
+  entries: readonly Buffer[];
+  /** Task counts for each service, in the order of `entries`. Set when services are listed with `withStatus`. */
+  serviceStatus: readonly ServiceStatusCount[];
+  decode: (entry: Buffer) => T;
+}>;
+
 /** Protobuf field tags. Each combines a field number with a wire type, 2 for length-delimited or 0 for varint. */
 const OBJECTS = (1 << 3) | 2;
 const ID = (1 << 3) | 2;

@@ -19,7 +19,7 @@ export class ReadTracker implements Reads {
 
   /** Adds the freshness headers to the reply. Returns the reply unchanged if nothing was read. */
   mark(reply: Reply): Reply {
-    if (this.#index === undefined || reply.kind === 'stream' || reply.kind === 'hijack') {
+    if (this.#index === undefined || reply.kind === 'hijack') {
       return reply;
     }
     const index = { 'Shoal-Index': String(this.#index) };

@@ -29,7 +29,7 @@ import type { CgroupLimits } from '../../containers/runtime/cgroup-limits.ts';
 import type { ProxySettings } from '../../host/http/proxy.ts';
 import type { FoundImage } from '../../image/found-image.ts';
 import type { Reads } from '../http/http.ts';
-import type { Head } from './list-chunk.ts';
+import type { ListPart } from './list-chunk.ts';
 
 /** This host's cluster status, as `docker info` shows it. */
 export type LocalNodeStatus = Readonly<{
@@ -149,16 +149,15 @@ export interface ControlClient {
     }>
   >;
   /**
-   * Lists objects without decoding them up front. Calls `each` for every object in order, with its id, its version and
-   * a function that decodes it.
+   * Like `list`, but yields the objects in consecutive parts, at the consumer's pace and without decoding them up
+   * front. All parts show the same cluster state. Throws if the manager fails before the last part.
    */
-  listHeads<K extends ObjectKind, T>(
+  listParts<K extends ObjectKind>(
     kind: K,
     request: ListFilters,
-    each: (head: Head, object: () => ObjectOf<K>) => T,
     signal?: AbortSignal,
     reads?: Reads,
-  ): Promise<Readonly<{ items: readonly T[]; serviceStatus: readonly ServiceStatusCount[] }>>;
+  ): AsyncIterable<ListPart<ObjectOf<K>>>;
   create(object: StoreObject, signal?: AbortSignal): Promise<StoreObject>;
   update(request: UpdateRequest, signal?: AbortSignal): Promise<StoreObject>;
   remove(kind: ObjectKind, id: string, force: boolean, signal?: AbortSignal): Promise<void>;

@@ -68,6 +68,8 @@ export type Reply =
       contentType: string;
       headers?: Readonly<Record<string, string>>;
       chunks: AsyncIterable<Uint8Array | string>;
+      /** Memory that the stream retains while the client does not read. It counts against the server's buffer budget. */
+      heldBytes?: number;
     }>
   /** Turns the connection into a raw bidirectional stream, and closes it when `run` finishes. */
   | Readonly<{
@@ -86,17 +88,10 @@ export const RAW_STREAM = 'application/vnd.docker.raw-stream';
 export const MULTIPLEXED_STREAM = 'application/vnd.docker.multiplexed-stream';
 
 export const json = (body: unknown, status = 200): Reply => ({ kind: 'json', status, body });
-const OPEN = Buffer.from('[');
-const BETWEEN = Buffer.from(',');
-const CLOSE = Buffer.from(']');
 const END = Buffer.from('\n');
 
-/** Returns a reply with JSON that is already serialized. */
-export const jsonText = (text: Buffer): Reply => jsonParts([text]);
-/** Returns a reply with a JSON array of items that are already serialized. */
-export const jsonTexts = (items: readonly Buffer[]): Reply =>
-  jsonParts([OPEN, ...items.flatMap((item, i) => (i === 0 ? [item] : [BETWEEN, item])), CLOSE]);
-const jsonParts = (parts: Buffer[]): Reply => ({
+/** Returns a reply with JSON that is already serialized, in one or more consecutive parts. */
+export const jsonText = (...parts: Buffer[]): Reply => ({
   kind: 'text',
   status: 200,
   body: Buffer.concat([...parts, END]),

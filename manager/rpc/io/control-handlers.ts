@@ -64,7 +64,14 @@ export function controlHandlers(methods: Methods, deps: ControlHandlerDeps) {
     ),
     list: handleServerStream(
       methods.stream(path.list, async function* (request, signal, caller) {
-        yield* await controlFor(caller).listChunks(request, signal);
+        let isFirst = true;
+        for (const chunk of await controlFor(caller).listChunks(request, signal)) {
+          // Let other work run between the messages of a long list, even if the client applies no backpressure.
+          if (!isFirst) await new Promise(setImmediate);
+          isFirst = false;
+          signal.throwIfAborted();
+          yield chunk;
+        }
       }),
     ),
     create: handleUnary(

@@ -3,7 +3,7 @@ import type { MethodDefinition } from '@grpc/grpc-js';
 import { Channel } from '../../channel.ts';
 import { messageOf, ShoalError } from '../../errors.ts';
 import { drained } from '../../io/drained.ts';
-import { encodeCall, LINK, type LinkFrame, LinkReader } from '../link-frames.ts';
+import { encodeCall, encodeCredit, LINK, type LinkFrame, LinkReader } from '../link-frames.ts';
 import { fromStatus, type RpcStatus } from '../status.ts';
 import {
   type BidiCall,
@@ -43,12 +43,20 @@ type Open = {
   isDoubted: boolean;
 };
 
-/** The connection and call ID through which a streaming call sends its requests. */
-type OpenCall = Readonly<{ socket: Socket; writer: FrameWriter; call: number }>;
+/** The connection and call ID through which a streaming call sends its requests, and a function that cancels it. */
+type OpenCall = Readonly<{
+  socket: Socket;
+  writer: FrameWriter;
+  call: number;
+  abandon: (why: ShoalError) => void;
+}>;
 const NO_BYTES = new Uint8Array(0);
 
 /** Number of buffered bytes above which a request stream waits for the connection to drain. */
 const HIGH_WATER_BYTES = 64 * 1024;
+
+/** Number of messages that the server can send ahead of the consumer of a response stream. */
+const WINDOW_MESSAGES = 4;
 
 const FIRST_CALL = 1;
 const LAST_CALL = 0xffff_ffff;
@@ -95,16 +103,54 @@ export class LinkClient {
   }
 
   /**
-   * Makes a server-streaming call and passes the bytes of each response to `take`, in order. There is no backpressure,
-   * so use it only for short streams. Resolves after the last response.
+   * Makes a server-streaming call and yields the bytes of each response. A slow consumer applies backpressure to the
+   * server without delaying other calls, and exiting the loop cancels the call. `deadlineMs` limits each wait for a
+   * response, not the whole call. Throws only ShoalError.
    */
-  async each<Req, Res>(
+  async *stream<Req, Res>(
     method: MethodDefinition<Req, Res>,
     request: Req,
-    take: (bytes: Buffer) => void,
-    options: RpcOptions = {},
-  ): Promise<void> {
-    await this.#call(method.path, method.requestSerialize(request), options, take);
+    { deadlineMs, ...options }: RpcOptions = {},
+  ): AsyncGenerator<Buffer, void, void> {
+    // The credit bounds this queue. An older server ignores the credit and sends all responses at once.
+    const responses = new Channel<Buffer>(Number.POSITIVE_INFINITY);
+    let active: OpenCall | undefined;
+    let allowed = WINDOW_MESSAGES;
+    const grant = () => active?.writer.put(LINK.credit, active.call, encodeCredit(allowed));
+    const finish = (error?: unknown) => {
+      active = undefined;
+      if (error === undefined) responses.close();
+      else responses.fail(error);
+    };
+    const onOpen = (open: OpenCall) => {
+      active = open;
+      grant();
+    };
+    const take = (bytes: Buffer) => void responses.offer(bytes);
+    this.#call(method.path, method.requestSerialize(request), options, take, onOpen).then(
+      () => finish(),
+      finish,
+    );
+    let isWaiting = true;
+    const timer =
+      deadlineMs === undefined
+        ? undefined
+        : setTimeout(() => {
+            if (isWaiting) active?.abandon(deadlineError(method.path, deadlineMs, false));
+          }, deadlineMs);
+    try {
+      for await (const bytes of responses) {
+        isWaiting = false;
+        yield bytes;
+        isWaiting = true;
+        timer?.refresh();
+        allowed += 1;
+        grant();
+      }
+    } finally {
+      clearTimeout(timer);
+      active?.abandon(new ShoalError('cancelled', 'the caller closed the stream'));
+    }
   }
 
   /**
@@ -178,7 +224,7 @@ export class LinkClient {
       this.#pending.set(call, { mutates, message, settle });
       this.#pings ??= setInterval(() => this.#ping(), this.#pingMs);
       writer.put(LINK.call, call, encodeCall({ path, deadlineMs, metadata }, request));
-      onOpen?.({ socket: open.socket, writer, call });
+      onOpen?.({ socket: open.socket, writer, call, abandon });
     });
   }
 

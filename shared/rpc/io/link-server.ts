@@ -5,10 +5,11 @@ import { drained } from '../../io/drained.ts';
 import type { Log } from '../../log.ts';
 import type { CallContext } from '../call-context.ts';
 import type { Caller } from '../caller.ts';
-import { decodeCall, LINK, type LinkFrame, LinkReader } from '../link-frames.ts';
+import { decodeCall, decodeCredit, LINK, type LinkFrame, LinkReader } from '../link-frames.ts';
 import { loggedStatus, type RpcStatus } from '../status.ts';
 import { MESSAGE_MAX_BYTES } from './client.ts';
 import { FrameWriter } from './link-socket.ts';
+import { SendWindow } from './link-window.ts';
 
 /** Maximum number of concurrent calls per connection. Engine API clients rarely cause more than a few. */
 const MAX_CALLS = 4_096;
@@ -76,6 +77,8 @@ class LinkConnection {
   readonly #calls = new Map<number, AbortController>();
   /** The request queues of streaming calls, by call ID. */
   readonly #requests = new Map<number, Channel<Buffer>>();
+  /** The flow control state of response streams, by call ID. */
+  readonly #windows = new Map<number, SendWindow>();
   #isClosing = false;
   #whenIdle: (() => void) | undefined;
 
@@ -127,6 +130,7 @@ class LinkConnection {
     }
     if (kind === LINK.ping) this.#writer.put(LINK.pong, call);
     if (kind === LINK.request) this.#takeRequest(call, payload);
+    if (kind === LINK.credit) this.#windows.get(call)?.allow(decodeCredit(payload));
     if (kind !== LINK.cancel) return; // Ignore other frame kinds, which a newer version may send.
     this.#calls.get(call)?.abort(gone());
     this.#end(call);
@@ -179,8 +183,12 @@ class LinkConnection {
           method.kind === 'bidi'
             ? method.serve(this.#requestsOf(call, controller.signal), context)
             : method.serve(head.request, context);
+        const window = new SendWindow();
+        this.#windows.set(call, window);
         for await (const message of responses) {
+          if (window.isFull) await window.opened(controller.signal);
           if (controller.signal.aborted) return;
+          window.countMessage();
           this.#writer.put(LINK.message, call, message);
           if (this.#writer.waitingBytes > HIGH_WATER_BYTES) await drained(this.#socket);
         }
@@ -203,6 +211,7 @@ class LinkConnection {
     this.#calls.delete(call);
     this.#requests.get(call)?.close();
     this.#requests.delete(call);
+    this.#windows.delete(call);
     if (this.#calls.size === 0) this.#whenIdle?.();
   }
 }

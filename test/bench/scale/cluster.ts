@@ -304,10 +304,13 @@ async function createTasks(wanted: number): Promise<string> {
   await until('not all assigned', ({ running }) => running >= tasks);
   const assignedMs = Date.now() - startMs;
   await until('not all running', async () => {
-    const request = { withStatus: true };
-    const list = await retry(() => leader.control.listHeads('service', request, () => 0));
-    if (sum(list?.serviceStatus.map(({ runningTasks }) => runningTasks) ?? []) >= tasks)
-      return true;
+    const countRunning = async () => {
+      const parts = await Array.fromAsync(
+        leader.control.listParts('service', { withStatus: true }),
+      );
+      return sum(parts.flatMap((part) => part.serviceStatus.map((one) => one.runningTasks)));
+    };
+    if (((await retry(countRunning)) ?? 0) >= tasks) return true;
     return sleep(1000, false);
   });
   await quiet(1000);

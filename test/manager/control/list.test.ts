@@ -11,6 +11,7 @@ import {
   taskFixture,
   taskOf,
 } from '../../support/objects.ts';
+import { applyDirect } from '../../support/store.ts';
 
 const services = [
   serviceFixture({ id: 'aa1', spec: { name: 'web', labels: { tier: 'front', x: '' } } }),
@@ -202,6 +203,31 @@ test('listing 1,000 services with their counts takes one pass, in chunks below t
   t.deepEqual(
     messages.flatMap((bytes) => ListChunk.decode(bytes).objects),
     result.objects,
+  );
+});
+
+test('the chunks of a long list are sorted, and ignore changes made while they are read', async (t) => {
+  const tasks = Array.from({ length: 3_000 }, () => taskFixture({ serviceId: 'aa1' }));
+  const { chunks, store } = await controlFixture({ service: services });
+  applyDirect(
+    store,
+    tasks.map((task) => createAction('task', task)),
+  );
+  const { index } = store;
+  const read: ListChunk[] = [];
+  for (const bytes of await chunks('task')) {
+    if (read.length === 0)
+      applyDirect(
+        store,
+        tasks.map(({ id }) => removeAction('task', id)),
+      );
+    read.push(ListChunk.decode(bytes));
+  }
+  t.true(read.length > 2);
+  t.true(read.every((chunk) => chunk.index === index));
+  t.deepEqual(
+    read.flatMap(({ objects }) => objects.map(idOf)),
+    tasks.map(({ id }) => id).sort(),
   );
 });
 

@@ -226,9 +226,7 @@ async function linkOutcome(
   const empty = method.requestDeserialize(Buffer.alloc(0));
   try {
     if (method.responseStream) {
-      const stop = new AbortController();
-      const heard = () => stop.abort();
-      await link.each(method, empty, heard, { deadlineMs, signal: stop.signal });
+      for await (const _ of link.stream(method, empty, { deadlineMs })) break;
     } else await link.unary(method, empty, { deadlineMs });
   } catch (error) {
     if (isShoalError(error) && GUARD_WORDS.test(error.message)) return error.code;

@@ -4,7 +4,6 @@ import { claimOf } from '../../../../shared/access/claim.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
 import {
   ControlService,
-  ListChunk,
   ListRequest,
   type ServiceStatusCount,
   type WatchRequest,
@@ -20,7 +19,7 @@ import {
 import { LinkClient } from '../../../../shared/rpc/io/link-client.ts';
 import { linkPathOf } from '../../../../shared/rpc/io/link-socket.ts';
 import type { Reads } from '../../http/http.ts';
-import { type Head, headOf, splitChunk } from '../list-chunk.ts';
+import { type ListPart, splitChunk } from '../list-chunk.ts';
 import type {
   ControlClient,
   ListFilters,
@@ -32,6 +31,8 @@ import type {
 
 /** Timeout for a hung manager. A healthy manager responds or fails much sooner. */
 const RESPONSE_TIMEOUT_MS = 30_000;
+/** Maximum number of objects in one part of a list. Older managers send messages with thousands of objects. */
+const MAX_PART_OBJECTS = 256;
 /** Error for the short periods after a promotion or a restart, and during a demotion. */
 const MANAGER_UNAVAILABLE =
   'the manager on this host is starting or stopping: try again in a moment. If the error persists, see the shoald log';
@@ -73,6 +74,28 @@ function controlClient(
     metadata,
   });
   const write = (signal: AbortSignal | undefined) => ({ ...read(signal), mutates: true });
+  async function* listParts<K extends ObjectKind>(
+    kind: K,
+    request: ListFilters,
+    signal?: AbortSignal,
+    reads?: Reads,
+  ): AsyncGenerator<ListPart<ObjectOf<K>>> {
+    const message = ListRequest.fromPartial({ ...request, kind, stale: reads?.stale ?? false });
+    const decode = (entry: Buffer) => objectOf(kind, StoreObject.decode(entry));
+    let isFirst = true;
+    for await (const bytes of link.stream(ControlService.list, message, read(signal))) {
+      const { entries, serviceStatus, index } = splitChunk(bytes);
+      reads?.note(index);
+      for (let start = 0; start < entries.length; start += MAX_PART_OBJECTS) {
+        // Several messages can arrive at once, so let other requests run between the parts.
+        if (!isFirst) await new Promise(setImmediate);
+        isFirst = false;
+        const end = start + MAX_PART_OBJECTS;
+        const counts = serviceStatus.slice(start, end);
+        yield { entries: entries.slice(start, end), serviceStatus: counts, decode };
+      }
+    }
+  }
   return {
     get: async (kind, id, signal, reads) => {
       const request = { kind, id, stale: reads?.stale ?? false };
@@ -89,42 +112,13 @@ function controlClient(
     ) => {
       const objects: ObjectOf<K>[] = [];
       const serviceStatus: ServiceStatusCount[] = [];
-      let index = 0;
-      const take = (bytes: Buffer) => {
-        const chunk = ListChunk.decode(bytes);
-        for (const object of chunk.objects) objects.push(objectOf(kind, object));
-        serviceStatus.push(...chunk.serviceStatus);
-        index = chunk.index;
-      };
-      const message = ListRequest.fromPartial({ ...request, kind, stale: reads?.stale ?? false });
-      await link.each(ControlService.list, message, take, read(signal));
-      reads?.note(index);
+      for await (const part of listParts(kind, request, signal, reads)) {
+        for (const entry of part.entries) objects.push(part.decode(entry));
+        serviceStatus.push(...part.serviceStatus);
+      }
       return { objects, serviceStatus };
     },
-
-    listHeads: async <K extends ObjectKind, T>(
-      kind: K,
-      request: ListFilters,
-      each: (head: Head, object: () => ObjectOf<K>) => T,
-      signal?: AbortSignal,
-      reads?: Reads,
-    ) => {
-      const items: T[] = [];
-      const serviceStatus: ServiceStatusCount[] = [];
-      let index = 0;
-      const take = (bytes: Buffer) => {
-        const chunk = splitChunk(bytes);
-        for (const entry of chunk.entries) {
-          items.push(each(headOf(entry), () => objectOf(kind, StoreObject.decode(entry))));
-        }
-        serviceStatus.push(...chunk.serviceStatus);
-        index = chunk.index;
-      };
-      const message = ListRequest.fromPartial({ ...request, kind, stale: reads?.stale ?? false });
-      await link.each(ControlService.list, message, take, read(signal));
-      reads?.note(index);
-      return { items, serviceStatus };
-    },
+    listParts,
 
     create: (object, signal) => link.unary(ControlService.create, { object }, write(signal)),
     update: (request, signal) => link.unary(ControlService.update, request, write(signal)),

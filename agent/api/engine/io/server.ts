@@ -344,7 +344,10 @@ export class EngineServer {
     try {
       for await (const chunk of reply.chunks) {
         if (response.destroyed) return;
-        if (chunk.length > 0 && !response.write(chunk)) await drained(response);
+        if (chunk.length === 0 || response.write(chunk)) continue;
+        const { release } = this.#bufferBudget.hold(reply.heldBytes ?? 0, () => response.destroy());
+        await drained(response);
+        release();
       }
       response.end();
     } catch (error) {

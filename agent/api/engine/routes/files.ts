@@ -6,6 +6,7 @@ import type { Route } from '../../http/router.ts';
 import type { EngineDeps } from '../deps.ts';
 import { parseFilters, valuesIn } from '../filters.ts';
 import { configJson, configSpec, secretJson, secretSpec } from '../json/files.ts';
+import { elementsText, jsonList } from '../json-list.ts';
 import { checkVersionGates } from '../version-gates.ts';
 import { versionOf } from './common.ts';
 
@@ -67,10 +68,10 @@ function routesOf(deps: Deps, type: Kind): Route[] {
       exactNames: valuesIn(filters, 'names'),
       labels: valuesIn(filters, 'label'),
     };
-    const { objects } = await deps.access
-      .control(call.caller, call.reads)
-      .list(kind, request, call.signal);
-    return json(objects.map(shown));
+    const control = deps.access.control(call.caller, call.reads);
+    return jsonList(control.listParts(kind, request, call.signal), ({ entries, decode }) =>
+      elementsText(entries.map((entry) => shown(decode(entry)))),
+    );
   }
 
   async function create(call: Call): Promise<Reply> {

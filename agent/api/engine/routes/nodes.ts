@@ -6,6 +6,7 @@ import type { EngineDeps } from '../deps.ts';
 import { type Filters, parseFilters, valuesIn, wordsIn } from '../filters.ts';
 import { clusterTls } from '../json/cluster.ts';
 import { type ClusterTls, nodeJson, nodeSpec, role } from '../json/node.ts';
+import { elementsText, jsonList } from '../json-list.ts';
 import { versionOf } from './common.ts';
 
 type Deps = Pick<EngineDeps, 'access' | 'clock'>;
@@ -40,9 +41,13 @@ async function list(deps: Deps, call: Call, tls: TlsReader): Promise<Reply> {
   // No node is ever pending, because a join without a token is rejected.
   const membership = wordsIn(filters, 'membership', ['accepted', 'pending']);
   if (membership.length > 0 && !membership.includes('accepted')) return json([]);
-  const { objects } = await control.list('node', nodeListRequest(filters), call.signal);
-  const shownTls = await tls(call);
-  return json(objects.map((node) => nodeJson(node, shownTls)));
+  let shownTls: ClusterTls | undefined;
+  const parts = control.listParts('node', nodeListRequest(filters), call.signal);
+  return jsonList(parts, async ({ entries, decode }) => {
+    const known = shownTls ?? (await tls(call));
+    shownTls = known;
+    return elementsText(entries.map((entry) => nodeJson(decode(entry), known)));
+  });
 }
 
 export function nodeListRequest(filters: Filters): Partial<ListRequest> {

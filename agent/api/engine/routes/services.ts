@@ -22,7 +22,6 @@ import {
   isTrue,
   json,
   jsonText,
-  jsonTexts,
   type Reply,
 } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
@@ -36,6 +35,8 @@ import { explanationJson, planJson } from '../json/placement.ts';
 import { serviceJson, serviceSpec } from '../json/service.ts';
 import { withStoredParts } from '../json/service-defaults.ts';
 import { JsonCache } from '../json-cache.ts';
+import { joinElements, jsonList } from '../json-list.ts';
+import { headOf } from '../list-chunk.ts';
 import { asRequested, comparesImages } from '../requested-image.ts';
 import { checkVersionGates } from '../version-gates.ts';
 import { versionOf, withDeadline } from './common.ts';
@@ -71,17 +72,14 @@ async function list(deps: Deps, rendered: JsonCache<Service>, call: Call): Promi
   const runtimes = valuesIn(filters, 'runtime');
   if (runtimes.length > 0 && !runtimes.includes('container')) return json([]);
   const request = { ...serviceListRequest(filters), withStatus };
-  const { items, serviceStatus } = await control.listHeads(
-    'service',
-    request,
-    (head, service) => rendered.text(head, service),
-    call.signal,
-  );
-  const texts = items.map((text, index) => {
-    const status = serviceStatus[index];
-    return withStatus && status !== undefined ? withField(text, statusField(status)) : text;
+  return jsonList(control.listParts('service', request, call.signal), (part) => {
+    const texts = part.entries.map((entry, i) => {
+      const text = rendered.text(headOf(entry), () => part.decode(entry));
+      const status = part.serviceStatus[i];
+      return status === undefined ? text : withField(text, statusField(status));
+    });
+    return joinElements(texts);
   });
-  return jsonTexts(texts);
 }
 
 function statusField(status: ServiceStatusCount): string {

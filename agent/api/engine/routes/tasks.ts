@@ -1,11 +1,12 @@
 import type { ListRequest } from '../../../../shared/gen/shoal/v1/control.ts';
-import type { Task } from '../../../../shared/gen/shoal/v1/objects.ts';
+import type { Network, Task } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { type Call, json, type Reply } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
 import { idForFilter } from '../control-access.ts';
 import type { EngineDeps } from '../deps.ts';
 import { booleanIn, type Filters, parseFilters, valuesIn, wordsIn } from '../filters.ts';
 import { taskJson, taskState } from '../json/task.ts';
+import { elementsText, jsonList } from '../json-list.ts';
 import type { ControlClient } from '../types.ts';
 
 type Deps = Pick<EngineDeps, 'access'>;
@@ -36,7 +37,7 @@ export function taskRoutes(deps: Deps): Route[] {
       async (call) => {
         const control = deps.access.control(call.caller, call.reads);
         const task = await control.get('task', call.params.id ?? '', call.signal);
-        const [shown] = await tasksJson(deps, [task], call);
+        const [shown] = await taskRenderer(deps, call)([task]);
         return json(shown);
       },
     ],
@@ -49,8 +50,10 @@ async function list(deps: Deps, call: Call): Promise<Reply> {
   const runtimes = valuesIn(filters, 'runtime');
   if (runtimes.length > 0 && !runtimes.includes('container')) return json([]);
   const request = await taskListRequest(filters, control);
-  const { objects } = await control.list('task', request, call.signal);
-  return json(await tasksJson(deps, objects, call));
+  const render = taskRenderer(deps, call);
+  return jsonList(control.listParts('task', request, call.signal), async ({ entries, decode }) =>
+    elementsText(await render(entries.map(decode))),
+  );
 }
 
 export async function taskListRequest(
@@ -74,12 +77,19 @@ export async function taskListRequest(
   };
 }
 
-async function tasksJson(
-  deps: Deps,
-  tasks: readonly Task[],
-  { caller, reads }: Pick<Call, 'caller' | 'reads'>,
-) {
-  const ids = new Set(tasks.flatMap((task) => task.networks.map(({ networkId }) => networkId)));
-  const networkOf = await deps.access.networks(ids, caller, reads);
-  return tasks.map((task) => taskJson(task, networkOf));
+/** Returns a function that converts the tasks of one response to JSON objects. It looks up each network only once. */
+function taskRenderer(deps: Deps, { caller, reads }: Pick<Call, 'caller' | 'reads'>) {
+  const networks = new Map<string, Network | undefined>();
+  return async (tasks: readonly Task[]) => {
+    const missing = new Set<string>();
+    for (const task of tasks) {
+      for (const { networkId } of task.networks)
+        if (!networks.has(networkId)) missing.add(networkId);
+    }
+    if (missing.size > 0) {
+      const networkOf = await deps.access.networks(missing, caller, reads);
+      for (const id of missing) networks.set(id, networkOf(id));
+    }
+    return tasks.map((task) => taskJson(task, (id) => networks.get(id)));
+  };
 }

@@ -153,28 +153,92 @@ test('errors keep their code, message and leader hint', async (t) => {
 test('streamed responses arrive in order, even if they exceed the socket buffers', async (t) => {
   const { client } = t.context;
   const seen: string[] = [];
-  await client.each(count, '150', (bytes) => {
+  for await (const bytes of client.stream(count, '150')) {
     t.is(bytes.length, 100_000);
     seen.push(String.fromCharCode(bytes[0] ?? 0));
-  });
+  }
   t.deepEqual(
     seen,
     Array.from({ length: 150 }, (_, i) => String(i % 10)),
   );
   let before = 0;
-  const error = await t.throwsAsync(client.each(count, '3', () => before++));
+  const error = await t.throwsAsync(async () => {
+    for await (const _ of client.stream(count, '3')) before++;
+  });
   t.true(isShoalError(error, 'not-found'));
   t.is(before, 3);
 });
 
 test('a reader that throws terminates only its own call', async (t) => {
   const { client } = t.context;
-  const broken = client.each(count, '5', () => {
-    throw new Error('cannot read this');
-  });
+  const broken = (async () => {
+    for await (const _ of client.stream(count, '500')) throw new Error('cannot read this');
+  })();
   const other = client.unary(echo, 'x');
-  t.true(isShoalError(await t.throwsAsync(broken), 'internal'));
+  await t.throwsAsync(broken, { message: 'cannot read this' });
   t.regex(await other, /^x /);
+});
+
+/** Serves an endless stream, and reports how many messages it has produced and when it ends. */
+function serveEndless(links: LinkServer) {
+  const method = textMethod('/test.Echo/Endless');
+  const ended = Promise.withResolvers<void>();
+  const state = { method, produced: 0, ended: ended.promise };
+  links.serve(method.path, {
+    kind: 'stream',
+    async *serve() {
+      try {
+        for (;;) {
+          await new Promise(setImmediate);
+          yield Buffer.from(String(state.produced++));
+        }
+      } finally {
+        ended.resolve();
+      }
+    },
+  });
+  return state;
+}
+
+test('a stream stays a few messages ahead of its reader, and ends when the reader leaves', async (t) => {
+  const { client, links } = t.context;
+  const server = serveEndless(links);
+  let read = 0;
+  for await (const bytes of client.stream(server.method, '')) {
+    t.is(bytes.toString(), String(read++));
+    for (let i = 0; i < 10; i++) await client.unary(echo, 'other calls are not delayed');
+    t.true(server.produced <= read + 4);
+    if (read === 10) break;
+  }
+  await server.ended;
+});
+
+test('a stream fails if the connection is lost before its end', async (t) => {
+  const { client, links, sockets } = t.context;
+  const server = serveEndless(links);
+  const reading = async () => {
+    for await (const _ of client.stream(server.method, '')) sockets[0]?.destroy();
+  };
+  await t.throwsAsync(reading, { code: 'unavailable' });
+  await server.ended;
+});
+
+test('a stream fails if the server sends nothing within the deadline', async (t) => {
+  const reading = Array.fromAsync(t.context.client.stream(hang, '', { deadlineMs: 1 }));
+  await t.throwsAsync(reading, { code: 'deadline-exceeded' });
+});
+
+test('a client that grants no credit receives the whole stream, as older versions expect', async (t) => {
+  const socket = connect(t.context.path);
+  const call = encodeCall({ path: count.path, deadlineMs: undefined }, Buffer.from('20'));
+  socket.write(Buffer.concat(frameParts(LINK.call, 1, call)));
+  const reader = new LinkReader(1 << 20);
+  const kinds: number[] = [];
+  for await (const chunk of socket) {
+    reader.push(chunk, ({ kind }) => kinds.push(kind));
+    if (kinds.includes(LINK.end)) break;
+  }
+  t.is(kinds.filter((kind) => kind === LINK.message).length, 20);
 });
 
 test('a bidirectional stream runs alongside other calls', async (t) => {
