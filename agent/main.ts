@@ -75,7 +75,7 @@ async function run(context: DaemonContext): Promise<void> {
   log.info('shoald is shutting down');
 }
 
-try {
+async function main(): Promise<void> {
   const values = parseCommandLine();
   if (values.help || values.version) {
     process.stdout.write(values.help ? USAGE : `shoald ${SHOAL_VERSION}\n`);
@@ -83,8 +83,12 @@ try {
     useHostRoots(process.env);
     await run(await openSettings(values));
   }
-  process.exit(0);
-} catch (error) {
-  process.stderr.write(`shoald: ${messageOf(error)}\n`);
-  process.exit(1);
 }
+
+main().then(
+  () => process.exit(0),
+  (error) => {
+    process.stderr.write(`shoald: ${messageOf(error)}\n`);
+    process.exit(1);
+  },
+);

@@ -9,7 +9,7 @@ if [ ! -x node_modules/.bin/node ]; then
   # This is a fresh clone. For a global install from a git URL, npm clones the repository without its dependencies and
   # passes its global settings to nested npm commands, so unset those settings.
   env -u npm_package_resolved -u npm_config_global -u npm_config_location -u npm_config_prefix \
-    npm ci --omit=dev --fetch-retries=5 --no-audit --no-fund --loglevel=error
+    npm ci --include=dev --fetch-retries=5 --no-audit --no-fund --loglevel=error
 fi
 export PATH="$PWD/node_modules/.bin:$PATH"
 case $PWD in
@@ -24,7 +24,10 @@ case $PWD in
   ;;
 esac
 rm -rf dist
-node --disable-warning=ExperimentalWarning deploy/strip.ts dist
+program=package.sh
+. deploy/common.sh
+need_node
+build_into dist
 native=dist/$(uname -m)
 if command -v cc >/dev/null; then sh deploy/native.sh "$native"; fi
 # Do not ship the shell fallback of the logger, because its presence would stop `shoal setup` from compiling the C version.

@@ -1,24 +1,16 @@
 /**
  * Usage: strip.ts DIRECTORY
- * Compiles the sources to JavaScript by removing types and comments, and preserves line and column numbers. The daemons
- * run from this output, both in a checkout and in the package. A thread that strips types at run time keeps the type
- * stripper (15 MiB) in memory, and Node does not strip types under node_modules.
+ * Compiles the sources to JavaScript by removing types and comments, and preserves line and column numbers. A thread
+ * that strips types at run time keeps the type stripper (15 MiB) in memory, and Node does not strip types under
+ * node_modules. As a command, it also compiles the daemons without bundling them, which is useful for CPU profiles.
  */
-import {
-  copyFileSync,
-  globSync,
-  mkdirSync,
-  readFileSync,
-  renameSync,
-  writeFileSync,
-} from 'node:fs';
+import { copyFileSync, globSync, readFileSync } from 'node:fs';
 import { stripTypeScriptTypes } from 'node:module';
-import { dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { compact } from './compact.ts';
+import { writeOutput } from './output.ts';
 
-const [, , folder] = process.argv;
-if (folder === undefined) throw new Error('usage: strip.ts FOLDER');
 const root = fileURLToPath(new URL('..', import.meta.url));
 
 /**
@@ -27,19 +19,25 @@ const root = fileURLToPath(new URL('..', import.meta.url));
  */
 const SOURCE_PATH = /(['"])(\.\.?\/[^'"\n]*)\.ts\1/g;
 
-function write(target: string, text: string): void {
-  mkdirSync(dirname(target), { recursive: true });
-  // Replace the file atomically, because other processes might be loading it.
-  writeFileSync(`${target}.new`, text);
-  renameSync(`${target}.new`, target);
+/** Compiles the top-level directories `areas` into `directory`, and copies the dashboard's assets. */
+export function stripSources(areas: readonly string[], directory: string): void {
+  // Declare the module type. Otherwise Node would parse each file twice to detect it.
+  writeOutput(join(directory, 'package.json'), '{"type":"module"}\n');
+  const patterns = areas.map((area) => `${area}/**/*.ts`);
+  for (const source of globSync(patterns, { cwd: root })) {
+    const text = compact(stripTypeScriptTypes(readFileSync(join(root, source), 'utf8')));
+    writeOutput(
+      join(directory, source.replace(/ts$/, 'js')),
+      text.replace(SOURCE_PATH, '$1$2.js$1'),
+    );
+  }
+  for (const asset of globSync('web/*.{html,css,svg}', { cwd: root })) {
+    copyFileSync(join(root, asset), join(directory, asset));
+  }
 }
 
-// Declare the module type. Otherwise Node would parse each file twice to detect it.
-write(join(folder, 'package.json'), '{"type":"module"}\n');
-for (const source of globSync('{agent,cli,manager,shared,web}/**/*.ts', { cwd: root })) {
-  const text = compact(stripTypeScriptTypes(readFileSync(join(root, source), 'utf8')));
-  write(join(folder, source.replace(/ts$/, 'js')), text.replace(SOURCE_PATH, '$1$2.js$1'));
-}
-for (const asset of globSync('web/*.{html,css,svg}', { cwd: root })) {
-  copyFileSync(join(root, asset), join(folder, asset));
+if (import.meta.main) {
+  const [, , directory] = process.argv;
+  if (directory === undefined) throw new Error('usage: strip.ts DIRECTORY');
+  stripSources(['agent', 'cli', 'manager', 'shared', 'web'], directory);
 }

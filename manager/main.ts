@@ -277,9 +277,7 @@ function die(error: Error): never {
   process.exit(1);
 }
 
-try {
-  await main();
-  process.exit(0);
-} catch (error) {
-  die(error instanceof Error ? error : new Error(messageOf(error)));
-}
+main().then(
+  () => process.exit(0),
+  (error) => die(error instanceof Error ? error : new Error(messageOf(error))),
+);

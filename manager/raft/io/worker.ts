@@ -23,7 +23,7 @@ port.on('message', (message: ToWorker) => {
   else node.take(message.batch);
 });
 
-try {
+async function start(): Promise<void> {
   node = await runNode(
     {
       directory: input.folder,
@@ -38,12 +38,14 @@ try {
     (batch) => {
       post(batch);
       // Closing the port lets the thread exit.
-      if (batch.some(({ kind }) => kind === 'closed' || kind === 'fatal')) port.close();
+      if (batch.some(({ kind }) => kind === 'closed' || kind === 'fatal')) port?.close();
     },
   );
   for (const batch of early) node.take(batch);
   trimWhenIdle();
-} catch (error) {
+}
+
+start().catch((error) => {
   post([{ kind: 'fatal', error: toPlain(error) }]);
   port.close();
-}
+});

@@ -1,8 +1,8 @@
 import { randomBytes } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
-import { stripTypeScriptTypes } from 'node:module';
+import { findPackageJSON, stripTypeScriptTypes } from 'node:module';
 import { extname } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import { fileURLToPath, pathToFileURL } from 'node:url';
 import { contentPolicy } from '../headers.ts';
 import type { PageFile } from '../page-file.ts';
 
@@ -12,16 +12,16 @@ import type { PageFile } from '../page-file.ts';
  */
 const ROOT = new URL('../../../', import.meta.url);
 
-/** The page's libraries, by their paths in its import map. */
-const LIBRARIES: Readonly<Record<string, string>> = {
-  'lib/preact.js': 'preact',
-  'lib/preact-hooks.js': 'preact/hooks',
-  'lib/uplot.js': 'uplot/dist/uPlot.esm.js',
-  'lib/uplot.css': 'uplot/dist/uPlot.min.css',
-  'lib/xterm.js': '@xterm/xterm/lib/xterm.mjs',
-  'lib/xterm.css': '@xterm/xterm/css/xterm.css',
-  'lib/xterm-fit.js': '@xterm/addon-fit/lib/addon-fit.mjs',
-  'lib/yaml.js': 'js-yaml/browser',
+/** The package and file of each of the page's libraries, by its path in the import map. */
+const LIBRARIES: Readonly<Record<string, readonly [string, string]>> = {
+  'lib/preact.js': ['preact', 'dist/preact.mjs'],
+  'lib/preact-hooks.js': ['preact', 'hooks/dist/hooks.mjs'],
+  'lib/uplot.js': ['uplot', 'dist/uPlot.esm.js'],
+  'lib/uplot.css': ['uplot', 'dist/uPlot.min.css'],
+  'lib/xterm.js': ['@xterm/xterm', 'lib/xterm.mjs'],
+  'lib/xterm.css': ['@xterm/xterm', 'css/xterm.css'],
+  'lib/xterm-fit.js': ['@xterm/addon-fit', 'lib/addon-fit.mjs'],
+  'lib/yaml.js': ['js-yaml', 'dist/browser/js-yaml.esm.min.mjs'],
 };
 /** The path prefix of jsdiff, which consists of several modules. */
 const DIFF = 'lib/diff/';
@@ -87,13 +87,17 @@ async function findImports(start: string): Promise<readonly string[]> {
   return [...found];
 }
 
-function urlOf(name: string): URL | string {
+function urlOf(name: string): URL {
   const library = LIBRARIES[name];
-  if (library !== undefined) return import.meta.resolve(library);
-  if (name.startsWith(DIFF)) {
-    return new URL(`libesm/${name.slice(DIFF.length)}`, import.meta.resolve('diff/package.json'));
-  }
+  if (library !== undefined) return fileInPackage(...library);
+  if (name.startsWith(DIFF)) return fileInPackage('diff', `libesm/${name.slice(DIFF.length)}`);
   return new URL(name, ROOT);
+}
+
+function fileInPackage(packageName: string, file: string): URL {
+  const manifest = findPackageJSON(packageName, import.meta.url);
+  if (manifest === undefined) throw new Error(`the npm package ${packageName} is not installed`);
+  return new URL(file, pathToFileURL(manifest));
 }
 
 /** Matches relative `.ts` import paths, which are rewritten to `.js` for the browser. */
@@ -111,7 +115,7 @@ async function sourceOf(name: string): Promise<string | undefined> {
   return text;
 }
 
-async function textOf(url: URL | string): Promise<string | undefined> {
+async function textOf(url: URL): Promise<string | undefined> {
   try {
     return await readFile(fileURLToPath(url), 'utf8');
   } catch (error) {

@@ -1,0 +1,126 @@
+import { readFile } from 'node:fs/promises';
+import { SourceMap } from 'node:module';
+import { dirname, join, relative } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { Script } from 'node:vm';
+import { type BuildOptions, build, type Plugin } from 'esbuild';
+import { writeOutput } from '../output.ts';
+import { type BundleIndex, packOrigin, WORD_BYTES } from './format.ts';
+
+/** Packages that only optional features load. They stay in `node_modules`, so that they cost nothing until then. */
+const EXTERNAL = ['@grpc/proto-loader', '@nats-io/*', 'ioredis', 'openid-client'];
+
+const COMMON = {
+  bundle: true,
+  platform: 'node',
+  target: 'node24',
+  // Node loads CommonJS faster. Importing a built-in module also evaluates all its lazy exports, and `require` does not.
+  format: 'cjs',
+  logLevel: 'error',
+  write: false,
+} satisfies BuildOptions;
+
+/** Matches the reference to a worker's or a child process's entry file. */
+const PROGRAM_URL = /'([^'\n]+)\.ts', import\.meta\.url/g;
+
+/**
+ * Bundles a program and every program that it starts. For `agent/main.ts`, it writes `agent/main.bundle` and the
+ * launcher `agent/main.js` to `directory`. The code caches are valid only for the V8 flags of the calling process.
+ */
+export async function bundlePrograms(
+  root: string,
+  first: string,
+  directory: string,
+): Promise<void> {
+  const { outputFiles } = await build({
+    ...COMMON,
+    entryPoints: [fileURLToPath(new URL('launcher.ts', import.meta.url))],
+  });
+  const programs = new Set([first]);
+  for (const program of programs) {
+    const bundle = await bundleProgram(root, program, (other) => programs.add(other));
+    const target = join(directory, program.replace(/\.ts$/, ''));
+    writeOutput(join(dirname(target), 'package.json'), '{"type":"commonjs"}\n');
+    writeOutput(`${target}.bundle`, bundle);
+    writeOutput(`${target}.js`, outputFiles[0]?.text ?? '');
+  }
+}
+
+async function bundleProgram(
+  root: string,
+  program: string,
+  onProgram: (program: string) => void,
+): Promise<Buffer> {
+  const { outputFiles } = await build({
+    ...COMMON,
+    absWorkingDir: root,
+    entryPoints: [program],
+    outfile: 'bundle.js',
+    external: EXTERNAL,
+    supported: { 'dynamic-import': false },
+    sourcemap: 'external',
+    sourcesContent: false,
+    legalComments: 'none',
+    banner: { js: "(function (require, __programUrl) {'use strict';" },
+    footer: { js: '})' },
+    plugins: [moduleUrls(root, program, onProgram)],
+  });
+  const output = (suffix: string) =>
+    outputFiles.find(({ path }) => path.endsWith(suffix))?.text ?? '';
+  return bundleFile(toAscii(output('.js')), output('.map'));
+}
+
+/** Keeps `import.meta` pointing to where each module would be in the output directory if it were not bundled. */
+function moduleUrls(root: string, program: string, onProgram: (program: string) => void): Plugin {
+  return {
+    name: 'module-urls',
+    setup(bundler) {
+      bundler.onLoad({ filter: /\.ts$/ }, async ({ path }) => {
+        const fromProgram = JSON.stringify(relative(join(root, dirname(program)), path));
+        const contents = (await readFile(path, 'utf8'))
+          .replace(PROGRAM_URL, (_, name: string) => {
+            onProgram(relative(root, join(dirname(path), `${name}.ts`)));
+            return `'${name}.js', import.meta.url`;
+          })
+          .replaceAll('import.meta.url', `new URL(${fromProgram}, __programUrl).href`);
+        if (contents.includes('import.meta'))
+          throw new Error(`${path}: only import.meta.url can be bundled`);
+        return { contents, loader: 'ts' };
+      });
+    },
+  };
+}
+
+/** Escapes the characters that esbuild leaves in comments and regular expressions. */
+function toAscii(source: string): string {
+  return source.replace(
+    /[\u0080-\uffff]/g,
+    (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`,
+  );
+}
+
+function bundleFile(source: string, sourceMap: string): Buffer {
+  const map = new SourceMap(JSON.parse(sourceMap));
+  const files = map.payload.sources;
+  const fileIndexes = new Map(files.map((file, index) => [file, index]));
+  const lines = source.split('\n');
+  const lineTable = Buffer.alloc(lines.length * WORD_BYTES);
+  for (const [number, line] of lines.entries()) {
+    const entry = map.findEntry(number, line.length - line.trimStart().length);
+    if (!('originalSource' in entry) || entry.generatedLine !== number) continue;
+    const fileIndex = fileIndexes.get(entry.originalSource) ?? -1;
+    lineTable.writeUInt32LE(packOrigin(fileIndex, entry.originalLine + 1), number * WORD_BYTES);
+  }
+  const codeCache = new Script(source).createCachedData();
+  const index: BundleIndex = {
+    sourceBytes: source.length,
+    lineTableBytes: lineTable.length,
+    codeCacheBytes: codeCache.length,
+    arch: process.arch,
+    files,
+  };
+  const indexBytes = Buffer.from(JSON.stringify(index));
+  const indexLength = Buffer.alloc(WORD_BYTES);
+  indexLength.writeUInt32LE(indexBytes.length);
+  return Buffer.concat([Buffer.from(source), lineTable, codeCache, indexBytes, indexLength]);
+}
