@@ -116,6 +116,45 @@ test.serial('a label restricts incoming connections to the listed services', asy
   await until('the database to answer all', () => asks(worker, other, 'db'));
 });
 
+test.serial('networks grow, and running containers communicate with the new subnets', async (t) => {
+  const [manager, worker] = hosts();
+  await cluster.ok(manager, 'network create -d overlay --attachable big');
+  await cluster.ok(
+    worker,
+    'run -d --pull never --network big --name early --hostname early',
+    IMAGE,
+  );
+  // Tasks that no node can run use addresses without starting containers.
+  const service = 'service create -d --no-resolve-image --network big';
+  await cluster.ok(
+    manager,
+    `${service} --name filler -p 80 --replicas 260 --constraint node.id==none`,
+    IMAGE,
+  );
+  await until('all tasks to have addresses', async () => {
+    const tasks = await cluster.tasks(manager, 'filler');
+    return tasks.filter(({ Status }) => Status.State === 'pending').length === 260;
+  });
+  for (const network of ['big', 'ingress']) {
+    const config = await inspect(manager, `network inspect ${network}`, '.IPAM.Config');
+    t.regex(config.at(-1).Subnet, /^10\.[\d.]+\/22$/, network);
+  }
+  await cluster.ok(
+    manager,
+    `${service} --name late -p 8082:80 --constraint node.hostname==h1`,
+    IMAGE,
+  );
+  const late = await inside('late', manager);
+  const networks = await inspect(manager, `inspect ${late}`, '.NetworkSettings.Networks');
+  t.deepEqual([networks.big.IPPrefixLen, networks.ingress.IPPrefixLen], [22, 22]);
+  await until('the new task to answer the container', () => asks(worker, 'early', 'late'));
+  t.regex(await asks(manager, late, 'early'), /^Hello from early /);
+  await until('the published port', () =>
+    cluster.fetchFrom(manager, `http://${worker.address}:8082${PAGE}`),
+  );
+  await cluster.ok(manager, 'service rm filler late');
+});
+
 test.serial('the "bridge" network provides egress for tasks on an internal network', async (t) => {
   const [manager, worker] = hosts();
   await cluster.ok(manager, 'network create -d overlay --internal inner');

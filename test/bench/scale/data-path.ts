@@ -1,9 +1,10 @@
-// Usage: data-path.ts [HOSTS...]
+// Usage: data-path.ts [--only-hosts] [HOSTS...]
 // Measures the CPU time per byte and per request between two test hosts with the real data plane, and over a bare veth
-// pair. It then repeats the ingress measurement with HOSTS additional hosts in the view. Requires root, iperf3 and wrk.
+// pair. It then compares ingress with and without HOSTS additional hosts in the view. Requires root, iperf3 and wrk.
 // The CPU time is that of the client and the server, because the kernel forwards a packet in its sender's time.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
+import { parseArgs } from 'node:util';
 import { sh, UNDERLAY, Underlay } from '../../agent/network/support/underlay.ts';
 import type { PlainView } from '../../agent/network/support/views.ts';
 import { cpuSeconds, hostAddress, median, sum } from './measure.ts';
@@ -14,10 +15,17 @@ const HTTP_SERVER = fileURLToPath(
 const BYTES = 400e6;
 const SECONDS = 2;
 const REPETITIONS = 3;
+/** Number of alternating measurements with few and with many hosts. Short pairs cancel out the machine's other load. */
+const PAIRS = 7;
+const { values: flags, positionals: hostCounts } = parseArgs({
+  options: { 'only-hosts': { type: 'boolean', default: false } },
+  allowPositionals: true,
+});
+const HEADERS = ['', "-H 'Connection: close'"];
 const underlay = new Underlay();
 let revision = 0;
 
-/** Returns a view with `others` additional hosts. They come first, so that the rule for host 1 is the last one. */
+/** Returns a view with `others` additional hosts. They come first, so that the rules for host 1 are added last. */
 function view(others: number, withFirst = true): PlainView {
   const ports: [number, number, string][] = [
     [8080, 8080, 'tcp'],
@@ -71,17 +79,56 @@ async function load(netns: string, servers: number[], command: string) {
   return { output, wall, cpu: user + system + sum(servers.map(cpuSeconds)) - before };
 }
 
+/** Returns the CPU time per request in microseconds, and the number of requests per second. */
+async function requests(
+  from: string,
+  to: string,
+  servers: number[],
+  header: string,
+  seconds: number,
+): Promise<[number, number]> {
+  const { output, cpu } = await load(
+    from,
+    servers,
+    `wrk -t1 -c16 -d${seconds}s ${header} http://${to}:8080/`,
+  );
+  const count = Number(/(\d+) requests in/.exec(output)?.[1]);
+  return [(cpu * 1e6) / count, count / seconds];
+}
+
+/** Prints the cost of a request through another host with `others` additional hosts, relative to two hosts. */
+async function compareHosts(others: number, servers: number[]): Promise<void> {
+  const costs = async (views: PlainView[]) => {
+    for (const next of views) await underlay.host(2).call('setView', next);
+    const row: number[] = [];
+    for (const header of HEADERS)
+      row.push((await requests(underlay.client, `${UNDERLAY}.1`, servers, header, 1))[0]);
+    return row;
+  };
+  const pairs: { few: number[]; many: number[] }[] = [];
+  await costs([]); // Warms up the server.
+  for (let i = 0; i < PAIRS; i++) {
+    pairs.push({
+      few: await costs([view(0)]),
+      many: await costs([view(others, false), view(others)]),
+    });
+  }
+  const [kept, fresh] = [0, 1].map((column) => {
+    const of = (row: number[]) => row[column] ?? 0;
+    const ratios = pairs.map(({ few, many }) => of(many) / of(few));
+    const range = `${Math.min(...ratios).toFixed(2)} to ${Math.max(...ratios).toFixed(2)}`;
+    return `${median(ratios).toFixed(2)} times (${range}) of ${median(pairs.map(({ few }) => of(few))).toFixed(0)} µs`;
+  });
+  console.log(`ingress with ${others} more hosts: kept connections ${kept} | new ones ${fresh}`);
+}
+
 async function measure(title: string, from: string, to: string, servers: number[]): Promise<void> {
+  if (flags['only-hosts']) return;
   const figures: number[][] = [];
   for (let i = 0; i < REPETITIONS; i++) {
     const stream = await load(from, servers, `iperf3 -c ${to} -n ${BYTES}`);
     const row = [stream.cpu / (BYTES / 1e9), (8 * BYTES) / 1e9 / stream.wall];
-    for (const header of ['', "-H 'Connection: close'"]) {
-      const wrk = `wrk -t1 -c16 -d${SECONDS}s ${header} http://${to}:8080/`;
-      const { output, cpu } = await load(from, servers, wrk);
-      const requests = Number(/(\d+) requests in/.exec(output)?.[1]);
-      row.push((cpu * 1e6) / requests, requests / SECONDS);
-    }
+    for (const header of HEADERS) row.push(...(await requests(from, to, servers, header, SECONDS)));
     figures.push(row);
   }
   const of = (column: number, digits = 0) =>
@@ -117,11 +164,7 @@ try {
   await measure('overlay, by VIP', client.netns, '10.0.1.2', servers);
   await measure("ingress, at the task's host", underlay.client, `${UNDERLAY}.2`, servers);
   await measure('ingress, at the other host', underlay.client, `${UNDERLAY}.1`, servers);
-  for (const others of process.argv.slice(2).map(Number)) {
-    await underlay.host(2).call('setView', view(others, false));
-    await underlay.host(2).call('setView', view(others));
-    await measure(`  the same, ${others} more hosts`, underlay.client, `${UNDERLAY}.1`, servers);
-  }
+  for (const others of hostCounts) await compareHosts(Number(others), servers);
 } finally {
   await underlay.down();
 }

@@ -12,6 +12,7 @@ import type {
 } from '../../../../agent/network/bridge/types.ts';
 import { HostForwarding } from '../../../../agent/network/kernel/io/forwarding.ts';
 import { SocketPortReserver } from '../../../../agent/network/kernel/io/host-ports.ts';
+import { LinuxKernel } from '../../../../agent/network/kernel/io/linux-kernel.ts';
 import { RuleWatch } from '../../../../agent/network/kernel/io/rule-watch.ts';
 import type { LocalTask } from '../../../../agent/network/model/types.ts';
 import { LinuxDataPlane } from '../../../../agent/network/overlay/io/linux-data-plane.ts';
@@ -63,6 +64,14 @@ for (const name of [
   });
 }
 
+/** The network namespaces that were read completely since the last `recheck`. */
+const dumped: string[] = [];
+const { dump } = LinuxKernel.prototype;
+LinuxKernel.prototype.dump = function (namespace, ...shapes) {
+  if (namespace !== undefined) dumped.push(namespace);
+  return dump.call(this, namespace, ...shapes);
+};
+
 const methods: Record<string, (args: never) => unknown> = {
   adopt: (tasks: LocalTask[]) => plane.adopt(tasks),
   setView: async (plain: PlainView) => {
@@ -76,6 +85,12 @@ const methods: Record<string, (args: never) => unknown> = {
     });
     plane.setView(view);
     await applied;
+  },
+  recheck: async () => {
+    dumped.length = 0;
+    plane.rulesChanged('lost');
+    await plane.adopt([]);
+    return dumped;
   },
   attach: (task: LocalTask) => plane.attach(task, AbortSignal.timeout(100_000)),
   detach: (taskId: string) => plane.detach(taskId),

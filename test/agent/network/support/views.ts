@@ -11,6 +11,7 @@ export type PlainView = {
     vni: number;
     subnet: string;
     subnet6?: string;
+    addedSubnets?: string[];
     internal?: boolean;
     ingress?: boolean;
     options?: Record<string, string>;
@@ -44,7 +45,9 @@ export function decodeView(plain: PlainView, nodeId: string): NetworkView {
     Network.fromPartial({
       id: network.id,
       vni: network.vni,
-      ipam: [network.subnet, network.subnet6].flatMap((subnet) => (subnet ? [{ subnet }] : [])),
+      ipam: [network.subnet, network.subnet6, ...(network.addedSubnets ?? [])].flatMap((subnet) =>
+        subnet ? [{ subnet }] : [],
+      ),
       spec: {
         name: network.name,
         driver: 'overlay',
