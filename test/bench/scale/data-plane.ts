@@ -272,10 +272,13 @@ if (first !== undefined) {
 await step('all tools exit', () => sleep(5500));
 if (flags.verify) {
   plane.onFault((reason) => reason === '' || console.log(`  fault: ${reason}`));
-  await step('periodic kernel check', () => {
+  const check = async () => {
     plane.rulesChanged('lost');
-    return plane.adopt([]);
-  });
+    // Each round checks four networks.
+    for (let checked = 0; checked <= overlays.length; checked += 4) await plane.adopt([]);
+  };
+  await step('kernel check after changes', check);
+  await step('kernel check, no change', check, 3);
 }
 await plane.close();
 process.exit(0);
