@@ -113,7 +113,7 @@ container.register(CONTROL, {
 
 container.register(AUDIT, {
   useFactory: once((c) => {
-    const file = auditFile(join(c.resolve(START).stateDir, 'audit'));
+    const file = auditFile(join(c.resolve(START).stateDir, 'audit'), c.resolve(LOG));
     return new AuditLog(file, systemClock, c.resolve(LOG));
   }),
 });

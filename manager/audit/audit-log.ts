@@ -17,6 +17,8 @@ export interface AuditFile {
   append(category: Category, lines: readonly string[]): Promise<void>;
   /** Returns the stored lines, oldest first. */
   read(category: Category): Promise<readonly string[]>;
+  /** Resolves when all appended lines are synced to disk. */
+  flush(): Promise<void>;
 }
 
 /** The action and object that an audit entry describes. */
@@ -99,9 +101,10 @@ export class AuditLog {
     return mergeLines([found.map(({ line }) => line)], limit).map(boundedLine);
   }
 
-  /** Resolves when all lines are written. */
+  /** Resolves when all lines are synced to disk. */
   async close(): Promise<void> {
     await this.#writing;
+    await this.#file.flush();
   }
 
   #record(caller: Caller, host: string, subject: Subject, result: string): void {

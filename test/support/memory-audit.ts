@@ -6,5 +6,6 @@ export function memoryAudit(): AuditFile {
     append: async (category, lines) =>
       void files.set(category, [...(files.get(category) ?? []), ...lines]),
     read: async (category) => files.get(category) ?? [],
+    flush: async () => undefined,
   };
 }

@@ -1,6 +1,9 @@
-import { appendFile, readFile, rename, stat } from 'node:fs/promises';
-import { join } from 'node:path';
+import { appendFile, type FileHandle, open, readFile, rename, stat } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { messageOf } from '../../../shared/errors.ts';
 import { createDirectory, syncDirectory } from '../../../shared/io/disk-sync.ts';
+import { Limiter } from '../../../shared/limiter.ts';
+import type { Log } from '../../../shared/log.ts';
 import type { AuditFile } from '../audit-log.ts';
 import type { Category } from '../entries.ts';
 
@@ -13,25 +16,102 @@ const MAX_BYTES: Readonly<Record<Category, number>> = {
   'failed-sign-ins': 2 * MIB,
 };
 
+/** Maximum time for which a written line stays unsynced. */
+const SYNC_DELAY_MS = 100;
+
 /** Stores each category in `CATEGORY.log` and one rotated file, readable only by root. */
-export function auditFile(directory: string, maxBytes?: number): AuditFile {
+export function auditFile(directory: string, log: Log, maxBytes?: number): AuditFile {
   const pathOf = (category: Category) => join(directory, `${category}.log`);
+  const appenders = new Map<Category, Appender>();
   return {
-    async append(category, lines) {
-      const path = pathOf(category);
-      const size = await sizeOf(path);
-      if (size === undefined) await createDirectory(directory, 0o700);
-      const isFull = (size ?? 0) >= (maxBytes ?? MAX_BYTES[category]);
-      if (isFull) await rename(path, `${path}.1`);
-      await appendFile(path, `${lines.join('\n')}\n`, { mode: 0o600, flush: true });
-      if (size === undefined || isFull) await syncDirectory(directory);
+    append(category, lines) {
+      const appender =
+        appenders.get(category) ??
+        new Appender(pathOf(category), maxBytes ?? MAX_BYTES[category], log);
+      appenders.set(category, appender);
+      return appender.append(Buffer.from(`${lines.join('\n')}\n`));
     },
     async read(category) {
       const path = pathOf(category);
       const texts = [await textOf(`${path}.1`), await textOf(path)];
       return texts.flatMap((text) => text.split('\n')).filter((line) => line !== '');
     },
+    async flush() {
+      for (const appender of appenders.values()) await appender.flush();
+    },
   };
+}
+
+type OpenFile = { handle: FileHandle; sizeBytes: number; isSynced: boolean; timer: NodeJS.Timeout };
+
+/**
+ * Appends to one file and rotates it. Every line is written immediately, so it survives a crash of the process. The
+ * first write is also synced immediately. The file then stays open for `SYNC_DELAY_MS`, and the writes of that period
+ * share one sync, because a sync per change would compete with the Raft log for the disk.
+ */
+class Appender {
+  readonly #path: string;
+  readonly #maxBytes: number;
+  readonly #log: Log;
+  readonly #queue = new Limiter(1);
+  #file: OpenFile | undefined;
+
+  constructor(path: string, maxBytes: number, log: Log) {
+    this.#path = path;
+    this.#maxBytes = maxBytes;
+    this.#log = log;
+  }
+
+  append(bytes: Buffer): Promise<void> {
+    return this.#queue.run(async () => {
+      if ((this.#file?.sizeBytes ?? 0) >= this.#maxBytes) await this.#close();
+      const isFirst = this.#file === undefined;
+      this.#file ??= await this.#open();
+      const file = this.#file;
+      file.isSynced = false;
+      file.sizeBytes += bytes.length;
+      await file.handle.appendFile(bytes);
+      if (!isFirst) return;
+      await file.handle.sync();
+      file.isSynced = true;
+    });
+  }
+
+  flush(): Promise<void> {
+    return this.#queue.run(() => this.#close());
+  }
+
+  async #open(): Promise<OpenFile> {
+    const path = this.#path;
+    const size = await sizeOf(path);
+    if (size === undefined) await createDirectory(dirname(path), 0o700);
+    const isFull = (size ?? 0) >= this.#maxBytes;
+    if (isFull) await rename(path, `${path}.1`);
+    if (size === undefined || isFull) {
+      await appendFile(path, '', { mode: 0o600 });
+      await syncDirectory(dirname(path));
+    }
+    const handle = await open(path, 'a', 0o600);
+    const timer = setTimeout(() => void this.flush(), SYNC_DELAY_MS);
+    return { handle, sizeBytes: isFull ? 0 : (size ?? 0), isSynced: true, timer };
+  }
+
+  /** Syncs and closes the file. A failure is only logged, because the writes have already completed. */
+  async #close(): Promise<void> {
+    const file = this.#file;
+    if (file === undefined) return;
+    this.#file = undefined;
+    clearTimeout(file.timer);
+    try {
+      await using handle = file.handle;
+      if (!file.isSynced) await handle.sync();
+    } catch (error) {
+      this.#log.error('failed to sync the audit log', {
+        path: this.#path,
+        error: messageOf(error),
+      });
+    }
+  }
 }
 
 async function sizeOf(path: string): Promise<number | undefined> {

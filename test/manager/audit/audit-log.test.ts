@@ -40,7 +40,7 @@ test('the audit file is bounded, is readable only by root and tolerates a trunca
   const folder = await mkdtemp(join(tmpdir(), 'shoal-audit-'));
   t.teardown(() => rm(folder, { recursive: true }));
   const path = join(folder, 'audit', 'changes.log');
-  const file = auditFile(join(folder, 'audit'), 1_000);
+  const file = auditFile(join(folder, 'audit'), silentLog, 1_000);
   const audit = new AuditLog(file, { now: () => 1 }, silentLog);
   t.deepEqual(await audit.read(query()), []);
   await file.append('changes', ['{"who":"cut']);
@@ -54,6 +54,19 @@ test('the audit file is bounded, is readable only by root and tolerates a trunca
   t.deepEqual((await readdir(join(folder, 'audit'))).sort(), ['changes.log', 'changes.log.1']);
   t.is((await stat(path)).mode & 0o777, 0o600);
   t.true((await stat(path)).size < 1_300);
+});
+
+test('consecutive entries are readable before they are synced, and still rotate the file', async (t) => {
+  const directory = await mkdtemp(join(tmpdir(), 'shoal-audit-'));
+  t.teardown(() => rm(directory, { recursive: true }));
+  const file = auditFile(directory, silentLog, 8);
+  for (const line of ['one', 'two', 'six']) {
+    await file.append('changes', [line]);
+    t.is((await file.read('changes')).at(-1), line);
+  }
+  await file.flush();
+  t.deepEqual(await file.read('changes'), ['one', 'two', 'six']);
+  t.is((await stat(join(directory, 'changes.log'))).size, 'six\n'.length);
 });
 
 test('mergeLines() merges the lines of all managers in order', (t) => {
@@ -98,7 +111,11 @@ for (const [flood, action, error] of [
     const directory = await mkdtemp(join(tmpdir(), 'shoal-audit-'));
     t.teardown(() => rm(directory, { recursive: true }));
     let now = 0;
-    const audit = new AuditLog(auditFile(directory, 5_000), { now: () => ++now }, silentLog);
+    const audit = new AuditLog(
+      auditFile(directory, silentLog, 5_000),
+      { now: () => ++now },
+      silentLog,
+    );
     const trail = audit.by('h1');
     await trail.follow(SOCKET_CALLER, subject('real'), async () => undefined);
     const noise = () => ({ ...subject('noise')(), action });
