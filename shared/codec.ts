@@ -201,33 +201,33 @@ export function struct<T extends object>(
   table: FieldTable<T>,
   refused: readonly string[] = [],
 ): Codec<T> {
-  const fields = Object.entries(table) as [string, readonly [string, Codec<unknown>]][];
-  const byName = new Map<string, readonly [string, Codec<unknown>]>();
-  for (const [key, [name, codec]] of fields) byName.set(name.toLowerCase(), [key, codec]);
+  const fields = (Object.entries(table) as [string, readonly [string, Codec<unknown>]][]).map(
+    ([key, [name, codec]]) => ({ key, name, lower: name.toLowerCase(), codec }),
+  );
+  const known = new Set(fields.map(({ lower }) => lower));
   const refusedNames = new Set(refused.map((name) => name.toLowerCase()));
   return {
     shape: { kind: 'struct', table: table as ShapeTable },
     decode(json, path) {
-      const at = (name: string) => (path === '' ? name : `${path}.${name}`);
+      const prefix = path === '' ? '' : `${path}.`;
       const given = new Map<string, unknown>();
       if (!missing(json)) {
         if (!isObject(json)) throw invalidJson(path, 'an object', json);
-        for (const [name, value] of Object.entries(json)) {
+        for (const name of Object.keys(json)) {
           const lower = name.toLowerCase();
-          if (byName.has(lower)) given.set(lower, value);
-          else if (refusedNames.has(lower)) refuse(value, at(name));
+          if (known.has(lower)) given.set(lower, json[name]);
+          else if (refusedNames.has(lower)) refuse(json[name], prefix + name);
         }
       }
-      return Object.fromEntries(
-        fields.map(([key, [name, codec]]) => [
-          key,
-          codec.decode(given.get(name.toLowerCase()), at(name)),
-        ]),
-      ) as T;
+      const out: Record<string, unknown> = {};
+      for (const { key, name, lower, codec } of fields) {
+        out[key] = codec.decode(given.get(lower), prefix + name);
+      }
+      return out as T;
     },
     encode(value) {
       const out: Record<string, unknown> = {};
-      for (const [key, [name, codec]] of fields) {
+      for (const { key, name, codec } of fields) {
         const encoded = codec.encode((value as Record<string, unknown>)[key]);
         if (encoded !== undefined) out[name] = encoded;
       }

@@ -62,7 +62,7 @@ export async function onLeader<T>(deps: ForwardDeps, call: LeaderCall<T>): Promi
     call.deadlineAtMs === undefined ? WAIT_FOR_LEADER_MS : call.deadlineAtMs - clock.now(),
   );
   const untilMs = clock.monotonicMs() + waitMs;
-  let refusal: ShoalError = new ShoalError('unavailable', 'the cluster currently has no leader');
+  let refusal: ShoalError | undefined;
   for (;;) {
     call.signal.throwIfAborted();
     const route = routeTo(consensus.status());
@@ -80,7 +80,7 @@ export async function onLeader<T>(deps: ForwardDeps, call: LeaderCall<T>): Promi
     if (leftMs <= 0) {
       throw consensus.status().withoutRoom
         ? new ShoalError('unavailable', DISK_FULL_MESSAGE)
-        : refusal;
+        : (refusal ?? new ShoalError('unavailable', 'the cluster currently has no leader'));
     }
     await changeOf(
       deps,

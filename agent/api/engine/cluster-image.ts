@@ -86,7 +86,7 @@ async function pin(
   const unchanged = { spec, warnings: [] };
   if (name === '' || name.includes('@') || !canQueryRegistries(caller)) return unchanged;
   const current = before?.task?.container?.image ?? '';
-  const isSameTag = isSameImageName(withoutDigest(current), name);
+  const isSameTag = before !== undefined && isSameImageName(withoutDigest(current), name);
   if (before !== undefined && isSameTag && preservesTasks(before, spec, call)) {
     return { spec: withImageOf(before, spec), warnings: [] };
   }

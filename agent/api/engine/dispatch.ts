@@ -17,6 +17,8 @@ export type RawRequest = Readonly<{
   /** Header names are lowercase. */
   headers: Readonly<Record<string, string | undefined>>;
   body: () => AsyncIterable<Uint8Array>;
+  /** Consumes and returns the body if all of it has already arrived, which is much cheaper than iterating over `body`. */
+  completeBody?: () => Uint8Array | undefined;
   signal: AbortSignal;
   /** Accounts for additional bytes that are buffered until the body is complete. */
   hold: (bytes: number) => void;
@@ -90,6 +92,13 @@ async function readJson(request: RawRequest): Promise<unknown> {
   if (contentType !== '' || hasBody) checkContentType(contentType);
   if (!hasBody) return undefined;
   if (announced > JSON_MAX_BYTES) throw tooLarge();
+  const body = request.completeBody?.() ?? (await collectBody(request));
+  if (body.length > JSON_MAX_BYTES) throw tooLarge();
+  const text = textOf(body);
+  return text.trim() === '' ? undefined : parseJson(text);
+}
+
+async function collectBody(request: RawRequest): Promise<Uint8Array> {
   const chunks: Uint8Array[] = [];
   let bytes = 0;
   for await (const chunk of request.body()) {
@@ -98,8 +107,7 @@ async function readJson(request: RawRequest): Promise<unknown> {
     chunks.push(chunk);
     request.hold(chunk.length);
   }
-  const text = textOf(Buffer.concat(chunks));
-  return text.trim() === '' ? undefined : parseJson(text);
+  return Buffer.concat(chunks);
 }
 
 function textOf(body: Uint8Array): string {

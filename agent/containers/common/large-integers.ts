@@ -21,6 +21,7 @@ const MAX_DEPTH = 8;
 export function withLargeIntegers<T extends object>(inner: Codec<T>): Codec<WithLargeIntegers<T>> {
   return {
     decode(json, path) {
+      if (!hasBigInt(json)) return inner.decode(json, path);
       const sent = new Map<string, string>();
       const capped = mapLeaves(json, '', (leaf, key) => {
         if (typeof leaf !== 'bigint' || leaf <= MAX_SAFE) return leaf;
@@ -54,6 +55,11 @@ export function withLargeIntegers<T extends object>(inner: Codec<T>): Codec<With
       });
     },
   };
+}
+
+function hasBigInt(json: unknown, depth = 0): boolean {
+  if (typeof json !== 'object' || json === null) return typeof json === 'bigint';
+  return depth < MAX_DEPTH && Object.values(json).some((child) => hasBigInt(child, depth + 1));
 }
 
 /** Copies JSON with each leaf replaced. `key` is the leaf's path in lower case, such as `.containerspec.ulimits.0.hard`. */

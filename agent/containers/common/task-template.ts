@@ -47,17 +47,21 @@ export function checkTemplates({ name, labels, task }: ServiceSpec): void {
   // Expand the service's templates with placeholder values that are as long as the longest hostname, because a template
   // can take a substring of a value.
   const any = 'x'.repeat(64);
-  const data = templateData(
-    Task.fromPartial({
-      id: any,
-      nodeId: any,
-      serviceId: any,
-      serviceName: name || any,
-      serviceLabels: labels,
-    }),
-    { nodeId: any, hostname: any, architecture: any, os: any, address: any },
-  );
+  const placeholders = () =>
+    templateData(
+      Task.fromPartial({
+        id: any,
+        nodeId: any,
+        serviceId: any,
+        serviceName: name || any,
+        serviceLabels: labels,
+      }),
+      { nodeId: any, hostname: any, architecture: any, os: any, address: any },
+    );
+  let data: ReturnType<typeof templateData> | undefined;
   const check = (field: string, ...texts: string[]) => {
+    if (!texts.some((text) => text.includes('{{'))) return;
+    data ??= placeholders();
     try {
       for (const text of texts) expand(text, data);
     } catch (cause) {

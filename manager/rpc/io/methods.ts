@@ -24,12 +24,19 @@ type Definition<Req, Res> = Parameters<typeof LinkClient.prototype.unary<Req, Re
  */
 const FORWARD_DEADLINE_MS = 30_000;
 
+/** The abort reason after a stream has ended. It is shared, because creating an error is expensive. */
+const STREAM_ENDED = new DOMException('the stream has ended', 'AbortError');
+
 /** Wrappers for RPC handlers. Each one first authorizes the call against the table in `../authorization.ts`. */
 export class Methods {
   readonly #deps: MethodDeps;
+  readonly #streams = new Set<AbortController>();
 
   constructor(deps: MethodDeps) {
     this.#deps = deps;
+    deps.stop.addEventListener('abort', () => {
+      for (const stream of this.#streams) stream.abort(deps.stop.reason);
+    });
   }
 
   /** Wraps a handler that runs on this manager, whether or not it is the leader. */
@@ -75,19 +82,29 @@ export class Methods {
     ) => AsyncIterable<Res>,
   ) {
     const { guard, stop } = this.#deps;
+    const streams = this.#streams;
     return async function* (request: Req, context: CallContext): AsyncGenerator<Res> {
       const admitted = await guard.admit(path, context);
       const { signal, release } = guard.follow(path, context, admitted.user);
-      const over = new AbortController();
-      const any = AbortSignal.any([context.signal, stop, signal, over.signal]);
+      // Every list is a stream, and `AbortSignal.any` would cost more than a short list does.
+      const stream = new AbortController();
+      const abort = () => {
+        const cause = [context.signal, stop, signal].find(({ aborted }) => aborted);
+        if (cause !== undefined) stream.abort(cause.reason);
+      };
+      abort();
+      context.signal.addEventListener('abort', abort);
+      signal.addEventListener('abort', abort);
+      streams.add(stream);
       try {
-        yield* fn(request, any, admitted, context.peer);
+        yield* fn(request, stream.signal, admitted, context.peer);
         signal.throwIfAborted();
       } catch (error) {
         throw signal.aborted ? signal.reason : error;
       } finally {
         release();
-        over.abort(); // Otherwise `stop` would retain the remaining abort listeners for the manager's lifetime.
+        streams.delete(stream);
+        stream.abort(STREAM_ENDED);
       }
     };
   }

@@ -291,13 +291,13 @@ export class EngineServer {
       await this.#hijackWithoutUpgrade(reply, response);
       return;
     }
-    for (const [name, value] of Object.entries(COMMON_HEADERS)) response.setHeader(name, value);
     if (reply.kind === 'stream') {
+      for (const [name, value] of Object.entries(COMMON_HEADERS)) response.setHeader(name, value);
       await this.#stream(reply, request, response);
       return;
     }
     const { status, body, headers } = flat(reply);
-    response.writeHead(status, headers);
+    response.writeHead(status, { ...COMMON_HEADERS, ...headers });
     const { release } = this.#bufferBudget.hold(body.length, () => connection.destroy());
     // If the client has disconnected, the response will not emit 'close' again.
     if (gone.signal.aborted) release();
@@ -549,6 +549,7 @@ function rawRequest(
     target: request.url ?? '/',
     headers,
     body,
+    completeBody: () => (request.complete ? (request.read() ?? undefined) : undefined),
     signal,
     hold,
     disconnect: () => socket.destroy(),
