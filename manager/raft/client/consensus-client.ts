@@ -3,7 +3,7 @@ import { messageOf, NotLeaderError, ShoalError } from '../../../shared/errors.ts
 import type { RaftMember } from '../../../shared/gen/shoal/v1/peer.ts';
 import { unreachable } from '../../../shared/unreachable.ts';
 import type { CompactionPolicy } from '../node/compaction.ts';
-import type { Pulse } from '../node/ports.ts';
+import type { LeaseState, Pulse } from '../node/ports.ts';
 import {
   type FromNode,
   fromPlain,
@@ -16,6 +16,7 @@ import {
 import type { Consensus, ConsensusStatus, StateMachine } from './consensus.ts';
 import { PendingCalls } from './pending-calls.ts';
 import { ReadBarriers } from './read-barriers.ts';
+import { ReadLease } from './read-lease.ts';
 import { StateWriter } from './state-writer.ts';
 
 /** Maximum size of one transaction. Like Swarm, Shoal uses 1.5 MiB so that an entry cannot delay heartbeats. */
@@ -47,6 +48,7 @@ export type ClientPorts = Readonly<{
    */
   fatal: (error: Error) => void;
   pulse: Pick<Pulse, 'silentMs'>;
+  leaseState: Readonly<LeaseState>;
   readTimeoutMs?: number;
 }>;
 
@@ -58,6 +60,7 @@ export class ConsensusClient implements Consensus {
   readonly #ports: ClientPorts;
   readonly #link: Link<ToNode>;
   readonly #reads: ReadBarriers;
+  readonly #lease: ReadLease;
   readonly #writes = new PendingCalls();
   readonly #adminCalls = new PendingCalls();
   readonly #listeners = new Set<(status: ConsensusStatus) => void>();
@@ -88,7 +91,9 @@ export class ConsensusClient implements Consensus {
       send: (message) => this.#send(message),
       fatal: ports.fatal,
     });
+    this.#lease = new ReadLease(ports.clock, ports.leaseState);
     this.#reads = new ReadBarriers({
+      lease: this.#lease,
       clock: ports.clock,
       timeoutMs: ports.readTimeoutMs ?? 3_000,
       ask: (context) => this.#send({ kind: 'read', context }),
@@ -166,7 +171,7 @@ export class ConsensusClient implements Consensus {
   async readBarrier(signal?: AbortSignal): Promise<number> {
     throwIfAborted(signal);
     this.#checkOpen();
-    return this.#reads.wait(signal);
+    return this.#lease.covers(this.#appliedIndex) ? this.#appliedIndex : this.#reads.wait(signal);
   }
 
   addMember(member: RaftMember, signal?: AbortSignal): Promise<void> {
@@ -256,7 +261,7 @@ export class ConsensusClient implements Consensus {
         this.#adminCalls.resolve(event.id, 0);
         break;
       case 'read-ready':
-        this.#reads.ready(event.context, event.index, this.#appliedIndex);
+        this.#reads.ready(event.context, event.index, this.#appliedIndex, event.lease);
         break;
       case 'read-dropped':
         this.#reads.dropped(event.context);

@@ -166,6 +166,7 @@ export class PeerLink {
       from: self,
       to: peer,
       channel: 'messages',
+      honorsLeases: true,
       ...(address === undefined ? {} : { address }),
     };
     let socket: Connection;

@@ -15,6 +15,7 @@ import {
 } from '../node/node-start.ts';
 import { buffersOf, type FromNode, type ToNode } from '../node/protocol.ts';
 import type { RunningNode } from './run-node.ts';
+import { SharedLeaseState } from './shared-lease-state.ts';
 import { SharedPulse } from './shared-pulse.ts';
 
 export type ConsensusStart =
@@ -55,6 +56,7 @@ export type WorkerInput = Readonly<{
   config: NodeConfig;
   logLevel: LogLevel;
   pulse: SharedArrayBuffer;
+  leaseState: SharedArrayBuffer;
 }>;
 export type ToWorker =
   | Readonly<{ kind: 'batch'; batch: readonly ToNode[] }>
@@ -72,6 +74,7 @@ const WORKER_LIMITS = { maxOldGenerationSizeMb: 384, maxYoungGenerationSizeMb: 4
  */
 export async function startWorkerConsensus(options: ConsensusOptions): Promise<ConsensusClient> {
   const pulse = new SharedPulse();
+  const leaseState = new SharedLeaseState();
   const input: WorkerInput = {
     folder: options.directory,
     kek: options.kek,
@@ -81,6 +84,7 @@ export async function startWorkerConsensus(options: ConsensusOptions): Promise<C
     config: configOf(options),
     logLevel: options.logLevel ?? 'info',
     pulse: pulse.memory,
+    leaseState: leaseState.memory,
   };
   const worker = new Worker(new URL('./worker.ts', import.meta.url), {
     workerData: input,
@@ -91,7 +95,7 @@ export async function startWorkerConsensus(options: ConsensusOptions): Promise<C
     worker.postMessage(message, transfer);
   const client = new ConsensusClient(
     { post: (batch) => post({ kind: 'batch', batch }, buffersOf(batch)) },
-    clientPorts(options, pulse, () => client.started),
+    clientPorts(options, pulse, leaseState, () => client.started),
   );
   const stopFollowing = options.identity.onChange((identity) =>
     post({ kind: 'identity', identity }),
@@ -112,6 +116,7 @@ export async function startInlineConsensus(options: ConsensusOptions): Promise<C
   const { runNode } = await import('./run-node.ts');
   let running: RunningNode | undefined;
   const pulse = new SharedPulse();
+  const leaseState = new SharedLeaseState();
   const inbox: ToNode[][] = [];
   const client = new ConsensusClient(
     {
@@ -120,7 +125,7 @@ export async function startInlineConsensus(options: ConsensusOptions): Promise<C
         else running.take(batch);
       },
     },
-    clientPorts(options, pulse, () => client.started),
+    clientPorts(options, pulse, leaseState, () => client.started),
   );
   running = await runNode(
     {
@@ -132,6 +137,7 @@ export async function startInlineConsensus(options: ConsensusOptions): Promise<C
       identity: options.identity,
       log: options.log,
       pulse,
+      leaseState,
     },
     // Deliver asynchronously, as a worker would.
     (batch) => setImmediate(() => client.take(batch)),
@@ -158,6 +164,7 @@ function configOf(options: ConsensusOptions): NodeConfig {
 function clientPorts(
   options: ConsensusOptions,
   pulse: SharedPulse,
+  leaseState: SharedLeaseState,
   started: () => Promise<string>,
 ) {
   let running = false;
@@ -174,6 +181,7 @@ function clientPorts(
     stateMachine: options.stateMachine,
     clock: systemClock,
     pulse,
+    leaseState,
     defer: (fn: () => void) => void setImmediate(fn),
     fatal: (error: Error) => {
       if (running) options.fatal(error);

@@ -128,6 +128,8 @@ export type Hello = Readonly<{
   channel: 'messages' | 'snapshot';
   /** The sender's own listen address, in case the receiver does not have it yet. */
   address?: string;
+  /** Set if the sender keeps the promises of `node-lease.ts`. Older versions neither send nor read this field. */
+  honorsLeases?: true;
 }>;
 export type Refusal = 'wrong-cluster' | 'wrong-member' | 'wrong-node' | 'removed' | 'bad-hello';
 
@@ -139,7 +141,7 @@ export function decodeHello(payload: Uint8Array): Hello {
   const value: unknown = parseJson(payload);
   if (typeof value === 'object' && value !== null && 'version' in value && value.version === 1) {
     const hello = value as Record<string, unknown>;
-    const { clusterId, from, to, channel, address } = hello;
+    const { clusterId, from, to, channel, address, honorsLeases } = hello;
     if (
       typeof clusterId === 'string' &&
       typeof from === 'string' &&
@@ -147,7 +149,8 @@ export function decodeHello(payload: Uint8Array): Hello {
       (channel === 'messages' || channel === 'snapshot')
     ) {
       const known = typeof address === 'string' && isAddress(address) ? { address } : {};
-      return { version: 1, clusterId, from, to, channel, ...known };
+      const features = honorsLeases === true ? ({ honorsLeases } as const) : {};
+      return { version: 1, clusterId, from, to, channel, ...known, ...features };
     }
   }
   throw malformed('invalid hello message');

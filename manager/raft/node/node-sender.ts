@@ -9,11 +9,12 @@ import type {
 } from '../core/types.ts';
 import type { NodeStorage, PeerTransport } from './ports.ts';
 import { SnapshotBackoff } from './snapshot-backoff.ts';
+import { STREAK_GAP_MS, WriteStreak } from './write-streak.ts';
 
 /**
  * How long an append that only carries the commit index is held back, so that the next append can replace it. With
  * sequential writes, each member then handles one message per write instead of two. The delay is shorter than the 5 ms
- * for which the manager's control loops batch changes.
+ * for which the manager's control loops batch changes. During sustained writes, the delay is `STREAK_GAP_MS`.
  */
 const LINGER_MS = 4;
 
@@ -42,6 +43,7 @@ export class NodeSender {
   /** The latest held-back message for each member. */
   readonly #held = new Map<RaftId, Message>();
   readonly #backoff: SnapshotBackoff;
+  readonly #streak = new WriteStreak();
   #lingering: Timer | undefined;
   /** The last message that this node sent, if that message was a heartbeat reply. */
   #answer: { reply: HeartbeatReply; atMs: number } | undefined;
@@ -55,9 +57,11 @@ export class NodeSender {
     if (messages.length === 0 || this.#isDuplicate(messages)) return;
     if (messages.every(canLinger)) {
       for (const message of messages) this.#held.set(message.to, message);
-      this.#lingering ??= this.#ports.clock.after(LINGER_MS, () => this.#release());
+      const delayMs = this.#streak.isSustained ? STREAK_GAP_MS : LINGER_MS;
+      this.#lingering ??= this.#ports.clock.after(delayMs, () => this.#release());
       return;
     }
+    if (messages.some(hasEntries)) this.#streak.add(this.#ports.clock.monotonicMs());
     // A new append supersedes the append that was held back for the same member, and its reply covers both.
     for (const { type, to } of messages) if (type === 'append') this.#held.delete(to);
     this.#sendHeld();
@@ -131,6 +135,10 @@ export class NodeSender {
       throw error;
     }
   }
+}
+
+function hasEntries(message: Message): boolean {
+  return message.type === 'append' && message.entries.length > 0;
 }
 
 /**

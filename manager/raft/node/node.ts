@@ -12,6 +12,8 @@ import { MemberRegistry } from './members.ts';
 import { NodeAdmin } from './node-admin.ts';
 import { NodeApplying } from './node-applying.ts';
 import { NodeInbox } from './node-inbox.ts';
+import { NodeLease } from './node-lease.ts';
+import { NodeOutbox } from './node-outbox.ts';
 import { NodePeers } from './node-peers.ts';
 import { NodeProposals } from './node-proposals.ts';
 import { NodeSender } from './node-sender.ts';
@@ -19,7 +21,7 @@ import { NodeSnapshots } from './node-snapshots.ts';
 import { type NodeConfig, optionsOf, prepare, recordRemoval } from './node-start.ts';
 import { hasStatusChanged, statusOf } from './node-status.ts';
 import { persistReady } from './persist.ts';
-import type { NodeStorage, PeerTransport, Pulse, SnapshotSink } from './ports.ts';
+import type { LeaseState, NodeStorage, PeerTransport, Pulse, SnapshotSink } from './ports.ts';
 import {
   type FromNode,
   type NodeStatus,
@@ -40,6 +42,7 @@ export type NodePorts = Readonly<{
   defer: (fn: () => void) => void;
   post: (batch: readonly FromNode[]) => void;
   pulse: Pulse;
+  leaseState: LeaseState;
 }>;
 
 /** Interval at which the status is checked for changes. Important changes are sent immediately. */
@@ -58,6 +61,7 @@ export class RaftNode {
   readonly #members = new MemberRegistry();
   readonly #peers: NodePeers;
   readonly #sender: NodeSender;
+  readonly #lease: NodeLease;
   readonly #applying: NodeApplying;
   readonly #health: LeaderHealthCheck;
   readonly #inbox: NodeInbox;
@@ -66,7 +70,7 @@ export class RaftNode {
   readonly #proposals: NodeProposals;
   readonly #admin: NodeAdmin;
   readonly #snapshots: NodeSnapshots;
-  #outbox: FromNode[] = [];
+  readonly #outbox: NodeOutbox;
   #ticks = 0;
   #removed = false;
   #leaderFromIndex: number | undefined;
@@ -81,6 +85,11 @@ export class RaftNode {
     this.#ports = ports;
     const { storage, transport, clock, random } = ports;
     const { electionTicks, heartbeatTicks, tickMs } = config.timing;
+    this.#outbox = new NodeOutbox({
+      clock,
+      post: ports.post,
+      isLeader: () => this.#leaderFromIndex !== undefined,
+    });
     const loaded = prepare(config, storage);
     this.#id = loaded.id;
     this.#view = new MemoryLog(loaded.state);
@@ -92,6 +101,13 @@ export class RaftNode {
       hardState,
       confState: snapshot?.confState ?? EMPTY_CONF,
       applied: snapshot?.index ?? 0,
+    });
+    this.#lease = new NodeLease({
+      clock,
+      state: ports.leaseState,
+      // With the core's own lease, no quorum confirms a read, so there is no promise to base a lease on.
+      leaseMs: config.timing.readMode === 'lease' ? 0 : tickMs,
+      hardState,
     });
     this.#peers = new NodePeers({
       id: this.#id,
@@ -189,6 +205,7 @@ export class RaftNode {
     const { transport } = this.#ports;
     transport.start(this.#id, {
       message: (message) => this.#step(message),
+      replyWithoutPromise: () => this.#lease.suspend(),
       unreachable: (id) => this.#turns.guard(() => this.#raft.reportUnreachable(id)),
       snapshotSent: (id, ok) => this.#sender.snapshotSent(id, ok),
       receiveSnapshot: (message) => this.#receiveSnapshot(message),
@@ -218,7 +235,7 @@ export class RaftNode {
     this.#snapshots.close();
     this.#proposals.close();
     this.#ports.storage.close();
-    this.#flushOutbox();
+    this.#outbox.flush();
     return this.#ports.transport.close();
   }
 
@@ -227,6 +244,7 @@ export class RaftNode {
   #step(message: Message): void {
     this.#peers.heard(message.from);
     if (this.#parked !== undefined) return; // while the disk is full, treat the message as lost
+    if (!this.#lease.admits(message)) return;
     this.#turns.guard(() => this.#raft.step(message));
   }
 
@@ -265,6 +283,7 @@ export class RaftNode {
   #turn(): void {
     while (this.#parked === undefined && this.#raft.hasReady()) {
       const ready = this.#raft.ready();
+      this.#lease.publish(ready);
       this.#sender.send(ready.messages);
       this.#handOutEarly(ready);
       if (persistReady(ready, this.#ports.storage, this.#applying)) this.#processReady(ready);
@@ -287,7 +306,7 @@ export class RaftNode {
         this.#post({ kind: 'status', status });
       }
     }
-    this.#flushOutbox();
+    this.#outbox.release();
     this.#ticking.settle();
   }
 
@@ -300,7 +319,7 @@ export class RaftNode {
     if (softState !== undefined || snapshot !== undefined) return;
     if (committedEntries.some(({ type }) => type === 'conf-change')) return;
     this.#applying.handOut(committedEntries);
-    this.#flushOutbox();
+    this.#outbox.release();
   }
 
   /**
@@ -327,12 +346,14 @@ export class RaftNode {
   /** Completes a `Ready` after it has been persisted. Raft's safety depends on this order (see `Ready`). */
   #processReady(ready: Ready): void {
     const { snapshot, entries } = ready;
+    // Take the lease first, so that a membership change in this batch revokes it.
+    const lease = ready.readStates.length > 0 ? this.#lease.grant() : undefined;
     if (snapshot !== undefined) this.#view.install(snapshot);
     this.#view.append(entries);
     if (entries.some(({ type }) => type === 'conf-change')) {
       this.#peers.update();
     }
-    this.#sender.send(ready.messagesAfterSync);
+    this.#sender.send(this.#lease.sendable(ready.messagesAfterSync));
     this.#raft.advance();
     if (snapshot !== undefined) {
       this.#applying.restore(snapshot);
@@ -346,7 +367,7 @@ export class RaftNode {
       this.#admin.roleChanged();
     }
     for (const { context, index } of ready.readStates) {
-      this.#post({ kind: 'read-ready', context, index });
+      this.#post({ kind: 'read-ready', context, index, ...(lease && { lease }) });
     }
     for (const { context, reason } of ready.droppedReads) {
       this.#ports.log.debug('Raft read request was dropped', { reason });
@@ -373,6 +394,7 @@ export class RaftNode {
   }
 
   #applyChange(entry: Entry): void {
+    this.#lease.revoke();
     const confState = this.#raft.applyConfChange(entry);
     const removed = this.#members.apply(entry, confState);
     this.#statusDue = true;
@@ -403,14 +425,7 @@ export class RaftNode {
   }
 
   #post(event: FromNode): void {
-    this.#outbox.push(event);
-  }
-
-  #flushOutbox(): void {
-    if (this.#outbox.length === 0) return;
-    const batch = this.#outbox;
-    this.#outbox = [];
-    this.#ports.post(batch);
+    this.#outbox.add(event);
   }
 
   /** Stops the node after a violated Raft invariant or a disk failure. Nothing is retried. */
@@ -421,7 +436,7 @@ export class RaftNode {
     this.#sender.stop();
     this.#ports.log.error('stopping Raft after a fatal error', { error: messageOf(error) });
     this.#post({ kind: 'fatal', error: toPlain(error) });
-    this.#flushOutbox();
+    this.#outbox.flush();
     void this.#ports.transport.close();
   }
 }

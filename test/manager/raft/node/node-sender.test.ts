@@ -24,7 +24,7 @@ function world() {
     await clock.advance(HEARTBEAT_MS);
     sender.send([...others, { ...REPLY, ...changes }]);
   };
-  return { sent, answer };
+  return { clock, sender, sent, answer };
 }
 
 const REPLY: HeartbeatReply = {
@@ -57,4 +57,22 @@ test('after any other message the next heartbeat is answered', async (t) => {
   await answer({}, [appended]);
   await answer();
   t.is(sent.length, 4);
+});
+
+test('during sustained writes, the commit index waits for the next append', async (t) => {
+  const { clock, sender, sent } = world();
+  const { from, to, term } = REPLY;
+  const append = { type: 'append', from, to, term, prevIndex: 0, prevTerm: 0, commit: 0 } as const;
+  const entries = [{ index: 1, term, type: 'normal', data: Uint8Array.of(1) }] as const;
+  const messagesOfWrite = async (pauseMs: number) => {
+    sent.length = 0;
+    sender.send([{ ...append, entries }]);
+    sender.send([{ ...append, entries: [] }]);
+    await clock.advance(pauseMs);
+    return sent.length;
+  };
+  for (let i = 0; i < 32; i++) t.is(await messagesOfWrite(10), 2);
+  t.is(await messagesOfWrite(10), 1);
+  t.is(await messagesOfWrite(20), 2, 'the last commit index is sent by itself');
+  t.is(await messagesOfWrite(10), 2);
 });
