@@ -12,6 +12,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/file.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/un.h>
@@ -93,6 +94,17 @@ static int group_file(char *path, size_t size, char *group, size_t group_size) {
   return 1;
 }
 
+/* Waits until no other process starts the group's shim, so that concurrent tasks run the real binary only once. The lock
+ * is released on exit. It is only an optimization, so the wait is bounded and errors are ignored. */
+static void lock_group(const char *path) {
+  enum { PAUSE_US = 2000, MAX_PAUSES = 500 };
+  char name[PATH_MAX];
+  int file;
+  snprintf(name, sizeof name, "%s.lock", path);
+  if ((file = open(name, O_RDONLY | O_CREAT | O_CLOEXEC, 0600)) < 0) return;
+  for (int pauses = 0; pauses < MAX_PAUSES && flock(file, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK; pauses++) usleep(PAUSE_US);
+}
+
 /* Prints the cached response and returns 1 if the group's shim is running. The cache file contains a line with the
  * group, a line with the task's `address` file, and the response. */
 static int name_shim(const char *path, const char *group) {
@@ -143,6 +155,7 @@ int run_shim(char **argv) {
   while (argv[last + 1] != NULL) last++;
   if (strcmp(argv[last], "delete") == 0 && is_clean(argv)) return 0;
   is_grouped = strcmp(argv[last], "start") == 0 && group_file(file, sizeof file, group, sizeof group);
+  if (is_grouped) lock_group(file);
   if (is_grouped && name_shim(file, group)) return 0;
   if (paths == NULL || stat("/proc/self/exe", &self) != 0) return 127;
   paths = strdup(paths);

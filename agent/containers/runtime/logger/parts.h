@@ -24,6 +24,10 @@ int attach_waits(void); /* Returns 1 while the container's output must not be re
 void attach_send(int stream, const char *data, size_t length);
 void attach_finish(void);
 
+/* crun-shortcuts.c */
+int start_without_crun(char **argv); /* Performs `crun start`. Returns 0 if crun must handle the call. */
+void exec_sealed_copy(char **argv);  /* Executes argv[0] from the PATH. Returns if that needs the original binary. */
+
 /* Entry points for the binary's other names, in with-stdin.c, with-crun.c and as-shim.c. */
 int run_with_stdin(char **argv);
 int run_crun(char **argv);
