@@ -36,7 +36,7 @@ import { waitReady } from './runtime/io/containerd-daemon.ts';
 import { type ContainerdPathName, ContainerdProcess } from './runtime/io/containerd-process.ts';
 import { dockerDataRootSource } from './runtime/io/docker-data-root.ts';
 import { engineSocketSource } from './runtime/io/engine-socket.ts';
-import { limitFacts } from './runtime/io/host.ts';
+import { coreCount, limitFacts } from './runtime/io/host.ts';
 import { isShuttingDown } from './runtime/io/systemd.ts';
 import { ContainerdRuntime } from './runtime/runtime.ts';
 import { shimGroups } from './runtime/shim-group.ts';
@@ -249,6 +249,7 @@ function registerRuntime({ flags, paths, log }: Context): void {
       shimGroup: shimGroups(
         (config) => config.labels[SERVICE_ID_LABEL] ?? STANDALONE_SHIMS,
         newId(random),
+        coreCount(),
       ),
       clock,
       log,

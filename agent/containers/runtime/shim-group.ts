@@ -5,47 +5,57 @@ import type { ContainerConfig } from './types.ts';
  */
 const CONTAINERS_PER_SHIM = 16;
 /**
- * Number of shims over which new containers are spread in parallel, because a shim creates only one container at a
- * time.
+ * Bounds for the number of shims over which an owner's new containers are spread, because a shim creates only one
+ * container at a time. Within these bounds, there is one shim per core.
  */
-const PARALLEL_GROUPS = 4;
-const BLOCK = CONTAINERS_PER_SHIM * PARALLEL_GROUPS;
+const PARALLEL_SHIMS = { min: 2, max: 4 };
+/**
+ * Number of cores from which each of an owner's first containers gets its own shim. Starting a shim takes more CPU time
+ * than creating a container, so on a smaller host it is faster to queue several containers at one shim.
+ */
+const AMPLE_CORES = 8;
 /**
  * Maximum number of container owners, such as services, whose shim groups are tracked. The owner that has gone longest
  * without a new container is evicted.
  */
 const MAX_OWNERS = 1024;
 
+type Group = { readonly name: string; size: number };
+/** The number of containers that an owner has created, and the groups that currently receive its new containers. */
+type Owner = { created: number; readonly groups: Group[] };
+
 /**
- * Returns a function that assigns containers to shim groups. A dedicated shim costs 2.4 MiB and about 8 ms of CPU at
- * start. A shim shared by 16 containers costs 0.3 MiB per container. `nonce` keeps group names unique across daemon
- * restarts.
+ * Returns a function that assigns containers to shim groups. A dedicated shim costs 2.4 MiB. A shim shared by 16
+ * containers costs 0.3 MiB per container. `nonce` keeps group names unique across daemon restarts.
  */
 export function shimGroups(
   ownerOf: (config: ContainerConfig) => string | undefined,
   nonce: string,
+  cores: number,
 ): (config: ContainerConfig) => string | undefined {
-  const created = new Map<string, number>();
-  let forgotten = 0;
+  const maxParallel = Math.min(PARALLEL_SHIMS.max, Math.max(PARALLEL_SHIMS.min, cores));
+  const queueLength = Math.ceil(AMPLE_CORES / cores);
+  const owners = new Map<string, Owner>();
+  let groupCount = 0;
   return (config) => {
-    const owner = ownerOf(config);
-    if (owner === undefined) return undefined;
-    // Number the containers of each owner, such as a service. If an owner was evicted from `created` and comes back,
-    // its numbering restarts above all of its earlier shim groups, so that no group is filled twice.
-    const number = created.get(owner) ?? forgotten;
-    created.delete(owner);
-    created.set(owner, number + 1);
-    const [oldest] = created;
-    if (created.size > MAX_OWNERS && oldest !== undefined) {
-      created.delete(oldest[0]);
-      forgotten = Math.max(forgotten, roundUpToBlock(oldest[1]));
-    }
-    const block = Math.floor(number / BLOCK);
-    return `${owner}-${nonce}-${block * PARALLEL_GROUPS + (number % PARALLEL_GROUPS)}`;
-  };
-}
+    const name = ownerOf(config);
+    if (name === undefined) return undefined;
+    const owner = owners.get(name) ?? { created: 0, groups: [] };
+    owners.delete(name);
+    owners.set(name, owner);
+    const [oldest = ''] = owners.keys();
+    if (owners.size > MAX_OWNERS) owners.delete(oldest);
 
-/** Rounds a container's sequence number up to the start of the next block of `PARALLEL_GROUPS` shim groups. */
-function roundUpToBlock(number: number): number {
-  return Math.ceil(number / BLOCK) * BLOCK;
+    const parallel = Math.min(maxParallel, 1 + Math.floor(owner.created / queueLength));
+    const index = owner.groups.length < parallel ? parallel - 1 : owner.created % parallel;
+    let group = owner.groups[index];
+    if (group === undefined || group.size === CONTAINERS_PER_SHIM) {
+      groupCount += 1;
+      group = { name: `${name}-${nonce}-${groupCount}`, size: 0 };
+      owner.groups[index] = group;
+    }
+    owner.created += 1;
+    group.size += 1;
+    return group.name;
+  };
 }

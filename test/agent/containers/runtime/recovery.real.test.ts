@@ -272,7 +272,7 @@ test.serial(
   'starts interrupted by a containerd crash do not affect the next one with shared shims',
   interruptedStarts,
   {
-    shimGroup: shimGroups(() => 'service', 'nonce'),
+    shimGroup: shimGroups(() => 'service', 'nonce', 8),
   },
 );
 
