@@ -21,6 +21,7 @@ import { localTask } from './container-config.ts';
 import { DriverSecrets, type FetchSecret } from './driver-secrets.ts';
 import { LoadBalancerSync } from './load-balancer-sync.ts';
 import { PartitionGuard } from './partition-guard.ts';
+import { ProgressDelay } from './progress-delay.ts';
 import { type RunnerDeps, TaskRunner } from './runner.ts';
 
 /** Persists the latest assignments, without secrets, across restarts. */
@@ -58,6 +59,7 @@ export class TaskManager {
   readonly #driverSecrets: DriverSecrets;
   readonly #loadBalancerSync: LoadBalancerSync;
   readonly #guard: PartitionGuard;
+  readonly #statuses: ProgressDelay;
   /** Task containers that have not been matched to an assignment yet. */
   #orphans = new Map<string, Container>();
   #dataPathPort = 4789;
@@ -73,6 +75,7 @@ export class TaskManager {
   constructor(deps: TaskManagerDeps) {
     this.#deps = deps;
     this.#driverSecrets = new DriverSecrets(deps.fetchSecret ?? WITHOUT_MANAGERS);
+    this.#statuses = new ProgressDelay(deps.clock, deps.report);
     this.#loadBalancerSync = new LoadBalancerSync(deps.dataPlane, deps.clock);
     const tasks = () => [...this.#runners.values()].map(({ task }) => task);
     this.#guard = new PartitionGuard(deps.clock, tasks, (task, afterMs) => {
@@ -255,7 +258,7 @@ export class TaskManager {
         network: (id) => this.#set.network(id),
         report: (id, status) => {
           if (isTerminal(status.state)) this.#driverSecrets.release(id);
-          this.#deps.report(id, status);
+          this.#statuses.report(task, status);
         },
       },
       task,

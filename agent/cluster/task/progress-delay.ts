@@ -1,0 +1,56 @@
+import type { Clock, Timer } from '../../../shared/clock.ts';
+import { type Task, TaskState, type TaskStatus } from '../../../shared/gen/shoal/v1/objects.ts';
+
+/** Maximum time for which the status of a starting task is held back. Most tasks are running by then. */
+const DELAY_MS = 500;
+
+type Report = (taskId: string, status: TaskStatus) => void;
+
+/**
+ * Holds back the statuses that a task passes through before it runs, so that a fast start costs the managers one Raft
+ * write instead of several. The status RUNNING then does not have to wait for the commit of an earlier status either.
+ */
+export class ProgressDelay {
+  readonly #clock: Clock;
+  readonly #send: Report;
+  /** The latest status of each starting task, unless it has been sent. */
+  readonly #held = new Map<string, TaskStatus>();
+  #timer: Timer | undefined;
+
+  constructor(clock: Clock, send: Report) {
+    this.#clock = clock;
+    this.#send = send;
+  }
+
+  report(task: Task, status: TaskStatus): void {
+    const taskId = task.id;
+    if (canWait(task, status)) {
+      this.#held.set(taskId, status);
+      this.#timer ??= this.#clock.after(DELAY_MS, () => this.#flush());
+      return;
+    }
+    this.#held.delete(taskId);
+    if (this.#held.size === 0) {
+      this.#timer?.cancel();
+      this.#timer = undefined;
+    }
+    this.#send(taskId, status);
+  }
+
+  #flush(): void {
+    const held = [...this.#held];
+    this.#held.clear();
+    this.#timer = undefined;
+    for (const [taskId, status] of held) this.#send(taskId, status);
+  }
+}
+
+/**
+ * Reports whether a status only shows progress. For some tasks, the managers act on STARTING. They keep a slot on the
+ * node where its volumes were used, and they do not cancel a surplus job task that has started.
+ */
+function canWait(task: Task, { state, err }: TaskStatus): boolean {
+  if (err !== '' || state > TaskState.STARTING) return false;
+  if (state < TaskState.STARTING) return true;
+  return task.jobIteration === undefined && !task.spec?.container?.mounts.length;
+}
