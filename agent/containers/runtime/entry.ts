@@ -24,6 +24,8 @@ export class Entry {
   oomSeen = false;
   /** Shoal has sent SIGKILL during the current run. */
   wasKilled = false;
+  /** Shoal has sent the stop signal or SIGKILL during the current run. */
+  wasStopped = false;
   /** Whether containerd may still have an exited task for the container. */
   taskLeft = false;
   /** Whether containerd confirmed deleting the last task, so that no cgroup or OCI runtime state remains. */
@@ -72,6 +74,7 @@ export class Entry {
     this.life = { ...INITIAL_STATUS, startedAtMs };
     this.state = { ...this.life, finishedAtMs, status: paused ? 'paused' : 'running', pid };
     this.wasKilled = false;
+    this.wasStopped = false;
     this.taskLeft = true;
     this.logsDone = false;
     this.removing = false; // The container runs again, so any earlier removal has failed.

@@ -13,6 +13,9 @@ export const UNLIMITED = 2 ** 64;
  * and rejects the rounded value.
  */
 export function ociJson(value: OciSpec | OciProcess): string {
+  // A replacer is several times slower, and most specs have no unlimited value.
+  const text = JSON.stringify(value);
+  if (!text.includes(String(UNLIMITED))) return text;
   return JSON.stringify(value, (_key, part) =>
     part === UNLIMITED ? JSON.rawJSON('18446744073709551615') : part,
   );

@@ -1,5 +1,6 @@
 import { parseJson } from '../../../shared/json-fields.ts';
 import { isBoolean, isNumber, isString, objectWith, optional } from '../../../shared/json-shape.ts';
+import { TASK_ID_LABEL } from '../../../shared/labels/names.ts';
 import { cgroupPath } from './cgroup-location.ts';
 import type { ContainerConfig, ContainerMount, ContainerState } from './types.ts';
 
@@ -26,10 +27,30 @@ export const INITIAL_STATUS: StatusRecord = {
 
 /**
  * Reports whether a container's files must survive a power loss. That is not necessary for a `docker run --rm`
- * container, which is removed after a reboot.
+ * container, which is removed after a reboot, or for a task's container, which is replaced.
  */
 export function survivesReboot(config: ContainerConfig): boolean {
-  return config.standalone?.autoRemove !== true;
+  return config.bootId === undefined && config.standalone?.autoRemove !== true;
+}
+
+/** Records the current boot in the configuration of a task's container. Other configurations are returned unchanged. */
+export function withBootId(config: ContainerConfig, bootId: string): ContainerConfig {
+  const isTask = config.standalone === undefined && TASK_ID_LABEL in config.labels;
+  return isTask ? { ...config, bootId } : config;
+}
+
+/**
+ * Returns a container's stored status as it applies in the boot `bootId`. A task's container from an earlier boot counts
+ * as started, because a power loss may have erased the record of its start or some of its files. It is then handled like
+ * any container that was running when the host went down, and the task never runs twice.
+ */
+export function statusInBoot(
+  stored: StatusRecord,
+  config: ContainerConfig,
+  bootId: string,
+): StatusRecord {
+  if (stored.startedAtMs > 0 || (config.bootId ?? bootId) === bootId) return stored;
+  return { ...INITIAL_STATUS, startedAtMs: config.createdAtMs };
 }
 
 export function encodeConfig(config: ContainerConfig): Uint8Array {

@@ -33,7 +33,7 @@ import { LogSupervisor } from './log-supervisor.ts';
 import { mounts } from './mounts.ts';
 import { isSpecifiedAtStart } from './namespaces.ts';
 import type { ContainerDefaults } from './options.ts';
-import { INITIAL_STATUS, survivesReboot } from './record.ts';
+import { INITIAL_STATUS, survivesReboot, withBootId } from './record.ts';
 import type { HostFacts } from './spec.ts';
 import { SpecBuilder } from './spec-builder.ts';
 import { Starter } from './starter.ts';
@@ -278,12 +278,13 @@ export class ContainerdRuntime implements Runtime {
   }
 
   async create(
-    config: ContainerConfig,
+    requested: ContainerConfig,
     _image: Image,
     files: readonly Uint8Array[],
     signal: AbortSignal,
   ): Promise<void> {
     signal.throwIfAborted();
+    const config = withBootId(requested, this.#directories.bootId);
     const { id } = config;
     if (this.#table.get(id) !== undefined) {
       throw new ShoalError('already-exists', `container ${id} already exists`);
@@ -350,9 +351,10 @@ export class ContainerdRuntime implements Runtime {
       throw new ShoalError('failed-precondition', `container ${id} is not running`);
     }
     if (!entry.alive) return;
+    const isLast = signal === SIGKILL || signal === signalNumber(entry.config.stopSignal || 'TERM');
+    entry.wasStopped ||= isLast;
     await this.#signal(entry, signal);
     // A paused container receives signals only after it resumes. As in Docker, SIGKILL and the stop signal unpause it.
-    const isLast = signal === SIGKILL || signal === signalNumber(entry.config.stopSignal || 'TERM');
     if (isLast && entry.state.status === 'paused') await this.unpause(id);
   }
 

@@ -221,7 +221,7 @@ export class ContainerTable {
       // during the listing, or left by a create call that got no response.
       if (known === undefined && !first && !(await store.exists(id))) continue;
       const { config, cgroup = this.#options.cgroupOf(id) } = record;
-      const entry = known ?? new Entry(config, this.#options.folders.readStatus(id), cgroup);
+      const entry = known ?? new Entry(config, this.#options.folders.readStatus(config), cgroup);
       if (known === undefined) this.add(entry);
       const { busy } = entry.serial;
       const queued = this.#enqueue(entry, async () => {
@@ -408,7 +408,9 @@ export class ContainerTable {
     let stored = true;
     if (!entry.removing) {
       try {
-        await this.#options.folders.storeStatus(entry.config, status);
+        // If a task exits by itself, its exit code decides whether the task is run again, so the code must be durable.
+        const mustSync = entry.config.bootId !== undefined && !entry.wasStopped;
+        await this.#options.folders.storeStatus(entry.config, status, mustSync);
       } catch (error) {
         stored = false;
         this.#options.log.error(

@@ -139,6 +139,11 @@ export type ContainerConfig = Readonly<{
   imageId: string;
   chainId: string;
   createdAtMs: number;
+  /**
+   * The boot in which a task's container was created (see `io/boot-id.ts`). The runtime sets this field. Such a
+   * container's files are not synced to disk, so the container counts as exited in any later boot.
+   */
+  bootId?: string;
   entrypoint: readonly string[];
   cmd: readonly string[];
   env: readonly string[];

@@ -3,7 +3,6 @@ import {
   chownSync,
   mkdirSync,
   readdirSync,
-  readFileSync,
   rmSync,
   statfsSync,
   statSync,
@@ -16,9 +15,10 @@ import { syncDirectory } from '../../../../shared/io/disk-sync.ts';
 import { replaceFile } from '../../../../shared/io/replace-file.ts';
 import { syncTree } from '../../../host/disk/io/tree-sync.ts';
 import { namesIn, processIds, textOf } from '../../../host/process/io/processes.ts';
-import { decodeStatus, type StatusRecord, survivesReboot } from '../record.ts';
+import { decodeStatus, type StatusRecord, statusInBoot, survivesReboot } from '../record.ts';
 import type { ContainerPaths } from '../spec.ts';
 import type { ContainerConfig } from '../types.ts';
+import { bootId } from './boot-id.ts';
 import { MOUNT_ID_FILE } from './docker-data-root.ts';
 
 const TMPFS_MAGIC = 0x01021994;
@@ -32,6 +32,8 @@ const SMALL_LOG_BYTES = 16 << 20;
  * the write.
  */
 export class ContainerDirectories {
+  /** Identifies the current boot of the host. */
+  readonly bootId: string;
   readonly #stateDir: string;
   readonly #runDir: string;
 
@@ -43,6 +45,7 @@ export class ContainerDirectories {
     // any user on the host can learn the container IDs that form the paths.
     mkdirSync(this.#runDir, { recursive: true, mode: 0o700 });
     chmodSync(this.#runDir, 0o700);
+    this.bootId = bootId(runDir);
   }
 
   /** Directories whose contents are mounted into containers. */
@@ -155,23 +158,32 @@ export class ContainerDirectories {
     return running;
   }
 
-  readStatus(id: string): StatusRecord {
-    try {
-      return decodeStatus(readFileSync(join(this.#stateDir, id, 'life.json'), 'utf8'));
-    } catch {
-      return decodeStatus(undefined);
-    }
+  readStatus(config: ContainerConfig): StatusRecord {
+    const stored = decodeStatus(textOf(this.#statusPath(config.id)));
+    return statusInBoot(stored, config, this.bootId);
   }
 
   /**
-   * Saves a container's start and exit status. The file is synced to disk, except for a `--rm` container, which is
-   * removed after a power loss anyway.
+   * Saves a container's start and exit status. The file is synced to disk if the container must survive a power loss,
+   * or if `mustSync` is set.
    */
-  async storeStatus(config: ContainerConfig, status: StatusRecord): Promise<void> {
-    const path = join(this.directory(config.id), 'life.json');
-    if (survivesReboot(config)) await replaceFile(path, JSON.stringify(status));
+  async storeStatus(
+    config: ContainerConfig,
+    status: StatusRecord,
+    mustSync = false,
+  ): Promise<void> {
+    const path = this.#statusPath(config.id);
+    const text = JSON.stringify(status);
+    if (survivesReboot(config)) return replaceFile(path, text);
+    // The container's directory was never synced, so a power loss may have removed it.
+    mkdirSync(this.logs(config.id), { recursive: true, mode: 0o710 });
+    if (mustSync) await Promise.all([replaceFile(path, text), syncDirectory(this.#stateDir)]);
     // Overwrite the status file in place. Renaming a new file over it would make ext4 write to the disk immediately.
-    else writeFileSync(path, JSON.stringify(status), { mode: 0o600 });
+    else writeFileSync(path, text, { mode: 0o600 });
+  }
+
+  #statusPath(id: string): string {
+    return join(this.directory(id), 'life.json');
   }
 
   #createSecretDirectory(id: string): void {
