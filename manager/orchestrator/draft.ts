@@ -18,6 +18,13 @@ export type Entry = {
   removed: boolean;
 };
 
+/** Identifies a slot within its service, by number (from 1) or, for a global service, by node id. */
+export type SlotId = number | string;
+
+export function slotIdOf({ slot, nodeId }: Task): SlotId {
+  return slot > 0 ? slot : nodeId;
+}
+
 /** All tasks with one slot number, or all tasks of a global service on one node. */
 export class Slot {
   readonly key: string;
@@ -83,7 +90,8 @@ export class ServiceDraft {
       const entry = { task, stored: task, removed: false };
       this.slot(task.slot, task.nodeId).entries.push(entry);
     }
-    for (const slot of this.slots.values()) slot.entries.sort(newestFirst);
+    for (const { entries } of this.slots.values())
+      if (entries.length > 1) entries.sort(newestFirst);
   }
 
   get isGlobal(): boolean {
@@ -138,11 +146,16 @@ export class ServiceDraft {
       units.push([updateAction('service', this.service)]);
     }
     for (const slot of this.slots.values()) {
+      if (slot.entries.every(isUnchanged)) continue;
       const unit = slot.entries.flatMap(actionsOf);
       if (unit.length > 0) units.push(unit);
     }
     return units;
   }
+}
+
+function isUnchanged({ task, stored, removed }: Entry): boolean {
+  return task === stored && !removed;
 }
 
 function actionsOf({ task, stored, removed }: Entry): StoreAction[] {

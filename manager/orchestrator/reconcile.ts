@@ -3,39 +3,34 @@ import { cronOf } from '../../shared/model/jobs/cron-labels.ts';
 import type { ClusterContext, Outcome, ServiceContext } from './context.ts';
 import { reconcileCron } from './cron-jobs.ts';
 import { DirtyCheck } from './dirty.ts';
-import { ServiceDraft } from './draft.ts';
+import { ServiceDraft, type SlotId } from './draft.ts';
 import { stepJob } from './jobs.ts';
 import { explainMoves, forgetVolumeMove, leavingCheck, moveTasks } from './move.ts';
 import { orphanLost, reapSlot } from './reap.ts';
 import { replacePreempted, superviseSlot } from './restart.ts';
-import { removeAll, scaleGlobal, scaleReplicated } from './scale.ts';
+import { isOccupied, removeAll, scaleGlobal, scaleReplicated } from './scale.ts';
 import { startPrepared } from './start.ts';
+import { isIndependent, type SteadyState, steadyStateOf } from './steady.ts';
 import { finishSlot, isUpdating, stepUpdate } from './update.ts';
 
 /**
  * Compares a service with its tasks and returns the writes that bring them closer to the spec. The function is pure and
  * keeps no state, so any leader can continue at any point. If `service` is undefined, it was removed and its tasks are
- * removed too.
+ * removed too. If the result has `steady`, later changes can be passed to `slotReconciler`.
  */
 export function reconcileService(
   serviceId: string,
   service: Service | undefined,
   tasks: Iterable<Task>,
   cluster: ClusterContext,
-): Outcome {
+): Outcome & Readonly<{ steady?: SteadyState | undefined }> {
   const cron = cronOf(service?.spec);
   if (service !== undefined && cron !== undefined) {
     return reconcileCron(service, cron, tasks, cluster);
   }
   const draft = new ServiceDraft(serviceId, service, tasks);
   const mode = service?.spec?.mode?.$case ?? 'replicated';
-  const reference = service ?? emptyService;
-  const context: ServiceContext = {
-    cluster,
-    nowMs: cluster.nowMs,
-    dirty: new DirtyCheck(reference),
-    leaving: leavingCheck(reference, cluster),
-  };
+  const context = contextOf(service ?? emptyService, cluster);
   for (const slot of draft.slots.values()) orphanLost(draft, slot, context);
   if (service === undefined) {
     for (const slot of draft.slots.values()) removeAll(draft, slot);
@@ -58,7 +53,59 @@ export function reconcileService(
   }
   const updating = draft.service !== undefined && isUpdating(draft.service);
   for (const slot of draft.slots.values()) reapSlot(draft, slot, context, updating);
-  return { units: draft.units(), wakeAtMs: draft.wakeAtMs };
+  const steady = service && steadyStateOf(draft, service, context);
+  return { units: draft.units(), wakeAtMs: draft.wakeAtMs, steady };
+}
+
+/**
+ * Returns a function that reconciles a single slot of a steady service, with the same result for that slot as
+ * `reconcileService`. The function returns undefined if the slot's state affects other slots. The whole service must
+ * then be reconciled.
+ */
+export function slotReconciler(
+  service: Service,
+  steady: SteadyState,
+  cluster: ClusterContext,
+): (id: SlotId, tasks: readonly Task[]) => Outcome | undefined {
+  const mode = service.spec?.mode?.$case ?? 'replicated';
+  const context = contextOf(service, cluster);
+  return (id, tasks) => {
+    if ((typeof id === 'number') !== (mode === 'replicated')) return undefined;
+    const draft = new ServiceDraft(service.id, service, tasks);
+    const slot = typeof id === 'number' ? draft.slot(id, '') : draft.slot(0, id);
+    orphanLost(draft, slot, context);
+    if (mode === 'replicated') {
+      superviseSlot(draft, service, slot, context);
+      replacePreempted(draft, service, slot, context);
+      const isReplica = steady.replicas[slot.number] === 1;
+      if (isOccupied(slot) !== isReplica) return undefined;
+      if (!isReplica) removeAll(draft, slot);
+    } else if (mode === 'global') {
+      scaleGlobal(draft, service, withOnlyNode(context, slot.nodeId));
+      superviseSlot(draft, service, slot, context);
+    }
+    if (mode === 'globalJob') {
+      if (slot.wanted.length > 1) return undefined;
+      stepJob(draft, service, withOnlyNode(context, slot.nodeId));
+    } else {
+      if (!isIndependent(service, slot, context)) return undefined;
+      startPrepared(draft, slot, context);
+    }
+    reapSlot(draft, slot, context, false);
+    return { units: draft.units(), wakeAtMs: draft.wakeAtMs };
+  };
+}
+
+function contextOf(service: Service, cluster: ClusterContext): ServiceContext {
+  const [dirty, leaving] = [new DirtyCheck(service), leavingCheck(service, cluster)];
+  return { cluster, nowMs: cluster.nowMs, dirty, leaving };
+}
+
+/** Returns a context in which a global service or job can start a task only on the given node. */
+function withOnlyNode(context: ServiceContext, nodeId: string): ServiceContext {
+  const node = context.cluster.node(nodeId);
+  const nodes = () => (node === undefined ? [] : [node]);
+  return { ...context, cluster: { ...context.cluster, nodes } };
 }
 
 function roll(draft: ServiceDraft, service: Service, context: ServiceContext): void {

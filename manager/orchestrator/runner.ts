@@ -16,36 +16,38 @@ import {
   runLeaderLoop,
   type Unit,
 } from '../model/loop.ts';
+import { TaskScan } from '../model/task-scan.ts';
 import type { Change, ChangeBatch } from '../store/types.ts';
-import { reapAttachments } from './attachments.ts';
 import type { ClusterContext, TaskLifetime } from './context.ts';
-import { stateOf } from './draft.ts';
+import { type SlotId, slotIdOf, stateOf } from './draft.ts';
 import { EvictionLimiter } from './eviction.ts';
 import { isDown } from './nodes.ts';
-import { reconcileService } from './reconcile.ts';
+import { ServiceWork } from './service-work.ts';
 import { isUpdating } from './update.ts';
 
 /**
- * Maximum number of atomic groups of store writes per pass of the orchestrator. The rest wait for the next pass, so
- * that the event loop is not blocked.
+ * A round takes no further service after it has produced this many atomic groups of store writes, or examined this many
+ * tasks. The rest wait for the next round, so that the event loop is not blocked.
  */
-const BATCH_SIZE = 5000;
+const ROUND_UNITS = 500;
+const ROUND_TASKS = 10_000;
 /** Retry delay for a service whose reconciliation throws. Other services are not affected. */
 const BROKEN_RETRY_MS = 5000;
 const DEFAULT_HISTORY_LIMIT = 5; // Swarm's default
-/** The service id of tasks that represent a standalone container's network attachment. */
-const NO_SERVICE = '';
 
 /** Runs the leader loop that orchestrates services and jobs. Resolves when `signal` aborts. */
 export function runOrchestrator(deps: LeaderDeps, signal: AbortSignal): Promise<void> {
   return runLeaderLoop(deps, new Orchestrator(deps), signal);
 }
 
-/** Tracks which services need reconciling and when. `reconcileService` makes the decisions. */
-class Orchestrator implements LoopBody {
+/** Tracks which services and slots need reconciling and when. `reconcile.ts` makes the decisions. */
+export class Orchestrator implements LoopBody {
   readonly name = 'orchestrator';
   readonly #deps: LeaderDeps;
+  /** The services to reconcile in the next rounds. */
   readonly #dirty = new Set<string>();
+  /** What is left to do for each service, by service id. A service without an entry is reconciled as a whole. */
+  readonly #work = new Map<string, ServiceWork>();
   readonly #globals = new Set<string>();
   readonly #wakeAtMs = new Map<string, number>();
   readonly #eviction = new EvictionLimiter();
@@ -54,6 +56,8 @@ class Orchestrator implements LoopBody {
   /** The monotonic time at which this leader saw each down node go down. */
   readonly #downAtMs = new Map<string, number>();
   #inProgress: string[] = [];
+  /** The tasks that existed when this manager became the leader, until all of them are checked. */
+  #scan: TaskScan | undefined;
 
   constructor(deps: LeaderDeps) {
     this.#deps = deps;
@@ -66,10 +70,7 @@ class Orchestrator implements LoopBody {
       this.#dirty.add(service.id);
       this.#follow(service, nowMs);
     }
-    // Find tasks whose service was removed but that no leader has cleaned up.
-    for (const task of store.all('task')) {
-      if (store.get('service', task.serviceId) === undefined) this.#dirty.add(task.serviceId);
-    }
+    this.#scan = new TaskScan(store);
     const down = [...store.all('node')].filter(isDown);
     for (const { id } of down) this.#downAtMs.set(id, clock.monotonicMs());
     for (const node of down.sort((a, b) => changedAtMs(a) - changedAtMs(b))) {
@@ -96,34 +97,47 @@ class Orchestrator implements LoopBody {
   decide(): Round {
     const { store, clock } = this.#deps;
     const nowMs = clock.now();
+    this.#findLeftoverTasks();
     for (const [id, atMs] of this.#wakeAtMs) if (atMs <= nowMs) this.#dirty.add(id);
     const context = this.#context(nowMs);
     const units: Unit[] = [];
+    let examinedTasks = 0;
     this.#inProgress = [];
     for (const id of this.#dirty) {
-      if (units.length >= BATCH_SIZE) break;
+      if (units.length >= ROUND_UNITS || examinedTasks >= ROUND_TASKS) break;
       this.#dirty.delete(id);
       this.#wakeAtMs.delete(id);
       this.#inProgress.push(id);
       try {
-        const tasks = store.tasksOfService(id);
-        const outcome =
-          id === NO_SERVICE
-            ? reapAttachments(tasks, context)
-            : reconcileService(id, store.get('service', id), tasks, context);
+        const work = this.#work.get(id) ?? new ServiceWork(id);
+        const outcome = work.reconcile(store, context);
+        if (work.isSteady) this.#work.set(id, work);
+        else this.#work.delete(id);
+        examinedTasks += 1 + outcome.examinedTasks;
         for (const unit of outcome.units) units.push(unit);
         if (outcome.wakeAtMs !== undefined) this.#wakeAtMs.set(id, outcome.wakeAtMs);
       } catch (error) {
         this.#deps.log.error('failed to reconcile service', { id, error: messageOf(error) });
+        this.#work.delete(id);
         this.#wakeAtMs.set(id, nowMs + BROKEN_RETRY_MS);
       }
     }
-    return { units, wakeInMs: this.#dirty.size > 0 ? 0 : this.#wakeInMs(nowMs) };
+    const hasMore = this.#dirty.size > 0 || this.#scan !== undefined;
+    return { units, wakeInMs: hasMore ? 0 : this.#wakeInMs(nowMs) };
   }
 
   failed(): void {
-    for (const id of this.#inProgress) this.#dirty.add(id);
+    for (const id of this.#inProgress) this.#dirtyService(id);
     this.#inProgress = [];
+  }
+
+  /** Checks the next slice of tasks for those whose service was removed but that no leader has cleaned up. */
+  #findLeftoverTasks(): void {
+    if (this.#scan === undefined) return;
+    for (const { serviceId } of this.#scan.nextSlice()) {
+      if (this.#deps.store.get('service', serviceId) === undefined) this.#dirtyService(serviceId);
+    }
+    if (this.#scan.isDone) this.#scan = undefined;
   }
 
   #context(nowMs: number): ClusterContext {
@@ -153,12 +167,16 @@ class Orchestrator implements LoopBody {
       : Math.min(Math.max(1, earliestMs - nowMs), 86_400_000);
   }
 
-  // ---- Store changes: mark the services that need reconciling ----
+  // ---- Store changes: mark the services and slots that need reconciling ----
 
   #onTask(change: Extract<Change, { table: 'task' }>, nowMs: number): void {
     const { object, previous, action } = change;
     // Nodes manage their own attachments. The orchestrator reacts only when the node itself changes.
     if (isAttachment(object)) return;
+    // The slot is part of the service's next reconciliation, even if this change does not require one.
+    const work = this.#work.get(object.serviceId);
+    work?.slotChanged(slotIdOf(object));
+    if (previous?.slot === 0) work?.slotChanged(slotIdOf(previous));
     if (action === 'create') {
       // This loop created the task. Reconcile again, because a write with an unknown outcome may have created a
       // duplicate.
@@ -179,7 +197,9 @@ class Orchestrator implements LoopBody {
     } else if (
       object.desiredState !== previous.desiredState ||
       // A rolling update waits for its new tasks to be ready, so a change in health matters.
-      (is === TaskState.RUNNING && object.status?.healthy !== previous.status?.healthy)
+      (is === TaskState.RUNNING && object.status?.healthy !== previous.status?.healthy) ||
+      // The node can fail or be drained while the scheduler's assignment is being committed.
+      (object.nodeId !== previous.nodeId && this.#hasChangedSince(object.nodeId, previous))
     ) {
       this.#dirty.add(object.serviceId);
     } else if (
@@ -192,7 +212,7 @@ class Orchestrator implements LoopBody {
 
   #onService(change: Extract<Change, { table: 'service' }>, nowMs: number): void {
     const { object } = change;
-    this.#dirty.add(object.id);
+    this.#dirtyService(object.id);
     if (change.action === 'remove') {
       this.#globals.delete(object.id);
       this.#lifetimes.delete(object.id);
@@ -217,16 +237,34 @@ class Orchestrator implements LoopBody {
       for (const id of this.#eviction.recovered(object.id, nowMs, total)) this.#dirtyByNode(id);
     }
     this.#dirtyByNode(object.id);
-    for (const id of this.#globals) this.#dirty.add(id);
+    for (const id of this.#globals) this.#dirtySlot(id, object.id);
   }
 
   #onCluster({ object, previous }: Extract<Change, { table: 'cluster' }>): void {
     if (object.spec?.taskHistoryLimit === previous?.spec?.taskHistoryLimit) return;
-    for (const service of this.#deps.store.all('service')) this.#dirty.add(service.id);
+    for (const service of this.#deps.store.all('service')) this.#dirtyService(service.id);
   }
 
   #dirtyByNode(nodeId: string): void {
-    for (const task of this.#deps.store.tasksOfNode(nodeId)) this.#dirty.add(task.serviceId);
+    for (const task of this.#deps.store.tasksOfNode(nodeId)) {
+      this.#dirtySlot(task.serviceId, slotIdOf(task));
+    }
+  }
+
+  #dirtyService(serviceId: string): void {
+    this.#work.delete(serviceId);
+    this.#dirty.add(serviceId);
+  }
+
+  #dirtySlot(serviceId: string, slot: SlotId): void {
+    this.#work.get(serviceId)?.slotChanged(slot);
+    this.#dirty.add(serviceId);
+  }
+
+  /** Reports whether the node was changed or removed after the given version of the task was written. */
+  #hasChangedSince(nodeId: string, task: Task): boolean {
+    const version = this.#deps.store.get('node', nodeId)?.meta?.version;
+    return version === undefined || version > (task.meta?.version ?? 0);
   }
 
   // ---- Task lifetimes: record when the tasks of an updating service start and exit ----

@@ -166,7 +166,7 @@ function furthest(entries: readonly Entry[]): Entry | undefined {
 }
 
 /** Reports whether the slot has no up-to-date task, either running or starting. */
-function isDirtySlot(slot: Slot, context: ServiceContext): boolean {
+export function isDirtySlot(slot: Slot, context: ServiceContext): boolean {
   const { wanted, newest } = slot;
   if (wanted.length > 0) return wanted.every((entry) => isDirty(context, entry.task));
   return newest !== undefined && isDirty(context, newest.task);
