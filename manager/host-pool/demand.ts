@@ -8,7 +8,8 @@ import {
   TaskState,
 } from '../../shared/gen/shoal/v1/objects.ts';
 import { POOL_HOST_LABEL } from '../../shared/labels/names.ts';
-import { type ClusterView, type Group, groupKey, plan } from '../scheduler/plan.ts';
+import type { ClusterView } from '../scheduler/cluster-view.ts';
+import { type Group, groupKey, plan } from '../scheduler/plan.ts';
 import { claimOf, MutableUsage } from '../scheduler/usage.ts';
 
 /** Tasks of one service version that no node has capacity for. */

@@ -20,6 +20,7 @@ import {
   runLeaderLoop,
   type Unit,
 } from '../model/loop.ts';
+import { TaskScan } from '../model/task-scan.ts';
 import { isPending } from '../scheduler/mirror.ts';
 import { groupKey } from '../scheduler/plan.ts';
 import { pluginsOf } from '../scheduler/plugins.ts';
@@ -67,8 +68,11 @@ class PoolLoop implements LoopBody {
   readonly #deps: HostPoolDeps;
   readonly #signal: AbortSignal;
   #wake: () => void = () => undefined;
-  /** Tasks that are waiting for a node. */
+  /** Tasks that are waiting for a node. They are tracked only while node autoscaling is configured. */
   readonly #waiting = new Map<string, Task>();
+  #isTracking = false;
+  /** The tasks that existed when tracking began, until all of them are loaded. */
+  #scan: TaskScan | undefined;
   /** When each pool node became idle, by node id. The value is undefined while the node is busy. */
   readonly #idleSinceMs = new Map<string, number | undefined>();
   /** Running invocations of the provisioning executable, by host name. */
@@ -90,19 +94,22 @@ class PoolLoop implements LoopBody {
 
   start(wake: () => void): void {
     this.#wake = wake;
-    for (const task of this.#deps.store.all('task')) this.#follow(task);
   }
 
   onCommit(batch: ChangeBatch): boolean {
-    const hasPool = this.#hasPool();
+    if (!this.#hasPool()) {
+      if (this.#isTracking) this.#waiting.clear();
+      [this.#isTracking, this.#scan] = [false, undefined];
+      return false;
+    }
     let needsRound = false;
     for (const { table, action, object } of batch.changes) {
-      if (table === 'cluster' || table === 'node') needsRound ||= hasPool;
+      if (table === 'cluster' || table === 'node') needsRound = true;
       if (table !== 'task') continue;
       const before = this.#waiting.size;
       if (action === 'remove') this.#waiting.delete(object.id);
       else this.#follow(object);
-      needsRound ||= hasPool && (before !== this.#waiting.size || this.#isInPool(object.nodeId));
+      needsRound ||= before !== this.#waiting.size || this.#isInPool(object.nodeId);
     }
     return needsRound;
   }
@@ -112,6 +119,7 @@ class PoolLoop implements LoopBody {
     const cluster = store.cluster();
     const spec = cluster?.spec?.hostPool;
     if (cluster === undefined || spec === undefined) return { units: [] };
+    if (!this.#load()) return { units: [], wakeInMs: 0 };
     const restMs = this.#decidedAtMs + PERIOD_MS - clock.monotonicMs();
     if (restMs > 0) return { units: [], wakeInMs: restMs };
     this.#decidedAtMs = clock.monotonicMs();
@@ -196,6 +204,18 @@ class PoolLoop implements LoopBody {
 
   #isInPool(nodeId: string): boolean {
     return this.#idleSinceMs.has(nodeId);
+  }
+
+  /** Loads the next slice of tasks, if any are left. Returns whether `#waiting` is complete. */
+  #load(): boolean {
+    const { store } = this.#deps;
+    if (!this.#isTracking) [this.#isTracking, this.#scan] = [true, new TaskScan(store)];
+    for (const task of this.#scan?.nextSlice() ?? []) {
+      // If the task has changed since the scan began, `onCommit` has already handled it.
+      if (isPending(task) && store.get('task', task.id) === task) this.#follow(task);
+    }
+    if (this.#scan?.isDone) this.#scan = undefined;
+    return this.#scan === undefined;
   }
 
   #follow(task: Task): void {

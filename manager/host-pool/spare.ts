@@ -1,6 +1,7 @@
 import type { Node, Task } from '../../shared/gen/shoal/v1/objects.ts';
 import { isWanted } from '../../shared/model/service/task-state.ts';
-import { type ClusterView, type Group, groupKey, plan } from '../scheduler/plan.ts';
+import type { ClusterView } from '../scheduler/cluster-view.ts';
+import { type Group, groupKey, plan } from '../scheduler/plan.ts';
 import { claimOf, isOnNode, MutableUsage } from '../scheduler/usage.ts';
 
 export type SpareView = Readonly<{

@@ -1,10 +1,11 @@
 import type { Node, Task } from '../../shared/gen/shoal/v1/objects.ts';
 import { type Subject, subjectValue } from '../../shared/model/service/constraint.ts';
+import type { ClusterView } from '../scheduler/cluster-view.ts';
 import type { NodeInfo } from '../scheduler/filter.ts';
 import { filtersOf } from '../scheduler/filters.ts';
 import { Overlay } from '../scheduler/overlay.ts';
-import { type ClusterView, FAILURES_TO_AVOID, type Group, plan } from '../scheduler/plan.ts';
-import { spreadSubjects } from '../scheduler/spread.ts';
+import { type Group, plan } from '../scheduler/plan.ts';
+import { FAILURES_TO_AVOID, spreadSubjects } from '../scheduler/spread.ts';
 
 export type Move = Readonly<{ task: Task; toNodeId: string; reason: string }>;
 

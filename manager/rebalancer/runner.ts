@@ -9,6 +9,8 @@ import {
   type Unit,
 } from '../model/loop.ts';
 import { type RebalancePolicy, rebalancePolicyOf } from '../model/rebalance-labels.ts';
+import { TaskScan } from '../model/task-scan.ts';
+import { FailureHistory } from '../scheduler/failures.ts';
 import { Mirror } from '../scheduler/mirror.ts';
 import { updateAction } from '../store/tables.ts';
 import type { Change, ChangeBatch } from '../store/types.ts';
@@ -47,10 +49,16 @@ class Rebalancer implements LoopBody {
   readonly #deps: LeaderDeps;
   readonly #services = new Map<string, TrackedService>();
   /**
-   * A view of the cluster that follows every commit, like the scheduler's own view. Both views must record the same
-   * task failures. Otherwise the scheduler would place moved tasks on their old nodes again.
+   * The same task failures that the scheduler records, even while no service is tracked. Otherwise the scheduler would
+   * place moved tasks on their old nodes again.
    */
-  readonly #cluster = new Mirror();
+  readonly #failures = new FailureHistory();
+  /** The tasks that `#failures` has yet to load. */
+  #failureScan: TaskScan | undefined;
+  /** A view of the cluster like the scheduler's own. It exists only while a service is tracked. */
+  #cluster: Mirror | undefined;
+  /** The tasks that `#cluster` has yet to load. */
+  #clusterScan: TaskScan | undefined;
   #prunedAtMs = 0;
   #nodesQuietSinceMs = 0;
   /** Only one service moves at a time, because two could plan on the same free capacity. */
@@ -62,7 +70,7 @@ class Rebalancer implements LoopBody {
 
   /** A new leader has no record of earlier activity, so every quiet period starts over. */
   start(): void {
-    this.#cluster.load(this.#deps.store, this.#deps.clock.now());
+    this.#failureScan = new TaskScan(this.#deps.store);
     this.#nodesQuietSinceMs = this.#deps.clock.monotonicMs();
     for (const service of this.#deps.store.all('service')) this.#follow(service);
   }
@@ -73,7 +81,8 @@ class Rebalancer implements LoopBody {
     this.#forgetFailures();
     let needsRound = false;
     for (const change of batch.changes) {
-      this.#cluster.apply(change, nowMs);
+      this.#failures.apply(change, nowMs);
+      this.#cluster?.apply(change, nowMs);
       if (change.table === 'node' && isNodeChange(change)) {
         this.#nodesQuietSinceMs = monotonicMs;
         needsRound ||= this.#services.size > 0;
@@ -88,28 +97,57 @@ class Rebalancer implements LoopBody {
         needsRound = true;
       }
     }
+    if (this.#services.size === 0) [this.#cluster, this.#clusterScan] = [undefined, undefined];
     return needsRound;
   }
 
   decide(): Round {
+    if (!this.#loadFailures()) return { units: [], wakeInMs: 0 };
+    if (this.#services.size === 0) return { units: [] };
+    const cluster = this.#loadCluster();
+    if (cluster === undefined) return { units: [], wakeInMs: 0 };
     const monotonicMs = this.#deps.clock.monotonicMs();
     const units: Unit[] = [];
     let nextMs = Number.POSITIVE_INFINITY;
     for (const [id, tracked] of this.#services) {
-      if (this.#dueMs(tracked) <= monotonicMs) units.push(...this.#evaluate(id, tracked));
+      if (this.#dueMs(tracked) <= monotonicMs) units.push(...this.#evaluate(cluster, id, tracked));
       nextMs = Math.min(nextMs, this.#dueMs(tracked));
     }
     if (nextMs === Number.POSITIVE_INFINITY) return { units };
     return { units, wakeInMs: Math.min(Math.max(1, nextMs - monotonicMs), MAX_SLEEP_MS) };
   }
 
-  #evaluate(id: string, tracked: TrackedService): Unit[] {
+  /** Loads the next slice of the failure history, if any is left. Returns whether the history is complete. */
+  #loadFailures(): boolean {
+    if (this.#failureScan === undefined) return true;
+    this.#failures.load(this.#failureScan.nextSlice(), this.#deps.clock.now());
+    if (this.#failureScan.isDone) this.#failureScan = undefined;
+    return this.#failureScan === undefined;
+  }
+
+  /** Loads the next slice of the cluster view, if any is left. Returns the view once it is complete. */
+  #loadCluster(): Mirror | undefined {
+    const { store, clock } = this.#deps;
+    if (this.#cluster === undefined) {
+      this.#cluster = new Mirror({ failures: this.#failures });
+      this.#cluster.loadWithoutTasks(store);
+      this.#clusterScan = new TaskScan(store);
+    }
+    if (this.#clusterScan !== undefined) {
+      this.#cluster.loadTasks(this.#clusterScan.nextSlice(), clock.now());
+      if (!this.#clusterScan.isDone) return undefined;
+      this.#clusterScan = undefined;
+    }
+    return this.#cluster;
+  }
+
+  #evaluate(cluster: Mirror, id: string, tracked: TrackedService): Unit[] {
     const { store, clock, random, log } = this.#deps;
     const [nowMs, monotonicMs] = [clock.now(), clock.monotonicMs()];
     const service = store.get('service', id);
     if (service === undefined) return [];
     this.#forgetFailures();
-    const view = { store, cluster: this.#cluster, nowMs, newId: () => newId(random) };
+    const view = { store, cluster, nowMs, newId: () => newId(random) };
     const decision = decideRebalance(view, service, tracked.policy);
     const waitMs = decision.kind === 'held' ? (decision.untilMs ?? nowMs) - nowMs : 0;
     tracked.judgedAtMs = monotonicMs;
@@ -139,7 +177,7 @@ class Rebalancer implements LoopBody {
     const { clock } = this.#deps;
     if (clock.monotonicMs() - this.#prunedAtMs < RECHECK_MS) return;
     this.#prunedAtMs = clock.monotonicMs();
-    this.#cluster.forgetFailures(clock.now());
+    this.#failures.prune(clock.now());
   }
 
   failed(): void {

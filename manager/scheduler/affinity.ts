@@ -52,7 +52,7 @@ function idOfNamed(view: ReadView, requester: string, name: string): string | un
 export function affinityFilter(
   rule: AffinityRule,
   ownId: string,
-  seen: () => Iterable<NodeInfo>,
+  seen: (serviceId: string) => Iterable<NodeInfo>,
 ): Filter {
   const { kind, serviceId = '', name, subject } = rule;
   const isOwn = serviceId === ownId;
@@ -66,7 +66,7 @@ export function affinityFilter(
     total += count;
   };
   if (!isOneNode || (isOwn && kind === 'near')) {
-    for (const one of seen()) {
+    for (const one of seen(serviceId)) {
       const count = countOn(one);
       if (count > 0) add(subjectValue(subject, one.node), count);
     }
@@ -75,6 +75,11 @@ export function affinityFilter(
   const count = (one: NodeInfo) =>
     isOneNode ? countOn(one) : (counts.get(subjectValue(subject, one.node)) ?? 0);
   return {
+    get key() {
+      const occupied = isOneNode ? [] : [...counts.keys()].sort();
+      return `affinity ${JSON.stringify([rule, isOwn && total === 0, occupied])}`;
+    },
+    isStatic: false,
     changes: isOwn,
     passes: (one) => {
       if (kind === 'apart') return count(one) === 0;

@@ -1,6 +1,7 @@
 import type { Node, Task } from '../../shared/gen/shoal/v1/objects.ts';
+import type { ClusterView } from './cluster-view.ts';
 import { filtersOf } from './filters.ts';
-import { type ClusterView, candidateOf, type Group, plan } from './plan.ts';
+import { candidateOf, type Group, plan } from './plan.ts';
 import { preference } from './spread.ts';
 import { claimOf, MutableUsage } from './usage.ts';
 

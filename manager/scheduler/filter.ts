@@ -6,6 +6,10 @@ export type NodeInfo = Readonly<{ node: Node; usage: NodeUsage }>;
 
 /** One placement rule, created for a group of equivalent tasks. */
 export interface Filter {
+  /** Identifies the rule. Filters with equal keys return equal results and messages for the same input. */
+  readonly key: string;
+  /** True if the result depends only on the node, and not on any tasks. */
+  readonly isStatic: boolean;
   /** True if placing a task of the group can make a node fail this filter after it has passed. */
   readonly changes: boolean;
   passes(seen: NodeInfo): boolean;
@@ -15,4 +19,9 @@ export interface Filter {
   detail(seen: NodeInfo): string;
   /** Called after each placement. Implemented by filters for which a placement can make other nodes fail. */
   placed?(node: Node): void;
+}
+
+export function passesAll(filters: readonly Filter[], seen: NodeInfo): boolean {
+  for (const filter of filters) if (!filter.passes(seen)) return false;
+  return true;
 }

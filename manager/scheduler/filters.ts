@@ -33,8 +33,8 @@ export type FilterOptions = Readonly<{
   /** Required plugins, in the `Type/name` format of node descriptions. */
   plugins?: readonly string[];
   neighbours?: readonly AffinityRule[];
-  /** Returns all nodes with their current usage, for rules that span several nodes. */
-  seen?: () => Iterable<NodeInfo>;
+  /** Returns at least the nodes that have tasks of the service, for rules that span several nodes. */
+  seen?: (serviceId: string) => Iterable<NodeInfo>;
   networkNeeds?: readonly NetworkCapability[];
 }> &
   TaskContext;
@@ -64,6 +64,8 @@ export function filtersOf(task: Task, options: FilterOptions = {}): Filter[] {
 }
 
 const readyFilter: Filter = {
+  key: 'ready',
+  isStatic: true,
   changes: false,
   passes: ({ node }) =>
     node.status?.state === NodeState.READY && node.spec?.availability === NodeAvailability.ACTIVE,
@@ -75,6 +77,8 @@ const readyFilter: Filter = {
 };
 
 const diskFilter: Filter = {
+  key: 'disk',
+  isStatic: true,
   changes: false,
   passes: ({ node }) => !node.description?.diskPressure,
   explain: (count) => `disk pressure on ${nodes(count)}`,
@@ -93,6 +97,8 @@ function resourceFilter(claim: Claim): Filter {
     return undefined;
   };
   return {
+    key: `resources ${claim.nanoCpus} ${claim.memoryBytes}`,
+    isStatic: false,
     changes: true,
     passes: (seen) => missing(seen) === undefined,
     explain: (count) => `insufficient resources on ${nodes(count)}`,
@@ -107,6 +113,8 @@ function genericFilter(kind: string, needed: number): Filter {
     return has - (usage.generic.get(kind) ?? 0);
   };
   return {
+    key: `generic ${needed} ${kind}`,
+    isStatic: false,
     changes: true,
     passes: (seen) => needed <= free(seen),
     explain: (count) => `insufficient resources on ${nodes(count)}: ${kind}`,
@@ -119,6 +127,8 @@ function namedFilter(name: string): Filter {
   const has = ({ node }: NodeInfo) =>
     node.description?.resources?.generic.some((resource) => nameKey(resource) === name) ?? false;
   return {
+    key: `named ${name}`,
+    isStatic: false,
     changes: true,
     passes: (seen) => has(seen) && !seen.usage.names.has(name),
     explain: (count) => `insufficient resources on ${nodes(count)}: ${name}`,
@@ -139,6 +149,8 @@ function pluginFilter(plugins: readonly string[]): Filter {
     });
   };
   return {
+    key: `plugins ${JSON.stringify(plugins)}`,
+    isStatic: true,
     changes: false,
     passes: (seen) => missing(seen) === undefined,
     explain: (count) => `missing plugin on ${nodes(count)}`,
@@ -148,6 +160,8 @@ function pluginFilter(plugins: readonly string[]): Filter {
 
 function networkFilter(needs: readonly NetworkCapability[]): Filter {
   return {
+    key: `network ${needs.join()}`,
+    isStatic: true,
     changes: false,
     passes: ({ node }) => needs.every((need) => node.description?.networkFeatures.includes(need)),
     explain: (count) => `unsupported network feature on ${nodes(count)}`,
@@ -157,6 +171,8 @@ function networkFilter(needs: readonly NetworkCapability[]): Filter {
 
 function featureFilter(feature: Feature): Filter {
   return {
+    key: `feature ${feature}`,
+    isStatic: true,
     changes: false,
     passes: ({ node }) => supports(node.description?.features, feature),
     explain: (count) => `Shoal is older than ${VERSION_GATES[feature].since} on ${nodes(count)}`,
@@ -169,6 +185,8 @@ function constraintFilter(expressions: readonly string[]): Filter {
   const failed = ({ node }: NodeInfo) =>
     constraints?.findIndex((constraint) => !meetsConstraint(constraint, node)) ?? 0;
   return {
+    key: `constraints ${JSON.stringify(expressions)}`,
+    isStatic: true,
     changes: false,
     passes: ({ node }) => constraints !== undefined && meetsConstraints(constraints, node),
     explain: (count) => `scheduling constraints not satisfied on ${nodes(count)}`,
@@ -195,6 +213,8 @@ function platformFilter(platforms: readonly Platform[]): Filter {
   }));
   const list = wanted.map(({ os, architecture }) => `${os || 'any'}/${architecture || 'any'}`);
   return {
+    key: `platforms ${JSON.stringify(wanted)}`,
+    isStatic: true,
     changes: false,
     passes: ({ node }) => {
       const os = (node.description?.platform?.os ?? '').toLowerCase();
@@ -219,6 +239,8 @@ function normalArchitecture(architecture: string): string {
 
 function hostPortFilter(ports: readonly string[]): Filter {
   return {
+    key: `ports ${ports.join()}`,
+    isStatic: false,
     changes: true,
     passes: ({ usage }) => !ports.some((port) => usage.hostPorts.has(port)),
     explain: (count) => `host-mode port already in use on ${nodes(count)}`,
@@ -228,6 +250,8 @@ function hostPortFilter(ports: readonly string[]): Filter {
 
 function maxReplicasFilter(serviceId: string, limit: number): Filter {
   return {
+    key: `replicas ${limit} ${serviceId}`,
+    isStatic: false,
     changes: true,
     passes: ({ usage }) => (usage.tasksOfService.get(serviceId) ?? 0) < limit,
     explain: () => 'max replicas per node limit exceed',

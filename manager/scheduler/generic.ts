@@ -7,6 +7,7 @@ import { genericUnits, type NodeUsage, nameKey } from './usage.ts';
  */
 export function chooseGeneric(task: Task, node: Node, usage: NodeUsage): GenericResource[] {
   const wanted = genericUnits(task.spec?.resources?.reservations);
+  if (wanted.length === 0) return [];
   const reserved = new Set(reservedNames(task));
   const rank = (resource: GenericResource) => (reserved.has(nameKey(resource)) ? 0 : 1);
   return wanted.flatMap(([kind, units]): GenericResource[] => {

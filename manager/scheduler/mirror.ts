@@ -8,7 +8,8 @@ import { sameValue } from '../../shared/model/equal.ts';
 import { isWanted } from '../../shared/model/service/task-state.ts';
 import { type PlacementRules, placementOf } from '../model/placement-labels.ts';
 import type { Change, ReadView } from '../store/types.ts';
-import { type ClusterView, FAILURE_WINDOW_MS, FAILURES_TO_AVOID, groupKey } from './plan.ts';
+import type { ClusterView } from './cluster-view.ts';
+import { FailureHistory } from './failures.ts';
 import { claimOf, isOnNode, MutableUsage, NO_USAGE, type NodeUsage } from './usage.ts';
 
 /** The effect of a change on pending tasks. */
@@ -19,6 +20,13 @@ export type MirrorEffect = Readonly<{
   isUp?: boolean;
 }>;
 
+type MirrorOptions = Readonly<{
+  /** A failure history that the caller keeps up to date. By default, the mirror keeps its own. */
+  failures?: FailureHistory;
+  /** Called after `apply` has added, changed or removed a node, or changed its usage. */
+  onNodeChange?: (nodeId: string) => void;
+}>;
+
 /**
  * The scheduler's in-memory view of the cluster, with the nodes, their reserved resources and recent task failures. It
  * is updated from each store change and is never persisted.
@@ -26,31 +34,48 @@ export type MirrorEffect = Readonly<{
 export class Mirror implements ClusterView {
   readonly #nodes = new Map<string, Node>();
   readonly #usage = new Map<string, MutableUsage>();
-  /** Failure times by node id and group key, oldest first. At most `FAILURES_TO_AVOID` are kept. */
-  readonly #failures = new Map<string, Map<string, number[]>>();
   /** Placement rules by service id, for services that have placement labels. */
   readonly #rules = new Map<string, PlacementRules>();
   readonly #prioritized = new Set<string>();
-  #nowMs = 0;
+  readonly #failures: FailureHistory;
+  readonly #ownsFailures: boolean;
+  readonly #onNodeChange: MirrorOptions['onNodeChange'];
+
+  constructor({ failures, onNodeChange }: MirrorOptions = {}) {
+    this.#failures = failures ?? new FailureHistory();
+    this.#ownsFailures = failures === undefined;
+    this.#onNodeChange = onNodeChange;
+  }
 
   load(view: ReadView, nowMs: number): void {
-    this.#nowMs = nowMs;
+    this.loadWithoutTasks(view);
+    this.loadTasks([...view.all('task')], nowMs);
+  }
+
+  /**
+   * Starts a load in several steps. Pass the tasks that the view has at this moment to `loadTasks`. Later changes can be
+   * applied in between, because usage is a sum, whose result does not depend on the order.
+   */
+  loadWithoutTasks(view: ReadView): void {
     for (const node of view.all('node')) this.#nodes.set(node.id, node);
     for (const service of view.all('service')) this.#trackRules(service);
-    for (const task of view.all('task')) {
+  }
+
+  loadTasks(tasks: readonly Task[], nowMs: number): void {
+    if (this.#ownsFailures) this.#failures.load(tasks, nowMs);
+    for (const task of tasks) {
       if (isOnNode(task)) this.#usageOf(task.nodeId).add(claimOf(task));
-      else if (failed(task)) this.#recordFailure(task, Math.min(nowMs, task.status?.atMs ?? 0));
     }
   }
 
   apply(change: Change, nowMs: number): MirrorEffect {
-    this.#nowMs = nowMs;
+    if (this.#ownsFailures) this.#failures.apply(change, nowMs);
     switch (change.table) {
       case 'node':
         return { roomMayHaveGrown: this.#applyNode(change) };
       case 'task':
         return {
-          roomMayHaveGrown: this.#applyTask(change, nowMs),
+          roomMayHaveGrown: this.#applyTask(change),
           isUp: isServing(change.object) && !isServing(change.previous),
         };
       case 'service':
@@ -108,29 +133,20 @@ export class Mirror implements ClusterView {
   }
 
   failures(nodeId: string, key: string): number {
-    const times = this.#failures.get(nodeId)?.get(key);
-    if (times === undefined) return 0;
-    const since = this.#nowMs - FAILURE_WINDOW_MS;
-    return times.filter((atMs) => atMs >= since).length;
+    return this.#failures.count(nodeId, key);
   }
 
-  /** Removes expired failures. It must be called periodically, because `failures` only filters them. */
+  /** Removes expired failures. It must be called periodically. */
   forgetFailures(nowMs: number): void {
-    this.#nowMs = nowMs;
-    for (const [nodeId, groups] of this.#failures) {
-      for (const key of groups.keys()) if (this.failures(nodeId, key) === 0) groups.delete(key);
-      if (groups.size === 0) this.#failures.delete(nodeId);
-    }
+    this.#failures.prune(nowMs);
   }
 
   #applyNode(change: Extract<Change, { table: 'node' }>): boolean {
     const { object, previous } = change;
-    if (change.action === 'remove') {
-      this.#nodes.delete(object.id);
-      this.#failures.delete(object.id);
-      return false;
-    }
-    this.#nodes.set(object.id, object);
+    if (change.action === 'remove') this.#nodes.delete(object.id);
+    else this.#nodes.set(object.id, object);
+    this.#onNodeChange?.(object.id);
+    if (change.action === 'remove') return false;
     if (previous === undefined) return true;
     return (
       previous.spec !== object.spec ||
@@ -163,12 +179,9 @@ export class Mirror implements ClusterView {
     else this.#prioritized.add(id);
   }
 
-  #applyTask(change: Extract<Change, { table: 'task' }>, nowMs: number): boolean {
+  #applyTask(change: Extract<Change, { table: 'task' }>): boolean {
     const { previous } = change;
     const object = change.action === 'remove' ? undefined : change.object;
-    if (object && failed(object) && !(previous && failed(previous))) {
-      this.#recordFailure(object, nowMs);
-    }
     const was = previous && isOnNode(previous) ? previous : undefined;
     const is = object && isOnNode(object) ? object : undefined;
     if (was && is && sameClaim(was, is)) return false;
@@ -176,8 +189,12 @@ export class Mirror implements ClusterView {
       const usage = this.#usageOf(was.nodeId);
       usage.subtract(claimOf(was));
       if (!is && usage.isEmpty) this.#usage.delete(was.nodeId);
+      this.#onNodeChange?.(was.nodeId);
     }
-    if (is) this.#usageOf(is.nodeId).add(claimOf(is));
+    if (is) {
+      this.#usageOf(is.nodeId).add(claimOf(is));
+      this.#onNodeChange?.(is.nodeId);
+    }
     // A newly assigned task can unblock tasks that have an affinity to it.
     return was !== undefined || (is !== undefined && this.#rules.size > 0);
   }
@@ -189,25 +206,11 @@ export class Mirror implements ClusterView {
     this.#usage.set(nodeId, usage);
     return usage;
   }
-
-  #recordFailure(task: Task, atMs: number): void {
-    if (atMs < this.#nowMs - FAILURE_WINDOW_MS) return;
-    const groups = this.#failures.get(task.nodeId) ?? new Map<string, number[]>();
-    this.#failures.set(task.nodeId, groups);
-    const key = groupKey(task);
-    const times = [...(groups.get(key) ?? []), atMs].sort((a, b) => a - b);
-    groups.set(key, times.slice(-FAILURES_TO_AVOID));
-  }
 }
 
 /** Reports whether a task is allocated, is meant to run, and has not been assigned yet. */
 export function isPending(task: Task): boolean {
   return task.status?.state === TaskState.PENDING && isWanted(task.desiredState);
-}
-
-function failed(task: Task): boolean {
-  const state = task.status?.state;
-  return task.nodeId !== '' && (state === TaskState.FAILED || state === TaskState.REJECTED);
 }
 
 function isServing(task: Task | undefined): boolean {

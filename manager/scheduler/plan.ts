@@ -2,25 +2,17 @@ import type { Node, Task, VolumeMove } from '../../shared/gen/shoal/v1/objects.t
 import type { NetworkCapability, TaskContext } from '../../shared/version-gates/table.ts';
 import type { PlacementRules } from '../model/placement-labels.ts';
 import type { AffinityRule } from './affinity.ts';
-import type { Filter, NodeInfo } from './filter.ts';
+import type { Domain } from './candidate-index.ts';
+import type { ClusterView } from './cluster-view.ts';
+import { type Filter, type NodeInfo, passesAll } from './filter.ts';
 import { filtersOf } from './filters.ts';
 import { chooseGeneric } from './generic.ts';
-import { buildTree, type Candidate, spreadSubjects } from './spread.ts';
-import { claimOf, MutableUsage, NO_USAGE, type NodeUsage } from './usage.ts';
-
-/** A node is ranked last for a service whose tasks failed on it this many times within the window. */
-export const FAILURES_TO_AVOID = 5; // Same as Swarm.
-export const FAILURE_WINDOW_MS = 5 * 60_000; // Same as Swarm.
-
-/** The scheduler's view of the cluster at the start of a round. */
-export interface ClusterView {
-  nodes(): Iterable<Node>;
-  node(id: string): Node | undefined;
-  /** Returns the combined usage of all tasks that are assigned to the node. */
-  usage(nodeId: string): NodeUsage;
-  /** Returns how many tasks of the group failed on the node within `FAILURE_WINDOW_MS`. */
-  failures(nodeId: string, groupKey: string): number;
-}
+import { NodeIndexes } from './node-indexes.ts';
+import { Overlay } from './overlay.ts';
+import { type Refusal, refusalOn } from './refusal.ts';
+import { type Candidate, FAILURES_TO_AVOID, rankOf, rerank, spreadSubjects } from './spread.ts';
+import { type Branch, buildTree } from './spread-tree.ts';
+import type { NodeUsage } from './usage.ts';
 
 /** Tasks that the filters treat identically. They have the same service, spec version and preassigned node, if any. */
 export type Group = Readonly<{
@@ -52,159 +44,14 @@ export type Decision =
   /** `err` is Swarm's message, and `message` has more detailed reasons. */
   | Readonly<{ kind: 'wait'; task: Task; group: Group; err: string; message: string }>;
 
-/**
- * Spreads the tasks of each group evenly over the nodes. The filters run once per node and group, and each placement
- * then takes O(log nodes). Every placement takes the earlier ones into account.
- */
+/** Spreads the tasks of each group evenly over the nodes. Every placement takes the earlier ones into account. */
 export function plan(cluster: ClusterView, groups: readonly Group[]): Decision[] {
-  const round = new RoundUsage(cluster);
-  return groups.flatMap((group) => placeGroup(round, group));
+  const planner = new Planner(cluster);
+  return groups.flatMap((group) => planner.place(group));
 }
 
 export function groupKey(task: Task): string {
   return task.serviceId === '' ? `task/${task.id}` : `${task.serviceId}/${task.specVersion}`;
-}
-
-/** The usage of each node, including this round's placements. A node's usage is copied only when it changes. */
-class RoundUsage {
-  readonly cluster: ClusterView;
-  readonly #touched = new Map<string, MutableUsage>();
-
-  constructor(cluster: ClusterView) {
-    this.cluster = cluster;
-  }
-
-  of(nodeId: string): NodeUsage {
-    return this.#touched.get(nodeId) ?? this.cluster.usage(nodeId) ?? NO_USAGE;
-  }
-
-  *seen(): Iterable<NodeInfo> {
-    for (const node of this.cluster.nodes()) yield { node, usage: this.of(node.id) };
-  }
-
-  /** Adds a task to the node's usage, and returns the task with its assigned generic resources. */
-  place(node: Node, task: Task): { placed: Task; usage: NodeUsage } {
-    let usage = this.#touched.get(node.id);
-    if (usage === undefined) {
-      usage = new MutableUsage(this.cluster.usage(node.id));
-      this.#touched.set(node.id, usage);
-    }
-    const assignedResources = chooseGeneric(task, node, usage);
-    const placed = assignedResources.length === 0 ? task : { ...task, assignedResources };
-    usage.add(claimOf(placed));
-    return { placed, usage };
-  }
-}
-
-function placeGroup(round: RoundUsage, group: Group): Decision[] {
-  const [first] = group.tasks;
-  if (first === undefined) return [];
-  const filters = filtersOf(first, { ...group, seen: () => round.seen() });
-  return group.nodeId === undefined
-    ? placeAnywhere(round, group, first, filters)
-    : placeOn(round, group, group.nodeId, filters);
-}
-
-function placeAnywhere(
-  round: RoundUsage,
-  group: Group,
-  first: Task,
-  filters: readonly Filter[],
-): Decision[] {
-  const { serviceId } = group;
-  const decisions: Decision[] = [];
-  const tasks = placeAtVolumes(round, group, filters, decisions);
-  if (tasks.length === 0) return decisions;
-  const candidates: Candidate[] = [];
-  const others: { node: Node; tasksOfService: number }[] = [];
-  for (const node of round.cluster.nodes()) {
-    const usage = round.of(node.id);
-    if (filters.every((filter) => filter.passes({ node, usage }))) {
-      candidates.push(candidateOf(round.cluster, node, usage, group));
-    } else {
-      others.push({ node, tasksOfService: usage.tasksOfService.get(serviceId) ?? 0 });
-    }
-  }
-  for (const id of group.relievedNodeIds ?? []) {
-    const node = round.cluster.node(id);
-    if (node !== undefined) others.push({ node, tasksOfService: -1 });
-  }
-  const subjects = spreadSubjects(first.spec?.placement?.spreadOver ?? []);
-  const tree = buildTree(candidates, others, subjects, group.rules?.order);
-  const changing = filters.filter((filter) => filter.changes);
-  const spreading = filters.filter((filter) => filter.placed !== undefined);
-  let refusal: Refusal | undefined;
-  for (const task of tasks) {
-    while (spreading.length > 0 && isClosed(round, spreading, tree.best())) tree.drop();
-    if (tree.best() === undefined) {
-      refusal ??= refusalOf(round, round.cluster.nodes(), filters);
-      decisions.push({ kind: 'wait', task, group, ...refusal });
-      continue;
-    }
-    tree.place((candidate) => {
-      const { node } = candidate;
-      const { placed, usage } = round.place(node, task);
-      decisions.push({ kind: 'assign', task: placed, nodeId: node.id });
-      for (const filter of spreading) filter.placed?.(node);
-      Object.assign(candidate, rankOf(node, usage, serviceId));
-      return changing.every((filter) => filter.passes({ node, usage }));
-    });
-  }
-  return decisions;
-}
-
-/**
- * Schedules the tasks that belong on the node that has their slot's local volumes. Returns the remaining tasks, which
- * can go anywhere.
- */
-function placeAtVolumes(
-  round: RoundUsage,
-  group: Group,
-  filters: readonly Filter[],
-  decisions: Decision[],
-): readonly Task[] {
-  const rule = group.rules?.volume ?? 'prefer';
-  if (rule === 'ignore') return group.tasks;
-  return group.tasks.filter((task) => {
-    if (task.volumeNodeId === undefined) return true;
-    if (task.volumeNodeId === group.volumeMove?.fromNodeId) {
-      const { volume, toNodeId } = group.volumeMove;
-      const to = round.cluster.node(toNodeId)?.description?.hostname ?? toNodeId;
-      const err = `volume ${volume} is being moved to ${to}`;
-      decisions.push({ kind: 'wait', task, group, err, message: 'pending task scheduling' });
-      return false;
-    }
-    const node = round.cluster.node(task.volumeNodeId);
-    const seen = node && { node, usage: round.of(node.id) };
-    const failed = seen && filters.find((filter) => !filter.passes(seen));
-    const isFailing = round.cluster.failures(task.volumeNodeId, group.key) >= FAILURES_TO_AVOID;
-    if (seen && failed === undefined && (rule === 'require' || !isFailing)) {
-      const { placed } = round.place(seen.node, task);
-      decisions.push({ kind: 'assign', task: placed, nodeId: seen.node.id });
-      for (const filter of filters) filter.placed?.(seen.node);
-      return false;
-    }
-    // Waiting for the slot's previous task to stop only helps if capacity is the sole obstacle.
-    const lacksCapacity = seen && filters.every((filter) => filter.changes || filter.passes(seen));
-    const isHeld = !isFailing && lacksCapacity && group.heldAtVolume?.has(task.id);
-    if (rule !== 'require' && !isHeld) return true;
-    const name = node?.description?.hostname ?? task.volumeNodeId;
-    const why = seen === undefined ? 'which was removed' : (failed?.detail(seen) ?? '');
-    const err = `no suitable node (the volumes of this slot are on ${name}: ${why})`;
-    decisions.push({ kind: 'wait', task, group, err, message: 'pending task scheduling' });
-    return false;
-  });
-}
-
-/** Reports whether an earlier placement of this group has made the candidate fail a filter. */
-function isClosed(
-  round: RoundUsage,
-  filters: readonly Filter[],
-  candidate: Candidate | undefined,
-): boolean {
-  if (candidate === undefined) return false;
-  const seen = { node: candidate.node, usage: round.of(candidate.node.id) };
-  return !filters.every((filter) => filter.passes(seen));
 }
 
 export function candidateOf(
@@ -214,65 +61,204 @@ export function candidateOf(
   { key, serviceId }: Pick<Group, 'key' | 'serviceId'>,
 ): Candidate {
   const failing = cluster.failures(node.id, key) >= FAILURES_TO_AVOID;
-  return { node, failing, ...rankOf(node, usage, serviceId) };
+  return rankOf(node, usage, usage.tasksOfService.get(serviceId) ?? 0, failing);
 }
-
-function rankOf(node: Node, usage: NodeUsage, serviceId: string) {
-  const resources = node.description?.resources;
-  return {
-    tasksOfService: usage.tasksOfService.get(serviceId) ?? 0,
-    tasks: usage.tasks,
-    freeMemoryBytes: (resources?.memoryBytes ?? 0) - usage.reservedMemoryBytes,
-    freeNanoCpus: (resources?.nanoCpus ?? 0) - usage.reservedNanoCpus,
-  };
-}
-
-function placeOn(
-  round: RoundUsage,
-  group: Group,
-  nodeId: string,
-  filters: readonly Filter[],
-): Decision[] {
-  const node = round.cluster.node(nodeId);
-  return group.tasks.map((task): Decision => {
-    const seen = node && { node, usage: round.of(nodeId) };
-    if (seen === undefined || !filters.every((filter) => filter.passes(seen))) {
-      return { kind: 'wait', task, group, ...refusalOf(round, node ? [node] : [], filters) };
-    }
-    return { kind: 'assign', task: round.place(seen.node, task).placed, nodeId };
-  });
-}
-
-type Refusal = Readonly<{ err: string; message: string }>;
-const MAX_DETAILS = 4;
 
 /**
- * Explains why no node is suitable at this point of the round. Each node is counted under the first filter that it
- * fails.
+ * Places groups of tasks in rounds, and keeps its indexes of the nodes from one round to the next. The cluster can change
+ * only between rounds, and each change must be reported with `nodeChanged`.
  */
-function refusalOf(round: RoundUsage, nodes: Iterable<Node>, filters: readonly Filter[]): Refusal {
-  const failed = new Map<Filter, number>();
-  const details = new Map<string, number>();
-  for (const node of nodes) {
-    const seen: NodeInfo = { node, usage: round.of(node.id) };
-    const filter = filters.find((candidate) => !candidate.passes(seen));
-    if (filter === undefined) continue;
-    increment(failed, filter);
-    increment(details, filter.detail(seen));
-  }
-  const reasons = [...failed]
-    .sort(([a, countA], [b, countB]) => countB - countA || filters.indexOf(a) - filters.indexOf(b))
-    .map(([filter, count]) => filter.explain(count));
-  const err =
-    reasons.length === 0 ? 'no suitable node' : `no suitable node (${reasons.join('; ')})`;
-  const lines = [...details]
-    .sort(([a, countA], [b, countB]) => countB - countA || (a < b ? -1 : 1))
-    .slice(0, MAX_DETAILS)
-    .map(([detail, count]) => `${count === 1 ? '1 node' : `${count} nodes`}: ${detail}`);
-  const message = ['pending task scheduling', ...(lines.length > 0 ? [lines.join('; ')] : [])];
-  return { err, message: message.join(': ') };
-}
+export class Planner {
+  /** The cluster, including this round's placements. */
+  readonly #cluster: Overlay;
+  readonly #tasksOfService: ((serviceId: string) => Iterable<Task>) | undefined;
+  readonly #indexes: NodeIndexes;
+  /** The nodes that have received tasks in this round, by service id. */
+  readonly #addedTo = new Map<string, string[]>();
 
-function increment<K>(counts: Map<K, number>, key: K): void {
-  counts.set(key, (counts.get(key) ?? 0) + 1);
+  /**
+   * `tasksOfService` must return at least the service's tasks that the cluster's usage counts. Without it, placement
+   * preferences and affinities search all nodes for those tasks.
+   */
+  constructor(cluster: ClusterView, tasksOfService?: (serviceId: string) => Iterable<Task>) {
+    this.#cluster = new Overlay(cluster);
+    this.#tasksOfService = tasksOfService;
+    this.#indexes = new NodeIndexes(this.#cluster);
+  }
+
+  /** The total number of times that a node was evaluated, as a measure of the work done. */
+  get evaluations(): number {
+    return this.#indexes.evaluations;
+  }
+
+  /** Records that a node was added, changed or removed, or that its usage has changed. */
+  nodeChanged(nodeId: string): void {
+    this.#indexes.nodeChanged(nodeId);
+  }
+
+  /** Frees the memory that speeds up the retries of unschedulable groups. */
+  forgetRefusals(): void {
+    this.#indexes.forgetRefusals();
+  }
+
+  /** Counts a task towards the node's usage until the round ends. */
+  reserve(nodeId: string, task: Task): void {
+    this.#cluster.add(nodeId, task);
+    this.#indexes.nodeChanged(nodeId);
+    const nodeIds = this.#addedTo.get(task.serviceId);
+    if (nodeIds === undefined) this.#addedTo.set(task.serviceId, [nodeId]);
+    else nodeIds.push(nodeId);
+  }
+
+  /** Discards the round's placements and reservations. Placements reach the cluster when they are committed. */
+  endRound(): void {
+    this.#addedTo.clear();
+    for (const nodeId of this.#cluster.reset()) this.#indexes.nodeChanged(nodeId);
+  }
+
+  /** Returns a decision for each task of the group. */
+  place(group: Group): Decision[] {
+    const [first] = group.tasks;
+    if (first === undefined) return [];
+    const filters = filtersOf(first, { ...group, seen: (id) => this.#nodesOfService(id) });
+    if (group.nodeId !== undefined) return this.#placeOn(group, group.nodeId, filters);
+    const decisions: Decision[] = [];
+    const tasks = this.#placeAtVolumes(group, filters, decisions);
+    if (tasks.length > 0) this.#placeAnywhere(group, tasks, filters, decisions);
+    return decisions;
+  }
+
+  #placeOn(group: Group, nodeId: string, filters: readonly Filter[]): Decision[] {
+    const node = this.#cluster.node(nodeId);
+    return group.tasks.map((task): Decision => {
+      const seen = node && this.#infoOf(node);
+      return seen !== undefined && passesAll(filters, seen)
+        ? this.#assign(task, seen.node)
+        : { kind: 'wait', task, group, ...refusalOn(seen, filters) };
+    });
+  }
+
+  /**
+   * Schedules the tasks that belong on the node that has their slot's local volumes. Returns the remaining tasks, which
+   * can go anywhere.
+   */
+  #placeAtVolumes(
+    group: Group,
+    filters: readonly Filter[],
+    decisions: Decision[],
+  ): readonly Task[] {
+    const cluster = this.#cluster;
+    const rule = group.rules?.volume ?? 'prefer';
+    if (rule === 'ignore') return group.tasks;
+    return group.tasks.filter((task) => {
+      if (task.volumeNodeId === undefined) return true;
+      if (task.volumeNodeId === group.volumeMove?.fromNodeId) {
+        const { volume, toNodeId } = group.volumeMove;
+        const to = cluster.node(toNodeId)?.description?.hostname ?? toNodeId;
+        const err = `volume ${volume} is being moved to ${to}`;
+        decisions.push({ kind: 'wait', task, group, err, message: 'pending task scheduling' });
+        return false;
+      }
+      const node = cluster.node(task.volumeNodeId);
+      const seen = node && { node, usage: cluster.usage(node.id) };
+      const failed = seen && filters.find((filter) => !filter.passes(seen));
+      const isFailing = cluster.failures(task.volumeNodeId, group.key) >= FAILURES_TO_AVOID;
+      if (seen && failed === undefined && (rule === 'require' || !isFailing)) {
+        decisions.push(this.#assign(task, seen.node));
+        for (const filter of filters) filter.placed?.(seen.node);
+        return false;
+      }
+      // Waiting for the slot's previous task to stop only helps if capacity is the sole obstacle.
+      const lacksCapacity =
+        seen && filters.every((filter) => filter.changes || filter.passes(seen));
+      const isHeld = !isFailing && lacksCapacity && group.heldAtVolume?.has(task.id);
+      if (rule !== 'require' && !isHeld) return true;
+      const name = node?.description?.hostname ?? task.volumeNodeId;
+      const why = seen === undefined ? 'which was removed' : (failed?.detail(seen) ?? '');
+      const err = `no suitable node (the volumes of this slot are on ${name}: ${why})`;
+      decisions.push({ kind: 'wait', task, group, err, message: 'pending task scheduling' });
+      return false;
+    });
+  }
+
+  #placeAnywhere(
+    group: Group,
+    tasks: readonly Task[],
+    filters: readonly Filter[],
+    decisions: Decision[],
+  ): void {
+    const tree = this.#indexes.fitsNowhere(filters) ? undefined : this.#treeOf(group, filters);
+    const changing = filters.filter((filter) => filter.changes);
+    const spreading = filters.filter((filter) => filter.placed !== undefined);
+    let refusal: Refusal | undefined;
+    for (const task of tasks) {
+      while (spreading.length > 0 && this.#isClosed(spreading, tree?.best())) tree?.drop();
+      if (tree?.best() === undefined) {
+        refusal ??= this.#indexes.refusal(filters);
+        decisions.push({ kind: 'wait', task, group, ...refusal });
+        continue;
+      }
+      tree.place((candidate) => {
+        const { node } = candidate;
+        decisions.push(this.#assign(task, node));
+        for (const filter of spreading) filter.placed?.(node);
+        const seen = this.#infoOf(node);
+        rerank(candidate, seen.usage, seen.usage.tasksOfService.get(group.serviceId) ?? 0);
+        return passesAll(changing, seen);
+      });
+    }
+  }
+
+  #treeOf(group: Group, filters: readonly Filter[]): Branch {
+    const { serviceId } = group;
+    const subjects = spreadSubjects(group.tasks[0]?.spec?.placement?.spreadOver ?? []);
+    const index = this.#indexes.candidates(filters, subjects, group.rules?.order ?? 'spread');
+    const tasksIn = new Map<Domain, number>();
+    if (subjects.length > 0) {
+      for (const { node, usage } of this.#nodesOfService(serviceId)) {
+        const count = usage.tasksOfService.get(serviceId);
+        if (count !== undefined) index.addTo(tasksIn, node, count);
+      }
+      for (const id of group.relievedNodeIds ?? []) {
+        const node = this.#cluster.node(id);
+        if (node !== undefined) index.addTo(tasksIn, node, -1);
+      }
+    }
+    const remaining = filters.filter((filter) => !filter.isStatic);
+    return buildTree(index, tasksIn, (row) => {
+      this.#indexes.evaluations += 1;
+      if (!passesAll(remaining, row)) return undefined;
+      return candidateOf(this.#cluster, row.node, row.usage, group);
+    });
+  }
+
+  /** Reports whether an earlier placement of this group has made the candidate fail a filter. */
+  #isClosed(filters: readonly Filter[], candidate: Candidate | undefined): boolean {
+    return candidate !== undefined && !passesAll(filters, this.#infoOf(candidate.node));
+  }
+
+  /** Adds a task to the node's usage. The decision has the task with its assigned generic resources. */
+  #assign(task: Task, node: Node): Decision {
+    const assignedResources = chooseGeneric(task, node, this.#cluster.usage(node.id));
+    const placed = assignedResources.length === 0 ? task : { ...task, assignedResources };
+    this.reserve(node.id, placed);
+    return { kind: 'assign', task: placed, nodeId: node.id };
+  }
+
+  /** Returns at least the nodes that have tasks of the service. */
+  #nodesOfService(serviceId: string): Iterable<NodeInfo> {
+    if (this.#tasksOfService === undefined) return this.#indexes.nodes();
+    const nodeIds = new Set(this.#addedTo.get(serviceId));
+    let tasksLeft = this.#indexes.nodeCount;
+    for (const { nodeId } of this.#tasksOfService(serviceId)) {
+      // It is cheaper to search all nodes if the service has more tasks than there are nodes.
+      if (tasksLeft-- === 0) return this.#indexes.nodes();
+      nodeIds.add(nodeId);
+    }
+    return this.#indexes.nodes(nodeIds);
+  }
+
+  #infoOf(node: Node): NodeInfo {
+    return { node, usage: this.#cluster.usage(node.id) };
+  }
 }

@@ -2,12 +2,13 @@ import type { Node, Task } from '../../shared/gen/shoal/v1/objects.ts';
 import { slotName } from '../../shared/model/service/task-name.ts';
 import { isWanted } from '../../shared/model/service/task-state.ts';
 import { DEFAULT_MAX_PREEMPTED } from '../model/placement-labels.ts';
+import type { ClusterView } from './cluster-view.ts';
 import type { Filter } from './filter.ts';
 import { filtersOf } from './filters.ts';
 import { Overlay } from './overlay.ts';
-import { type ClusterView, type Group, plan } from './plan.ts';
+import { type Group, Planner } from './plan.ts';
 import { isOverbooked, reliefOn } from './shortfall.ts';
-import { type Claim, claimOf, isOnNode, MutableUsage } from './usage.ts';
+import { type Claim, claimOf, isOnNode, MutableUsage, type NodeUsage } from './usage.ts';
 
 /** The tasks that currently occupy the nodes, and the priorities of their services. */
 export interface Occupancy {
@@ -37,7 +38,7 @@ export function victimsOfOverbooking(
   occupancy: Occupancy,
   node: Node,
 ): readonly Task[] {
-  const usage = new MutableUsage(new ProjectedCluster(cluster, occupancy).usage(node.id));
+  const usage = new MutableUsage(projected(cluster, occupancy).usage(node.id));
   const open = [...occupancy.on(node.id)].filter(canStop);
   const fits = () => !isOverbooked(node, usage);
   const spareOf = (id: string) => occupancy.spareOf(id);
@@ -57,9 +58,15 @@ export function preempt(
   groups: readonly Group[],
   maxEvaluations: number,
 ): Preemption {
-  const later = new ProjectedCluster(cluster, occupancy);
+  const later = new Overlay(projected(cluster, occupancy));
+  const planner = new Planner(later);
   const preempted: Victim[] = [];
   const expected: Expected[] = [];
+  const expect = (task: Task, nodeId: string, placed = task) => {
+    later.add(nodeId, placed);
+    planner.nodeChanged(nodeId);
+    expected.push({ task, nodeId });
+  };
   const taken = new Map<string, number>();
   const spareOf = (id: string) => occupancy.spareOf(id) - (taken.get(id) ?? 0);
   const priority = ({ serviceId }: Group) => occupancy.priorityOf(serviceId);
@@ -73,10 +80,10 @@ export function preempt(
       if (evaluationsLeft <= 0) return { victims: preempted, expected };
       const nodes = [...nodesOf(cluster, group, task)];
       evaluationsLeft -= 2 * nodes.length;
-      const [decision] = plan(later, [{ ...group, tasks: [task] }]);
+      const [decision] = planner.place({ ...group, tasks: [task] });
+      planner.endRound();
       if (decision?.kind === 'assign') {
-        later.add(decision.nodeId, decision.task);
-        expected.push({ task, nodeId: decision.nodeId });
+        expect(task, decision.nodeId, decision.task);
         continue;
       }
       const seen = () => nodes.map((node) => ({ node, usage: later.usage(node.id) }));
@@ -95,29 +102,29 @@ export function preempt(
         taken.set(victim.serviceId, (taken.get(victim.serviceId) ?? 0) + 1);
         later.remove(victim);
       }
-      later.add(best.node.id, task);
-      expected.push({ task, nodeId: best.node.id });
+      expect(task, best.node.id);
     }
   }
   return { victims: preempted, expected };
 }
 
-/** The future cluster, in which all stopping tasks have terminated and this round's decisions have been applied. */
-class ProjectedCluster extends Overlay {
-  readonly #occupancy: Occupancy;
-
-  constructor(cluster: ClusterView, occupancy: Occupancy) {
-    super(cluster);
-    this.#occupancy = occupancy;
-  }
-
-  protected override begin(nodeId: string): MutableUsage {
-    const usage = super.begin(nodeId);
-    for (const task of this.#occupancy.on(nodeId)) {
-      if (isOnNode(task) && !isWanted(task.desiredState)) usage.subtract(claimOf(task));
+/** Returns a view of the future cluster, in which all stopping tasks have terminated. */
+function projected(cluster: ClusterView, occupancy: Occupancy): ClusterView {
+  const known = new Map<string, NodeUsage>();
+  const project = (nodeId: string) => {
+    const usage = new MutableUsage(cluster.usage(nodeId));
+    for (const task of occupancy.on(nodeId)) {
+      if (!isWanted(task.desiredState) && isOnNode(task)) usage.subtract(claimOf(task));
     }
+    known.set(nodeId, usage);
     return usage;
-  }
+  };
+  return {
+    nodes: () => cluster.nodes(),
+    node: (id) => cluster.node(id),
+    usage: (id) => known.get(id) ?? project(id),
+    failures: (id, key) => cluster.failures(id, key),
+  };
 }
 
 function nodesOf(cluster: ClusterView, group: Group, task: Task): Iterable<Node> {
@@ -156,7 +163,7 @@ function cheapest(
 /** Returns the tasks to preempt on a node, or undefined if no allowed preemption makes a task of the group fit. */
 function victimsOn(
   node: Node,
-  later: ProjectedCluster,
+  later: ClusterView,
   group: Group,
   filters: readonly Filter[],
   { occupancy, spareOf }: Pick<Bounds, 'occupancy' | 'spareOf'>,

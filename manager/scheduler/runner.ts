@@ -7,20 +7,27 @@ import {
   runLeaderLoop,
   type Unit,
 } from '../model/loop.ts';
+import { TaskScan } from '../model/task-scan.ts';
 import { taskStatusAction, updateAction } from '../store/tables.ts';
 import type { ChangeBatch } from '../store/types.ts';
 import { groupOf } from './group.ts';
 import { isPending, Mirror } from './mirror.ts';
 import { StoreOccupancy } from './occupancy.ts';
-import { planByPriority } from './overlay.ts';
-import { type Decision, type Group, plan } from './plan.ts';
+import { type Decision, type Group, Planner } from './plan.ts';
 import { type Expected, preempt, victimsOfOverbooking } from './preempt.ts';
 import { Queue, type WaitingGroup } from './queue.ts';
+import { Reservations } from './reservations.ts';
 import { isOverbooked } from './shortfall.ts';
 
-/** Maximum number of placements, and of status updates, per round. The limit keeps the event loop responsive. */
+/** Maximum number of tasks to evaluate, and of status updates, per round. The limit keeps the event loop responsive. */
 const BATCH_SIZE = 5000;
-/** Maximum number of (group, node) evaluations per round, which take about 50 ms. */
+/** A round takes no further group after this many placements, because applying them costs more than choosing them. */
+const ROUND_PLACEMENTS = 500;
+/** A round takes no further group after this many node evaluations, which take about 25 ms. */
+const ROUND_EVALUATIONS = 50_000;
+/** The cost of preparing a group and its filters, in node evaluations. */
+const GROUP_EVALUATIONS = 25;
+/** Maximum number of node evaluations per round for preemption. */
 const MAX_EVALUATIONS = 100_000;
 /** Minimum interval between retries of unschedulable tasks, however often capacity changes. */
 const RETRY_MS = 50;
@@ -36,8 +43,11 @@ export function runScheduler(deps: LeaderDeps, signal: AbortSignal): Promise<voi
 class Scheduler implements LoopBody {
   readonly name = 'scheduler';
   readonly #deps: LeaderDeps;
-  #mirror = new Mirror();
-  #queue = new Queue();
+  readonly #mirror: Mirror = new Mirror({ onNodeChange: (id) => this.#planner.nodeChanged(id) });
+  readonly #planner: Planner;
+  readonly #queue = new Queue();
+  /** The tasks that existed when this manager became the leader. Nothing is placed until all of them are loaded. */
+  #scan: TaskScan | undefined;
   #capacityMayHaveGrown = false;
   #retriedAtMs = Number.NEGATIVE_INFINITY;
   #prunedAtMs = 0;
@@ -50,17 +60,28 @@ class Scheduler implements LoopBody {
 
   constructor(deps: LeaderDeps) {
     this.#deps = deps;
+    this.#planner = new Planner(this.#mirror, (id) => deps.store.tasksOfService(id));
   }
 
   start(): void {
-    const { store, clock } = this.#deps;
-    this.#mirror = new Mirror();
-    this.#queue = new Queue();
-    this.#mirror.load(store, clock.now());
-    for (const task of store.all('task')) if (isPending(task)) this.#queue.put(task);
-    this.#overbooked.clear();
-    this.#expected.clear();
+    this.#mirror.loadWithoutTasks(this.#deps.store);
+    this.#scan = new TaskScan(this.#deps.store);
+  }
+
+  /** Loads the next slice of tasks, if any are left. Returns whether all tasks are loaded. */
+  #load(nowMs: number): boolean {
+    if (this.#scan === undefined) return true;
+    const { store } = this.#deps;
+    const tasks = this.#scan.nextSlice();
+    this.#mirror.loadTasks(tasks, nowMs);
+    for (const task of tasks) {
+      // If the task has changed since the scan began, `onCommit` has already handled it.
+      if (isPending(task) && store.get('task', task.id) === task) this.#queue.put(task);
+    }
+    if (!this.#scan.isDone) return false;
+    this.#scan = undefined;
     for (const node of store.all('node')) this.#trackSize(node);
+    return true;
   }
 
   onCommit(batch: ChangeBatch): boolean {
@@ -81,20 +102,22 @@ class Scheduler implements LoopBody {
         this.#expected.delete(change.previous.id);
       }
     }
+    if (this.#queue.size === 0) this.#planner.forgetRefusals();
     return dirty || (this.#capacityMayHaveGrown && this.#queue.size > 0);
   }
 
   decide(): Round {
     const { clock } = this.#deps;
     const nowMs = clock.now();
+    if (!this.#load(nowMs)) return { units: [], wakeInMs: 0 };
     this.#forget(nowMs);
     const retryInMs = this.#retryRefused(clock.monotonicMs(), nowMs);
-    const { taken, more } = this.#takeBatch();
+    const { taken, decisions, more } = this.#placeBatch();
     const units: Unit[] = [];
     const assigned = new Set<string>();
     const refused = new Map<WaitingGroup, Reason>();
     const waiting = new Map<Group, Task[]>();
-    for (const decision of this.#plan([...taken.keys()])) {
+    for (const decision of decisions) {
       const { task } = decision;
       if (decision.kind === 'assign') {
         assigned.add(task.id);
@@ -117,12 +140,6 @@ class Scheduler implements LoopBody {
       this.#statusRefreshAtMs === undefined ? Infinity : this.#statusRefreshAtMs - nowMs;
     const wakeInMs = Math.min(retryInMs ?? Infinity, refreshInMs);
     return { units, wakeInMs: wakeInMs === Infinity ? undefined : wakeInMs };
-  }
-
-  #plan(groups: readonly Group[]): Decision[] {
-    const mirror = this.#mirror;
-    if (!mirror.hasPriorities) return plan(mirror, groups);
-    return planByPriority(mirror, groups, this.#expected, (id) => mirror.priorityOf(id));
   }
 
   /** Stops tasks on overcommitted nodes, and preempts tasks for those of higher priority. */
@@ -185,20 +202,37 @@ class Scheduler implements LoopBody {
     return groups.sort((a, b) => priorityOf(b) - priorityOf(a));
   }
 
-  #takeBatch(): { taken: Map<Group, WaitingGroup>; more: boolean } {
+  /** Places queued groups until the round has reached one of its limits. `more` is true if groups are left. */
+  #placeBatch(): { taken: Map<Group, WaitingGroup>; decisions: Decision[]; more: boolean } {
+    const [mirror, planner] = [this.#mirror, this.#planner];
     const taken = new Map<Group, WaitingGroup>();
-    let left = BATCH_SIZE;
-    let evaluationsLeft = MAX_EVALUATIONS;
-    for (const waiting of this.#byPriority(this.#queue.fresh())) {
-      if (left === 0 || evaluationsLeft <= 0) return { taken, more: true };
-      evaluationsLeft -= waiting.nodeId === undefined ? this.#mirror.nodeCount : 1;
-      const [first, ...others] = [...waiting.tasks.values()].sort(bySlot).slice(0, left);
-      if (first === undefined) continue;
-      left -= 1 + others.length;
-      taken.set(groupOf(this.#deps.store, this.#mirror, [first, ...others]), waiting);
-      if (1 + others.length < waiting.tasks.size) return { taken, more: true };
+    const decisions: Decision[] = [];
+    const reservations = mirror.hasPriorities
+      ? new Reservations(planner, this.#expected.values(), (id) => mirror.priorityOf(id))
+      : undefined;
+    const evaluationsBefore = planner.evaluations;
+    let placements = 0;
+    try {
+      for (const waiting of this.#byPriority(this.#queue.fresh())) {
+        const left = BATCH_SIZE - decisions.length;
+        const work = planner.evaluations - evaluationsBefore + taken.size * GROUP_EVALUATIONS;
+        if (left === 0 || placements >= ROUND_PLACEMENTS || work >= ROUND_EVALUATIONS) {
+          return { taken, decisions, more: true };
+        }
+        const [first, ...others] = [...waiting.tasks.values()].sort(bySlot).slice(0, left);
+        if (first === undefined) continue;
+        const group = groupOf(this.#deps.store, mirror, [first, ...others]);
+        taken.set(group, waiting);
+        for (const decision of (reservations ?? planner).place(group)) {
+          decisions.push(decision);
+          if (decision.kind === 'assign') placements += 1;
+        }
+        if (group.tasks.length < waiting.tasks.size) return { taken, decisions, more: true };
+      }
+      return { taken, decisions, more: false };
+    } finally {
+      planner.endRound();
     }
-    return { taken, more: false };
   }
 
   /**

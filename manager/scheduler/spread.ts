@@ -3,10 +3,12 @@ import {
   MAX_SPREAD_LEVELS,
   parseSpreadSubject,
   type Subject,
-  subjectValue,
 } from '../../shared/model/service/constraint.ts';
 import type { PlacementRules } from '../model/placement-labels.ts';
-import { Heap } from './heap.ts';
+import type { NodeUsage } from './usage.ts';
+
+/** A node is ranked last for a service version whose tasks have recently failed on it this many times. */
+export const FAILURES_TO_AVOID = 5; // Same as Swarm.
 
 /** A node that passed the filters for a group, with the values that determine its rank. */
 export type Candidate = {
@@ -18,6 +20,38 @@ export type Candidate = {
   freeMemoryBytes: number;
   freeNanoCpus: number;
 };
+
+export function rankOf(
+  node: Node,
+  usage: NodeUsage,
+  tasksOfService: number,
+  failing: boolean,
+): Candidate {
+  const resources = node.description?.resources;
+  return {
+    node,
+    failing,
+    tasksOfService,
+    tasks: usage.tasks,
+    freeMemoryBytes: (resources?.memoryBytes ?? 0) - usage.reservedMemoryBytes,
+    freeNanoCpus: (resources?.nanoCpus ?? 0) - usage.reservedNanoCpus,
+  };
+}
+
+/** Updates a candidate after the usage of its node has changed. Returns whether its rank has changed. */
+export function rerank(candidate: Candidate, usage: NodeUsage, tasksOfService: number): boolean {
+  const rank = rankOf(candidate.node, usage, tasksOfService, candidate.failing);
+  const isChanged =
+    rank.tasksOfService !== candidate.tasksOfService ||
+    rank.tasks !== candidate.tasks ||
+    rank.freeMemoryBytes !== candidate.freeMemoryBytes ||
+    rank.freeNanoCpus !== candidate.freeNanoCpus;
+  candidate.tasksOfService = rank.tasksOfService;
+  candidate.tasks = rank.tasks;
+  candidate.freeMemoryBytes = rank.freeMemoryBytes;
+  candidate.freeNanoCpus = rank.freeNanoCpus;
+  return isChanged;
+}
 
 /** Reasons for preferring one node over another, in the order of the numbers that `Compare` returns. */
 const PREFERENCES = [
@@ -64,13 +98,13 @@ function pack(a: Candidate, b: Candidate): number {
 }
 
 /** Reports whether `a` comes first. Each order has a constant function, because this is the heap's hot path. */
-type Before = (a: Candidate, b: Candidate) => boolean;
-const BEFORE: Readonly<Record<Order, Before>> = {
+export type Before = (a: Candidate, b: Candidate) => boolean;
+export const BEFORE: Readonly<Record<Order, Before>> = {
   spread: (a, b) => spread(a, b) < 0,
   pack: (a, b) => pack(a, b) < 0,
 };
 
-type Order = PlacementRules['order'];
+export type Order = PlacementRules['order'];
 const COMPARE: Readonly<Record<Order, Compare>> = { spread, pack };
 
 /** Returns the reason why `a` is preferred over `b`, or undefined if `b` ranks first. */
@@ -83,21 +117,6 @@ export function preference(
 }
 
 /**
- * A subtree of the placement preferences. A leaf holds nodes with equal labels, and a fork has one branch per label
- * value.
- */
-export interface Branch {
-  /** Number of the service's tasks in this subtree, including those on nodes that are full. */
-  tasks: number;
-  /** Returns the node that would receive the next task, or undefined if all nodes are full. */
-  best(): Candidate | undefined;
-  /** Calls `take` to place a task on the best node. `take` returns whether the node can accept another task. */
-  place(take: (candidate: Candidate) => boolean): void;
-  /** Removes the best node, because it cannot accept more tasks. */
-  drop(): void;
-}
-
-/**
  * Parses the spread descriptors, ignoring invalid ones as Swarm does. Truncates the list, because earlier versions
  * stored specs without a limit.
  */
@@ -105,109 +124,4 @@ export function spreadSubjects(descriptors: readonly string[]): Subject[] {
   return descriptors
     .flatMap((descriptor) => parseSpreadSubject(descriptor) ?? [])
     .slice(0, MAX_SPREAD_LEVELS);
-}
-
-/**
- * Builds a tree that spreads tasks over the values of the first label, then within each value over the second label,
- * and so on. `others` supplies the task counts of nodes that are not candidates. A node without the label belongs to
- * the branch for the empty value. Each placement descends once and removes full branches, so it always terminates.
- */
-export function buildTree(
-  candidates: readonly Candidate[],
-  others: readonly Readonly<{ node: Node; tasksOfService: number }>[],
-  subjects: readonly Subject[],
-  order: Order = 'spread',
-): Branch {
-  const [subject, ...rest] = subjects;
-  const before = BEFORE[order];
-  if (subject === undefined) {
-    const tasks = sum(candidates) + sum(others);
-    return new Leaf([...candidates], tasks, before);
-  }
-  const values = new Map<string, [Candidate[], { node: Node; tasksOfService: number }[]]>();
-  const at = (node: Node) => {
-    const value = subjectValue(subject, node);
-    const entry = values.get(value) ?? [[], []];
-    values.set(value, entry);
-    return entry;
-  };
-  for (const candidate of candidates) at(candidate.node)[0].push(candidate);
-  for (const other of others) at(other.node)[1].push(other);
-  const branches = [...values.values()].map(([members, rest2]) =>
-    buildTree(members, rest2, rest, order),
-  );
-  return new Fork(branches, before);
-}
-
-function sum(list: readonly Readonly<{ tasksOfService: number }>[]): number {
-  return list.reduce((total, { tasksOfService }) => total + tasksOfService, 0);
-}
-
-class Leaf implements Branch {
-  tasks: number;
-  readonly #heap: Heap<Candidate>;
-
-  constructor(candidates: Candidate[], tasks: number, before: Before) {
-    this.#heap = new Heap(candidates, before);
-    this.tasks = tasks;
-  }
-
-  best(): Candidate | undefined {
-    return this.#heap.peek();
-  }
-
-  place(take: (candidate: Candidate) => boolean): void {
-    const candidate = this.#heap.peek();
-    if (candidate === undefined) return;
-    this.tasks += 1;
-    if (take(candidate)) this.#heap.topChanged();
-    else this.#heap.pop();
-  }
-
-  drop(): void {
-    this.#heap.pop();
-  }
-}
-
-class Fork implements Branch {
-  tasks: number;
-  readonly #heap: Heap<Branch>;
-
-  constructor(branches: Branch[], before: Before) {
-    this.tasks = branches.reduce((total, branch) => total + branch.tasks, 0);
-    const withCapacity = branches.filter((branch) => branch.best() !== undefined);
-    this.#heap = new Heap(withCapacity, (a, b) => levels(a, b, before));
-  }
-
-  best(): Candidate | undefined {
-    return this.#heap.peek()?.best();
-  }
-
-  place(take: (candidate: Candidate) => boolean): void {
-    const branch = this.#heap.peek();
-    if (branch === undefined) return;
-    this.tasks += 1;
-    branch.place(take);
-    this.#settle(branch);
-  }
-
-  drop(): void {
-    const branch = this.#heap.peek();
-    branch?.drop();
-    if (branch !== undefined) this.#settle(branch);
-  }
-
-  #settle(branch: Branch): void {
-    if (branch.best() === undefined) this.#heap.pop();
-    else this.#heap.topChanged();
-  }
-}
-
-/** Prefers the branch with fewer tasks of the service. The better node breaks a tie. */
-function levels(a: Branch, b: Branch, before: Before): boolean {
-  const [bestA, bestB] = [a.best(), b.best()];
-  if (bestA === undefined || bestB === undefined) return bestA !== undefined;
-  // A branch in which every node has recently failed the service's tasks is also a last resort.
-  if (bestA.failing !== bestB.failing) return bestB.failing;
-  return a.tasks === b.tasks ? before(bestA, bestB) : a.tasks < b.tasks;
 }

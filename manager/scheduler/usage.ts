@@ -7,33 +7,34 @@ import {
 import { isAttachment } from '../../shared/model/network/attachment.ts';
 import { portKey } from '../../shared/model/network/port-key.ts';
 import { isTerminal, isWanted } from '../../shared/model/service/task-state.ts';
+import { type Counts, MutableCounts } from './counts.ts';
 
 /** The resources that are reserved by the tasks assigned to one node. */
 export type NodeUsage = Readonly<{
   reservedNanoCpus: number;
   reservedMemoryBytes: number;
   /** Reserved units of each kind of generic resource. */
-  generic: ReadonlyMap<string, number>;
+  generic: Counts;
   /** Named resources in use, by `kind=name`. */
-  names: ReadonlyMap<string, number>;
+  names: Counts;
   /** Number of tasks that hold each host-mode port, by `protocol/number`. */
-  hostPorts: ReadonlyMap<string, number>;
+  hostPorts: Counts;
   /**
    * Number of tasks that are meant to run, in total and by service. Stopping tasks hold resources but are not counted
    * here.
    */
   tasks: number;
-  tasksOfService: ReadonlyMap<string, number>;
+  tasksOfService: Counts;
 }>;
 
 export const NO_USAGE: NodeUsage = {
   reservedNanoCpus: 0,
   reservedMemoryBytes: 0,
-  generic: new Map(),
-  names: new Map(),
-  hostPorts: new Map(),
+  generic: new MutableCounts(),
+  names: new MutableCounts(),
+  hostPorts: new MutableCounts(),
   tasks: 0,
-  tasksOfService: new Map(),
+  tasksOfService: new MutableCounts(),
 };
 
 /** The resources that one task reserves. */
@@ -82,8 +83,9 @@ function hostPortsOf(task: Task): string[] {
 
 /** Returns the number of units of each kind. A named resource counts as one unit. */
 export function genericUnits(resources: Resources | undefined): [string, number][] {
+  if (resources === undefined || resources.generic.length === 0) return [];
   const units = new Map<string, number>();
-  for (const resource of resources?.generic ?? []) {
+  for (const resource of resources.generic) {
     units.set(resource.kind, (units.get(resource.kind) ?? 0) + unitsOf(resource));
   }
   return [...units];
@@ -93,24 +95,27 @@ function unitsOf({ value }: GenericResource): number {
   return value?.$case === 'discrete' ? value.value : 1;
 }
 
-/** A mutable `NodeUsage`. `Mirror` updates it from commits, and `plan` updates it from new placements. */
+/**
+ * A mutable `NodeUsage`. `Mirror` updates it from commits, and `Overlay` from simulated placements. It stores only its
+ * differences from `from`, which must not change while this object is in use.
+ */
 export class MutableUsage implements NodeUsage {
   reservedNanoCpus: number;
   reservedMemoryBytes: number;
-  readonly generic: Map<string, number>;
-  readonly names: Map<string, number>;
-  readonly hostPorts: Map<string, number>;
+  readonly generic: MutableCounts;
+  readonly names: MutableCounts;
+  readonly hostPorts: MutableCounts;
   tasks: number;
-  readonly tasksOfService: Map<string, number>;
+  readonly tasksOfService: MutableCounts;
 
-  constructor(from: NodeUsage = NO_USAGE) {
-    this.reservedNanoCpus = from.reservedNanoCpus;
-    this.reservedMemoryBytes = from.reservedMemoryBytes;
-    this.generic = new Map(from.generic);
-    this.names = new Map(from.names);
-    this.hostPorts = new Map(from.hostPorts);
-    this.tasks = from.tasks;
-    this.tasksOfService = new Map(from.tasksOfService);
+  constructor(from?: NodeUsage) {
+    this.reservedNanoCpus = from?.reservedNanoCpus ?? 0;
+    this.reservedMemoryBytes = from?.reservedMemoryBytes ?? 0;
+    this.generic = new MutableCounts(from?.generic);
+    this.names = new MutableCounts(from?.names);
+    this.hostPorts = new MutableCounts(from?.hostPorts);
+    this.tasks = from?.tasks ?? 0;
+    this.tasksOfService = new MutableCounts(from?.tasksOfService);
   }
 
   add(claim: Claim): void {
@@ -122,26 +127,21 @@ export class MutableUsage implements NodeUsage {
   }
 
   get isEmpty(): boolean {
-    const { reservedNanoCpus, reservedMemoryBytes, generic, hostPorts, tasks } = this;
-    const reserved = reservedNanoCpus + reservedMemoryBytes + generic.size;
-    return tasks === 0 && hostPorts.size === 0 && reserved === 0;
+    if (this.tasks !== 0 || this.reservedNanoCpus !== 0 || this.reservedMemoryBytes !== 0)
+      return false;
+    const counts = [this.generic, this.names, this.hostPorts, this.tasksOfService];
+    return counts.every((each) => each.keys().length === 0);
   }
 
   #change(claim: Claim, sign: 1 | -1): void {
     this.reservedNanoCpus += sign * claim.nanoCpus;
     this.reservedMemoryBytes += sign * claim.memoryBytes;
-    for (const [kind, units] of claim.generic) shift(this.generic, kind, sign * units);
-    for (const name of claim.names) shift(this.names, name, sign);
-    for (const port of claim.hostPorts) shift(this.hostPorts, port, sign);
+    for (const [kind, units] of claim.generic) this.generic.add(kind, sign * units);
+    for (const name of claim.names) this.names.add(name, sign);
+    for (const port of claim.hostPorts) this.hostPorts.add(port, sign);
     if (claim.countsFor !== undefined) {
       this.tasks += sign;
-      shift(this.tasksOfService, claim.countsFor, sign);
+      this.tasksOfService.add(claim.countsFor, sign);
     }
   }
-}
-
-function shift(counts: Map<string, number>, key: string, by: number): void {
-  const count = (counts.get(key) ?? 0) + by;
-  if (count === 0) counts.delete(key);
-  else counts.set(key, count);
 }

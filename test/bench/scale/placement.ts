@@ -1,7 +1,7 @@
 // Usage: placement.ts [NODES [SERVICES [REPLICAS [plain|filters]]]]
 // Measures the scheduler's CPU time for the placement alone, for its loop with the writes, and for one more task.
 import { setTimeout as sleep } from 'node:timers/promises';
-import { groupKey, plan } from '../../../manager/scheduler/plan.ts';
+import { groupKey, Planner } from '../../../manager/scheduler/plan.ts';
 import { runScheduler } from '../../../manager/scheduler/runner.ts';
 import { NO_USAGE } from '../../../manager/scheduler/usage.ts';
 import { Store } from '../../../manager/store/store.ts';
@@ -49,7 +49,9 @@ for (const [title, task] of Object.entries(SPECS)) {
   };
   const endProfile = await startProfile(`plan, ${title}`);
   let startMs = threadCpuMs();
-  plan(cluster, groups);
+  // No task is assigned yet, so the planner has no stored tasks to look up.
+  const planner = new Planner(cluster, () => []);
+  for (const group of groups) planner.place(group);
   const planMs = threadCpuMs() - startMs;
   await endProfile();
 

@@ -1,6 +1,7 @@
 import test from 'ava';
 import { parseGenericResources } from '../../../agent/settings/generic-resources.ts';
-import { type ClusterView, type Group, groupKey, plan } from '../../../manager/scheduler/plan.ts';
+import type { ClusterView } from '../../../manager/scheduler/cluster-view.ts';
+import { type Group, groupKey, plan } from '../../../manager/scheduler/plan.ts';
 import { claimOf, MutableUsage } from '../../../manager/scheduler/usage.ts';
 import {
   ImagePolicy,
@@ -452,7 +453,8 @@ test('plan() handles each task once, violates no limit and leaves no task pendin
             if (node.status?.state !== NodeState.READY && used.tasks > 0) return false;
             if (used.reservedMemoryBytes > (node.description?.resources?.memoryBytes ?? 0))
               return false;
-            if ([...used.hostPorts.values()].some((count) => count > 1)) return false;
+            if (used.hostPorts.keys().some((port) => (used.hostPorts.get(port) ?? 0) > 1))
+              return false;
             for (const { task } of decisions) {
               const max = task.spec?.placement?.maxReplicasPerNode || Number.POSITIVE_INFINITY;
               if ((used.tasksOfService.get(task.serviceId) ?? 0) > max) return false;
@@ -470,7 +472,7 @@ test('plan() handles each task once, violates no limit and leaves no task pendin
                 node.status?.state !== NodeState.READY ||
                 (used.tasksOfService.get(task.serviceId) ?? 0) >= max ||
                 used.reservedMemoryBytes + needs > has ||
-                (task.ports.length > 0 && used.hostPorts.size > 0)
+                (task.ports.length > 0 && used.hostPorts.keys().length > 0)
               );
             });
           });

@@ -1,6 +1,7 @@
 import test from 'ava';
 import { spareTasks } from '../../../manager/orchestrator/policy.ts';
-import { type ClusterView, groupKey } from '../../../manager/scheduler/plan.ts';
+import type { ClusterView } from '../../../manager/scheduler/cluster-view.ts';
+import { groupKey } from '../../../manager/scheduler/plan.ts';
 import {
   type Occupancy,
   preempt,

@@ -1,16 +1,18 @@
 import test from 'ava';
-import { buildTree, spreadSubjects } from '../../../manager/scheduler/spread.ts';
-import { nodeFixture } from '../../support/objects.ts';
+import { groupKey, plan } from '../../../manager/scheduler/plan.ts';
+import { NO_USAGE } from '../../../manager/scheduler/usage.ts';
+import { nodeFixture, taskFixture, taskSpecFixture } from '../../support/objects.ts';
 
 test('a stored spec with thousands of placement preferences can be scheduled', (t) => {
-  const candidate = {
-    node: nodeFixture({}),
-    failing: false,
-    tasksOfService: 0,
-    tasks: 0,
-    freeMemoryBytes: 0,
-    freeNanoCpus: 0,
+  const node = nodeFixture({});
+  const cluster = {
+    nodes: () => [node],
+    node: () => node,
+    usage: () => NO_USAGE,
+    failures: () => 0,
   };
-  const subjects = spreadSubjects(Array<string>(30_000).fill('node.labels.zone'));
-  t.is(buildTree([candidate], [], subjects).best(), candidate);
+  const spreadOver = Array<string>(30_000).fill('node.labels.zone');
+  const task = taskFixture({ spec: taskSpecFixture({ placement: { spreadOver } }) });
+  const group = { key: groupKey(task), serviceId: task.serviceId, tasks: [task] };
+  t.deepEqual(plan(cluster, [group]), [{ kind: 'assign', task, nodeId: node.id }]);
 });
