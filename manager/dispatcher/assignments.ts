@@ -1,6 +1,18 @@
-import { AssignmentChange, type AssignmentItem } from '../../shared/gen/shoal/v1/dispatcher.ts';
+import {
+  AssignmentChange,
+  type AssignmentItem,
+  type Endpoint,
+} from '../../shared/gen/shoal/v1/dispatcher.ts';
 import type { Network, Node, Service, Task } from '../../shared/gen/shoal/v1/objects.ts';
 import { sameValue } from '../../shared/model/equal.ts';
+import {
+  HOSTS_TOPIC,
+  keyOf,
+  networkOfTopic,
+  type ParsedKey,
+  parseKey,
+} from '../../shared/topics/keys.ts';
+import { ShortIds } from '../../shared/topics/short-ids.ts';
 import { unreachable } from '../../shared/unreachable.ts';
 import {
   endpointOf,
@@ -9,11 +21,8 @@ import {
   isHeld,
   isIngress,
   isKnown,
-  keyOf,
   needsOf,
   networksWithVip,
-  type ParsedKey,
-  parseKey,
   sameAssignment,
   takesTraffic,
   vipOf,
@@ -23,28 +32,42 @@ import { EncodedItems } from './encoded-items.ts';
 import { itemOf } from './item-of.ts';
 import { getOrCreate, NodeDependencies } from './node-dependencies.ts';
 import { Samplings } from './samplings.ts';
+import type { TopicContent } from './topic-encoding.ts';
+import type { ChangeKind } from './topic-log.ts';
+
+/** A change of a shared item. `canWait` is true if no existing traffic and no drain depends on the change. */
+export type TopicChange = Readonly<{ kind: ChangeKind; canWait: boolean }>;
+
+const ANY_CHANGE: TopicChange = { kind: 'other', canWait: false };
 
 /**
  * Receives notifications that an assignment item, such as a task or a network, may have changed for a node. Called
  * synchronously while a commit is applied.
  */
 export interface TouchSink {
+  /** Reports a change of one of the node's own items. */
   touch(nodeId: string, key: string): void;
-  /** Like `touch`, for every node. */
-  touchAll(key: string): void;
+  /** Reports a change of an item that all followers of the topic receive. */
+  touchTopic(topic: string, key: string, change: TopicChange): void;
+  /** Reports that the node starts or stops following a topic. */
+  followChanged(nodeId: string): void;
+  /** Reports that the topic's network became or ceased to be an ingress network, which can affect any item of any node. */
+  ingressChanged(topic: string): void;
 }
 
 /**
  * Derives from the store which items each node receives:
- * - its tasks, and the secrets and configs that they use
- * - the networks that it follows, with all their VIPs, endpoints and hosts. A node follows the networks of its tasks
- *   and the ingress network.
+ * - its own items, which are its tasks, and the secrets and configs that they use
+ * - the topics of the networks that it follows, with all their VIPs and endpoints. A node follows the networks of its
+ *   tasks and the ingress network.
+ * - the topic of all hosts. In a cluster without an ingress network, a node instead receives the hosts that share a
+ *   network with it, as its own items.
  *
  * Items are built on demand from a key and the store, so repeated changes of one key cost no more than a single change.
  * The index only tracks which node follows what, which makes the cost of a commit proportional to its size. `apply`
  * must be called for every commit, in order, while the view is at that commit's index.
  */
-export class AssignmentIndex {
+export class AssignmentIndex implements TopicContent {
   readonly #view: ReadView;
   readonly #sink: TouchSink;
   readonly #drainWaitsFor: (taskId: string) => string | undefined;
@@ -52,7 +75,8 @@ export class AssignmentIndex {
   readonly #secrets = new NodeDependencies();
   readonly #configs = new NodeDependencies();
   readonly #servicesOn = new Map<string, Set<string>>();
-  readonly #tasksOn = new Map<string, Set<string>>();
+  readonly #tasksOn = new Map<string, ShortIds>();
+  readonly #hosts = new ShortIds();
   readonly #ingress = new Set<string>();
   readonly #samplings: Samplings;
   readonly #encoded = new EncodedItems();
@@ -74,6 +98,7 @@ export class AssignmentIndex {
     for (const network of view.all('network')) {
       if (isIngress(network)) this.#ingress.add(network.id);
     }
+    for (const node of view.all('node')) if (hostOf(node) !== undefined) this.#hosts.add(node.id);
     for (const service of view.all('service')) {
       for (const id of networksWithVip(service)) member(this.#servicesOn, id, service.id);
       this.#samplings.changed(service.id, undefined, service);
@@ -102,40 +127,75 @@ export class AssignmentIndex {
     return nodes;
   }
 
-  /**
-   * Returns the current item as an encoded `AssignmentChange`, or undefined if the node has no such item. Items that
-   * several nodes share are encoded only once.
-   */
+  /** Returns the current item as an encoded `AssignmentChange`, or undefined if the node has no such item. */
   encodedChange(nodeId: string, key: string): Uint8Array | undefined {
     const parsed = parseKey(key);
-    if (!this.#isSeenBy(nodeId, parsed)) return undefined;
-    // Tasks are not cached. Each task is sent to only one node, and a change of its status does not invalidate the
-    // cache.
-    const known = this.#encoded.get(key);
-    if (known !== undefined) return known;
-    const item = itemOf(this.#view, parsed);
-    if (item === undefined) return undefined;
-    const bytes = AssignmentChange.encode({ key, item: this.#assignment(item) }).finish();
-    if (item.$case !== 'task') this.#encoded.keep(key, bytes);
-    return bytes;
+    return this.#isSeenBy(nodeId, parsed) ? this.#encode(key, parsed) : undefined;
   }
 
-  /** Yields the key of every assignment item for this node, without duplicates. Some keys may have no item. */
-  *keysOf(nodeId: string): Generator<string> {
+  /** Yields the keys of the node's own items, without duplicates. Some keys may have no item. */
+  *ownKeysOf(nodeId: string): Generator<string> {
     for (const task of this.#view.tasksOfNode(nodeId)) if (isKnown(task)) yield keyOf.task(task.id);
     for (const id of this.#secrets.objectsOf(nodeId)) yield keyOf.secret(id);
     for (const id of this.#configs.objectsOf(nodeId)) yield keyOf.config(id);
     for (const id of this.#samplings.servicesOf(nodeId)) yield keyOf.sampling(id);
-    const followed = this.#followedBy(nodeId);
-    for (const id of followed) yield* this.#keysOn(id);
-    if (this.#ingress.size > 0) {
-      for (const node of this.#view.all('node')) yield keyOf.host(node.id);
+    if (this.#ingress.size === 0) for (const id of this.#peersOf(nodeId)) yield keyOf.host(id);
+  }
+
+  /** Returns the topics that the node follows, with the hosts topic first. */
+  topicsOf(nodeId: string): readonly string[] {
+    const networks = new Set([...this.#ingress, ...this.#networks.objectsOf(nodeId)]);
+    const topics = Array.from(networks, keyOf.network);
+    return this.#ingress.size > 0 ? [HOSTS_TOPIC, ...topics] : topics;
+  }
+
+  /** Returns the nodes that follow a topic, or undefined if all nodes do. */
+  followersOfTopic(topic: string): Iterable<string> | undefined {
+    if (topic === HOSTS_TOPIC) return this.#ingress.size > 0 ? undefined : [];
+    return this.isIngressTopic(topic) ? undefined : this.#networks.nodesOf(networkOfTopic(topic));
+  }
+
+  // ---- Topics: provide the items that many nodes share ----
+
+  *keysOfTopic(topic: string): Generator<string> {
+    if (topic === HOSTS_TOPIC) {
+      for (const id of this.#hosts) yield keyOf.host(id);
       return;
     }
-    const hosts = new Set<string>();
-    for (const id of followed) for (const host of this.#networks.nodesOf(id)) hosts.add(host);
-    for (const host of hosts) yield keyOf.host(host);
+    const networkId = networkOfTopic(topic);
+    yield keyOf.network(networkId);
+    for (const id of this.#servicesOn.get(networkId) ?? []) yield keyOf.vip(networkId, id);
+    for (const id of this.#tasksOn.get(networkId) ?? []) yield keyOf.endpoint(networkId, id);
   }
+
+  sizeOfTopic(topic: string): number {
+    if (topic === HOSTS_TOPIC) return this.#hosts.size;
+    const id = networkOfTopic(topic);
+    const members = (this.#servicesOn.get(id)?.size ?? 0) + (this.#tasksOn.get(id)?.size ?? 0);
+    return this.#view.get('network', id) === undefined ? members : members + 1;
+  }
+
+  sharedItem(key: string): Item | undefined {
+    return itemOf(this.#view, parseKey(key));
+  }
+
+  encodedSharedItem(key: string): Uint8Array | undefined {
+    return this.#encode(key, parseKey(key));
+  }
+
+  isIngressTopic(topic: string): boolean {
+    return this.#ingress.has(networkOfTopic(topic));
+  }
+
+  followedHosts(): ShortIds | undefined {
+    return this.#ingress.size > 0 ? this.#hosts : undefined;
+  }
+
+  tasksOfTopic(topic: string): ShortIds | undefined {
+    return this.#tasksOn.get(networkOfTopic(topic));
+  }
+
+  // ---- Commits: apply each change to the index ----
 
   apply(batch: ChangeBatch): void {
     for (const change of batch.changes) this.#applyOne(change);
@@ -201,18 +261,26 @@ export class AssignmentIndex {
     return { item, draining: true, drainWaitsFor: waitsFor || undefined };
   }
 
-  #takesTraffic(nodeId: string): boolean {
-    return takesTraffic(this.#view.get('node', nodeId));
+  /** Encodes an item. Items that several nodes share are encoded only once. */
+  #encode(key: string, parsed: ParsedKey): Uint8Array | undefined {
+    const known = this.#encoded.get(key);
+    if (known !== undefined) return known;
+    const item = itemOf(this.#view, parsed);
+    if (item === undefined) return undefined;
+    const bytes = AssignmentChange.encode({ key, item: this.#assignment(item) }).finish();
+    // Tasks are not cached. Each task is sent to only one node, and a change of its status does not invalidate the
+    // cache.
+    if (item.$case !== 'task') this.#encoded.keep(key, bytes);
+    return bytes;
   }
 
-  #followedBy(nodeId: string): Set<string> {
-    return new Set([...this.#ingress, ...this.#networks.objectsOf(nodeId)]);
-  }
-
-  *#keysOn(networkId: string): Generator<string> {
-    yield keyOf.network(networkId);
-    for (const id of this.#servicesOn.get(networkId) ?? []) yield keyOf.vip(networkId, id);
-    for (const id of this.#tasksOn.get(networkId) ?? []) yield keyOf.endpoint(networkId, id);
+  /** Returns the nodes that have tasks on a network of this node's tasks. */
+  #peersOf(nodeId: string): ReadonlySet<string> {
+    const peers = new Set<string>();
+    for (const id of this.#networks.objectsOf(nodeId)) {
+      for (const peer of this.#networks.nodesOf(id)) peers.add(peer);
+    }
+    return peers;
   }
 
   // ---- Store changes: find the nodes and assignment items that a change affects ----
@@ -251,7 +319,7 @@ export class AssignmentIndex {
     }
     this.#samplings.hold(task);
     for (const id of needs.networks) {
-      member(this.#tasksOn, id, task.id);
+      getOrCreate(this.#tasksOn, id, () => new ShortIds()).add(task.id);
       if (this.#networks.add(nodeId, id) && sink !== undefined) this.#followChanged(nodeId, id);
     }
   }
@@ -280,7 +348,8 @@ export class AssignmentIndex {
   /** Handles a node getting its first task on a network, or losing its last one. */
   #followChanged(nodeId: string, networkId: string): void {
     if (this.#ingress.has(networkId)) return; // Every node already receives the ingress network.
-    for (const key of this.#keysOn(networkId)) this.#sink.touch(nodeId, key);
+    this.#sink.followChanged(nodeId);
+    if (this.#ingress.size > 0) return; // Every node already receives all hosts.
     for (const otherId of this.#networks.nodesOf(networkId)) {
       this.#sink.touch(nodeId, keyOf.host(otherId));
       this.#sink.touch(otherId, keyOf.host(nodeId));
@@ -294,11 +363,13 @@ export class AssignmentIndex {
     for (const { networkId } of after?.networks ?? []) networks.add(networkId);
     const taskId = after?.id ?? before?.id ?? '';
     for (const networkId of networks) {
-      // Use the node's current state for both versions of the task. `#nodeChanged` handles a change of the node itself.
-      const taskEndpoint = (task: Task | undefined) =>
-        task && endpointOf(task, networkId, this.#takesTraffic(task.nodeId));
-      if (sameValue(taskEndpoint(before), taskEndpoint(after))) continue;
-      this.#networkTouched(networkId, keyOf.endpoint(networkId, taskId));
+      // Build both versions as if the node were up, because the same commit can also change the node. `#nodeChanged`
+      // handles that change.
+      const was = before && endpointOf(before, networkId, true);
+      const is = after && endpointOf(after, networkId, true);
+      if (sameValue(was, is)) continue;
+      const change = endpointChange(was, is, this.#ingress.has(networkId));
+      this.#networkTouched(networkId, keyOf.endpoint(networkId, taskId), change);
     }
   }
 
@@ -313,45 +384,45 @@ export class AssignmentIndex {
       const serviceVip = (service: Service | undefined) =>
         service && network && vipOf(service, network);
       if (network !== undefined && sameValue(serviceVip(before), serviceVip(after))) continue;
-      this.#networkTouched(networkId, keyOf.vip(networkId, serviceId));
+      this.#networkTouched(networkId, keyOf.vip(networkId, serviceId), ANY_CHANGE);
     }
     if (this.#samplings.changed(serviceId, before, after))
       this.#encoded.forget(keyOf.sampling(serviceId));
   }
 
   #networkChanged(id: string, after: Network | undefined): void {
-    const wasIngress = this.#ingress.has(id);
-    const nowIngress = isIngress(after);
-    if (nowIngress) this.#ingress.add(id);
-    if (wasIngress || nowIngress) {
-      for (const key of this.#keysOn(id)) this.#allTouched(key);
-      if (!nowIngress) this.#ingress.delete(id);
-      if (wasIngress !== nowIngress) {
-        for (const node of this.#view.all('node')) this.#allTouched(keyOf.host(node.id));
-      }
-      return;
+    if (this.#ingress.has(id) !== isIngress(after)) {
+      if (!this.#ingress.delete(id)) this.#ingress.add(id);
+      this.#sink.ingressChanged(keyOf.network(id));
     }
-    this.#networkTouched(id, keyOf.network(id));
+    this.#networkTouched(id, keyOf.network(id), ANY_CHANGE);
     // A network and its VIPs can be created and removed in any order, and aliases are resolved through the network.
     for (const serviceId of this.#servicesOn.get(id) ?? []) {
-      this.#networkTouched(id, keyOf.vip(id, serviceId));
+      this.#networkTouched(id, keyOf.vip(id, serviceId), ANY_CHANGE);
     }
   }
 
   #nodeChanged(before: Node | undefined, after: Node | undefined): void {
     const id = after?.id ?? before?.id ?? '';
     if (takesTraffic(before) !== takesTraffic(after)) {
+      const change: TopicChange = { kind: 'state', canWait: false };
       for (const task of this.#view.tasksOfNode(id)) {
         if (!isHeld(task)) continue;
         for (const { networkId } of task.networks) {
-          this.#networkTouched(networkId, keyOf.endpoint(networkId, task.id));
+          this.#networkTouched(networkId, keyOf.endpoint(networkId, task.id), change);
         }
       }
     }
-    if (sameValue(before && hostOf(before), after && hostOf(after))) return;
-    // Notify all nodes, because the set of nodes that see this host may have changed in the same commit. Hosts rarely
-    // change, so this is cheap.
-    this.#allTouched(keyOf.host(id));
+    const [was, is] = [before && hostOf(before), after && hostOf(after)];
+    if (sameValue(was, is)) return;
+    if (is === undefined) this.#hosts.delete(id);
+    else this.#hosts.add(id);
+    const key = keyOf.host(id);
+    this.#encoded.forget(key);
+    // A new host can wait, because every update that has one of its endpoints also has the pending hosts.
+    const change: TopicChange = was === undefined ? { kind: 'added', canWait: true } : ANY_CHANGE;
+    this.#sink.touchTopic(HOSTS_TOPIC, key, change);
+    if (this.#ingress.size === 0) for (const peer of this.#peersOf(id)) this.#sink.touch(peer, key);
   }
 
   #usersTouched(needs: NodeDependencies, id: string, key: string): void {
@@ -359,15 +430,27 @@ export class AssignmentIndex {
     for (const nodeId of needs.nodesOf(id)) this.#sink.touch(nodeId, key);
   }
 
-  #networkTouched(networkId: string, key: string): void {
-    if (this.#ingress.has(networkId)) this.#allTouched(key);
-    else this.#usersTouched(this.#networks, networkId, key);
-  }
-
-  #allTouched(key: string): void {
+  #networkTouched(networkId: string, key: string, change: TopicChange): void {
     this.#encoded.forget(key);
-    this.#sink.touchAll(key);
+    this.#sink.touchTopic(keyOf.network(networkId), key, change);
   }
+}
+
+/**
+ * Classifies the change of an endpoint. The ingress network has no DNS, so the names of its endpoints are ignored, and
+ * other nodes need one of its endpoints only from the time that the endpoint is ready.
+ */
+function endpointChange(
+  was: Endpoint | undefined,
+  is: Endpoint | undefined,
+  isOnIngress: boolean,
+): TopicChange {
+  const canWait = isOnIngress && was?.ready !== true && is?.ready !== true;
+  if (was === undefined) return { kind: 'added', canWait };
+  if (is === undefined) return { kind: 'other', canWait };
+  const { name, hostNames } = isOnIngress ? is : was;
+  const withNewState = { ...was, name, hostNames, ready: is.ready, starting: is.starting };
+  return { kind: sameValue(withNewState, is) ? 'state' : 'other', canWait };
 }
 
 function sameNeeds(before: Task | undefined, after: Task | undefined): boolean {
@@ -386,7 +469,7 @@ function member(sets: Map<string, Set<string>>, key: string, value: string): voi
   getOrCreate(sets, key, () => new Set<string>()).add(value);
 }
 
-function removeMember(sets: Map<string, Set<string>>, key: string, value: string): void {
+function removeMember(sets: Map<string, Set<string> | ShortIds>, key: string, value: string): void {
   const set = sets.get(key);
   set?.delete(value);
   if (set?.size === 0) sets.delete(key);

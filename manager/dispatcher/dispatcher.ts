@@ -15,6 +15,7 @@ import type { Log } from '../../shared/log.ts';
 import { sameValue } from '../../shared/model/equal.ts';
 import type { Random } from '../../shared/random.ts';
 import { stallAwareClock } from '../../shared/stall-aware-clock.ts';
+import { keyOf } from '../../shared/topics/keys.ts';
 import { unreachable } from '../../shared/unreachable.ts';
 import { within } from '../../shared/within.ts';
 import {
@@ -25,14 +26,13 @@ import {
   updateFor,
 } from '../model/agent-cluster-info.ts';
 import { MISSED_HEARTBEATS } from '../model/heartbeat.ts';
-import { keyOf } from '../model/items.ts';
 import { unknownNode } from '../model/unknown-node.ts';
 import type { Consensus } from '../raft/client/consensus.ts';
 import type { ChangeBatch, WatchableStore } from '../store/types.ts';
 import { Admission } from './admission.ts';
-import { AssignmentIndex } from './assignments.ts';
 import type { Connections } from './busy-agents.ts';
 import { DrainRelease } from './drain-release.ts';
+import { FanOut } from './fan-out.ts';
 import { LivenessReport } from './liveness-report.ts';
 import { SampleRelay } from './sample-relay.ts';
 import { DispatcherSession } from './session.ts';
@@ -82,7 +82,7 @@ const ABANDONED_WINDOWS = 3;
  */
 export class Dispatcher {
   readonly #deps: DispatcherDeps;
-  readonly #index: AssignmentIndex;
+  readonly #fanOut: FanOut;
   readonly #relay: StatusRelay;
   readonly #samples: SampleRelay;
   readonly #sessions = new Map<string, DispatcherSession>();
@@ -98,22 +98,16 @@ export class Dispatcher {
     this.#deps = deps;
     const { store, clock } = deps;
     this.#leaderSeenMs = stallAwareClock(clock).monotonicMs();
-    const sink = {
-      touch: (nodeId: string, key: string) => this.#sessions.get(nodeId)?.touch(key),
-      touchAll: (key: string) => {
-        for (const session of this.#sessions.values()) session.touch(key);
-      },
-    };
-    this.#index = new AssignmentIndex(store, sink, (taskId) => this.#drains.waitsFor(taskId));
     this.#drains = new DrainRelease({
       hasSession: (nodeId) => this.#sessions.has(nodeId),
-      changed: (nodeId, taskId) => sink.touch(nodeId, keyOf.task(taskId)),
+      changed: (nodeId, taskId) => this.#fanOut.touch(nodeId, keyOf.task(taskId)),
       nameOf: (nodeId) => store.get('node', nodeId)?.description?.hostname || nodeId,
       awaitApplied: (request, signal) => deps.leader.awaitApplied(request, signal),
       clock,
       log: deps.log,
     });
     this.#drains.resume(store);
+    this.#fanOut = new FanOut({ store, clock, sessions: this.#sessions, drains: this.#drains });
     this.#admission = new Admission(clock);
     this.#liveness = new LivenessReport({
       ...deps,
@@ -189,7 +183,7 @@ export class Dispatcher {
 
   /** Returns the nodes that receive the endpoints of any of the networks. */
   followers(networkIds: readonly string[]): ReadonlySet<string> {
-    return this.#index.followers(networkIds);
+    return this.#fanOut.followers(networkIds);
   }
 
   /** Runs the background loops until the signal aborts, and then closes all sessions. */
@@ -204,6 +198,7 @@ export class Dispatcher {
       ]);
     } finally {
       this.#unsubscribe();
+      this.#fanOut.close();
       this.#closeAll(
         new ShoalError('unavailable', 'this manager is shutting down: use another manager'),
       );
@@ -285,6 +280,7 @@ export class Dispatcher {
     }
     switch (message.$case) {
       case 'hello':
+        session.requestTopics(message.value.topics);
         session.receiveHello(message.value.address, message.value.description);
         this.#notifySessionListeners(session.nodeId, true);
         this.#liveness.reportSoon(session);
@@ -341,17 +337,13 @@ export class Dispatcher {
     if (isDown(store.get('node', nodeId))) await within(clock, UP_TIMEOUT_MS, session.up);
     await this.#admission.admit(session);
     if (session.isClosed) return;
-    session.feed({
-      keys: () => this.#index.keysOf(nodeId),
-      encodedChange: (key) => this.#index.encodedChange(nodeId, key),
-      revision: () => store.index,
-    });
+    session.feed((topics) => this.#fanOut.openOutbox(nodeId, topics));
   }
 
   // ---- Session supervision: apply commits to all sessions and close those that must end ----
 
   #committed(batch: ChangeBatch): void {
-    this.#index.apply(batch);
+    this.#fanOut.committed(batch);
     this.#drains.committed(batch, this.#deps.store);
     for (const change of batch.changes) {
       if (change.table !== 'node') continue;

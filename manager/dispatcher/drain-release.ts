@@ -23,7 +23,9 @@ export type DrainReleaseDeps = Readonly<{
 }>;
 
 /** Delay for batching tasks that stop at about the same time into one request to the leader. */
-const BATCH_DELAY_MS = 10;
+const BATCH_DELAY_MS = 1;
+/** Pause after a new request, during which further stopping tasks are batched into the next one. */
+const BATCH_PAUSE_MS = 9;
 const RETRY_MS = 100;
 /**
  * Timeout of one request to the leader. The response lists the nodes that are still behind, and the request is
@@ -72,6 +74,11 @@ export class DrainRelease {
     return this.#drains.isAnyOpen;
   }
 
+  /** The highest store index that a drain may be waiting for, or 0 if no task is draining. */
+  get revision(): number {
+    return this.#drains.revision;
+  }
+
   async run(signal: AbortSignal): Promise<void> {
     const waiting = new Set<Promise<void>>();
     while (!signal.aborted) {
@@ -82,6 +89,7 @@ export class DrainRelease {
       const released = this.#release(group, signal);
       waiting.add(released);
       void released.finally(() => waiting.delete(released));
+      await sleep(this.#deps.clock, BATCH_PAUSE_MS, signal).catch(() => undefined);
     }
     await Promise.all(waiting);
   }

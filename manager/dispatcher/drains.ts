@@ -45,6 +45,7 @@ export class Drains {
   readonly #open = new Map<string, { waitsFor: string; revision: number }>();
   #gathered: Drain[] = [];
   #isResumed = false;
+  #revision = 0;
 
   /** Records and returns the tasks that stop being backends in this batch. The view must be at the batch's index. */
   committed(batch: ChangeBatch, view: ReadView): readonly Drain[] {
@@ -59,6 +60,7 @@ export class Drains {
       if (networkIds.length === 0) continue;
       const { id: taskId, nodeId } = change.object;
       this.#open.set(taskId, { waitsFor: '', revision: batch.index });
+      this.#revision = batch.index;
       started.push({ taskId, nodeId, revision: batch.index, networkIds });
     }
     this.#gathered.push(...started);
@@ -79,6 +81,7 @@ export class Drains {
       const { id: taskId, nodeId } = task;
       const revision = task.meta?.version ?? view.index;
       this.#open.set(taskId, { waitsFor: '', revision });
+      this.#revision = Math.max(this.#revision, revision);
       this.#gathered.push({ taskId, nodeId, revision, networkIds });
       this.#isResumed = true;
     }
@@ -120,6 +123,11 @@ export class Drains {
   /** True while any task is draining. */
   get isAnyOpen(): boolean {
     return this.#open.size > 0;
+  }
+
+  /** The highest store index that a drain may be waiting for, or 0 if no task is draining. */
+  get revision(): number {
+    return this.isAnyOpen ? this.#revision : 0;
   }
 
   /** Ends a drain. Returns false if it has already ended or a later drain of the same task has replaced it. */

@@ -1,12 +1,5 @@
-import {
-  endpointOf,
-  hostOf,
-  type Item,
-  isKnown,
-  type ParsedKey,
-  takesTraffic,
-  vipOf,
-} from '../model/items.ts';
+import type { ParsedKey } from '../../shared/topics/keys.ts';
+import { endpointOf, hostOf, type Item, isKnown, takesTraffic, vipOf } from '../model/items.ts';
 import { samplingOf } from '../model/scaling.ts';
 import type { ReadView } from '../store/types.ts';
 

@@ -1,55 +1,99 @@
-import { encodeAssignments, encodeRemoval, sizeInMessage } from './wire.ts';
+import type { Parts } from './topic-encoding.ts';
+import type { TopicFormat, Topics } from './topics.ts';
+import { CHUNK_MAX_BYTES, changesPart, encodeAssignments, encodeRemoval } from './wire.ts';
 
-/** Provides the assignment items that an outbox sends to an agent. It is one node's view of an `AssignmentIndex`. */
+/** Provides the assignments of one node. */
 export interface ItemSource {
+  /** Returns the keys of the node's own items, which are those outside topics. */
   keys(): Iterable<string>;
   /** Returns undefined if the node currently has no item with this key. */
   encodedChange(key: string): Uint8Array | undefined;
+  /** Returns the topics that the node follows. The hosts topic comes first, because endpoints refer to hosts. */
+  followedTopics(): Iterable<string>;
   /** Returns the store index that the items currently reflect. */
   revision(): number;
+  /** Returns the token with which the agent can resume from `revision`. */
+  resumeToken(): string;
+  /** Reports whether the token that was sent at a revision expires soon. */
+  isTokenAging(revision: number): boolean;
+  /** Returns the highest revision that a draining task may wait for, or 0 if no task is draining. */
+  drainRevision(): number;
 }
+
+export type TopicSource = Pick<
+  Topics,
+  'hasChanged' | 'hasUrgentChange' | 'delta' | 'snapshot' | 'removal'
+>;
 
 /** With more pending keys than this, the outbox discards the keys and resends the complete set of assignments. */
 const DIRTY_MAX_KEYS = 20_000;
 
-export type OutboxLimits = Readonly<{ chunkMaxBytes: number; dirtyMaxKeys?: number }>;
+export type OutboxLimits = Readonly<{ chunkMaxBytes?: number; dirtyMaxKeys?: number }>;
 
-type Listing = { readonly keys: readonly string[]; next: number; readonly revision: number };
+export type OutboxOptions = OutboxLimits &
+  Readonly<{
+    format: TopicFormat;
+    /** The topics that the agent holds from an earlier session, and the store index that they reflect. */
+    resume?: Readonly<{ topics: readonly string[]; revision: number }> | undefined;
+  }>;
+
+/** Everything that brings an agent to one revision. An update is sent in one or more messages. */
+type Update = {
+  readonly isComplete: boolean;
+  readonly revision: number;
+  readonly resumeToken: string;
+  readonly parts: Parts;
+  /** The parts before this index are frames, and the others are changes. */
+  readonly frameCount: number;
+  next: number;
+};
 
 /**
- * Tracks the assignment changes that have not been sent to a session. It queues keys, not messages, so memory stays
- * bounded however long the agent does not read. Each item is encoded in its current state when it is sent.
+ * Tracks what has not been sent to a session. It holds the changed keys of the node's own items and one cursor for all
+ * topics, so memory stays bounded however long the agent does not read.
+ *
+ * An update is built from a single state of the store. Its topics come first and its tasks last, so a task never
+ * arrives before its networks, peers, secrets and configs.
  */
 export class Outbox {
   readonly #source: ItemSource;
+  readonly #topics: TopicSource;
+  readonly #format: TopicFormat;
   readonly #chunkMaxBytes: number;
   readonly #dirtyMaxKeys: number;
   readonly #dirty = new Set<string>();
-  /** Progress in sending the complete set of assignments, or undefined once the set has been sent. */
-  #listing: Listing | undefined;
-  #needsRelist = false;
+  /** The topics that the agent holds after the last update that was built. */
+  #held: ReadonlySet<string>;
+  /** Store index of the last update that was built. */
+  #cursor: number;
+  #needsCompleteSet = true;
+  #hasFollowChanged = false;
+  /** The update that is partially sent. */
+  #update: Update | undefined;
   #sequence = 0;
-  /** All changes up to this store index have been sent. */
   #sentRevision = 0;
 
-  constructor(source: ItemSource, limits: OutboxLimits) {
+  constructor(source: ItemSource, topics: TopicSource, options: OutboxOptions) {
     this.#source = source;
-    this.#chunkMaxBytes = limits.chunkMaxBytes;
-    this.#dirtyMaxKeys = limits.dirtyMaxKeys ?? DIRTY_MAX_KEYS;
-    this.#list();
+    this.#topics = topics;
+    this.#format = options.format;
+    this.#chunkMaxBytes = options.chunkMaxBytes ?? CHUNK_MAX_BYTES;
+    this.#dirtyMaxKeys = options.dirtyMaxKeys ?? DIRTY_MAX_KEYS;
+    this.#held = new Set(options.resume?.topics);
+    this.#cursor = options.resume?.revision ?? 0;
   }
 
-  /** True while there is something to send. */
+  /** True while there is something to send, not counting changes that can wait for a heartbeat. */
   get pending(): boolean {
-    return this.#listing !== undefined || this.#dirty.size > 0;
+    if (this.isSending || this.#hasOwnChanges()) return true;
+    for (const topic of this.#held)
+      if (this.#topics.hasUrgentChange(topic, this.#cursor)) return true;
+    return false;
   }
 
-  /**
-   * True while the complete set of assignments is being sent. Unlike incremental changes, the complete set is never
-   * delayed for batching.
-   */
-  get isListing(): boolean {
-    return this.#listing !== undefined;
+  /** True between the messages of one update. */
+  get isSending(): boolean {
+    return this.#update !== undefined;
   }
 
   /** Store index that the agent has reached after applying the last message. */
@@ -57,84 +101,132 @@ export class Outbox {
     return this.#sentRevision;
   }
 
+  /** Records that one of the node's own items may have changed. */
   touch(key: string): void {
+    if (this.#needsCompleteSet) return;
     this.#dirty.add(key);
-    if (this.#dirty.size <= this.#dirtyMaxKeys) return;
-    // Never restart sending the complete set midway, because the agent would merge the partial set with the next one.
-    if (this.#listing === undefined) this.#list();
-    else this.#needsRelist = true;
+    if (this.#dirty.size > this.#dirtyMaxKeys) this.relist();
+  }
+
+  /** Records that the node may follow other topics than before. */
+  followChanged(): void {
+    this.#hasFollowChanged = true;
+  }
+
+  /** Makes the next update a complete set. */
+  relist(): void {
+    this.#needsCompleteSet = true;
     this.#dirty.clear();
-  }
-
-  /** Returns the next encoded message, or undefined if nothing is pending. */
-  next(): Uint8Array | undefined {
-    if (this.#listing !== undefined) return this.#nextChunk(this.#listing);
-    if (this.#dirty.size === 0) return undefined;
-    const changes = this.#take(
-      this.#dirty,
-      (key) => this.#source.encodedChange(key) ?? encodeRemoval(key),
-      (key) => this.#dirty.delete(key),
-    );
-    // The agent reaches the current revision only with the last pending change.
-    if (this.#dirty.size === 0) this.#sentRevision = this.#source.revision();
-    return this.#encode(false, false, changes);
-  }
-
-  #list(): void {
-    // Later changes are sent after the complete set of assignments, so that set carries the current store revision.
-    this.#dirty.clear();
-    this.#needsRelist = false;
-    this.#listing = { keys: [...this.#source.keys()], next: 0, revision: this.#source.revision() };
-  }
-
-  #nextChunk(listing: Listing): Uint8Array {
-    const changes = this.#take(
-      rest(listing),
-      (key) => this.#source.encodedChange(key),
-      () => {
-        listing.next += 1;
-      },
-    );
-    const more = listing.next < listing.keys.length;
-    if (!more) {
-      this.#listing = undefined;
-      this.#sentRevision = listing.revision;
-      if (this.#needsRelist) this.#list();
-    }
-    return this.#encode(true, more, changes);
   }
 
   /**
-   * Encodes as many changes as fit in a message, and at least one. Calls `taken` for each key before reading the next.
+   * Returns the next encoded message, or undefined if the agent is up to date. `appliedRevision` is the revision that
+   * the agent last reported.
    */
-  #take(
-    keys: Iterable<string>,
-    encode: (key: string) => Uint8Array | undefined,
-    taken: (key: string) => void,
-  ): Uint8Array[] {
-    const changes: Uint8Array[] = [];
-    let size = 0;
-    for (const key of keys) {
-      const change = encode(key);
-      if (change !== undefined) {
-        size += sizeInMessage(change);
-        if (changes.length > 0 && size > this.#chunkMaxBytes) break;
-        changes.push(change);
-      }
-      taken(key);
-    }
-    return changes;
+  next(appliedRevision = 0): Uint8Array | undefined {
+    const update = this.#update ?? this.#build();
+    if (update === undefined) return undefined;
+    const { parts, frameCount, isComplete, next: start } = update;
+    const end = chunkEnd(parts, start, this.#chunkMaxBytes);
+    const isLast = end === parts.length;
+    update.next = end;
+    this.#update = isLast ? undefined : update;
+    // The agent reaches the revision only with the last message.
+    if (isLast) this.#sentRevision = update.revision;
+    const hasFrames = this.#format === 'frames';
+    const head = {
+      complete: isComplete,
+      // An agent without support for frames joins only the messages of a complete set.
+      more: !isLast && (isComplete || hasFrames),
+      appliesTo: this.#sequence,
+      resultsIn: ++this.#sequence,
+      revision: this.#sentRevision,
+    };
+    const changes = parts.slice(Math.max(start, frameCount), end);
+    if (!hasFrames) return encodeAssignments(head, changes);
+    return encodeAssignments(head, changes, {
+      frames: parts.slice(start, Math.min(end, frameCount)),
+      resumeToken: update.resumeToken,
+      reportApplied: this.#source.drainRevision() > appliedRevision,
+    });
   }
 
-  #encode(complete: boolean, more: boolean, changes: readonly Uint8Array[]): Uint8Array {
-    const appliesTo = this.#sequence;
-    this.#sequence += 1;
-    const resultsIn = this.#sequence;
-    const revision = this.#sentRevision;
-    return encodeAssignments({ complete, more, appliesTo, resultsIn, revision }, changes);
+  #hasOwnChanges(): boolean {
+    return this.#needsCompleteSet || this.#hasFollowChanged || this.#dirty.size > 0;
+  }
+
+  #isUpToDate(): boolean {
+    if (this.#hasOwnChanges()) return false;
+    for (const topic of this.#held) if (this.#topics.hasChanged(topic, this.#cursor)) return false;
+    return this.#format === 'items' || !this.#source.isTokenAging(this.#cursor);
+  }
+
+  #build(): Update | undefined {
+    if (this.#isUpToDate()) return undefined;
+    const source = this.#source;
+    const mayDiffer = this.#needsCompleteSet || this.#hasFollowChanged;
+    const followed = mayDiffer ? new Set(source.followedTopics()) : this.#held;
+    const changed = this.#needsCompleteSet ? undefined : this.#changedTopics(followed);
+    const isComplete = changed === undefined;
+    const parts = changed ?? this.#allTopics(followed);
+    const frameCount = this.#format === 'frames' ? parts.length : 0;
+    for (const key of tasksLast(isComplete ? source.keys() : this.#dirty)) {
+      const change = source.encodedChange(key) ?? (isComplete ? undefined : encodeRemoval(key));
+      if (change !== undefined) parts.push(changesPart([change]));
+    }
+    const revision = source.revision();
+    this.#held = followed;
+    this.#cursor = revision;
+    this.#needsCompleteSet = false;
+    this.#hasFollowChanged = false;
+    if (this.#dirty.size > 0) this.#dirty.clear();
+    return { isComplete, revision, resumeToken: source.resumeToken(), parts, frameCount, next: 0 };
+  }
+
+  /** Returns the topics of an incremental update, or undefined if only a complete set can update the agent. */
+  #changedTopics(followed: ReadonlySet<string>): Uint8Array[] | undefined {
+    const [topics, cursor, format] = [this.#topics, this.#cursor, this.#format];
+    const parts: Uint8Array[] = [];
+    for (const topic of followed) {
+      const isHeld = this.#held.has(topic);
+      if (isHeld && !topics.hasChanged(topic, cursor)) continue;
+      const delta = isHeld ? topics.delta(topic, cursor, format) : undefined;
+      // Without frames, a snapshot does not remove the items that no longer exist.
+      if (isHeld && delta === undefined && format === 'items') return undefined;
+      parts.push(...(delta ?? topics.snapshot(topic, format)));
+    }
+    for (const topic of this.#held) {
+      const removal = followed.has(topic) ? [] : topics.removal(topic, cursor, format);
+      if (removal === undefined) return undefined;
+      parts.push(...removal);
+    }
+    return parts;
+  }
+
+  /** Returns the topics of a complete set. With frames, a topic that the agent holds needs only its changes. */
+  #allTopics(followed: ReadonlySet<string>): Uint8Array[] {
+    const [topics, format] = [this.#topics, this.#format];
+    return [...followed].flatMap((topic) => {
+      const isHeld = format === 'frames' && this.#held.has(topic);
+      const delta = isHeld ? topics.delta(topic, this.#cursor, format) : undefined;
+      return delta ?? topics.snapshot(topic, format);
+    });
   }
 }
 
-function* rest({ keys, next }: Listing): Generator<string> {
-  for (let i = next; i < keys.length; i++) yield keys[i] ?? '';
+/** Returns the index after the parts that fit in one message. A message has at least one part, if any is left. */
+function chunkEnd(parts: Parts, start: number, maxBytes: number): number {
+  let end = start;
+  for (let sizeBytes = 0; end < parts.length; end++) {
+    sizeBytes += parts[end]?.length ?? 0;
+    if (end > start && sizeBytes > maxBytes) break;
+  }
+  return end;
+}
+
+function tasksLast(keys: Iterable<string>): string[] {
+  const others: string[] = [];
+  const tasks: string[] = [];
+  for (const key of keys) (key.startsWith('task/') ? tasks : others).push(key);
+  return others.concat(tasks);
 }

@@ -1,7 +1,8 @@
 import type { Sampling } from '../../shared/gen/shoal/v1/dispatcher.ts';
 import type { Service, Task } from '../../shared/gen/shoal/v1/objects.ts';
 import { sameValue } from '../../shared/model/equal.ts';
-import { isHeld, keyOf } from '../model/items.ts';
+import { keyOf } from '../../shared/topics/keys.ts';
+import { isHeld } from '../model/items.ts';
 import { samplingOf } from '../model/scaling.ts';
 import type { ReadView } from '../store/types.ts';
 import { getOrCreate } from './node-dependencies.ts';

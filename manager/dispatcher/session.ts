@@ -5,17 +5,19 @@ import type {
   LogSubscriptionChange,
   NodeLoad,
   SessionUpdate,
+  TopicsHello,
 } from '../../shared/gen/shoal/v1/dispatcher.ts';
 import type { NodeDescription } from '../../shared/gen/shoal/v1/objects.ts';
 import { stallAwareClock } from '../../shared/stall-aware-clock.ts';
 import { WakeSignal } from '../model/wake-signal.ts';
-import { type ItemSource, Outbox } from './outbox.ts';
-import { CHUNK_MAX_BYTES, encodeMessage } from './wire.ts';
+import type { Outbox } from './outbox.ts';
+import { encodeMessage } from './wire.ts';
 
-/** Changes are sent after this long without a new change, so that one scheduling round produces one message. */
-const QUIET_MS = 10;
-/** Maximum delay between the first pending change and sending it. */
-const MAX_DELAY_MS = 100;
+/**
+ * A heartbeat triggers the sending of deferred changes only if the session has had no assignments for this long. Older
+ * agents answer each update with a heartbeat, which would otherwise trigger the next update.
+ */
+const DEFERRED_INTERVAL_MS = 500;
 /** How long a departing session waits for its node to be marked as down. The agent waits for 1 s when it shuts down. */
 const DEPARTURE_TIMEOUT_MS = 800;
 
@@ -52,16 +54,18 @@ export class DispatcherSession {
   readonly #leaderSilentMs: () => number;
   readonly #wakeup = new WakeSignal();
   readonly #up = Promise.withResolvers<void>();
+  /** Undefined if the agent does not support topic frames. */
+  #topics: TopicsHello | undefined;
+  #openOutbox: ((topics: TopicsHello | undefined) => Outbox) | undefined;
   #outbox: Outbox | undefined;
+  /** Time of the last message with assignments. */
+  #assignedAtMs = 0;
   #appliedRevision = 0;
   #networkFault: string | undefined;
   #acknowledged = 0;
   #isAckPending = false;
   #isUpdatePending = false;
   readonly #logs = new Map<string, LogSubscriptionChange>();
-  #firstTouchMs = 0;
-  #lastTouchMs = 0;
-  #timer: Timer | undefined;
   #departure: Timer | undefined;
   #isDeparting = false;
   #isDue = false;
@@ -88,6 +92,11 @@ export class DispatcherSession {
     this.#up.resolve();
   }
 
+  /** Records the agent's request for topic frames. Only the first hello of a session selects the format. */
+  requestTopics(topics: TopicsHello | undefined): void {
+    if (this.hello === undefined) this.#topics = topics;
+  }
+
   receiveHello(address: string, description: NodeDescription | undefined): void {
     this.hello = { address, description };
     this.#wakeup.notify();
@@ -104,6 +113,7 @@ export class DispatcherSession {
     this.#networkFault = networkFault;
     this.load = load;
     this.roundTripMs = roundTripMs;
+    this.#isDue ||= this.#clock.monotonicMs() - this.#assignedAtMs >= DEFERRED_INTERVAL_MS;
     this.#isAckPending = true;
     this.#wakeup.notify();
     return hasChanged;
@@ -139,19 +149,21 @@ export class DispatcherSession {
 
   // ---- Outgoing messages: queue and send assignments, updates and log subscriptions to the agent ----
 
-  /** Starts sending the items of `source` to the agent, and keeps them up to date. */
-  feed(source: ItemSource): void {
-    this.#outbox = new Outbox(source, { chunkMaxBytes: CHUNK_MAX_BYTES });
-    this.#wakeup.notify();
+  /** Starts sending assignments. `open` is called once the agent's hello has arrived. */
+  feed(open: (topics: TopicsHello | undefined) => Outbox): void {
+    this.#openOutbox = open;
+    this.flush();
   }
 
-  touch(key: string): void {
-    if (this.#outbox === undefined) return; // The initial complete set of assignments will include this key.
-    this.#outbox.touch(key);
-    this.#lastTouchMs = this.#clock.monotonicMs();
-    if (this.#timer !== undefined || this.#isDue) return;
-    this.#firstTouchMs = this.#lastTouchMs;
-    this.#timer = this.#clock.after(QUIET_MS, () => this.#settle());
+  /** The session's unsent assignments, or undefined until the session receives assignments. */
+  get outbox(): Outbox | undefined {
+    return this.#outbox;
+  }
+
+  /** Sends the pending assignments as soon as the agent reads. */
+  flush(): void {
+    this.#isDue = true;
+    this.#wakeup.notify();
   }
 
   scheduleUpdate(): void {
@@ -171,8 +183,6 @@ export class DispatcherSession {
   close(error?: ShoalError): void {
     this.#end ??= { error };
     this.#departure?.cancel();
-    this.#timer?.cancel();
-    this.#timer = undefined;
     this.#up.resolve();
     this.#wakeup.notify();
   }
@@ -188,7 +198,7 @@ export class DispatcherSession {
 
   /**
    * Returns the store index that the node has applied to its kernel. An agent that has applied everything it was sent
-   * is current as of `index`, because later commits did not affect its node.
+   * is current as of `index`, because later commits did not affect its node, or only in ways that no drain depends on.
    */
   appliedRevision(index: number): number {
     const outbox = this.#outbox;
@@ -210,6 +220,7 @@ export class DispatcherSession {
           sessionId: this.id,
           heartbeatPeriodMs: welcome.heartbeatPeriodMs(),
           update: this.#update(),
+          topics: this.#topics && true,
         },
       });
     }
@@ -238,22 +249,19 @@ export class DispatcherSession {
       this.#logs.delete(id);
       return encodeMessage({ $case: 'logs', value: change });
     }
-    const outbox = this.#outbox;
-    if (outbox === undefined || !(outbox.isListing || this.#isDue)) return undefined;
-    const message = outbox.next();
-    if (!outbox.pending) this.#isDue = false;
-    return message;
+    return this.#nextAssignments();
   }
 
-  #settle(): void {
-    const nowMs = this.#clock.monotonicMs();
-    const dueMs = Math.min(this.#lastTouchMs + QUIET_MS, this.#firstTouchMs + MAX_DELAY_MS);
-    if (nowMs < dueMs) {
-      this.#timer = this.#clock.after(dueMs - nowMs, () => this.#settle());
-      return;
+  #nextAssignments(): Uint8Array | undefined {
+    this.#outbox ??= this.#openOutbox?.(this.#topics);
+    const outbox = this.#outbox;
+    if (outbox === undefined) return undefined;
+    if (!outbox.isSending) {
+      if (!this.#isDue) return undefined;
+      this.#isDue = false;
     }
-    this.#timer = undefined;
-    this.#isDue = true;
-    this.#wakeup.notify();
+    const message = outbox.next(this.#appliedRevision);
+    if (message !== undefined) this.#assignedAtMs = this.#clock.monotonicMs();
+    return message;
   }
 }

@@ -27,30 +27,6 @@ const SHORT_ID = 12;
 // This file builds the individual items of a node's assignment set. Each item is a pure function of the objects that it
 // refers to, so all managers produce the same items at the same store index.
 
-export const keyOf = {
-  task: (id: string) => `task/${id}`,
-  secret: (id: string) => `secret/${id}`,
-  config: (id: string) => `config/${id}`,
-  network: (id: string) => `network/${id}`,
-  vip: (networkId: string, serviceId: string) => `vip/${networkId}/${serviceId}`,
-  endpoint: (networkId: string, taskId: string) => `endpoint/${networkId}/${taskId}`,
-  host: (nodeId: string) => `host/${nodeId}`,
-  sampling: (serviceId: string) => `sampling/${serviceId}`,
-} as const;
-
-export type ParsedKey = Readonly<{ kind: string; first: string; second: string }>;
-
-/** Parses an item key. It avoids `split`, because a full sync of a large cluster parses millions of keys. */
-export function parseKey(key: string): ParsedKey {
-  const afterKind = key.indexOf('/');
-  const afterFirst = key.indexOf('/', afterKind + 1);
-  return {
-    kind: key.slice(0, afterKind),
-    first: afterFirst < 0 ? key.slice(afterKind + 1) : key.slice(afterKind + 1, afterFirst),
-    second: afterFirst < 0 ? '' : key.slice(afterFirst + 1),
-  };
-}
-
 /** Returns the observed state of a task, or NEW if it has no status yet. */
 function stateOf(task: Task): TaskState {
   return task.status?.state ?? TaskState.NEW;

@@ -2,7 +2,7 @@ import { ShoalError } from '../../../shared/errors.ts';
 import type { Assignments } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 
 /**
- * Reassembles the assignment messages of one session. It joins the chunks of a complete set, and it treats a gap in the
+ * Reassembles the assignment messages of one session. It joins the chunks of an update, and it treats a gap in the
  * sequence numbers as an error because a message was lost.
  */
 export class AssignmentAssembler {
@@ -18,11 +18,13 @@ export class AssignmentAssembler {
       );
     }
     this.#sequence = message.resultsIn;
-    if (!message.complete) return message;
+    if (!message.more && this.#chunks.length === 0) return message;
     this.#chunks.push(message);
     if (message.more) return undefined;
     const changes = this.#chunks.flatMap((chunk) => chunk.changes);
+    const frames = this.#chunks.flatMap((chunk) => chunk.topics?.frames ?? []);
     this.#chunks = [];
-    return { ...message, changes };
+    const { topics } = message;
+    return { ...message, changes, ...(topics && { topics: { ...topics, frames } }) };
   }
 }

@@ -4,6 +4,7 @@ import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import type { TaskSamples } from '../../../shared/gen/shoal/v1/autoscale.ts';
 import type {
   AgentMessage,
+  Assignments,
   Heartbeat,
   ManagerMessage,
   Welcome,
@@ -17,6 +18,7 @@ import type { ManagerLink, SessionStream } from './link.ts';
 import type { ManagerDirectory } from './managers.ts';
 import type { ReportQueue } from './reports.ts';
 import { newest } from './samples.ts';
+import type { TopicDecoder } from './topic-decoder.ts';
 import type { SessionHandler } from './types.ts';
 
 export type OpenSessionDeps = Readonly<{
@@ -55,7 +57,8 @@ const MIN_SILENT_MS = 1_500;
 const TOLERATED_LOSSES = 2;
 /**
  * Delay before the agent reports that it has applied a revision of the cluster's network state. The report does not
- * wait for the next regular heartbeat, because rolling updates depend on the report.
+ * wait for the next regular heartbeat, because rolling updates depend on the report. This delay applies only to managers
+ * without topic frames, which do not say when they need the report.
  */
 const APPLIED_HEARTBEAT_DELAY_MS = 50;
 
@@ -68,6 +71,11 @@ export class OpenSession {
   readonly #progress: () => Heartbeat;
   readonly #stream: SessionStream;
   readonly #assembler = new AssignmentAssembler();
+  readonly #topics: TopicDecoder;
+  #usesTopics = false;
+  /** The last revision that the manager asked to be reported as soon as it is applied. */
+  #awaitedRevision = 0;
+  #reportedRevision = 0;
   #outgoing: AgentMessage[] = [];
   #samples: TaskSamples | undefined;
   #isSampling = false;
@@ -100,7 +108,9 @@ export class OpenSession {
     reports: ReportQueue,
     progress: () => Heartbeat,
     roundTrip: RoundTrip,
+    topics: TopicDecoder,
   ) {
+    this.#topics = topics;
     this.#roundTrip = roundTrip;
     this.#deps = deps;
     this.target = target;
@@ -116,7 +126,8 @@ export class OpenSession {
    */
   async run(description: NodeDescription, failures = 0): Promise<void> {
     this.#reports.restart();
-    this.send({ message: { $case: 'hello', value: { description, address: this.#deps.address } } });
+    const hello = { description, address: this.#deps.address, topics: this.#topics.hello() };
+    this.send({ message: { $case: 'hello', value: hello } });
     const spareMs = 1_000 * Math.max(0, failures - ROUNDS_BEFORE_LONGER_TIMEOUT);
     const queuedMs = WELCOME_SPREADS * this.#deps.managers.reconnectSpreadMs;
     const welcomeMs =
@@ -201,7 +212,7 @@ export class OpenSession {
         return;
       case 'assignments': {
         const whole = this.#assembler.take(message.value);
-        if (whole !== undefined) handler.assignments(whole);
+        if (whole !== undefined) this.#assignments(whole);
         return;
       }
       case 'ack':
@@ -218,6 +229,20 @@ export class OpenSession {
     }
   }
 
+  #assignments(update: Assignments): void {
+    const { revision, topics } = update;
+    if (topics?.reportApplied) this.#awaitedRevision = revision;
+    this.#deps.handler.assignments(this.#topics.decode(update));
+    // An earlier session may have delivered the same revision, in which case the data plane does not report it again.
+    if (topics?.reportApplied && this.#progress().appliedRevision >= revision) this.applied();
+  }
+
+  /** Reports a newly applied revision before the next regular heartbeat, if a draining task may be waiting for it. */
+  applied(): void {
+    if (!this.#usesTopics) this.beatSoon();
+    else if (!this.#isOver && this.#reportedRevision < this.#awaitedRevision) this.#sendHeartbeat();
+  }
+
   /** Handles an acknowledgement, which confirms at least the oldest outstanding heartbeat. */
   #onAcknowledgement(leaderSilentMs: number): void {
     if (this.#beatMs === undefined) return;
@@ -229,6 +254,7 @@ export class OpenSession {
   #welcome(welcome: Welcome): void {
     const { handler, log } = this.#deps;
     this.wasWelcome = true;
+    this.#usesTopics = welcome.topics === true;
     this.#watchdog?.cancel();
     this.#periodMs = welcome.heartbeatPeriodMs || this.#periodMs;
     log.info('session opened', { manager: this.target, session: welcome.sessionId });
@@ -282,10 +308,12 @@ export class OpenSession {
     this.#unansweredSinceMs ??= this.#ownTime.monotonicMs();
     this.#beatMs ??= this.#deps.clock.monotonicMs();
     const roundTripMs = this.#roundTrip.slowMs;
+    const progress = this.#progress();
+    this.#reportedRevision = progress.appliedRevision;
     this.send({
       message: {
         $case: 'heartbeat',
-        value: { ...this.#progress(), ...(roundTripMs && { roundTripMs }) },
+        value: { ...progress, ...(roundTripMs && { roundTripMs }) },
       },
     });
   }

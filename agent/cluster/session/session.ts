@@ -15,6 +15,7 @@ import { type Random, randomInt } from '../../../shared/random.ts';
 import { RoundTrip } from '../../../shared/round-trip.ts';
 import { OpenSession, type OpenSessionDeps } from './open-session.ts';
 import { ReportQueue } from './reports.ts';
+import { TopicDecoder } from './topic-decoder.ts';
 import type { Session } from './types.ts';
 
 export type SessionDeps = OpenSessionDeps &
@@ -54,6 +55,7 @@ export class AgentSession implements Session {
   readonly #reports = new ReportQueue();
   /** The round-trip time estimate. It is kept across sessions, because a slow link also delays the next connection. */
   readonly #roundTrip = new RoundTrip();
+  readonly #topics = new TopicDecoder();
   #description: NodeDescription;
   #applied = 0;
   #networkFault = '';
@@ -85,7 +87,7 @@ export class AgentSession implements Session {
   applied(revision: number): void {
     if (revision === this.#applied) return;
     this.#applied = revision;
-    this.#current?.beatSoon();
+    this.#current?.applied();
   }
 
   networkFault(reason: string): void {
@@ -181,6 +183,7 @@ export class AgentSession implements Session {
           this.#reports,
           progress,
           this.#roundTrip,
+          this.#topics,
         );
         this.#current = session;
         try {

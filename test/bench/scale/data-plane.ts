@@ -6,7 +6,7 @@ import { parseArgs } from 'node:util';
 import { AssignmentSet } from '../../../agent/cluster/task/assignment-set.ts';
 import { HostForwarding } from '../../../agent/network/kernel/io/forwarding.ts';
 import { LinuxDataPlane } from '../../../agent/network/overlay/io/linux-data-plane.ts';
-import { type Item, keyOf } from '../../../manager/model/items.ts';
+import type { Item } from '../../../manager/model/items.ts';
 import type { Clock } from '../../../shared/clock.ts';
 import {
   Assignments,
@@ -18,6 +18,7 @@ import { Network } from '../../../shared/gen/shoal/v1/objects.ts';
 import { newId } from '../../../shared/ids.ts';
 import { consoleLog } from '../../../shared/io/console-log.ts';
 import { systemRandom as random, systemClock } from '../../../shared/io/system.ts';
+import { keyOf } from '../../../shared/topics/keys.ts';
 import {
   bytesText,
   cpuSeconds,

@@ -131,7 +131,8 @@ async function openSession(dispatcher: Dispatcher, node: ReturnType<typeof makeN
   const send = (message: AgentMessage['message']) => out.offer({ message });
   const served = Promise.withResolvers<void>();
   const address = node.status?.address ?? '';
-  send({ $case: 'hello', value: { description: node.description, address } });
+  const topics = { resumeToken: '', held: [] };
+  send({ $case: 'hello', value: { description: node.description, address, topics } });
   void (async () => {
     let sequence = 0;
     const signal = new AbortController().signal;
@@ -141,7 +142,9 @@ async function openSession(dispatcher: Dispatcher, node: ReturnType<typeof makeN
       const changes = statusesFor(message.value, atHosts);
       if (changes.length > 0) send({ $case: 'report', value: { sequence: ++sequence, changes } });
       if (message.value.more) continue;
-      send({ $case: 'heartbeat', value: { appliedRevision: message.value.revision } });
+      if (message.value.topics?.reportApplied) {
+        send({ $case: 'heartbeat', value: { appliedRevision: message.value.revision } });
+      }
       served.resolve();
     }
   })().catch(() => undefined);

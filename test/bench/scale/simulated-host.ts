@@ -1,6 +1,11 @@
 // A simulated host, which processes its manager's messages without running containers.
 import { createHash } from 'node:crypto';
-import { Assignments, ManagerMessage } from '../../../shared/gen/shoal/v1/dispatcher.ts';
+import {
+  Assignments,
+  ManagerMessage,
+  TopicFrame,
+  TopicUpdate,
+} from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import { NodeDescription, TaskState, TaskStatus } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { TaskStatusChange } from '../../../shared/gen/shoal/v1/store.ts';
 import { FEATURES } from '../../../shared/version-gates/table.ts';
@@ -8,19 +13,51 @@ import { hostAddress } from './measure.ts';
 
 const ASSIGNMENTS_TAG = 2 * 8 + 2;
 const CHANGES_TAG = 5 * 8 + 2;
+const TOPICS_TAG = 7 * 8 + 2;
+const FRAMES_TAG = 1 * 8 + 2;
+const RECORDS_TAG = 3 * 8 + 2;
 /** The first letter of a task's key, which no other kind of key starts with. */
 const TASK_LETTER = 't'.charCodeAt(0);
 
-/** Counters of received assignments. Heartbeats and their acknowledgments are not counted. */
+/** Counters of received assignments. Heartbeats, their acknowledgments and the items in topic frames are not counted. */
 export type Received = { bytes: number; items: number; messages: number };
 
 /**
- * Decodes the host's own tasks, and only counts the other items. A thousand hosts that each decode the view of the whole
- * cluster would leave no CPU for the managers. `data-plane.ts` measures that cost for one host.
+ * Decodes the host's own tasks, and skips the other items and the records of topic frames. A thousand hosts that each
+ * decode the view of the whole cluster would leave no CPU for the managers. `data-plane.ts` measures that cost for one
+ * host.
  */
 export function decodeOwn(bytes: Uint8Array, received: Received): ManagerMessage {
-  if (bytes[0] !== ASSIGNMENTS_TAG) return ManagerMessage.decode(bytes);
-  let at = 1;
+  const [outer] = fieldsOf(bytes);
+  if (outer?.tag !== ASSIGNMENTS_TAG) return ManagerMessage.decode(bytes);
+  const fields = fieldsOf(outer.content);
+  const isKept = ({ tag, content }: Field) =>
+    tag === CHANGES_TAG ? content[2] === TASK_LETTER : tag !== TOPICS_TAG;
+  const value = Assignments.decode(joinFields(fields.filter(isKept)));
+  const topics = fields.find(({ tag }) => tag === TOPICS_TAG);
+  if (topics !== undefined) value.topics = decodeWithoutRecords(topics.content);
+  received.items += fields.filter(({ tag }) => tag === CHANGES_TAG).length;
+  received.bytes += bytes.length;
+  received.messages += 1;
+  return { message: { $case: 'assignments', value } };
+}
+
+function decodeWithoutRecords(bytes: Uint8Array): TopicUpdate {
+  const fields = fieldsOf(bytes);
+  const frames = fields
+    .filter(({ tag }) => tag === FRAMES_TAG)
+    .map(({ content }) => fieldsOf(content).filter(({ tag }) => tag !== RECORDS_TAG))
+    .map((kept) => TopicFrame.decode(joinFields(kept)));
+  const others = fields.filter(({ tag }) => tag !== FRAMES_TAG);
+  return { ...TopicUpdate.decode(joinFields(others)), frames };
+}
+
+/** A protobuf field. `whole` includes the tag, and `content` is empty for a number. */
+type Field = Readonly<{ tag: number; whole: Uint8Array; content: Uint8Array }>;
+
+/** Splits a message that has only varint and length-delimited fields. */
+function fieldsOf(bytes: Uint8Array): Field[] {
+  let at = 0;
   const varint = () => {
     let value = 0;
     for (let factor = 1; ; factor *= 128) {
@@ -29,21 +66,24 @@ export function decodeOwn(bytes: Uint8Array, received: Received): ManagerMessage
       if (byte < 0x80) return value;
     }
   };
-  varint();
-  const kept: Uint8Array[] = [];
+  const fields: Field[] = [];
   while (at < bytes.length) {
     const start = at;
     const tag = varint();
     const value = varint();
-    const isChange = tag === CHANGES_TAG;
-    const isKept = !isChange || bytes[at + 2] === TASK_LETTER;
-    if (isChange) received.items += 1;
+    const contentStart = at;
     if ((tag & 7) === 2) at += value;
-    if (isKept) kept.push(bytes.subarray(start, at));
+    fields.push({
+      tag,
+      whole: bytes.subarray(start, at),
+      content: bytes.subarray(contentStart, at),
+    });
   }
-  received.bytes += bytes.length;
-  received.messages += 1;
-  return { message: { $case: 'assignments', value: Assignments.decode(Buffer.concat(kept)) } };
+  return fields;
+}
+
+function joinFields(fields: readonly Field[]): Uint8Array {
+  return Buffer.concat(fields.map(({ whole }) => whole));
 }
 
 /** Returns one status per task, which reports its desired state. A real host reports several. */

@@ -2,12 +2,10 @@
 // store, a mirror for each node is updated from only the touched keys and compared with a newly built index.
 import test from 'ava';
 import { AssignmentIndex } from '../../../manager/dispatcher/assignments.ts';
-import { keyOf } from '../../../manager/model/items.ts';
 import { Store } from '../../../manager/store/store.ts';
-import { createAction, removeAction, updateAction } from '../../../manager/store/tables.ts';
-import type { TableName, Tables } from '../../../manager/store/types.ts';
+import { createAction, updateAction } from '../../../manager/store/tables.ts';
 import type { AutoscaleSpec } from '../../../shared/gen/shoal/v1/autoscale.ts';
-import { AssignmentChange, type AssignmentItem } from '../../../shared/gen/shoal/v1/dispatcher.ts';
+import { AssignmentChange } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import {
   type Node,
   NodeState,
@@ -16,8 +14,8 @@ import {
   TaskState,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
+import { keyOf } from '../../../shared/topics/keys.ts';
 import {
-  configFixture,
   networkFixture,
   nodeFixture,
   secretFixture,
@@ -28,191 +26,36 @@ import fc from '../../support/properties.ts';
 import { applyDirect } from '../../support/store.ts';
 import type { MessageInitShape } from '../../support/types.ts';
 
-const NODES = ['n1', 'n2', 'n3'];
-const NETWORKS = ['a', 'b', 'ingress'];
-const SERVICES = ['s1', 's2'];
-
-/** Autoscaling settings that need different kinds of sampling, or none. */
-const AUTOSCALE = [
-  { max: 3 },
-  { max: 3, min: 0, metrics: [{ kind: { $case: 'requests' as const, value: { perReplica: 5 } } }] },
-  { max: 3, metrics: [{ kind: { $case: 'http' as const, value: { url: 'http://x' } } }] },
-  { max: 3, mode: 'off' },
-];
-
-type Mirror = Map<string, AssignmentItem>;
-
-/** Removes a task's status and version, because a change of only those is not sent to the node. */
-function comparable(item: AssignmentItem | undefined): unknown {
-  if (item?.item?.$case !== 'task') return item;
-  return { ...item.item.value, status: undefined, meta: undefined };
-}
-
-function whole(index: AssignmentIndex, nodeId: string): Mirror {
-  const mirror: Mirror = new Map();
-  for (const key of index.keysOf(nodeId)) {
-    const item = index.item(nodeId, key);
-    if (item !== undefined) mirror.set(key, item);
-  }
-  return mirror;
-}
-
-const silent = { touch: () => undefined, touchAll: () => undefined };
-
-const taskArbitrary = fc.record({
-  id: fc.constantFrom('t1', 't2', 't3', 't4', 't5'),
-  nodeId: fc.constantFrom('', ...NODES),
-  serviceId: fc.constantFrom(...SERVICES),
-  state: fc.constantFrom(
-    TaskState.PENDING,
-    TaskState.ASSIGNED,
-    TaskState.RUNNING,
-    TaskState.COMPLETE,
-    TaskState.FAILED,
-  ),
-  desired: fc.constantFrom(TaskState.RUNNING, TaskState.SHUTDOWN, TaskState.REMOVE),
-  healthy: fc.boolean(),
-  networks: fc.subarray(NETWORKS),
-  secrets: fc.subarray(['x', 'y']),
-  configs: fc.subarray(['p', 'q']),
-});
-
-const stepArbitrary = fc.oneof(
-  fc.record({ kind: fc.constant('task' as const), put: taskArbitrary }),
-  fc.record({
-    kind: fc.constant('node' as const),
-    id: fc.constantFrom(...NODES),
-    state: fc.constantFrom(NodeState.READY, NodeState.DOWN),
-    address: fc.constantFrom('', '10.0.0.1', '10.0.0.2'),
-  }),
-  fc.record({
-    kind: fc.constant('service' as const),
-    id: fc.constantFrom(...SERVICES),
-    vips: fc.subarray(NETWORKS),
-    alias: fc.constantFrom('one', 'two'),
-    autoscale: fc.constantFrom(undefined, ...AUTOSCALE),
-  }),
-  fc.record({
-    kind: fc.constant('network' as const),
-    id: fc.constantFrom(...NETWORKS),
-    vni: fc.integer({ min: 4096, max: 4100 }),
-  }),
-  fc.record({
-    kind: fc.constantFrom('secret' as const, 'config' as const),
-    id: fc.constantFrom('x', 'y', 'p', 'q'),
-    label: fc.constantFrom('1', '2'),
-  }),
-  fc.record({
-    kind: fc.constant('remove' as const),
-    table: fc.constantFrom<TableName>('task', 'service', 'network', 'secret', 'config', 'node'),
-    pick: fc.nat(),
-  }),
-);
-type Step = typeof stepArbitrary extends fc.Arbitrary<infer T> ? T : never;
-
-function put<K extends TableName>(store: Store, table: K, object: Tables[K]) {
-  const present = store.get(table, object.id);
-  if (present === undefined) return createAction(table, object);
-  return updateAction(table, { ...object, meta: present.meta });
-}
-
-function actionOf(store: Store, step: Step) {
-  switch (step.kind) {
-    case 'task': {
-      const { put: want } = step;
-      const present = store.get('task', want.id);
-      // The store requires that task states only advance and that tasks stay on their node.
-      const state = Math.max(want.state, present?.status?.state ?? 0) as TaskState;
-      const desiredState = Math.max(want.desired, present?.desiredState ?? 0) as TaskState;
-      const task = taskFixture({
-        id: want.id,
-        nodeId: present?.nodeId || want.nodeId,
-        serviceId: want.serviceId,
-        serviceName: want.serviceId,
-        desiredState,
-        status: { state, healthy: want.healthy },
-        networks: want.networks.map((networkId) => ({
-          networkId,
-          addresses: [`10.0.0.${want.id.slice(1)}/24`],
-        })),
-        spec: {
-          container: {
-            image: 'web:1',
-            secrets: want.secrets.map((secretId) => ({ secretId })),
-            configs: want.configs.map((configId) => ({ configId })),
-          },
-        },
-      });
-      return put(store, 'task', task);
-    }
-    case 'node': {
-      const description = { hostname: step.id, dataPathAddress: step.address, overlayMtu: 1450 };
-      return put(
-        store,
-        'node',
-        nodeFixture({ id: step.id, description, status: { state: step.state } }),
-      );
-    }
-    case 'service': {
-      const endpoint = {
-        ports: [{ protocol: 'tcp', targetPort: 80, publishedPort: 8080, publishMode: 'ingress' }],
-        virtualIps: step.vips.map((networkId) => ({ networkId, address: '10.0.0.99/24' })),
-      };
-      const spec = {
-        name: step.id,
-        task: { networks: [{ target: 'a', aliases: [step.alias] }] },
-        ...(step.autoscale && { autoscale: step.autoscale }),
-      };
-      return put(store, 'service', serviceFixture({ id: step.id, endpoint, spec }));
-    }
-    case 'network': {
-      const spec = { name: step.id, driver: 'overlay', ingress: step.id === 'ingress' };
-      return put(store, 'network', networkFixture({ id: step.id, vni: step.vni, spec }));
-    }
-    case 'secret':
-    case 'config': {
-      const spec = { name: step.id, labels: { v: step.label }, data: Buffer.from('d') };
-      if (step.kind === 'secret') return put(store, 'secret', secretFixture({ id: step.id, spec }));
-      return put(store, 'config', configFixture({ id: step.id, spec }));
-    }
-    case 'remove': {
-      const all = [...store.all(step.table)];
-      const victim = all[step.pick % Math.max(1, all.length)];
-      return victim === undefined ? undefined : removeAction(step.table, victim.id);
-    }
-  }
-}
+import { comparable, keysOf, type Mirror, silent, whole } from './full-assignments.ts';
+import { actionsOf, NODES, put, roundArbitrary } from './random-commits.ts';
 
 test('incremental assignments add up to the complete set', (t) => {
-  const rounds = fc.array(fc.array(stepArbitrary, { minLength: 1, maxLength: 4 }), {
-    maxLength: 25,
-  });
+  const rounds = fc.array(roundArbitrary, { maxLength: 25 });
   fc.assert(
     fc.property(rounds, (steps) => {
       const store = new Store();
       const touched = new Map(NODES.map((id) => [id, new Set<string>()]));
-      const index = new AssignmentIndex(store, {
+      const relisted = new Set<string>();
+      const index: AssignmentIndex = new AssignmentIndex(store, {
         touch: (nodeId, key) => touched.get(nodeId)?.add(key),
-        touchAll: (key) => {
-          for (const keys of touched.values()) keys.add(key);
+        touchTopic: (topic, key) => {
+          for (const nodeId of index.followersOfTopic(topic) ?? NODES)
+            touched.get(nodeId)?.add(key);
+        },
+        followChanged: (nodeId) => relisted.add(nodeId),
+        ingressChanged: () => {
+          for (const nodeId of NODES) relisted.add(nodeId);
         },
       });
       store.onCommit((batch) => index.apply(batch));
       const mirrors = new Map(NODES.map((id): [string, Mirror] => [id, new Map()]));
       for (const round of steps) {
-        const byObject = new Map<string, ReturnType<typeof actionOf>>();
-        for (const step of round) {
-          const action = actionOf(store, step);
-          const value = action?.action?.value as { kind?: { value?: { id: string } }; id?: string };
-          // The store allows one change per object in a transaction.
-          if (action !== undefined) byObject.set(value.kind?.value?.id ?? value.id ?? '', action);
-        }
-        applyDirect(
-          store,
-          [...byObject.values()].filter((action) => action !== undefined),
-        );
+        applyDirect(store, actionsOf(store, round));
         for (const [nodeId, keys] of touched) {
           const mirror = mirrors.get(nodeId) ?? new Map();
+          if (relisted.delete(nodeId)) {
+            for (const key of [...mirror.keys(), ...keysOf(index, nodeId)]) keys.add(key);
+          }
           for (const key of keys) {
             const item = index.item(nodeId, key);
             if (item === undefined) mirror.delete(key);
@@ -251,9 +94,12 @@ function indexOf(objects: {
     ...(objects.services ?? []).map((service) => createAction('service', service)),
     ...(objects.tasks ?? []).map((task) => createAction('task', task)),
   ]);
-  const index = new AssignmentIndex(store, {
+  const index: AssignmentIndex = new AssignmentIndex(store, {
+    ...silent,
     touch: (nodeId, key) => touches.push(`${nodeId} ${key}`),
-    touchAll: (key) => touches.push(`* ${key}`),
+    touchTopic: (topic, key) => {
+      for (const nodeId of index.followersOfTopic(topic) ?? ['*']) touches.push(`${nodeId} ${key}`);
+    },
   });
   store.onCommit((batch) => index.apply(batch));
   return { store, index, touches };
@@ -354,7 +200,7 @@ test('a node receives only the secrets of its own tasks', (t) => {
   t.is(index.item('n2', 'secret/mine'), undefined);
   t.is(index.encodedChange('n2', 'secret/mine'), undefined);
   t.is(index.item('n2', 'task/t1'), undefined);
-  t.false([...index.keysOf('n2')].includes('secret/mine'));
+  t.false(keysOf(index, 'n2').includes('secret/mine'));
 });
 
 test('every node receives the ingress network, and only VIPs on that network have ports', (t) => {

@@ -188,23 +188,26 @@ test('a session starts with a welcome and the full set, followed by batched chan
   const agent = await connect();
   t.deepEqual(agent.take(), ['welcome', 'complete task/t1']);
   await writer.write([createAction('task', assigned('t2'))]);
-  await clock.advance(5);
+  await settle();
+  t.deepEqual(agent.take(), ['changes task/t2'], 'an idle manager does not wait');
   await writer.write([createAction('task', assigned('t3')), removeAction('task', 't1')]);
-  await clock.advance(9);
+  await writer.write([createAction('task', assigned('t4'))]);
+  await clock.advance(1);
   t.deepEqual(agent.take(), [], 'more may come');
-  await clock.advance(5);
-  t.deepEqual(agent.take(), ['changes -task/t1 task/t2 task/t3']);
+  await clock.advance(1);
+  t.deepEqual(agent.take(), ['changes -task/t1 task/t3 task/t4']);
 });
 
 test('continuous changes are still flushed', async (t) => {
   const { connect, writer, clock } = await setUp();
   const agent = await connect();
   agent.take();
-  for (let i = 0; i < 15; i++) {
+  for (let i = 0; i < 62; i++) {
     await writer.write([createAction('task', assigned(`t${i}`))]);
-    await clock.advance(8);
+    await clock.advance(1);
   }
-  t.is(agent.take().length, 1, '100 ms after the first');
+  const sizes = agent.take().map((summary) => summary.split(' ').length - 1);
+  t.deepEqual(sizes, [1, 1, 4, 8, 16, 16, 16], 'the batches grow up to a limit');
 });
 
 test('assignments are not sent until the replica has caught up with the leader', async (t) => {

@@ -1,12 +1,13 @@
 import test, { type ExecutionContext } from 'ava';
-import { type ItemSource, Outbox } from '../../../manager/dispatcher/outbox.ts';
-import { encodeAssignments, encodeMessage } from '../../../manager/dispatcher/wire.ts';
+import { type ItemSource, Outbox, type TopicSource } from '../../../manager/dispatcher/outbox.ts';
+import { changesPart, encodeAssignments, encodeMessage } from '../../../manager/dispatcher/wire.ts';
 import {
   AssignmentChange,
   type AssignmentItem,
   type Assignments,
   ManagerMessage,
 } from '../../../shared/gen/shoal/v1/dispatcher.ts';
+import { partialFake } from '../../support/partial-fake.ts';
 import fc from '../../support/properties.ts';
 
 /** An item source that tests can modify. Each item is a host whose MTU field holds its version. */
@@ -28,7 +29,14 @@ class Items implements ItemSource {
   revision() {
     return this.index;
   }
+
+  followedTopics = () => [];
+  resumeToken = () => '';
+  isTokenAging = () => false;
+  drainRevision = () => 0;
 }
+
+const NO_TOPICS = partialFake<TopicSource>({});
 
 function host(key: string, overlayMtu: number): AssignmentItem {
   const value = { nodeId: key, hostname: 'h'.repeat(50), dataPathAddress: '', overlayMtu };
@@ -70,13 +78,12 @@ test('encodeAssignments() produces the same bytes as the generated code', (t) =>
     fc.property(fc.array(fc.string({ maxLength: 300 }), { maxLength: 80 }), (keys) => {
       const changes = keys.map((key) => AssignmentChange.fromPartial({ key, item: host(key, 1) }));
       const head = { complete: true, more: false, appliesTo: 0, resultsIn: 1, revision: 7 };
-      const encoded = encodeAssignments(
-        head,
-        changes.map((change) => AssignmentChange.encode(change).finish()),
-      );
+      const encoded = encodeAssignments(head, [
+        changesPart(changes.map((change) => AssignmentChange.encode(change).finish())),
+      ]);
       const value = { ...head, changes };
       t.deepEqual(ManagerMessage.decode(encoded), {
-        message: { $case: 'assignments', value },
+        message: { $case: 'assignments', value: { ...value, topics: undefined } },
       });
       t.is(encoded.length, encodeMessage({ $case: 'assignments', value }).length);
     }),
@@ -99,7 +106,11 @@ test('a reader converges to the current items regardless of when it reads', (t) 
       (steps, dirtyMaxKeys, atFirst) => {
         const items = new Items();
         for (let i = 0; i < atFirst; i++) items.versions.set(`host/${i}`, 1);
-        const outbox = new Outbox(items, { chunkMaxBytes: 250, dirtyMaxKeys });
+        const outbox = new Outbox(items, NO_TOPICS, {
+          format: 'items',
+          chunkMaxBytes: 250,
+          dirtyMaxKeys,
+        });
         const reader = new Reader();
         for (const action of steps) {
           if (action.kind === 'read') {
@@ -128,14 +139,14 @@ test('a reader converges to the current items regardless of when it reads', (t) 
 });
 
 test('an empty assignment set is also sent', (t) => {
-  const outbox = new Outbox(new Items(), { chunkMaxBytes: 1000 });
+  const outbox = new Outbox(new Items(), NO_TOPICS, { format: 'items', chunkMaxBytes: 1000 });
   const value = new Reader().take(t, outbox.next() ?? new Uint8Array());
   t.like(value, { complete: true, more: false, changes: { length: 0 }, revision: 1 });
 });
 
 test('a revision is reported only after everything up to it was sent', (t) => {
   const items = new Items();
-  const outbox = new Outbox(items, { chunkMaxBytes: 150 });
+  const outbox = new Outbox(items, NO_TOPICS, { format: 'items', chunkMaxBytes: 150 });
   const reader = new Reader();
   reader.take(t, outbox.next() ?? new Uint8Array());
   items.index = 9;
@@ -154,7 +165,7 @@ test('an item that exceeds the message size is sent in its own message', (t) => 
   const items = new Items();
   items.versions.set('host/a', 1);
   items.versions.set('host/b', 1);
-  const outbox = new Outbox(items, { chunkMaxBytes: 1 });
+  const outbox = new Outbox(items, NO_TOPICS, { format: 'items', chunkMaxBytes: 1 });
   const reader = new Reader();
   t.is(reader.take(t, outbox.next() ?? new Uint8Array()).changes.length, 1);
   t.is(reader.take(t, outbox.next() ?? new Uint8Array()).changes.length, 1);

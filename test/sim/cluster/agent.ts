@@ -23,12 +23,19 @@ import type { Manager } from './manager.ts';
 import { Inbox, Wire } from './wire.ts';
 import { Process, type World } from './world.ts';
 
-export type AgentDeps = Readonly<{ world: World; managers: readonly Manager[]; witness: Witness }>;
+export type AgentDeps = Readonly<{
+  world: World;
+  managers: readonly Manager[];
+  witness: Witness;
+  usesTopics: boolean;
+}>;
 
 /** One node's production session and task runners, with simulated containers. */
 export class Agent {
   readonly host: string;
   readonly containers: Containers;
+  /** The keys of the assignments that the agent has received. */
+  readonly assignedKeys = new Set<string>();
   readonly #description: NodeDescription;
   readonly #deps: AgentDeps;
   #process: Process | undefined;
@@ -54,6 +61,7 @@ export class Agent {
       managers: directory,
       handler: {
         assignments: (change) => {
+          this.#recordKeys(change);
           tasks.assignments(change);
           session.applied(change.revision);
         },
@@ -78,6 +86,14 @@ export class Agent {
   /** Kills only the daemon. Its containers keep running. */
   crash(): void {
     this.#process?.kill();
+  }
+
+  #recordKeys({ complete, changes }: Assignments): void {
+    if (complete) this.assignedKeys.clear();
+    for (const { key, item } of changes) {
+      if (item === undefined) this.assignedKeys.delete(key);
+      else this.assignedKeys.add(key);
+    }
   }
 
   #taskManager(clock: Process, session: AgentSession): TaskManager {
@@ -121,6 +137,12 @@ export class Agent {
     });
   }
 
+  /** Removes the request for topic frames from the hello of an agent that uses the older protocol. */
+  #asSent({ message }: AgentMessage): AgentMessage {
+    if (this.#deps.usesTopics || message?.$case !== 'hello') return { message };
+    return { message: { ...message, value: { ...message.value, topics: undefined } } };
+  }
+
   #open(process: Process, target: string): SessionStream {
     const { world, managers } = this.#deps;
     const serving = managers.find(({ member }) => member.address === target)?.serving;
@@ -147,7 +169,7 @@ export class Agent {
     up.send(() => world.watch(target, serve()));
     return {
       messages,
-      send: async (message) => up.send(() => requests.put(message)),
+      send: async (message) => up.send(() => requests.put(this.#asSent(message))),
       cancel: () => {
         messages.close();
         up.send(() => {

@@ -1,3 +1,4 @@
+import { AssignmentIndex } from '../../../manager/dispatcher/assignments.ts';
 import type { ReadView } from '../../../manager/store/types.ts';
 import {
   NodeAvailability,
@@ -9,6 +10,7 @@ import {
 import { sameValue } from '../../../shared/model/equal.ts';
 import { isJob } from '../../../shared/model/jobs/jobs.ts';
 import { replicasOf } from '../../../shared/model/service/replicas.ts';
+import { silent, whole } from '../../manager/dispatcher/full-assignments.ts';
 import type { Cluster } from './nemesis.ts';
 import { nameOf, type Observer } from './observer.ts';
 import {
@@ -41,7 +43,15 @@ export function* differences({ agents, managers }: Cluster, observer: Observer):
     yield* about(service.spec?.name ?? '', faults);
     yield* about(service.spec?.name ?? '', ofPriority(view, service, tasks.find(isPending)));
   }
-  for (const { host, containers } of agents) {
+  const index = new AssignmentIndex(view, silent);
+  for (const { host, containers, assignedKeys } of agents) {
+    if (view.get('node', host) !== undefined) {
+      const full = whole(index, host);
+      const key = [...full.keys(), ...assignedKeys].find(
+        (one) => full.has(one) !== assignedKeys.has(one),
+      );
+      if (key !== undefined) yield { rule: 'assignments', subject: host, detail: `${key} differs` };
+    }
     yield* about(host, ofHost(view, host, containers.running()));
   }
   for (const { host, serving } of managers) yield* about(host, ofReplica(view, serving?.store));

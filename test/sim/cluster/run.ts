@@ -86,9 +86,10 @@ async function found(world: World, observer: Observer, options: ClusterOptions):
   const state = [...observer.store.snapshot()];
   const managers: Manager[] = [];
   const deps = { world, loops, managers, applied: observer.applied.bind(observer) };
-  const agents = nodes.flatMap(({ description }) =>
-    description === undefined ? [] : new Agent(description, { world, managers, witness: observer }),
-  );
+  const agents = nodes.flatMap(({ description }, i) => {
+    const agentDeps = { world, managers, witness: observer, usesTopics: i % 2 === 0 };
+    return description === undefined ? [] : new Agent(description, agentDeps);
+  });
   for (const [i, member] of members.entries()) {
     const manager = new Manager(member, deps);
     managers.push(manager);

@@ -139,6 +139,15 @@ export interface AgentMessage {
 export interface Hello {
   description: NodeDescription | undefined;
   address: string;
+  /** Set if the agent supports topic frames. */
+  topics?: TopicsHello | undefined;
+}
+
+export interface TopicsHello {
+  /** The token of the last update that the agent applied, from any manager. Empty if there is none. */
+  resumeToken: string;
+  /** The topics that the agent holds as of that update. */
+  held: string[];
 }
 
 export interface Heartbeat {
@@ -190,7 +199,11 @@ export interface ManagerPeer {
 export interface Welcome {
   sessionId: string;
   heartbeatPeriodMs: number;
-  update: SessionUpdate | undefined;
+  update:
+    | SessionUpdate
+    | undefined;
+  /** True if the session uses topic frames. The agent then reports its applied revision early only on request. */
+  topics?: boolean | undefined;
 }
 
 export interface SessionUpdate {
@@ -257,8 +270,50 @@ export interface Assignments {
   /** Store index that this state reflects. */
   revision: number;
   changes: AssignmentChange[];
-  /** True if the complete set continues in the next message. */
+  /** True if the update continues in the next message. Without topic frames, this is set only for a complete set. */
   more: boolean;
+  /** Set in every message of a session that uses topic frames. `changes` then has only the items outside topics. */
+  topics?: TopicUpdate | undefined;
+}
+
+/**
+ * The changes of the topics that a node follows. A topic is a set of items that is the same for all its followers. In a
+ * complete set, every followed topic has a frame, and the agent drops its other topics.
+ */
+export interface TopicUpdate {
+  frames: TopicFrame[];
+  /** An opaque name for the state after this update. Empty if a session cannot resume from that state. */
+  resumeToken: string;
+  /**
+   * True if a draining task may be waiting for this node. The agent sends a heartbeat as soon as it has applied the
+   * update.
+   */
+  reportApplied: boolean;
+}
+
+export interface TopicFrame {
+  /** "hosts", or "network/ID" for a network with its VIPs and endpoints. */
+  topic: string;
+  kind: TopicFrame_Kind;
+  /** Compact items, in the format that shared/topics/README.md describes. */
+  records: Buffer;
+}
+
+export const TopicFrame_Kind = {
+  /** DELTA - The records change the items that the agent holds. */
+  DELTA: 0,
+  /** SNAPSHOT - The records replace the items that the agent holds. */
+  SNAPSHOT: 1,
+  /** END - The node no longer follows the topic. */
+  END: 2,
+} as const;
+
+export type TopicFrame_Kind = typeof TopicFrame_Kind[keyof typeof TopicFrame_Kind];
+
+export namespace TopicFrame_Kind {
+  export type DELTA = typeof TopicFrame_Kind.DELTA;
+  export type SNAPSHOT = typeof TopicFrame_Kind.SNAPSHOT;
+  export type END = typeof TopicFrame_Kind.END;
 }
 
 export interface AssignmentChange {
@@ -1399,7 +1454,7 @@ export const AgentMessage: MessageFns<AgentMessage> = {
 };
 
 function createBaseHello(): Hello {
-  return { description: undefined, address: "" };
+  return { description: undefined, address: "", topics: undefined };
 }
 
 export const Hello: MessageFns<Hello> = {
@@ -1409,6 +1464,9 @@ export const Hello: MessageFns<Hello> = {
     }
     if (message.address !== "") {
       writer.uint32(18).string(message.address);
+    }
+    if (message.topics !== undefined) {
+      TopicsHello.encode(message.topics, writer.uint32(26).fork()).join();
     }
     return writer;
   },
@@ -1442,6 +1500,14 @@ export const Hello: MessageFns<Hello> = {
             message.address = reader.string();
             continue;
           }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.topics = TopicsHello.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1463,6 +1529,76 @@ export const Hello: MessageFns<Hello> = {
       ? NodeDescription.fromPartial(object.description)
       : undefined;
     message.address = object.address ?? "";
+    message.topics = (object.topics !== undefined && object.topics !== null)
+      ? TopicsHello.fromPartial(object.topics)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseTopicsHello(): TopicsHello {
+  return { resumeToken: "", held: [] };
+}
+
+export const TopicsHello: MessageFns<TopicsHello> = {
+  encode(message: TopicsHello, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.resumeToken !== "") {
+      writer.uint32(10).string(message.resumeToken);
+    }
+    for (const v of message.held) {
+      writer.uint32(18).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): TopicsHello {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseTopicsHello();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.resumeToken = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.held.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<TopicsHello>): TopicsHello {
+    return TopicsHello.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<TopicsHello>): TopicsHello {
+    const message = createBaseTopicsHello();
+    message.resumeToken = object.resumeToken ?? "";
+    message.held = object.held?.map((e) => e) || [];
     return message;
   },
 };
@@ -1947,7 +2083,7 @@ export const ManagerPeer: MessageFns<ManagerPeer> = {
 };
 
 function createBaseWelcome(): Welcome {
-  return { sessionId: "", heartbeatPeriodMs: 0, update: undefined };
+  return { sessionId: "", heartbeatPeriodMs: 0, update: undefined, topics: undefined };
 }
 
 export const Welcome: MessageFns<Welcome> = {
@@ -1960,6 +2096,9 @@ export const Welcome: MessageFns<Welcome> = {
     }
     if (message.update !== undefined) {
       SessionUpdate.encode(message.update, writer.uint32(26).fork()).join();
+    }
+    if (message.topics !== undefined) {
+      writer.uint32(32).bool(message.topics);
     }
     return writer;
   },
@@ -2001,6 +2140,14 @@ export const Welcome: MessageFns<Welcome> = {
             message.update = SessionUpdate.decode(reader, reader.uint32());
             continue;
           }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.topics = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2023,6 +2170,7 @@ export const Welcome: MessageFns<Welcome> = {
     message.update = (object.update !== undefined && object.update !== null)
       ? SessionUpdate.fromPartial(object.update)
       : undefined;
+    message.topics = object.topics ?? undefined;
     return message;
   },
 };
@@ -2420,7 +2568,7 @@ export const ReportAck: MessageFns<ReportAck> = {
 };
 
 function createBaseAssignments(): Assignments {
-  return { complete: false, appliesTo: 0, resultsIn: 0, revision: 0, changes: [], more: false };
+  return { complete: false, appliesTo: 0, resultsIn: 0, revision: 0, changes: [], more: false, topics: undefined };
 }
 
 export const Assignments: MessageFns<Assignments> = {
@@ -2442,6 +2590,9 @@ export const Assignments: MessageFns<Assignments> = {
     }
     if (message.more !== false) {
       writer.uint32(48).bool(message.more);
+    }
+    if (message.topics !== undefined) {
+      TopicUpdate.encode(message.topics, writer.uint32(58).fork()).join();
     }
     return writer;
   },
@@ -2507,6 +2658,14 @@ export const Assignments: MessageFns<Assignments> = {
             message.more = reader.bool();
             continue;
           }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.topics = TopicUpdate.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2530,6 +2689,167 @@ export const Assignments: MessageFns<Assignments> = {
     message.revision = object.revision ?? 0;
     message.changes = object.changes?.map((e) => AssignmentChange.fromPartial(e)) || [];
     message.more = object.more ?? false;
+    message.topics = (object.topics !== undefined && object.topics !== null)
+      ? TopicUpdate.fromPartial(object.topics)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseTopicUpdate(): TopicUpdate {
+  return { frames: [], resumeToken: "", reportApplied: false };
+}
+
+export const TopicUpdate: MessageFns<TopicUpdate> = {
+  encode(message: TopicUpdate, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.frames) {
+      TopicFrame.encode(v!, writer.uint32(10).fork()).join();
+    }
+    if (message.resumeToken !== "") {
+      writer.uint32(18).string(message.resumeToken);
+    }
+    if (message.reportApplied !== false) {
+      writer.uint32(24).bool(message.reportApplied);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): TopicUpdate {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseTopicUpdate();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.frames.push(TopicFrame.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.resumeToken = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.reportApplied = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<TopicUpdate>): TopicUpdate {
+    return TopicUpdate.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<TopicUpdate>): TopicUpdate {
+    const message = createBaseTopicUpdate();
+    message.frames = object.frames?.map((e) => TopicFrame.fromPartial(e)) || [];
+    message.resumeToken = object.resumeToken ?? "";
+    message.reportApplied = object.reportApplied ?? false;
+    return message;
+  },
+};
+
+function createBaseTopicFrame(): TopicFrame {
+  return { topic: "", kind: 0, records: Buffer.alloc(0) };
+}
+
+export const TopicFrame: MessageFns<TopicFrame> = {
+  encode(message: TopicFrame, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.topic !== "") {
+      writer.uint32(10).string(message.topic);
+    }
+    if (message.kind !== 0) {
+      writer.uint32(16).int32(message.kind);
+    }
+    if (message.records.length !== 0) {
+      writer.uint32(26).bytes(message.records);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): TopicFrame {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseTopicFrame();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.topic = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.kind = reader.int32() as any;
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.records = Buffer.from(reader.bytes());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<TopicFrame>): TopicFrame {
+    return TopicFrame.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<TopicFrame>): TopicFrame {
+    const message = createBaseTopicFrame();
+    message.topic = object.topic ?? "";
+    message.kind = object.kind ?? 0;
+    message.records = object.records ?? Buffer.alloc(0);
     return message;
   },
 };

@@ -11,11 +11,14 @@ import {
   AttachNetworkResponse,
   ManagerMessage,
   SessionUpdate,
+  TopicFrame_Kind,
+  type TopicUpdate,
 } from '../../../../shared/gen/shoal/v1/dispatcher.ts';
 import { NodeDescription, TaskState, TaskStatus } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { silentLog } from '../../../../shared/log.ts';
 import { ManualClock, settle } from '../../../support/manual-clock.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
+import type { MessageInitShape } from '../../../support/types.ts';
 
 /** The manager's end of one stream. */
 class FakeStream implements SessionStream {
@@ -52,10 +55,10 @@ class FakeStream implements SessionStream {
     this.#ended ??= new ShoalError('unavailable', 'connection lost');
     this.#wake();
   }
-  welcome(): void {
+  welcome(topics?: true): void {
     this.say({
       $case: 'welcome',
-      value: { sessionId: 's', heartbeatPeriodMs: 1_000, update: undefined },
+      value: { sessionId: 's', heartbeatPeriodMs: 1_000, update: undefined, topics },
     });
   }
   kinds(): string[] {
@@ -287,6 +290,61 @@ test('a session reports an applied revision promptly and only once', async (t) =
     $case: 'heartbeat',
     value: { appliedRevision: 7, networkFault: 'nft: no such table', load: undefined },
   });
+});
+
+test('a session with topics reports an applied revision early only on request', async (t) => {
+  const { session, last, clock } = setUp();
+  await settle();
+  last().welcome(true);
+  let sequence = 0;
+  const assign = async (revision: number, reportApplied: boolean) => {
+    const head = { appliesTo: sequence, resultsIn: ++sequence, revision };
+    last().say({
+      $case: 'assignments',
+      value: Assignments.fromPartial({ ...head, topics: { reportApplied } }),
+    });
+    await settle();
+  };
+  const reported = () =>
+    last().sent.flatMap((sent) => (sent.$case === 'heartbeat' ? sent.value.appliedRevision : []));
+  await assign(5, false);
+  session.applied(5);
+  await clock.advance(100);
+  t.deepEqual(reported(), []);
+  await assign(5, true);
+  t.deepEqual(reported(), [5], 'the revision was applied before the request');
+  await assign(6, true);
+  await assign(7, false);
+  t.deepEqual(reported(), [5]);
+  session.applied(6);
+  session.applied(7);
+  await settle();
+  t.deepEqual(reported(), [5, 6]);
+});
+
+test('a new session asks to resume its topics, unless their state is unknown', async (t) => {
+  const { last, clock } = setUp();
+  const helloAfter = async (topics: MessageInitShape<typeof TopicUpdate> | undefined) => {
+    await clock.advance(100);
+    const stream = last();
+    stream.welcome(topics && true);
+    stream.say({
+      $case: 'assignments',
+      value: Assignments.fromPartial({ complete: true, resultsIn: 1, topics }),
+    });
+    await settle();
+    stream.break();
+    await clock.advance(100);
+    const [hello] = last().sent;
+    return hello?.$case === 'hello' ? hello.value.topics : undefined;
+  };
+  const frame = { topic: 'hosts', kind: TopicFrame_Kind.SNAPSHOT };
+  const resumable = { resumeToken: 'token', frames: [frame] };
+  t.deepEqual(await helloAfter(resumable), { resumeToken: 'token', held: ['hosts'] });
+  t.deepEqual(await helloAfter(undefined), { resumeToken: '', held: [] }, 'an older manager');
+  await helloAfter(resumable);
+  const malformed = { resumeToken: 'next', frames: [{ ...frame, records: Buffer.from([4]) }] };
+  t.like(await helloAfter(malformed), { resumeToken: '' });
 });
 
 test('no new session opens after a goodbye', async (t) => {
