@@ -141,7 +141,7 @@ async function main(): Promise<void> {
     listen: start.raftListenAddress,
     advertise: start.raftAdvertiseAddress,
     identity,
-    start: await prepareRaftStart(startup, start, raftDir, stop.signal),
+    start: prepareRaftStart(startup, start, raftDir, stop.signal),
     stateMachine: store,
     log: log.with({ part: 'raft' }),
     fatal: die,

@@ -28,6 +28,8 @@ import { followUnlockKey } from './unlock-key.ts';
 /** The manager process on a manager node. */
 export interface LocalManager {
   start(): void;
+  /** Reports whether the process accepts connections. */
+  isListening(): Promise<boolean>;
   /** Sends SIGTERM and waits for the exit. The manager's data stays on disk. */
   stop(): Promise<void>;
   /** Returns the last exit status if the process has exited since `start`. It is restarted automatically. */
@@ -81,6 +83,8 @@ export type ClusterMemberDeps = Readonly<{
 }>;
 
 const POLL_MS = 20;
+const LISTEN_POLL_MS = 5;
+const LISTEN_TIMEOUT_MS = 2_000;
 
 /** Runs the components that this host needs because it is in a cluster. */
 export class ClusterMember implements Member {
@@ -90,6 +94,7 @@ export class ClusterMember implements Member {
   #record: NodeRecord;
   #manager: LocalManager | undefined;
   #saving: Promise<void> = Promise.resolve();
+  #managerStarted: Promise<void> | undefined;
   #connected = Promise.withResolvers<void>();
   #demoted = Promise.withResolvers<void>();
   #background: Promise<unknown> | undefined;
@@ -162,13 +167,14 @@ export class ClusterMember implements Member {
       signals.refresh();
     });
     dataPlane.onFault((reason) => session.networkFault(reason));
-    session.start();
     const { signal } = this.#shutdown;
+    this.#managerStarted = this.#awaitManager(signal);
     this.#background = Promise.all(
       [
         certificates.run(signal),
         this.#roles.run(signal),
-        this.#followUnlockKey(signal),
+        this.#managerStarted.then(() => session.start()),
+        this.#managerStarted.then(() => this.#followUnlockKey(signal)),
         this.#deps.followHost(signal),
         this.#deps.inbound.run(signal),
       ].map((loop) =>
@@ -182,6 +188,7 @@ export class ClusterMember implements Member {
 
   async ready(signal: AbortSignal): Promise<void> {
     const { clock } = this.#deps;
+    await this.#managerStarted;
     while (this.#manager !== undefined) {
       try {
         await this.#manager.clusterInfo(signal);
@@ -287,6 +294,20 @@ export class ClusterMember implements Member {
     await dataPlane.close();
     await this.#manager?.stop();
     await this.#saving;
+  }
+
+  /**
+   * Waits briefly until a starting manager accepts connections. A gRPC channel that tried earlier would back off, and
+   * notice the manager late.
+   */
+  async #awaitManager(signal: AbortSignal): Promise<void> {
+    const { clock } = this.#deps;
+    const manager = this.#manager;
+    const untilMs = clock.monotonicMs() + LISTEN_TIMEOUT_MS;
+    while (manager !== undefined && !signal.aborted && clock.monotonicMs() < untilMs) {
+      if (manager.ended() !== undefined || (await manager.isListening())) return;
+      await sleep(clock, LISTEN_POLL_MS);
+    }
   }
 
   #followUnlockKey(signal: AbortSignal): Promise<void> {

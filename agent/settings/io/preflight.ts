@@ -1,7 +1,7 @@
 import { accessSync, constants } from 'node:fs';
-import { connect } from 'node:net';
 import { join } from 'node:path';
 import { ShoalError } from '../../../shared/errors.ts';
+import { acceptsConnections } from '../../../shared/io/unix-socket.ts';
 
 /** Commands that shoald requires. Optional ones are not listed. */
 const TOOLS = ['containerd', 'runc', 'ip', 'nft', 'nsenter'];
@@ -20,7 +20,7 @@ export async function preflight(flags: Readonly<{ socket: string; containerd: st
   }
   // Check this early. A second daemon would adopt the first one's manager and containerd before it found the socket in
   // use.
-  if (await isListening(flags.socket)) {
+  if (await acceptsConnections(flags.socket)) {
     throw preflightError(`another daemon is listening on ${flags.socket}: stop it first`);
   }
 }
@@ -33,17 +33,6 @@ function isOnPath(command: string): boolean {
     } catch {
       return false; // Try the next directory in PATH.
     }
-  });
-}
-
-function isListening(socket: string): Promise<boolean> {
-  return new Promise((resolve) => {
-    const probe = connect(socket);
-    probe.once('connect', () => {
-      probe.destroy();
-      resolve(true);
-    });
-    probe.once('error', () => resolve(false));
   });
 }
 

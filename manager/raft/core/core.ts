@@ -143,6 +143,10 @@ export class RaftCore implements Raft {
     this.#roles.leadership?.reportUnreachable(id);
   }
 
+  reportReachable(id: RaftId): void {
+    this.#roles.leadership?.reportReachable(id);
+  }
+
   reportSnapshot(id: RaftId, ok: boolean): void {
     this.#roles.leadership?.reportSnapshot(id, ok);
   }

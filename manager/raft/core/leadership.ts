@@ -293,6 +293,14 @@ export class Leadership {
     if (progress?.state === 'replicate') progress.becomeProbe();
   }
 
+  /** Repeats a probe that may have been dropped, so that a member that has just started does not wait for a heartbeat. */
+  reportReachable(id: RaftId): void {
+    const progress = this.#progress.get(id);
+    if (progress?.state !== 'probe') return;
+    progress.paused = false;
+    progress.requestSend(SEND_ALWAYS);
+  }
+
   reportSnapshot(id: RaftId, ok: boolean): void {
     const progress = this.#progress.get(id);
     if (progress?.state !== 'snapshot') return;

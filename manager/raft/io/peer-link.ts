@@ -46,6 +46,7 @@ export type LinkPorts = Readonly<{
   identity: IdentitySource;
   log: Log;
   unreachable: () => void;
+  reachable: () => void;
   /** Called when the peer reports that this member has been removed from the cluster. */
   removed: () => void;
 }>;
@@ -151,6 +152,13 @@ export class PeerLink {
     if (socket !== undefined && (!this.#ready || isOver(socket))) socket.destroy();
   }
 
+  /** Skips the remaining backoff, because the peer has shown that it is up. */
+  reconnectNow(): void {
+    if (this.#closed || this.#socket !== undefined) return;
+    clearTimeout(this.#retryTimer);
+    this.#connect();
+  }
+
   close(): void {
     this.#closed = true;
     clearTimeout(this.#retryTimer);
@@ -188,6 +196,7 @@ export class PeerLink {
         this.#isAnswered = true;
         this.#ports.log.debug('connected to Raft peer', { peer, address: member.raftAddress });
         this.flush();
+        this.#ports.reachable();
       },
       (error: unknown) => this.#refused(error),
     );

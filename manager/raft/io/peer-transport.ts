@@ -91,7 +91,10 @@ export class TlsPeerTransport implements PeerTransport {
       log,
       events,
       nodeIdOf: (id) => this.#peers.get(id as RaftId)?.nodeId,
-      introduced: (id, nodeId, address) => this.#introduce(id, nodeId, address),
+      introduced: (id, nodeId, address) => {
+        this.#introduce(id, nodeId, address);
+        this.#links.get(id)?.reconnectNow();
+      },
       answered: (id) => this.#links.get(id)?.delivered(),
     });
     this.#ticking = setInterval(() => {
@@ -216,6 +219,7 @@ export class TlsPeerTransport implements PeerTransport {
       log,
       // Defer these callbacks, because the core must not be re-entered while its output is being sent.
       unreachable: () => this.#defer(() => this.#events?.unreachable(peer)),
+      reachable: () => this.#defer(() => this.#events?.reachable(peer)),
       removed: () => this.#defer(() => this.#events?.removed()),
     });
   }

@@ -53,12 +53,12 @@ export type WorkerInput = Readonly<{
   listen: string;
   advertise: string | undefined;
   identity: TlsIdentity;
-  config: NodeConfig;
   logLevel: LogLevel;
   pulse: SharedArrayBuffer;
   leaseState: SharedArrayBuffer;
 }>;
 export type ToWorker =
+  | Readonly<{ kind: 'config'; config: NodeConfig }>
   | Readonly<{ kind: 'batch'; batch: readonly ToNode[] }>
   | Readonly<{ kind: 'identity'; identity: TlsIdentity }>;
 
@@ -67,12 +67,16 @@ const WORKER_LIMITS = { maxOldGenerationSizeMb: 384, maxYoungGenerationSizeMb: 4
 
 /**
  * Starts Raft in a worker thread, so that garbage collection or long tasks on the main thread cannot delay heartbeats.
- * Resolves once the log is loaded and the state is restored from its snapshot.
+ * Resolves once the log is loaded and the state is restored from its snapshot. `start` can be a promise, so that the
+ * thread loads its code while a new manager asks to join.
  *
  * Throws ShoalError `failed-precondition` if the address is in use, or if the log is corrupt or belongs to another
  * member, another cluster or a removed member.
  */
-export async function startWorkerConsensus(options: ConsensusOptions): Promise<ConsensusClient> {
+export async function startWorkerConsensus(
+  options: Omit<ConsensusOptions, 'start'> &
+    Readonly<{ start: ConsensusStart | Promise<ConsensusStart> }>,
+): Promise<ConsensusClient> {
   const pulse = new SharedPulse();
   const leaseState = new SharedLeaseState();
   const input: WorkerInput = {
@@ -81,7 +85,6 @@ export async function startWorkerConsensus(options: ConsensusOptions): Promise<C
     listen: options.listen,
     advertise: options.advertise,
     identity: options.identity.current(),
-    config: configOf(options),
     logLevel: options.logLevel ?? 'info',
     pulse: pulse.memory,
     leaseState: leaseState.memory,
@@ -106,7 +109,15 @@ export async function startWorkerConsensus(options: ConsensusOptions): Promise<C
     stopFollowing();
     client.ended(new ShoalError('unavailable', 'the Raft worker thread has exited'));
   });
-  await client.started;
+  const configure = async () => {
+    post({ kind: 'config', config: configOf({ ...options, start: await options.start }) });
+  };
+  try {
+    await Promise.all([configure(), client.started]);
+  } catch (error) {
+    await worker.terminate();
+    throw error;
+  }
   return client;
 }
 
@@ -162,7 +173,7 @@ function configOf(options: ConsensusOptions): NodeConfig {
 }
 
 function clientPorts(
-  options: ConsensusOptions,
+  options: Omit<ConsensusOptions, 'start'>,
   pulse: SharedPulse,
   leaseState: SharedLeaseState,
   started: () => Promise<string>,

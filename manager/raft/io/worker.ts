@@ -2,6 +2,7 @@ import { parentPort, workerData } from 'node:worker_threads';
 import { consoleLog } from '../../../shared/io/console-log.ts';
 import { trimWhenIdle } from '../../../shared/io/idle-trim.ts';
 import { IdentityHolder } from '../../../shared/pki/identity.ts';
+import type { NodeConfig } from '../node/node-start.ts';
 import { buffersOf, type FromNode, type ToNode, toPlain } from '../node/protocol.ts';
 import { type RunningNode, runNode } from './run-node.ts';
 import { SharedLeaseState } from './shared-lease-state.ts';
@@ -14,12 +15,14 @@ if (port === null) throw new Error('this module must run in a worker thread');
 const input = workerData as WorkerInput;
 const identity = new IdentityHolder(input.identity);
 const early: (readonly ToNode[])[] = [];
+const config = Promise.withResolvers<NodeConfig>();
 let node: RunningNode | undefined;
 
 const post = (batch: readonly FromNode[]) => port.postMessage(batch, buffersOf(batch));
 
 port.on('message', (message: ToWorker) => {
-  if (message.kind === 'identity') identity.replace(message.identity);
+  if (message.kind === 'config') config.resolve(message.config);
+  else if (message.kind === 'identity') identity.replace(message.identity);
   else if (node === undefined) early.push(message.batch);
   else node.take(message.batch);
 });
@@ -31,7 +34,7 @@ async function start(): Promise<void> {
       kek: input.kek,
       listen: input.listen,
       advertise: input.advertise,
-      config: input.config,
+      config: await config.promise,
       identity,
       log: consoleLog(input.logLevel, { part: 'raft' }),
       pulse: new SharedPulse(input.pulse),

@@ -207,6 +207,7 @@ export class RaftNode {
       message: (message) => this.#step(message),
       replyWithoutPromise: () => this.#lease.suspend(),
       unreachable: (id) => this.#turns.guard(() => this.#raft.reportUnreachable(id)),
+      reachable: (id) => this.#turns.guard(() => this.#raft.reportReachable(id)),
       snapshotSent: (id, ok) => this.#sender.snapshotSent(id, ok),
       receiveSnapshot: (message) => this.#receiveSnapshot(message),
       removed: () =>

@@ -87,6 +87,8 @@ export interface TransportEvents {
   /** Called before a heartbeat reply is delivered, if the sender's version does not honor read leases. */
   replyWithoutPromise(): void;
   unreachable(id: RaftId): void;
+  /** Called when a connection to the member has been established. */
+  reachable(id: RaftId): void;
   snapshotSent(to: RaftId, ok: boolean): void;
   /**
    * Returns the sink that writes an incoming snapshot to disk. The transport delivers the snapshot message after

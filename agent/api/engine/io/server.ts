@@ -1,6 +1,6 @@
 import { mkdir, unlink } from 'node:fs/promises';
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
-import { connect, createServer as createNetServer, type Socket } from 'node:net';
+import { createServer as createNetServer, type Socket } from 'node:net';
 import { dirname } from 'node:path';
 import type { Duplex as NodeDuplex } from 'node:stream';
 import { type Caller, SOCKET_CALLER } from '../../../../shared/access/caller.ts';
@@ -8,6 +8,7 @@ import type { Clock } from '../../../../shared/clock.ts';
 import { messageOf, ShoalError } from '../../../../shared/errors.ts';
 import { drained } from '../../../../shared/io/drained.ts';
 import { systemClock } from '../../../../shared/io/system.ts';
+import { acceptsConnections } from '../../../../shared/io/unix-socket.ts';
 import type { Log } from '../../../../shared/log.ts';
 import type { TcpHost } from '../../../settings/tcp-host.ts';
 import { revalidate } from '../../access/revalidate.ts';
@@ -612,15 +613,7 @@ function discardBody(request: IncomingMessage, connection: PacedConnection, cloc
 }
 
 async function removeStaleSocket(path: string): Promise<void> {
-  const isAlive = await new Promise<boolean>((resolve) => {
-    const probe = connect(path);
-    probe.once('connect', () => {
-      probe.destroy();
-      resolve(true);
-    });
-    probe.once('error', () => resolve(false));
-  });
-  if (isAlive) {
+  if (await acceptsConnections(path)) {
     throw new ShoalError('already-exists', `another daemon is listening on ${path}: stop it first`);
   }
   await unlink(path).catch((error: NodeJS.ErrnoException) => {

@@ -3,6 +3,7 @@ import { isShoalError } from '../../../../shared/errors.ts';
 import { ControlService, ListRequest } from '../../../../shared/gen/shoal/v1/control.ts';
 import { NodeRole } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { PeerService } from '../../../../shared/gen/shoal/v1/peer.ts';
+import { acceptsConnections } from '../../../../shared/io/unix-socket.ts';
 import type { Log } from '../../../../shared/log.ts';
 import type { ManagerMode, ManagerStart } from '../../../../shared/manager-start.ts';
 import type { IdentitySource } from '../../../../shared/pki/identity.ts';
@@ -62,6 +63,7 @@ export function localManager(options: {
   );
   return {
     start: () => supervisor.start(),
+    isListening: () => acceptsConnections(start.socketPath),
     ended: () => supervisor.lastExit,
     demandMs: () => cpuDemandMs(supervisor.pid),
     async stop() {

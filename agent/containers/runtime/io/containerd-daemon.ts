@@ -1,10 +1,10 @@
 import { mkdirSync, rmSync } from 'node:fs';
-import { connect } from 'node:net';
 import { dirname, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { messageOf, ShoalError } from '../../../../shared/errors.ts';
 import { VersionService } from '../../../../shared/gen/containerd/version.ts';
 import { replaceFileSync } from '../../../../shared/io/replace-file.ts';
+import { acceptsConnections } from '../../../../shared/io/unix-socket.ts';
 import { ContainerdClient, MAX_MESSAGE_BYTES } from '../../../host/containerd/io/containerd.ts';
 import { LogHelper, link } from './log-helper.ts';
 
@@ -101,7 +101,7 @@ export async function waitReady(address: string, signal: AbortSignal): Promise<s
   let last: unknown;
   while (!signal.aborted) {
     // Probe the socket first, because grpc-js backs off for longer than the 30 ms that containerd takes to start.
-    if (await accepts(address)) {
+    if (await acceptsConnections(address)) {
       const client = new ContainerdClient({ address, namespace: 'default' });
       try {
         const reply = await client.call(VersionService.version, {}, { deadlineMs: 1_000, signal });
@@ -119,16 +119,4 @@ export async function waitReady(address: string, signal: AbortSignal): Promise<s
     `containerd at ${address} is not ready: ${last === undefined ? 'no process is listening on the socket' : messageOf(last)}`,
     { cause: signal.reason },
   );
-}
-
-/** Reports whether a Unix socket accepts connections. */
-export function accepts(address: string): Promise<boolean> {
-  return new Promise((resolve) => {
-    const socket = connect(address);
-    socket.once('connect', () => {
-      socket.destroy();
-      resolve(true);
-    });
-    socket.once('error', () => resolve(false));
-  });
 }

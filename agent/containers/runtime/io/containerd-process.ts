@@ -1,11 +1,12 @@
 import type { Clock } from '../../../../shared/clock.ts';
+import { acceptsConnections } from '../../../../shared/io/unix-socket.ts';
 import type { Log } from '../../../../shared/log.ts';
 import { cpuDemandMs } from '../../../host/process/io/cpu-demand.ts';
 import { textOf } from '../../../host/process/io/processes.ts';
 import { Supervisor } from '../../../host/process/io/supervisor.ts';
 import { containersParent, inContainersScope } from '../containers-scope.ts';
 import { cgroupMounts } from './cgroup-files.ts';
-import { accepts, containerdCommand } from './containerd-daemon.ts';
+import { containerdCommand } from './containerd-daemon.ts';
 import { hasSystemd } from './systemd.ts';
 import { checkTakeover } from './takeover.ts';
 
@@ -42,7 +43,7 @@ export class ContainerdProcess {
   }
 
   isRunning(): Promise<boolean> {
-    return accepts(this.#options.paths.containerdSocket);
+    return acceptsConnections(this.#options.paths.containerdSocket);
   }
 
   /** Adopts or starts a private containerd, and restarts it whenever it exits. */

@@ -2,9 +2,9 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { isShoalError } from '../../../../shared/errors.ts';
 import { TasksService } from '../../../../shared/gen/containerd/tasks.ts';
 import type { Any } from '../../../../shared/gen/containerd/types.ts';
+import { acceptsConnections } from '../../../../shared/io/unix-socket.ts';
 import type { ContainerdClient } from '../../../host/containerd/io/containerd.ts';
 import type { ShimEndpoint } from '../shim-endpoint.ts';
-import { accepts } from './containerd-daemon.ts';
 import { ShimClient } from './shim-client.ts';
 
 /** Identifies an exec process. */
@@ -76,7 +76,8 @@ class ShimExecCalls implements ExecCalls {
       try {
         return (await this.#shim.wait(this.#name.id, this.#name.execId)).exitStatus;
       } catch (error) {
-        if (!isShoalError(error, 'unavailable') || !(await accepts(this.#path))) return undefined;
+        if (!isShoalError(error, 'unavailable') || !(await acceptsConnections(this.#path)))
+          return undefined;
         await delay(RETRY_MS);
       }
     }

@@ -3,9 +3,9 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { ShoalError } from '../../../../shared/errors.ts';
+import { acceptsConnections } from '../../../../shared/io/unix-socket.ts';
 import { shimIncompatibility } from '../shim-endpoint.ts';
 import { allBundles } from './bundles.ts';
-import { accepts } from './containerd-daemon.ts';
 
 const SHIM = 'containerd-shim-runc-v2';
 
@@ -17,7 +17,7 @@ const SHIM = 'containerd-shim-runc-v2';
 export async function checkTakeover(state: string, path: string): Promise<void> {
   const alive = [];
   for (const { shim } of allBundles(state)) {
-    if (shim.kind === 'socket' && (await accepts(shim.path))) alive.push(shim);
+    if (shim.kind === 'socket' && (await acceptsConnections(shim.path))) alive.push(shim);
   }
   if (alive.length === 0) return;
   const options = { env: { PATH: path } };

@@ -26,6 +26,13 @@ function sideOf(written: Role, certificate: Role) {
   const manager = {
     end: undefined as string | undefined,
     ended: () => manager.end,
+    refusals: 0,
+    isListening: async () => {
+      if (manager.refusals === 0) return true;
+      manager.refusals--;
+      done.push('refused');
+      return false;
+    },
     clusterInfo: () => Promise.reject(new ShoalError('unavailable', 'nothing listens there')),
     start: () => done.push('start manager'),
     stop: note('stop manager'),
@@ -34,6 +41,7 @@ function sideOf(written: Role, certificate: Role) {
         yield* [];
       })(),
   };
+  const session = Promise.withResolvers<void>();
   const managers = new ManagerDirectory('n1', [{ nodeId: 'n2', address: 'n2:1' }], systemRandom);
   const parts = partialFake<ClusterMemberDeps>({
     record: {
@@ -56,7 +64,10 @@ function sideOf(written: Role, certificate: Role) {
       holder: { nodeId: 'n1', role: certificate, clusterId: 'c1' },
     }),
     session: partialFake({
-      start: () => done.push(`session by ${managers.targets()[0]}`),
+      start: () => {
+        done.push(`session by ${managers.targets()[0]}`);
+        session.resolve();
+      },
       close: async () => undefined,
     }),
     managers,
@@ -80,19 +91,22 @@ function sideOf(written: Role, certificate: Role) {
     setUnlockKey: async () => undefined,
     renew: () => Promise.reject(new Error('unexpected renewal')),
   });
-  return { member: new ClusterMember(parts), done, manager };
+  return { member: new ClusterMember(parts), done, manager, sessionStarted: session.promise };
 }
 
-test('a manager node starts its manager and opens its session with it', async (t) => {
-  const { member, done } = sideOf('manager', 'manager');
+test('a manager node starts its manager and opens its session when the manager listens', async (t) => {
+  const { member, done, manager, sessionStarted } = sideOf('manager', 'manager');
+  manager.refusals = 1;
   await member.start();
-  t.deepEqual(done, ['start manager', `session by ${LOCAL}`]);
+  await sessionStarted;
+  t.deepEqual(done, ['start manager', 'refused', `session by ${LOCAL}`]);
   await member.close();
 });
 
 test('a demotion interrupted by a crash is completed before the session opens', async (t) => {
-  const { member, done } = sideOf('manager', 'worker');
+  const { member, done, sessionStarted } = sideOf('manager', 'worker');
   await member.start();
+  await sessionStarted;
   t.deepEqual(done, ['stop manager', 'clear manager', 'remember worker', 'session by n2:1']);
   await member.close();
 });

@@ -44,6 +44,7 @@ const raftId = () => newId(systemRandom) as RaftId;
 class Ear implements TransportEvents {
   messages: Message[] = [];
   unreachables: RaftId[] = [];
+  reachables: RaftId[] = [];
   sent: { to: RaftId; ok: boolean }[] = [];
   snapshots: { meta: SnapshotMeta; chunks: number[]; committed: boolean }[] = [];
   toldRemoved = false;
@@ -57,6 +58,9 @@ class Ear implements TransportEvents {
   }
   unreachable(id: RaftId): void {
     this.unreachables.push(id);
+  }
+  reachable(id: RaftId): void {
+    this.reachables.push(id);
   }
   snapshotSent(to: RaftId, ok: boolean): void {
     this.sent.push({ to, ok });
@@ -140,6 +144,7 @@ test('messages arrive in order in both directions, including those sent before t
   tell(b, a, 7);
   await until('all arrive', () => b.ear.messages.length === 2_000 && a.ear.messages.length === 1);
   t.deepEqual(commits(b.ear), [...Array(2_000).keys()]);
+  t.deepEqual(a.ear.reachables, [b.id]);
 });
 
 test('a member can reply to an incoming peer that is not yet in its member list', async (t) => {

@@ -118,6 +118,16 @@ test('a member reported as unreachable is probed and recovers automatically', (t
   t.like(a.progress('b'), { state: 'replicate', match: 2 });
 });
 
+test('a probed member that becomes reachable gets an append without waiting for a heartbeat', (t) => {
+  const { group, a } = led();
+  a.core.reportUnreachable(raftId('b'));
+  a.core.reportReachable(raftId('b'));
+  a.core.reportReachable(raftId('c'));
+  t.like(group.run(), [{ type: 'append', to: raftId('b'), prevIndex: 2 }, undefined]);
+  group.settle();
+  t.like(a.progress('b'), { state: 'replicate', match: 2 });
+});
+
 test('the commit index is sent immediately in an append, and by heartbeat if the append is lost', (t) => {
   const { group, a } = led();
   const [b, c] = [group.get('b'), group.get('c')];
