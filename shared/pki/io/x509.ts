@@ -149,21 +149,42 @@ function signLeaf(
 ): string {
   const publicKey = verifiedKeyOf(request.csrPem);
   const nowMs = request.nowMs ?? Date.now();
-  const caBytes = derOf(request.caCertificatePem);
-  const ca = new X509Certificate(caBytes);
+  const issuer = issuerOf(request.caCertificatePem, request.caKeyPem);
   const body = certificateBody({
     ...content,
     serial: newSerial(),
-    issuer: subjectOf(caBytes),
+    issuer: issuer.subject,
     notBeforeMs: nowMs - BACKDATE_MS,
     // Do not outlive the root, after which the certificate could not be verified anyway.
-    notAfterMs: Math.min(nowMs + request.validityMs, Date.parse(ca.validTo)),
+    notAfterMs: Math.min(nowMs + request.validityMs, issuer.notAfterMs),
     publicKey,
     subjectKeyId: keyIdOf(publicKey),
-    authorityKeyId: keyIdOf(ca.publicKey.export({ type: 'spki', format: 'der' })),
+    authorityKeyId: issuer.keyId,
     isAuthority: false,
   });
-  return signWith(createPrivateKey(request.caKeyPem), body, CERTIFICATE);
+  return signWith(issuer.key, body, CERTIFICATE);
+}
+
+type Issuer = KeyAndCertificate &
+  Readonly<{ key: KeyObject; subject: Uint8Array; keyId: Uint8Array; notAfterMs: number }>;
+
+/** The CA that signed last. Parsing its key and certificate costs more than a signature. */
+let lastIssuer: Issuer | undefined;
+
+function issuerOf(certificatePem: string, keyPem: string): Issuer {
+  if (lastIssuer?.certificatePem === certificatePem && lastIssuer.keyPem === keyPem)
+    return lastIssuer;
+  const bytes = derOf(certificatePem);
+  const certificate = new X509Certificate(bytes);
+  lastIssuer = {
+    certificatePem,
+    keyPem,
+    key: createPrivateKey(keyPem),
+    subject: subjectOf(bytes),
+    keyId: keyIdOf(certificate.publicKey.export({ type: 'spki', format: 'der' })),
+    notAfterMs: Date.parse(certificate.validTo),
+  };
+  return lastIssuer;
 }
 
 function ipBytes({ family, value }: IpAddress): Uint8Array {

@@ -6,27 +6,32 @@ import { Pacer } from '../../pacer.ts';
 const MAX_WAITING = 4_096;
 /** A connection that has waited this long is closed, because its client has given up. */
 const MAX_WAIT_MS = 20_000;
+/** One in this many handshakes goes to the oldest connection, so that a steady stream of new ones cannot starve it. */
+const OLDEST_EVERY = 4;
 
 type Waiting<S> = Readonly<{ socket: S; sinceMs: number }>;
 
 /**
  * Paces the TLS handshakes of accepted connections, so that a surge of them cannot starve the established ones.
  *
- * The newest connection goes first. In arrival order, a queue that is longer than the clients' timeout would spend
+ * Most handshakes go to the newest connection. In arrival order, a queue that is longer than the clients' timeout would spend
  * every handshake on a client that has already given up, and would never get shorter.
  */
 export class HandshakeQueue<S extends Pick<Socket, 'destroy'> = Socket> {
   readonly #clock: Clock;
   readonly #pacer: Pacer;
   readonly #waiting: Waiting<S>[] = [];
+  #started = 0;
 
   constructor(clock: Clock, startHandshake: (socket: S) => void) {
     this.#clock = clock;
     this.#pacer = new Pacer(clock, () => {
       this.#closeExpired();
-      const newest = this.#waiting.pop();
-      if (newest !== undefined) startHandshake(newest.socket);
-      return newest !== undefined;
+      const next = this.#started % OLDEST_EVERY === 0 ? this.#waiting.shift() : this.#waiting.pop();
+      if (next === undefined) return false;
+      this.#started++;
+      startHandshake(next.socket);
+      return true;
     });
   }
 

@@ -3,15 +3,19 @@ import { ManagerDirectory } from '../../../agent/cluster/session/managers.ts';
 import { AgentSession } from '../../../agent/cluster/session/session.ts';
 import { Dispatcher } from '../../../manager/dispatcher/dispatcher.ts';
 import { LeaderLiveness } from '../../../manager/dispatcher/leader-liveness.ts';
+import { peerKey } from '../../../manager/dispatcher/tcp-table.ts';
 import { sleep } from '../../../shared/clock.ts';
+import { ShoalError } from '../../../shared/errors.ts';
 import {
   type AgentMessage,
   AttachNetworkResponse,
   ManagerMessage,
 } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import { NodeDescription, NodeState } from '../../../shared/gen/shoal/v1/objects.ts';
+import type { LivenessDigest } from '../../../shared/gen/shoal/v1/peer.ts';
 import { silentLog } from '../../../shared/log.ts';
 import { type Random, randomInt } from '../../../shared/random.ts';
+import { FEATURES } from '../../../shared/version-gates/table.ts';
 import type { ManualClock } from '../../support/manual-clock.ts';
 import { clusterFixture, nodeFixture } from '../../support/objects.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
@@ -23,6 +27,16 @@ const LEADER = 'm2';
 
 /** One host behind a slow link. `delayMs` returns the time that a message takes in one direction. */
 type SlowLink = Readonly<{ nodeId: string; delayMs: (random: Random) => number }>;
+
+export type HostsOptions = Readonly<{
+  slow?: SlowLink;
+  /** Enables TCP probes, and returns the time that a manager needs to read its kernel's connection table. */
+  tableReadMs?: () => number;
+  /** Returns the time that a manager spends on each new connection. Connections wait for it in arrival order. */
+  handshakeMs?: () => number;
+  /** If true, the leader sees Raft traffic from the managers that are alive. */
+  hasRaftActivity?: boolean;
+}>;
 
 /** TCP and TLS send this many messages before the first byte of a session arrives. */
 const HANDSHAKE_MESSAGES = 5;
@@ -88,13 +102,13 @@ class Pipe<T> {
 /**
  * Simulates two managers (m2 is the leader) and several workers on one virtual clock, using the real dispatchers,
  * leader liveness and agent sessions. The seed determines the link latencies. Each host has one thread, which can be
- * stalled.
+ * stalled. `startAt` returns the manager that a host treats as its own, or undefined if it chooses one at random.
  */
 export async function openHosts(
   seed: number,
   workers: readonly string[],
-  startAt: (nodeId: string) => string,
-  slow?: SlowLink,
+  startAt: (nodeId: string) => string | undefined,
+  { slow, tableReadMs, handshakeMs, hasRaftActivity }: HostsOptions = {},
 ) {
   const ids = ['m1', 'm2', ...workers];
   const fixture = await storeFixture(
@@ -129,7 +143,38 @@ export async function openHosts(
       : randomInt(random, 1, LATENCY_MOST_MS);
   const dead = new Set<string>();
   const stop = new AbortController();
-  const liveness = new LeaderLiveness({ ...fixture, clock: threadOf(LEADER), log: silentLog });
+  const withoutDigests = new Set<string>();
+  const digests: LivenessDigest[] = [];
+  const counts = { attempts: 0, lostSessions: 0 };
+  const peerOf = (nodeId: string) => `10.0.0.1:${1 + ids.indexOf(nodeId)}`;
+  const connections = tableReadMs && {
+    acknowledged: async () => {
+      await sleep(clock, tableReadMs());
+      return new Set(ids.filter((id) => !dead.has(id)).map((id) => peerKey(peerOf(id)) ?? ''));
+    },
+  };
+  const acceptsAtMs = new Map<string, number>();
+  const accepted = async (target: string) => {
+    if (handshakeMs === undefined) return;
+    const atMs = Math.max(clock.monotonicMs(), acceptsAtMs.get(target) ?? 0) + handshakeMs();
+    acceptsAtMs.set(target, atMs);
+    await sleep(clock, atMs - clock.monotonicMs());
+  };
+  const status = () => ({
+    ...fixture.consensus.status(),
+    members: ['m1', 'm2'].map((id) => ({
+      member: { raftId: id, nodeId: id, address: id, raftAddress: id },
+      learner: false,
+      active: hasRaftActivity === true && !dead.has(id),
+      matchIndex: 0,
+    })),
+  });
+  const liveness = new LeaderLiveness({
+    ...fixture,
+    consensus: { status },
+    clock: threadOf(LEADER),
+    log: silentLog,
+  });
   const loops = [liveness.run(stop.signal)];
   const dispatchers = new Map<string, Dispatcher>();
   for (const nodeId of ['m1', 'm2']) {
@@ -137,6 +182,7 @@ export async function openHosts(
       ...fixture,
       clock: threadOf(nodeId),
       nodeId,
+      ...(connections && { connections }),
       leader: {
         reportTaskStatuses: async () => undefined,
         reportSamples: async () => undefined,
@@ -146,6 +192,8 @@ export async function openHosts(
             await sleep(clock, delayMs(nodeId, LEADER), signal);
             await runs(LEADER);
           }
+          if (withoutDigests.has(nodeId)) throw new ShoalError('deadline-exceeded', 'no response');
+          digests.push(digest);
           const response = dead.has(nodeId) ? {} : liveness.report(digest);
           if (isSlow(nodeId, LEADER)) await sleep(clock, delayMs(nodeId, LEADER), signal);
           return response;
@@ -159,6 +207,7 @@ export async function openHosts(
 
   const linkOf = (nodeId: string): ManagerLink => ({
     open(target) {
+      counts.attempts++;
       const isAlive = () => !dead.has(target) && !dead.has(nodeId);
       const delay = () => delayMs(nodeId, target);
       const up = new Pipe<AgentMessage>(clock, delay, threadOf(target), isAlive);
@@ -169,8 +218,10 @@ export async function openHosts(
       const cut = new AbortController();
       void (async () => {
         try {
+          await accepted(target);
           await runs(target);
-          const messages = dispatchers.get(target)?.session(nodeId, up, cut.signal);
+          if (cut.signal.aborted || !isAlive()) return;
+          const messages = dispatchers.get(target)?.session(nodeId, up, cut.signal, peerOf(nodeId));
           for await (const bytes of messages ?? []) down.send(ManagerMessage.decode(bytes));
         } finally {
           if (isAlive()) down.close();
@@ -196,23 +247,24 @@ export async function openHosts(
     close: () => undefined,
   });
   const handler = {
-    assignments: () => undefined,
     update: () => undefined,
     logs: () => undefined,
-    connected: () => undefined,
+    connected: (isConnected: boolean) => {
+      if (!isConnected) counts.lostSessions++;
+    },
   };
   const sessions = ids.map((nodeId) => {
     const managers = ['m1', 'm2'].map((address) => ({ nodeId: address, address }));
     const directory = new ManagerDirectory(nodeId, managers, random);
     directory.setLocal(startAt(nodeId));
-    const session = new AgentSession({
+    const session: AgentSession = new AgentSession({
       link: linkOf(nodeId),
       managers: directory,
-      handler,
+      handler: { ...handler, assignments: ({ revision }) => session.applied(revision) },
       clock: threadOf(nodeId),
       random,
       log: silentLog,
-      description: NodeDescription.fromPartial({ hostname: nodeId }),
+      description: NodeDescription.fromPartial({ hostname: nodeId, features: [...FEATURES] }),
       address: nodeId,
     });
     session.start();
@@ -234,6 +286,12 @@ export async function openHosts(
     clock,
     random,
     history,
+    digests,
+    counts,
+    /** The managers whose digests do not reach the leader. */
+    withoutDigests,
+    /** Returns the nodes that have a session on the manager. */
+    nodesOf: (managerId: string) => dispatchers.get(managerId)?.nodes() ?? [],
     /** Blocks the host's thread for the given duration. */
     stall: (nodeId: string, durationMs: number) => threadOf(nodeId).stall(durationMs),
     /** Kills the host silently. Messages in flight to or from it are lost. */

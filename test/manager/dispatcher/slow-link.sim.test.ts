@@ -20,7 +20,9 @@ for (const nodeId of ['w1', 'm1']) {
         return 40 + RETRANSMIT_MS * (2 ** losses - 1);
       };
       const startAt = (id: string) => (id === 'm1' ? 'm1' : 'm2');
-      const hosts = await openHosts(seed, ['w1', 'w2', 'w3'], startAt, { nodeId, delayMs });
+      const hosts = await openHosts(seed, ['w1', 'w2', 'w3'], startAt, {
+        slow: { nodeId, delayMs },
+      });
       const { clock, history } = hosts;
       const down = () =>
         history.filter(({ state }) => state === NodeState.DOWN).map((change) => change.nodeId);
