@@ -301,6 +301,20 @@ test('a node can report only its own tasks, and reports from several nodes are b
   t.deepEqual([one.take().at(-1), two.take().at(-1)], ['ack 1', 'ack 7']);
 });
 
+test('a few status batches are sent without delay, and sustained reports are paced', async (t) => {
+  const the = await setUp([assigned('t1')]);
+  const agent = await the.connect();
+  const batchesOf = async (reports: number) => {
+    for (let i = 1; i <= reports; i++) {
+      agent.report(i, [statusOf('t1', TaskState.RUNNING)]);
+      await the.clock.advance(5);
+    }
+    return the.takeBatches().length;
+  };
+  t.is(await batchesOf(4), 4);
+  t.true((await batchesOf(160)) <= 11);
+});
+
 test('a status for a task that this replica does not have yet is not lost', async (t) => {
   const the = await setUp();
   const agent = await the.connect();

@@ -497,3 +497,38 @@ test('a slow stream keeps only the newest unsent samples', async (t) => {
   await settle();
   t.deepEqual(samplesSent(last()), ['a', 'd']);
 });
+
+const timing = (heartbeatPeriodMs: number, reconnectSpreadMs?: number) => ({
+  $case: 'update' as const,
+  value: SessionUpdate.fromPartial({ heartbeatPeriodMs, reconnectSpreadMs }),
+});
+
+test('a shorter heartbeat period takes effect immediately', async (t) => {
+  const { session, clock, last } = setUp();
+  const heartbeats = () =>
+    last()
+      .kinds()
+      .filter((kind) => kind === 'heartbeat').length;
+  last().welcome();
+  last().say(timing(5_000));
+  await clock.advance(1_100);
+  const before = heartbeats();
+  last().say(timing(1_000));
+  await clock.advance(1_000);
+  t.is(heartbeats(), before + 2);
+  await session.close();
+});
+
+test('in a large cluster, the agent waits longer for its manager and spreads its attempts', async (t) => {
+  const { session, clock, last, streams } = setUp();
+  last().welcome();
+  last().say(timing(1_000, 4_000));
+  await clock.advance(5_900);
+  t.false(last().isOver);
+  for (let i = 0; i < 600; i++) {
+    last().break();
+    await clock.advance(100);
+  }
+  t.true(streams.length > 5 && streams.length < 25, `${streams.length} attempts in a minute`);
+  await session.close();
+});
