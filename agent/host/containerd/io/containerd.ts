@@ -53,6 +53,8 @@ export class ContainerdClient {
     this.namespace = options.namespace;
     this.#client = new Client(`unix://${options.address}`, credentials.createInsecure(), {
       'grpc.max_receive_message_length': MAX_MESSAGE_BYTES,
+      // Nothing reads the statistics that channelz collects for each call.
+      'grpc.enable_channelz': 0,
       'grpc.initial_reconnect_backoff_ms': 50,
       'grpc.min_reconnect_backoff_ms': 50,
       'grpc.max_reconnect_backoff_ms': 500,
