@@ -31,7 +31,7 @@ import type { ConsensusStatus } from '../raft/client/consensus.ts';
 import { sortedById } from '../store/id-buckets.ts';
 import { hasNewRecord } from '../store/scale-log.ts';
 import { toStoreObject } from '../store/tables.ts';
-import type { Change, ChangeBatch } from '../store/types.ts';
+import type { Change, ChangeBatch, WatchOptions } from '../store/types.ts';
 import { attachmentReady, createAttachment, removeAttachments } from './attachments.ts';
 import { listChunks, watchChunks } from './chunks.ts';
 import { clusterInfo, updateCluster } from './cluster.ts';
@@ -367,9 +367,10 @@ export class Control {
       isVisible === undefined ||
       isVisible(toStoreObject(table, store.get(table, object.id) ?? object));
     const wanted = (change: Change) => isWanted(change, kinds) && isSeen(change);
-    if (afterIndex > 0) return this.#resumed(afterIndex, wanted, signal);
+    const options = { signal, needsTasks: kinds.size === 0 || kinds.has('task') };
+    if (afterIndex > 0) return this.#resumed(afterIndex, wanted, options);
     const past = sinceMs > 0 ? this.#recent.since(sinceMs) : [];
-    return this.#sincePresent(past, store.index, store.watch({ signal }), wanted);
+    return this.#sincePresent(past, store.index, store.watch(options), wanted);
   }
 
   async *#sincePresent(
@@ -391,14 +392,14 @@ export class Control {
   async *#resumed(
     from: number,
     wanted: (change: Change) => boolean,
-    signal: AbortSignal,
+    options: WatchOptions,
   ): AsyncGenerator<WatchChunk> {
     const { store, consensus } = this.#deps;
     // The client may have received the index to resume from (`from`) from a manager that is ahead of this one.
-    if (from > store.index) await consensus.readBarrier(signal);
+    if (from > store.index) await consensus.readBarrier(options.signal);
     if (from > store.index)
       throw invalid(`after_index: ${from} is ahead of the current store index`);
-    yield* this.#events(store.watch({ from, signal }), wanted);
+    yield* this.#events(store.watch({ ...options, from }), wanted);
   }
 
   async *#events(

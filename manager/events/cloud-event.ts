@@ -26,11 +26,12 @@ export type CloudEvent = Readonly<{
  * Returns the events of one Raft entry. `source` identifies the cluster. `types` filters the events unless it is empty.
  */
 export function eventsOf(
-  { index, changes, atMs }: ChangeBatch,
+  { index, changes, atMs, positions }: ChangeBatch,
   source: string,
   types: readonly string[],
 ): CloudEvent[] {
-  return changes.flatMap((change, position) => {
+  return changes.flatMap((change, at) => {
+    const position = positions?.[at] ?? at;
     const events = change.table === 'alert' ? alertEvents(change) : changeEvents(change);
     const when = atMs ?? change.object.meta?.updatedAtMs ?? 0;
     return events.flatMap((event, part) => {

@@ -37,7 +37,7 @@ export async function deliver(
   try {
     while (!signal.aborted) {
       try {
-        const batches = store.watch({ from: position.index, signal });
+        const batches = store.watch({ from: position.index, signal, needsTasks: false });
         const toEvents = (batch: Parameters<typeof eventsOf>[0]) =>
           eventsOf(batch, source, settings.events);
         for await (const part of gather(

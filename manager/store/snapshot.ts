@@ -66,20 +66,21 @@ function encodeGroup(group: readonly StoreObject[]): Uint8Array[] {
 const GROUP_OBJECTS = 16;
 
 /**
- * Decodes the output of `snapshotChunks`. Objects that have the same version in `before` are reused, so watchers see no
- * change for them.
+ * Decodes the output of `snapshotChunks`, and yields between chunks. Objects that have the same version in `before` are
+ * reused, so watchers see no change for them.
  *
  * `index` can be higher than the index in the chunks, because the store does not see membership changes or a new
  * leader's no-op entry. Throws ShoalError `internal` if the chunks are inconsistent.
  */
-export function tablesFromChunks(
+export function* tablesFromChunks(
   index: number,
   chunks: Iterable<Uint8Array>,
   before: TableSet,
-): TableSet {
+): Generator<void, TableSet> {
   const tables = new TableSet();
   let writtenAt: number | undefined;
   for (const bytes of chunks) {
+    if (writtenAt !== undefined) yield;
     const chunk = StoreSnapshotChunk.decode(bytes);
     writtenAt ??= chunk.index;
     if (chunk.index !== writtenAt || chunk.index > index) {
@@ -107,22 +108,28 @@ export function tablesFromChunks(
   return tables;
 }
 
+/** Number of objects that `difference` compares between two yields, which takes a few milliseconds. */
+const STEP_OBJECTS = 8_192;
+
 /** Returns the changes that turn `from` into `to`. Removals come first, so that names are released before reuse. */
-export function difference(from: TableSet, to: TableSet): Change[] {
-  const removed: Change[] = [];
-  const others: Change[] = [];
+export function* difference(from: TableSet, to: TableSet): Generator<void, Change[]> {
+  const changes: Change[] = [];
+  let compared = 0;
   for (const table of TABLE_NAMES) {
     for (const previous of from.all(table)) {
-      if (to.get(table, previous.id) === undefined) {
-        removed.push({ action: 'remove', table, object: previous, previous } as Change);
-      }
+      if (++compared % STEP_OBJECTS === 0) yield;
+      if (to.get(table, previous.id) !== undefined) continue;
+      changes.push({ action: 'remove', table, object: previous, previous } as Change);
     }
+  }
+  for (const table of TABLE_NAMES) {
     for (const object of to.all(table)) {
+      if (++compared % STEP_OBJECTS === 0) yield;
       const previous = from.get(table, object.id);
       if (previous === object) continue;
       const action = previous === undefined ? 'create' : 'update';
-      others.push({ action, table, object, previous } as Change);
+      changes.push({ action, table, object, previous } as Change);
     }
   }
-  return [...removed, ...others];
+  return changes;
 }

@@ -2,7 +2,7 @@ import { ShoalError } from '../../shared/errors.ts';
 import type { Cluster, Task, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
 import { StoreTransaction } from '../../shared/gen/shoal/v1/store.ts';
 import type { StateMachine } from '../raft/client/consensus.ts';
-import { History } from './history.ts';
+import { History, type Reader } from './history.ts';
 import { difference, snapshotChunks, tablesFromChunks } from './snapshot.ts';
 import { TableSet } from './table-set.ts';
 import { evaluate, type Rejection } from './transaction.ts';
@@ -14,10 +14,13 @@ import type {
   TaskCounts,
   TaskGroup,
   WatchableStore,
+  WatchOptions,
 } from './types.ts';
 
 /** Number of changes kept for watchers. Each retains an object's previous value, for about 10 MiB in total. */
 const DEFAULT_HISTORY_CHANGES = 4096;
+/** Number of changes that an open watcher can fall behind. It covers the creation and start of 25,000 tasks. */
+const DEFAULT_UNREAD_CHANGES = 131_072;
 
 export type Outcome = Readonly<{ kind: 'applied'; index: number }> | Rejection;
 
@@ -28,16 +31,18 @@ export type Outcome = Readonly<{ kind: 'applied'; index: number }> | Rejection;
 export class Store implements WatchableStore, StateMachine {
   #tables = new TableSet();
   #index = 0;
-  readonly #historyChanges: number;
   readonly #history: History;
   readonly #listeners = new Set<(batch: ChangeBatch) => void>();
   readonly #outcomeListeners = new Set<(id: string, outcome: Outcome) => void>();
   readonly #sleepers = new Set<() => void>();
 
-  /** `historyChanges` is the number of changes that a watcher can fall behind. */
-  constructor(options: { historyChanges?: number } = {}) {
-    this.#historyChanges = options.historyChanges ?? DEFAULT_HISTORY_CHANGES;
-    this.#history = new History(this.#historyChanges);
+  /** The options set the limits of the history. If only `historyChanges` is given, it also limits open watchers. */
+  constructor(options: { historyChanges?: number; unreadChanges?: number } = {}) {
+    const { historyChanges, unreadChanges = historyChanges } = options;
+    this.#history = new History({
+      changes: historyChanges ?? DEFAULT_HISTORY_CHANGES,
+      unreadChanges: unreadChanges ?? DEFAULT_UNREAD_CHANGES,
+    });
   }
 
   // ---- Reads: look up objects in this manager's replica ----
@@ -117,16 +122,25 @@ export class Store implements WatchableStore, StateMachine {
    * lagging follower restores a snapshot, watchers receive one batch with the net difference, without intermediate
    * states.
    */
-  watch(options: { from?: number; signal: AbortSignal }): AsyncIterable<ChangeBatch> {
-    const from = options.from ?? this.#index;
-    const position = this.#history.positionAfter(from);
-    if (position === undefined) {
+  watch({
+    from = this.#index,
+    signal,
+    needsTasks = true,
+  }: WatchOptions): AsyncIterable<ChangeBatch> {
+    const reader = this.#history.open(from, needsTasks);
+    if (reader === undefined) {
       throw new ShoalError(
         'failed-precondition',
         `changes since index ${from} are no longer kept: list again and watch from the list's index`,
       );
     }
-    return this.#read(position, from, options.signal);
+    const close = () => {
+      signal.removeEventListener('abort', close);
+      this.#history.close(reader);
+    };
+    if (signal.aborted) close();
+    else signal.addEventListener('abort', close);
+    return this.#read(reader, signal, close);
   }
 
   /**
@@ -164,20 +178,28 @@ export class Store implements WatchableStore, StateMachine {
   }
 
   restore(index: number, chunks: Iterable<Uint8Array>): void {
+    for (const _ of this.restoreInSteps(index, chunks));
+  }
+
+  /** Builds the new tables separately, so that reads see the previous state until the last step replaces it. */
+  *restoreInSteps(index: number, chunks: Iterable<Uint8Array>): Generator<void, void> {
     if (index < this.#index) {
       throw new RangeError(
         `cannot restore index ${index}: the store is already at index ${this.#index}`,
       );
     }
-    const tables = tablesFromChunks(index, chunks, this.#tables);
-    const changes = difference(this.#tables, tables);
+    const indexBefore = this.#index;
+    const tables = yield* tablesFromChunks(index, chunks, this.#tables);
+    // At start-up, nothing observes the store yet, and the difference would list every object.
+    const isObserved = this.#listeners.size > 0 || this.#history.hasReaders;
+    const changes = isObserved ? yield* difference(this.#tables, tables) : [];
+    if (this.#index !== indexBefore) {
+      throw new RangeError(`cannot restore index ${index}: an entry was applied in the meantime`);
+    }
     this.#tables = tables;
     this.#index = index;
     const batch = { index, changes };
-    // A very large difference between the old state and the restored snapshot would keep two copies of the state alive,
-    // so fail the watchers instead.
-    if (changes.length <= this.#historyChanges) this.#history.pushDifference(batch);
-    else this.#history.clear(index);
+    this.#history.pushDifference(batch);
     if (changes.length > 0) this.#notify(batch);
   }
 
@@ -187,22 +209,25 @@ export class Store implements WatchableStore, StateMachine {
     this.#sleepers.clear();
   }
 
-  async *#read(start: number, from: number, signal: AbortSignal): AsyncGenerator<ChangeBatch> {
-    let position = start;
-    while (!signal.aborted) {
-      const batch = this.#history.at(position);
-      if (batch === 'gone') {
-        throw new ShoalError(
-          'resource-exhausted',
-          'the watcher is too slow: its unread changes are no longer kept; list again and start a new watch',
-        );
+  async *#read(
+    reader: Reader,
+    signal: AbortSignal,
+    close: () => void,
+  ): AsyncGenerator<ChangeBatch> {
+    try {
+      while (!signal.aborted) {
+        const batch = this.#history.read(reader);
+        if (batch === 'gone') {
+          throw new ShoalError(
+            'resource-exhausted',
+            'the watcher is too slow: its unread changes are no longer kept; list again and start a new watch',
+          );
+        }
+        if (batch === undefined) await this.#nextCommit(signal);
+        else yield batch;
       }
-      if (batch === undefined) {
-        await this.#nextCommit(signal);
-        continue;
-      }
-      position += 1;
-      if (batch.index > from) yield batch;
+    } finally {
+      close();
     }
   }
 

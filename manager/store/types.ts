@@ -122,6 +122,15 @@ export type ChangeBatch = Readonly<{
   changes: readonly Change[];
   /** When the entry was proposed. It is unset for a batch that results from restoring a snapshot. */
   atMs?: number;
+  /** Set if task changes were omitted. Contains the position of each change in the complete batch. */
+  positions?: readonly number[];
+}>;
+
+export type WatchOptions = Readonly<{
+  from?: number;
+  signal: AbortSignal;
+  /** If false, old batches can lack their task changes, and any number of task changes leaves the watch intact. */
+  needsTasks?: boolean;
 }>;
 
 export interface WatchableStore extends ReadView {
@@ -132,7 +141,7 @@ export interface WatchableStore extends ReadView {
    * ShoalError `failed-precondition` if `from` is too old, in which case the caller must list again. A watcher that
    * falls too far behind gets `resource-exhausted` rather than missing changes.
    */
-  watch(options: { from?: number; signal: AbortSignal }): AsyncIterable<ChangeBatch>;
+  watch(options: WatchOptions): AsyncIterable<ChangeBatch>;
 }
 
 /**

@@ -17,6 +17,7 @@ import type { Consensus, ConsensusStatus, StateMachine } from './consensus.ts';
 import { PendingCalls } from './pending-calls.ts';
 import { ReadBarriers } from './read-barriers.ts';
 import { ReadLease } from './read-lease.ts';
+import { StateReader } from './state-reader.ts';
 import { StateWriter } from './state-writer.ts';
 
 /** Maximum size of one transaction. Like Swarm, Shoal uses 1.5 MiB so that an entry cannot delay heartbeats. */
@@ -80,6 +81,7 @@ export class ConsensusClient implements Consensus {
   readonly #ended = Promise.withResolvers<void>();
   readonly #started = Promise.withResolvers<string>();
   readonly #stateWriter: StateWriter;
+  readonly #stateReader: StateReader;
 
   constructor(link: Link<ToNode>, ports: ClientPorts) {
     this.#ports = ports;
@@ -92,6 +94,13 @@ export class ConsensusClient implements Consensus {
       fatal: ports.fatal,
     });
     this.#lease = new ReadLease(ports.clock, ports.leaseState);
+    this.#stateReader = new StateReader({
+      defer: ports.defer,
+      progressed: () => this.#reportRestoring(),
+      restored: (index) => this.#setApplied(index),
+      resume: (events) => this.take(events),
+      fatal: (error) => this.#fail(error),
+    });
     this.#reads = new ReadBarriers({
       lease: this.#lease,
       clock: ports.clock,
@@ -108,16 +117,21 @@ export class ConsensusClient implements Consensus {
 
   /** Processes a batch of events from the Raft node's thread. */
   take(batch: readonly FromNode[]): void {
-    this.#progressReportedMs = this.#ports.clock.monotonicMs();
+    // Events that arrive during a restore must not postpone its progress reports.
+    if (!this.#stateReader.isRestoring) this.#progressReportedMs = this.#ports.clock.monotonicMs();
     try {
-      for (const event of batch) this.#handleMessage(event);
+      for (const event of batch) if (!this.#stateReader.holds(event)) this.#handleMessage(event);
     } catch (error) {
-      const failure = error instanceof Error ? error : new Error(messageOf(error));
-      this.ended(failure); // never serve requests from a state that differs from the log
-      this.#ports.fatal(failure);
+      this.#fail(error);
       return;
     }
     this.#notifyIfChanged();
+  }
+
+  #fail(error: unknown): void {
+    const failure = error instanceof Error ? error : new Error(messageOf(error));
+    this.ended(failure); // never serve requests from a state that differs from the log
+    this.#ports.fatal(failure);
   }
 
   // ---- Public API: propose, read, change the membership and shut down ----
@@ -221,6 +235,7 @@ export class ConsensusClient implements Consensus {
   ended(error?: Error): void {
     const why = error ?? new ShoalError('unavailable', 'this manager is stopping');
     this.#stateWriter.stop();
+    this.#stateReader.stop();
     this.#reportTimer?.cancel();
     this.#started.reject(why);
     this.#writes.rejectAll(
@@ -244,8 +259,7 @@ export class ConsensusClient implements Consensus {
         this.#started.resolve(event.raftId);
         break;
       case 'restore':
-        this.#ports.stateMachine.restore(event.index, this.#reported(event.chunks));
-        this.#setApplied(event.index);
+        this.#restore(event);
         break;
       case 'entries':
         this.#apply(event);
@@ -305,11 +319,25 @@ export class ConsensusClient implements Consensus {
     }
   }
 
+  #restore({ index, chunks }: FromNode & { kind: 'restore' }): void {
+    const { stateMachine } = this.#ports;
+    if (stateMachine.restoreInSteps !== undefined) {
+      this.#stateReader.begin(index, stateMachine.restoreInSteps(index, chunks));
+      return;
+    }
+    stateMachine.restore(index, this.#reported(chunks));
+    this.#setApplied(index);
+  }
+
   *#reported(chunks: readonly Uint8Array[]): Generator<Uint8Array> {
     for (const chunk of chunks) {
       yield chunk;
-      if (this.#isProgressReportDue()) this.#link.post([{ kind: 'restored-part' }]);
+      this.#reportRestoring();
     }
+  }
+
+  #reportRestoring(): void {
+    if (this.#isProgressReportDue()) this.#link.post([{ kind: 'restored-part' }]);
   }
 
   #isProgressReportDue(): boolean {

@@ -65,4 +65,9 @@ export interface StateMachine {
    */
   snapshot(): Iterable<Uint8Array>;
   restore(index: number, chunks: Iterable<Uint8Array>): void;
+  /**
+   * Used instead of `restore` if it exists. Each step of the iterator does a small part of the work, and only the last
+   * step changes the visible state. No other method is called between the steps.
+   */
+  restoreInSteps?(index: number, chunks: Iterable<Uint8Array>): Iterator<void>;
 }

@@ -1,7 +1,7 @@
 import type { ProgressView, RaftId } from '../core/types.ts';
 
 export type CompactionPolicy = Readonly<{
-  /** Minimum number of applied entries between snapshots. */
+  /** Number of applied entries between snapshots. Large entries cause a snapshot sooner. */
   snapshotEveryEntries: number;
   /**
    * Minimum size of the entries between two snapshots, as a fraction of the last snapshot's size. Defaults to 1. A
@@ -22,6 +22,8 @@ export const DEFAULT_COMPACTION: CompactionPolicy = {
 const MIN_LOG_RATIO = 1;
 /** Snapshots up to this size are cheap, so `leastLogRatio` does not apply to them. */
 const SMALL_SNAPSHOT_BYTES = 1 << 20;
+/** A log of this size triggers a snapshot regardless of its number of entries, which bounds the replay after a restart. */
+const LARGE_LOG_BYTES = 32 << 20;
 
 /**
  * Reports whether to take a snapshot. `logBytes` is the size of the entries since the last snapshot, and
@@ -33,7 +35,8 @@ export function snapshotDue(
   snapshotIndex: number,
   { logBytes, snapshotBytes } = { logBytes: 0, snapshotBytes: 0 },
 ): boolean {
-  if (appliedIndex - snapshotIndex < policy.snapshotEveryEntries) return false;
+  const hasEnoughEntries = appliedIndex - snapshotIndex >= policy.snapshotEveryEntries;
+  if (!hasEnoughEntries && logBytes < LARGE_LOG_BYTES) return false;
   if (snapshotBytes <= SMALL_SNAPSHOT_BYTES) return true;
   return logBytes >= snapshotBytes * (policy.leastLogRatio ?? MIN_LOG_RATIO);
 }

@@ -79,6 +79,7 @@ export class NodeApplying {
     if (directory === undefined) throw invariantViolation(`snapshot ${index} is empty`);
     this.#ports.registry.reset(index, confState, decodeDirectory(directory));
     this.#handedOut = index;
+    this.#ports.snapshots.restored(chunks);
     this.#ports.post({ kind: 'restore', index, chunks });
   }
 

@@ -5,8 +5,6 @@ import { type CompactionPolicy, compactTo, snapshotDue } from './compaction.ts';
 import { encodeDirectory, type MemberRegistry } from './members.ts';
 import { DiskFullError, type NodeStorage, type SnapshotSink } from './ports.ts';
 
-/** A snapshot is also taken after this many bytes of entries, which bounds the in-memory log. */
-const SNAPSHOT_EVERY_BYTES = 32 << 20;
 const TRAILING_BYTES = 8 << 20;
 /** Maximum log size retained for a member that is catching up. A member further behind gets a snapshot. */
 const CATCHING_UP_BYTES = 32 << 20;
@@ -42,7 +40,7 @@ export class NodeSnapshots {
   #committing = false;
   /** Size of the entries since the last snapshot was requested. */
   #logBytes = 0;
-  /** Size of the last snapshot that this process took, or 0 before the first. */
+  /** Size of the last snapshot that this process took or restored, or 0 before the first. */
   #snapshotBytes = 0;
   #notBefore = 0;
   /** Number of `replaceAll` requests received, and number satisfied by a snapshot on disk. */
@@ -62,13 +60,18 @@ export class NodeSnapshots {
     for (const entry of entries) this.#logBytes += entryBytes(entry);
   }
 
+  /** Records the size of a snapshot that is being delivered to the state machine. It replaces all earlier entries. */
+  restored(chunks: readonly Uint8Array[]): void {
+    this.#logBytes = 0;
+    this.#snapshotBytes = chunks.reduce((bytes, { length }) => bytes + length, 0);
+  }
+
   applied(index: number): void {
     if (this.#requested || this.#committing) return;
     const last = this.#ports.view.snapshot()?.index ?? 0;
     const [logBytes, snapshotBytes] = [this.#logBytes, this.#snapshotBytes];
     const due =
       this.#replaceRequests > this.#replaceRequestsDone ||
-      logBytes >= SNAPSHOT_EVERY_BYTES ||
       snapshotDue(this.#policy, index, last, { logBytes, snapshotBytes });
     if (!due || index <= last || index < this.#notBefore) return;
     this.#logBytes = 0;

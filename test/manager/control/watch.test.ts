@@ -79,9 +79,12 @@ test('a watch receives progress updates while only other kinds change, so that i
   let chunk = await resumed();
   while (chunk.events.length === 0) chunk = await resumed();
   t.deepEqual(names(chunk), ['new']);
-  const tooOld = await t.throwsAsync(
-    watch(fixture, { kinds: ['config'], afterIndex: began.index }),
-  );
+  // Task changes do not evict the changes of other kinds.
+  const fromStart = watch(fixture, { kinds: ['config'], afterIndex: began.index });
+  do chunk = await fromStart();
+  while (chunk.events.length === 0);
+  t.deepEqual(names(chunk), ['new']);
+  const tooOld = await t.throwsAsync(watch(fixture, { kinds: ['task'], afterIndex: began.index }));
   t.true(isShoalError(tooOld, 'failed-precondition'));
   t.regex(tooOld.message, /no longer kept: list again/);
 });

@@ -369,6 +369,28 @@ test('a restored snapshot reaches watchers and listeners as a single diff', asyn
   t.notThrows(() => follower.watch({ from: leader.index, signal }));
 });
 
+test('a restore in steps shows the previous state until its last step', (t) => {
+  const leader = new Store();
+  const follower = new Store();
+  const old = named('old');
+  for (const store of [leader, follower]) applyDirect(store, [createAction('service', old)]);
+  applyDirect(leader, [removeAction('service', old.id)]);
+  for (let i = 0; i < 4; i++) {
+    const spec = { name: `s${i}`, data: Buffer.alloc(100_000) };
+    applyDirect(leader, [createAction('secret', secretFixture({ spec }))]);
+  }
+  const batches: ChangeBatch[] = [];
+  follower.onCommit((batch) => batches.push(batch));
+  const state = () => [follower.index, follower.count('service'), follower.count('secret')];
+  let steps = 0;
+  for (const _ of follower.restoreInSteps(leader.index, leader.snapshot())) {
+    steps += 1;
+    t.deepEqual([...state(), batches.length], [1, 1, 0, 0]);
+  }
+  t.is(steps, 3);
+  t.deepEqual([...state(), batches.length], [leader.index, 0, 4, 1]);
+});
+
 test('a snapshot excludes changes committed after it was taken', (t) => {
   const store = new Store();
   for (let i = 0; i < 5; i++) {

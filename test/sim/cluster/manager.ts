@@ -106,6 +106,7 @@ export class Manager {
           },
           snapshot: () => store.snapshot(),
           restore: (index, chunks) => store.restore(index, chunks),
+          restoreInSteps: (index, chunks) => store.restoreInSteps(index, chunks),
         },
         fatal: (error) => world.watch(this.host, Promise.reject(error)),
       },

@@ -161,3 +161,69 @@ test('reads under a lease do not involve the Raft thread until the lease expires
   client.ended();
   await t.throwsAsync(late);
 });
+
+/** Returns a client whose restores take one step per chunk and fail at an empty chunk. */
+function restoringClient() {
+  const seen: string[] = [];
+  const posted: ToNode[] = [];
+  const deferred: (() => void)[] = [];
+  let nowMs = 0;
+  const client = new ConsensusClient(
+    { post: (batch) => posted.push(...batch) },
+    {
+      stateMachine: {
+        apply: (index) => seen.push(`apply ${index}`),
+        restore: () => undefined,
+        *restoreInSteps(index, chunks) {
+          for (const chunk of chunks) {
+            if (chunk.length === 0) throw new Error('corrupt chunk');
+            nowMs += 600;
+            yield;
+          }
+          seen.push(`restore ${index}`);
+        },
+        snapshot: () => [],
+      },
+      clock: { now: () => nowMs, monotonicMs: () => nowMs, after: () => ({ cancel: () => 0 }) },
+      pulse: noPulse,
+      defer: (fn) => deferred.push(fn),
+      fatal: ({ message }) => seen.push(`fatal ${message}`),
+    },
+  );
+  const turn = () => {
+    for (const fn of deferred.splice(0)) fn();
+  };
+  return { client, seen, posted, turn };
+}
+
+const BYTE = new Uint8Array(1);
+const entryAt = (first: number) => ({ kind: 'entries', first, ...pack([BYTE]), done: [] }) as const;
+
+test('a restore takes one step per turn, and later entries and snapshots wait for it', (t) => {
+  const { client, seen, posted, turn } = restoringClient();
+  client.take([{ kind: 'restore', index: 7, chunks: [BYTE, BYTE, BYTE] }, entryAt(8)]);
+  client.take([{ kind: 'restore', index: 20, chunks: [BYTE] }]);
+  turn();
+  client.take([entryAt(21)]);
+  turn();
+  t.deepEqual([seen, client.status().appliedIndex], [[], 0]);
+  t.deepEqual(posted, [{ kind: 'restored-part' }]);
+  turn();
+  t.deepEqual([seen, client.status().appliedIndex], [['restore 7', 'apply 8'], 8]);
+  turn();
+  t.deepEqual(seen, ['restore 7', 'apply 8', 'restore 20', 'apply 21']);
+});
+
+test('a restore that fails in a later step is fatal, and closing abandons a restore', async (t) => {
+  const failing = restoringClient();
+  const closing = restoringClient();
+  failing.client.take([
+    { kind: 'restore', index: 7, chunks: [BYTE, new Uint8Array(0)] },
+    { kind: 'started', raftId: 'a' },
+    entryAt(8),
+  ]);
+  closing.client.take([{ kind: 'restore', index: 7, chunks: [BYTE] }, { kind: 'closed' }]);
+  for (const { turn } of [failing, failing, closing, closing]) turn();
+  await t.throwsAsync(failing.client.started, { message: 'corrupt chunk' });
+  t.deepEqual([failing.seen, closing.seen], [['fatal corrupt chunk'], []]);
+});

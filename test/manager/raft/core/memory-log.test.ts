@@ -94,7 +94,22 @@ test('a large state is snapshotted again only when the log has grown equally lar
   t.true(due(60 << 20, 60 << 20));
   t.true(due(1, 1 << 20), 'a small one costs nothing');
   t.true(due(1, 60 << 20, { ...DEFAULT_COMPACTION, leastLogRatio: 0 }));
-  t.false(snapshotDue(DEFAULT_COMPACTION, 9_999, 0, { logBytes: 60 << 20, snapshotBytes: 0 }));
+  t.false(snapshotDue(DEFAULT_COMPACTION, 9_999, 0, { logBytes: 31 << 20, snapshotBytes: 0 }));
+});
+
+test('a few large entries trigger snapshots, whose total size stays proportional to the log', (t) => {
+  t.true(snapshotDue(DEFAULT_COMPACTION, 30, 0, { logBytes: 32 << 20, snapshotBytes: 0 }));
+  const entryBytes = 1 << 20;
+  let last = { index: 0, snapshotBytes: 0 };
+  let written = 0;
+  for (let index = 1; index <= 2_000; index++) {
+    const logBytes = (index - last.index) * entryBytes;
+    t.true(logBytes <= Math.max(32 << 20, last.snapshotBytes) + entryBytes);
+    if (!snapshotDue(DEFAULT_COMPACTION, index, last.index, { ...last, logBytes })) continue;
+    last = { index, snapshotBytes: (index * entryBytes) / 2 };
+    written += last.snapshotBytes;
+  }
+  t.true(written < 2 * 2_000 * entryBytes);
 });
 
 test('entries that a member needs are kept, unless already compacted or the member is inactive', (t) => {
