@@ -1,4 +1,4 @@
-import type { NodeJson, ServiceJson, TaskJson } from '../../shared/docker/api/swarm.ts';
+import type { ServiceJson, TaskJson } from '../../shared/docker/api/swarm.ts';
 import { CRON_SCHEDULE_LABEL } from '../../shared/labels/names.ts';
 import { serviceExplain } from '../autoscale/autoscale.ts';
 import { BUILD_FLAGS, buildAndPin, buildOptions } from '../build/build.ts';
@@ -23,6 +23,7 @@ import {
   serviceSpec,
   withImage,
 } from '../service/service-spec.ts';
+import { nodesOfTasks } from '../task/io/task-nodes.ts';
 import { autoscale } from './service-autoscale.ts';
 
 export const DETACH = {
@@ -131,10 +132,8 @@ const ps = command({
   async run({ engine, flags, rest }) {
     const name = oneArgument(rest, 'a service');
     const service = await engine.get<ServiceJson>(`/services/${encodeURIComponent(name)}`);
-    const [tasks, nodes] = await Promise.all([
-      engine.get<TaskJson[]>('/tasks', { service: [service.ID] }),
-      engine.get<NodeJson[]>('/nodes'),
-    ]);
+    const tasks = await engine.get<TaskJson[]>('/tasks', { service: [service.ID] });
+    const nodes = await nodesOfTasks(engine, tasks);
     printList(flags, tasks, taskRows(tasks, nodes, [service], Date.now()));
   },
 });

@@ -1,5 +1,5 @@
 import { removeStack } from '../../shared/compose/apply.ts';
-import type { NodeJson, ServiceJson, TaskJson } from '../../shared/docker/api/swarm.ts';
+import type { ServiceJson, TaskJson } from '../../shared/docker/api/swarm.ts';
 import { STACK_LABEL } from '../../shared/labels/names.ts';
 import { oneArgument, requireArguments, UsageError } from '../command-line/arguments.ts';
 import { command, type Flags, type Group, type Values } from '../command-line/command.ts';
@@ -15,6 +15,7 @@ import { readProject } from '../stack/io/compose-files.ts';
 import { type ChangeOptions, type StackChange, stackChange } from '../stack/stack-change.ts';
 import { changeText } from '../stack/stack-change-text.ts';
 import { deploy as deployChange } from '../stack/stack-deploy.ts';
+import { nodesOfTasks } from '../task/io/task-nodes.ts';
 import { DETACH } from './service.ts';
 
 const FILES = {
@@ -162,10 +163,8 @@ const ps = command({
   examples: ['shoal stack ps shop'],
   async run({ engine, flags, rest }) {
     const found = await servicesOf(engine, oneArgument(rest, 'a stack name'));
-    const [tasks, nodes] = await Promise.all([
-      engine.get<TaskJson[]>('/tasks', { service: found.map(({ ID }) => ID) }),
-      engine.get<NodeJson[]>('/nodes'),
-    ]);
+    const tasks = await engine.get<TaskJson[]>('/tasks', { service: found.map(({ ID }) => ID) });
+    const nodes = await nodesOfTasks(engine, tasks);
     printList(flags, tasks, taskRows(tasks, nodes, found, Date.now()));
   },
 });

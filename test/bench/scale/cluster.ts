@@ -46,6 +46,7 @@ const { values: flags } = parseArgs({
     idle: text('8'),
     changes: text('10'),
     api: off,
+    dashboard: off,
     failover: off,
     throttle: { type: 'string' },
     'throttle-seconds': text('60'),
@@ -442,7 +443,7 @@ try {
     for (let i = 0; i < changes; i++) await joinHosts(1);
   };
   if (changes > 0) await step('one more node', joinSome, changes);
-  if (flags.api) await measureApi(leader);
+  if (flags.api || flags.dashboard) await measureApi(leader, flags.dashboard);
   if (flags.throttle !== undefined) await throttle(Number(flags.throttle));
   if (flags.failover) await failover();
 } catch (error) {

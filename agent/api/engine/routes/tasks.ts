@@ -1,12 +1,13 @@
 import type { ListRequest } from '../../../../shared/gen/shoal/v1/control.ts';
-import type { Network, Task } from '../../../../shared/gen/shoal/v1/objects.ts';
+import type { Task } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { type Call, json, type Reply } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
 import { idForFilter } from '../control-access.ts';
 import type { EngineDeps } from '../deps.ts';
 import { booleanIn, type Filters, parseFilters, valuesIn, wordsIn } from '../filters.ts';
 import { taskJson, taskState } from '../json/task.ts';
-import { elementsText, jsonList } from '../json-list.ts';
+import { jsonList } from '../json-list.ts';
+import { networkIdsOf, TaskTexts } from '../task-texts.ts';
 import type { ControlClient } from '../types.ts';
 
 type Deps = Pick<EngineDeps, 'access'>;
@@ -30,30 +31,29 @@ const STATES = [
 ];
 
 export function taskRoutes(deps: Deps): Route[] {
+  const texts = new TaskTexts();
   return [
-    ['GET /tasks', (call) => list(deps, call)],
+    ['GET /tasks', (call) => list(deps, texts, call)],
     [
       'GET /tasks/{id}',
       async (call) => {
         const control = deps.access.control(call.caller, call.reads);
         const task = await control.get('task', call.params.id ?? '', call.signal);
-        const [shown] = await taskRenderer(deps, call)([task]);
+        const [shown] = await tasksJson(deps, [task], call);
         return json(shown);
       },
     ],
   ];
 }
 
-async function list(deps: Deps, call: Call): Promise<Reply> {
+async function list(deps: Deps, texts: TaskTexts, call: Call): Promise<Reply> {
   const filters = parseFilters(call.query, TASK_FILTERS);
   const control = deps.access.control(call.caller, call.reads);
   const runtimes = valuesIn(filters, 'runtime');
   if (runtimes.length > 0 && !runtimes.includes('container')) return json([]);
   const request = await taskListRequest(filters, control);
-  const render = taskRenderer(deps, call);
-  return jsonList(control.listParts('task', request, call.signal), async ({ entries, decode }) =>
-    elementsText(await render(entries.map(decode))),
-  );
+  const render = texts.renderer((ids) => deps.access.networks(ids, call.caller, call.reads));
+  return jsonList(control.listParts('task', request, call.signal), render);
 }
 
 export async function taskListRequest(
@@ -77,19 +77,11 @@ export async function taskListRequest(
   };
 }
 
-/** Returns a function that converts the tasks of one response to JSON objects. It looks up each network only once. */
-function taskRenderer(deps: Deps, { caller, reads }: Pick<Call, 'caller' | 'reads'>) {
-  const networks = new Map<string, Network | undefined>();
-  return async (tasks: readonly Task[]) => {
-    const missing = new Set<string>();
-    for (const task of tasks) {
-      for (const { networkId } of task.networks)
-        if (!networks.has(networkId)) missing.add(networkId);
-    }
-    if (missing.size > 0) {
-      const networkOf = await deps.access.networks(missing, caller, reads);
-      for (const id of missing) networks.set(id, networkOf(id));
-    }
-    return tasks.map((task) => taskJson(task, (id) => networks.get(id)));
-  };
+export async function tasksJson(
+  deps: Deps,
+  tasks: readonly Task[],
+  { caller, reads }: Pick<Call, 'caller' | 'reads'>,
+) {
+  const networkOf = await deps.access.networks(new Set(tasks.flatMap(networkIdsOf)), caller, reads);
+  return tasks.map((task) => taskJson(task, networkOf));
 }
