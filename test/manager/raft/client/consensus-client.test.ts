@@ -187,6 +187,7 @@ function restoringClient() {
       clock: { now: () => nowMs, monotonicMs: () => nowMs, after: () => ({ cancel: () => 0 }) },
       pulse: noPulse,
       defer: (fn) => deferred.push(fn),
+      leaseState: { epoch: 0, commitIndex: 0 },
       fatal: ({ message }) => seen.push(`fatal ${message}`),
     },
   );
