@@ -12,6 +12,12 @@ protoc --plugin=protoc-gen-ts_proto=node_modules/.bin/protoc-gen-ts_proto --ts_p
   --ts_proto_opt=forceLong=number,useJsTypeOverride=true,oneof=unions-value,enumsAsLiterals=true,removeEnumPrefix=true,unrecognizedEnum=false \
   --ts_proto_opt=annotateFilesWithVersion=false,exportCommonSymbols=false,useExactTypes=false,outputJsonMethods=false,outputTypeRegistry=false \
   -I proto $(cd proto && find . -name '*.proto' | sed 's|^\./||' | sort)
+# Use the faster writer in shared/protobuf, and convert 64-bit values to numbers without formatting them as strings.
+for file in $(cd "$out" && find . -name '*.ts'); do
+  shared=$(dirname "$file" | sed 's|[^/][^/]*|..|g')
+  sed -i -e "s|\"@bufbuild/protobuf/wire\"|\"$shared/protobuf/io/wire.ts\"|" \
+    -e 's|globalThis.Number(int64.toString())|globalThis.Number(int64)|' "$out/$file"
+done
 if [ "${1:-}" = --check ]; then
   diff -r "$out" shared/gen >/dev/null || { echo "shared/gen is not what proto/ gives: run npm run gen and commit it" >&2; exit 1; }
   exit 0

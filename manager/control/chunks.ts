@@ -5,7 +5,6 @@ import {
   type WatchEvent,
 } from '../../shared/gen/shoal/v1/control.ts';
 import { StoreObject } from '../../shared/gen/shoal/v1/objects.ts';
-import { encodeWith } from '../store/encode.ts';
 
 /** A list of encoded objects. `serviceStatus` is either empty or has one element per entry. */
 export type EncodedList = Readonly<{
@@ -32,7 +31,7 @@ export function* listChunks(list: EncodedList, maxBytes = LIST_CHUNK_BYTES): Gen
   const finish = () => {
     const end = start + parts.length;
     const statusChunk = { objects: [], serviceStatus: serviceStatus.slice(start, end), index };
-    const message = Buffer.concat([...parts, encodeWith(ListChunk, statusChunk)]);
+    const message = Buffer.concat([...parts, ListChunk.encode(statusChunk).finish()]);
     [parts, bytes, start] = [[], 0, end];
     return message;
   };

@@ -1,6 +1,5 @@
 import { ListChunk } from '../../shared/gen/shoal/v1/control.ts';
 import type { StoreObject } from '../../shared/gen/shoal/v1/objects.ts';
-import { encodeWith } from '../store/encode.ts';
 
 /** Size of the cache. It holds about 5,000 services of average size. */
 const CACHE_BYTES = 2 * 1024 * 1024;
@@ -47,5 +46,5 @@ export class EncodedObjects {
  * chunk can be built by concatenating entries and the remaining fields.
  */
 export function encodeEntry(object: StoreObject): Uint8Array {
-  return encodeWith(ListChunk, { objects: [object], serviceStatus: [], index: 0 });
+  return ListChunk.encode({ objects: [object], serviceStatus: [], index: 0 }).finish();
 }

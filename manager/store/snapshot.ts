@@ -1,7 +1,6 @@
 import { ShoalError } from '../../shared/errors.ts';
 import type { StoreObject } from '../../shared/gen/shoal/v1/objects.ts';
 import { StoreSnapshotChunk } from '../../shared/gen/shoal/v1/store.ts';
-import { encodeWith } from './encode.ts';
 import { TableSet } from './table-set.ts';
 import { type AnyObject, TABLE_NAMES, toStoreObject } from './tables.ts';
 import { shareWithService } from './transaction.ts';
@@ -22,7 +21,7 @@ export function snapshotChunks(tables: TableSet, index: number): Iterable<Uint8A
 type TableCopy = { table: TableName; objects: Iterable<AnyObject> };
 
 function* encodeChunks(copies: readonly TableCopy[], index: number): Generator<Uint8Array> {
-  const header = encodeWith(StoreSnapshotChunk, { index, objects: [] });
+  const header = StoreSnapshotChunk.encode({ index, objects: [] }).finish();
   let parts = [header];
   let size = header.length;
   for (const { table, objects } of copies) {
@@ -58,7 +57,8 @@ function* encodeGroups(table: TableName, objects: Iterable<AnyObject>): Generato
 
 /** Encodes a group, or each of its objects separately if the group would exceed the chunk size. */
 function encodeGroup(group: readonly StoreObject[]): Uint8Array[] {
-  const encode = (objects: StoreObject[]) => encodeWith(StoreSnapshotChunk, { index: 0, objects });
+  const encode = (objects: StoreObject[]) =>
+    StoreSnapshotChunk.encode({ index: 0, objects }).finish();
   const whole = encode([...group]);
   return whole.length <= CHUNK_TARGET_BYTES ? [whole] : group.map((object) => encode([object]));
 }

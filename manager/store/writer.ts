@@ -4,7 +4,6 @@ import { type StoreAction, StoreTransaction } from '../../shared/gen/shoal/v1/st
 import { newId } from '../../shared/ids.ts';
 import type { Random } from '../../shared/random.ts';
 import type { Consensus } from '../raft/client/consensus.ts';
-import { encodeWith } from './encode.ts';
 import type { Outcome } from './store.ts';
 import type { Writer } from './types.ts';
 
@@ -167,5 +166,5 @@ function encodeWhole(transaction: StoreTransaction): Uint8Array {
     if (action === undefined)
       throw new ShoalError('internal', 'cannot write an empty action to the store');
   }
-  return encodeWith(StoreTransaction, transaction);
+  return StoreTransaction.encode(transaction).finish();
 }

@@ -2,7 +2,7 @@
 // source: buildkit/session.proto
 
 /* eslint-disable */
-import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
+import { BinaryReader, BinaryWriter } from "../../protobuf/io/wire.ts";
 
 /**
  * Messages of the services that a client exposes on its session. Shoal calls these services by method path

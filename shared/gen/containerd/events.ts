@@ -2,7 +2,7 @@
 // source: containerd/events.proto
 
 /* eslint-disable */
-import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
+import { BinaryReader, BinaryWriter } from "../../protobuf/io/wire.ts";
 import {
   type CallOptions,
   type ChannelCredentials,

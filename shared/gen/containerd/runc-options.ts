@@ -2,7 +2,7 @@
 // source: containerd/runc-options.proto
 
 /* eslint-disable */
-import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
+import { BinaryReader, BinaryWriter } from "../../protobuf/io/wire.ts";
 
 /** Options of the shim `io.containerd.runc.v2`. */
 

@@ -2,7 +2,7 @@
 // source: containerd/task-events.proto
 
 /* eslint-disable */
-import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
+import { BinaryReader, BinaryWriter } from "../../protobuf/io/wire.ts";
 import { Timestamp } from "./types.ts";
 
 /** Payloads of the /tasks/... events that Shoal decodes. */

@@ -1,0 +1,96 @@
+import { BinaryWriter as LibraryWriter } from '@bufbuild/protobuf/wire';
+import test from 'ava';
+import { Meta } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { BinaryWriter } from '../../../../shared/protobuf/io/wire.ts';
+import fc from '../../../support/properties.ts';
+
+type Write = (writer: BinaryWriter | LibraryWriter) => unknown;
+
+const edges = Array.from({ length: 54 }, (_, bits) => 2 ** bits);
+const int64 = fc.oneof(
+  fc.maxSafeInteger(),
+  fc.maxSafeNat(),
+  fc.constantFrom(...edges, ...edges.map((edge) => edge - 1)),
+);
+
+function bytesOf(writer: BinaryWriter | LibraryWriter, writes: readonly Write[]): Uint8Array {
+  for (const write of writes) write(writer);
+  return writer.finish();
+}
+
+test('numbers are encoded in the same way as by the library', (t) => {
+  fc.assert(
+    fc.property(int64, int64, int64, (version, createdAtMs, updatedAtMs) => {
+      const library = new LibraryWriter();
+      for (const [i, value] of [version, createdAtMs, updatedAtMs].entries()) {
+        if (value !== 0) library.uint32(8 * (i + 1)).int64(value);
+      }
+      t.deepEqual(Meta.encode({ version, createdAtMs, updatedAtMs }).finish(), library.finish());
+    }),
+    { numRuns: 2_000 },
+  );
+  t.throws(() => Meta.encode({ version: 1.5, createdAtMs: 0, updatedAtMs: 0 }));
+  const meta = { version: 7, createdAtMs: 0, updatedAtMs: 0 };
+  t.deepEqual(Meta.encode(meta).finish(), Uint8Array.of(8, 7), 'also after it threw');
+});
+
+test('any sequence of values and nested messages is encoded in the same way as by the library', (t) => {
+  const size = fc.constantFrom(0, 99, 100, 101, 126, 127, 128, 4090, 16_381, 16_384, 70_000);
+  const text = fc.oneof(
+    fc.string(),
+    fc.string({ unit: 'binary' }),
+    fc.constantFrom('a\ud800', '\udc00b', '\ufeffc'),
+    fc.tuple(fc.constantFrom('a', 'é'), size).map(([letter, count]) => letter.repeat(count)),
+  );
+  const of = <T>(values: fc.Arbitrary<T>, write: (to: Parameters<Write>[0], value: T) => unknown) =>
+    values.map(
+      (value): Write =>
+        (to) =>
+          write(to, value),
+    );
+  const { message } = fc.letrec<{ message: Write[] }>((tie) => ({
+    message: fc.array(
+      fc.oneof(
+        { maxDepth: 3 },
+        of(fc.integer({ min: 0, max: 2 ** 32 - 1 }), (to, value) => to.uint32(value)),
+        of(fc.integer(), (to, value) => to.int32(value)),
+        of(fc.oneof(int64, int64.map(String)), (to, value) => to.int64(value)),
+        of(fc.boolean(), (to, value) => to.bool(value)),
+        of(fc.float(), (to, value) => to.float(value)),
+        of(fc.double(), (to, value) => to.double(value)),
+        of(text, (to, value) => to.string(value)),
+        of(size, (to, length) => to.bytes(Buffer.alloc(length, length % 251))),
+        of(tie('message'), (to, writes) => {
+          to.fork();
+          for (const write of writes) write(to);
+          to.join();
+        }),
+      ),
+    ),
+  }));
+  fc.assert(
+    fc.property(message, (writes) => {
+      const [own, library] = [new BinaryWriter(), new LibraryWriter()];
+      return Buffer.compare(bytesOf(own, writes), bytesOf(library, writes)) === 0;
+    }),
+    { numRuns: 500 },
+  );
+  t.pass();
+});
+
+test('writers that are in use at the same time do not share a buffer, and results are copies', (t) => {
+  const first = new BinaryWriter().uint32(1).finish();
+  const [outer, inner] = [new BinaryWriter().uint32(2), new BinaryWriter().uint32(3)];
+  t.deepEqual(outer.bytes(inner.finish()).finish(), Uint8Array.of(2, 1, 3));
+  t.deepEqual(first, Uint8Array.of(1));
+});
+
+test('numbers that are out of range are rejected', (t) => {
+  for (const value of [-1, 2 ** 32, 0.5]) t.throws(() => new BinaryWriter().uint32(value));
+  t.throws(() => new BinaryWriter().int32(2 ** 31));
+  const tooLarge = new BinaryWriter()
+    .uint32(8)
+    .int64(String(2 ** 53))
+    .finish();
+  t.throws(() => Meta.decode(tooLarge), { message: /MAX_SAFE_INTEGER/ });
+});
