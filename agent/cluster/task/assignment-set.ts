@@ -1,10 +1,11 @@
 import type {
+  AssignmentChange,
   AssignmentItem,
   Assignments,
   Sampling,
 } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import type { Config, Network, Secret, Task } from '../../../shared/gen/shoal/v1/objects.ts';
-import type { NetworkView } from '../../network/model/types.ts';
+import type { NetworkView, ViewUpdate } from '../../network/model/types.ts';
 
 type Item = NonNullable<AssignmentItem['item']>;
 type Case = Item['$case'];
@@ -18,17 +19,18 @@ export type AssignmentDiff = Readonly<{
 }>;
 
 /**
- * Matches the keys of assignments that do not affect networking. These assignments are also not saved to disk, because
- * secrets and configs are confidential and sampling is pointless without a manager.
+ * The kinds of assignments that do not affect networking. These assignments are also not saved to disk, because secrets
+ * and configs are confidential and sampling is pointless without a manager.
  */
-const NOT_OF_NETWORKS = /^(secret|config|sampling)\//;
+const NOT_OF_NETWORKS: ReadonlySet<string> = new Set(['secret', 'config', 'sampling']);
 
 /**
  * The current assignments of a node, by key. The state depends only on the items, not on the sequence of messages that
  * produced them.
  */
 export class AssignmentSet {
-  #items = new Map<string, AssignmentItem>();
+  /** Items by kind and then by key. The kind is the first segment of the key, such as `task`. */
+  #items = new Map<string, Map<string, AssignmentItem>>();
   #revision = 0;
 
   get revision(): number {
@@ -37,26 +39,27 @@ export class AssignmentSet {
 
   /** Applies an incremental message, or a complete set whose parts have already been joined. */
   apply(message: Assignments): AssignmentDiff {
-    const before = message.complete ? this.#items : undefined;
+    const before = message.complete ? this.#items.get('task') : undefined;
     if (message.complete) this.#items = new Map();
     const tasks: Task[] = [];
     const removedTasks: string[] = [];
     let networkChanged = message.complete;
     for (const { key, item } of message.changes) {
-      if (item === undefined) this.#items.delete(key);
-      else this.#items.set(key, item);
-      if (!key.startsWith('task/')) {
-        networkChanged ||= !NOT_OF_NETWORKS.test(key);
+      const kind = kindOf(key);
+      const items = this.#items.get(kind) ?? new Map<string, AssignmentItem>();
+      this.#items.set(kind, items);
+      if (item === undefined) items.delete(key);
+      else items.set(key, item);
+      if (kind !== 'task') {
+        networkChanged ||= !NOT_OF_NETWORKS.has(kind);
       } else if (item?.item?.$case === 'task') {
         tasks.push(item.item.value);
       } else {
-        removedTasks.push(key.slice('task/'.length));
+        removedTasks.push(idOf(key));
       }
     }
     for (const key of before?.keys() ?? []) {
-      if (key.startsWith('task/') && !this.#items.has(key)) {
-        removedTasks.push(key.slice('task/'.length));
-      }
+      if (this.#item(key) === undefined) removedTasks.push(idOf(key));
     }
     // The `NetworkView` for the data plane includes the revision number, so a new revision counts as a network change
     // even if no network assignment changed.
@@ -66,7 +69,7 @@ export class AssignmentSet {
   }
 
   tasks(): Task[] {
-    return this.#all('task').map(([, task]) => task);
+    return [...this.#all('task').values()];
   }
 
   /**
@@ -74,30 +77,30 @@ export class AssignmentSet {
    * the task is draining and no host is slow, and undefined if the task is not draining.
    */
   drainWaitsFor(taskId: string): string | undefined {
-    const item = this.#items.get(`task/${taskId}`);
+    const item = this.#item(`task/${taskId}`);
     return item?.draining === true ? (item.drainWaitsFor ?? '') : undefined;
   }
 
   secret(id: string): Secret | undefined {
-    return this.#get('secret', `secret/${id}`);
+    return valueOfKind('secret', this.#item(`secret/${id}`));
   }
 
   config(id: string): Config | undefined {
-    return this.#get('config', `config/${id}`);
+    return valueOfKind('config', this.#item(`config/${id}`));
   }
 
   /** Returns the metrics to sample, keyed by service. */
   samplings(): ReadonlyMap<string, Sampling> {
-    return new Map(this.#all('sampling'));
+    return this.#all('sampling');
   }
 
   network(id: string): Network | undefined {
-    return this.#get('network', `network/${id}`);
+    return valueOfKind('network', this.#item(`network/${id}`));
   }
 
   /** Returns the cluster networks that are assigned to this host. */
   networks(): Network[] {
-    return this.#all('network').map(([, network]) => network);
+    return [...this.#all('network').values()];
   }
 
   view(nodeId: string, dataPathPort: number): NetworkView {
@@ -105,10 +108,10 @@ export class AssignmentSet {
       revision: this.#revision,
       nodeId,
       dataPathPort,
-      networks: new Map(this.#all('network')),
-      vips: new Map(this.#all('vip')),
-      endpoints: new Map(this.#all('endpoint')),
-      hosts: new Map(this.#all('host')),
+      networks: this.#all('network'),
+      vips: this.#all('vip'),
+      endpoints: this.#all('endpoint'),
+      hosts: this.#all('host'),
     };
   }
 
@@ -117,32 +120,67 @@ export class AssignmentSet {
    * registry credentials and transient state.
    */
   forDisk(): Assignments {
-    const changes = [...this.#items]
-      .filter(([key]) => !NOT_OF_NETWORKS.test(key))
-      .map(([key, item]) => ({ key, item: forDisk(item) }));
-    return {
-      complete: true,
-      appliesTo: 0,
-      resultsIn: 0,
-      revision: this.#revision,
-      changes,
-      more: false,
-    };
+    const keys = [...this.#items.values()].flatMap((items) => [...items.keys()]);
+    return { ...this.changesForDisk(keys), complete: true };
   }
 
-  #get<C extends Case>(kind: C, key: string): Values[C] | undefined {
-    const item = this.#items.get(key)?.item;
-    return item?.$case === kind ? (item.value as Values[C]) : undefined;
+  /** Like `forDisk`, but returns an incremental message with the current state of some keys. */
+  changesForDisk(keys: Iterable<string>): Assignments {
+    const changes: AssignmentChange[] = [];
+    for (const key of keys) {
+      if (NOT_OF_NETWORKS.has(kindOf(key))) continue;
+      const item = this.#item(key);
+      changes.push({ key, item: item && forDisk(item) });
+    }
+    const revision = this.#revision;
+    return { complete: false, appliesTo: 0, resultsIn: 0, revision, changes, more: false };
+  }
+
+  #item(key: string): AssignmentItem | undefined {
+    return this.#items.get(kindOf(key))?.get(key);
   }
 
   /** Returns the assignments of one kind. The kind's prefix, such as `task/`, is removed from their keys. */
-  #all<C extends Case>(kind: C): [string, Values[C]][] {
-    const found: [string, Values[C]][] = [];
-    for (const [key, { item }] of this.#items) {
-      if (item?.$case === kind) found.push([key.slice(kind.length + 1), item.value as Values[C]]);
+  #all<C extends Case>(kind: C): Map<string, Values[C]> {
+    const found = new Map<string, Values[C]>();
+    for (const [key, item] of this.#items.get(kind) ?? []) {
+      const value = valueOfKind(kind, item);
+      if (value !== undefined) found.set(idOf(key), value);
     }
     return found;
   }
+}
+
+/** Returns the changes that an incremental message makes to the result of `AssignmentSet.view`. */
+export function viewUpdateOf({ revision, changes }: Assignments, dataPathPort: number): ViewUpdate {
+  const changed = <C extends Case>(kind: C) => {
+    const prefix = `${kind}/`;
+    const found = new Map<string, Values[C] | undefined>();
+    for (const { key, item } of changes) {
+      if (key.startsWith(prefix)) found.set(idOf(key), valueOfKind(kind, item));
+    }
+    return found;
+  };
+  return {
+    revision,
+    dataPathPort,
+    networks: changed('network'),
+    vips: changed('vip'),
+    endpoints: changed('endpoint'),
+    hosts: changed('host'),
+  };
+}
+
+function kindOf(key: string): string {
+  return key.slice(0, key.indexOf('/'));
+}
+
+function idOf(key: string): string {
+  return key.slice(key.indexOf('/') + 1);
+}
+
+function valueOfKind<C extends Case>(kind: C, item: AssignmentItem | undefined) {
+  return item?.item?.$case === kind ? (item.item.value as Values[C]) : undefined;
 }
 
 function forDisk(item: AssignmentItem): AssignmentItem {

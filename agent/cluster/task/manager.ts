@@ -1,4 +1,4 @@
-import type { Clock, Timer } from '../../../shared/clock.ts';
+import type { Clock } from '../../../shared/clock.ts';
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import type { Assignments } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import { type Network, type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
@@ -15,7 +15,8 @@ import {
 } from '../../containers/common/task-defaults.ts';
 import type { Container } from '../../containers/runtime/types.ts';
 import type { MeasuredTask } from '../signals/types.ts';
-import { AssignmentSet } from './assignment-set.ts';
+import { type AssignmentFile, AssignmentSaver } from './assignment-saver.ts';
+import { AssignmentSet, viewUpdateOf } from './assignment-set.ts';
 import { attachedTask, detachTask, hasOnlyNodeLocalNetworks } from './attach.ts';
 import { localTask } from './container-config.ts';
 import { DriverSecrets, type FetchSecret } from './driver-secrets.ts';
@@ -23,12 +24,6 @@ import { LoadBalancerSync } from './load-balancer-sync.ts';
 import { PartitionGuard } from './partition-guard.ts';
 import { ProgressDelay } from './progress-delay.ts';
 import { type RunnerDeps, TaskRunner } from './runner.ts';
-
-/** Persists the latest assignments, without secrets, across restarts. */
-export interface AssignmentFile {
-  load(): Promise<Assignments | undefined>;
-  save(assignments: Assignments): Promise<void>;
-}
 
 export type TaskManagerDeps = Readonly<
   Omit<RunnerDeps, 'secret' | 'config' | 'network' | 'loadBalancerSync' | 'driverSecrets'> & {
@@ -46,7 +41,6 @@ const WITHOUT_MANAGERS: FetchSecret = () =>
   Promise.reject(
     new ShoalError('unavailable', 'cannot fetch a secret from its driver: no manager is available'),
   );
-const SAVE_AFTER_MS = 500;
 
 /**
  * Manages all tasks on this host, with one runner each. The managers' assignments are authoritative. Containers left by
@@ -60,11 +54,10 @@ export class TaskManager {
   readonly #loadBalancerSync: LoadBalancerSync;
   readonly #guard: PartitionGuard;
   readonly #statuses: ProgressDelay;
+  readonly #saver: AssignmentSaver;
   /** Task containers that have not been matched to an assignment yet. */
   #orphans = new Map<string, Container>();
   #dataPathPort = 4789;
-  #save: Timer | undefined;
-  #saving: Promise<void> = Promise.resolve();
   #synchronized = false;
   /**
    * The network attachment tasks of standalone containers. They have no `TaskRunner`, because the code that creates a
@@ -74,6 +67,7 @@ export class TaskManager {
 
   constructor(deps: TaskManagerDeps) {
     this.#deps = deps;
+    this.#saver = new AssignmentSaver(this.#set, deps);
     this.#driverSecrets = new DriverSecrets(deps.fetchSecret ?? WITHOUT_MANAGERS);
     this.#statuses = new ProgressDelay(deps.clock, deps.report);
     this.#loadBalancerSync = new LoadBalancerSync(deps.dataPlane, deps.clock);
@@ -108,7 +102,7 @@ export class TaskManager {
       .map((task) => this.#withDefaults(task));
     const named = new Map(kept.map((task) => [task.id, task]));
     dataPlane.setView(this.#set.view(host.nodeId, this.#dataPathPort));
-    await dataPlane.adopt(
+    const adopted = dataPlane.adopt(
       [...this.#orphans].flatMap(([id, container]) => {
         if (!isOnDataPlane(container)) return [];
         const task = named.get(id);
@@ -117,6 +111,14 @@ export class TaskManager {
           : localTask(task, host, container.config.id);
       }),
     );
+    if (saved === undefined && this.#orphans.size === 0) {
+      // There is nothing to adopt, so a node that joins can open its session while the data plane sets up the host.
+      adopted.catch((error) =>
+        this.#deps.log.debug('the data plane stopped during setup', { error: messageOf(error) }),
+      );
+      return;
+    }
+    await adopted;
     for (const task of kept) this.#add(task);
     this.#guard.check();
   }
@@ -128,9 +130,9 @@ export class TaskManager {
 
   assignments(message: Assignments): void {
     const diff = this.#set.apply(message);
-    if (diff.networkChanged) {
-      this.#deps.dataPlane.setView(this.#set.view(this.#deps.host.nodeId, this.#dataPathPort));
-    }
+    const { dataPlane, host } = this.#deps;
+    if (message.complete) dataPlane.setView(this.#set.view(host.nodeId, this.#dataPathPort));
+    else if (diff.networkChanged) dataPlane.updateView(viewUpdateOf(message, this.#dataPathPort));
     if (message.complete) {
       this.#loadBalancerSync.renewed(this.#set.revision);
       this.#attachments = new Map();
@@ -154,8 +156,8 @@ export class TaskManager {
       for (const [id, runner] of this.#runners) if (!listed.has(id)) runner.remove();
       void this.#dropOrphans();
     }
-    this.#guard.check();
-    this.#saveSoon();
+    if (tasks.length > 0) this.#guard.check();
+    this.#saver.saveSoon(message);
   }
 
   /** Returns the attachment tasks of this host's standalone containers, and the store index that they reflect. */
@@ -215,8 +217,7 @@ export class TaskManager {
     await Promise.allSettled([...runners.map(({ done }) => done), this.#dropOrphans()]);
     // The caller deletes the assignment file next. A later write would be mistaken for the assignments of the next
     // cluster.
-    this.#save?.cancel();
-    await this.#saving;
+    await this.#saver.stop();
   }
 
   #withDefaults(task: Task): Task {
@@ -291,17 +292,6 @@ export class TaskManager {
       ),
     );
     await Promise.all(removals);
-  }
-
-  #saveSoon(): void {
-    this.#save ??= this.#deps.clock.after(SAVE_AFTER_MS, () => {
-      this.#save = undefined;
-      this.#saving = this.#deps.file.save(this.#set.forDisk()).catch((error) =>
-        this.#deps.log.error('cannot save the task assignments of this node to disk', {
-          error: messageOf(error),
-        }),
-      );
-    });
   }
 }
 

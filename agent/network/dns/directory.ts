@@ -1,13 +1,9 @@
 import { cidrContains, formatIp, parseCidr, parseIp } from '../../../shared/model/network/cidr.ts';
 import { type AttachedTask, subnetsOf } from '../model/facts.ts';
-import { type Addressed, addressIn, IPV4, IPV6 } from '../model/family.ts';
-import type { LocalTask, NetworkView } from '../model/types.ts';
-import { type NetworkSlice, sameSlice, sliceView } from '../model/view.ts';
-
-/** A service keeps its VIP for its whole lifetime. */
-const VIP_TTL_SECONDS = 30;
-/** Tasks change often, so this is the lowest TTL that resolvers honor. */
-const TASK_TTL_SECONDS = 3;
+import type { NetworkSlice } from '../model/slice.ts';
+import type { LocalTask } from '../model/types.ts';
+import { NO_CHANGES, type ViewIndex } from '../model/view-index.ts';
+import { type Records, TASK_TTL_SECONDS, Zone } from './zone.ts';
 
 /** The result of a DNS lookup. */
 export type DnsAnswer =
@@ -40,22 +36,13 @@ export type LocalNames = (
   question: Readonly<{ name: string; type: string }>,
 ) => DnsAnswer | undefined;
 
-type Zone = Readonly<{
-  name: string;
-  /** Lower-case name -> addresses. */
-  names: ReadonlyMap<string, Readonly<{ addresses: readonly string[]; ttlSeconds: number }>>;
-  /** Address -> name, for PTR. */
-  reverse: ReadonlyMap<string, string>;
-  subnets: readonly string[];
-}>;
-
 /**
  * Resolves the names of services and tasks for this host's containers. A task can resolve only names on its own
- * networks. Zones are rebuilt lazily after a change.
+ * networks. Only the networks of local tasks have a zone.
  */
 export class Directory implements NameSource {
   #slices: ReadonlyMap<string, NetworkSlice> = new Map();
-  #tasks: readonly AttachedTask[] = [];
+  #usedNetworks: ReadonlySet<string> = new Set();
   #clients = new Map<string, AttachedTask>();
   readonly #zones = new Map<string, Zone>();
   readonly #localNames: LocalNames;
@@ -64,25 +51,21 @@ export class Directory implements NameSource {
     this.#localNames = localNames;
   }
 
-  update(view: NetworkView | undefined, tasks: readonly AttachedTask[]): void {
-    const slices = view === undefined ? new Map<string, NetworkSlice>() : sliceView(view);
-    const hosts = new Set<string>();
-    // The hostnames of local tasks resolve immediately, before a manager announces them.
-    const changed =
-      tasks.length !== this.#tasks.length || tasks.some((t, i) => t.task !== this.#tasks[i]?.task);
-    if (changed) {
-      for (const { task } of [...tasks, ...this.#tasks]) {
-        for (const { networkId } of task.attachments) hosts.add(networkId);
-      }
-    }
-    for (const id of this.#zones.keys()) {
-      const [before, now] = [this.#slices.get(id), slices.get(id)];
-      const same = before !== undefined && now !== undefined && sameSlice(before, now);
-      if (!same || hosts.has(id)) this.#zones.delete(id);
-    }
+  /** Applies the changes of the view since the last call, and sets the local tasks. */
+  update({ slices }: ViewIndex, tasks: readonly AttachedTask[], diff = NO_CHANGES): void {
     this.#slices = slices;
-    this.#tasks = tasks;
-    this.#clients = new Map(tasks.map((each) => [each.task.taskId, each]));
+    for (const [id, zone] of this.#zones) {
+      if (slices.get(id) === zone.slice) zone.update(diff.slices.get(zone.slice));
+      else this.#zones.delete(id);
+    }
+    const isSame = ({ task }: AttachedTask) => this.#clients.get(task.taskId)?.task === task;
+    if (tasks.length !== this.#clients.size || !tasks.every(isSame)) this.#setClients(tasks);
+    for (const id of this.#usedNetworks) {
+      const slice = slices.get(id);
+      // The ingress network connects all published services, which must not be able to resolve each other through it.
+      if (slice === undefined || slice.isIngress || this.#zones.has(id)) continue;
+      this.#zones.set(id, new Zone(slice, tasks));
+    }
   }
 
   hasClient(taskId: string): boolean {
@@ -92,7 +75,9 @@ export class Directory implements NameSource {
   lookup(taskId: string, question: Readonly<{ name: string; type: string }>): DnsAnswer {
     const client = this.#clients.get(taskId);
     if (client === undefined) return { kind: 'forward' };
-    const zones = client.task.attachments.flatMap(({ networkId }) => this.#zone(networkId) ?? []);
+    const zones = client.task.attachments.flatMap(
+      ({ networkId }) => this.#zones.get(networkId) ?? [],
+    );
     const name = question.name.toLowerCase().replace(/\.$/, '');
     const reverse = reverseAddress(name);
     const lookupOthers = () => this.#lookupOtherNetworks(client.task, question);
@@ -122,83 +107,16 @@ export class Directory implements NameSource {
     return externalAnswer(nameservers, !hasEgress);
   }
 
-  #zone(networkId: string): Zone | undefined {
-    const known = this.#zones.get(networkId);
-    if (known !== undefined) return known;
-    const slice = this.#slices.get(networkId);
-    // The ingress network connects all published services, which must not be able to resolve each other through it.
-    if (slice === undefined || slice.network.spec?.ingress === true) return undefined;
-    const zone = buildZone(slice, this.#tasks);
-    this.#zones.set(networkId, zone);
-    return zone;
-  }
-}
-
-function buildZone(
-  { network, vips, endpoints }: NetworkSlice,
-  tasks: readonly AttachedTask[],
-): Zone {
-  const names = new Map<string, { addresses: string[]; ttlSeconds: number }>();
-  const reverse = new Map<string, string>();
-  const zoneName = network.spec?.name ?? '';
-  const subnets = [...subnetsOf(network), ...subnetsOf(network, 6)];
-  const put = (name: string, address: string, ttlSeconds: number) => {
-    const key = name.toLowerCase();
-    if (key === '') return;
-    const entry = names.get(key) ?? { addresses: [], ttlSeconds };
-    if (address !== '' && !entry.addresses.includes(address)) entry.addresses.push(address);
-    names.set(key, entry);
-  };
-  // Service names and aliases take precedence over the names of individual tasks.
-  const ready = new Map<string, string[]>();
-  const starting = new Map<string, string[]>();
-  for (const endpoint of endpoints) {
-    const { serviceId } = endpoint;
-    if (endpoint.ready) push(ready, serviceId, addressesOf(endpoint));
-    else if (endpoint.starting) push(starting, serviceId, addressesOf(endpoint));
-  }
-  for (const vip of vips) {
-    const { serviceId, serviceName, aliases } = vip;
-    const addresses = addressesOf(vip);
-    // Fall back to starting tasks, because clustered databases discover each other before any of them is ready.
-    const backends = ready.get(serviceId) ?? starting.get(serviceId) ?? [];
-    for (const name of [serviceName, ...aliases]) {
-      if (addresses.length === 0) putAll(name, backends);
-      for (const address of addresses) put(name, address, VIP_TTL_SECONDS);
-      putAll(`tasks.${name}`, backends);
-    }
-    for (const address of addresses) reverse.set(address, `${serviceName}.${zoneName}`);
-  }
-  const services = new Set(names.keys());
-  for (const endpoint of endpoints) {
-    const { name, hostNames } = endpoint;
-    for (const address of addressesOf(endpoint)) {
-      for (const each of [name, ...hostNames])
-        if (!services.has(each.toLowerCase())) put(each, address, TASK_TTL_SECONDS);
-      reverse.set(address, `${name}.${zoneName}`);
+  #setClients(tasks: readonly AttachedTask[]): void {
+    this.#clients = new Map(tasks.map((each) => [each.task.taskId, each]));
+    this.#usedNetworks = new Set(
+      tasks.flatMap(({ task }) => task.attachments.map(({ networkId }) => networkId)),
+    );
+    for (const [id, zone] of this.#zones) {
+      if (this.#usedNetworks.has(id)) zone.setLocalTasks(tasks);
+      else this.#zones.delete(id);
     }
   }
-  for (const { task, addresses } of tasks) {
-    const own = addresses.find(({ networkId }) => networkId === network.id);
-    if (own === undefined || services.has(task.hostname.toLowerCase())) continue;
-    for (const address of addressesOf(own)) put(task.hostname, address, TASK_TTL_SECONDS);
-  }
-  return { name: zoneName.toLowerCase(), names, reverse, subnets };
-
-  function putAll(name: string, addresses: readonly string[]): void {
-    put(name, '', TASK_TTL_SECONDS);
-    for (const address of addresses) put(name, address, TASK_TTL_SECONDS);
-  }
-}
-
-function push(groups: Map<string, string[]>, key: string, values: readonly string[]): void {
-  const group = groups.get(key);
-  if (group === undefined) groups.set(key, [...values]);
-  else group.push(...values);
-}
-
-function addressesOf(item: Addressed): string[] {
-  return [IPV4, IPV6].map((family) => addressIn(family, item)).filter((address) => address !== '');
 }
 
 function isOfType(address: string, type: string): boolean {
@@ -206,15 +124,15 @@ function isOfType(address: string, type: string): boolean {
 }
 
 /** Finds a name either as it is or qualified with the network's name, such as `web` or `web.front`. */
-function find(zones: readonly Zone[], name: string) {
+function find(zones: readonly Zone[], name: string): Records | undefined {
   for (const zone of zones) {
-    const found = zone.names.get(name);
+    const found = zone.find(name);
     if (found !== undefined) return found;
   }
   for (const zone of zones) {
-    const tail = `.${zone.name}`;
-    if (zone.name === '' || !name.endsWith(tail)) continue;
-    const found = zone.names.get(name.slice(0, -tail.length));
+    const tail = `.${zone.network.spec?.name.toLowerCase() ?? ''}`;
+    if (tail === '.' || !name.endsWith(tail)) continue;
+    const found = zone.find(name.slice(0, -tail.length));
     if (found !== undefined) return found;
   }
   return undefined;
@@ -240,14 +158,14 @@ function lookupReverse(
   type: string,
 ): DnsAnswer | undefined {
   for (const zone of zones) {
-    const name = zone.reverse.get(address);
+    const name = zone.nameOf(address);
     if (name === undefined) continue;
     if (type !== 'PTR') return { kind: 'no-data' };
     return { kind: 'name', name, ttlSeconds: TASK_TTL_SECONDS };
   }
   const ip = parseIp(address);
-  const inside = zones.some(({ subnets }) =>
-    subnets.some((subnet) => {
+  const inside = zones.some(({ network }) =>
+    subnetsOf(network, ip?.family).some((subnet) => {
       const cidr = parseCidr(subnet);
       return cidr !== undefined && ip !== undefined && cidrContains(cidr, ip);
     }),

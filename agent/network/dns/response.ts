@@ -35,20 +35,22 @@ export function encodeResponse(
   { transport, ednsBytes }: ResponseLimits,
   random: Random,
 ): Uint8Array | undefined {
-  const records = recordsOf(answer, random);
-  if (records === undefined) return errorMessage(query, RCODE.serverFailure);
   const head = errorMessage(query, answer.kind === 'no-name' ? RCODE.nameError : RCODE.noError);
   if (head === undefined) return undefined;
+  const records = recordsOf(answer, random);
+  if (records === undefined) return errorMessage(query, RCODE.serverFailure);
   const opt = ednsBytes === undefined ? [] : OPT_RECORD;
   const udpBytes = Math.min(MAX_UDP_BYTES, Math.max(MIN_UDP_BYTES, ednsBytes ?? 0));
   let freeBytes = (transport === 'tcp' ? MAX_TCP_BYTES : udpBytes) - head.length - opt.length;
-  const fitting = records.filter((record) => {
+  const fitting: number[][] = [];
+  for (const record of records) {
     freeBytes -= record.length;
-    return freeBytes >= 0;
-  });
+    if (freeBytes < 0) break;
+    fitting.push(record);
+  }
   const response = Uint8Array.from([...head, ...fitting.flat(), ...opt]);
   const view = new DataView(response.buffer);
-  const truncated = fitting.length < records.length ? TRUNCATED : 0;
+  const truncated = freeBytes < 0 ? TRUNCATED : 0;
   view.setUint8(2, view.getUint8(2) | AUTHORITATIVE | truncated);
   view.setUint16(6, fitting.length);
   view.setUint16(10, opt.length === 0 ? 0 : 1);
@@ -56,19 +58,31 @@ export function encodeResponse(
 }
 
 /** Encodes the resource records of a DNS answer. Returns undefined if the answer cannot be encoded. */
-function recordsOf(answer: LocalAnswer, random: Random): number[][] | undefined {
+function recordsOf(answer: LocalAnswer, random: Random): Iterable<number[]> | undefined {
   if (answer.kind === 'name') {
     const name = encodeName(answer.name);
     return name && [record(TYPE.ptr, answer.ttlSeconds, name)];
   }
   if (answer.kind !== 'addresses') return [];
-  return shuffled(answer.addresses, random).flatMap((address) => {
-    const ip = parseIp(address);
-    if (ip === undefined) return [];
+  return addressRecords(answer.addresses, answer.ttlSeconds, random);
+}
+
+/** Yields the records in random order. Each is encoded on demand, because a response may fit only a few of them. */
+function* addressRecords(
+  addresses: readonly string[],
+  ttlSeconds: number,
+  random: Random,
+): Generator<number[]> {
+  const remaining = [...addresses];
+  for (let last = remaining.length - 1; last >= 0; last--) {
+    const chosen = last === 0 ? 0 : randomInt(random, 0, last + 1);
+    const ip = parseIp(remaining[chosen] ?? '');
+    remaining[chosen] = remaining[last] ?? '';
+    if (ip === undefined) continue;
     const length = ip.family === 4 ? 4 : 16;
     const data = Array.from({ length }, (_, i) => Number((ip.value >> BigInt(8 * i)) & 0xffn));
-    return [record(ip.family === 4 ? TYPE.a : TYPE.aaaa, answer.ttlSeconds, data.reverse())];
-  });
+    yield record(ip.family === 4 ? TYPE.a : TYPE.aaaa, ttlSeconds, data.reverse());
+  }
 }
 
 function record(type: number, ttlSeconds: number, data: readonly number[]): number[] {
@@ -83,15 +97,6 @@ function encodeName(name: string): number[] | undefined {
   const bytes = [...labels.flatMap((label) => [label.length, ...label]), 0];
   const isValid = labels.every((label) => label.length <= MAX_LABEL_BYTES);
   return isValid && bytes.length <= MAX_NAME_BYTES ? bytes : undefined;
-}
-
-function shuffled(addresses: readonly string[], random: Random): string[] {
-  const result = [...addresses];
-  for (let i = result.length - 1; i > 0; i--) {
-    const j = randomInt(random, 0, i + 1);
-    [result[i], result[j]] = [result[j] ?? '', result[i] ?? ''];
-  }
-  return result;
 }
 
 function uint16(value: number): number[] {

@@ -1,6 +1,7 @@
 import { CONTAINER_LINK_PREFIX, EGRESS_LINK_PREFIX } from '../model/names.ts';
 import { LEGACY_BACKENDS, movedSubnets } from './legacy-flows.ts';
 import type { LinkState, NamespaceState, TableState } from './state.ts';
+import { SLOT_MAPS } from './tables.ts';
 
 /** A change to one nftables table, applied as one transaction. */
 export type TableChange =
@@ -53,7 +54,10 @@ export function isContainerLink(name: string): boolean {
   return name.startsWith(EGRESS_LINK_PREFIX) || name.startsWith(CONTAINER_LINK_PREFIX);
 }
 
-/** Returns the minimal changes that turn `actual` into `desired`. `vxlan` is the name of the VXLAN device. */
+/**
+ * Returns the minimal changes that turn `actual` into `desired`. `vxlan` is the name of the VXLAN device. If the tables
+ * have the same fingerprint and no link must be created, both states can omit the entries that they have in common.
+ */
 export function diff(actual: NamespaceState, desired: NamespaceState, vxlan: string): Changes {
   const links = diffLinks(actual, desired);
   // Deleting a device also deletes its addresses, routes and neighbors, so they must be added to the new device.
@@ -245,9 +249,10 @@ function staleFlows(actual: TableState, desired: TableState): StaleFlow[] {
     }
   }
   for (const key of now.keys()) {
-    if (key.startsWith('udp . ') && !before.has(key) && !hasKey(actual, key)) {
-      cut.push({ key, backend: '' });
-    }
+    if (!key.startsWith('udp . ') || before.has(key)) continue;
+    // A key can also come from LEGACY_BACKENDS alone, if the states omit the unchanged port.
+    const isForwarded = desired.sets.get('ports')?.has(key) || hasKey(desired, key);
+    if (isForwarded && !hasKey(actual, key)) cut.push({ key, backend: '' });
   }
   return cut;
 }
@@ -277,8 +282,7 @@ function backendsByKey(table: TableState, other: TableState): Map<string, Set<st
 }
 
 function hasKey(table: TableState, key: string): boolean {
-  for (const name of table.slots.keys()) if (name.endsWith(` ${key}`)) return true;
-  return false;
+  return table.slots.has(`${SLOT_MAPS.port} ${key}`);
 }
 
 /** Returns the arguments for `route replace` and `route del`. */

@@ -394,6 +394,12 @@ export function shape(
   };
 }
 
+/** Returns the names of the sets and maps whose elements are listed in `TableState.sets`. */
+export function setNames({ declarations }: TableShape): string[] {
+  const names = declarations.map((declaration) => declaration.split(' ')[1] ?? '');
+  return names.filter((name) => name !== 'gen' && !isSlotMap(name));
+}
+
 /** Returns the total number of rules. A different count in the kernel means that the table was modified externally. */
 export function ruleCount(table: TableShape): number {
   return table.chains.reduce((sum, { rules }) => sum + rules.length, 0);

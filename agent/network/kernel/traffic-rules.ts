@@ -6,7 +6,6 @@ import type { Family } from '../model/family.ts';
 
 /** The traffic counters of a task. Each is the name of an nftables set of task addresses. */
 export const TASK_COUNTERS = ['requests', 'replies', 'connections'] as const;
-export type TaskCounter = (typeof TASK_COUNTERS)[number];
 /**
  * Name of the set that counts connection attempts to services that have no tasks. It contains VIPs in a network's table
  * and published ports in the host's table.
@@ -94,13 +93,4 @@ export function leaveHeldUntracked(family: Family): string[] {
     `${toHeldPort(family)} ${TCP_SYN} notrack`,
     `${toHeldPort(family)} meta l4proto udp notrack`,
   ];
-}
-
-/** Returns the set elements for the addresses of counted tasks. */
-export function countedElements(
-  links: readonly Readonly<{ address: string; counted: boolean }>[],
-): Record<TaskCounter, ReadonlyMap<string, string>> {
-  const counted = new Map<string, string>();
-  for (const link of links) if (link.counted) counted.set(link.address, '');
-  return { requests: counted, replies: counted, connections: counted };
 }

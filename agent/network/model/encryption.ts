@@ -8,6 +8,7 @@ import { isIpv4 } from './names.ts';
 export const WIREGUARD_OVERHEAD_BYTES = 60;
 /** VXLAN's overhead per packet, which is the IPv4, UDP and VXLAN headers plus one Ethernet header. */
 const VXLAN_BYTES = 50;
+const KEEPALIVE_SECONDS = 25;
 
 /** Matches a valid base64 key of 32 bytes. One invalid key would make `wg` reject the configuration for all peers. */
 const KEY = /^[A-Za-z0-9+/]{42}[AEIMQUYcgkosw048]=$/;
@@ -70,6 +71,33 @@ export function unmetPeers(before: KnownKeys | undefined, { own, peers }: KnownK
   return new Set([...peers].filter((key) => !before.peers.has(key)));
 }
 
+/** With more changed peers, `wg syncconf` replaces the whole configuration. This bounds the length of the command. */
+const MAX_PEER_CHANGES = 100;
+
+/**
+ * Returns the arguments of the `wg set DEVICE` commands that change only the peers that differ. New peers briefly get a
+ * keepalive, which starts a handshake immediately. Returns undefined if the whole configuration must be applied.
+ */
+export function peerCommands(before: TunnelPlan, now: TunnelPlan): string[][] | undefined {
+  const removed = [...before.peers].filter(([address, key]) => now.peers.get(address) !== key);
+  const added = [...now.peers].filter(([address, key]) => before.peers.get(address) !== key);
+  if (before.port !== now.port || removed.length + added.length > MAX_PEER_CHANGES)
+    return undefined;
+  if (removed.length + added.length === 0) return [];
+  // Two nodes have the same key if a host has rejoined with another address. They are one WireGuard peer.
+  if ([before, now].some(({ peers }) => new Set(peers.values()).size < peers.size))
+    return undefined;
+  const change = [
+    ...removed.flatMap(([, key]) => ['peer', key, 'remove']),
+    ...added.flatMap(([address, key]) => [
+      ...['peer', key, 'endpoint', `${address}:${now.port}`],
+      ...['allowed-ips', `${address}/32`, 'persistent-keepalive', String(KEEPALIVE_SECONDS)],
+    ]),
+  ];
+  const settle = added.flatMap(([, key]) => ['peer', key, 'persistent-keepalive', '0']);
+  return added.length === 0 ? [change] : [change, settle];
+}
+
 /**
  * Returns the configuration for `wg syncconf`. The peers in `unmet` get a keepalive, which starts a handshake
  * immediately.
@@ -89,7 +117,7 @@ export function wireguardConfig(
       `PublicKey = ${publicKey}`,
       `Endpoint = ${address}:${port}`,
       `AllowedIPs = ${address}/32`,
-      `PersistentKeepalive = ${unmet.has(publicKey) ? 25 : 0}`,
+      `PersistentKeepalive = ${unmet.has(publicKey) ? KEEPALIVE_SECONDS : 0}`,
     ]),
     '',
   ].join('\n');

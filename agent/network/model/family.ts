@@ -72,7 +72,7 @@ export function familiesOf(network: Network): readonly Family[] {
 /** Returns the address in the given family, or an empty string if there is none. */
 export function addressIn({ version }: Family, { address, address6 = '' }: Addressed): string {
   const wanted = version === 4 ? address : address6;
-  return parseIp(wanted)?.family === version ? wanted : '';
+  return wanted !== '' && parseIp(wanted)?.family === version ? wanted : '';
 }
 
 export type Addressed = Readonly<{ address: string; address6?: string | undefined }>;

@@ -83,6 +83,16 @@ export type NetworkView = Readonly<{
   hosts: ReadonlyMap<string, Host>; // Keyed by node ID. Includes this host.
 }>;
 
+/** The items of a `NetworkView` that have changed, with the same keys. A removed item has the value undefined. */
+export type ViewUpdate = Readonly<{
+  revision: number;
+  dataPathPort: number;
+  networks: ReadonlyMap<string, Network | undefined>;
+  vips: ReadonlyMap<string, ServiceVip | undefined>;
+  endpoints: ReadonlyMap<string, Endpoint | undefined>;
+  hosts: ReadonlyMap<string, Host | undefined>;
+}>;
+
 /** Cumulative traffic counters of one task. They reset when the nftables table is replaced. */
 export type TaskTraffic = Readonly<{
   /** Number of writes by clients and by the task. In a request-response protocol, each exchange adds one to both. */
@@ -116,6 +126,8 @@ export interface DataPlane {
    * is the last revision applied to the kernel.
    */
   setView(view: NetworkView): void;
+  /** Like `setView`, but changes only the given items. The cost depends on the change, not on the size of the view. */
+  updateView(update: ViewUpdate): void;
   readonly appliedRevision: number;
   /**
    * Warnings for the administrator about host settings that block service traffic. Updated at startup and once a

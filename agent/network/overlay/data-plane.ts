@@ -6,7 +6,7 @@ import type { Kernel } from '../kernel/kernel.ts';
 import type { PortReserver } from '../kernel/ports.ts';
 import type { RuleChange } from '../kernel/rule-changes.ts';
 import { type EncryptedTunnel, planTunnel } from '../model/encryption.ts';
-import { type AttachedTask, clusterMtu } from '../model/facts.ts';
+import type { AttachedTask } from '../model/facts.ts';
 import {
   isIpv4,
   NETWORK_NAMESPACE_PREFIX,
@@ -23,7 +23,9 @@ import type {
   TaskNetworking,
   TaskTraffic,
   TrafficMeter,
+  ViewUpdate,
 } from '../model/types.ts';
+import { NO_CHANGES, type ViewDiff, ViewIndex } from '../model/view-index.ts';
 import type { ContainerPlan } from './local.ts';
 import { Namespaces } from './namespaces.ts';
 import type { HostSettings } from './plan.ts';
@@ -73,12 +75,12 @@ export type DataPlaneDeps = Readonly<{
    * Updates the containers' DNS servers with the managers' network state and the local tasks. Called in each
    * reconciliation round before attach calls resolve.
    */
-  onNames: (view: NetworkView | undefined, tasks: readonly AttachedTask[]) => Promise<void>;
+  onNames: (view: ViewIndex, tasks: readonly AttachedTask[], diff: ViewDiff) => Promise<void>;
 }>;
 
 /**
  * The overlay data plane of a host. It reconciles the kernel with the managers' network view and the local tasks in
- * rounds. `attach`, `detach` and `setView` only record the desired state and request a round. One round runs at a time
+ * rounds. `attach`, `detach`, `setView` and `updateView` only record the desired state and request a round. One round runs at a time
  * and makes all changes, so there are no races.
  */
 export class NetworkController implements DataPlane, TrafficMeter {
@@ -87,7 +89,7 @@ export class NetworkController implements DataPlane, TrafficMeter {
   readonly #namespaces: Namespaces;
   readonly #traffic: TrafficReader;
   readonly #attacher: TaskAttacher;
-  #view: NetworkView | undefined;
+  #view = new ViewIndex();
   #leaving: { entry: Entry; done: () => void }[] = [];
   readonly #listeners = new Set<(revision: number) => void>();
   readonly #faultListeners = new Set<(reason: string) => void>();
@@ -104,6 +106,8 @@ export class NetworkController implements DataPlane, TrafficMeter {
   #isUsed = false;
   #isBehindNat = false;
   #encrypts = false;
+  /** Whether the hosts or the data path port have changed since WireGuard was last configured. */
+  #isTunnelOutdated = false;
   #encryptionFault = '';
   /**
    * Whether `adopt` has been called. No reconciliation runs before that, because any namespace might belong to a
@@ -152,7 +156,12 @@ export class NetworkController implements DataPlane, TrafficMeter {
   setView(view: NetworkView): void {
     // Store indexes start at 1, so revision 0 means that no manager has sent a view yet.
     if (view.revision === 0) return;
-    this.#view = view;
+    this.#view.replace(view);
+    this.#requestRound(COALESCE_MS);
+  }
+
+  updateView(update: ViewUpdate): void {
+    this.#view.update(update);
     this.#requestRound(COALESCE_MS);
   }
 
@@ -214,9 +223,9 @@ export class NetworkController implements DataPlane, TrafficMeter {
     await this.#namespaces.removeHost();
     await this.#deps.encryption.remove();
     this.#encrypts = false;
-    await this.#deps.onNames(undefined, []);
     // Reset to the initial state, because the host may join another cluster.
-    this.#view = undefined;
+    this.#view = new ViewIndex();
+    await this.#deps.onNames(this.#view, [], NO_CHANGES);
     this.#appliedRevision = 0;
     this.#unlisted = true;
     this.#stopped = false;
@@ -316,7 +325,8 @@ export class NetworkController implements DataPlane, TrafficMeter {
     const { log } = this.#deps;
     const waiting = this.#afterRound.splice(0);
     const leaving = this.#leaving.splice(0);
-    const view = this.#view;
+    const diff = this.#commitView();
+    const view = this.#view.revision === 0 ? undefined : this.#view;
     let good = false;
     let fault = '';
     try {
@@ -329,7 +339,7 @@ export class NetworkController implements DataPlane, TrafficMeter {
     }
     this.#reportFault(fault);
     await this.#removeDetached(leaving);
-    await this.#deps.onNames(view, this.#tasks.attached());
+    await this.#deps.onNames(this.#view, this.#tasks.attached(), diff);
     this.#attacher.resolveWaiters(good, fault);
     for (const { resolve } of waiting) resolve();
     if (!good) {
@@ -345,6 +355,15 @@ export class NetworkController implements DataPlane, TrafficMeter {
     }
   }
 
+  /** Applies the queued changes to the view, which then stays unchanged until the next round. */
+  #commitView(): ViewDiff {
+    const { dataPathPort } = this.#view;
+    const diff = this.#view.commit();
+    this.#namespaces.note(diff);
+    this.#isTunnelOutdated ||= diff.hosts.size > 0 || dataPathPort !== this.#view.dataPathPort;
+    return diff;
+  }
+
   #reportFault(fault: string): void {
     if (fault === this.#fault) return;
     this.#fault = fault;
@@ -352,7 +371,7 @@ export class NetworkController implements DataPlane, TrafficMeter {
   }
 
   /** Reconciles the kernel state. Returns true if it now matches the desired state. */
-  async #reconcile(view: NetworkView | undefined): Promise<boolean> {
+  async #reconcile(view: ViewIndex | undefined): Promise<boolean> {
     const { kernel, clock, egressPool } = this.#deps;
     const namespaces = this.#namespaces;
     const startedMs = clock.monotonicMs();
@@ -391,7 +410,7 @@ export class NetworkController implements DataPlane, TrafficMeter {
   /** Sets up WireGuard if this host is on an encrypted network, and removes it otherwise. */
   async #applyEncryption(
     settings: HostSettings,
-    view: NetworkView | undefined,
+    view: ViewIndex | undefined,
     verifying: boolean,
   ): Promise<void> {
     const { encryption } = this.#deps;
@@ -399,6 +418,8 @@ export class NetworkController implements DataPlane, TrafficMeter {
     this.#encryptionFault = '';
     if (isNeeded) {
       const verify = verifying || !this.#encrypts;
+      if (!verify && !this.#isTunnelOutdated) return;
+      this.#isTunnelOutdated = false;
       try {
         await encryption.apply(planTunnel(settings, view.hosts), verify);
         this.#encrypts = true;
@@ -433,7 +454,7 @@ export class NetworkController implements DataPlane, TrafficMeter {
     this.#warnings = warnings;
   }
 
-  #settings(view: NetworkView | undefined): HostSettings {
+  #settings(view: ViewIndex | undefined): HostSettings {
     const { nodeId, hostAddress } = this.#deps;
     const dataPathPort = view?.dataPathPort || DEFAULT_DATA_PATH_PORT;
     return {
@@ -441,7 +462,7 @@ export class NetworkController implements DataPlane, TrafficMeter {
       hostAddress,
       isBehindNat: this.#isBehindNat,
       dataPathPort,
-      mtu: clusterMtu(view?.hosts.values() ?? []),
+      mtu: this.#view.mtu,
     };
   }
 
@@ -536,8 +557,8 @@ export class NetworkController implements DataPlane, TrafficMeter {
  * Reports whether any service may be using an overlay network. Until the managers' network state is known, networks
  * from before the daemon's restart may be in use.
  */
-function isServing(view: NetworkView | undefined): boolean {
-  return view === undefined || view.vips.size + view.endpoints.size > 0;
+function isServing(view: ViewIndex | undefined): boolean {
+  return view?.isServing ?? true;
 }
 
 function noIpv4Error(address: string): ShoalError {

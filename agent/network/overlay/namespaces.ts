@@ -4,10 +4,8 @@ import type { Log } from '../../../shared/log.ts';
 import { diff, isEmpty, missingLinks, withoutLinks } from '../kernel/diff.ts';
 import type { Kernel } from '../kernel/kernel.ts';
 import { hasLegacyTable, isRoutedIn, LEGACY_TABLE } from '../kernel/legacy-flows.ts';
-import { withEndingServices } from '../kernel/policies.ts';
 import { createGatewayCommand, createVxlanCommand, tableTransactions } from '../kernel/render.ts';
 import { EMPTY_NAMESPACE, type LinkState, type NamespaceState } from '../kernel/state.ts';
-import type { TableShape } from '../kernel/tables.ts';
 import {
   type EgressLink,
   type HostPort,
@@ -24,40 +22,37 @@ import {
   networkNamespace,
   VXLAN_LINK,
 } from '../model/names.ts';
-import type { NetworkView } from '../model/types.ts';
-import { type NetworkSlice, sameHosts, sameItems, sameSlice, sliceView } from '../model/view.ts';
+import type { NetworkSlice } from '../model/slice.ts';
+import type { ViewDiff, ViewIndex } from '../model/view-index.ts';
+import type { Shapes, Transition } from './desired-state.ts';
+import { type HostInputs, HostPlan } from './host-plan.ts';
 import { planBeforeFirstView } from './initial-plan.ts';
 import type { ContainerPlan } from './local.ts';
 import { assignNatIndexes } from './nat-addresses.ts';
+import { type NetworkInputs, NetworkPlan } from './network-plan.ts';
 import {
   type HostSettings,
   hostTableOf,
-  type NetworkInputs,
   networkDevices,
   networkHostLink,
-  networkTableOf,
-  planHost,
-  planNetwork,
+  networkShapes,
+  type Plan,
   portsOn,
-  type SlotMemo,
 } from './plan.ts';
 
+const NO_HOSTS: ViewIndex['hosts'] = new Map();
 const PARALLEL_NAMESPACES = 4;
 
-/**
- * A managed network namespace, with its cached kernel state and the inputs from which its last applied state was
- * computed.
- */
-type CachedNamespace = {
+/** A managed network namespace, with its cached kernel state and its plan. */
+type CachedNamespace<Inputs> = {
   /** Undefined if the state must be read from the kernel. */
   state: NamespaceState | undefined;
-  madeFrom: readonly unknown[] | undefined;
+  plan: Plan<Inputs> | undefined;
 };
 
-type CachedNetworkNamespace = CachedNamespace & {
+type CachedNetworkNamespace = CachedNamespace<NetworkInputs> & {
   slice: NetworkSlice;
   tuned: boolean;
-  readonly memo: SlotMemo;
 };
 
 /** The links and ports that the local tasks need in the namespaces. */
@@ -78,10 +73,9 @@ export class Namespaces {
   readonly #kernel: Kernel;
   readonly #log: Log;
   readonly #networks = new Map<string, CachedNetworkNamespace>();
-  readonly #host: CachedNamespace = { state: undefined, madeFrom: undefined };
+  readonly #host: CachedNamespace<HostInputs> = { state: undefined, plan: undefined };
   /** Ids of the networks that the current periodic check has not reached yet. */
   readonly #unchecked = new Set<string>();
-  #hosts: NetworkView['hosts'] = new Map();
   #lastError = 'failed to read a network namespace';
 
   constructor(kernel: Kernel, log: Log) {
@@ -139,7 +133,6 @@ export class Namespaces {
       if (space?.state === undefined) continue;
       const links = new Map(space.state.links).set(link.peer, { kind: 'veth', up: false });
       space.state = { ...space.state, links };
-      space.madeFrom = undefined;
     }
   }
 
@@ -161,24 +154,27 @@ export class Namespaces {
 
   forget(): void {
     this.#networks.clear();
+    this.#host.plan = undefined;
     this.invalidate();
+  }
+
+  /** Records the changes of the managers' network state for the next `apply`. Call it for every commit of the view. */
+  note(diff: ViewDiff): void {
+    for (const space of [this.#host, ...this.#networks.values()]) {
+      if (space.state === undefined) space.plan = undefined;
+      space.plan?.note(diff);
+    }
   }
 
   /**
    * Selects the networks to set up on this host from the managers' network state. Networks in `used` are kept even if
    * the managers no longer list them. Returns the namespaces to remove.
    */
-  choose(view: NetworkView, used: ReadonlySet<string>): string[] {
-    const slices = sliceView(view);
+  choose({ slices }: ViewIndex, used: ReadonlySet<string>): string[] {
     for (const [id, slice] of slices) {
       const known = this.#networks.get(id);
-      if (known !== undefined) {
-        const whole = withEndingServices(known.slice, slice);
-        if (!sameSlice(known.slice, whole)) known.slice = whole;
-        continue;
-      }
-      const fresh = { state: undefined, madeFrom: undefined, memo: new Map(), tuned: false };
-      this.#networks.set(id, { ...fresh, slice });
+      if (known !== undefined) known.slice = slice;
+      else this.#networks.set(id, { state: undefined, plan: undefined, tuned: false, slice });
     }
     const gone = [...this.#networks.keys()].filter((id) => !slices.has(id) && !used.has(id));
     for (const id of gone) this.#networks.delete(id);
@@ -197,7 +193,6 @@ export class Namespaces {
         hostTableOf(settings),
         hostTableOf(settings, IPV6),
       );
-      this.#host.madeFrom = undefined;
     }
     await this.#checkNext();
     const unknown = [...this.#networks].filter(([, { state }]) => state === undefined);
@@ -212,10 +207,9 @@ export class Namespaces {
   /** Reconciles all namespaces. Networks come before the host, which routes to them. Returns true on success. */
   async apply(
     settings: HostSettings,
-    view: NetworkView | undefined,
+    view: ViewIndex | undefined,
     local: LocalFacts,
   ): Promise<boolean> {
-    if (view !== undefined && !sameHosts(this.#hosts, view.hosts)) this.#hosts = view.hosts;
     const host = this.#host.state;
     if (host === undefined) return false;
     // Until the managers' network state is known, leave an nftables table from an earlier Shoal version unchanged. The
@@ -227,12 +221,14 @@ export class Namespaces {
       let good = true;
       await inParallel([...this.#networks], async ([id, space]) => {
         const inputs = {
+          slice: space.slice,
+          hosts: view?.hosts ?? NO_HOSTS,
           locals: local.links(id),
           hostPorts: portsOn(local.hostPorts, id),
           natIndex: natIndexes.get(id) ?? 0,
           isNatDeferred: deferred.has(id),
         };
-        good = (await this.#applyNetwork(settings, id, space, inputs, view?.revision ?? 0)) && good;
+        good = (await this.#applyNetwork(settings, space, inputs, view?.revision ?? 0)) && good;
       });
       return good;
     };
@@ -271,7 +267,7 @@ export class Namespaces {
   #namespaceOf({
     networkId,
     peerNamespace,
-  }: ContainerPlan['interfaces'][number]): CachedNamespace | undefined {
+  }: ContainerPlan['interfaces'][number]): CachedNamespace<never> | undefined {
     return peerNamespace === undefined ? this.#host : this.#networks.get(networkId);
   }
 
@@ -283,6 +279,8 @@ export class Namespaces {
     await inParallel(ids, async (id) => {
       const space = this.#networks.get(id);
       if (space?.state === undefined) return;
+      // A full plan also verifies the incremental changes since the last check.
+      space.plan = undefined;
       if (await this.#kernel.matches(networkNamespace(id), space.state)) {
         // The host's sysctls may have been reloaded.
         await this.#kernel.tune(undefined, [networkLink(id)], hasIpv6(space.slice.network));
@@ -301,7 +299,6 @@ export class Namespaces {
     await this.#kernel.createNamespaces(fresh.map(([id]) => networkNamespace(id)));
     for (const [, space] of fresh) space.state = EMPTY_NAMESPACE;
     await inParallel(unknown, async ([id, space]) => {
-      space.madeFrom = undefined;
       space.tuned = false;
       space.state ??= await this.#readOrRecreate(networkNamespace(id), networkShapes(space.slice));
     });
@@ -352,7 +349,6 @@ export class Namespaces {
           return link === undefined ? [] : [[name, link] as const];
         }),
       );
-      space.madeFrom = undefined;
       space.tuned = false;
       const [vxlan, gateway] = [wanted.get(VXLAN_LINK), wanted.get(GATEWAY_LINK)];
       if (vxlan !== undefined && missing.has(VXLAN_LINK)) {
@@ -379,7 +375,6 @@ export class Namespaces {
     if (host.links.has(name)) await this.#kernel.removeLinks(undefined, [name]);
     const link = networkHostLink(settings, network);
     this.#host.state = withNewLinks(host, [[name, link]]);
-    this.#host.madeFrom = undefined;
     const namespace = networkNamespace(id);
     return createGatewayCommand({ name, link }, { name: GATEWAY_LINK, namespace, link: gateway });
   }
@@ -401,38 +396,20 @@ export class Namespaces {
 
   async #applyNetwork(
     settings: HostSettings,
-    id: string,
     space: CachedNetworkNamespace,
-    local: Omit<NetworkInputs, 'slice' | 'hosts'>,
+    inputs: NetworkInputs,
     revision: number,
   ): Promise<boolean> {
-    const { slice, state } = space;
+    const { state } = space;
     if (state === undefined) return false;
-    const keys = local.locals.map(
-      ({ taskId, address, address6 = '', counted, others = [] }) =>
-        `${taskId} ${address} ${address6} ${counted} ${others.map(({ subnets }) => subnets.length)}`,
-    );
-    const from = [
-      slice,
-      this.#hosts,
-      settings.mtu,
-      settings.dataPathPort,
-      local.natIndex,
-      local.isNatDeferred,
-      ...keys,
-      ...local.hostPorts.map((port) => JSON.stringify(port)),
-    ];
-    if (space.madeFrom !== undefined && sameItems(space.madeFrom, from)) return true;
-    const inputs = { slice, hosts: this.#hosts, ...local };
-    const desired = planNetwork(settings, inputs, space.memo);
-    const shapes = networkShapes(slice);
-    const name = networkNamespace(id);
-    return this.#applyChanges(space, name, shapes, state, desired, from, revision);
+    const step = nextStep(space, state, NetworkPlan, settings, inputs);
+    const name = networkNamespace(inputs.slice.network.id);
+    return step === undefined || this.#applyStep(space, name, step, revision);
   }
 
   async #applyHost(
     settings: HostSettings,
-    view: NetworkView | undefined,
+    view: ViewIndex | undefined,
     { egressLinks, hostPorts, egressPool, unplannedLinks }: LocalFacts,
     natIndexes: ReadonlyMap<string, number>,
   ): Promise<boolean> {
@@ -440,68 +417,49 @@ export class Namespaces {
     if (state === undefined) return false;
     const slices = this.slices();
     const networks = slices.map(({ network }) => network);
-    const ingress = slices.find(({ network }) => network.spec?.ingress === true);
-    const from = [
-      this.#hosts,
-      settings.mtu,
-      settings.dataPathPort,
-      view === undefined,
-      ingress,
-      ...networks,
-      ...egressLinks.map(({ taskId, address, counted }) => `${taskId} ${address} ${counted}`),
-      ...hostPorts.map((port) => JSON.stringify(port)),
-    ];
-    if (this.#host.madeFrom !== undefined && sameItems(this.#host.madeFrom, from)) return true;
-    const hosts = this.#hosts;
     const legacy = networks.filter(
       (network) => isRoutedIn('main', state, network) || isRoutedIn(LEGACY_TABLE, state, network),
     );
-    const inputs = {
+    let step = nextStep(this.#host, state, HostPlan, settings, {
       networks,
-      hosts,
-      ingress,
+      hosts: view?.hosts ?? NO_HOSTS,
+      ingress: slices.find(({ isIngress }) => isIngress),
       natIndexes,
       legacy: new Set(legacy.map(({ id }) => id)),
       egressLinks,
       egressPool,
       hostPorts,
       hasTable6: state.table6 !== undefined,
-    };
-    const planned = planHost(settings, inputs);
-    const desired =
-      view === undefined
-        ? planBeforeFirstView(state, planned, egressPool, unplannedLinks)
-        : planned;
-    const revision = view?.revision ?? 0;
-    const shapes: Shapes = [hostTableOf(settings), hostTableOf(settings, IPV6)];
-    return this.#applyChanges(this.#host, undefined, shapes, state, desired, from, revision);
+    });
+    if (step === undefined) return true;
+    if (view === undefined) {
+      const merged = planBeforeFirstView(state, step.result, egressPool, unplannedLinks);
+      step = { ...step, after: merged, result: merged };
+    }
+    return this.#applyStep(this.#host, undefined, step, view?.revision ?? 0);
   }
 
-  /** Applies the changes from `actual` to `desired`. After a failure, the cached state is discarded. */
-  async #applyChanges(
-    space: CachedNamespace,
+  /** Applies a step to the kernel. After a failure, the cached state is discarded. */
+  async #applyStep(
+    space: CachedNamespace<never>,
     name: string | undefined,
-    [shape, shape6]: Shapes,
-    actual: NamespaceState,
-    desired: NamespaceState,
-    from: readonly unknown[],
+    { before, after, result, shapes: [shape, shape6] }: Step,
     revision: number,
   ): Promise<boolean> {
     try {
-      const changes = diff(actual, desired, VXLAN_LINK);
+      const changes = diff(before, after, VXLAN_LINK);
       const [missing] = changes.createLinks.keys();
       if (missing !== undefined)
         throw new ShoalError('internal', `network interface ${missing} does not exist`);
-      if (!isEmpty(changes) && desired.table !== undefined) {
-        const transactions = tableTransactions(shape, desired.table, changes.table, revision);
-        if (shape6 !== undefined && desired.table6 !== undefined && changes.table6 !== undefined) {
+      if (!isEmpty(changes) && result.table !== undefined) {
+        const transactions = tableTransactions(shape, result.table, changes.table, revision);
+        if (shape6 !== undefined && result.table6 !== undefined && changes.table6 !== undefined) {
           const { table6 } = changes;
-          transactions.push(...tableTransactions(shape6, desired.table6, table6, revision));
+          transactions.push(...tableTransactions(shape6, result.table6, table6, revision));
         }
         await this.#kernel.apply(name, changes, transactions);
       }
-      space.state = desired;
-      space.madeFrom = from;
+      space.state = result;
       return true;
     } catch (error) {
       space.state = undefined;
@@ -515,12 +473,29 @@ export class Namespaces {
   }
 }
 
-/** The IPv4 table of a namespace, and its IPv6 table if IPv6 is managed there. */
-type Shapes = readonly [TableShape, TableShape?];
+/** A change to a namespace. `result` is the complete state after the change. */
+type Step = Transition & Readonly<{ result: NamespaceState; shapes: Shapes }>;
 
-function networkShapes(slice: NetworkSlice): Shapes {
-  const shape = networkTableOf(slice);
-  return hasIpv6(slice.network) ? [shape, networkTableOf(slice, IPV6)] : [shape];
+/**
+ * Brings the plan of a namespace up to date, and returns the step from the cached `state` to the plan. Returns undefined
+ * if nothing has changed. The step covers only the changed entries if `state` is the plan's previous result. Otherwise,
+ * the namespace is planned and compared completely.
+ */
+function nextStep<Inputs>(
+  space: CachedNamespace<Inputs>,
+  state: NamespaceState,
+  FullPlan: new (settings: HostSettings, inputs: Inputs) => Plan<Inputs>,
+  settings: HostSettings,
+  inputs: Inputs,
+): Step | undefined {
+  if (space.plan?.desired.owns(state) && space.plan.update(settings, inputs)) {
+    const { desired } = space.plan;
+    const transition = desired.commit(state.links);
+    return transition && { ...transition, result: desired.state, shapes: desired.shapes };
+  }
+  space.plan = new FullPlan(settings, inputs);
+  const { state: result, shapes } = space.plan.desired;
+  return { before: state, after: result, result, shapes };
 }
 
 /** Returns the state after links were created or recreated. They are down and have no addresses or routes. */

@@ -5,8 +5,8 @@ import type { PortReservation, PortReserver } from '../kernel/ports.ts';
 import type { NamespaceState } from '../kernel/state.ts';
 import type { AttachedTask, EgressLink, HostPort, LocalLink } from '../model/facts.ts';
 import { egressLink } from '../model/names.ts';
+import type { NetworkSlice } from '../model/slice.ts';
 import type { LocalTask, TaskNetworking } from '../model/types.ts';
-import type { NetworkSlice } from '../model/view.ts';
 import {
   type ContainerPlan,
   freeEgressAddress,
@@ -262,9 +262,9 @@ export class TaskTable {
       if (entry !== except && entry.hostPorts?.some(same)) return true;
     }
     return slices.some(
-      ({ network, vips }) =>
-        network.spec?.ingress === true &&
-        vips.some(({ ports }) =>
+      ({ isIngress, vips }) =>
+        isIngress &&
+        [...vips.values()].some(({ ports }) =>
           ports.some((other) => other.publishMode !== 'host' && same(other)),
         ),
     );

@@ -1,14 +1,18 @@
+import type { ServiceVip } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import type { Counters, Kernel, Namespace } from '../kernel/kernel.ts';
 import { TASK_COUNTERS, WAKEUP_SET } from '../kernel/traffic-rules.ts';
 import type { AttachedTask } from '../model/facts.ts';
 import { addressIn, type Family, familiesOf, IPV4, IPV6 } from '../model/family.ts';
 import { EGRESS_NETWORK, HOST_TABLE, NETWORK_TABLE, networkNamespace } from '../model/names.ts';
+import type { NetworkSlice } from '../model/slice.ts';
 import type { HeldConnections, TaskTraffic } from '../model/types.ts';
-import type { NetworkSlice } from '../model/view.ts';
-import { type HeldServices, heldAddresses, heldPorts } from './held-connections.ts';
+import { heldPortKeys } from './backends.ts';
 
 /** The network namespace and nftables table that contain traffic counters. */
 type CounterLocation = Readonly<{ namespace: Namespace; table: string }>;
+
+/** Maps each VIP or published port in the nftables set `WAKEUP_SET` to the ID of its service. */
+type HeldServices = ReadonlyMap<string, string>;
 
 /** Reads the counters of `traffic-rules.ts`, with one call per namespace and table. */
 export class TrafficReader {
@@ -51,7 +55,12 @@ export class TrafficReader {
 
   /** Reports whether connections are being held on any network. */
   isHolding(slices: readonly NetworkSlice[]): boolean {
-    return slices.some((slice) => heldAddresses(slice).size > 0 || heldPorts(slice).size > 0);
+    for (const { held } of slices) {
+      for (const vip of held.values()) {
+        if (addressIn(IPV4, vip) !== '' || heldPortKeys(vip).length > 0) return true;
+      }
+    }
+    return false;
   }
 
   /**
@@ -101,15 +110,23 @@ function heldLocations(
     const { network } = slice;
     for (const family of familiesOf(network)) {
       if (network.spec?.ingress === true) {
-        const held = heldPorts(slice);
+        const held = heldServices(slice, heldPortKeys);
         if (held.size > 0) locations.push({ place: hostLocation(family), held });
       }
       if (!used.has(network.id)) continue;
-      const held = heldAddresses(slice, family);
+      const held = heldServices(slice, (vip) => [addressIn(family, vip)]);
       if (held.size > 0) locations.push({ place: networkLocation(network.id, family), held });
     }
   }
   return locations;
+}
+
+function heldServices(slice: NetworkSlice, keysOf: (vip: ServiceVip) => string[]): HeldServices {
+  const held = new Map<string, string>();
+  for (const vip of slice.held.values()) {
+    for (const key of keysOf(vip)) if (key !== '') held.set(key, vip.serviceId);
+  }
+  return held;
 }
 
 /** Returns the table in which each of a task's addresses is counted. */

@@ -3,7 +3,10 @@
 import { execFileSync, spawnSync } from 'node:child_process';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import { AssignmentSet } from '../../../agent/cluster/task/assignment-set.ts';
+import { encode } from 'dns-packet';
+import { assignmentFile } from '../../../agent/cluster/task/io/assignment-file.ts';
+import { TaskManager, type TaskManagerDeps } from '../../../agent/cluster/task/manager.ts';
+import { encodeResponse } from '../../../agent/network/dns/response.ts';
 import { HostForwarding } from '../../../agent/network/kernel/io/forwarding.ts';
 import { LinuxDataPlane } from '../../../agent/network/overlay/io/linux-data-plane.ts';
 import type { Item } from '../../../manager/model/items.ts';
@@ -19,6 +22,8 @@ import { newId } from '../../../shared/ids.ts';
 import { consoleLog } from '../../../shared/io/console-log.ts';
 import { systemRandom as random, systemClock } from '../../../shared/io/system.ts';
 import { keyOf } from '../../../shared/topics/keys.ts';
+import { ManualClock } from '../../support/manual-clock.ts';
+import { partialFake } from '../../support/partial-fake.ts';
 import {
   bytesText,
   cpuSeconds,
@@ -41,9 +46,10 @@ const { values: flags } = parseArgs({
     tasks: text('10000'),
     peers: text('500'),
     networks: text('1'),
+    local: text('1'),
     publish: { type: 'boolean', default: false },
     verify: { type: 'boolean', default: false },
-    changes: text('11'),
+    changes: text('31'),
   },
 });
 const OWN_ADDRESS = '198.18.0.1';
@@ -170,15 +176,42 @@ const options = {
   dnsForwarders: [],
 };
 const plane = new LinuxDataPlane(options);
-const set = new AssignmentSet();
+const file = assignmentFile('/run/assignments.bin');
+/** Only the step that measures the write to disk advances this clock. */
+const taskClock = new ManualClock();
+let written: Promise<unknown> = Promise.resolve();
+const noteWrite = <T>(write: Promise<T>) => {
+  written = write;
+  return write;
+};
+const tasks = new TaskManager(
+  partialFake<TaskManagerDeps>({
+    dataPlane: plane,
+    host: { nodeId, hostname: 'here', architecture: '', os: '', address: OWN_ADDRESS },
+    file: {
+      load: file.load,
+      save: (all) => noteWrite(file.save(all)),
+      append: (changes) => noteWrite(file.append(changes)),
+    },
+    fetchSecret: undefined,
+    report: () => undefined,
+    clock: taskClock,
+    log,
+  }),
+);
 
-/** Processes a message as the task manager does, and resolves when the kernel has applied it. */
+async function writeToDisk(): Promise<void> {
+  await taskClock.advance(500);
+  await written;
+}
+
+/** Passes a message to the task manager, and resolves when the kernel has applied it. */
 function take(bytes: Uint8Array): Promise<void> {
-  set.apply(Assignments.decode(bytes));
-  plane.setView(set.view(nodeId, 4789));
+  const message = Assignments.decode(bytes);
+  tasks.assignments(message);
   return new Promise((resolve) => {
     const stop = plane.onApplied((applied) => {
-      if (applied < set.revision) return;
+      if (applied < message.revision) return;
       stop();
       resolve();
     });
@@ -246,29 +279,36 @@ console.log(
   `kernel +${(kernelMiB() - before.kernel).toFixed(0)} MiB, ${kernelCounts()}`,
 );
 
+await step('write the view to disk', writeToDisk);
+
 const [first] = overlays;
-const address = first?.nextAddress() ?? '';
-const local = {
+const locals = Array.from({ length: Number(flags.local) }, (_, i) => ({
   taskId: newId(random),
-  serviceId: serviceAt(0).id,
-  hostname: 'here',
-  attachments: first ? [{ networkId: first.network.id, address: `${address}/16` }] : [],
+  serviceId: serviceAt(i).id,
+  hostname: `here${i}`,
+  attachments: first ? [{ networkId: first.network.id, address: `${first.nextAddress()}/16` }] : [],
   hostPorts: [],
-};
-await step('one task of this host', () => plane.attach(local, AbortSignal.timeout(300_000)));
-await step('one more task', (run) => take(encoded(false, endpoints(serviceAt(run)))), changes);
+}));
+await step(`${locals.length} tasks of this host`, () =>
+  Promise.all(locals.map((local) => plane.attach(local, AbortSignal.timeout(300_000)))),
+);
+const addTask = (run: number) => take(encoded(false, endpoints(serviceAt(run))));
+await step('one more task', addTask, changes);
 await step('one more host', () => take(encoded(false, [peer()])), changes);
 await step('an empty message', () => take(encoded(false, [])), changes);
-await step('encode for the disk', () => Assignments.encode(set.forDisk()).finish(), 3);
-if (first !== undefined) {
-  const lookups: number[] = [];
-  for (let run = 0; run < 3; run++) {
-    await take(encoded(false, endpoints(serviceAt(0))));
-    const startMs = threadCpuMs();
-    plane.lookup(address, { name: 's0', type: 'A' });
-    lookups.push(threadCpuMs() - startMs);
+await step('one more task, and its write', (run) => addTask(run).then(writeToDisk), changes);
+for (const name of first === undefined ? [] : ['s0', 'tasks.s0']) {
+  const query = encode({ type: 'query', questions: [{ name, type: 'A' }] });
+  const times: number[] = [];
+  for (let run = 0; run < 5; run++) {
+    await addTask(0);
+    const startMs = performance.now();
+    const answer = plane.lookup(locals[0]?.taskId ?? '', { name, type: 'A' });
+    if (answer.kind !== 'addresses') throw new Error(`${name} does not resolve`);
+    encodeResponse(query, answer, { transport: 'udp', ednsBytes: undefined }, random);
+    times.push(performance.now() - startMs);
   }
-  console.log(`  the first DNS query after a change: ${median(lookups).toFixed(1)} ms`);
+  console.log(`  the first DNS query for ${name} after a change: ${median(times).toFixed(2)} ms`);
 }
 await step('all tools exit', () => sleep(5500));
 if (flags.verify) {

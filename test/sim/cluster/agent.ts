@@ -128,6 +128,7 @@ export class Agent {
         save: async (assignments) => {
           this.#saved = assignments;
         },
+        append: async () => false,
       },
       newContainerId: () => newId(world.random),
       registryAuth: () => undefined,

@@ -12,10 +12,10 @@ const RELAYED_CONNECTIONS = 256;
  */
 export class SocketPortReserver implements PortReserver {
   /** Ports that are published by nftables rules without a socket, in the form `tcp 80`. */
-  #reserved: ReadonlySet<string> = new Set();
+  #reserved: Pick<ReadonlySet<string>, 'has'> = new Set();
 
   /** Sets the ports that cluster services publish on every host. `hold` treats them as in use from now on. */
-  reserve(ports: ReadonlySet<string>): void {
+  reserve(ports: Pick<ReadonlySet<string>, 'has'>): void {
     this.#reserved = ports;
   }
 

@@ -6,8 +6,8 @@ import { LinuxKernel } from '../../kernel/io/linux-kernel.ts';
 import { hasIpv6 } from '../../kernel/io/network-features.ts';
 import type { RuleChanges } from '../../kernel/rule-changes.ts';
 import { EGRESS_POOL, taskNamespace } from '../../model/names.ts';
-import type { LocalTask, NetworkView, TaskNetworking } from '../../model/types.ts';
-import { publishedEverywhere, taskWithoutIpv6, withoutIpv6 } from '../../model/view.ts';
+import type { LocalTask, NetworkView, TaskNetworking, ViewUpdate } from '../../model/types.ts';
+import { taskWithoutIpv6, withoutIpv6 } from '../../model/without-ipv6.ts';
 import { NetworkController } from '../data-plane.ts';
 import { WireGuard } from './wireguard.ts';
 
@@ -54,9 +54,9 @@ export class LinuxDataPlane extends NetworkController {
       egressPool: options.egressPool ?? EGRESS_POOL,
       hostNamespace: String(process.pid),
       netnsDir: '/run/netns',
-      onNames: async (view, tasks) => {
-        directory.update(view, tasks);
-        ports.reserve(publishedEverywhere(view));
+      onNames: async (view, tasks, diff) => {
+        directory.update(view, tasks, diff);
+        ports.reserve(view.publishedPorts);
         await dns.retry();
       },
     });
@@ -73,6 +73,10 @@ export class LinuxDataPlane extends NetworkController {
 
   override setView(view: NetworkView): void {
     super.setView(this.#hasIpv6 ? view : withoutIpv6(view));
+  }
+
+  override updateView(update: ViewUpdate): void {
+    super.updateView(this.#hasIpv6 ? update : withoutIpv6(update));
   }
 
   override get warnings(): readonly string[] {

@@ -11,6 +11,7 @@ import {
   type EncryptedTunnel,
   type KeyPair,
   type KnownKeys,
+  peerCommands,
   type TunnelPlan,
   unmetPeers,
   wireguardConfig,
@@ -27,6 +28,8 @@ const ROTATE_MS = 12 * 3_600_000;
 /** Timeout for reading the key. The call is synchronous and blocks the daemon. */
 const KEY_TIMEOUT_MS = 5_000;
 
+type Configuration = Readonly<{ key: KeyPair; plan: TunnelPlan }>;
+
 /**
  * Encrypts traffic between hosts with the WireGuard kernel module, or with `wireguard-go` as a fallback. Keys are never
  * written to disk.
@@ -40,9 +43,8 @@ export class WireGuard implements EncryptedTunnel {
   #next: KeyPair | undefined;
   /** The applied tunnel settings and peers. If undefined, the WireGuard device may be partially configured. */
   #plan: TunnelPlan | undefined;
-  #config = '';
-  /** The public keys of this host and its peers in the applied WireGuard configuration. */
-  #keys: KnownKeys | undefined;
+  /** The WireGuard configuration, if it has been applied completely. */
+  #applied: Configuration | undefined;
   #rotation: Timer | undefined;
 
   constructor({ clock, log }: Readonly<{ clock: Clock; log: Log }>) {
@@ -80,17 +82,15 @@ export class WireGuard implements EncryptedTunnel {
       this.#key = this.#next;
       this.#next = undefined;
     }
-    const config = wireguardConfig(this.#key.privateKey, plan);
-    if (config !== this.#config) {
-      const keys = { own: this.#key.publicKey, peers: new Set(plan.peers.values()) };
-      const unmet = unmetPeers(this.#keys, keys);
-      if (unmet.size > 0) {
-        await this.#configure(wireguardConfig(this.#key.privateKey, plan, unmet));
-      }
-      await this.#configure(config);
-      this.#config = config;
-      this.#keys = keys;
+    const applied = this.#applied;
+    // If a command fails, the device may be partially configured.
+    this.#applied = undefined;
+    const commands = applied?.key === this.#key ? peerCommands(applied.plan, plan) : undefined;
+    if (commands === undefined) await this.#configureAll(plan, applied);
+    for (const args of commands ?? []) {
+      await runOrThrow('nsenter', [`--net=${NETNS}`, 'wg', 'set', DEVICE, ...args]);
     }
+    this.#applied = { key: this.#key, plan };
     this.#plan = plan;
     this.#rotation ??= this.#clock.after(ROTATE_MS, () => {
       this.#rotation = undefined;
@@ -118,8 +118,7 @@ export class WireGuard implements EncryptedTunnel {
 
   #forget(): void {
     this.#plan = undefined;
-    this.#config = '';
-    this.#keys = undefined;
+    this.#applied = undefined;
   }
 
   async #create({ address, mtu }: TunnelPlan): Promise<void> {
@@ -165,6 +164,13 @@ export class WireGuard implements EncryptedTunnel {
     await run('ip', ['link', 'del', DEVICE]);
   }
 
+  async #configureAll(plan: TunnelPlan, applied: Configuration | undefined): Promise<void> {
+    const key = this.#key;
+    const unmet = unmetPeers(applied && keysOf(applied), keysOf({ key, plan }));
+    if (unmet.size > 0) await this.#configure(wireguardConfig(key.privateKey, plan, unmet));
+    await this.#configure(wireguardConfig(key.privateKey, plan));
+  }
+
   async #configure(config: string): Promise<void> {
     // Pipe through `cat`, because Node provides stdin as a socket, which cannot be opened as /dev/stdin.
     const { status } = await inNamespace(
@@ -175,6 +181,10 @@ export class WireGuard implements EncryptedTunnel {
     // Do not include the tool's output, which may contain a key.
     if (status !== 0) throw new ShoalError('internal', `wg syncconf failed with status ${status}`);
   }
+}
+
+function keysOf({ key, plan }: Configuration): KnownKeys {
+  return { own: key.publicKey, peers: new Set(plan.peers.values()) };
 }
 
 function inNamespace(command: string, args: readonly string[], input?: string) {

@@ -139,7 +139,10 @@ export function stateOf(status: Container['state']['status']): Container['state'
 /** Applies every view immediately. Tests can lower `appliedRevision` to simulate a lagging data plane. */
 export class FakeDataPlane
   implements
-    Pick<DataPlane, 'attach' | 'detach' | 'adopt' | 'setView' | 'appliedRevision' | 'onApplied'>
+    Pick<
+      DataPlane,
+      'attach' | 'detach' | 'adopt' | 'setView' | 'updateView' | 'appliedRevision' | 'onApplied'
+    >
 {
   readonly log: string[] = [];
   appliedRevision = Number.POSITIVE_INFINITY;
@@ -164,6 +167,9 @@ export class FakeDataPlane
     this.log.push(`adopt ${tasks.map(({ taskId }) => taskId).join()}`);
   }
   setView(): void {
+    this.log.push('view');
+  }
+  updateView(): void {
     this.log.push('view');
   }
   onApplied(listener: (revision: number) => void): () => void {

@@ -54,7 +54,7 @@ function manager(
       os: 'linux',
       address: '192.0.2.10',
     },
-    file: { load: async () => undefined, save },
+    file: { load: async () => undefined, save, append: async () => false },
     newContainerId: () => 'new',
     registryAuth: () => undefined,
     report: () => undefined,
@@ -74,6 +74,24 @@ test('a node that leaves before it receives assignments removes its task contain
   t.is((await runtime.list()).length, 2, 'until somebody says that it is over');
   await tasks.removeAll();
   t.deepEqual([...runtime.lives.keys()], ['other']);
+});
+
+test('adopt() waits for the data plane only if there is something to adopt', async (t) => {
+  const runtime = new FakeRuntime();
+  const hasAdopted = async () => {
+    let isDone = false;
+    void manager(runtime, { adopt: () => new Promise(() => undefined) })
+      .adopt()
+      .then(() => {
+        isDone = true;
+      });
+    await settle();
+    return isDone;
+  };
+  t.true(await hasAdopted());
+  const config = containerConfig('true', { id: 'task', labels: { [TASK_ID_LABEL]: 't1' } });
+  runtime.put({ config, state: stateOf('running') });
+  t.false(await hasAdopted());
 });
 
 test('measured() returns only the tasks of services that are sampled', async (t) => {

@@ -1,6 +1,7 @@
 import test from 'ava';
 import { Directory } from '../../../../agent/network/dns/directory.ts';
-import { decodeView, type PlainView } from '../support/views.ts';
+import { ViewIndex } from '../../../../agent/network/model/view-index.ts';
+import { indexView, type PlainView } from '../support/views.ts';
 
 const WEB = '10.0.1.2';
 const plain = (): PlainView => ({
@@ -79,7 +80,7 @@ const TASKS = [
   attached('alone', 'alone', ['bridge', '172.26.0.2']),
 ];
 const directory = new Directory();
-directory.update(decodeView(plain(), 'n1'), TASKS);
+directory.update(indexView(plain(), 'n1'), TASKS);
 
 const addresses = (list: string[], ttlSeconds: number) => ({
   kind: 'addresses',
@@ -143,7 +144,7 @@ test('names resolve to IPv4 or IPv6 addresses according to the query type', (t) 
     },
   ];
   const dual = new Directory();
-  dual.update(decodeView(view, 'n1'), TASKS);
+  dual.update(indexView(view, 'n1'), TASKS);
   const asked = (name: string, type: string) => dual.lookup('t1', { name, type }) as unknown;
   t.deepEqual(asked('web', 'A'), addresses([WEB], 30));
   t.deepEqual(asked('web', 'AAAA'), addresses(['fd01::2'], 30));
@@ -162,21 +163,21 @@ test('the DNS directory serves only the tasks of this host', (t) => {
 test('update() takes effect for the next query', (t) => {
   const changing = new Directory();
   const first = plain();
-  changing.update(decodeView(first, 'n1'), TASKS);
+  changing.update(indexView(first, 'n1'), TASKS);
   t.is(changing.lookup('t1', { name: 'tasks.web', type: 'A' }).kind, 'addresses');
   for (const service of first.services) service.tasks = [];
-  changing.update(decodeView(first, 'n1'), TASKS);
+  changing.update(indexView(first, 'n1'), TASKS);
   t.is(changing.lookup('t1', { name: 'tasks.web', type: 'A' }).kind, 'no-data');
   t.is(changing.lookup('both', { name: 'box1', type: 'A' }).kind, 'addresses');
-  changing.update(decodeView(first, 'n1'), TASKS.slice(1));
+  changing.update(indexView(first, 'n1'), TASKS.slice(1));
   t.is(changing.lookup('both', { name: 'box1', type: 'A' }).kind, 'forward');
-  changing.update(undefined, []);
+  changing.update(new ViewIndex(), []);
   t.false(changing.hasClient('t1'));
 });
 
 test("a service name takes precedence over a container's hostname", (t) => {
   const other = new Directory();
-  other.update(decodeView(plain(), 'n1'), [attached('evil', 'web', ['front', '10.0.1.66'])]);
+  other.update(indexView(plain(), 'n1'), [attached('evil', 'web', ['front', '10.0.1.66'])]);
   t.deepEqual(other.lookup('evil', { name: 'web', type: 'A' }) as unknown, addresses([WEB], 30));
 });
 
@@ -185,7 +186,7 @@ test('a task that is only on internal networks does not use the servers of the h
   view.networks = view.networks.map((network) => ({ ...network, internal: true }));
   const external = (taskId: string, hasLocalEgress = false) => {
     const isolated = new Directory(() => (hasLocalEgress ? { kind: 'forward' } : undefined));
-    isolated.update(decodeView(view, 'n1'), TASKS);
+    isolated.update(indexView(view, 'n1'), TASKS);
     return isolated.lookup(taskId, { name: 'example.com', type: 'A' });
   };
   t.deepEqual(external('t6'), { kind: 'no-name' });
@@ -199,7 +200,7 @@ test('tasks with the same address on different networks see their own names', (t
     attached('a', 'a', ['front', '10.0.9.9']),
     attached('b', 'b', ['back', '10.0.9.9']),
   ];
-  twins.update(decodeView(plain(), 'n1'), tasks);
+  twins.update(indexView(plain(), 'n1'), tasks);
   t.is(twins.lookup('a', { name: 'db', type: 'A' }).kind, 'forward');
   t.is(twins.lookup('b', { name: 'db', type: 'A' }).kind, 'addresses');
 });

@@ -10,11 +10,10 @@ import {
   type TableShape,
 } from '../../../../agent/network/kernel/tables.ts';
 import { IPV6 } from '../../../../agent/network/model/family.ts';
-import { sliceView } from '../../../../agent/network/model/view.ts';
-import { planHost, planNetwork } from '../../../../agent/network/overlay/plan.ts';
 import fc from '../../../support/properties.ts';
 import { ModelNamespace } from '../support/model-kernel.ts';
-import { decodeView, type PlainView } from '../support/views.ts';
+import { planHost, planNetwork } from '../support/plans.ts';
+import { indexView, type PlainView } from '../support/views.ts';
 
 const SETTINGS = {
   nodeId: 'node1',
@@ -81,9 +80,9 @@ const worlds = fc
         }),
       })),
     };
-    const view = decodeView(plain, 'node1');
+    const view = indexView(plain, 'node1');
     const settings = { ...SETTINGS, mtu };
-    const slice = sliceView(view).get(INGRESS);
+    const slice = view.slices.get(INGRESS);
     if (slice === undefined) throw new Error('no slice');
     const locals = plain.services
       .flatMap((service) => service.tasks)
@@ -239,8 +238,8 @@ const base = (): PlainView => ({
   ],
 });
 const plans = (plain: PlainView) => {
-  const view = decodeView(plain, 'node1');
-  const slice = sliceView(view).get(INGRESS);
+  const view = indexView(plain, 'node1');
+  const slice = view.slices.get(INGRESS);
   if (slice === undefined) throw new Error('no slice');
   const common = { hosts: view.hosts, egressLinks: [], egressPool: '172.26.0.0/16', hostPorts: [] };
   return {
@@ -294,6 +293,14 @@ test('diff() flushes the UDP flows of a host-mode port that is added, moved or r
   t.deepEqual(diff(first, second, 'vx').cut, [{ key: 'udp . 514', backend: '10.0.0.5 . 1' }]);
   t.deepEqual(diff(second, none, 'vx').cut, [{ key: 'udp . 514', backend: '10.0.0.6 . 1' }]);
   t.deepEqual(diff(first, first, 'vx').cut, []);
+});
+
+test('diff() flushes no flows when a forwarded UDP port only gains a legacy backend', (t) => {
+  const withBackends = (...keys: string[]): NamespaceState => {
+    const sets = new Map([['legacybackends', new Map(keys.map((key) => [key, '']))]]);
+    return { ...EMPTY_NAMESPACE, table: { fingerprint: 1, sets, slots: new Map() } };
+  };
+  t.deepEqual(diff(withBackends(), withBackends('udp . 53 . 10.0.0.5 . 53'), 'vx').cut, []);
 });
 
 test('diff() adds routes before the maps that refer to them, and removes them afterwards', (t) => {

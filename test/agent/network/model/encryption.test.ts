@@ -1,5 +1,6 @@
 import test from 'ava';
 import {
+  peerCommands,
   planTunnel,
   unmetPeers,
   wireguardConfig,
@@ -63,6 +64,24 @@ test("unmetPeers() returns new peers, or all peers when the host's own key has c
   t.deepEqual([...unmetPeers(before, { own: 'A', peers: new Set(['B', 'C']) })], ['C']);
   t.deepEqual([...unmetPeers(before, { own: 'D', peers: new Set(['B', 'C']) })], ['B', 'C']);
   t.deepEqual([...unmetPeers(undefined, before)], ['B']);
+});
+
+test('peerCommands() changes only the peers that differ', (t) => {
+  const plan = planTunnel(SETTINGS, hosts);
+  const to = (...peers: [string, string][]) =>
+    peerCommands(plan, { ...plan, peers: new Map(peers) })?.map((args) => args.join(' '));
+  const [b, c]: [[string, string], [string, string]] = [
+    ['192.0.2.2', KEY_B],
+    ['192.0.2.3', KEY_C],
+  ];
+  t.deepEqual(to(b, c), []);
+  t.deepEqual(to(b), [`peer ${KEY_C} remove`]);
+  t.deepEqual(to(b, ['192.0.2.3', KEY_A]), [
+    `peer ${KEY_C} remove peer ${KEY_A} endpoint 192.0.2.3:4790 allowed-ips 192.0.2.3/32 persistent-keepalive 25`,
+    `peer ${KEY_A} persistent-keepalive 0`,
+  ]);
+  t.is(to(b, c, ['192.0.2.9', KEY_C]), undefined, 'two addresses share a key');
+  t.is(peerCommands(plan, { ...plan, port: 5000 }), undefined);
 });
 
 function key(letter: string): string {

@@ -3,6 +3,7 @@
 // Usage: host-process.ts NODE_ID ADDRESS [DNS_FORWARDER:PORT]
 
 import { createInterface } from 'node:readline';
+import { AssignmentSet, viewUpdateOf } from '../../../../agent/cluster/task/assignment-set.ts';
 import { LinuxBridgeKernel } from '../../../../agent/network/bridge/io/linux-bridge-kernel.ts';
 import { LinuxHostNetworks } from '../../../../agent/network/bridge/io/linux-host-networks.ts';
 import type {
@@ -17,6 +18,7 @@ import { RuleWatch } from '../../../../agent/network/kernel/io/rule-watch.ts';
 import type { LocalTask } from '../../../../agent/network/model/types.ts';
 import { LinuxDataPlane } from '../../../../agent/network/overlay/io/linux-data-plane.ts';
 import { isShoalError, messageOf } from '../../../../shared/errors.ts';
+import type { Assignments } from '../../../../shared/gen/shoal/v1/dispatcher.ts';
 import { consoleLog } from '../../../../shared/io/console-log.ts';
 import { systemClock, systemRandom } from '../../../../shared/io/system.ts';
 import { sanitized } from '../../../support/c-programs.ts';
@@ -72,26 +74,33 @@ LinuxKernel.prototype.dump = function (namespace, ...shapes) {
   return dump.call(this, namespace, ...shapes);
 };
 
+const assignments = new AssignmentSet();
+const faults: string[] = [];
+plane.onFault((reason) => faults.push(reason));
+
+function applied(wanted: number): Promise<void> {
+  return new Promise((resolve) => {
+    const stop = plane.onApplied((revision) => {
+      if (revision < wanted) return;
+      stop();
+      resolve();
+    });
+  });
+}
+
 const methods: Record<string, (args: never) => unknown> = {
   adopt: (tasks: LocalTask[]) => plane.adopt(tasks),
-  setView: async (plain: PlainView) => {
-    const view = decodeView(plain, nodeId);
-    const applied = new Promise<void>((resolve) => {
-      const stop = plane.onApplied((revision) => {
-        if (revision < view.revision) return;
-        stop();
-        resolve();
-      });
-    });
-    plane.setView(view);
-    await applied;
+  setView: (plain: PlainView) => {
+    plane.setView(decodeView(plain, nodeId));
+    return applied(plain.revision);
   },
-  recheck: async () => {
-    dumped.length = 0;
-    plane.rulesChanged('lost');
-    await plane.adopt([]);
-    return dumped;
+  assign: (message: Assignments) => {
+    assignments.apply(message);
+    if (message.complete) plane.setView(assignments.view(nodeId, 4789));
+    else plane.updateView(viewUpdateOf(message, 4789));
+    return applied(message.revision);
   },
+  faults: () => faults,
   attach: (task: LocalTask) => plane.attach(task, AbortSignal.timeout(100_000)),
   detach: (taskId: string) => plane.detach(taskId),
   count: (taskIds: string[]) => plane.count(new Set(taskIds)),

@@ -1,4 +1,5 @@
 import type { NetworkView } from '../../../../agent/network/model/types.ts';
+import { ViewIndex } from '../../../../agent/network/model/view-index.ts';
 import { Endpoint, Host, ServiceVip } from '../../../../shared/gen/shoal/v1/dispatcher.ts';
 import { Network } from '../../../../shared/gen/shoal/v1/objects.ts';
 
@@ -39,6 +40,13 @@ export type PlainView = {
     }[];
   }[];
 };
+
+export function indexView(plain: PlainView, nodeId: string): ViewIndex {
+  const index = new ViewIndex();
+  index.replace(decodeView(plain, nodeId));
+  index.commit();
+  return index;
+}
 
 export function decodeView(plain: PlainView, nodeId: string): NetworkView {
   const networks = plain.networks.map((network) =>

@@ -13,12 +13,12 @@ import { ManualClock } from '../../../../support/manual-clock.ts';
 import { freePort } from '../../../../support/ports.ts';
 import fc from '../../../../support/properties.ts';
 import { SeededRandom } from '../../../../support/seeded-random.ts';
-import { decodeView } from '../../support/views.ts';
+import { indexView } from '../../support/views.ts';
 
 // The task `me` is on one network with a service of 200 tasks.
 const directory = new Directory();
 directory.update(
-  decodeView(
+  indexView(
     {
       revision: 1,
       networks: [{ id: 'front', name: 'front', vni: 4097, subnet: '10.0.0.0/16' }],

@@ -1,0 +1,73 @@
+import type { Clock, Timer } from '../../../shared/clock.ts';
+import { messageOf } from '../../../shared/errors.ts';
+import type { Assignments } from '../../../shared/gen/shoal/v1/dispatcher.ts';
+import type { Log } from '../../../shared/log.ts';
+import type { AssignmentSet } from './assignment-set.ts';
+
+/** Persists the latest assignments, without secrets, across restarts. */
+export interface AssignmentFile {
+  /** Returns a complete message. If a key occurs several times, the last change applies. */
+  load(): Promise<Assignments | undefined>;
+  save(assignments: Assignments): Promise<void>;
+  /** Adds an incremental message to the saved assignments. Returns false if the caller must call `save` instead. */
+  append(changes: Assignments): Promise<boolean>;
+}
+
+type SaverDeps = Readonly<{ file: AssignmentFile; clock: Clock; log: Log }>;
+
+const SAVE_AFTER_MS = 500;
+
+/** Writes the changes of an `AssignmentSet` to disk in batches, one write at a time. */
+export class AssignmentSaver {
+  readonly #set: AssignmentSet;
+  readonly #deps: SaverDeps;
+  /** The keys that have changed since the last write began, or `all` if the whole set must be written. */
+  #unsaved: Set<string> | 'all' | undefined;
+  #timer: Timer | undefined;
+  #writing: Promise<void> | undefined;
+  #isStopped = false;
+
+  constructor(set: AssignmentSet, deps: SaverDeps) {
+    this.#set = set;
+    this.#deps = deps;
+  }
+
+  /** Schedules a write for a message that has been applied to the set. */
+  saveSoon({ complete, changes }: Assignments): void {
+    this.#unsaved = complete ? 'all' : (this.#unsaved ?? new Set());
+    if (this.#unsaved !== 'all') for (const { key } of changes) this.#unsaved.add(key);
+    this.#schedule();
+  }
+
+  /** Waits for the write in progress, and starts no further one. */
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    this.#timer?.cancel();
+    await this.#writing;
+  }
+
+  #schedule(): void {
+    if (this.#isStopped || this.#writing !== undefined || this.#unsaved === undefined) return;
+    this.#timer ??= this.#deps.clock.after(SAVE_AFTER_MS, () => {
+      this.#timer = undefined;
+      this.#writing = this.#write().finally(() => {
+        this.#writing = undefined;
+        this.#schedule();
+      });
+    });
+  }
+
+  async #write(): Promise<void> {
+    const { file, log } = this.#deps;
+    const keys = this.#unsaved;
+    this.#unsaved = undefined;
+    try {
+      const isAppended = keys instanceof Set && (await file.append(this.#set.changesForDisk(keys)));
+      if (!isAppended) await file.save(this.#set.forDisk());
+    } catch (error) {
+      log.error('cannot save the task assignments of this node to disk', {
+        error: messageOf(error),
+      });
+    }
+  }
+}

@@ -1,0 +1,154 @@
+import type { Endpoint, ServiceVip } from '../../../shared/gen/shoal/v1/dispatcher.ts';
+import type { Network } from '../../../shared/gen/shoal/v1/objects.ts';
+import type { AttachedTask } from '../model/facts.ts';
+import { type Addressed, addressIn, IPV4, IPV6 } from '../model/family.ts';
+import { MultiMap } from '../model/multimap.ts';
+import type { NetworkSlice, SliceDiff } from '../model/slice.ts';
+
+/** A service keeps its VIP for its whole lifetime. */
+const VIP_TTL_SECONDS = 30;
+/** Tasks change often, so this is the lowest TTL that resolvers honor. */
+export const TASK_TTL_SECONDS = 3;
+const TASKS_PREFIX = 'tasks.';
+
+/** The IPv4 and IPv6 addresses of a name. */
+export type Records = Readonly<{ addresses: readonly string[]; ttlSeconds: number }>;
+
+/**
+ * The names on one overlay network. The zone has its own indexes, because the slice changes at the start of a
+ * reconciliation round, and a name must not resolve before that round has added its route.
+ */
+export class Zone {
+  readonly slice: NetworkSlice;
+  #network: Network;
+  readonly #vips = new Map<string, ServiceVip>();
+  readonly #endpoints = new Map<string, Endpoint>();
+  readonly #vipsByName = new MultiMap<ServiceVip>();
+  readonly #vipsByAddress = new MultiMap<ServiceVip>();
+  readonly #endpointsByName = new MultiMap<Endpoint>();
+  readonly #endpointsByAddress = new MultiMap<Endpoint>();
+  readonly #endpointsByService = new MultiMap<Endpoint>();
+  /** Cache of the addresses in `tasks.NAME`, by service id. */
+  readonly #backends = new Map<string, readonly string[]>();
+  #localsByName = new MultiMap<Addressed>();
+
+  constructor(slice: NetworkSlice, tasks: readonly AttachedTask[]) {
+    this.slice = slice;
+    this.#network = slice.network;
+    for (const serviceId of slice.vips.keys()) this.#updateVip(serviceId);
+    for (const taskId of slice.endpoints.keys()) this.#updateEndpoint(taskId);
+    this.setLocalTasks(tasks);
+  }
+
+  get network(): Network {
+    return this.#network;
+  }
+
+  /** Applies the changes of the slice. */
+  update(diff: SliceDiff | undefined): void {
+    this.#network = this.slice.network;
+    for (const serviceId of diff?.vips ?? []) this.#updateVip(serviceId);
+    for (const taskId of diff?.endpoints ?? []) this.#updateEndpoint(taskId);
+  }
+
+  /** The hostnames of local tasks resolve immediately, before a manager announces them. */
+  setLocalTasks(tasks: readonly AttachedTask[]): void {
+    this.#localsByName = new MultiMap();
+    for (const { task, addresses } of tasks) {
+      const own = addresses.find(({ networkId }) => networkId === this.#network.id);
+      if (own !== undefined) this.#localsByName.add(task.hostname.toLowerCase(), own);
+    }
+  }
+
+  /** Resolves a lower-case name. Service names and aliases take precedence over the names of individual tasks. */
+  find(name: string): Records | undefined {
+    if (name === '') return undefined;
+    const found = [...this.#vipsByName.get(name)].map((vip) => this.#serviceRecords(vip));
+    if (name.startsWith(TASKS_PREFIX)) {
+      for (const vip of this.#vipsByName.get(name.slice(TASKS_PREFIX.length))) {
+        found.push(this.#taskRecords(vip));
+      }
+    }
+    if (found.length === 1) return found[0];
+    if (found.length > 1) {
+      return {
+        addresses: unique(found.flatMap(({ addresses }) => addresses)),
+        ttlSeconds: Math.min(...found.map(({ ttlSeconds }) => ttlSeconds)),
+      };
+    }
+    const tasks = [...this.#endpointsByName.get(name), ...this.#localsByName.get(name)];
+    const addresses = unique(tasks.flatMap(addressesOf));
+    return addresses.length === 0 ? undefined : { addresses, ttlSeconds: TASK_TTL_SECONDS };
+  }
+
+  /** Returns the qualified name of the task or service that has an address. */
+  nameOf(address: string): string | undefined {
+    const tasks = [...this.#endpointsByAddress.get(address)].map(({ name }) => name);
+    const services = [...this.#vipsByAddress.get(address)].map(({ serviceName }) => serviceName);
+    // If an address has several owners, every host returns the same one.
+    const name = tasks.sort()[0] ?? services.sort()[0];
+    return name === undefined ? undefined : `${name}.${this.#network.spec?.name ?? ''}`;
+  }
+
+  #serviceRecords(vip: ServiceVip): Records {
+    const addresses = addressesOf(vip);
+    if (addresses.length === 0) return this.#taskRecords(vip);
+    return { addresses, ttlSeconds: VIP_TTL_SECONDS };
+  }
+
+  #taskRecords({ serviceId }: ServiceVip): Records {
+    let addresses = this.#backends.get(serviceId);
+    if (addresses === undefined) {
+      const all = [...this.#endpointsByService.get(serviceId)];
+      const ready = all.filter((endpoint) => endpoint.ready);
+      // Fall back to starting tasks, because clustered databases discover each other before any of them is ready.
+      const listed = ready.length > 0 ? ready : all.filter(({ starting }) => starting);
+      addresses = unique(listed.flatMap(addressesOf));
+      this.#backends.set(serviceId, addresses);
+    }
+    return { addresses, ttlSeconds: TASK_TTL_SECONDS };
+  }
+
+  #updateVip(serviceId: string): void {
+    const [before, now] = [this.#vips.get(serviceId), this.slice.vips.get(serviceId)];
+    if (before !== undefined) this.#indexVip('delete', before);
+    if (now !== undefined) this.#indexVip('add', now);
+    if (now === undefined) this.#vips.delete(serviceId);
+    else this.#vips.set(serviceId, now);
+  }
+
+  #indexVip(action: 'add' | 'delete', vip: ServiceVip): void {
+    for (const name of [vip.serviceName, ...vip.aliases]) {
+      this.#vipsByName[action](name.toLowerCase(), vip);
+    }
+    for (const address of addressesOf(vip)) this.#vipsByAddress[action](address, vip);
+    this.#backends.delete(vip.serviceId);
+  }
+
+  #updateEndpoint(taskId: string): void {
+    const [before, now] = [this.#endpoints.get(taskId), this.slice.endpoints.get(taskId)];
+    if (before !== undefined) this.#indexEndpoint('delete', before);
+    if (now !== undefined) this.#indexEndpoint('add', now);
+    if (now === undefined) this.#endpoints.delete(taskId);
+    else this.#endpoints.set(taskId, now);
+  }
+
+  #indexEndpoint(action: 'add' | 'delete', endpoint: Endpoint): void {
+    for (const name of [endpoint.name, ...endpoint.hostNames]) {
+      this.#endpointsByName[action](name.toLowerCase(), endpoint);
+    }
+    for (const each of addressesOf(endpoint)) this.#endpointsByAddress[action](each, endpoint);
+    this.#endpointsByService[action](endpoint.serviceId, endpoint);
+    this.#backends.delete(endpoint.serviceId);
+  }
+}
+
+function addressesOf(item: Addressed): string[] {
+  const [ipv4, ipv6] = [addressIn(IPV4, item), addressIn(IPV6, item)];
+  if (ipv6 === '') return ipv4 === '' ? [] : [ipv4];
+  return ipv4 === '' ? [ipv6] : [ipv4, ipv6];
+}
+
+function unique(addresses: readonly string[]): string[] {
+  return [...new Set(addresses)];
+}

@@ -1,0 +1,31 @@
+import type { ServiceVip } from '../../../shared/gen/shoal/v1/dispatcher.ts';
+import type { Backend } from '../kernel/slots.ts';
+import { addressIn, type Family } from '../model/family.ts';
+import type { NetworkSlice } from '../model/slice.ts';
+
+/** Returns the ready tasks of a service that have an address in the family. */
+export function backendsOf(slice: NetworkSlice, serviceId: string, family: Family): Backend[] {
+  const backends: Backend[] = [];
+  for (const endpoint of slice.endpointsOf(serviceId)) {
+    const address = endpoint.ready ? addressIn(family, endpoint) : '';
+    if (address !== '') backends.push({ taskId: endpoint.taskId, address });
+  }
+  return backends;
+}
+
+/** Returns a service's ingress ports, keyed as in the host's nftables table. */
+export function publishedKeys({ ports: published }: ServiceVip) {
+  return published
+    .filter(({ publishMode, publishedPort }) => publishMode !== 'host' && publishedPort !== 0)
+    .map((port) => ({
+      key: `${port.protocol || 'tcp'} . ${port.publishedPort}`,
+      targetPort: port.targetPort,
+    }));
+}
+
+/** Returns the keys of those ingress ports of a service on which connections can be held until a task starts. */
+export function heldPortKeys(vip: ServiceVip): string[] {
+  return publishedKeys(vip)
+    .map(({ key }) => key)
+    .filter((key) => /^(tcp|udp) /.test(key));
+}

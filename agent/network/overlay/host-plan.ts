@@ -1,0 +1,226 @@
+import type { Host, ServiceVip } from '../../../shared/gen/shoal/v1/dispatcher.ts';
+import type { Network } from '../../../shared/gen/shoal/v1/objects.ts';
+import { LEGACY_BACKENDS, LEGACY_RULE, LEGACY_TABLE } from '../kernel/legacy-flows.ts';
+import type { LinkState } from '../kernel/state.ts';
+import { TASK_COUNTERS, WAKEUP_SET } from '../kernel/traffic-rules.ts';
+import { disjoint, type EgressLink, type HostPort, hasIpv6, subnetsOf } from '../model/facts.ts';
+import { type Family, familiesOf, IPV4, IPV6 } from '../model/family.ts';
+import {
+  containerMac,
+  EGRESS_NETWORK,
+  egressLink,
+  gatewayMac,
+  isIpv4,
+  networkLink,
+} from '../model/names.ts';
+import type { NetworkSlice } from '../model/slice.ts';
+import type { ViewDiff } from '../model/view-index.ts';
+import { backendsOf, heldPortKeys, publishedKeys } from './backends.ts';
+import { DesiredState, type PartWriter } from './desired-state.ts';
+import { natAddress } from './nat-addresses.ts';
+import {
+  type HostSettings,
+  hostPortTargets,
+  hostTableOf,
+  networkHostLink,
+  type Plan,
+  portsOn,
+  sameItems,
+  via,
+} from './plan.ts';
+
+export type HostInputs = Readonly<{
+  networks: readonly Network[];
+  hosts: ReadonlyMap<string, Host>;
+  ingress: NetworkSlice | undefined;
+  /** The index of each network's NAT address, by network id. */
+  natIndexes: ReadonlyMap<string, number>;
+  /**
+   * Ids of the networks that can still have connections from a version that routed overlay subnets on the host. See
+   * `../kernel/legacy-flows.ts`.
+   */
+  legacy?: ReadonlySet<string>;
+  egressLinks: readonly EgressLink[];
+  /** Subnet for containers that have no networks. */
+  egressPool: string;
+  hostPorts: readonly HostPort[];
+  /** Whether an IPv6 table exists. It is still maintained after the last IPv6 network is removed. */
+  hasTable6?: boolean;
+}>;
+
+/**
+ * The desired state of Shoal's share of the host's namespace. It has a part for each node and each published service,
+ * and one for the networks and tasks of this host.
+ */
+export class HostPlan implements Plan<HostInputs> {
+  readonly desired: DesiredState;
+  readonly #ingress: NetworkSlice | undefined;
+  readonly #families: readonly Family[];
+  readonly #ingressFamilies: readonly Family[];
+  readonly #basis: readonly unknown[];
+  #localKeys: readonly unknown[] = [];
+  /** The ids of the nodes and services whose parts are outdated. */
+  readonly #nodes: Set<string>;
+  readonly #services: Set<string>;
+
+  /** Plans the whole namespace. */
+  constructor(settings: HostSettings, inputs: HostInputs) {
+    const { ingress, hosts, hasTable6, networks } = inputs;
+    const isDualStack = hasTable6 || networks.some(hasIpv6);
+    const shape = hostTableOf(settings);
+    this.desired = new DesiredState(isDualStack ? [shape, hostTableOf(settings, IPV6)] : [shape]);
+    this.#ingress = ingress;
+    this.#families = isDualStack ? [IPV4, IPV6] : [IPV4];
+    this.#ingressFamilies = ingress === undefined ? [] : familiesOf(ingress.network);
+    this.#basis = basisOf(settings, inputs);
+    this.#nodes = new Set(hosts.keys());
+    this.#services = new Set(ingress?.vips.keys());
+    this.update(settings, inputs);
+    this.desired.commit();
+  }
+
+  note({ hosts, slices }: ViewDiff): void {
+    for (const nodeId of hosts) this.#nodes.add(nodeId);
+    const diff = this.#ingress && slices.get(this.#ingress);
+    if (diff === undefined) return;
+    for (const serviceId of [...diff.vips, ...diff.backends]) this.#services.add(serviceId);
+  }
+
+  update(settings: HostSettings, inputs: HostInputs): boolean {
+    if (!sameItems(this.#basis, basisOf(settings, inputs))) return false;
+    const { desired } = this;
+    const localKeys = localKeysOf(inputs);
+    if (!sameItems(this.#localKeys, localKeys)) {
+      this.#localKeys = localKeys;
+      desired.links = linksOf(settings, inputs);
+      // This name sorts last, so a host-mode port takes precedence over an ingress port with the same number.
+      desired.setPart('this host', (part) => {
+        writeEgressLinks(part, inputs.egressLinks);
+        for (const family of this.#families) writeNetworks(part, family, inputs);
+      });
+    }
+    for (const id of this.#nodes) {
+      const address = inputs.hosts.get(id)?.dataPathAddress ?? '';
+      desired.setPart(`node ${id}`, (part) => {
+        if (isIpv4(address)) part.element(IPV4, 'nodes', address);
+      });
+    }
+    for (const id of this.#services) {
+      const vip = this.#ingress?.vips.get(id);
+      desired.setPart(`service ${id}`, (part) => {
+        if (vip === undefined) return;
+        for (const family of this.#ingressFamilies) writeService(part, family, vip, inputs);
+      });
+    }
+    this.#nodes.clear();
+    this.#services.clear();
+    return true;
+  }
+}
+
+/** Returns the inputs whose change requires a new plan. */
+function basisOf({ mtu, dataPathPort }: HostSettings, inputs: HostInputs): unknown[] {
+  const { networks, hosts, ingress, natIndexes, legacy } = inputs;
+  const basis: unknown[] = [mtu, dataPathPort, hosts, ingress];
+  for (const network of networks) {
+    basis.push(network, natIndexes.get(network.id), legacy?.has(network.id));
+  }
+  return basis;
+}
+
+/** Returns the inputs of the part for this host, in a form that `sameItems` can compare. */
+function localKeysOf({ egressPool, egressLinks, hostPorts }: HostInputs): unknown[] {
+  return [egressPool, ...[...egressLinks, ...hostPorts].flatMap((each) => Object.values(each))];
+}
+
+function linksOf(
+  settings: HostSettings,
+  { networks, egressLinks }: HostInputs,
+): Map<string, LinkState> {
+  const links = new Map<string, LinkState>();
+  for (const network of networks) {
+    links.set(networkLink(network.id), networkHostLink(settings, network));
+  }
+  for (const { taskId } of egressLinks) links.set(egressLink(taskId), { kind: 'veth', up: true });
+  return links;
+}
+
+function writeEgressLinks(part: PartWriter, egressLinks: readonly EgressLink[]): void {
+  for (const { taskId, address, counted } of egressLinks) {
+    const link = egressLink(taskId);
+    part.route(`main ${address}`, `dev ${link} scope link`);
+    part.neighbour(`${link} ${address}`, containerMac(taskId, ''));
+    part.element(IPV4, 'loops', `${link} . ${link}`);
+    if (counted) for (const set of TASK_COUNTERS) part.element(IPV4, set, address);
+  }
+}
+
+function writeNetworks(part: PartWriter, family: Family, inputs: HostInputs): void {
+  const { hostInner, networkInner, bits, version, rulePrefix } = family;
+  const egress = version === 4 ? [inputs.egressPool] : [];
+  const legacy: string[] = [];
+  part.address(`lo ${hostInner}/${bits}`);
+  for (const [key, target] of hostPortTargets(portsOn(inputs.hostPorts, EGRESS_NETWORK), family)) {
+    part.element(family, 'ports', key, target);
+  }
+  for (const network of inputs.networks) {
+    const subnets = subnetsOf(network, version);
+    const natIndex = inputs.natIndexes.get(network.id);
+    if (subnets.length === 0 || natIndex === undefined) continue;
+    const link = networkLink(network.id);
+    const nat = natAddress(family, natIndex);
+    const isLegacy = inputs.legacy?.has(network.id) === true;
+    const legacySubnets = isLegacy ? subnets : [];
+    part.neighbour(`${link} ${networkInner}`, gatewayMac(network.id, 'network'));
+    part.route(`main ${nat}`, via(networkInner, link));
+    for (const subnet of legacySubnets) {
+      part.route(`${LEGACY_TABLE} ${subnet}`, via(networkInner, link));
+      part.rule(`${rulePrefix}${LEGACY_RULE}`);
+      legacy.push(subnet);
+    }
+    if (network.spec?.internal === true) part.element(family, 'closed', link);
+    else egress.push(`${nat}/${bits}`, ...legacySubnets);
+    for (const [key, target] of hostPortTargets(portsOn(inputs.hostPorts, network.id), family)) {
+      writePort(part, family, key, nat, isLegacy ? [target] : []);
+    }
+  }
+  // nft lists a single address without its prefix length.
+  for (const each of disjoint(egress)) part.element(family, 'egress', each.replace(`/${bits}`, ''));
+  for (const subnet of disjoint(legacy)) part.element(family, 'legacy', subnet);
+}
+
+/** Forwards the published ports of a service that has ready tasks, or holds the connections to them. */
+function writeService(
+  part: PartWriter,
+  family: Family,
+  vip: ServiceVip,
+  { ingress, natIndexes, legacy }: HostInputs,
+): void {
+  const natIndex = natIndexes.get(vip.networkId);
+  if (ingress === undefined || natIndex === undefined) return;
+  if (ingress.held.has(vip.serviceId)) {
+    for (const key of heldPortKeys(vip)) {
+      for (const set of ['held', WAKEUP_SET]) part.element(family, set, key);
+    }
+  }
+  const backends = backendsOf(ingress, vip.serviceId, family);
+  if (backends.length === 0) return;
+  const legacyBackends = legacy?.has(vip.networkId) ? backends : [];
+  for (const { key, targetPort } of publishedKeys(vip)) {
+    const targets = legacyBackends.map(({ address }) => `${address} . ${targetPort}`);
+    writePort(part, family, key, natAddress(family, natIndex), targets);
+  }
+}
+
+/** Forwards a port to a network's NAT address. The rules in the network's namespace then choose the task. */
+function writePort(
+  part: PartWriter,
+  family: Family,
+  key: string,
+  nat: string,
+  legacyTargets: readonly string[],
+): void {
+  part.element(family, 'ports', key, `${nat} . ${key.split(' . ')[1]}`);
+  if (!key.startsWith('udp ')) return;
+  for (const target of legacyTargets) part.element(family, LEGACY_BACKENDS, `${key} . ${target}`);
+}
