@@ -50,6 +50,15 @@ test('a follower batches sustained writes, and delivers all entries in order', a
   );
 });
 
+test('batching continues after a short stall, and ends after a longer pause', async (t) => {
+  const { commitEvery, delivered } = world();
+  await commitEvery(1, 100);
+  await commitEvery(40, 1);
+  t.is(delivered().length, 100);
+  await commitEvery(200, 1);
+  t.is(delivered().length, 102);
+});
+
 test('a read does not wait for entries that are held back', async (t) => {
   const { outbox, commit, commitEvery, delivered } = world();
   await commitEvery(1, 40);

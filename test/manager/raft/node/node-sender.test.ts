@@ -73,6 +73,6 @@ test('during sustained writes, the commit index waits for the next append', asyn
   };
   for (let i = 0; i < 32; i++) t.is(await messagesOfWrite(10), 2);
   t.is(await messagesOfWrite(10), 1);
-  t.is(await messagesOfWrite(20), 2, 'the last commit index is sent by itself');
+  t.is(await messagesOfWrite(500), 2, 'the last commit index is sent by itself');
   t.is(await messagesOfWrite(10), 2);
 });
