@@ -14,7 +14,7 @@ const CUTS = [
   ['load', 'run-rm', 'volume-create'],
   ['cp-running', 'network-create', 'create'],
   ['buildx', 'run-restart'],
-  ['swarm-init', 'service-create'],
+  ['swarm-init', 'service-create', 'task-start'],
 ];
 
 for (const [seed, kinds] of CUTS.entries()) {

@@ -41,6 +41,29 @@ export const SWARM_WRITES: Readonly<Record<string, Write>> = {
     await context.docker(`${CREATE_SERVICE} --name ${context.name} --label key=value ${IMAGE}`);
     return hasField(context, 'service', '.Spec.Labels.key', 'value');
   }),
+  /** The files of a task's container are not synced. The task must be replaced, and never started again. */
+  'task-start': inSwarm(async ({ docker, name }) => {
+    await docker(`${CREATE_SERVICE} --name ${name} --restart-delay 0s ${IMAGE}`);
+    const containers = `ps -q --filter label=com.docker.swarm.service.name=${name}`;
+    const first = await untilOutput(docker, containers);
+    return async () => {
+      const running = await untilOutput(docker, containers);
+      assert.notEqual(running, first);
+      assert.equal(await docker(`inspect -f {{.State.ExitCode}} ${first}`), '137');
+      await docker(`service rm ${name}`);
+      await until('the removal', async () => (await docker(`${containers} -a`)) === '', 60_000);
+    };
+  }),
+  'job-exit': inSwarm(async ({ docker, name }) => {
+    const job = `${CREATE_SERVICE} --name ${name} --mode replicated-job --restart-condition none`;
+    await docker(`${job} ${IMAGE} sh -c`, 'exit 7');
+    const exited = `ps -aq --filter label=com.docker.swarm.service.name=${name} --filter status=exited`;
+    const id = await untilOutput(docker, exited);
+    return async () => {
+      assert.equal(await docker(`inspect -f {{.State.ExitCode}} ${id}`), '7');
+      await docker(`service rm ${name}`);
+    };
+  }),
   'service-update': inSwarm(async (context) => {
     await context.docker(`${CREATE_SERVICE} --name ${context.name} --replicas 0 ${IMAGE}`);
     await context.docker(
@@ -86,4 +109,9 @@ async function createData({ docker, name, file }: WriteContext, type: string) {
     await docker(`service rm ${name}`);
     await docker(`${type} rm ${name}`);
   };
+}
+
+/** Repeats a command until it prints something, and returns that output. */
+function untilOutput(docker: WriteContext['docker'], command: string): Promise<string> {
+  return until(`output of "${command}"`, async () => (await docker(command)) || undefined, 60_000);
 }
