@@ -59,16 +59,20 @@ export function evaluate(
 }
 
 type Entry = {
-  table: TableName;
-  before: AnyObject | undefined;
+  readonly table: TableName;
+  readonly before: AnyObject | undefined;
   now: AnyObject | undefined;
+  isWritten: boolean;
 };
 
 class Draft {
   readonly #base: TransactionBase;
   readonly #index: number;
   readonly #atMs: number;
-  readonly #entries = new Map<string, Entry>();
+  /** The objects that this transaction has read or written, by table and id. Each is looked up in the base only once. */
+  readonly #entries = new Map<TableName, Map<string, Entry>>();
+  /** The written entries, in the order of their first write. */
+  readonly #written: Entry[] = [];
   /** The owner of each name that this transaction touched, or undefined if the name was released. */
   readonly #names = new Map<string, string | undefined>();
   #clusters: number;
@@ -120,7 +124,7 @@ class Draft {
 
   changes(): Change[] {
     const changes: Change[] = [];
-    for (const { table, before, now } of this.#entries.values()) {
+    for (const { table, before, now } of this.#written) {
       if (before === now) continue;
       if (now === undefined) {
         changes.push({ action: 'remove', table, object: before, previous: before } as Change);
@@ -169,8 +173,13 @@ class Draft {
     }
     const rejection = this.#claimName(table, stored, object);
     if (rejection !== undefined) return rejection;
-    const meta = this.#metaAfter(stored);
-    const shared = shareContent<AnyObject>(stored, { ...object, meta });
+    const shared = shareContent<AnyObject>(stored, object);
+    shared.meta = this.#metaAfter(stored);
+    if (table === 'task') {
+      // All tasks of a node share one copy of its id, which saves memory and speeds up lookups.
+      const task = shared as Task;
+      task.nodeId = this.#get('node', task.nodeId)?.id ?? task.nodeId;
+    }
     this.#put(table, shared);
     return undefined;
   }
@@ -221,24 +230,34 @@ class Draft {
     return undefined;
   }
 
+  #entry(table: TableName, id: string): Entry {
+    let entries = this.#entries.get(table);
+    if (entries === undefined) {
+      entries = new Map();
+      this.#entries.set(table, entries);
+    }
+    let entry = entries.get(id);
+    if (entry === undefined) {
+      const before = this.#base.get(table, id);
+      entry = { table, before, now: before, isWritten: false };
+      entries.set(id, entry);
+    }
+    return entry;
+  }
+
   #get<K extends TableName>(table: K, id: string): Tables[K] | undefined {
-    const entry = this.#entries.get(`${table}/${id}`);
-    return entry === undefined ? this.#base.get(table, id) : (entry.now as Tables[K] | undefined);
+    return this.#entry(table, id).now as Tables[K] | undefined;
   }
 
   #put(table: TableName, object: AnyObject, removed = false): void {
-    const key = `${table}/${object.id}`;
-    const now = removed ? undefined : object;
-    const entry = this.#entries.get(key);
-    if (entry !== undefined) entry.now = now;
-    else {
-      const before = this.#base.get(table, object.id);
-      this.#entries.set(key, { table, before, now });
-    }
+    const entry = this.#entry(table, object.id);
+    entry.now = removed ? undefined : object;
+    if (!entry.isWritten) this.#written.push(entry);
+    entry.isWritten = true;
   }
 
   #versionBefore(table: TableName, id: string): number {
-    return this.#base.get(table, id)?.meta?.version ?? 0;
+    return this.#entry(table, id).before?.meta?.version ?? 0;
   }
 
   #metaAfter(stored: AnyObject | undefined): Meta {
@@ -258,29 +277,31 @@ export function nameConflict(table: TableName, name: string): string {
 }
 
 /**
- * Reuses the stored object's unchanged fields in a decoded one. Repeated updates of a task then share one spec, and
+ * Returns a copy of a decoded object that reuses the stored object's unchanged fields. Repeated updates of a task then share one spec, and
  * equal values are usually `===`.
  */
 function shareContent<T extends AnyObject>(stored: T, decoded: T): T {
   const shared: T = { ...decoded };
   for (const key in decoded) {
     const [before, after] = [stored[key], decoded[key]];
-    if (typeof after === 'object' && after !== null && sameValue(before, after))
-      shared[key] = before;
+    const isShareable = typeof after === 'object' || typeof after === 'string';
+    if (isShareable && sameValue(before, after)) shared[key] = before;
   }
   return shared;
 }
 
-/** Reuses a service's spec and labels in its task, so that 100 replicas share one spec. */
+/** Reuses a service's id, name, spec and labels in its task, so that 100 replicas share one spec. */
 export function shareWithService(task: Task, service: Service | undefined): Task {
   if (service === undefined) return task;
   const candidates = [service.spec?.task, service.previousSpec?.task];
   const spec = candidates.find((candidate) => candidate && sameValue(candidate, task.spec));
   const labels = service.spec?.labels;
   const sameLabels = labels !== undefined && sameValue(labels, task.serviceLabels);
-  if (spec === undefined && !sameLabels) return task;
+  const name = service.spec?.name;
   return {
     ...task,
+    serviceId: service.id,
+    serviceName: name === task.serviceName ? name : task.serviceName,
     spec: spec ?? task.spec,
     serviceLabels: sameLabels ? labels : task.serviceLabels,
   };

@@ -118,53 +118,31 @@ export async function writeInBatches(
 }
 
 function encodeTransaction(id: string, atMs: number, actions: readonly StoreAction[]): Uint8Array {
-  // Fast path for the common case of a single action within the size limit.
-  if (actions.length === 1) {
-    const whole = encodeWhole({ id, atMs, actions: [...actions] });
-    if (whole.length <= MAX_OBJECT_BYTES) return whole;
+  // An unknown action stops every replica, so it must never reach the log.
+  if (actions.some(({ action }) => action === undefined)) {
+    throw new ShoalError('internal', 'cannot write an empty action to the store');
   }
-  // Concatenated protobuf messages decode as one, so each action is encoded and measured only once.
-  const parts: Uint8Array[] = [encodeWhole({ id, atMs, actions: [] })];
-  let size = parts[0]?.length ?? 0;
+  const data = StoreTransaction.encode({ id, atMs, actions: [...actions] }).finish();
+  if (data.length <= MAX_OBJECT_BYTES) return data;
   for (const action of actions) {
-    const part = encodeAction(action);
-    if (part.length > MAX_OBJECT_BYTES) {
+    const size = sizeOfAction(action);
+    if (size > MAX_OBJECT_BYTES) {
       throw new ShoalError(
         'resource-exhausted',
-        `an object of ${part.length} bytes is too large: the maximum is ${MAX_OBJECT_BYTES}`,
+        `an object of ${size} bytes is too large: the maximum is ${MAX_OBJECT_BYTES}`,
       );
     }
-    size += part.length;
-    parts.push(part);
   }
-  if (size > MAX_TRANSACTION_BYTES) {
+  if (data.length > MAX_TRANSACTION_BYTES) {
     throw new ShoalError(
       'resource-exhausted',
-      `a transaction of ${size} bytes is too large: the maximum is ${MAX_TRANSACTION_BYTES}`,
+      `a transaction of ${data.length} bytes is too large: the maximum is ${MAX_TRANSACTION_BYTES}`,
     );
   }
-  return Buffer.concat(parts);
+  return data;
 }
 
-/** Caches the encodings from `sizeOfAction`, so that writing an action does not encode it again. */
-const measured = new WeakMap<StoreAction, Uint8Array>();
-
-/** Returns an action's encoded size. The action must not be modified afterwards. */
+/** Returns the number of bytes that an action adds to a transaction. */
 export function sizeOfAction(action: StoreAction): number {
-  const bytes = measured.get(action) ?? encodeAction(action);
-  measured.set(action, bytes);
-  return bytes.length;
-}
-
-function encodeAction(action: StoreAction): Uint8Array {
-  return measured.get(action) ?? encodeWhole({ id: '', atMs: 0, actions: [action] });
-}
-
-function encodeWhole(transaction: StoreTransaction): Uint8Array {
-  for (const { action } of transaction.actions) {
-    // An unknown action stops every replica, so it must never reach the log.
-    if (action === undefined)
-      throw new ShoalError('internal', 'cannot write an empty action to the store');
-  }
-  return StoreTransaction.encode(transaction).finish();
+  return StoreTransaction.encode({ id: '', atMs: 0, actions: [action] }).discard();
 }

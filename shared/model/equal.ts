@@ -25,14 +25,17 @@ function sameFields(left: Fields, right: Fields): boolean {
     const value = left[key];
     if (value === undefined) continue;
     present += 1;
-    if (!Object.hasOwn(right, key) || !sameValue(value, right[key])) return false;
+    const other = right[key];
+    if (value === other) continue;
+    if (!Object.hasOwn(right, key) || !sameValue(value, other)) return false;
   }
   for (const key in right) if (right[key] !== undefined) present -= 1;
   return present === 0;
 }
 
 function sameItems(left: readonly unknown[], right: readonly unknown[]): boolean {
-  return left.length === right.length && left.every((item, i) => sameValue(item, right[i]));
+  if (left.length !== right.length) return false;
+  return left.length === 0 || left.every((item, i) => sameValue(item, right[i]));
 }
 
 function sameBytes(left: Uint8Array, right: Uint8Array): boolean {

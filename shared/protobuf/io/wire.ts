@@ -96,14 +96,21 @@ export class BinaryWriter {
   finish(): Uint8Array {
     const bytes = new Uint8Array(this.#length);
     this.#buffer.copy(bytes, 0, 0, this.#length);
+    this.discard();
+    return bytes;
+  }
+
+  /** Resets the writer, and returns the number of bytes that were written. */
+  discard(): number {
+    const sizeBytes = this.#length;
     if (this.#buffer.length > 0 && this.#buffer.length <= MAX_KEPT_BYTES) {
       // The message may contain a secret, which must not outlive it.
       spareBuffer = this.#buffer.fill(0, 0, this.#length);
     }
     this.#buffer = NO_BUFFER;
     this.#length = 0;
-    this.#forks.length = 0;
-    return bytes;
+    if (this.#forks.length > 0) this.#forks.length = 0;
+    return sizeBytes;
   }
 
   /** Writes a short string if all of its characters are ASCII. Returns whether it did. */
