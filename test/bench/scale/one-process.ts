@@ -55,6 +55,8 @@ const stop = new AbortController();
 const received = { bytes: 0, items: 0, messages: 0 };
 const written = { bytes: 0, entries: 0 };
 const atHosts = new Set<string>();
+/** The CPU time and the longest turn of all steps so far. */
+const total = { cpuMs: 0, turnMs: 0 };
 let running = 0;
 let longestTurnMs = 0;
 /** The share of a core that the idle process uses. */
@@ -91,6 +93,8 @@ async function step(title: string, work: () => Promise<unknown>, times?: number)
   const remark = await work();
   await sleep(TICK_MS);
   const [usedMs, wallMs] = [cpuMs() - before.cpuMs, performance.now() - before.atMs];
+  total.cpuMs += usedMs;
+  total.turnMs = Math.max(total.turnMs, longestTurnMs);
   const each = (value: number) => value / (times ?? 1);
   const cpu = times ? each(usedMs - idleShare * wallMs).toFixed(1) : usedMs.toFixed(0);
   console.log(
@@ -228,22 +232,27 @@ await step(`${wanted} tasks`, async () => {
   await until(() => running >= wanted);
   return `${written.entries} entries`;
 });
+console.log(
+  `  in total: cpu ${(total.cpuMs / 1000).toFixed(1)} s, longest turn ${total.turnMs.toFixed(0)} ms`,
+);
 globalThis.gc?.();
 console.log(`  heap ${bytesText(process.memoryUsage().heapUsed)}`);
 await sleep(1000);
 idleShare = await step('idle, without heartbeats', () => sleep(3000));
 
 const changes = Number(flags.changes);
+async function addTask(serviceId: string): Promise<void> {
+  const service = store.get('service', serviceId);
+  if (service?.spec?.mode?.$case !== 'replicated') return;
+  const value = { replicas: (service.spec.mode.value.replicas ?? 0) + 1 };
+  const next = { ...service.spec, mode: { $case: 'replicated', value } as const };
+  await writer.write([updateAction('service', { ...service, spec: next })]);
+  wanted += 1;
+  await until(() => running >= wanted);
+}
+const replicated = services.filter(({ spec }) => spec?.mode?.$case === 'replicated');
 const scale = async () => {
-  for (let i = 0; i < changes; i++) {
-    const service = store.get('service', services[i % services.length]?.id ?? '');
-    if (service?.spec?.mode?.$case !== 'replicated') continue;
-    const value = { replicas: (service.spec.mode.value.replicas ?? 0) + 1 };
-    const next = { ...service.spec, mode: { $case: 'replicated', value } as const };
-    await writer.write([updateAction('service', { ...service, spec: next })]);
-    wanted += 1;
-    await until(() => running >= wanted);
-  }
+  for (let i = 0; i < changes; i++) await addTask(replicated[i % replicated.length]?.id ?? '');
 };
 await step('one more task', scale, changes);
 const joinSome = async () => {
@@ -259,7 +268,8 @@ await step('one more node', joinSome, changes);
 leading.abort();
 await step('a new leader starts', async () => {
   lead(stop.signal);
-  await until(() => true);
+  // The task runs only after all loops have loaded the cluster and the other services are reconciled.
+  await addTask(replicated.at(-1)?.id ?? '');
 });
 stop.abort();
 let chunks: Uint8Array[] = [];
