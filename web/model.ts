@@ -1,28 +1,16 @@
-import type { NodeLoadJson } from '../shared/docker/api/extensions.ts';
+import {
+  compareNames,
+  isEnded,
+  type Level,
+  type NameOf,
+  reasonOf,
+  type TaskRow,
+} from '../shared/dashboard/tasks.ts';
+import type { NodeLoadJson, TaskSummaryJson } from '../shared/docker/api/extensions.ts';
 import type { PortJson } from '../shared/docker/api/service-spec.ts';
 import type { NodeJson, ServiceJson, TaskJson } from '../shared/docker/api/swarm.ts';
 import { withoutDigest } from '../shared/docker/reference.ts';
 import { STACK_LABEL } from '../shared/labels/names.ts';
-
-/** The health of an object. `bad` needs attention, and `busy` is still converging to the desired state. */
-export type Level = 'ok' | 'busy' | 'bad' | 'off';
-
-/** The task fields that the dashboard keeps, about a tenth of the API object. */
-export type Task = Readonly<{
-  id: string;
-  serviceId: string;
-  nodeId: string;
-  slot: number;
-  state: string;
-  isWanted: boolean;
-  /** The reason why the task failed or is pending. */
-  reason: string;
-  at: string;
-  cpus: number;
-  memoryBytes: number;
-  /** Empty until the task has a container. */
-  containerId: string;
-}>;
 
 export type ServiceRow = Readonly<{
   id: string;
@@ -66,20 +54,14 @@ export type NodeRow = Readonly<{
 }>;
 
 export type Cluster = Readonly<{
-  tasks: readonly Task[];
   services: readonly ServiceRow[];
   nodes: readonly NodeRow[];
-  tasksOfService: ReadonlyMap<string, readonly Task[]>;
-  tasksOfNode: ReadonlyMap<string, readonly Task[]>;
-  /** Service and node names by ID, for displaying tasks. */
-  names: ReadonlyMap<string, string>;
+  nameOf: NameOf;
 }>;
 
-const ENDED = new Set(['complete', 'shutdown', 'failed', 'rejected', 'remove', 'orphaned']);
-const FAILED = new Set(['failed', 'rejected', 'orphaned']);
 const PAUSED_UPDATE_STATES = new Set(['paused', 'rollback_paused']);
 
-export function taskOf(task: TaskJson): Task {
+export function taskOf(task: TaskJson): TaskRow {
   const { State, Err, Message, Timestamp } = task.Status;
   const reserved = task.Spec.Resources?.Reservations;
   return {
@@ -88,55 +70,50 @@ export function taskOf(task: TaskJson): Task {
     nodeId: task.NodeID ?? '',
     slot: task.Slot ?? 0,
     state: State,
-    isWanted: !ENDED.has(task.DesiredState),
-    reason: Err ?? (State === 'pending' || FAILED.has(State) ? (Message ?? '') : ''),
-    at: Timestamp,
-    cpus: (reserved?.NanoCPUs ?? 0) / 1e9,
+    isWanted: !isEnded(task.DesiredState),
+    reason: reasonOf(State, Err, Message),
+    atMs: Date.parse(Timestamp),
+    nanoCpus: reserved?.NanoCPUs ?? 0,
     memoryBytes: reserved?.MemoryBytes ?? 0,
     containerId: task.Status.ContainerStatus?.ContainerID ?? '',
   };
 }
 
-/** Builds the view model for all lists. Takes about 10 ms for 1,000 services and 10,000 tasks. */
+/** Builds the view model for the lists of services and nodes. */
 export function clusterOf(
   services: readonly ServiceJson[],
   nodes: readonly NodeJson[],
-  tasks: readonly Task[],
+  summary: TaskSummaryJson,
   loads: readonly NodeLoadJson[] = [],
 ): Cluster {
   const loadOf = new Map(loads.map((load) => [load.NodeID, load]));
-  const tasksOfService = Map.groupBy(tasks, ({ serviceId }) => serviceId);
-  const tasksOfNode = Map.groupBy(tasks, ({ nodeId }) => nodeId);
+  const usageOf = new Map(summary.Nodes.map((usage) => [usage.NodeID, usage]));
+  const problemOf = new Map(summary.Problems.map(({ ServiceID, Reason }) => [ServiceID, Reason]));
   const serviceRows = services
-    .map((service) => serviceRow(service, tasksOfService.get(service.ID) ?? []))
-    .sort((a, b) => ORDER[a.level] - ORDER[b.level] || byName(a, b));
+    .map((service) => serviceRow(service, problemOf.get(service.ID) ?? ''))
+    .sort(byLevelAndName);
   const nodeRows = nodes
-    .map((node) => nodeRow(node, tasksOfNode.get(node.ID) ?? [], loadOf.get(node.ID)))
-    .sort((a, b) => ORDER[a.level] - ORDER[b.level] || byName(a, b));
-  return {
-    tasks,
-    services: serviceRows,
-    nodes: nodeRows,
-    tasksOfService,
-    tasksOfNode,
-    names: new Map([...serviceRows, ...nodeRows].map(({ id, name }) => [id, name])),
-  };
+    .map((node) => nodeRow(node, usageOf.get(node.ID), loadOf.get(node.ID)))
+    .sort(byLevelAndName);
+  const names = new Map([...serviceRows, ...nodeRows].map(({ id, name }) => [id, name]));
+  return { services: serviceRows, nodes: nodeRows, nameOf: (id) => names.get(id) };
 }
 
 /** Sort order that puts unhealthy objects first. */
 const ORDER: Readonly<Record<Level, number>> = { bad: 0, busy: 1, ok: 2, off: 2 };
 
-const collator = new Intl.Collator('en', { numeric: true });
-const byName = (a: { name: string }, b: { name: string }) => collator.compare(a.name, b.name);
+function byLevelAndName(a: ServiceRow | NodeRow, b: ServiceRow | NodeRow): number {
+  return ORDER[a.level] - ORDER[b.level] || compareNames(a.name, b.name);
+}
 
-function serviceRow(service: ServiceJson, tasks: readonly Task[]): ServiceRow {
+function serviceRow(service: ServiceJson, problem: string): ServiceRow {
   const { Spec, ServiceStatus, UpdateStatus } = service;
   const { RunningTasks: running = 0, DesiredTasks: wanted = 0 } = ServiceStatus ?? {};
   const isStopped = PAUSED_UPDATE_STATES.has(UpdateStatus?.State ?? '');
   const reason = isStopped
     ? (UpdateStatus?.Message ?? 'the update is paused')
     : running < wanted
-      ? service.AllocationError || unavailableReason(tasks)
+      ? service.AllocationError || problem
       : '';
   const isOff = wanted === 0 && running === 0;
   const isMoving = running !== wanted || UpdateStatus?.State === 'updating';
@@ -156,30 +133,17 @@ function serviceRow(service: ServiceJson, tasks: readonly Task[]): ServiceRow {
   };
 }
 
-/** Explains missing replicas with the most common reason among pending tasks, or else with the latest task failure. */
-function unavailableReason(tasks: readonly Task[]): string {
-  const waiting = tasks.filter(({ state, isWanted, reason }) => {
-    return isWanted && state === 'pending' && reason !== '';
-  });
-  const counts = [...Map.groupBy(waiting, ({ reason }) => reason)];
-  const [mostCommon] = counts.sort(([, a], [, b]) => b.length - a.length);
-  if (mostCommon !== undefined) return `${mostCommon[1].length} pending: ${mostCommon[0]}`;
-  const failures = tasks.filter(({ state, reason }) => FAILED.has(state) && reason !== '');
-  const last = failures.reduce<Task | undefined>(
-    (latest, task) => (latest === undefined || task.at > latest.at ? task : latest),
-    undefined,
-  );
-  return last === undefined ? '' : `last task ${last.state}: ${last.reason}`;
-}
-
 function portText({ PublishedPort, TargetPort, Protocol }: PortJson): string {
   const protocol = Protocol === undefined || Protocol === 'tcp' ? '' : `/${Protocol}`;
   return `${PublishedPort ? `${PublishedPort}:` : ''}${TargetPort}${protocol}`;
 }
 
-function nodeRow(node: NodeJson, tasks: readonly Task[], load?: NodeLoadJson): NodeRow {
+function nodeRow(
+  node: NodeJson,
+  usage?: TaskSummaryJson['Nodes'][number],
+  load?: NodeLoadJson,
+): NodeRow {
   const { Spec, Status, Description, ManagerStatus } = node;
-  const held = tasks.filter(({ state }) => !ENDED.has(state));
   const { NanoCPUs = 0, MemoryBytes = 0 } = Description.Resources ?? {};
   const isCutOff = ManagerStatus !== undefined && ManagerStatus.Reachability !== 'reachable';
   const isReady = Status.State === 'ready';
@@ -198,9 +162,9 @@ function nodeRow(node: NodeJson, tasks: readonly Task[], load?: NodeLoadJson): N
     level: !isReady || isCutOff ? 'bad' : isActive ? 'ok' : 'off',
     reason:
       Status.Message || (isReady && isCutOff ? 'the manager on this node is unreachable' : ''),
-    tasks: held.length,
-    cpuShare: share(held, ({ cpus }) => cpus, NanoCPUs / 1e9),
-    memoryShare: share(held, ({ memoryBytes }) => memoryBytes, MemoryBytes),
+    tasks: usage?.Tasks ?? 0,
+    cpuShare: share(usage?.NanoCPUs ?? 0, NanoCPUs),
+    memoryShare: share(usage?.MemoryBytes ?? 0, MemoryBytes),
     cpuLoad: isReady ? load?.CPU : undefined,
     memoryLoad: isReady ? load?.Memory : undefined,
     cpus: NanoCPUs / 1e9,
@@ -212,28 +176,11 @@ function nodeRow(node: NodeJson, tasks: readonly Task[], load?: NodeLoadJson): N
 
 const STATES: Readonly<Record<string, string>> = { drain: 'drained', pause: 'paused' };
 
-function share(tasks: readonly Task[], of: (task: Task) => number, all: number) {
-  return all === 0 ? undefined : tasks.reduce((sum, task) => sum + of(task), 0) / all;
+function share(part: number, all: number): number | undefined {
+  return all === 0 ? undefined : part / all;
 }
 
 /** Shortens an image reference by removing its digest and the default registry prefix. */
 export function imageName(image: string): string {
   return withoutDigest(image).replace(/^docker\.io\/(library\/)?/, '');
-}
-
-/** Sorts tasks. Tasks that should be running come first, by service and slot. The others follow, newest first. */
-export function sortedTasks(tasks: readonly Task[], names: ReadonlyMap<string, string>): Task[] {
-  const name = ({ serviceId }: Task) => names.get(serviceId) ?? serviceId;
-  const byNameAndSlot = (a: Task, b: Task) => collator.compare(name(a), name(b)) || a.slot - b.slot;
-  const byAge = (a: Task, b: Task) => (a.at < b.at ? 1 : a.at > b.at ? -1 : 0);
-  return [
-    ...tasks.filter(({ isWanted }) => isWanted).sort(byNameAndSlot),
-    ...tasks.filter(({ isWanted }) => !isWanted).sort(byAge),
-  ];
-}
-
-export function taskLevel({ state, isWanted }: Task): Level {
-  if (FAILED.has(state)) return 'bad';
-  if (!isWanted || ENDED.has(state)) return 'off';
-  return state === 'running' ? 'ok' : 'busy';
 }

@@ -1,8 +1,9 @@
+import type { Level } from '../shared/dashboard/tasks.ts';
 import type { ContainerJson } from '../shared/docker/api/container.ts';
 import type { NetworkJson, VolumeJson } from '../shared/docker/api/engine.ts';
 import type { FileJson } from '../shared/docker/api/swarm.ts';
 import { COMPOSE_PROJECT_LABEL, STACK_LABEL, TASK_ID_LABEL } from '../shared/labels/names.ts';
-import { imageName, type Level } from './model.ts';
+import { imageName } from './model.ts';
 
 /** A row in the list of networks, volumes, secrets, configs or containers. */
 export type ObjectRow = Readonly<{

@@ -1,4 +1,5 @@
-import type { Cluster, Level, ServiceRow } from './model.ts';
+import type { Level } from '../shared/dashboard/tasks.ts';
+import type { Cluster, ServiceRow } from './model.ts';
 
 export type StackRow = Readonly<{
   name: string;

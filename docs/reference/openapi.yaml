@@ -463,6 +463,149 @@ paths:
                     - Memory
         default:
           $ref: '#/components/responses/Error'
+  /cluster/task-summary:
+    get:
+      operationId: ClusterTaskSummary
+      tags:
+        - Cluster
+      summary: Count the tasks of each node, and explain missing replicas
+      x-shoal-permission:
+        role: viewer
+        scoped: false
+        hosts: false
+      responses:
+        '200':
+          description: A summary of the tasks in the caller's scope.
+          content:
+            application/json:
+              schema:
+                type: object
+                properties:
+                  Nodes:
+                    description: Nodes without such tasks are omitted.
+                    type: array
+                    items:
+                      type: object
+                      properties:
+                        NodeID:
+                          type: string
+                        Tasks:
+                          description: Number of tasks that have not terminated.
+                          type: integer
+                          format: int64
+                        NanoCPUs:
+                          description: Sum of the CPU reservations of these tasks.
+                          type: number
+                        MemoryBytes:
+                          description: Sum of the memory reservations of these tasks.
+                          type: number
+                      required:
+                        - NodeID
+                        - Tasks
+                        - NanoCPUs
+                        - MemoryBytes
+                  Problems:
+                    description: The reasons why services have fewer running tasks than desired.
+                    type: array
+                    items:
+                      type: object
+                      properties:
+                        ServiceID:
+                          type: string
+                        Reason:
+                          type: string
+                      required:
+                        - ServiceID
+                        - Reason
+                  NodesVersion:
+                    description: Changes whenever a node is added, changed or removed.
+                    type: string
+                required:
+                  - Nodes
+                  - Problems
+                  - NodesVersion
+        default:
+          $ref: '#/components/responses/Error'
+  /cluster/task-page:
+    get:
+      operationId: ClusterTaskPage
+      tags:
+        - Cluster
+      summary: Search tasks, one page at a time
+      description: Tasks that should be running come first, by service name and slot. The other tasks follow, newest first.
+      x-shoal-permission:
+        role: viewer
+        scoped: false
+        hosts: false
+      parameters:
+        - name: search
+          in: query
+          description: Text to find in the task's name, node name or state, ignoring case.
+          required: false
+          schema:
+            type: string
+        - name: filter
+          in: query
+          description: '`bad` selects failed tasks, and `busy` selects tasks that are not running yet.'
+          required: false
+          schema:
+            type: string
+            enum:
+              - all
+              - bad
+              - busy
+        - name: offset
+          in: query
+          description: Number of tasks to skip.
+          required: false
+          schema:
+            type: integer
+            format: int64
+        - name: limit
+          in: query
+          description: Maximum number of tasks. The default is 100, and the maximum is 500.
+          required: false
+          schema:
+            type: integer
+            format: int64
+      responses:
+        '200':
+          description: The tasks in the caller's scope.
+          content:
+            application/json:
+              schema:
+                type: object
+                properties:
+                  All:
+                    description: Number of tasks that match the search.
+                    type: integer
+                    format: int64
+                  Bad:
+                    description: Number of failed tasks that match the search.
+                    type: integer
+                    format: int64
+                  Busy:
+                    description: Number of tasks that match the search and are not running yet.
+                    type: integer
+                    format: int64
+                  Tasks:
+                    type: array
+                    items:
+                      description: A task, as in `GET /tasks`.
+                      type: object
+                      properties:
+                        ID:
+                          type: string
+                      required:
+                        - ID
+                      additionalProperties: true
+                required:
+                  - All
+                  - Bad
+                  - Busy
+                  - Tasks
+        default:
+          $ref: '#/components/responses/Error'
   /cluster/backup:
     get:
       operationId: ClusterBackup

@@ -10,6 +10,9 @@ import type {
   GetClusterRequest,
   GetRequest,
   GetResponse,
+  GetTaskPageRequest,
+  GetTaskPageResponse,
+  GetTaskSummaryResponse,
   ListRequest,
   PlanServiceRequest,
   PlanServiceResponse,
@@ -29,6 +32,7 @@ import type { Consensus } from '../raft/client/consensus.ts';
 import { toStoreObject } from '../store/tables.ts';
 import type { WatchableStore } from '../store/types.ts';
 import type { Control } from './control.ts';
+import type { VisibilityFilter } from './list.ts';
 import { checkPermission, nameless, subjectOf } from './method-permissions.ts';
 import { authorizeFields } from './permissions/authorize.ts';
 import type { NodeListeners } from './permissions/rules.ts';
@@ -69,6 +73,14 @@ export class AuthorizedControl {
   /** Omits objects that the caller is not allowed to read. */
   listChunks(request: ListRequest, signal?: AbortSignal): Promise<Iterable<Buffer>> {
     return this.#deps.control.listChunks(request, signal, this.#canRead());
+  }
+
+  taskSummary(signal?: AbortSignal): Promise<GetTaskSummaryResponse> {
+    return this.#deps.control.taskSummary(signal, this.#canRead());
+  }
+
+  taskPage(request: GetTaskPageRequest, signal?: AbortSignal): Promise<GetTaskPageResponse> {
+    return this.#deps.control.taskPage(request, signal, this.#canRead());
   }
 
   watch(request: WatchRequest, signal: AbortSignal): AsyncIterable<WatchChunk> {
@@ -232,9 +244,9 @@ export class AuthorizedControl {
   }
 
   /** Returns the read filter for the caller's scope, or undefined if the caller can read every object. */
-  #canRead(): ((object: StoreObject) => boolean) | undefined {
+  #canRead(): VisibilityFilter | undefined {
     if (this.#caller.scope.length === 0) return undefined;
-    return (object) => can(this.#caller, 'read', subjectOf(this.#deps.store, object));
+    return (object, view = this.#deps.store) => can(this.#caller, 'read', subjectOf(view, object));
   }
 
   #check(action: Action, object: StoreObject): void {

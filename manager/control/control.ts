@@ -7,6 +7,9 @@ import type {
   GetClusterRequest,
   GetRequest,
   GetResponse,
+  GetTaskPageRequest,
+  GetTaskPageResponse,
+  GetTaskSummaryResponse,
   ListRequest,
   PlanServiceRequest,
   PlanServiceResponse,
@@ -28,10 +31,9 @@ import type { Service, StoreObject } from '../../shared/gen/shoal/v1/objects.ts'
 import { invalid, unimplemented } from '../model/errors.ts';
 import { find, type Kind, parseKind, parseWatchedKind } from '../model/find.ts';
 import type { ConsensusStatus } from '../raft/client/consensus.ts';
-import { sortedById } from '../store/id-buckets.ts';
 import { hasNewRecord } from '../store/scale-log.ts';
 import { toStoreObject } from '../store/tables.ts';
-import type { Change, ChangeBatch, WatchOptions } from '../store/types.ts';
+import type { Change, ChangeBatch, Tables, WatchOptions } from '../store/types.ts';
 import { attachmentReady, createAttachment, removeAttachments } from './attachments.ts';
 import { listChunks, watchChunks } from './chunks.ts';
 import { clusterInfo, updateCluster } from './cluster.ts';
@@ -39,7 +41,7 @@ import type { ControlDeps } from './deps.ts';
 import { EncodedObjects, encodeEntry } from './encoded-objects.ts';
 import { explainService } from './explain-service.ts';
 import { createFile, removeFile, updateFile } from './files.ts';
-import { countTasks, listObjects } from './list.ts';
+import { countTasks, listObjects, type VisibilityFilter } from './list.ts';
 import { createNetwork, removeNetwork } from './networks.ts';
 import { NodeVersions } from './node-versions.ts';
 import { removeNode, updateNode, withManagerState } from './nodes.ts';
@@ -50,6 +52,7 @@ import { type RecentChange, RecentChanges } from './recent.ts';
 import { redact } from './redact.ts';
 import { changeRollout } from './rollout.ts';
 import { claimsPorts, createService, removeService, updateService } from './services.ts';
+import { taskPageOf, taskSummaryOf } from './task-overview.ts';
 import { isVolumeStep, stepVolumeMove } from './volume-move.ts';
 
 /** Errors that depend on the cluster state, and can therefore be caused by a lagging replica. */
@@ -75,9 +78,6 @@ const OPT_IN_KINDS: ReadonlySet<string> = new Set([
 const CHANGES_PER_MARK = 256;
 /** A longer task list bypasses the cache of encoded objects, because it would only evict the other entries. */
 const MAX_CACHED_TASKS = 1_024;
-
-/** Reports whether the caller is allowed to read a stored object. */
-export type VisibilityFilter = (object: StoreObject) => boolean;
 
 /** A complete list. `serviceStatus` is either empty or has one element per object. */
 export type ListResult = Readonly<{
@@ -122,17 +122,17 @@ export class Control {
 
   /**
    * Like `list`, but returns the messages of the response stream. They are sorted and encoded as they are read. They
-   * still show the state at one index, because the objects are selected up front and are immutable.
+   * still show the state at one index, because the objects are captured up front and are immutable.
    */
   async listChunks(
     request: ListRequest,
     signal?: AbortSignal,
     isVisible?: VisibilityFilter,
   ): Promise<Iterable<Buffer>> {
-    const { kind, count, sorted, ...rest } = await this.#find(request, signal, isVisible);
+    const { kind, maxCount, sorted, ...rest } = await this.#find(request, signal, isVisible);
     const status = kind === 'node' ? this.#deps.consensus.status() : undefined;
     // Encoded nodes are not cached, because their leader and reachability fields do not come from the store.
-    const isCached = kind !== 'node' && count <= (kind === 'task' ? MAX_CACHED_TASKS : Infinity);
+    const isCached = kind !== 'node' && maxCount <= (kind === 'task' ? MAX_CACHED_TASKS : Infinity);
     const entries = Iterator.from(sorted).map((object) => {
       const shown = () => this.#redacted(toStoreObject(kind, object), status);
       return isCached ? this.#encoded.entryOf(object, shown) : encodeEntry(shown());
@@ -144,15 +144,29 @@ export class Control {
     const kind = parseKind(request.kind);
     await this.#barrier(request.stale, signal);
     const { store } = this.#deps;
-    const all = listObjects(store, kind, request);
-    const found = isVisible ? all.filter((object) => isVisible(toStoreObject(kind, object))) : all;
-    const common = { kind, count: found.length, index: store.index };
-    if (!request.withStatus || kind !== 'service') {
-      return { ...common, sorted: sortedById(found), serviceStatus: [] };
-    }
-    const sorted = [...sortedById(found)];
-    const serviceStatus = (sorted as Service[]).map((service) => countTasks(store, service));
-    return { ...common, sorted, serviceStatus };
+    const { sorted, maxCount } = listObjects(store, kind, request, isVisible);
+    const common = { kind, maxCount, index: store.index };
+    if (!request.withStatus || kind !== 'service') return { ...common, sorted, serviceStatus: [] };
+    const services = [...sorted] as Service[];
+    const serviceStatus = services.map((service) => countTasks(store, service));
+    return { ...common, sorted: services as Iterable<Tables[Kind]>, serviceStatus };
+  }
+
+  async taskSummary(
+    signal?: AbortSignal,
+    isVisible?: VisibilityFilter,
+  ): Promise<GetTaskSummaryResponse> {
+    await this.#barrier(false, signal);
+    return taskSummaryOf(this.#deps.store, isVisible);
+  }
+
+  async taskPage(
+    request: GetTaskPageRequest,
+    signal?: AbortSignal,
+    isVisible?: VisibilityFilter,
+  ): Promise<GetTaskPageResponse> {
+    await this.#barrier(false, signal);
+    return taskPageOf(this.#deps.store, request, isVisible);
   }
 
   create(request: CreateRequest, signal?: AbortSignal): Promise<StoreObject> {

@@ -1,6 +1,5 @@
 import type { ListRequest } from '../../shared/gen/shoal/v1/control.ts';
 import { NodeRole, type Task } from '../../shared/gen/shoal/v1/objects.ts';
-import { isAttachment } from '../../shared/model/network/attachment.ts';
 import type { Kind } from '../model/find.ts';
 import { labelFilterKey } from '../store/indexes.ts';
 import type { ReadView, Tables, TaskGroup } from '../store/types.ts';
@@ -51,20 +50,15 @@ function namedCandidates(
 function taskCandidates(view: ReadView, request: ListRequest): Iterable<Task> {
   const { serviceIds, nodeIds, ids, labels } = request;
   if (serviceIds.length > 0) return union(serviceIds, (id) => view.tasksOfService(id));
-  let found: Iterable<Task>;
-  if (nodeIds.length > 0) found = union(nodeIds, (id) => view.tasksOfNode(id));
-  else if (ids.length > 0) found = union(ids, (id) => view.byIdPrefix('task', id, Infinity));
-  else {
-    const names = [...request.names, ...request.exactNames];
-    const tasks: Task[] = [];
-    for (const group of view.taskGroups()) {
-      if (!canMatch(group, names, labels)) continue;
-      for (const task of group.tasks.values()) tasks.push(task);
-    }
-    found = tasks;
+  if (nodeIds.length > 0) return union(nodeIds, (id) => view.tasksOfNode(id));
+  if (ids.length > 0) return union(ids, (id) => view.byIdPrefix('task', id, Infinity));
+  const names = [...request.names, ...request.exactNames];
+  const tasks: Task[] = [];
+  for (const group of view.taskGroups()) {
+    if (!canMatch(group, names, labels)) continue;
+    for (const task of group.tasks.values()) tasks.push(task);
   }
-  // Docker does not list the network attachments of standalone containers as tasks either.
-  return [...found].filter((task) => !isAttachment(task));
+  return tasks;
 }
 
 /** Reports whether a task of the group can have one of the name prefixes and all of the labels. */

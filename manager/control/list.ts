@@ -1,12 +1,20 @@
 import type { ListRequest, ServiceStatusCount } from '../../shared/gen/shoal/v1/control.ts';
-import { type Service, type Task, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
+import {
+  type Service,
+  type StoreObject,
+  type Task,
+  TaskState,
+} from '../../shared/gen/shoal/v1/objects.ts';
 import { jobIterationOf, shownDesiredState } from '../../shared/model/jobs/jobs.ts';
+import { isAttachment } from '../../shared/model/network/attachment.ts';
 import { replicasOf } from '../../shared/model/service/replicas.ts';
 import { isTerminal } from '../../shared/model/service/task-state.ts';
 import { invalid } from '../model/errors.ts';
 import { displayName, type Kind } from '../model/find.ts';
 import { isUpToDate } from '../model/spec-change.ts';
-import type { ReadView, Tables } from '../store/types.ts';
+import { sortedById } from '../store/id-buckets.ts';
+import { toStoreObject } from '../store/tables.ts';
+import type { ReadView, TableName, Tables } from '../store/types.ts';
 import { candidates, hasLabels } from './list-candidates.ts';
 
 const MODE_NAMES: Readonly<Record<string, string>> = {
@@ -16,19 +24,47 @@ const MODE_NAMES: Readonly<Record<string, string>> = {
   globalJob: 'global-job',
 };
 
-/** Returns the objects that match all filters of the request, in no particular order. */
+/** A list of more tasks than this is filtered while it is read, if it covers most of the table. */
+const FILTER_AT_ONCE = 2_048;
+
+type Lookup = Pick<ReadView, 'get'>;
+
+/** Reports whether the caller is allowed to read a stored object. `view` replaces the store for looking up services. */
+export type VisibilityFilter = (object: StoreObject, view?: Lookup) => boolean;
+
+export type Selection<T> = Readonly<{
+  /** The objects in id order, as of the time of the selection. They can be iterated once, also across awaits. */
+  sorted: Iterable<T>;
+  /** An upper bound for the number of objects. */
+  maxCount: number;
+}>;
+
+/** Selects the visible objects that match all filters of the request. */
 export function listObjects<K extends Kind>(
   view: ReadView,
   kind: K,
   request: ListRequest,
-): Tables[K][] {
+  isVisible?: VisibilityFilter,
+): Selection<Tables[K]> {
   checkFilters(kind, request);
-  const tests = [...commonTests(kind, request), ...ownTests(view, kind, request)];
-  const found: Tables[K][] = [];
-  for (const object of candidates(view, kind, request)) {
-    if (tests.every((test) => test(object))) found.push(object);
-  }
-  return found;
+  const all = [...candidates(view, kind, request)];
+  const isLong = kind === 'task' && all.length > Math.max(FILTER_AT_ONCE, view.count(kind) / 2);
+  const lookup = isLong ? currentServices(view) : view;
+  const tests = [...commonTests(kind, request), ...ownTests(lookup, kind, request)];
+  if (isVisible) tests.push((object) => isVisible(toStoreObject(kind, object), lookup));
+  const matches = (object: Tables[K]) => tests.every((test) => test(object));
+  if (isLong) return { sorted: view.sorted(kind, matches), maxCount: all.length };
+  const found = all.filter(matches);
+  return { sorted: sortedById(found), maxCount: found.length };
+}
+
+/** Returns a copy of the services, which are the only other objects that filtering and authorizing a task reads. */
+function currentServices(view: ReadView): Lookup {
+  const services = new Map<string, Service>();
+  for (const service of view.all('service')) services.set(service.id, service);
+  const get = (table: TableName, id: string) =>
+    table === 'service' ? services.get(id) : undefined;
+  return { get: get as Lookup['get'] };
 }
 
 /**
@@ -61,7 +97,7 @@ function commonTests<K extends Kind>(kind: K, request: ListRequest): Test<K>[] {
   return tests;
 }
 
-function ownTests<K extends Kind>(view: ReadView, kind: K, request: ListRequest): Test<K>[] {
+function ownTests<K extends Kind>(view: Lookup, kind: K, request: ListRequest): Test<K>[] {
   const tests = {
     task: () => taskTests(view, request),
     node: () => nodeTests(request),
@@ -74,9 +110,9 @@ function ownTests<K extends Kind>(view: ReadView, kind: K, request: ListRequest)
   return tests[kind]() as unknown as Test<K>[];
 }
 
-function taskTests(view: ReadView, request: ListRequest): Test<'task'>[] {
+function taskTests(view: Lookup, request: ListRequest): Test<'task'>[] {
   const { serviceIds, nodeIds, desiredStates, upToDate } = request;
-  const tests: Test<'task'>[] = [(task) => !isLeftOver(view, task)];
+  const tests: Test<'task'>[] = [(task) => isListed(view, task)];
   if (serviceIds.length > 0) tests.push(({ serviceId }) => serviceIds.includes(serviceId));
   if (nodeIds.length > 0) tests.push(({ nodeId }) => nodeIds.includes(nodeId));
   if (desiredStates.length > 0) {
@@ -91,13 +127,18 @@ function taskTests(view: ReadView, request: ListRequest): Test<'task'>[] {
   return tests;
 }
 
+/** Reports whether lists show a task. Like Docker, they omit the network attachments of standalone containers. */
+export function isListed(view: Lookup, task: Task): boolean {
+  return !isAttachment(task) && !isLeftOver(view, task);
+}
+
 /**
  * Reports whether a task is terminated and its service removed, so that the task is about to be deleted. Such tasks are
  * hidden for the sake of `docker stack rm --detach=false`. That command polls the task list and counts the responses
  * that contain a terminated task, until the count equals the length of the list. The command never returns if the list
  * shrinks below that count.
  */
-function isLeftOver(view: ReadView, { serviceId, status }: Task): boolean {
+function isLeftOver(view: Lookup, { serviceId, status }: Task): boolean {
   return isTerminal(status?.state ?? TaskState.NEW) && view.get('service', serviceId) === undefined;
 }
 

@@ -38,6 +38,8 @@ export const METHOD_PERMISSIONS: Readonly<Record<AuthorizedPath, Rule>> = {
   '/shoal.v1.Control/ServiceLogs': 'by-object',
   '/shoal.v1.Control/ExplainService': 'by-object',
   '/shoal.v1.Control/PlanService': 'by-object',
+  '/shoal.v1.Control/GetTaskSummary': 'by-object',
+  '/shoal.v1.Control/GetTaskPage': 'by-object',
   '/shoal.v1.Control/GetUnlockKey': CHANGES_CLUSTER,
   '/shoal.v1.Control/FollowUnlockKey': 'nobody',
   '/shoal.v1.Control/Backup': 'nobody',

@@ -84,7 +84,7 @@ function redactServiceSpec(spec: ServiceSpec | undefined): ServiceSpec | undefin
   return spec === undefined || task === spec.task ? spec : { ...spec, task };
 }
 
-function redactTask(task: Task): Task {
+export function redactTask(task: Task): Task {
   const spec = redactTaskSpec(task.spec);
   return spec === task.spec ? task : { ...task, spec };
 }

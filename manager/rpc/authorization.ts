@@ -62,6 +62,8 @@ export const ACCESS: Readonly<Record<MethodPath, readonly CallerKind[]>> = {
   '/shoal.v1.Control/Backup': THIS_HOST, // A backup contains the cluster's CA key.
   '/shoal.v1.Control/GetMetrics': THIS_HOST,
   '/shoal.v1.Control/GetNodeLoads': ADMINISTRATORS,
+  '/shoal.v1.Control/GetTaskSummary': ADMINISTRATORS,
+  '/shoal.v1.Control/GetTaskPage': ADMINISTRATORS,
   '/shoal.v1.Control/IssueServerCertificate': THIS_HOST, // The call can issue a certificate for any name.
   '/shoal.v1.Control/FindTaskContainer': THIS_HOST,
   '/shoal.v1.Control/FindVolumeHost': THIS_HOST,

@@ -31,11 +31,11 @@ export class IdBuckets<T extends Identified> {
     return found;
   }
 
-  /** Returns the current objects in id order. Later changes are not included. Sorting happens during iteration. */
-  sorted(): Iterable<T> {
+  /** Returns the current objects that pass `test`, in id order. Testing and sorting happen during iteration. */
+  sorted(test?: (object: T) => boolean): Iterable<T> {
     const copies = new Map<number, T[]>();
     for (const [key, bucket] of this.#buckets) copies.set(key, [...bucket.values()]);
-    return inOrder(copies);
+    return inOrder(copies, test);
   }
 
   *#bucketsFor(prefix: string): Generator<ReadonlyMap<string, T>> {
@@ -63,11 +63,14 @@ export function sortedById<T extends Identified>(objects: readonly T[]): Iterabl
   return inOrder(Map.groupBy(objects, ({ id }) => bucketKey(id)));
 }
 
-function* inOrder<T extends Identified>(buckets: Map<number, T[]>): Generator<T> {
+function* inOrder<T extends Identified>(
+  buckets: Map<number, T[]>,
+  test?: (object: T) => boolean,
+): Generator<T> {
   for (const key of [...buckets.keys()].sort((a, b) => a - b)) {
     const bucket = buckets.get(key) ?? [];
     buckets.delete(key); // A slow reader must not retain the objects that it has already read.
-    yield* bucket.sort(compareIds);
+    yield* (test === undefined ? bucket : bucket.filter(test)).sort(compareIds);
   }
 }
 

@@ -60,6 +60,13 @@ export class Store implements WatchableStore, StateMachine {
     return this.#tables.all(table);
   }
 
+  sorted<K extends TableName>(
+    table: K,
+    test?: (object: Tables[K]) => boolean,
+  ): Iterable<Tables[K]> {
+    return this.#tables.sorted(table, test);
+  }
+
   count(table: TableName): number {
     return this.#tables.count(table);
   }

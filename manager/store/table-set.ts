@@ -30,9 +30,11 @@ export class TableSet {
     return this.#tables[table].objects.values();
   }
 
-  /** Returns the current objects of a table in id order. Later commits are not included. */
-  sorted<K extends TableName>(table: K): Iterable<Tables[K]> {
-    return this.#tables[table].buckets.sorted();
+  sorted<K extends TableName>(
+    table: K,
+    test?: (object: Tables[K]) => boolean,
+  ): Iterable<Tables[K]> {
+    return this.#tables[table].buckets.sorted(test);
   }
 
   count(table: TableName): number {

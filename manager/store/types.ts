@@ -85,6 +85,11 @@ export interface ReadView {
   readonly index: number;
   get<K extends TableName>(table: K, id: string): Tables[K] | undefined;
   all<K extends TableName>(table: K): Iterable<Tables[K]>;
+  /**
+   * Returns the objects that pass `test`, in id order. The call only copies references. Testing and sorting happen during
+   * the iteration, which can continue across awaits and does not see later commits.
+   */
+  sorted<K extends TableName>(table: K, test?: (object: Tables[K]) => boolean): Iterable<Tables[K]>;
   count(table: TableName): number;
   /** Looks up a service, network, secret, config or user by its unique name, or a node by hostname (lowest id wins). */
   byName<K extends TableName>(table: K, name: string): Tables[K] | undefined;

@@ -544,6 +544,8 @@ export class EngineHost {
       explainService: (service) => this.control.explainService({ service }),
       planService: (change) => this.control.planService({ change }),
       nodeLoads: async () => ({ [this.self.id]: { cpu: 0.25, memory: 0.5 } }),
+      taskSummary: () => control.taskSummary(),
+      taskPage: (request) => control.taskPage(request),
       issueServerCertificate: async (csrPem, names) => signedByServerRoot(csrPem, names),
       unlockKey: async () => this.store.cluster()?.unlockKey ?? new Uint8Array(0),
       watch: (kinds, start, signal) => this.#watch(watchRequest(kinds, start), signal),

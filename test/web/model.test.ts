@@ -1,8 +1,9 @@
 import test from 'ava';
+import { sortedTasks, summarizeTasks } from '../../shared/dashboard/tasks.ts';
 import type { NodeJson, ServiceJson, TaskJson } from '../../shared/docker/api/swarm.ts';
 import { scaledTo, withForceUpdate } from '../../web/actions.ts';
 import { eventRow } from '../../web/events.ts';
-import { clusterOf, sortedTasks, taskOf } from '../../web/model.ts';
+import { clusterOf, taskOf } from '../../web/model.ts';
 import { withSamples } from '../../web/scaling.ts';
 
 const service = (name: string, running: number, wanted: number, more = {}): ServiceJson => ({
@@ -54,7 +55,7 @@ test('clusterOf() lists unhealthy services first, with the reason', (t) => {
     task('broken', 'failed', { Err: 'exit 1', Timestamp: '2026-01-01T00:00:00Z' }),
     task('broken', 'failed', { Err: 'exit 2', Timestamp: '2026-01-01T00:00:01Z' }),
   ];
-  const rows = clusterOf(services, [], tasks).services;
+  const rows = clusterOf(services, [], summarizeTasks(tasks)).services;
   t.deepEqual(
     rows.map(({ name, level, reason }) => [name, level, reason]),
     [
@@ -74,7 +75,11 @@ test("clusterOf() sums the reservations of a node's active tasks", (t) => {
   const tasks = [task('a', 'running'), task('b', 'running'), task('a', 'failed')];
   const gone = { Status: { State: 'down', Message: 'no heartbeat' } };
   const drained = { Spec: { Role: 'worker', Availability: 'drain' } };
-  const { nodes } = clusterOf([], [node('n1'), node('n2', gone), node('n3', drained)], tasks);
+  const { nodes } = clusterOf(
+    [],
+    [node('n1'), node('n2', gone), node('n3', drained)],
+    summarizeTasks(tasks),
+  );
   t.like(nodes, [
     { name: 'n2', level: 'bad', state: 'down', reason: 'no heartbeat', tasks: 0 },
     { name: 'n1', level: 'ok', state: 'ready', tasks: 2, cpuShare: 0.5, memoryShare: 0.5 },
@@ -94,7 +99,7 @@ test('sortedTasks() lists terminated tasks last, most recent first', (t) => {
     ['b', 'api'],
   ]);
   t.deepEqual(
-    sortedTasks(tasks, names).map(({ at }) => at),
+    sortedTasks(tasks, (id) => names.get(id)).map(({ id }) => id.at(-1)),
     ['3', '0', '2', '1'],
   );
 });

@@ -257,6 +257,22 @@ test.serial(
   },
 );
 
+test.serial('the task table and the dialogs never download all tasks', async (t) => {
+  const { server, visitor } = t.context;
+  const page = await visitor.newPage();
+  const urls: string[] = [];
+  page.on('request', (request) => urls.push(request.url()));
+  await page.goto(server.url);
+  await page.getByRole('link', { name: 'Tasks' }).click();
+  await row(page, 'tasks', 'web.1').first().waitFor();
+  await page.getByRole('button', { name: 'Changing' }).click();
+  await row(page, 'tasks', 'web.1').first().waitFor({ state: 'detached' });
+  await row(page, 'tasks', 'lost.1').click();
+  await opened(page, 'Task lost.1').getByText('no suitable node').waitFor();
+  t.false(urls.some((url) => url.endsWith('/api/tasks')));
+  await page.close();
+});
+
 test.serial('a node can be drained and reactivated', async (t) => {
   const { host, page } = t.context;
   await row(page, 'nodes', 'h2').click();
@@ -329,6 +345,8 @@ test.serial('only the visible rows of 1,000 services and 10,000 tasks are render
   }));
   await page.route('**/api/services?*', (route) => route.fulfill({ json: services }));
   await page.route('**/api/tasks', (route) => route.fulfill({ json: tasks }));
+  // An older daemon lacks these routes, so the page computes the summary and the pages from all tasks.
+  await page.route('**/api/cluster/task-*', (route) => route.fulfill({ status: 404, json: {} }));
   await page.goto(server.url);
   const list = page.getByRole('listbox', { name: 'services' });
   await list.getByText('service-0', { exact: true }).waitFor();
@@ -337,6 +355,13 @@ test.serial('only the visible rows of 1,000 services and 10,000 tasks are render
   await page.keyboard.press('End');
   await list.getByText('service-999', { exact: true }).waitFor();
   t.true((await list.getByRole('option').count()) < 60);
+  await page.getByRole('link', { name: 'Tasks' }).click();
+  const table = page.getByRole('listbox', { name: 'tasks' });
+  await table.getByText('service-0.1').first().waitFor();
+  await table.focus();
+  await page.keyboard.press('End');
+  await table.getByRole('option', { selected: true }).getByText('service-999.1').waitFor();
+  t.true((await table.getByRole('option').count()) < 60);
   await page.close();
 });
 

@@ -10,8 +10,6 @@ const REQUEST_TIMEOUT_MS = 30_000;
  */
 const RESPONSE_HEADER_TIMEOUT_MS = 10_000;
 
-export type ApiResponse<T> = Readonly<{ value: T; index: string | null }>;
-
 /** A failed request. `status` is 0 if there was no response. */
 export class ApiError extends Error {
   readonly status: number;
@@ -22,9 +20,13 @@ export class ApiError extends Error {
   }
 }
 
-export async function get<T>(path: string, signal?: AbortSignal): Promise<ApiResponse<T>> {
-  const response = await read(API + path, signal);
-  return { value: (await response.json()) as T, index: response.headers.get('shoal-index') };
+export function get<T>(path: string, signal?: AbortSignal): Promise<T> {
+  return getPage(API + path, signal);
+}
+
+/** Returns the query parameter for the filters of a list. */
+export function filtersQuery(filters: Readonly<Record<string, readonly string[]>>): string {
+  return `filters=${encodeURIComponent(JSON.stringify(filters))}`;
 }
 
 /** Fetches JSON from the dashboard server's own endpoints, outside the Engine API. */
@@ -73,7 +75,7 @@ function withTimeout(signal?: AbortSignal): AbortSignal {
 
 /** Adapter for the code that is shared with the CLI, whose paths start with a slash. */
 export const cluster: ClusterApi = {
-  get: async <T>(path: string) => (await get<T>(path.slice(1))).value,
+  get: (path) => get(path.slice(1)),
   getForUpdate: async <T>(path: string) =>
     parseExactJson(await (await read(API + path.slice(1))).text(), exactInteger) as T,
   post: (path, body) => post(path.slice(1), body),

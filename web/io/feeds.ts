@@ -1,13 +1,14 @@
 import type { ContainerJson } from '../../shared/docker/api/container.ts';
 import type { EventJson, NetworkJson, VolumeJson } from '../../shared/docker/api/engine.ts';
 import type { AutoscalingJson, NodeLoadJson } from '../../shared/docker/api/extensions.ts';
-import type { FileJson, NodeJson, ServiceJson, TaskJson } from '../../shared/docker/api/swarm.ts';
+import type { FileJson, NodeJson, ServiceJson } from '../../shared/docker/api/swarm.ts';
 import { type EventRow, eventRow } from '../events.ts';
 import { type LogLine, LogReader } from '../log-frames.ts';
-import { type Cluster, clusterOf, type Task, taskOf } from '../model.ts';
+import { type Cluster, clusterOf } from '../model.ts';
 import { containerRows, fileRows, networkRows, type ObjectRow, volumeRows } from '../objects.ts';
-import { ApiError, get, stream } from './api.ts';
+import { ApiError, filtersQuery, get, stream } from './api.ts';
 import { pause, poll, untilVisible } from './poll.ts';
+import { fetchTaskSummary } from './tasks.ts';
 
 export type Overview = Readonly<{
   /** The most recently fetched cluster state, or undefined before the first fetch. */
@@ -30,29 +31,30 @@ export function refresh(): void {
 
 export function watchCluster(onUpdate: (overview: Overview) => void, signal: AbortSignal): void {
   let now: Overview = { cluster: undefined, scaled: [], problem: '' };
-  let tasks: readonly Task[] = [];
-  let tasksIndex: string | null = null;
+  let known: KnownNodes | undefined;
+  const summaryAndNodes = async () => {
+    // The summary is read first, so that the nodes are at least as new as its version of them.
+    const summary = await fetchTaskSummary(signal);
+    const version = summary.NodesVersion;
+    const isSame = version !== undefined && version === known?.version;
+    return { summary, version, nodes: await fetchNodes(isSame ? known?.nodes : undefined, signal) };
+  };
   const round = async () => {
     try {
-      const [services, nodes, scaling, loads] = await Promise.all([
+      const [services, { summary, version, nodes }, scaling, loads] = await Promise.all([
         get<ServiceJson[]>('services?status=true', signal),
-        get<NodeJson[]>('nodes', signal),
+        summaryAndNodes(),
         get<AutoscalingJson[]>('autoscale', signal),
         get<NodeLoadJson[]>('cluster/load', signal).catch(withoutLoads),
       ]);
-      // The task list is by far the largest response, so fetch it only if the cluster's store index has changed.
-      if (tasksIndex === null || tasksIndex !== services.index) {
-        const answer = await get<TaskJson[]>('tasks', signal);
-        tasks = answer.value.map(taskOf);
-        tasksIndex = answer.index;
-      }
+      known = { version, nodes };
       now = {
-        cluster: clusterOf(services.value, nodes.value, tasks, loads.value),
-        scaled: scaling.value.filter(({ Settings }) => Settings !== undefined),
+        cluster: clusterOf(services, nodes, summary, loads),
+        scaled: scaling.filter(({ Settings }) => Settings !== undefined),
         problem: '',
       };
     } catch (error) {
-      tasksIndex = null; // Another manager may report a different store index.
+      known = undefined; // The next response may come from a restored cluster, whose versions are unrelated.
       now = { ...now, problem: messageOf(error) };
     }
     if (!signal.aborted) onUpdate(now);
@@ -60,9 +62,25 @@ export function watchCluster(onUpdate: (overview: Overview) => void, signal: Abo
   poll(round, signal, changes);
 }
 
+type KnownNodes = Readonly<{ version: string | undefined; nodes: readonly NodeJson[] }>;
+
+/**
+ * Returns all nodes. If the stored nodes are `unchanged`, fetches only the managers, because their leadership and
+ * reachability are not stored.
+ */
+async function fetchNodes(
+  unchanged: readonly NodeJson[] | undefined,
+  signal: AbortSignal,
+): Promise<readonly NodeJson[]> {
+  if (unchanged === undefined) return await get<NodeJson[]>('nodes', signal);
+  const id = unchanged.filter(({ ManagerStatus }) => ManagerStatus).map(({ ID }) => ID);
+  const managers = await get<NodeJson[]>(`nodes?${filtersQuery({ id })}`, signal);
+  return unchanged.map((node) => managers.find(({ ID }) => ID === node.ID) ?? node);
+}
+
 /** Treats a 404 as an empty list of node loads, because `shoal dashboard` may be connected to an older daemon. */
-function withoutLoads(error: unknown): Readonly<{ value: readonly NodeLoadJson[] }> {
-  if (error instanceof ApiError && error.status === 404) return { value: [] };
+function withoutLoads(error: unknown): readonly NodeLoadJson[] {
+  if (error instanceof ApiError && error.status === 404) return [];
   throw error;
 }
 
@@ -71,12 +89,19 @@ export function watchScaling(
   onUpdate: (shown: AutoscalingJson) => void,
   signal: AbortSignal,
 ): void {
+  watchValue(() => get<AutoscalingJson>(`services/${id}/autoscale`, signal), onUpdate, signal);
+}
+
+/** Polls a value that only one view shows. */
+export function watchValue<T>(
+  read: () => Promise<T>,
+  onUpdate: (value: T) => void,
+  signal: AbortSignal,
+): void {
   const round = async () => {
     // Ignore errors. The same failure affects the main poll, which reports it in the banner.
-    const answer = await get<AutoscalingJson>(`services/${id}/autoscale`, signal).catch(
-      () => undefined,
-    );
-    if (answer !== undefined && !signal.aborted) onUpdate(answer.value);
+    const value = await read().catch(() => undefined);
+    if (value !== undefined && !signal.aborted) onUpdate(value);
   };
   poll(round, signal, changes);
 }
@@ -87,9 +112,9 @@ const READERS: Readonly<
     (signal: AbortSignal) => Promise<readonly ObjectRow[]>
   >
 > = {
-  networks: async (signal) => networkRows((await get<NetworkJson[]>('networks', signal)).value),
+  networks: async (signal) => networkRows(await get<NetworkJson[]>('networks', signal)),
   volumes: async (signal) => {
-    const { value } = await get<{ Volumes: VolumeJson[] | null }>('volumes', signal);
+    const value = await get<{ Volumes: VolumeJson[] | null }>('volumes', signal);
     return volumeRows(value.Volumes ?? []);
   },
   secrets: async (signal) => {
@@ -97,10 +122,10 @@ const READERS: Readonly<
       get<FileJson[]>('secrets', signal),
       get<FileJson[]>('configs', signal),
     ]);
-    return [...fileRows('secret', secrets.value), ...fileRows('config', configs.value)];
+    return [...fileRows('secret', secrets), ...fileRows('config', configs)];
   },
   containers: async (signal) =>
-    containerRows((await get<ContainerJson[]>('containers/json?all=true', signal)).value),
+    containerRows(await get<ContainerJson[]>('containers/json?all=true', signal)),
 };
 
 export function watchObjects(
@@ -136,8 +161,8 @@ export function watchEvents(
   };
   const read = async (ended: AbortSignal) => {
     const since = Math.floor((rows[0]?.atMs ?? Date.now() - PAST_EVENTS_S * 1000) / 1000);
-    const filters = encodeURIComponent(JSON.stringify({ scope: ['swarm'] }));
-    const { chunks } = await stream(`events?since=${since}&filters=${filters}`, ended);
+    const filters = filtersQuery({ scope: ['swarm'] });
+    const { chunks } = await stream(`events?since=${since}&${filters}`, ended);
     const decoder = new TextDecoder();
     let open = '';
     for await (const chunk of chunks) {

@@ -26,18 +26,18 @@ export type Original = Readonly<{
 
 /** Generates the Compose file that describes the running services. */
 export async function loadOriginal({ stack, service }: Subject): Promise<Original> {
-  const { value: networks } = await get<NetworkJson[]>('networks');
+  const networks = await get<NetworkJson[]>('networks');
   const names = new Map(networks.map(({ Id, Name }) => [Id, Name]));
   const services = service
-    ? [(await get<ServiceJson>(`services/${encodeURIComponent(service)}`)).value]
+    ? [await get<ServiceJson>(`services/${encodeURIComponent(service)}`)]
     : stack
-      ? (await get<ServiceJson[]>(`services?${ofStack(stack)}`)).value
+      ? await get<ServiceJson[]>(`services?${ofStack(stack)}`)
       : [];
   const specs = services.map(({ Spec }) => Spec);
   const file = writeStack(specs, stack, (id) => names.get(id) ?? id);
   const files = await Promise.all(
     (['secret', 'config'] as const).map(async (kind) => {
-      const { value } = await get<FileJson[]>(`${kind}s`);
+      const value = await get<FileJson[]>(`${kind}s`);
       return value.map(({ Spec }) => `${kind} ${Spec.Name}`);
     }),
   );

@@ -50,7 +50,7 @@ export async function openShell(
     ended: ended.then(async () => {
       typed.dispose();
       if (signal.aborted) return undefined;
-      const { value } = await get<ExecJson>(`exec/${Id}/json`);
+      const value = await get<ExecJson>(`exec/${Id}/json`);
       return value.ExitCode ?? undefined;
     }),
   };

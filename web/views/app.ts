@@ -19,8 +19,9 @@ import { Overview } from './overview.ts';
 import { ActionButton, type ViewContext } from './parts.ts';
 import { Service } from './service.ts';
 import { Stack } from './stack.ts';
-import { Events, Nodes, Services, Stacks, TaskTable } from './tables.ts';
+import { Events, Nodes, Services, Stacks } from './tables.ts';
 import { TaskView } from './task.ts';
+import { TaskTable } from './task-table.ts';
 
 const Editor = lazy(async () => (await import('./editor.ts')).Editor);
 const NewService = lazy(async () => (await import('./new-service.ts')).NewService);
@@ -159,10 +160,8 @@ function OpenDialog({ route, shared }: Readonly<{ route: Route; shared: ViewCont
       const node = cluster.nodes.find((each) => each.id === id);
       return node && h(Node, { key, node, shared, close });
     }
-    case 'task': {
-      const task = cluster.tasks.find((each) => each.id === id);
-      return task && h(TaskView, { key, task, shared, tab, show, close });
-    }
+    case 'task':
+      return h(TaskView, { key, id, shared, tab, show, close });
     case 'stack': {
       const stack = stacksOf(cluster).find(({ name }) => name === id);
       return stack && h(Stack, { key, stack, shared, close });

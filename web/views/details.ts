@@ -1,5 +1,5 @@
 import { type ComponentChildren, h } from 'preact';
-import type { Level } from '../model.ts';
+import type { Level } from '../../shared/dashboard/tasks.ts';
 import { Dialog } from './dialog.ts';
 import { Icon } from './icons.ts';
 import { StatusDot } from './parts.ts';

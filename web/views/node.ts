@@ -1,17 +1,20 @@
 import { h } from 'preact';
+import { sortedTasks, type TaskRow } from '../../shared/dashboard/tasks.ts';
 import { activate, drain } from '../io/actions.ts';
-import { type NodeRow, sortedTasks, type Task } from '../model.ts';
+import type { NodeRow } from '../model.ts';
 import { changeDeniedReason } from '../permissions.ts';
 import { Details } from './details.ts';
 import { List } from './list.ts';
 import { ActionButton, bytes, Gauge, type ViewContext } from './parts.ts';
 import { drawTask } from './rows.ts';
+import { useTasks } from './use-tasks.ts';
 
 type Props = Readonly<{ node: NodeRow; shared: ViewContext; close: () => void }>;
 
 export function Node({ node, shared, close }: Props) {
   const { cluster, session, confirm, navigate } = shared;
   const { id, name, address, role, state, level, reason, availability, labels, version } = node;
+  const tasks = useTasks('node', id);
   const deniedReason = changeDeniedReason(session.caller, 'node', node);
   return h(Details, {
     kind: 'Node',
@@ -47,13 +50,13 @@ export function Node({ node, shared, close }: Props) {
             h(Gauge, { label: 'CPU', used: node.cpuLoad, reserved: node.cpuShare }),
             h(Gauge, { label: 'Memory', used: node.memoryLoad, reserved: node.memoryShare }),
           ),
-          h(List<Task>, {
+          h(List<TaskRow>, {
             label: 'tasks of the node',
-            items: sortedTasks(cluster.tasksOfNode.get(id) ?? [], cluster.names),
+            items: sortedTasks(tasks ?? [], cluster.nameOf),
             rowHeight: 38,
             keyOf: (task) => task.id,
             open: (task) => navigate({ kind: 'task', id: task.id, tab: '' }),
-            empty: 'No tasks.',
+            empty: tasks === undefined ? 'Loading…' : 'No tasks.',
             draw: (task) => drawTask(task, cluster, true),
           }),
         ],

@@ -1,6 +1,7 @@
 import { type ComponentChildren, h } from 'preact';
+import type { Level } from '../../shared/dashboard/tasks.ts';
 import type { Action } from '../actions.ts';
-import type { Cluster, Level } from '../model.ts';
+import type { Cluster } from '../model.ts';
 import type { SessionInfo } from '../permissions.ts';
 import type { Route } from '../route.ts';
 

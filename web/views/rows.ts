@@ -1,7 +1,8 @@
 import { h } from 'preact';
+import { rowName, type TaskRow, taskLevel } from '../../shared/dashboard/tasks.ts';
 import { tasksText } from '../actions.ts';
 import type { EventRow } from '../events.ts';
-import { type Cluster, type NodeRow, type ServiceRow, type Task, taskLevel } from '../model.ts';
+import type { Cluster, NodeRow, ServiceRow } from '../model.ts';
 import { Age, Gauge, Replicas, StatusDot, Time } from './parts.ts';
 
 /** Renders a service row on two lines, so that a failure reason can use the full width. */
@@ -61,23 +62,17 @@ export function drawEvent({ atMs, kind, text }: EventRow) {
   );
 }
 
-/** Returns `service.slot`. Tasks of a global service have no slot and are distinguished by their node. */
-export function taskName({ serviceId, slot, id }: Task, { names }: Cluster): string {
-  const service = names.get(serviceId) ?? id.slice(0, 12);
-  return slot === 0 ? service : `${service}.${slot}`;
-}
-
-export function drawTask(task: Task, cluster: Cluster, isOnNode = false) {
-  const { state, nodeId, reason, at } = task;
-  const node = nodeId === '' ? 'unassigned' : (cluster.names.get(nodeId) ?? nodeId.slice(0, 12));
+export function drawTask(task: TaskRow, { nameOf }: Cluster, isOnNode = false) {
+  const { state, nodeId, reason, atMs } = task;
+  const node = nodeId === '' ? 'unassigned' : (nameOf(nodeId) ?? nodeId.slice(0, 12));
   return h(
     'div',
     { class: isOnNode ? 'cells task of-node' : 'cells task' },
     h(StatusDot, { level: taskLevel(task) }),
-    h('span', { class: 'name' }, taskName(task, cluster)),
+    h('span', { class: 'name' }, rowName(task, nameOf)),
     h('span', { class: 'state' }, state),
     !isOnNode && h('span', { class: 'where' }, node),
     h('span', { class: 'reason', title: reason }, reason),
-    h(Age, { atMs: Date.parse(at) }),
+    h(Age, { atMs }),
   );
 }

@@ -1,7 +1,8 @@
 import { h } from 'preact';
 import { useMemo } from 'preact/hooks';
+import { sortedTasks, type TaskRow } from '../../shared/dashboard/tasks.ts';
 import { removeService, restart, rollBack, scale } from '../io/actions.ts';
-import { type ServiceRow, sortedTasks, type Task } from '../model.ts';
+import type { ServiceRow } from '../model.ts';
 import { changeDeniedReason } from '../permissions.ts';
 import { Details } from './details.ts';
 import { List } from './list.ts';
@@ -9,6 +10,7 @@ import { Logs } from './logs.ts';
 import { ActionButton, type ViewContext } from './parts.ts';
 import { drawTask } from './rows.ts';
 import { Scaling } from './scaling.ts';
+import { useTasks } from './use-tasks.ts';
 
 type Props = Readonly<{
   service: ServiceRow;
@@ -22,10 +24,10 @@ type Props = Readonly<{
 export function Service({ service, shared, tab, show, close }: Props) {
   const { cluster, session, scaledIds, confirm, navigate } = shared;
   const { id, name, image, kind, running, wanted, level, reason, ports } = service;
-  const tasks = cluster.tasksOfService.get(id) ?? [];
+  const tasks = useTasks('service', id);
   const isScaled = scaledIds.has(id);
   const slots = useMemo(
-    () => new Map(tasks.map((task) => [task.id, String(task.slot || '·')])),
+    () => new Map(tasks?.map((task) => [task.id, String(task.slot || '·')])),
     [tasks],
   );
   const deniedReason = changeDeniedReason(session.caller, 'service', service);
@@ -67,13 +69,13 @@ export function Service({ service, shared, tab, show, close }: Props) {
         name: 'tasks',
         label: 'Tasks',
         draw: () =>
-          h(List<Task>, {
+          h(List<TaskRow>, {
             label: 'tasks of the service',
-            items: sortedTasks(tasks, cluster.names),
+            items: sortedTasks(tasks ?? [], cluster.nameOf),
             rowHeight: 38,
             keyOf: (task) => task.id,
             open: (task) => navigate({ kind: 'task', id: task.id, tab: '' }),
-            empty: 'No tasks.',
+            empty: tasks === undefined ? 'Loading…' : 'No tasks.',
             draw: (task) => drawTask(task, cluster),
           }),
       },

@@ -1,30 +1,25 @@
 import { type ComponentChildren, h } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
+import type { Level } from '../../shared/dashboard/tasks.ts';
 import type { EventRow } from '../events.ts';
-import {
-  type Level,
-  type NodeRow,
-  type ServiceRow,
-  sortedTasks,
-  type Task,
-  taskLevel,
-} from '../model.ts';
+import type { NodeRow, ServiceRow } from '../model.ts';
 import { type StackRow, stacksOf } from '../stacks.ts';
 import { List } from './list.ts';
 import { matches } from './overview.ts';
 import { Age, Panel, Replicas, StatusDot, type ViewContext } from './parts.ts';
-import { drawEvent, drawNode, drawTask, taskName } from './rows.ts';
+import { drawEvent, drawNode } from './rows.ts';
 
 type Props = Readonly<{ shared: ViewContext; aside?: ComponentChildren }>;
 
 const FILTERS = { all: 'All', bad: 'Problems', busy: 'Changing' } as const;
 type Filter = keyof typeof FILTERS;
 
-function useFilter<T>(items: readonly T[], levelOf: (item: T) => Level) {
-  const [filter, setFilter] = useState<Filter>('all');
-  const counts = { all: items.length, bad: 0, busy: 0, ok: 0, off: 0 };
-  for (const item of items) counts[levelOf(item)]++;
-  const buttons = h(
+export function filterButtons(
+  counts: Readonly<Record<Filter, number>>,
+  filter: Filter,
+  setFilter: (filter: Filter) => void,
+) {
+  return h(
     'div',
     { class: 'filters', role: 'group', 'aria-label': 'Show' },
     Object.entries(FILTERS).map(([name, label]) =>
@@ -40,11 +35,18 @@ function useFilter<T>(items: readonly T[], levelOf: (item: T) => Level) {
       ),
     ),
   );
+}
+
+function useFilter<T>(items: readonly T[], levelOf: (item: T) => Level) {
+  const [filter, setFilter] = useState<Filter>('all');
+  const counts = { all: items.length, bad: 0, busy: 0, ok: 0, off: 0 };
+  for (const item of items) counts[levelOf(item)]++;
+  const buttons = filterButtons(counts, filter, setFilter);
   const shown = filter === 'all' ? items : items.filter((item) => levelOf(item) === filter);
   return { shown, buttons };
 }
 
-const emptyText = (query: string, text: string) =>
+export const emptyText = (query: string, text: string) =>
   query === '' ? text : `Nothing matches “${query}”.`;
 
 export function Services({ shared, aside }: Props) {
@@ -106,31 +108,6 @@ export function Stacks({ shared, aside }: Props) {
             reason || services.map((each) => each.name.replace(`${name}_`, '')).join(', '),
           ),
         ),
-    }),
-  );
-}
-
-export function TaskTable({ shared }: Props) {
-  const { cluster, navigate, query } = shared;
-  const found = useMemo(
-    () =>
-      sortedTasks(cluster.tasks, cluster.names).filter((task) =>
-        matches(query, taskName(task, cluster), cluster.names.get(task.nodeId) ?? '', task.state),
-      ),
-    [cluster, query],
-  );
-  const { shown, buttons } = useFilter(found, taskLevel);
-  return h(
-    Panel,
-    { name: 'page', title: 'Tasks', aside: buttons },
-    h(List<Task>, {
-      label: 'tasks',
-      items: shown,
-      rowHeight: 38,
-      keyOf: ({ id }) => id,
-      open: ({ id }) => navigate({ kind: 'task', id }),
-      empty: emptyText(query, 'No tasks.'),
-      draw: (task) => drawTask(task, cluster),
     }),
   );
 }

@@ -1,14 +1,14 @@
 import { h } from 'preact';
-import { type Task, taskLevel } from '../model.ts';
+import { rowName, taskLevel } from '../../shared/dashboard/tasks.ts';
 import { canUseHosts } from '../permissions.ts';
 import { Details } from './details.ts';
 import { Logs } from './logs.ts';
 import type { ViewContext } from './parts.ts';
-import { taskName } from './rows.ts';
 import { Terminal } from './terminal.ts';
+import { useTasks } from './use-tasks.ts';
 
 type Props = Readonly<{
-  task: Task;
+  id: string;
   shared: ViewContext;
   tab: string;
   show: (tab: string) => void;
@@ -16,14 +16,16 @@ type Props = Readonly<{
 }>;
 
 /** The detail view of a task, with its logs and a terminal. */
-export function TaskView({ task, shared, tab, show, close }: Props) {
+export function TaskView({ id, shared, tab, show, close }: Props) {
   const { cluster, session } = shared;
-  const { id, state, nodeId, reason, containerId } = task;
+  const task = useTasks('id', id)?.find((each) => each.id === id);
+  if (task === undefined) return null;
+  const { state, nodeId, reason, containerId } = task;
   const node = cluster.nodes.find((each) => each.id === nodeId);
   const canType = state === 'running' && containerId !== '' && canUseHosts(session.caller);
   return h(Details, {
     kind: 'Task',
-    name: taskName(task, cluster),
+    name: rowName(task, cluster.nameOf),
     level: taskLevel(task),
     facts: [state, node ? `on ${node.name}` : 'not assigned to a node', id],
     problem: reason,

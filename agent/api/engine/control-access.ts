@@ -123,6 +123,8 @@ function withRpcErrors(client: ControlClient, by: Reads | undefined): ControlCli
     planService: (change, signal) => client.planService(change, signal).catch(raise),
     metrics: (signal) => client.metrics(signal).catch(raise),
     nodeLoads: (signal) => client.nodeLoads(signal).catch(raise),
+    taskSummary: (signal) => client.taskSummary(signal).catch(raise),
+    taskPage: (request, signal) => client.taskPage(request, signal).catch(raise),
     issueServerCertificate: (csrPem, names) =>
       client.issueServerCertificate(csrPem, names).catch(raise),
     // Errors of `findTaskContainer` and `findVolumeHost` concern a single host, so they keep the format of local

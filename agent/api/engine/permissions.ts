@@ -21,6 +21,8 @@ export const UNRESTRICTED_ROUTES: ReadonlySet<string> = new Set([
   'GET /swarm/unlockkey',
   'POST /swarm/update',
   'GET /cluster/load',
+  'GET /cluster/task-summary',
+  'GET /cluster/task-page',
   'GET /cluster/image-policy',
   'POST /cluster/image-policy',
   'GET /cluster/hosts',

@@ -6,6 +6,9 @@ import type {
   GetAutoscalingRequest,
   GetAutoscalingResponse,
   GetNodeLoadsResponse,
+  GetTaskPageRequest,
+  GetTaskPageResponse,
+  GetTaskSummaryResponse,
   ListRequest,
   Metric,
   PlanServiceRequest,
@@ -182,6 +185,10 @@ export interface ControlClient {
   metrics(signal?: AbortSignal): Promise<readonly Metric[]>;
   /** Returns the CPU and memory usage by node id. Nodes that do not report usage are omitted. */
   nodeLoads(signal?: AbortSignal): Promise<GetNodeLoadsResponse['loads']>;
+  /** Returns the task counts of nodes and the reasons why services lack replicas. */
+  taskSummary(signal?: AbortSignal): Promise<GetTaskSummaryResponse>;
+  /** Returns one page of the dashboard's task table. */
+  taskPage(request: GetTaskPageRequest, signal?: AbortSignal): Promise<GetTaskPageResponse>;
   /**
    * Issues a certificate for a user-facing server on this host, valid for the given host names and IP addresses. The
    * result includes the issuer's chain.

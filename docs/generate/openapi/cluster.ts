@@ -1,6 +1,7 @@
 import { hostPoolSpec } from '../../../agent/api/engine/json/host-pool.ts';
 import { policyJson, scheduleJson, statusJson } from '../../../agent/api/engine/routes/cluster.ts';
 import { BACKUP_CONTENT_TYPE } from '../../../shared/backup.ts';
+import { TASK_FILTERS } from '../../../shared/dashboard/tasks.ts';
 import { POOL_HOST_STATES } from '../../../shared/model/cluster/host-pool.ts';
 import { DONE, returns, type Section } from './operation.ts';
 import {
@@ -10,6 +11,7 @@ import {
   number,
   object,
   oneOf,
+  openObject,
   ref,
   string,
   time,
@@ -82,6 +84,55 @@ export const CLUSTER: Section = {
             Memory: number('Fraction of memory in use.'),
           }),
         ),
+      ),
+    },
+    'GET /cluster/task-summary': {
+      id: 'ClusterTaskSummary',
+      summary: 'Count the tasks of each node, and explain missing replicas',
+      role: 'viewer',
+      responses: returns(
+        "A summary of the tasks in the caller's scope.",
+        object({
+          Nodes: array(
+            object({
+              NodeID: string(),
+              Tasks: integer('Number of tasks that have not terminated.'),
+              NanoCPUs: number('Sum of the CPU reservations of these tasks.'),
+              MemoryBytes: number('Sum of the memory reservations of these tasks.'),
+            }),
+            'Nodes without such tasks are omitted.',
+          ),
+          Problems: array(
+            object({ ServiceID: string(), Reason: string() }),
+            'The reasons why services have fewer running tasks than desired.',
+          ),
+          NodesVersion: string('Changes whenever a node is added, changed or removed.'),
+        }),
+      ),
+    },
+    'GET /cluster/task-page': {
+      id: 'ClusterTaskPage',
+      summary: 'Search tasks, one page at a time',
+      description:
+        'Tasks that should be running come first, by service name and slot. The other tasks follow, newest first.',
+      role: 'viewer',
+      query: {
+        'search?': string("Text to find in the task's name, node name or state, ignoring case."),
+        'filter?': oneOf(
+          TASK_FILTERS,
+          '`bad` selects failed tasks, and `busy` selects tasks that are not running yet.',
+        ),
+        'offset?': integer('Number of tasks to skip.'),
+        'limit?': integer('Maximum number of tasks. The default is 100, and the maximum is 500.'),
+      },
+      responses: returns(
+        "The tasks in the caller's scope.",
+        object({
+          All: integer('Number of tasks that match the search.'),
+          Bad: integer('Number of failed tasks that match the search.'),
+          Busy: integer('Number of tasks that match the search and are not running yet.'),
+          Tasks: array(openObject({ ID: string() }, 'A task, as in `GET /tasks`.')),
+        }),
       ),
     },
     'GET /cluster/backup': {

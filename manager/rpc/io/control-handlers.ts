@@ -44,6 +44,9 @@ type ControlHandlerDeps = BackupDeps &
     tlsKeys: (signal: AbortSignal) => AsyncIterable<Uint8Array | undefined>;
   }>;
 
+/** Slightly less than a full list message, so that a long list takes one turn of the event loop per message. */
+const LIST_BYTES_PER_TURN = 40 * 1024;
+
 /** The wire representation of "no unlock key". */
 const NO_KEY = new Uint8Array(0);
 
@@ -64,15 +67,27 @@ export function controlHandlers(methods: Methods, deps: ControlHandlerDeps) {
     ),
     list: handleServerStream(
       methods.stream(path.list, async function* (request, signal, caller) {
-        let isFirst = true;
+        let bytes = 0;
         for (const chunk of await controlFor(caller).listChunks(request, signal)) {
-          // Let other work run between the messages of a long list, even if the client applies no backpressure.
-          if (!isFirst) await new Promise(setImmediate);
-          isFirst = false;
-          signal.throwIfAborted();
           yield chunk;
+          bytes += chunk.length;
+          if (bytes < LIST_BYTES_PER_TURN) continue;
+          // Let other work run between the messages of a long list, even if the client applies no backpressure.
+          bytes = 0;
+          await new Promise(setImmediate);
+          signal.throwIfAborted();
         }
       }),
+    ),
+    getTaskSummary: handleUnary(
+      methods.here(ControlService.getTaskSummary.path, (_request, signal, caller) =>
+        controlFor(caller).taskSummary(signal),
+      ),
+    ),
+    getTaskPage: handleUnary(
+      methods.here(ControlService.getTaskPage.path, (request, signal, caller) =>
+        controlFor(caller).taskPage(request, signal),
+      ),
     ),
     create: handleUnary(
       methods.onLeader(ControlService.create, (request, signal, caller) =>

@@ -1,5 +1,6 @@
 // The responses of the routes that Shoal adds to Docker's API.
 import type { StringMap } from './common.ts';
+import type { TaskJson } from './swarm.ts';
 
 export type AutoscalingJson = Readonly<{
   ServiceID: string;
@@ -45,6 +46,28 @@ export type ReadingJson = Readonly<{
 
 /** One finding in the response of `GET /doctor`. */
 export type FindingJson = Readonly<{ Check: string; Level: string; Text: string; Remedy: string }>;
+
+export type TaskSummaryJson = Readonly<{
+  /** The number of tasks that have not terminated, and their reservations. Nodes without such tasks are omitted. */
+  Nodes: readonly Readonly<{
+    NodeID: string;
+    Tasks: number;
+    NanoCPUs: number;
+    MemoryBytes: number;
+  }>[];
+  /** The reasons why services have fewer running tasks than desired. */
+  Problems: readonly Readonly<{ ServiceID: string; Reason: string }>[];
+  /** Changes whenever a stored node changes. It is absent if the dashboard computed the summary itself. */
+  NodesVersion?: string;
+}>;
+
+/** One page of tasks, and the number of tasks that match the search for each filter. */
+export type TaskPageJson = Readonly<{
+  All: number;
+  Bad: number;
+  Busy: number;
+  Tasks: readonly TaskJson[];
+}>;
 
 /** The current resource usage of a node, including processes that are not tasks. */
 export type NodeLoadJson = Readonly<{

@@ -1,5 +1,6 @@
 // Usage: engine.ts MANAGER_SOCKET SOCKET
 // Serves shoald's routes for nodes, services, tasks and the dashboard in front of a manager.
+
 import { ControlAccess } from '../../../agent/api/engine/control-access.ts';
 import type { EngineDeps } from '../../../agent/api/engine/deps.ts';
 import { engineDispatch } from '../../../agent/api/engine/dispatch.ts';
@@ -9,6 +10,7 @@ import { autoscaleRoutes } from '../../../agent/api/engine/routes/autoscale.ts';
 import { clusterRoutes } from '../../../agent/api/engine/routes/cluster.ts';
 import { nodeRoutes } from '../../../agent/api/engine/routes/nodes.ts';
 import { serviceRoutes } from '../../../agent/api/engine/routes/services.ts';
+import { taskOverviewRoutes } from '../../../agent/api/engine/routes/task-overview.ts';
 import { taskRoutes } from '../../../agent/api/engine/routes/tasks.ts';
 import type { Membership } from '../../../agent/api/engine/types.ts';
 import { empty, json } from '../../../agent/api/http/http.ts';
@@ -24,9 +26,14 @@ const access = new ControlAccess(membership, managerControl(managerSocket).by);
 // These routes use nothing else.
 const deps = { membership, access, clock: systemClock, log } as EngineDeps;
 const routes: Route[] = [
-  ...[nodeRoutes, serviceRoutes, taskRoutes, clusterRoutes, autoscaleRoutes].flatMap((of) =>
-    of(deps),
-  ),
+  ...[
+    nodeRoutes,
+    serviceRoutes,
+    taskRoutes,
+    taskOverviewRoutes,
+    clusterRoutes,
+    autoscaleRoutes,
+  ].flatMap((of) => of(deps)),
   // The real routes below need a container runtime.
   ['GET /info', () => json({ Name: 'm1' })],
   ['GET /events', () => empty()],

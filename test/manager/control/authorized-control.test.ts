@@ -1,6 +1,7 @@
 import test from 'ava';
 import { AuditLog } from '../../../manager/audit/audit-log.ts';
 import { AuthorizedControl } from '../../../manager/control/authorized-control.ts';
+import { createAction } from '../../../manager/store/tables.ts';
 import { type Caller, SOCKET_CALLER } from '../../../shared/access/caller.ts';
 import { isShoalError } from '../../../shared/errors.ts';
 import { AuditQuery } from '../../../shared/gen/shoal/v1/access.ts';
@@ -15,11 +16,11 @@ import {
   WatchRequest,
 } from '../../../shared/gen/shoal/v1/control.ts';
 import { LogSubscription } from '../../../shared/gen/shoal/v1/logs.ts';
-import type { StoreObject } from '../../../shared/gen/shoal/v1/objects.ts';
+import { type StoreObject, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { silentLog } from '../../../shared/log.ts';
 import { controlFixture } from '../../support/control.ts';
 import { memoryAudit } from '../../support/memory-audit.ts';
-import { nodeFixture, storeObject } from '../../support/objects.ts';
+import { nodeFixture, storeObject, taskFixture } from '../../support/objects.ts';
 import fc from '../../support/properties.ts';
 
 const viewer: Caller = {
@@ -197,6 +198,28 @@ test("an operator can scale a service with an administrator's bind mount, but ca
   t.true(isDenied(await t.throwsAsync(() => change({ image: 'other:1' }, {}))));
   const command = { labels: { 'shoal.pre-stop': 'cat /s/key' } };
   t.true(isDenied(await t.throwsAsync(() => change({}, command))));
+});
+
+test("the task summary and the task pages omit tasks outside the caller's scope", async (t) => {
+  const the = await setUp();
+  for (const name of ['shop_web', 'blog']) {
+    await the.createService({ name });
+    const serviceId = the.store.byName('service', name)?.id ?? '';
+    const status = { state: TaskState.PENDING, err: `${name} waits` };
+    const task = taskFixture({ serviceId, serviceName: name, nodeId: name, status });
+    await the.writer.write([createAction('task', task)]);
+  }
+  const { nodes, problems } = await the.by(operator).taskSummary();
+  t.deepEqual(
+    nodes.map(({ nodeId }) => nodeId),
+    ['shop_web'],
+  );
+  t.deepEqual(
+    problems.map(({ reason }) => reason),
+    ['1 pending: shop_web waits'],
+  );
+  const page = await the.by(operator).taskPage({ search: '', filter: 'all', offset: 0, limit: 9 });
+  t.deepEqual([page.all, ...page.tasks.map(({ serviceName }) => serviceName)], [1, 'shop_web']);
 });
 
 test('a scoped caller sees all nodes and networks, but no services, tasks, secrets or configs of others', async (t) => {

@@ -207,7 +207,9 @@ test('listing 1,000 services with their counts takes one pass, in chunks below t
 });
 
 test('the chunks of a long list are sorted, and ignore changes made while they are read', async (t) => {
-  const tasks = Array.from({ length: 3_000 }, () => taskFixture({ serviceId: 'aa1' }));
+  const tasks = Array.from({ length: 3_000 }, () =>
+    taskFixture({ serviceId: 'aa1', status: { state: TaskState.FAILED } }),
+  );
   const { chunks, store } = await controlFixture({ service: services });
   applyDirect(
     store,
@@ -216,7 +218,9 @@ test('the chunks of a long list are sorted, and ignore changes made while they a
   const { index } = store;
   const read: ListChunk[] = [];
   for (const bytes of await chunks('task')) {
-    if (read.length === 0)
+    // A new list would also hide these failed tasks as soon as their service is removed.
+    if (read.length === 0) applyDirect(store, [removeAction('service', 'aa1')]);
+    if (read.length === 1)
       applyDirect(
         store,
         tasks.map(({ id }) => removeAction('task', id)),

@@ -52,6 +52,8 @@ const EXPECTED: Readonly<Record<string, string>> = {
   'Control/Backup': '                                 no  no  no  yes',
   'Control/GetMetrics': '                             no  no  no  yes',
   'Control/GetNodeLoads': '                           no  no  yes yes',
+  'Control/GetTaskSummary': '                         no  no  yes yes',
+  'Control/GetTaskPage': '                            no  no  yes yes',
   'Control/IssueServerCertificate': '                 no  no  no  yes',
   'Control/FindTaskContainer': '                      no  no  no  yes',
   'Control/FindVolumeHost': '                         no  no  no  yes',

@@ -163,7 +163,7 @@ test('filtered lists equal a full scan', (t) => {
     for (const kind of ['node', 'service', 'task'] as const) {
       for (const filters of [...FILTERS, ...(kind === 'node' ? ofNodes : [])]) {
         const request = ListRequest.fromPartial(filters);
-        t.is(ids(listObjects(store, kind, request)), ids(scan(store, kind, request)));
+        t.is(ids(listObjects(store, kind, request).sorted), ids(scan(store, kind, request)));
       }
     }
   });
@@ -174,7 +174,7 @@ test('a list with a selective filter does not read whole tables', (t) => {
   store.all = () => t.fail('the list scanned a table');
   for (const kind of ['node', 'service', 'task', 'network', 'secret', 'config'] as const) {
     for (const filter of ['ids', 'names', 'exactNames', 'labels']) {
-      t.deepEqual(listObjects(store, kind, ListRequest.fromPartial({ [filter]: ['web'] })), []);
+      t.is(listObjects(store, kind, ListRequest.fromPartial({ [filter]: ['web'] })).maxCount, 0);
     }
   }
 });

@@ -139,6 +139,8 @@ function controlClient(
       (await link.unary(ControlService.getMetrics, {}, read(signal))).metrics,
     nodeLoads: async (signal) =>
       (await link.unary(ControlService.getNodeLoads, {}, read(signal))).loads,
+    taskSummary: (signal) => link.unary(ControlService.getTaskSummary, {}, read(signal)),
+    taskPage: (request, signal) => link.unary(ControlService.getTaskPage, request, read(signal)),
     issueServerCertificate: async (csrPem, names) => {
       const request = { csrPem, names: [...names] };
       const answer = await link.unary(

@@ -30,6 +30,7 @@ import { signatureRoutes } from './signatures.ts';
 import { statsRoutes } from './stats.ts';
 import { swarmRoutes } from './swarm.ts';
 import { systemRoutes } from './system.ts';
+import { taskOverviewRoutes } from './task-overview.ts';
 import { taskRoutes } from './tasks.ts';
 import { unsupportedRoutes } from './unsupported.ts';
 import { userRoutes } from './users.ts';
@@ -50,6 +51,7 @@ export function engineRoutes(deps: EngineDeps): Route[] {
     ...serviceRoutes(deps),
     ...autoscaleRoutes(deps),
     ...taskRoutes(deps),
+    ...taskOverviewRoutes(deps),
     ...fileRoutes(deps),
     ...networkRoutes(deps),
     ...networkMemberRoutes(deps),

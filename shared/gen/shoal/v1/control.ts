@@ -20,7 +20,7 @@ import {
 import { AutoscaleSpec, ScaleRecord } from "./autoscale.ts";
 import { NodeLoad } from "./dispatcher.ts";
 import { LogMessage, LogSubscription } from "./logs.ts";
-import { Cluster, ClusterSpec, NodeRole, StoreObject, TaskState, VolumeMove } from "./objects.ts";
+import { Cluster, ClusterSpec, NodeRole, StoreObject, Task, TaskState, VolumeMove } from "./objects.ts";
 
 export interface ExplainServiceRequest {
   /** Id or name. */
@@ -112,6 +112,48 @@ export interface TaskContainer {
   nodeName: string;
   /** The host:port at which managers reach the node. Empty if the node is down or is not listening. */
   address: string;
+}
+
+export interface GetTaskSummaryRequest {
+}
+
+export interface GetTaskSummaryResponse {
+  /** Nodes without active tasks are omitted. */
+  nodes: NodeTaskUsage[];
+  problems: ServiceProblem[];
+  /** Changes whenever a stored node changes. */
+  nodesVersion: string;
+}
+
+/** The number of a node's tasks that have not terminated, and their reservations. */
+export interface NodeTaskUsage {
+  nodeId: string;
+  tasks: number;
+  nanoCpus: number;
+  memoryBytes: number;
+}
+
+/** The reason why a service has fewer running tasks than desired. */
+export interface ServiceProblem {
+  serviceId: string;
+  reason: string;
+}
+
+export interface GetTaskPageRequest {
+  /** Text to find in the task's name, node name or state, ignoring case. */
+  search: string;
+  /** all, bad or busy. */
+  filter: string;
+  offset: number;
+  limit: number;
+}
+
+export interface GetTaskPageResponse {
+  /** The number of tasks that match the search, for each filter. */
+  all: number;
+  bad: number;
+  busy: number;
+  tasks: Task[];
 }
 
 export interface GetNodeLoadsRequest {
@@ -1341,6 +1383,468 @@ export const TaskContainer: MessageFns<TaskContainer> = {
     message.nodeId = object.nodeId ?? "";
     message.nodeName = object.nodeName ?? "";
     message.address = object.address ?? "";
+    return message;
+  },
+};
+
+function createBaseGetTaskSummaryRequest(): GetTaskSummaryRequest {
+  return {};
+}
+
+export const GetTaskSummaryRequest: MessageFns<GetTaskSummaryRequest> = {
+  encode(_: GetTaskSummaryRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): GetTaskSummaryRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseGetTaskSummaryRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<GetTaskSummaryRequest>): GetTaskSummaryRequest {
+    return GetTaskSummaryRequest.fromPartial(base ?? {});
+  },
+  fromPartial(_: DeepPartial<GetTaskSummaryRequest>): GetTaskSummaryRequest {
+    const message = createBaseGetTaskSummaryRequest();
+    return message;
+  },
+};
+
+function createBaseGetTaskSummaryResponse(): GetTaskSummaryResponse {
+  return { nodes: [], problems: [], nodesVersion: "" };
+}
+
+export const GetTaskSummaryResponse: MessageFns<GetTaskSummaryResponse> = {
+  encode(message: GetTaskSummaryResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.nodes) {
+      NodeTaskUsage.encode(v!, writer.uint32(10).fork()).join();
+    }
+    for (const v of message.problems) {
+      ServiceProblem.encode(v!, writer.uint32(18).fork()).join();
+    }
+    if (message.nodesVersion !== "") {
+      writer.uint32(26).string(message.nodesVersion);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): GetTaskSummaryResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseGetTaskSummaryResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.nodes.push(NodeTaskUsage.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.problems.push(ServiceProblem.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.nodesVersion = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<GetTaskSummaryResponse>): GetTaskSummaryResponse {
+    return GetTaskSummaryResponse.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<GetTaskSummaryResponse>): GetTaskSummaryResponse {
+    const message = createBaseGetTaskSummaryResponse();
+    message.nodes = object.nodes?.map((e) => NodeTaskUsage.fromPartial(e)) || [];
+    message.problems = object.problems?.map((e) => ServiceProblem.fromPartial(e)) || [];
+    message.nodesVersion = object.nodesVersion ?? "";
+    return message;
+  },
+};
+
+function createBaseNodeTaskUsage(): NodeTaskUsage {
+  return { nodeId: "", tasks: 0, nanoCpus: 0, memoryBytes: 0 };
+}
+
+export const NodeTaskUsage: MessageFns<NodeTaskUsage> = {
+  encode(message: NodeTaskUsage, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.nodeId !== "") {
+      writer.uint32(10).string(message.nodeId);
+    }
+    if (message.tasks !== 0) {
+      writer.uint32(16).uint32(message.tasks);
+    }
+    if (message.nanoCpus !== 0) {
+      writer.uint32(25).double(message.nanoCpus);
+    }
+    if (message.memoryBytes !== 0) {
+      writer.uint32(33).double(message.memoryBytes);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): NodeTaskUsage {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseNodeTaskUsage();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.nodeId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.tasks = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 25) {
+              break;
+            }
+
+            message.nanoCpus = reader.double();
+            continue;
+          }
+          case 4: {
+            if (tag !== 33) {
+              break;
+            }
+
+            message.memoryBytes = reader.double();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<NodeTaskUsage>): NodeTaskUsage {
+    return NodeTaskUsage.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<NodeTaskUsage>): NodeTaskUsage {
+    const message = createBaseNodeTaskUsage();
+    message.nodeId = object.nodeId ?? "";
+    message.tasks = object.tasks ?? 0;
+    message.nanoCpus = object.nanoCpus ?? 0;
+    message.memoryBytes = object.memoryBytes ?? 0;
+    return message;
+  },
+};
+
+function createBaseServiceProblem(): ServiceProblem {
+  return { serviceId: "", reason: "" };
+}
+
+export const ServiceProblem: MessageFns<ServiceProblem> = {
+  encode(message: ServiceProblem, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.serviceId !== "") {
+      writer.uint32(10).string(message.serviceId);
+    }
+    if (message.reason !== "") {
+      writer.uint32(18).string(message.reason);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ServiceProblem {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseServiceProblem();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.serviceId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.reason = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ServiceProblem>): ServiceProblem {
+    return ServiceProblem.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ServiceProblem>): ServiceProblem {
+    const message = createBaseServiceProblem();
+    message.serviceId = object.serviceId ?? "";
+    message.reason = object.reason ?? "";
+    return message;
+  },
+};
+
+function createBaseGetTaskPageRequest(): GetTaskPageRequest {
+  return { search: "", filter: "", offset: 0, limit: 0 };
+}
+
+export const GetTaskPageRequest: MessageFns<GetTaskPageRequest> = {
+  encode(message: GetTaskPageRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.search !== "") {
+      writer.uint32(10).string(message.search);
+    }
+    if (message.filter !== "") {
+      writer.uint32(18).string(message.filter);
+    }
+    if (message.offset !== 0) {
+      writer.uint32(24).uint32(message.offset);
+    }
+    if (message.limit !== 0) {
+      writer.uint32(32).uint32(message.limit);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): GetTaskPageRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseGetTaskPageRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.search = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.filter = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.offset = reader.uint32();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.limit = reader.uint32();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<GetTaskPageRequest>): GetTaskPageRequest {
+    return GetTaskPageRequest.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<GetTaskPageRequest>): GetTaskPageRequest {
+    const message = createBaseGetTaskPageRequest();
+    message.search = object.search ?? "";
+    message.filter = object.filter ?? "";
+    message.offset = object.offset ?? 0;
+    message.limit = object.limit ?? 0;
+    return message;
+  },
+};
+
+function createBaseGetTaskPageResponse(): GetTaskPageResponse {
+  return { all: 0, bad: 0, busy: 0, tasks: [] };
+}
+
+export const GetTaskPageResponse: MessageFns<GetTaskPageResponse> = {
+  encode(message: GetTaskPageResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.all !== 0) {
+      writer.uint32(8).uint32(message.all);
+    }
+    if (message.bad !== 0) {
+      writer.uint32(16).uint32(message.bad);
+    }
+    if (message.busy !== 0) {
+      writer.uint32(24).uint32(message.busy);
+    }
+    for (const v of message.tasks) {
+      Task.encode(v!, writer.uint32(34).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): GetTaskPageResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseGetTaskPageResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.all = reader.uint32();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.bad = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.busy = reader.uint32();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.tasks.push(Task.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<GetTaskPageResponse>): GetTaskPageResponse {
+    return GetTaskPageResponse.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<GetTaskPageResponse>): GetTaskPageResponse {
+    const message = createBaseGetTaskPageResponse();
+    message.all = object.all ?? 0;
+    message.bad = object.bad ?? 0;
+    message.busy = object.busy ?? 0;
+    message.tasks = object.tasks?.map((e) => Task.fromPartial(e)) || [];
     return message;
   },
 };
@@ -4398,6 +4902,28 @@ export const ControlService = {
       Buffer.from(GetNodeLoadsResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): GetNodeLoadsResponse => GetNodeLoadsResponse.decode(value),
   },
+  /** Returns the task counts of nodes and the reasons why services lack replicas, for the dashboard. */
+  getTaskSummary: {
+    path: "/shoal.v1.Control/GetTaskSummary" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: GetTaskSummaryRequest): Buffer =>
+      Buffer.from(GetTaskSummaryRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): GetTaskSummaryRequest => GetTaskSummaryRequest.decode(value),
+    responseSerialize: (value: GetTaskSummaryResponse): Buffer =>
+      Buffer.from(GetTaskSummaryResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): GetTaskSummaryResponse => GetTaskSummaryResponse.decode(value),
+  },
+  /** Returns one page of the dashboard's task table. */
+  getTaskPage: {
+    path: "/shoal.v1.Control/GetTaskPage" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: GetTaskPageRequest): Buffer => Buffer.from(GetTaskPageRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): GetTaskPageRequest => GetTaskPageRequest.decode(value),
+    responseSerialize: (value: GetTaskPageResponse): Buffer => Buffer.from(GetTaskPageResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): GetTaskPageResponse => GetTaskPageResponse.decode(value),
+  },
   /**
    * Issues a certificate from the cluster's root CA for a user-facing server on this host. It is not a node
    * certificate.
@@ -4489,6 +5015,10 @@ export interface ControlServer extends UntypedServiceImplementation {
   getMetrics: handleUnaryCall<GetMetricsRequest, GetMetricsResponse>;
   /** Returns the resource usage that each node last reported to the leader. */
   getNodeLoads: handleUnaryCall<GetNodeLoadsRequest, GetNodeLoadsResponse>;
+  /** Returns the task counts of nodes and the reasons why services lack replicas, for the dashboard. */
+  getTaskSummary: handleUnaryCall<GetTaskSummaryRequest, GetTaskSummaryResponse>;
+  /** Returns one page of the dashboard's task table. */
+  getTaskPage: handleUnaryCall<GetTaskPageRequest, GetTaskPageResponse>;
   /**
    * Issues a certificate from the cluster's root CA for a user-facing server on this host. It is not a node
    * certificate.
@@ -4686,6 +5216,38 @@ export interface ControlClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: GetNodeLoadsResponse) => void,
+  ): ClientUnaryCall;
+  /** Returns the task counts of nodes and the reasons why services lack replicas, for the dashboard. */
+  getTaskSummary(
+    request: GetTaskSummaryRequest,
+    callback: (error: ServiceError | null, response: GetTaskSummaryResponse) => void,
+  ): ClientUnaryCall;
+  getTaskSummary(
+    request: GetTaskSummaryRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: GetTaskSummaryResponse) => void,
+  ): ClientUnaryCall;
+  getTaskSummary(
+    request: GetTaskSummaryRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: GetTaskSummaryResponse) => void,
+  ): ClientUnaryCall;
+  /** Returns one page of the dashboard's task table. */
+  getTaskPage(
+    request: GetTaskPageRequest,
+    callback: (error: ServiceError | null, response: GetTaskPageResponse) => void,
+  ): ClientUnaryCall;
+  getTaskPage(
+    request: GetTaskPageRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: GetTaskPageResponse) => void,
+  ): ClientUnaryCall;
+  getTaskPage(
+    request: GetTaskPageRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: GetTaskPageResponse) => void,
   ): ClientUnaryCall;
   /**
    * Issues a certificate from the cluster's root CA for a user-facing server on this host. It is not a node

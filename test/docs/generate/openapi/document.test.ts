@@ -128,6 +128,8 @@ test('autoscaling routes match their schemas', async (t) => {
 
 test('cluster routes match their schemas', async (t) => {
   await check(t, 'GET /cluster/load');
+  await check(t, 'GET /cluster/task-summary');
+  await check(t, 'GET /cluster/task-page?filter=all&limit=5');
   await check(t, 'GET /cluster/backup');
   await check(t, 'POST /cluster/image-policy', { Keys: [SIGNER], Repositories: ['example/*'] });
   await check(t, 'GET /cluster/image-policy');
