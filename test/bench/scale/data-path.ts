@@ -16,13 +16,14 @@ const BYTES = 400e6;
 const SECONDS = 2;
 const REPETITIONS = 3;
 /** Number of alternating measurements with few and with many hosts. Short pairs cancel out the machine's other load. */
-const PAIRS = 7;
+const PAIRS = 15;
+const WARM_UPS = 2;
 const { values: flags, positionals: hostCounts } = parseArgs({
   options: { 'only-hosts': { type: 'boolean', default: false } },
   allowPositionals: true,
 });
 const HEADERS = ['', "-H 'Connection: close'"];
-const underlay = new Underlay();
+const underlays: Underlay[] = [];
 let revision = 0;
 
 /** Returns a view with `others` additional hosts. They come first, so that the rules for host 1 are added last. */
@@ -58,12 +59,14 @@ function view(others: number, withFirst = true): PlainView {
   };
 }
 
-async function serve(netns: string): Promise<number[]> {
+async function serve(underlay: Underlay, netns: string): Promise<number[]> {
   const servers = [
-    underlay.start(netns, 'iperf3', '--server', '--logfile', '/dev/null'),
     underlay.start(netns, process.execPath, HTTP_SERVER, '8080'),
+    ...(flags['only-hosts']
+      ? []
+      : [underlay.start(netns, 'iperf3', '--server', '--logfile', '/dev/null')]),
   ];
-  await new Promise((resolve) => servers[1]?.stdout?.once('data', resolve));
+  await new Promise((resolve) => servers[0]?.stdout?.once('data', resolve));
   return servers.map(({ pid = 0 }) => pid);
 }
 
@@ -96,34 +99,58 @@ async function requests(
   return [(cpu * 1e6) / count, count / seconds];
 }
 
-/** Prints the cost of a request through another host with `others` additional hosts, relative to two hosts. */
-async function compareHosts(others: number, servers: number[]): Promise<void> {
-  const costs = async (views: PlainView[]) => {
-    for (const next of views) await underlay.host(2).call('setView', next);
-    const row: number[] = [];
-    for (const header of HEADERS)
-      row.push((await requests(underlay.client, `${UNDERLAY}.1`, servers, header, 1))[0]);
-    return row;
-  };
-  const pairs: { few: number[]; many: number[] }[] = [];
-  await costs([]); // Warms up the server.
-  for (let i = 0; i < PAIRS; i++) {
-    pairs.push({
-      few: await costs([view(0)]),
-      many: await costs([view(others, false), view(others)]),
-    });
-  }
-  const [kept, fresh] = [0, 1].map((column) => {
-    const of = (row: number[]) => row[column] ?? 0;
-    const ratios = pairs.map(({ few, many }) => of(many) / of(few));
-    const range = `${Math.min(...ratios).toFixed(2)} to ${Math.max(...ratios).toFixed(2)}`;
-    return `${median(ratios).toFixed(2)} times (${range}) of ${median(pairs.map(({ few }) => of(few))).toFixed(0)} µs`;
+/** Creates two hosts with a client task on host 1 and a server task on host 2, which also knows `others` more hosts. */
+async function createSite(others: number) {
+  const underlay = new Underlay();
+  underlays.push(underlay);
+  await underlay.up(2);
+  for (const host of underlay.hosts) await host.call('adopt', []);
+  await underlay.host(1).call('setView', view(0));
+  const startMs = performance.now();
+  for (const withFirst of [false, true])
+    await underlay.host(2).call('setView', view(others, withFirst));
+  const setupMs = performance.now() - startMs;
+  const on = (networkId: string, address: string) => ({ networkId, address: `${address}/24` });
+  const client = await underlay
+    .host(1)
+    .attach({ taskId: 'client', attachments: [on('overlay', '10.0.1.11')] });
+  const server = await underlay.host(2).attach({
+    taskId: 'server',
+    attachments: [on('ingress', '10.0.0.12'), on('overlay', '10.0.1.12')],
   });
-  console.log(`ingress with ${others} more hosts: kept connections ${kept} | new ones ${fresh}`);
+  return { underlay, client, servers: await serve(underlay, server.netns), setupMs };
+}
+
+/** Prints the cost of a request through another host with `others` additional hosts, relative to two hosts. */
+async function compareHosts(others: number): Promise<void> {
+  const sites = [await createSite(0), await createSite(others)];
+  const texts: string[] = [];
+  for (const header of HEADERS) {
+    const ratios: number[] = [];
+    for (let i = 0; i < WARM_UPS + PAIRS; i++) {
+      const costs: number[] = [];
+      for (const site of i % 2 === 0 ? sites : sites.toReversed()) {
+        const [cost] = await requests(
+          site.underlay.client,
+          `${UNDERLAY}.1`,
+          site.servers,
+          header,
+          1,
+        );
+        costs[sites.indexOf(site)] = cost;
+      }
+      if (i >= WARM_UPS) ratios.push((costs[1] ?? 0) / (costs[0] ?? 0));
+    }
+    const range = `${Math.min(...ratios).toFixed(2)} to ${Math.max(...ratios).toFixed(2)}`;
+    texts.push(`${median(ratios).toFixed(2)} times (${range})`);
+  }
+  console.log(
+    `ingress with ${others} more hosts: kept connections ${texts[0]} | new ones ${texts[1]} |`,
+    `first view ${sites[1]?.setupMs.toFixed(0)} ms`,
+  );
 }
 
 async function measure(title: string, from: string, to: string, servers: number[]): Promise<void> {
-  if (flags['only-hosts']) return;
   const figures: number[][] = [];
   for (let i = 0; i < REPETITIONS; i++) {
     const stream = await load(from, servers, `iperf3 -c ${to} -n ${BYTES}`);
@@ -139,8 +166,8 @@ async function measure(title: string, from: string, to: string, servers: number[
   );
 }
 
-try {
-  await underlay.up(2);
+async function measurePaths(): Promise<void> {
+  const { underlay, client, servers } = await createSite(0);
   const [a, b] = [`${underlay.prefix}-a`, `${underlay.prefix}-b`];
   for (const name of [a, b]) await sh('ip', 'netns', 'add', name);
   await sh('ip', ...`link add eth0 netns ${a} type veth peer name eth0 netns ${b}`.split(' '));
@@ -148,23 +175,20 @@ try {
     await sh('ip', '-n', name, 'addr', 'add', `192.0.2.${i + 1}/24`, 'dev', 'eth0');
     await sh('ip', '-n', name, 'link', 'set', 'eth0', 'up');
   }
-  await measure('bare veth', `/run/netns/${a}`, '192.0.2.2', await serve(`/run/netns/${b}`));
-
-  for (const host of underlay.hosts) await host.call('adopt', []);
-  await underlay.setView(view(0));
-  const on = (networkId: string, address: string) => ({ networkId, address: `${address}/24` });
-  const client = await underlay
-    .host(1)
-    .attach({ taskId: 'client', attachments: [on('overlay', '10.0.1.11')] });
-  const server = await underlay.host(2).attach({
-    taskId: 'server',
-    attachments: [on('ingress', '10.0.0.12'), on('overlay', '10.0.1.12')],
-  });
-  const servers = await serve(server.netns);
+  await measure(
+    'bare veth',
+    `/run/netns/${a}`,
+    '192.0.2.2',
+    await serve(underlay, `/run/netns/${b}`),
+  );
   await measure('overlay, by VIP', client.netns, '10.0.1.2', servers);
   await measure("ingress, at the task's host", underlay.client, `${UNDERLAY}.2`, servers);
   await measure('ingress, at the other host', underlay.client, `${UNDERLAY}.1`, servers);
-  for (const others of hostCounts) await compareHosts(Number(others), servers);
+}
+
+try {
+  if (!flags['only-hosts']) await measurePaths();
+  for (const others of hostCounts) await compareHosts(Number(others));
 } finally {
-  await underlay.down();
+  for (const underlay of underlays) await underlay.down();
 }
