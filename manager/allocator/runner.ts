@@ -30,7 +30,7 @@ import { Ledger, nothingReleased, type Released } from './ledger.ts';
 import { isIngress } from './ports.ts';
 
 /** Maximum numbers of tasks and services that one round allocates, so that it does not block the event loop. */
-const TASKS_PER_ROUND = 2000;
+const TASKS_PER_ROUND = 1000;
 const SERVICES_PER_ROUND = 1000;
 /** Maximum number of tasks that one round reads without allocating them, at startup or to size a new subnet. */
 const READS_PER_ROUND = 10_000;

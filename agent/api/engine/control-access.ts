@@ -1,7 +1,8 @@
 import type { Caller } from '../../../shared/access/caller.ts';
 import { isShoalError } from '../../../shared/errors.ts';
-import type { Network } from '../../../shared/gen/shoal/v1/objects.ts';
+import type { Network, NetworkAttachment } from '../../../shared/gen/shoal/v1/objects.ts';
 import { isId } from '../../../shared/ids.ts';
+import { lacksSubnetOf } from '../../../shared/model/network/subnets.ts';
 import type { Reads } from '../http/http.ts';
 import { HttpError, rpcError } from '../http/http.ts';
 import { LOCKED, NOT_A_MANAGER } from './swarm-messages.ts';
@@ -20,8 +21,8 @@ export class ControlAccess {
   readonly #membership: Membership;
   readonly #connect: (caller: Caller) => ControlClient | undefined;
   /**
-   * Caches networks for task lists, which request the same ones repeatedly. A network's spec and subnets never change
-   * after allocation.
+   * Caches networks for task lists, which request the same ones repeatedly. A network's spec never changes, but the
+   * network can get further subnets.
    */
   readonly #networks = new Map<string, Network>();
 
@@ -58,15 +59,18 @@ export class ControlAccess {
 
   /**
    * Returns a lookup function for the networks with these ids. The function returns undefined for a network that does
-   * not exist.
+   * not exist. The networks include the subnets of the addresses in `attachments`.
    */
   async networks(
     ids: ReadonlySet<string>,
+    attachments: readonly NetworkAttachment[],
     caller: Caller,
     reads?: Reads,
   ): Promise<(id: string) => Network | undefined> {
     const isKnown = (id: string) => this.#networks.has(id);
-    if (![...ids].every(isKnown)) {
+    const hasGrown = (one: NetworkAttachment) =>
+      lacksSubnetOf(this.#networks.get(one.networkId), one);
+    if (![...ids].every(isKnown) || attachments.some(hasGrown)) {
       const { objects } = await this.control(caller, reads).list('network', {});
       // Replace the whole network cache, so that it never grows beyond the cluster's list of networks.
       this.#networks.clear();

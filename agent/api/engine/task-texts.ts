@@ -1,11 +1,13 @@
-import type { Network, Task } from '../../../shared/gen/shoal/v1/objects.ts';
+import type { Network, NetworkAttachment, Task } from '../../../shared/gen/shoal/v1/objects.ts';
+import { lacksSubnetOf } from '../../../shared/model/network/subnets.ts';
 import { taskJson } from './json/task.ts';
 import { elementsText, joinElements } from './json-list.ts';
 import { headOf, type ListPart } from './list-chunk.ts';
 
-/** Returns a lookup function for the networks with these ids. */
+/** Returns a lookup function for the networks with these ids, which include the subnets of `attachments`. */
 export type FindNetworks = (
   ids: ReadonlySet<string>,
+  attachments: readonly NetworkAttachment[],
 ) => Promise<(id: string) => Network | undefined>;
 
 /** Maximum size of the cache. It fits about 1,000 tasks. */
@@ -26,21 +28,25 @@ export class TaskTexts {
   readonly #entries = new Map<string, Cached>();
   #bytes = 0;
 
-  /** Returns a function that renders the parts of one list for `jsonList`. It looks up each network only once. */
+  /** Returns a function that renders the parts of one list for `jsonList`. It looks up a network again only if it has grown. */
   renderer(findNetworks: FindNetworks): (part: ListPart<Task>) => Promise<Buffer> {
     const networks = new Map<string, Network | undefined>();
     const networkOf = (id: string) => networks.get(id);
-    const load = async (ids: readonly string[]) => {
+    const load = async (ids: readonly string[], tasks: readonly Task[]) => {
+      const attachments = tasks.flatMap((task) => task.networks);
       const missing = new Set(ids.filter((id) => !networks.has(id)));
+      for (const one of attachments) {
+        if (lacksSubnetOf(networkOf(one.networkId), one)) missing.add(one.networkId);
+      }
       if (missing.size === 0) return;
-      const found = await findNetworks(missing);
+      const found = await findNetworks(missing, attachments);
       for (const id of missing) networks.set(id, found(id));
     };
     let isFirst = true;
     return async ({ entries, decode }) => {
       if (!isFirst) {
         const tasks = entries.map(decode);
-        await load(tasks.flatMap(networkIdsOf));
+        await load(tasks.flatMap(networkIdsOf), tasks);
         return elementsText(tasks.map((task) => taskJson(task, networkOf)));
       }
       isFirst = false;
@@ -49,6 +55,7 @@ export class TaskTexts {
         items.flatMap(({ known }) =>
           'text' in known ? known.networks.map(([id]) => id) : networkIdsOf(known),
         ),
+        items.flatMap(({ known }) => ('text' in known ? [] : [known])),
       );
       const texts = items.map(({ entry, known }) => {
         if (!('text' in known)) return this.#render(known, networkOf);

@@ -52,7 +52,9 @@ async function list(deps: Deps, texts: TaskTexts, call: Call): Promise<Reply> {
   const runtimes = valuesIn(filters, 'runtime');
   if (runtimes.length > 0 && !runtimes.includes('container')) return json([]);
   const request = await taskListRequest(filters, control);
-  const render = texts.renderer((ids) => deps.access.networks(ids, call.caller, call.reads));
+  const render = texts.renderer((ids, attachments) =>
+    deps.access.networks(ids, attachments, call.caller, call.reads),
+  );
   return jsonList(control.listParts('task', request, call.signal), render);
 }
 
@@ -82,6 +84,8 @@ export async function tasksJson(
   tasks: readonly Task[],
   { caller, reads }: Pick<Call, 'caller' | 'reads'>,
 ) {
-  const networkOf = await deps.access.networks(new Set(tasks.flatMap(networkIdsOf)), caller, reads);
+  const ids = new Set(tasks.flatMap(networkIdsOf));
+  const attachments = tasks.flatMap(({ networks }) => networks);
+  const networkOf = await deps.access.networks(ids, attachments, caller, reads);
   return tasks.map((task) => taskJson(task, networkOf));
 }
