@@ -15,9 +15,6 @@ const ACK_TIMEOUT_MS = 300;
 /** An agent that is silent for longer is considered hung, because it no longer starts or stops containers. */
 export const MAX_BUSY_MS = 15_000;
 
-/** A probe normally has its result after one digest period. */
-const RESULT_DUE_MS = 750;
-
 type Probe = {
   /** When the pending probe was sent. */
   askedAtMs: number;
@@ -39,7 +36,6 @@ export class BusyAgents {
   readonly #connections: Connections;
   readonly #probes = new WeakMap<DispatcherSession, Probe>();
   #isReading = false;
-  #overdueMs = 0;
 
   constructor(clock: Clock, connections: Connections) {
     this.#clock = clock;
@@ -47,15 +43,7 @@ export class BusyAgents {
   }
 
   /**
-   * How long the oldest overdue probe has waited for its result, as of the last `look`, or 0 if none is overdue. Until
-   * the result arrives, the manager cannot distinguish that agent from a lost one.
-   */
-  get overdueMs(): number {
-    return this.#overdueMs;
-  }
-
-  /**
-   * Probes the sessions that have been silent for too long, and resolves with the remote ones that are alive. Call it
+   * Probes the sessions that have been silent for too long, and resolves with those whose result has to be reported. Call it
    * before each periodic digest, but do not make the digest wait for it, because it can take seconds. `silentMs`
    * returns the time since a session's last message.
    */
@@ -66,7 +54,6 @@ export class BusyAgents {
   ): Promise<DispatcherSession[]> {
     const nowMs = this.#clock.monotonicMs();
     const due = new Map<string, DispatcherSession>();
-    this.#overdueMs = 0;
     for (const session of sessions) {
       const silence = silentMs(session);
       if (silence < SUSPECT_PERIODS * periodMs || silence >= MAX_BUSY_MS || session.isClosed)
@@ -76,12 +63,8 @@ export class BusyAgents {
       if (session.peer === undefined) this.#ask(session, nowMs, false);
       else if (probe === undefined || probe.askedAtMs < session.lastHeardMs)
         this.#ask(session, undefined, false);
-      else {
-        const waitedMs = nowMs - probe.askedAtMs;
-        if (waitedMs >= ACK_TIMEOUT_MS) due.set(peerKey(session.peer) ?? '', session);
-        if (waitedMs > RESULT_DUE_MS && !probe.hasFailed)
-          this.#overdueMs = Math.max(this.#overdueMs, waitedMs);
-      }
+      else if (nowMs - probe.askedAtMs >= ACK_TIMEOUT_MS)
+        due.set(peerKey(session.peer) ?? '', session);
     }
     return due.size === 0 || this.#isReading ? [] : this.#readResults(due);
   }
@@ -92,18 +75,27 @@ export class BusyAgents {
     const acknowledged = await this.#connections.acknowledged(new Set(due.keys()));
     this.#isReading = false;
     const nowMs = this.#clock.monotonicMs();
-    const alive: DispatcherSession[] = [];
+    const changed: DispatcherSession[] = [];
     for (const [key, session] of due) {
       const isAlive = acknowledged.has(key);
-      if (isAlive) alive.push(session);
-      this.#ask(session, isAlive ? nowMs : this.#probes.get(session)?.atMs, !isAlive);
+      const probe = this.#probes.get(session);
+      if (isAlive || !probe?.hasFailed) changed.push(session);
+      this.#ask(session, isAlive ? nowMs : probe?.atMs, !isAlive);
     }
-    return alive;
+    return changed;
   }
 
   #ask(session: DispatcherSession, atMs: number | undefined, hasFailed: boolean): void {
     this.#probes.set(session, { askedAtMs: this.#clock.monotonicMs(), atMs, hasFailed });
     session.ask();
+  }
+
+  /** Reports whether a probe is pending that may still show that the silent agent is alive. */
+  isProbing(session: DispatcherSession): boolean {
+    const probe = this.#probes.get(session);
+    if (probe === undefined || probe.hasFailed || session.peer === undefined) return false;
+    const { lastHeardMs } = session;
+    return probe.askedAtMs > lastHeardMs && this.#clock.monotonicMs() - lastHeardMs < MAX_BUSY_MS;
   }
 
   /** Returns the time since the last successful probe, or undefined if there has been none. */

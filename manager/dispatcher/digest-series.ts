@@ -48,7 +48,8 @@ export class SeriesWriter {
     let silentMs = 0;
     for (const session of digest.sessions) {
       const { nodeId } = session;
-      const isOnTime = !session.vouched && session.silentMs <= LATE_PERIODS * periodMs;
+      const isOnTime =
+        !session.vouched && !session.probing && session.silentMs <= LATE_PERIODS * periodMs;
       if (!isOnTime || session.appliedRevision !== revision || !isReady(nodeId)) {
         this.#steady.delete(nodeId);
         sessions.push(session);

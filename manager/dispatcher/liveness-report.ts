@@ -205,8 +205,8 @@ export class LivenessReport {
     const { sessions, heartbeatPeriodMs, clock } = this.#deps;
     const nowMs = stallAwareClock(clock).monotonicMs();
     const silentMs = (session: DispatcherSession) => nowMs - session.lastHeardMs;
-    const alive = await this.#busy?.look(sessions(), silentMs, heartbeatPeriodMs());
-    for (const session of alive ?? []) this.reportSoon(session);
+    const probed = await this.#busy?.look(sessions(), silentMs, heartbeatPeriodMs());
+    for (const session of probed ?? []) this.reportSoon(session);
   }
 
   #digest(of: Iterable<DispatcherSession>): { digest: LivenessDigest; told: () => void } {
@@ -236,6 +236,7 @@ export class LivenessReport {
         ),
         appliedRevision: session.appliedRevision(store.index),
         vouched: false,
+        probing: this.#busy?.isProbing(session) || undefined,
         networkFault: session.networkFault,
         load: session.load,
         roundTripMs: Math.max(session.roundTripMs ?? 0, toLeaderMs) || undefined,
@@ -251,7 +252,7 @@ export class LivenessReport {
       for (const [session, to] of descriptions) this.#described.set(session, to);
     };
     const digest: LivenessDigest = { managerId: nodeId, sessions, departed };
-    const lagMs = Math.round(Math.max(this.#lag.lagMs, this.#busy?.overdueMs ?? 0));
+    const lagMs = Math.round(this.#lag.lagMs);
     if (lagMs > 0) digest.lagMs = lagMs;
     if (admission.isSurging) digest.surging = true;
     return { digest, told };

@@ -227,8 +227,9 @@ export class Liveness {
       const deadlineMs = this.#deadlineMs(nodeId, seen, nowMs);
       const change = evaluateNode(node, seen, { deadlineMs, periodMs: this.#periodMs, nowMs });
       if (change !== undefined) changes.push(change);
-      if (deadlineMs > nowMs)
+      if (deadlineMs > nowMs || node.status?.state !== NodeState.DOWN) {
         nextCheckMs = Math.min(nextCheckMs, this.#checkAtMs(deadlineMs, nowMs));
+      }
     }
     this.#changed.clear();
     return { changes, nextCheckMs: Number.isFinite(nextCheckMs) ? nextCheckMs : undefined };
@@ -287,7 +288,9 @@ export class Liveness {
     return (
       node.status?.state !== NodeState.READY ||
       node.status.address !== session.address ||
-      session.description !== undefined
+      session.description !== undefined ||
+      // The probe has failed, which moves the deadline back.
+      (known?.session.probing === true && !session.probing)
     );
   }
 
@@ -334,8 +337,9 @@ export class Liveness {
       deadlineMs = Math.max(deadlineMs, digestAtMs + MANAGER_SILENT_MS + 1);
     }
     const observedUntilMs = heard.reportedAtMs + MANAGER_SILENT_MS;
-    // A summary proves only that the session was not late.
-    if (heard.isSteady) deadlineMs = Math.max(deadlineMs, observedUntilMs + 1);
+    // A session that is steady or still being probed has not been reported as lost.
+    if (heard.isSteady || heard.session.probing)
+      deadlineMs = Math.max(deadlineMs, observedUntilMs + 1);
     const isObserved = nowMs <= observedUntilMs && !isLagging;
     return isObserved ? deadlineMs : this.#overload.extend(deadlineMs, windowMs, this.#size);
   }

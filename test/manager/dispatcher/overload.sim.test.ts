@@ -41,6 +41,17 @@ for (let seed = 1; seed <= 3; seed++) {
     await hosts.close();
   });
 
+  test(`a busy agent stays up if its probe is slightly slow, seed ${seed}`, async (t) => {
+    const hosts = await start(seed, 9, thirdOnFollower, { tableReadMs: () => 700 });
+    for (const id of workers(4)) {
+      hosts.stall(id, 5_000);
+      await hosts.clock.advance(1_370);
+    }
+    await hosts.clock.advance(5_000);
+    t.deepEqual(hosts.downs(), []);
+    await hosts.close();
+  });
+
   test(`TCP probes do not delay the detection of a dead host, seed ${seed}`, async (t) => {
     const options = { tableReadMs: () => 5, hasRaftActivity: true };
     const hosts = await start(seed, 4, thirdOnFollower, options);

@@ -87,7 +87,11 @@ export interface NodeSession {
    * True if the session is on time and has applied all its assignments. Later digests of the series omit it until that
    * changes or the session ends, and their summary reports for it.
    */
-  steady?: boolean | undefined;
+  steady?:
+    | boolean
+    | undefined;
+  /** True if the agent is late, and the manager is still waiting for the result of a TCP probe. */
+  probing?: boolean | undefined;
 }
 
 export interface LivenessDigest {
@@ -643,6 +647,7 @@ function createBaseNodeSession(): NodeSession {
     load: undefined,
     roundTripMs: undefined,
     steady: undefined,
+    probing: undefined,
   };
 }
 
@@ -677,6 +682,9 @@ export const NodeSession: MessageFns<NodeSession> = {
     }
     if (message.steady !== undefined) {
       writer.uint32(80).bool(message.steady);
+    }
+    if (message.probing !== undefined) {
+      writer.uint32(88).bool(message.probing);
     }
     return writer;
   },
@@ -774,6 +782,14 @@ export const NodeSession: MessageFns<NodeSession> = {
             message.steady = reader.bool();
             continue;
           }
+          case 11: {
+            if (tag !== 88) {
+              break;
+            }
+
+            message.probing = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -803,6 +819,7 @@ export const NodeSession: MessageFns<NodeSession> = {
     message.load = (object.load !== undefined && object.load !== null) ? NodeLoad.fromPartial(object.load) : undefined;
     message.roundTripMs = object.roundTripMs ?? undefined;
     message.steady = object.steady ?? undefined;
+    message.probing = object.probing ?? undefined;
     return message;
   },
 };
