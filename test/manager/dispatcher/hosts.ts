@@ -41,6 +41,13 @@ export type HostsOptions = Readonly<{
 /** TCP and TLS send this many messages before the first byte of a session arrives. */
 const HANDSHAKE_MESSAGES = 5;
 
+/** Lists each manager once. A simulated worker's own manager is also among the remote ones, unlike a real host's. */
+class DistinctManagers extends ManagerDirectory {
+  override targets(lost?: string, localOnly?: boolean): string[] {
+    return [...new Set(super.targets(lost, localOnly))];
+  }
+}
+
 /** An ordered pipe with latency. A dead host neither sends nor receives. */
 class Pipe<T> {
   readonly #items: T[] = [];
@@ -255,7 +262,7 @@ export async function openHosts(
   };
   const sessions = ids.map((nodeId) => {
     const managers = ['m1', 'm2'].map((address) => ({ nodeId: address, address }));
-    const directory = new ManagerDirectory(nodeId, managers, random);
+    const directory = new DistinctManagers(nodeId, managers, random);
     directory.setLocal(startAt(nodeId));
     const session: AgentSession = new AgentSession({
       link: linkOf(nodeId),
