@@ -105,7 +105,7 @@ export class LivenessReport {
     const { clock } = this.#deps;
     const waitMs = this.#allAtMs - clock.monotonicMs();
     if (waitMs <= 0) this.#reportAll();
-    else this.#behind ??= clock.after(waitMs, () => this.#reportAll());
+    else this.#behind ??= this.#lag.after(waitMs, () => this.#reportAll());
   }
 
   #reportAll(): void {
@@ -140,7 +140,7 @@ export class LivenessReport {
     let partialAtMs = Number.NEGATIVE_INFINITY;
     while (!signal.aborted) {
       const waitMs = Math.max(0, latestMs - clock.monotonicMs());
-      const timer = clock.after(waitMs, () => this.#reportAll());
+      const timer = this.#lag.after(waitMs, () => this.#reportAll());
       await this.#wakeup.wait(signal);
       timer.cancel();
       const gapMs = admission.isSurging ? DIGEST_SURGE_MS : DIGEST_SOON_MS;

@@ -1,3 +1,5 @@
+import { SEVERE_LAG_MS } from './thread-lag.ts';
+
 /**
  * Number of reconnect spreads that an agent can need to open a new session. This covers its wait for the lost manager,
  * its pauses, and an attempt at a manager that does not respond (`agent/cluster/session`).
@@ -17,7 +19,8 @@ export type ClusterSize = Readonly<{ nodes: number; reconnectSpreadMs: number }>
  * its heartbeats may be waiting in a manager that is behind, so its silence does not show that it has failed.
  *
  * The timeout of such a node restarts for as long as any manager is overloaded. The total extension is proportional to
- * the managers' lag and to the size of the cluster, so a short delay in a small cluster adds little.
+ * the managers' lag and to the size of the cluster, so a moderate lag in a small cluster adds little. Under a severe
+ * lag, sessions may not open at all, and only `MAX_EXTENSION_MS` applies.
  */
 export class Overload {
   #lastAtMs = Number.NEGATIVE_INFINITY;
@@ -35,11 +38,11 @@ export class Overload {
 
   /** Returns the extended deadline of a node whose normal deadline is `deadlineMs` and whose timeout is `timeoutMs`. */
   extend(deadlineMs: number, timeoutMs: number, size: ClusterSize): number {
-    const maxMs = TURNS_PER_SESSION * this.#peakLagMs + QUEUED_SESSION_MS * size.nodes;
+    const neededMs = TURNS_PER_SESSION * this.#peakLagMs + QUEUED_SESSION_MS * size.nodes;
+    const maxMs =
+      this.#peakLagMs >= SEVERE_LAG_MS ? MAX_EXTENSION_MS : Math.min(neededMs, MAX_EXTENSION_MS);
     const restartedMs = Math.max(deadlineMs, this.#lastAtMs + timeoutMs);
-    return (
-      Math.min(restartedMs, deadlineMs + Math.min(maxMs, MAX_EXTENSION_MS)) + reconnectMs(size)
-    );
+    return Math.min(restartedMs, deadlineMs + maxMs) + reconnectMs(size);
   }
 }
 

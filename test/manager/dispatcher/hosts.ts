@@ -162,8 +162,9 @@ export async function openHosts(
   };
   const acceptsAtMs = new Map<string, number>();
   const accepted = async (target: string) => {
-    if (handshakeMs === undefined) return;
-    const atMs = Math.max(clock.monotonicMs(), acceptsAtMs.get(target) ?? 0) + handshakeMs();
+    const costMs = handshakeMs?.() ?? 0;
+    if (costMs === 0) return;
+    const atMs = Math.max(clock.monotonicMs(), acceptsAtMs.get(target) ?? 0) + costMs;
     acceptsAtMs.set(target, atMs);
     await sleep(clock, atMs - clock.monotonicMs());
   };

@@ -389,3 +389,15 @@ test('the only node is not marked down while its host is reachable', (t) => {
   t.deepEqual(lostAt({ n1: READY }, 3_000, false), ['n1']);
   t.deepEqual(lostAt({ n1: READY, n2: READY }, 600_000, true), ['n1']);
 });
+
+test('a manager that stays behind delays the detection of a dead node in proportion to its lag', (t) => {
+  const downAtMs = (lagMs: number) => {
+    const store = storeOf({ n1: READY, n2: READY });
+    const liveness = new Liveness();
+    for (let atMs = 0; ; atMs += 500) {
+      liveness.digest({ ...digest('m1', { n1: atMs, n2: 0 }), lagMs }, store, atMs);
+      if (verdict(liveness, store, atMs).length > 0) return atMs;
+    }
+  };
+  t.deepEqual([0, 100, 300, 400].map(downAtMs), [3_000, 5_500, 9_500, 303_000]);
+});
