@@ -1,4 +1,4 @@
-import type { Clock } from '../../shared/clock.ts';
+import type { Clock, Timer } from '../../shared/clock.ts';
 import type { TopicsHello } from '../../shared/gen/shoal/v1/dispatcher.ts';
 import type { ChangeBatch, ReadView } from '../store/types.ts';
 import { AssignmentIndex, type TopicChange } from './assignments.ts';
@@ -9,6 +9,8 @@ import { Topics } from './topics.ts';
 
 /** In a cluster of up to this many nodes, no change waits for a heartbeat, because a message to every node is cheap. */
 const EAGER_MAX_NODES = 50;
+/** Maximum time that a change waits for heartbeats. It matters only if the cluster has a longer heartbeat period. */
+const MAX_DEFERRAL_MS = 10_000;
 
 /** A session, whose outbox exists from the time that it starts to receive assignments. */
 export interface Subscriber extends Flushable {
@@ -37,6 +39,9 @@ export class FanOut {
   readonly #pacer: FlushPacer;
   readonly #dueSessions = new Set<Subscriber>();
   readonly #dueTopics = new Set<string>();
+  /** Topics with changes that wait for heartbeats. */
+  readonly #deferredTopics = new Set<string>();
+  #deferral: Timer | undefined;
 
   constructor(deps: FanOutDeps) {
     this.#deps = deps;
@@ -96,13 +101,25 @@ export class FanOut {
 
   close(): void {
     this.#pacer.close();
+    this.#deferral?.cancel();
   }
 
   #mark(topic: string, key: string, { kind, canWait }: TopicChange): void {
-    const { store, limits } = this.#deps;
+    const { store, clock, limits } = this.#deps;
     const isUrgent = !canWait || store.count('node') <= (limits?.eagerMaxNodes ?? EAGER_MAX_NODES);
     this.#topics.mark(topic, key, kind, isUrgent);
-    if (isUrgent) this.#dueTopics.add(topic);
+    (isUrgent ? this.#dueTopics : this.#deferredTopics).add(topic);
+    if (!isUrgent) this.#deferral ??= clock.after(MAX_DEFERRAL_MS, () => this.#flushDeferred());
+  }
+
+  #flushDeferred(): void {
+    for (const topic of this.#deferredTopics) {
+      this.#topics.expedite(topic);
+      this.#dueTopics.add(topic);
+    }
+    this.#deferredTopics.clear();
+    this.#deferral = undefined;
+    this.#pacer.request();
   }
 
   /** Schedules a flush of the node's session and returns its outbox, if this manager sends the node assignments. */

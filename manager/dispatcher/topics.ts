@@ -81,6 +81,12 @@ export class Topics {
     this.#marked.add(name);
   }
 
+  /** Makes all changes of a topic so far urgent. */
+  expedite(name: string): void {
+    const topic = this.#topics.get(name);
+    if (topic !== undefined) topic.urgentRevision = topic.revision;
+  }
+
   /** Discards the history of a topic, so that every follower gets its snapshot. */
   reset(name: string): void {
     this.#topics.delete(name);

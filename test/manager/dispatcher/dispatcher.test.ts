@@ -20,7 +20,13 @@ import type {
 import type { TaskStatusChange } from '../../../shared/gen/shoal/v1/store.ts';
 import { silentLog } from '../../../shared/log.ts';
 import { settle } from '../../support/manual-clock.ts';
-import { clusterFixture, nodeFixture, serviceFixture, taskFixture } from '../../support/objects.ts';
+import {
+  clusterFixture,
+  networkFixture,
+  nodeFixture,
+  serviceFixture,
+  taskFixture,
+} from '../../support/objects.ts';
 import { storeFixture } from '../../support/store.ts';
 
 type Said = NonNullable<AgentMessage['message']>;
@@ -263,6 +269,43 @@ test('an agent that stopped reading gets one merged change when it resumes', asy
   const came = agent.take();
   t.true(came.length <= 2, `one acknowledgement and one change: ${came.join('; ')}`);
   t.regex(came.join(), /task\/t1\b/);
+});
+
+test('the welcome confirms topics only to an agent that asked for them', async (t) => {
+  const { connect, dispatcher } = await setUp([assigned('t1')]);
+  const older = await connect('n2');
+  const agent = new FakeAgent(dispatcher, 'n1');
+  await settle(); // The hello can arrive after the session was admitted.
+  const topics = { resumeToken: 'not a token', held: ['network/unknown'] };
+  agent.say({ $case: 'hello', value: { description: undefined, address: '10.0.0.1', topics } });
+  await settle();
+  t.like(older.heard, [{ value: { topics: undefined } }, { value: { topics: undefined } }]);
+  t.like(agent.heard, [
+    { value: { topics: true } },
+    { value: { topics: { reportApplied: false } } },
+  ]);
+  t.deepEqual(agent.take(), ['welcome', 'complete task/t1']);
+});
+
+test('in a large cluster, the answer to a heartbeat is followed by the new hosts', async (t) => {
+  const { connect, writer, clock } = await setUp();
+  const join = (id: string) => createAction('node', nodeFixture({ id }));
+  await writer.write([
+    createAction('network', networkFixture({ spec: { name: 'ingress', ingress: true } })),
+    ...Array.from({ length: 60 }, (_, i) => join(`w${i}`)),
+  ]);
+  const agent = await connect();
+  agent.take();
+  await writer.write([join('new')]);
+  await clock.advance(1_000);
+  t.deepEqual(agent.take(), []);
+  agent.beat();
+  await settle();
+  t.deepEqual(agent.take(), ['ack 0', 'changes host/new']);
+  await writer.write([join('newer')]);
+  agent.beat();
+  await settle();
+  t.deepEqual(agent.take(), ['ack 0'], 'the heartbeat that reports an update causes no other');
 });
 
 test('each heartbeat is answered', async (t) => {

@@ -335,6 +335,16 @@ test('in a large cluster, a published task is announced to other hosts when it i
   t.is(dueCount(), 60);
 });
 
+test('a new host does not wait for more than 10 s', async (t) => {
+  const { clock, commit, newNode, dueCount } = await published(60);
+  await clock.advance(10_000);
+  await commit([createAction('node', newNode())]);
+  await clock.advance(9_000);
+  t.is(dueCount(), 0);
+  await clock.advance(500);
+  t.is(dueCount(), 60);
+});
+
 test('in a small cluster, a new host is sent immediately', async (t) => {
   const { first, newNode, dueCount } = await published(3);
   applyDirect(first.store, [createAction('node', newNode())]);
