@@ -69,6 +69,13 @@ test('decideTrim() shortens the interval again after activity', (t) => {
   t.true(decideTrim(decideTrim(state, more).state, more).collect);
 });
 
+test('decideTrim() skips the backoff after a sudden growth, but not after a gradual one', (t) => {
+  const rested: TrimState = { ...TRIM_START, collections: 3, settledBytes: 90 * MIB };
+  const holding = (mib: number) => ({ ...idle, heldBytes: mib * MIB, checks: 3 });
+  t.true(decideTrim(rested, holding(98)).collect);
+  t.false(decideTrim(decideTrim(rested, holding(94)).state, holding(98)).collect);
+});
+
 test('decideTrim() leaves a large heap to V8, unless most of it is garbage from a burst', (t) => {
   const { state } = decideTrim(TRIM_START, idle);
   const large = { ...idle, heapBytes: 200 * MIB, heldBytes: 300 * MIB };
@@ -78,9 +85,9 @@ test('decideTrim() leaves a large heap to V8, unless most of it is garbage from 
 });
 
 test('an idle thread is checked less often until it becomes busy again', (t) => {
-  const rested: TrimState = { ...TRIM_START, collections: 1 };
+  const rested: TrimState = { ...TRIM_START, collections: 1, settledBytes: 90 * MIB };
   t.is(checksUntilNext(TRIM_START), 1);
-  t.is(checksUntilNext(rested), 5);
+  t.is(checksUntilNext(rested), 3);
   t.is(decideTrim(rested, { ...idle, checks: 5 }).state.idleChecks, 5);
   t.is(checksUntilNext(decideTrim(rested, { ...idle, busyRatio: 0.5 }).state), 1);
 });
