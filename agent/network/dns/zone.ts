@@ -27,9 +27,9 @@ export class Zone {
   readonly #vipsByAddress = new MultiMap<ServiceVip>();
   readonly #endpointsByName = new MultiMap<Endpoint>();
   readonly #endpointsByAddress = new MultiMap<Endpoint>();
-  readonly #endpointsByService = new MultiMap<Endpoint>();
-  /** Cache of the addresses in `tasks.NAME`, by service id. */
-  readonly #backends = new Map<string, readonly string[]>();
+  /** The ready and the starting tasks of each service, by service id and then by address. */
+  readonly #ready = new Map<string, MultiMap<Endpoint>>();
+  readonly #starting = new Map<string, MultiMap<Endpoint>>();
   #localsByName = new MultiMap<Addressed>();
 
   constructor(slice: NetworkSlice, tasks: readonly AttachedTask[]) {
@@ -97,16 +97,9 @@ export class Zone {
   }
 
   #taskRecords({ serviceId }: ServiceVip): Records {
-    let addresses = this.#backends.get(serviceId);
-    if (addresses === undefined) {
-      const all = [...this.#endpointsByService.get(serviceId)];
-      const ready = all.filter((endpoint) => endpoint.ready);
-      // Fall back to starting tasks, because clustered databases discover each other before any of them is ready.
-      const listed = ready.length > 0 ? ready : all.filter(({ starting }) => starting);
-      addresses = unique(listed.flatMap(addressesOf));
-      this.#backends.set(serviceId, addresses);
-    }
-    return { addresses, ttlSeconds: TASK_TTL_SECONDS };
+    // Fall back to starting tasks, because clustered databases discover each other before any of them is ready.
+    const tasks = this.#ready.get(serviceId) ?? this.#starting.get(serviceId);
+    return { addresses: Array.from(tasks?.keys() ?? []), ttlSeconds: TASK_TTL_SECONDS };
   }
 
   #updateVip(serviceId: string): void {
@@ -122,7 +115,6 @@ export class Zone {
       this.#vipsByName[action](name.toLowerCase(), vip);
     }
     for (const address of addressesOf(vip)) this.#vipsByAddress[action](address, vip);
-    this.#backends.delete(vip.serviceId);
   }
 
   #updateEndpoint(taskId: string): void {
@@ -137,9 +129,14 @@ export class Zone {
     for (const name of [endpoint.name, ...endpoint.hostNames]) {
       this.#endpointsByName[action](name.toLowerCase(), endpoint);
     }
-    for (const each of addressesOf(endpoint)) this.#endpointsByAddress[action](each, endpoint);
-    this.#endpointsByService[action](endpoint.serviceId, endpoint);
-    this.#backends.delete(endpoint.serviceId);
+    const addresses = addressesOf(endpoint);
+    for (const address of addresses) this.#endpointsByAddress[action](address, endpoint);
+    if (!endpoint.ready && !endpoint.starting) return;
+    const services = endpoint.ready ? this.#ready : this.#starting;
+    const tasks = services.get(endpoint.serviceId) ?? new MultiMap();
+    for (const address of addresses) tasks[action](address, endpoint);
+    if (tasks.size === 0) services.delete(endpoint.serviceId);
+    else services.set(endpoint.serviceId, tasks);
   }
 }
 

@@ -244,9 +244,13 @@ function staleFlows(actual: TableState, desired: TableState): StaleFlow[] {
   const now = backendsByKey(desired, actual);
   const before = backendsByKey(actual, desired);
   for (const [key, backends] of before) {
-    for (const backend of backends) {
-      if (now.get(key)?.has(backend) !== true) cut.push({ key, backend });
+    for (const backend of now.get(key) ?? []) backends.delete(backend);
+    if (backends.size === 0) continue;
+    // A removed backend can also be in a slot that has not changed.
+    for (const map of Object.values(SLOT_MAPS)) {
+      for (const backend of desired.slots.get(`${map} ${key}`) ?? []) backends.delete(backend);
     }
+    for (const backend of backends) cut.push({ key, backend });
   }
   for (const key of now.keys()) {
     if (!key.startsWith('udp . ') || before.has(key)) continue;
@@ -258,8 +262,8 @@ function staleFlows(actual: TableState, desired: TableState): StaleFlow[] {
 }
 
 /**
- * Returns the backends of each service in `table`. It covers all UDP ports, but only those slot tables that differ from
- * the ones in `other`.
+ * Returns the backends of each service in `table`. It covers all UDP ports, but only those slots that differ from the
+ * ones in `other`.
  */
 function backendsByKey(table: TableState, other: TableState): Map<string, Set<string>> {
   const found = new Map<string, Set<string>>();
@@ -269,7 +273,10 @@ function backendsByKey(table: TableState, other: TableState): Map<string, Set<st
     found.set(key, known);
   };
   for (const [name, slots] of table.slots) {
-    if (other.slots.get(name) !== slots) add(pair(name)[1], slots);
+    const others = other.slots.get(name);
+    if (others === slots) continue;
+    const changed = slots.filter((backend, slot) => backend !== others?.[slot]);
+    add(pair(name)[1], changed);
   }
   for (const [key, backend] of table.sets.get('ports') ?? []) {
     if (key.startsWith('udp . ')) add(key, [backend]);

@@ -1,7 +1,7 @@
 import type { Network } from '../../../shared/gen/shoal/v1/objects.ts';
 import { formatIp, parseIp } from '../../../shared/model/network/cidr.ts';
 import { hasIpv6 } from './facts.ts';
-import { HOST_INNER_ADDRESS, NETWORK_INNER_ADDRESS } from './names.ts';
+import { HOST_INNER_ADDRESS, isIpv4, NETWORK_INNER_ADDRESS } from './names.ts';
 
 /** The addresses and the `ip` and nftables syntax that differ between IPv4 and IPv6. */
 export type Family = Readonly<{
@@ -71,8 +71,8 @@ export function familiesOf(network: Network): readonly Family[] {
 
 /** Returns the address in the given family, or an empty string if there is none. */
 export function addressIn({ version }: Family, { address, address6 = '' }: Addressed): string {
-  const wanted = version === 4 ? address : address6;
-  return wanted !== '' && parseIp(wanted)?.family === version ? wanted : '';
+  if (version === 4) return isIpv4(address) ? address : '';
+  return address6 !== '' && parseIp(address6)?.family === 6 ? address6 : '';
 }
 
 export type Addressed = Readonly<{ address: string; address6?: string | undefined }>;

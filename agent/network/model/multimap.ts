@@ -4,6 +4,11 @@ const NONE: readonly never[] = [];
 export class MultiMap<V extends object> {
   readonly #values = new Map<string, V | Set<V>>();
 
+  /** The number of keys. */
+  get size(): number {
+    return this.#values.size;
+  }
+
   has(key: string): boolean {
     return this.#values.has(key);
   }

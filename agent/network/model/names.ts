@@ -95,8 +95,12 @@ export function ipv4Number(address: string): number {
   return Number(ip.value);
 }
 
+/** Accepts the same addresses as `parseIp`, and allocates nothing. Planning a service checks each of its backends. */
+const IPV4_ADDRESS =
+  /^(?:(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)\.){3}(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)$/;
+
 export function isIpv4(address: string): boolean {
-  return parseIp(address)?.family === 4;
+  return IPV4_ADDRESS.test(address);
 }
 
 function hexBytes(value: number): string {

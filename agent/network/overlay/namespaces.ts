@@ -48,6 +48,8 @@ type CachedNamespace<Inputs> = {
   /** Undefined if the state must be read from the kernel. */
   state: NamespaceState | undefined;
   plan: Plan<Inputs> | undefined;
+  /** Whether the plan has changed since it was computed completely. */
+  isIncremental?: boolean;
 };
 
 type CachedNetworkNamespace = CachedNamespace<NetworkInputs> & {
@@ -280,7 +282,7 @@ export class Namespaces {
       const space = this.#networks.get(id);
       if (space?.state === undefined) return;
       // A full plan also verifies the incremental changes since the last check.
-      space.plan = undefined;
+      if (space.isIncremental) space.plan = undefined;
       if (await this.#kernel.matches(networkNamespace(id), space.state)) {
         // The host's sysctls may have been reloaded.
         await this.#kernel.tune(undefined, [networkLink(id)], hasIpv6(space.slice.network));
@@ -491,9 +493,12 @@ function nextStep<Inputs>(
   if (space.plan?.desired.owns(state) && space.plan.update(settings, inputs)) {
     const { desired } = space.plan;
     const transition = desired.commit(state.links);
-    return transition && { ...transition, result: desired.state, shapes: desired.shapes };
+    if (transition === undefined) return undefined;
+    space.isIncremental = true;
+    return { ...transition, result: desired.state, shapes: desired.shapes };
   }
   space.plan = new FullPlan(settings, inputs);
+  space.isIncremental = false;
   const { state: result, shapes } = space.plan.desired;
   return { before: state, after: result, result, shapes };
 }

@@ -292,16 +292,21 @@ const locals = Array.from({ length: Number(flags.local) }, (_, i) => ({
 await step(`${locals.length} tasks of this host`, () =>
   Promise.all(locals.map((local) => plane.attach(local, AbortSignal.timeout(300_000)))),
 );
-const addTask = (run: number) => take(encoded(false, endpoints(serviceAt(run))));
-await step('one more task', addTask, changes);
-await step('one more host', () => take(encoded(false, [peer()])), changes);
-await step('an empty message', () => take(encoded(false, [])), changes);
-await step('one more task, and its write', (run) => addTask(run).then(writeToDisk), changes);
+/** Measures one message at a time. The messages are encoded beforehand, because that is the manager's work. */
+function stepOfMessages(title: string, changesOf: (run: number) => Change[], then?: () => unknown) {
+  const messages = Array.from({ length: changes }, (_, run) => encoded(false, changesOf(run)));
+  return step(title, (run) => take(messages[run] ?? whole).then(then), changes);
+}
+const task = (run: number) => endpoints(serviceAt(run));
+await stepOfMessages('one more task', task);
+await stepOfMessages('one more host', () => [peer()]);
+await stepOfMessages('an empty message', () => []);
+await stepOfMessages('one more task, and its write', task, writeToDisk);
 for (const name of first === undefined ? [] : ['s0', 'tasks.s0']) {
   const query = encode({ type: 'query', questions: [{ name, type: 'A' }] });
   const times: number[] = [];
   for (let run = 0; run < 5; run++) {
-    await addTask(0);
+    await take(encoded(false, task(0)));
     const startMs = performance.now();
     const answer = plane.lookup(locals[0]?.taskId ?? '', { name, type: 'A' });
     if (answer.kind !== 'addresses') throw new Error(`${name} does not resolve`);

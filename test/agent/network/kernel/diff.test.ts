@@ -295,6 +295,25 @@ test('diff() flushes the UDP flows of a host-mode port that is added, moved or r
   t.deepEqual(diff(first, first, 'vx').cut, []);
 });
 
+test('diff() flushes exactly the backends that are in no slot any more, also in a table of an earlier version', (t) => {
+  const slots = fc.array(fc.constantFrom('a', 'b', 'c', 'd'), { maxLength: 6 });
+  const stateOf = (map: string, backends: string[]): NamespaceState => {
+    const table = {
+      fingerprint: map.length,
+      sets: new Map(),
+      slots: new Map([[`${map} vip`, backends]]),
+    };
+    return { ...EMPTY_NAMESPACE, table };
+  };
+  fc.assert(
+    fc.property(fc.constantFrom('slots', 'm16'), slots, slots, (map, before, after) => {
+      const { cut } = diff(stateOf(map, before), stateOf('slots', after), 'vx');
+      const removed = [...new Set(before)].filter((backend) => !after.includes(backend));
+      t.deepEqual(cut.map(({ backend }) => backend).sort(), removed.sort());
+    }),
+  );
+});
+
 test('diff() flushes no flows when a forwarded UDP port only gains a legacy backend', (t) => {
   const withBackends = (...keys: string[]): NamespaceState => {
     const sets = new Map([['legacybackends', new Map(keys.map((key) => [key, '']))]]);
