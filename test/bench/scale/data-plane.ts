@@ -320,8 +320,8 @@ if (flags.verify) {
   plane.onFault((reason) => reason === '' || console.log(`  fault: ${reason}`));
   const check = async () => {
     plane.rulesChanged('lost');
-    // Each round checks four networks.
-    for (let checked = 0; checked <= overlays.length; checked += 4) await plane.adopt([]);
+    // An empty message waits for one round, which checks four networks.
+    for (let checked = 0; checked <= overlays.length; checked += 4) await take(encoded(false, []));
   };
   await step('kernel check after changes', check);
   await step('kernel check, no change', check, 3);

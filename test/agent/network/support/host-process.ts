@@ -101,6 +101,12 @@ const methods: Record<string, (args: never) => unknown> = {
     return applied(message.revision);
   },
   faults: () => faults,
+  recheck: async () => {
+    dumped.length = 0;
+    plane.rulesChanged('lost');
+    await plane.adopt([]);
+    return dumped;
+  },
   attach: (task: LocalTask) => plane.attach(task, AbortSignal.timeout(100_000)),
   detach: (taskId: string) => plane.detach(taskId),
   count: (taskIds: string[]) => plane.count(new Set(taskIds)),
