@@ -1,3 +1,4 @@
+import { appendFileSync } from 'node:fs';
 import { appendFile, type FileHandle, open, readFile, rename, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { messageOf } from '../../../shared/errors.ts';
@@ -70,7 +71,8 @@ class Appender {
       const file = this.#file;
       file.isSynced = false;
       file.sizeBytes += bytes.length;
-      await file.handle.appendFile(bytes);
+      // A short write to the page cache costs much less than waking a thread of the pool.
+      appendFileSync(file.handle.fd, bytes);
       if (!isFirst) return;
       await file.handle.sync();
       file.isSynced = true;
