@@ -1,9 +1,9 @@
 import { jsonText, type Reply } from '../http/http.ts';
 
 /** A list up to this size is sent as one response with a Content-Length, so an error still gets its status code. */
-const BUFFERED_BYTES = 256 * 1024;
-/** Approximate memory of a stalled list: the unread messages from the manager and one chunk of JSON. */
-const STALLED_BYTES = 512 * 1024;
+const BUFFERED_BYTES = 512 * 1024;
+/** Approximate memory of a stalled list: the unread messages from the manager and the first chunk of JSON. */
+const STALLED_BYTES = 1024 * 1024;
 
 const OPEN = Buffer.from('[');
 const COMMA = Buffer.from(',');
@@ -56,8 +56,10 @@ export async function jsonList<T>(
   }
   async function* chunks(): AsyncGenerator<Uint8Array | string> {
     try {
-      yield* start.splice(0);
-      for (let texts = await next(); texts !== undefined; texts = await next()) yield* texts;
+      yield Buffer.concat(start.splice(0));
+      for (let texts = await next(); texts !== undefined; texts = await next()) {
+        yield Buffer.concat(texts);
+      }
       yield ']\n';
     } finally {
       await iterator.return?.();

@@ -56,7 +56,7 @@ const NO_BYTES = new Uint8Array(0);
 const HIGH_WATER_BYTES = 64 * 1024;
 
 /** Number of messages that the server can send ahead of the consumer of a response stream. */
-const WINDOW_MESSAGES = 4;
+const WINDOW_MESSAGES = 8;
 
 const FIRST_CALL = 1;
 const LAST_CALL = 0xffff_ffff;
@@ -145,7 +145,8 @@ export class LinkClient {
         isWaiting = true;
         timer?.refresh();
         allowed += 1;
-        grant();
+        // Each credit wakes the server, so grant half a window at a time.
+        if (allowed % (WINDOW_MESSAGES / 2) === 0) grant();
       }
     } finally {
       clearTimeout(timer);

@@ -12,7 +12,7 @@ import type { Call } from '../../../../agent/api/http/http.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
 import { silentLog } from '../../../../shared/log.ts';
 
-const LARGE = 'x'.repeat(100_000);
+const LARGE = 'x'.repeat(200_000);
 
 /** Serves the parts as a list, and returns a function that requests it. */
 async function serve(t: ExecutionContext, parts: () => AsyncIterable<readonly unknown[]>) {
@@ -24,7 +24,11 @@ async function serve(t: ExecutionContext, parts: () => AsyncIterable<readonly un
   };
   const dispatch = engineDispatch([['GET /tasks', list]]);
   // The budget fits one stalled list, but not two.
-  const server = new EngineServer(dispatch, { socketPath, log: silentLog, mostHeldBytes: 800_000 });
+  const server = new EngineServer(dispatch, {
+    socketPath,
+    log: silentLog,
+    mostHeldBytes: 1_500_000,
+  });
   await server.listen();
   t.teardown(async () => {
     await server.close();

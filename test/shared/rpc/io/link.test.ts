@@ -207,8 +207,8 @@ test('a stream stays a few messages ahead of its reader, and ends when the reade
   for await (const bytes of client.stream(server.method, '')) {
     t.is(bytes.toString(), String(read++));
     for (let i = 0; i < 10; i++) await client.unary(echo, 'other calls are not delayed');
-    t.true(server.produced <= read + 4);
-    if (read === 10) break;
+    t.true(server.produced <= read + 8);
+    if (read === 20) break;
   }
   await server.ended;
 });
