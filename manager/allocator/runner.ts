@@ -5,6 +5,7 @@ import {
   type Task,
   TaskState,
 } from '../../shared/gen/shoal/v1/objects.ts';
+import type { StoreAction } from '../../shared/gen/shoal/v1/store.ts';
 import { sameValue } from '../../shared/model/equal.ts';
 import { isWanted } from '../../shared/model/service/task-state.ts';
 import {
@@ -304,7 +305,7 @@ class Allocator implements LoopBody {
           units.push([taskStatusAction(id, { ...status, atMs, err: result.message })]);
         }
       } else if (result !== undefined) {
-        units.push([updateAction('task', result)]);
+        units.push([allocationAction(result)]);
       }
     }
   }
@@ -453,4 +454,12 @@ function isAllocationErrorUpdate(change: Change): boolean {
   const { object, previous } = change;
   if (previous === undefined || object.allocationError === '') return false;
   return object.allocationError !== previous.allocationError && object.spec === previous.spec;
+}
+
+/** A task without addresses and ports changes only its status, which is much smaller to write than the whole task. */
+function allocationAction(task: Task): StoreAction {
+  const { id, status, networks, ports } = task;
+  return status !== undefined && networks.length === 0 && ports.length === 0
+    ? taskStatusAction(id, status)
+    : updateAction('task', task);
 }
