@@ -42,12 +42,19 @@ export class Slot {
   }
 
   get wanted(): Entry[] {
-    return this.entries.filter((entry) => !entry.removed && isWanted(entry.task.desiredState));
+    // Most slots have one task, and `filter` would allocate space for many more.
+    const only = this.entries.length === 1 ? this.entries[0] : undefined;
+    if (only !== undefined) return isWantedEntry(only) ? [only] : [];
+    return this.entries.filter(isWantedEntry);
   }
 
   get newest(): Entry | undefined {
     return this.entries.find((entry) => !entry.removed);
   }
+}
+
+function isWantedEntry({ removed, task }: Entry): boolean {
+  return !removed && isWanted(task.desiredState);
 }
 
 export function observed(entry: Entry): TaskState {

@@ -35,7 +35,8 @@ function sameFields(left: Fields, right: Fields): boolean {
 
 function sameItems(left: readonly unknown[], right: readonly unknown[]): boolean {
   if (left.length !== right.length) return false;
-  return left.length === 0 || left.every((item, i) => sameValue(item, right[i]));
+  for (let i = 0; i < left.length; i++) if (!sameValue(left[i], right[i])) return false;
+  return true;
 }
 
 function sameBytes(left: Uint8Array, right: Uint8Array): boolean {

@@ -1,8 +1,9 @@
 // The protobuf reader and writer of the generated code. `proto/gen.sh` makes it import this file instead of the library.
 
-import { BinaryWriter as LibraryWriter } from '@bufbuild/protobuf/wire';
-
-export { BinaryReader } from '@bufbuild/protobuf/wire';
+import {
+  BinaryReader as LibraryReader,
+  BinaryWriter as LibraryWriter,
+} from '@bufbuild/protobuf/wire';
 
 const INITIAL_BYTES = 4 << 10;
 /** A larger buffer is not kept for the next message, because such messages are rare. */
@@ -11,6 +12,27 @@ const MAX_VARINT_BYTES = 10;
 /** Longer strings are faster to encode natively. The length of a shorter string fits in one byte. */
 const MAX_COPIED_CHARACTERS = 100;
 const NO_BUFFER = Buffer.alloc(0);
+
+/** The library's reader, except that it decodes strings without copying their bytes to a temporary array. */
+export class BinaryReader extends LibraryReader {
+  readonly #bytes: Uint8Array;
+  #buffer: Buffer | undefined;
+
+  constructor(bytes: Uint8Array) {
+    super(bytes);
+    this.#bytes = bytes;
+    this.#buffer = Buffer.isBuffer(bytes) ? bytes : undefined;
+  }
+
+  override string(): string {
+    const sizeBytes = this.uint32();
+    const start = this.pos;
+    this.pos += sizeBytes;
+    if (this.pos > this.len) throw new RangeError('premature EOF');
+    this.#buffer ??= Buffer.from(this.#bytes.buffer, this.#bytes.byteOffset, this.#bytes.length);
+    return this.#buffer.toString(undefined, start, this.pos);
+  }
+}
 
 /** The buffer of the last writer that finished. */
 let spareBuffer: Buffer | undefined;

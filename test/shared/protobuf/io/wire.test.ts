@@ -1,7 +1,10 @@
-import { BinaryWriter as LibraryWriter } from '@bufbuild/protobuf/wire';
+import {
+  BinaryReader as LibraryReader,
+  BinaryWriter as LibraryWriter,
+} from '@bufbuild/protobuf/wire';
 import test from 'ava';
 import { Meta } from '../../../../shared/gen/shoal/v1/objects.ts';
-import { BinaryWriter } from '../../../../shared/protobuf/io/wire.ts';
+import { BinaryReader, BinaryWriter } from '../../../../shared/protobuf/io/wire.ts';
 import fc from '../../../support/properties.ts';
 
 type Write = (writer: BinaryWriter | LibraryWriter) => unknown;
@@ -93,4 +96,19 @@ test('numbers that are out of range are rejected', (t) => {
     .int64(String(2 ** 53))
     .finish();
   t.throws(() => Meta.decode(tooLarge), { message: /MAX_SAFE_INTEGER/ });
+});
+
+test('strings are decoded in the same way as by the library, also if they are not valid UTF-8', (t) => {
+  const content = fc.oneof(
+    fc.uint8Array({ maxLength: 50 }),
+    fc.string({ unit: 'binary' }).map((text) => Buffer.from(`\ufeff${text}`)),
+  );
+  fc.assert(
+    fc.property(content, (bytes) => {
+      const field = new BinaryWriter().uint32(1).bytes(bytes).finish().subarray(1);
+      t.is(new BinaryReader(field).string(), new LibraryReader(field).string());
+    }),
+    { numRuns: 1_000 },
+  );
+  t.throws(() => new BinaryReader(Uint8Array.of(3, 97, 98)).string(), { instanceOf: RangeError });
 });
