@@ -358,6 +358,7 @@ export class AssignmentIndex implements TopicContent {
   }
 
   #endpointsChanged(before: Task | undefined, after: Task | undefined): void {
+    if (!before?.networks.length && !after?.networks.length) return;
     const networks = new Set<string>();
     for (const { networkId } of before?.networks ?? []) networks.add(networkId);
     for (const { networkId } of after?.networks ?? []) networks.add(networkId);

@@ -228,8 +228,8 @@ export class Dispatcher {
       update: () => updateFor(store.get('node', nodeId) ?? node, this.#facts),
       leaderSilentMs: () => this.#liveness.leaderSilentMs(),
     });
-    const replaced = new ShoalError('cancelled', 'the node has opened another session');
-    this.#sessions.get(nodeId)?.close(replaced);
+    const replaced = this.#sessions.get(nodeId);
+    replaced?.close(new ShoalError('cancelled', 'the node has opened another session'));
     this.#sessions.set(nodeId, session);
     this.#admission.arrived();
     log.debug('session opened', { nodeId, session: session.id });

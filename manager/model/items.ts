@@ -53,8 +53,8 @@ export function isHeld(task: Task): boolean {
  * does not need its own reports sent back.
  */
 export function sameAssignment(before: Task, after: Task): boolean {
-  const bare = (task: Task) => ({ ...task, status: undefined, meta: undefined });
-  return before === after || sameValue(bare(before), bare(after));
+  const { status, meta } = after;
+  return before === after || sameValue({ ...before, status, meta }, after);
 }
 
 /** The IDs of the networks, secrets and configs that a task needs on its node. */
@@ -64,8 +64,12 @@ export type TaskNeeds = Readonly<{
   configs: ReadonlySet<string>;
 }>;
 
+const NO_NEEDS: TaskNeeds = { networks: new Set(), secrets: new Set(), configs: new Set() };
+
 export function needsOf(task: Task): TaskNeeds {
   const container = task.spec?.container;
+  if (!task.networks.length && !container?.secrets.length && !container?.configs.length)
+    return NO_NEEDS;
   return {
     networks: new Set(task.networks.map((attachment) => attachment.networkId)),
     secrets: new Set(container?.secrets.map((reference) => reference.secretId)),

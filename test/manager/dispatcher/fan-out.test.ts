@@ -383,6 +383,23 @@ test('a session does not resume from a commit that the manager skipped with a sn
   assertCurrent(remote);
 });
 
+test('a cached snapshot is not reused after one of the hosts that it abbreviates is gone', async (t) => {
+  const { first, commit, remote, newTask, assertCurrent } = await published(3);
+  const task = newTask(TaskState.RUNNING);
+  await commit(createTasks([task, ...times(300, () => newTask(TaskState.RUNNING))]));
+  new Agent(remote.nodeId).connect(first).readAll();
+  await commit([
+    put(
+      first.store,
+      'node',
+      nodeFixture({ id: task.nodeId, description: { dataPathAddress: '' } }),
+    ),
+  ]);
+  const restarted = new Agent(remote.nodeId).connect(first);
+  t.true(restarted.readAll() > 0);
+  assertCurrent(restarted);
+});
+
 test('a session that falls out of the log receives a snapshot', async (t) => {
   const { commit, remote, newTask, assertCurrent } = await published(3);
   const tasks = times(1_200, () => newTask(TaskState.RUNNING));
