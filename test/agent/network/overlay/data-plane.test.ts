@@ -353,6 +353,47 @@ test('manual changes to the kernel state are reverted once a minute', async (t) 
   t.false(world.kernel.spaces.has('sw-t-stray'));
 });
 
+test('the periodic check reaches every network, and reads only those that have changed', async (t) => {
+  const { plane, kernel, run } = await make();
+  const more = Array.from({ length: 9 }, (_, i) => ({
+    id: `network${i}`,
+    name: `n${i}`,
+    vni: 5000 + i,
+    subnet: `10.1.${i}.0/24`,
+  }));
+  plane.setView(view({ ...plain(), networks: [...plain().networks, ...more] }));
+  await run();
+  kernel.space('sw-n-network8').routes.clear();
+  kernel.calls.length = 0;
+  for (const durationMs of [60_000, 20, 20]) await run(durationMs);
+  const calls = (name: string) => kernel.calls.filter((call) => call.startsWith(name));
+  t.is(calls('matches').length, 10);
+  t.deepEqual(calls('dump'), ['dump host', 'dump sw-n-network8']);
+  t.is(kernel.space('sw-n-network8').routes.get('main 10.1.8.0/24'), 'unreachable');
+});
+
+test("if a container's route to an added subnet fails, it stays attached and the next check retries", async (t) => {
+  const world = await make();
+  const { plane, kernel, run } = world;
+  const guest = { namespace: 'sw-c-own', interfaceName: 'eth3', macAddress: '' };
+  kernel.spaces.set(guest.namespace, new ModelNamespace());
+  plane.setView(view());
+  await attached(world, { ...task('guest', '10.0.1.40'), guest });
+  await attached(world, task('web1', '10.0.1.11')); // Its default route covers every subnet.
+  kernel.calls.length = 0;
+  kernel.failing.set('wire', 1);
+  const networks = plain().networks.map((one) => ({ ...one, addedSubnets: ['10.0.4.0/22'] }));
+  const attempts = () => kernel.calls.filter((call) => call.startsWith('wire'));
+  for (const revision of [2, 3]) {
+    plane.setView(view({ ...plain(revision), networks }));
+    await run();
+  }
+  t.deepEqual(attempts(), ['wire 1']);
+  t.is(kernel.space(NS).routes.get('main 10.0.1.40'), 'dev cguest scope link');
+  for (let minute = 0; minute < 2; minute++) await run(61_000);
+  t.deepEqual(attempts(), ['wire 1', 'wire 1']);
+});
+
 test('a host with only unused networks reconciles rarely, until one is used', async (t) => {
   const world = await make();
   const unused = plain();
