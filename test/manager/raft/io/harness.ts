@@ -38,6 +38,11 @@ export class WordList implements StateMachine {
     this.restores++;
     this.words = [...chunks].flatMap((chunk) => JSON.parse(new TextDecoder().decode(chunk)));
   }
+  *restoreInSteps(index: number, chunks: Iterable<Uint8Array>): Generator<void> {
+    const all = [...chunks];
+    for (const _ of all) yield;
+    this.restore(index, all);
+  }
   text(): string {
     return this.words.map(({ word }) => word).join(' ');
   }
