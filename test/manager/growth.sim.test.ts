@@ -19,7 +19,8 @@ async function idsInMemory(): Promise<number> {
 }
 
 test('the memory use of a leader does not grow from day to day', async (t) => {
-  const cluster = await SimulatedCluster.start({ historyChanges: 200 });
+  // The history also keeps this many changes other than to tasks, and these must fill it within the first days.
+  const cluster = await SimulatedCluster.start({ historyChanges: 60 });
   const { writer, consensus, store } = cluster.fixture;
   const mode: ServiceSpec['mode'] = { $case: 'replicated', value: { replicas: 4 } };
   const hosts = cluster.nodes.map(({ id }) => id);
