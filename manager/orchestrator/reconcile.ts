@@ -10,7 +10,7 @@ import { orphanLost, reapSlot } from './reap.ts';
 import { replacePreempted, superviseSlot } from './restart.ts';
 import { isOccupied, removeAll, scaleGlobal, scaleReplicated } from './scale.ts';
 import { startPrepared } from './start.ts';
-import { isIndependent, type SteadyState, steadyStateOf } from './steady.ts';
+import { isHealthyReplica, isIndependent, type SteadyState, steadyStateOf } from './steady.ts';
 import { finishSlot, isUpdating, stepUpdate } from './update.ts';
 
 /**
@@ -71,13 +71,14 @@ export function slotReconciler(
   const context = contextOf(service, cluster);
   return (id, tasks) => {
     if ((typeof id === 'number') !== (mode === 'replicated')) return undefined;
+    const isReplica = typeof id === 'number' && steady.replicas[id] === 1;
+    if (isReplica && isHealthyReplica(service, tasks, context)) return NOTHING_TO_DO;
     const draft = new ServiceDraft(service.id, service, tasks);
     const slot = typeof id === 'number' ? draft.slot(id, '') : draft.slot(0, id);
     orphanLost(draft, slot, context);
     if (mode === 'replicated') {
       superviseSlot(draft, service, slot, context);
       replacePreempted(draft, service, slot, context);
-      const isReplica = steady.replicas[slot.number] === 1;
       if (isOccupied(slot) !== isReplica) return undefined;
       if (!isReplica) removeAll(draft, slot);
     } else if (mode === 'global') {
@@ -115,6 +116,8 @@ function roll(draft: ServiceDraft, service: Service, context: ServiceContext): v
     startPrepared(draft, slot, context);
   }
 }
+
+const NOTHING_TO_DO: Outcome = { units: [], wakeAtMs: undefined };
 
 const emptyService: Service = {
   id: '',

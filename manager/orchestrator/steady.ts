@@ -1,7 +1,8 @@
-import type { Service } from '../../shared/gen/shoal/v1/objects.ts';
+import { type Service, type Task, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
 import { replicasOf } from '../../shared/model/service/replicas.ts';
-import type { ServiceContext } from './context.ts';
-import type { ServiceDraft, Slot } from './draft.ts';
+import { isDirty, type ServiceContext } from './context.ts';
+import { type ServiceDraft, type Slot, stateOf } from './draft.ts';
+import { evictionReasonOf } from './eviction-reason.ts';
 import { isPaused } from './restart.ts';
 import { isOccupied } from './scale.ts';
 import { isDirtySlot, isUpdating } from './update.ts';
@@ -49,4 +50,18 @@ export function isIndependent(service: Service, slot: Slot, context: ServiceCont
   const { wanted } = slot;
   if (wanted.length > 1 || wanted.some(({ task }) => context.leaving(task))) return false;
   return isPaused(service) || !isDirtySlot(slot, context) || !isOccupied(slot);
+}
+
+/**
+ * Reports whether a slot of a steady service has a single task, which is up to date, starting or running, and can stay
+ * on its node. Most slots are in this state, and need no further checks.
+ */
+export function isHealthyReplica(
+  service: Service,
+  tasks: readonly Task[],
+  context: ServiceContext,
+): boolean {
+  const task = tasks.length === 1 ? tasks[0] : undefined;
+  if (task?.desiredState !== TaskState.RUNNING || stateOf(task) > TaskState.RUNNING) return false;
+  return !isDirty(context, task) && evictionReasonOf(context, service, task) === undefined;
 }

@@ -3,8 +3,6 @@ import { groupKey } from './plan.ts';
 
 /** A group of pending tasks that the scheduler treats as equivalent. */
 export type WaitingGroup = {
-  /** The group's key in the queue. */
-  readonly id: string;
   readonly key: string;
   readonly serviceId: string;
   readonly nodeId: string | undefined;
@@ -19,7 +17,7 @@ export type WaitingGroup = {
  */
 export class Queue {
   readonly #groups = new Map<string, WaitingGroup>();
-  readonly #fresh = new Set<string>();
+  readonly #fresh = new Set<WaitingGroup>();
 
   get size(): number {
     return this.#groups.size;
@@ -30,7 +28,6 @@ export class Queue {
     let group = this.#groups.get(id);
     if (group === undefined) {
       group = {
-        id,
         key: groupKey(task),
         serviceId: task.serviceId,
         nodeId: task.nodeId || undefined,
@@ -40,7 +37,7 @@ export class Queue {
       this.#groups.set(id, group);
     }
     // An update of a queued task is usually the scheduler writing why it is pending, which must not trigger a retry.
-    if (!group.tasks.has(task.id)) this.#fresh.add(id);
+    if (!group.tasks.has(task.id)) this.#fresh.add(group);
     group.tasks.set(task.id, task);
   }
 
@@ -50,23 +47,23 @@ export class Queue {
     const group = this.#groups.get(id);
     if (group?.tasks.delete(task.id) && group.tasks.size === 0) {
       this.#groups.delete(id);
-      this.#fresh.delete(id);
+      this.#fresh.delete(group);
     }
   }
 
   /** Returns the groups that need a scheduling attempt, oldest first. */
   fresh(): WaitingGroup[] {
-    return [...this.#fresh].flatMap((id) => this.#groups.get(id) ?? []);
+    return [...this.#fresh];
   }
 
   /** Marks a group as unschedulable until it becomes fresh again. */
   refused(group: WaitingGroup): void {
-    this.#fresh.delete(group.id);
+    this.#fresh.delete(group);
   }
 
   /** Marks all groups of pending tasks as needing another scheduling attempt. */
   refresh(): void {
-    for (const id of this.#groups.keys()) this.#fresh.add(id);
+    for (const group of this.#groups.values()) this.#fresh.add(group);
   }
 }
 
