@@ -20,11 +20,15 @@ export type SeriesContext = Readonly<{
   isReady: (nodeId: string) => boolean;
 }>;
 
-type SteadySession = { listed: NodeSession; heardAtMs: number };
+/** A steady session as it was last listed. `isCurrent` is true if its node had applied all its assignments. */
+type Listing = Readonly<{ listed: NodeSession; isCurrent: boolean }>;
+/** `pass` identifies the last periodic digest for which the session was still open. */
+type SteadySession = Listing & { heardAtMs: number; pass: number };
 
 /** Removes the steady sessions from a manager's digests. */
 export class SeriesWriter {
   readonly #steady = new Map<string, SteadySession>();
+  #pass = 0;
   #sequence = 0;
   #startedAtMs = 0;
   #isContinued = false;
@@ -39,32 +43,36 @@ export class SeriesWriter {
     const { nowMs, periodMs, revision, isReady } = context;
     const isSmall = digest.sessions.length <= FULL_DIGEST_SESSIONS;
     const isStart = isSmall || !this.#isContinued || nowMs - this.#startedAtMs >= SERIES_MS;
-    const sessions = this.#endedSessions(digest, nowMs);
-    if (isStart) {
-      this.#steady.clear();
-      this.#startedAtMs = nowMs;
-    }
-    if (isSmall) return { ...digest, sessions: [...sessions, ...digest.sessions] };
+    if (isStart) this.#startedAtMs = nowMs;
+    const pass = ++this.#pass;
+    const sessions: NodeSession[] = [];
     let silentMs = 0;
     for (const session of digest.sessions) {
       const { nodeId } = session;
       const isOnTime =
         !session.vouched && !session.probing && session.silentMs <= LATE_PERIODS * periodMs;
-      if (!isOnTime || session.appliedRevision !== revision || !isReady(nodeId)) {
+      if (isSmall || !isOnTime || !isReady(nodeId)) {
         this.#steady.delete(nodeId);
         sessions.push(session);
         continue;
       }
       silentMs = Math.max(silentMs, session.silentMs);
       const heardAtMs = nowMs - session.silentMs;
-      const known = this.#steady.get(nodeId);
-      if (known !== undefined && !hasChanged(known.listed, session)) {
+      const isCurrent = session.appliedRevision === revision;
+      const known = isStart ? undefined : this.#steady.get(nodeId);
+      if (known !== undefined && !hasChanged(known, session, isCurrent)) {
         known.heardAtMs = heardAtMs;
+        known.pass = pass;
         continue;
       }
-      this.#steady.set(nodeId, { listed: session, heardAtMs });
+      this.#steady.set(nodeId, { listed: session, isCurrent, heardAtMs, pass });
       sessions.push({ ...session, steady: true });
     }
+    for (const nodeId of digest.departed) {
+      if (this.#steady.get(nodeId)?.pass !== pass) this.#steady.delete(nodeId);
+    }
+    sessions.push(...this.#endedSessions(nowMs));
+    if (isSmall) return { ...digest, sessions };
     this.#sequence = isStart ? 0 : this.#sequence + 1;
     const steady = { silentMs, appliedRevision: revision };
     return { ...digest, sessions, series: { sequence: this.#sequence, steady } };
@@ -78,21 +86,21 @@ export class SeriesWriter {
   }
 
   /** Lists the steady sessions that have ended a last time, so that the leader stops applying the summary to them. */
-  #endedSessions({ sessions, departed }: LivenessDigest, nowMs: number): NodeSession[] {
-    for (const nodeId of departed) this.#steady.delete(nodeId);
+  #endedSessions(nowMs: number): NodeSession[] {
     const ended: NodeSession[] = [];
-    if (this.#steady.size === 0) return ended;
-    const open = new Set(sessions.map(({ nodeId }) => nodeId));
-    for (const [nodeId, { listed, heardAtMs }] of this.#steady) {
-      if (open.has(nodeId)) continue;
-      this.#steady.delete(nodeId);
+    for (const { listed, heardAtMs, pass } of this.#steady.values()) {
+      if (pass === this.#pass) continue;
+      this.#steady.delete(listed.nodeId);
       ended.push({ ...listed, description: undefined, silentMs: Math.round(nowMs - heardAtMs) });
     }
     return ended;
   }
 }
 
-function hasChanged(listed: NodeSession, session: NodeSession): boolean {
+function hasChanged(known: Listing, session: NodeSession, isCurrent: boolean): boolean {
+  const { listed } = known;
+  if (isCurrent !== known.isCurrent) return true;
+  if (!isCurrent && session.appliedRevision !== listed.appliedRevision) return true;
   const loadChange = (key: 'cpu' | 'memory') =>
     Math.abs((listed.load?.[key] ?? -1) - (session.load?.[key] ?? -1));
   return (
@@ -115,8 +123,8 @@ export type SteadySummary = Readonly<{
 /** Tracks the steady sessions of one manager. The cost of a digest depends only on the sessions that it lists. */
 export class SeriesReader {
   summary: SteadySummary = { arrivedAtMs: 0, heardAtMs: 0, appliedRevision: 0 };
-  /** The steady sessions as they were last listed, by node id. */
-  readonly sessions = new Map<string, NodeSession>();
+  /** The steady sessions by node id. */
+  readonly sessions = new Map<string, Listing>();
   #nextSequence: number | undefined;
 
   /** Whether every digest of the current series has arrived, in order. */
@@ -139,7 +147,8 @@ export class SeriesReader {
     this.#nextSequence++;
     for (const nodeId of digest.departed) this.sessions.delete(nodeId);
     for (const session of digest.sessions) {
-      if (session.steady) this.sessions.set(session.nodeId, session);
+      const isCurrent = session.appliedRevision === series.steady?.appliedRevision;
+      if (session.steady) this.sessions.set(session.nodeId, { listed: session, isCurrent });
       else this.sessions.delete(session.nodeId);
     }
     if (series.steady === undefined) return;

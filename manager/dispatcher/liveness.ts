@@ -359,10 +359,10 @@ export class Liveness {
     const seen = this.#nodes.get(nodeId);
     if (seen === undefined || seen.departedAtMs !== undefined) return seen;
     for (const [managerId, { series }] of this.#managers) {
-      const session = series.sessions.get(nodeId);
-      if (session === undefined) continue;
+      const listing = series.sessions.get(nodeId);
+      if (listing === undefined) continue;
       const { heard } = seen;
-      const { heardAtMs, arrivedAtMs: reportedAtMs, appliedRevision } = series.summary;
+      const { heardAtMs, arrivedAtMs: reportedAtMs } = series.summary;
       const isNewer =
         heard === undefined ||
         (heard.managerId === managerId
@@ -370,6 +370,8 @@ export class Liveness {
           : heardAtMs > heard.atMs);
       if (!isNewer) continue;
       const atMs = Math.max(heardAtMs, heard?.atMs ?? heardAtMs);
+      const { listed: session, isCurrent } = listing;
+      const { appliedRevision } = isCurrent ? series.summary : session;
       seen.heard = { atMs, managerId, session, reportedAtMs, appliedRevision, isSteady: true };
       seen.rhythm.punctualUntil(atMs, this.#periodMs);
       if (atMs > seen.grantedAtMs) seen.isExcused = false;

@@ -1,7 +1,7 @@
 // Runs manager processes on loopback as shoald does, with their Raft logs on disk, but without a local agent.
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { managerControl } from '../../../agent/api/engine/io/control-client.ts';
@@ -11,7 +11,7 @@ import { SOCKET_CALLER } from '../../../shared/access/caller.ts';
 import type { ManagerMode, ManagerStart } from '../../../shared/manager-start.ts';
 import type { TlsIdentity } from '../../../shared/pki/identity.ts';
 import { freePort } from '../../support/ports.ts';
-import { cpuSeconds } from './measure.ts';
+import { cpuSeconds, sum } from './measure.ts';
 
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
 const COMPILED = join(ROOT, 'node_modules/.cache/shoal/scale');
@@ -133,9 +133,11 @@ export class Manager {
   }
 
   get diskBytes(): number {
-    const text = execFileSync('du', ['-sk', join(this.start.stateDir, 'raft')], {
-      encoding: 'utf8',
+    const files = readdirSync(join(this.start.stateDir, 'raft'), {
+      recursive: true,
+      withFileTypes: true,
     });
-    return Number.parseInt(text, 10) * 1024;
+    const blocksOf = (path: string) => statSync(path, { throwIfNoEntry: false })?.blocks ?? 0;
+    return 512 * sum(files.map(({ parentPath, name }) => blocksOf(join(parentPath, name))));
   }
 }

@@ -84,8 +84,8 @@ export interface NodeSession {
     | number
     | undefined;
   /**
-   * True if the session is on time and has applied all its assignments. Later digests of the series omit it until that
-   * changes or the session ends, and their summary reports for it.
+   * True if the session is on time. Later digests of the series omit it until it changes or ends, and their summary
+   * reports for it.
    */
   steady?:
     | boolean
@@ -127,6 +127,7 @@ export interface DigestSeries {
 export interface SteadySessions {
   /** The longest time since any of these agents sent a message. */
   silentMs: number;
+  /** The manager's store index. It applies to the sessions that had reached the index of the digest that listed them. */
   appliedRevision: number;
 }
 
