@@ -1,4 +1,3 @@
-import { type LeaseStart, ReadLease } from '../../manager/raft/client/read-lease.ts';
 import type { SessionLimits } from '../../manager/raft/core/sessions.ts';
 import { Sessions } from '../../manager/raft/core/sessions.ts';
 import type { Message, RaftId, SnapshotRequest } from '../../manager/raft/core/types.ts';
@@ -8,7 +7,6 @@ import type { NodeConfig, NodeStart, NodeTiming } from '../../manager/raft/node/
 import type { PeerTransport, TransportEvents } from '../../manager/raft/node/ports.ts';
 import {
   type FromNode,
-  type LeaseGrant,
   type NodeStatus,
   pack,
   type ToNode,
@@ -52,8 +50,6 @@ export type ManagersWorld = Readonly<{
   createNode: (config: NodeConfig, ports: NodePorts) => RaftNode;
   fails: () => boolean;
   died: (manager: SimManager) => void;
-  /** Called when a manager has applied the log up to `index`. */
-  applied: (index: number) => void;
   history: Map<number, number>;
 }>;
 
@@ -87,12 +83,7 @@ export class SimManager implements Served {
   #link = 0;
   #nextId = 1;
   readonly #writes = new Map<number, Readonly<{ command: number; reply: Reply }>>();
-  readonly #asked = new Map<
-    number,
-    Readonly<{ key: number; floor: number; start: LeaseStart; reply: Reply }>
-  >();
-  #leaseState = { epoch: 0, commitIndex: 0 };
-  #lease: ReadLease;
+  readonly #asked = new Map<number, Readonly<{ key: number; floor: number; reply: Reply }>>();
   #confirmed: Readonly<{ key: number; index: number; reply: Reply }>[] = [];
 
   constructor(member: RaftMember, world: ManagersWorld, random: SeededRandom) {
@@ -101,7 +92,6 @@ export class SimManager implements Served {
     this.#world = world;
     this.#random = random;
     this.#kv = new KvMachine(new Sessions(world.sessions));
-    this.#lease = new ReadLease(world.clock, this.#leaseState);
     world.network.attach(this.id, (from, parcel) =>
       this.#input(() => this.#receive(from as RaftId, parcel)),
     );
@@ -119,10 +109,6 @@ export class SimManager implements Served {
   }
   get index(): number {
     return this.#index;
-  }
-  /** True if the manager would serve a read from its state without asking its Raft node. */
-  get holdsLease(): boolean {
-    return this.#lease.covers(this.#index);
   }
   get digest(): number {
     return this.#kv.digest() ^ this.#link;
@@ -154,7 +140,6 @@ export class SimManager implements Served {
       random: this.#random,
       log: silentLog,
       pulse: noPulse,
-      leaseState: this.#leaseState,
       defer: (fn) => this.#later(0, fn),
       post: (batch) => {
         if (this.#epoch === epoch) this.#later(HOP_MS, () => this.#take(batch));
@@ -184,8 +169,6 @@ export class SimManager implements Served {
     this.#asked.clear();
     this.#introduced.clear();
     this.#confirmed = [];
-    this.#leaseState = { epoch: 0, commitIndex: 0 };
-    this.#lease = new ReadLease(this.#world.clock, this.#leaseState);
     this.#kv = new KvMachine(new Sessions(this.#world.sessions));
     this.#index = 0;
     this.#link = 0;
@@ -344,9 +327,8 @@ export class SimManager implements Served {
       const id = this.#nextId++;
       if (request.kind === 'read') {
         const floor = this.#world.checks.visibleIndex;
-        this.#asked.set(id, { key: request.key, floor, start: this.#lease.start(), reply });
-        if (this.holdsLease) this.#readReady(id, this.#index);
-        else this.#say({ kind: 'read', context: id });
+        this.#asked.set(id, { key: request.key, floor, reply });
+        this.#say({ kind: 'read', context: id });
       } else {
         this.#writes.set(id, { command: request.command, reply });
         this.#say({ kind: 'propose', firstId: id, ...pack([request.data]) });
@@ -374,7 +356,7 @@ export class SimManager implements Served {
         }
         break;
       case 'read-ready':
-        this.#readReady(event.context, event.index, event.lease);
+        this.#readReady(event.context, event.index);
         break;
       case 'read-dropped':
         this.#asked.get(event.context)?.reply({ kind: 'refused' });
@@ -448,16 +430,14 @@ export class SimManager implements Served {
   #setIndex(index: number): void {
     this.#index = index;
     this.#world.checks.state(this.id, index, this.digest);
-    this.#world.applied(index);
     this.#say({ kind: 'applied', index });
     this.#answerReads();
   }
 
-  #readReady(context: number, index: number, lease?: LeaseGrant): void {
+  #readReady(context: number, index: number): void {
     const read = this.#asked.get(context);
     if (read === undefined) throw new Error(`read ${context} was answered twice`);
     this.#asked.delete(context);
-    if (lease !== undefined) this.#lease.granted(read.start, lease);
     this.#world.checks.readAnswered(this.id, read.floor, index);
     this.#confirmed.push({ ...read, index });
     this.#answerReads();

@@ -102,7 +102,6 @@ class ManagersRun {
       createNode,
       fails: () => this.#faulty && this.#random.chance(this.#failRatio),
       died: (manager) => this.#restartLater(manager),
-      applied: (index) => this.#checkLeases(index),
       history: new Map(),
     };
   }
@@ -153,13 +152,6 @@ class ManagersRun {
       events: this.#clock.count,
       fingerprint: ((leader?.digest ?? 0) ^ Math.imul(this.#clock.count, 0x9e3779b9)) >>> 0,
     };
-  }
-
-  /** Throws if a manager would serve a read that misses an entry that another manager has applied. */
-  #checkLeases(index: number): void {
-    const stale = this.#managers.find((manager) => manager.holdsLease && manager.index < index);
-    if (stale === undefined) return;
-    throw new Violation('linearizability', `${stale.id} holds a lease without entry ${index}`);
   }
 
   #expect(what: string, done: () => boolean): void {

@@ -40,27 +40,6 @@ export const NODE_MUTANTS: readonly NodeMutant[] = [
       },
     ],
   },
-  {
-    name: 'grants a read lease that outlasts an election',
-    edits: [
-      {
-        file: 'node/node-lease.ts',
-        find: 'durationMs: leaseMs',
-        replace: 'durationMs: 20 * leaseMs',
-      },
-    ],
-  },
-  {
-    name: 'keeps a read lease after it has lost or transferred leadership',
-    edits: [
-      { file: 'node/node-lease.ts', find: 'this.#ports.state.epoch++;', replace: '' },
-      {
-        file: 'node/node-lease.ts',
-        find: 'this.#ports.state.commitIndex = hardState.commit;',
-        replace: 'if (this.#canGrant) this.#ports.state.commitIndex = hardState.commit;',
-      },
-    ],
-  },
 ];
 
 export async function loadNodeMutant(mutant: NodeMutant): Promise<ManagersWorld['createNode']> {

@@ -3,7 +3,7 @@ import { messageOf, NotLeaderError, ShoalError } from '../../../shared/errors.ts
 import type { RaftMember } from '../../../shared/gen/shoal/v1/peer.ts';
 import { unreachable } from '../../../shared/unreachable.ts';
 import type { CompactionPolicy } from '../node/compaction.ts';
-import type { LeaseState, Pulse } from '../node/ports.ts';
+import type { Pulse } from '../node/ports.ts';
 import {
   type FromNode,
   fromPlain,
@@ -16,7 +16,6 @@ import {
 import type { Consensus, ConsensusStatus, StateMachine } from './consensus.ts';
 import { PendingCalls } from './pending-calls.ts';
 import { ReadBarriers } from './read-barriers.ts';
-import { ReadLease } from './read-lease.ts';
 import { StateReader } from './state-reader.ts';
 import { StateWriter } from './state-writer.ts';
 
@@ -49,7 +48,6 @@ export type ClientPorts = Readonly<{
    */
   fatal: (error: Error) => void;
   pulse: Pick<Pulse, 'silentMs'>;
-  leaseState: Readonly<LeaseState>;
   readTimeoutMs?: number;
 }>;
 
@@ -61,7 +59,6 @@ export class ConsensusClient implements Consensus {
   readonly #ports: ClientPorts;
   readonly #link: Link<ToNode>;
   readonly #reads: ReadBarriers;
-  readonly #lease: ReadLease;
   readonly #writes = new PendingCalls();
   readonly #adminCalls = new PendingCalls();
   readonly #listeners = new Set<(status: ConsensusStatus) => void>();
@@ -93,7 +90,6 @@ export class ConsensusClient implements Consensus {
       send: (message) => this.#send(message),
       fatal: ports.fatal,
     });
-    this.#lease = new ReadLease(ports.clock, ports.leaseState);
     this.#stateReader = new StateReader({
       defer: ports.defer,
       progressed: () => this.#reportRestoring(),
@@ -102,7 +98,6 @@ export class ConsensusClient implements Consensus {
       fatal: (error) => this.#fail(error),
     });
     this.#reads = new ReadBarriers({
-      lease: this.#lease,
       clock: ports.clock,
       timeoutMs: ports.readTimeoutMs ?? 3_000,
       ask: (context) => this.#send({ kind: 'read', context }),
@@ -185,7 +180,7 @@ export class ConsensusClient implements Consensus {
   async readBarrier(signal?: AbortSignal): Promise<number> {
     throwIfAborted(signal);
     this.#checkOpen();
-    return this.#lease.covers(this.#appliedIndex) ? this.#appliedIndex : this.#reads.wait(signal);
+    return this.#reads.wait(signal);
   }
 
   addMember(member: RaftMember, signal?: AbortSignal): Promise<void> {
@@ -275,7 +270,7 @@ export class ConsensusClient implements Consensus {
         this.#adminCalls.resolve(event.id, 0);
         break;
       case 'read-ready':
-        this.#reads.ready(event.context, event.index, this.#appliedIndex, event.lease);
+        this.#reads.ready(event.context, event.index, this.#appliedIndex);
         break;
       case 'read-dropped':
         this.#reads.dropped(event.context);

@@ -1,8 +1,6 @@
 import type { Clock, Timer } from '../../../shared/clock.ts';
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import { DISK_FULL_MESSAGE } from '../node/full-disk.ts';
-import type { LeaseGrant } from '../node/protocol.ts';
-import type { LeaseStart, ReadLease } from './read-lease.ts';
 
 /** Delay before retrying a dropped read. */
 const RETRY_MS = 50;
@@ -18,8 +16,6 @@ export type ReadPorts = Readonly<{
    * reach a leader.
    */
   hasFreeSpace?: () => boolean;
-  /** Receives the leases that come with confirmed reads. */
-  lease?: ReadLease;
 }>;
 
 type Waiter = {
@@ -28,7 +24,7 @@ type Waiter = {
   group: Group | undefined;
 };
 /** Reads that share one ReadIndex request. No read can join after the request has been sent. */
-type Group = { waiters: Set<Waiter>; index: number | undefined; start?: LeaseStart | undefined };
+type Group = { waiters: Set<Waiter>; index: number | undefined };
 
 /**
  * Implements linearizable reads. Reads from the same turn of the event loop share one ReadIndex request. A dropped
@@ -90,10 +86,9 @@ export class ReadBarriers {
     return promise;
   }
 
-  ready(context: number, index: number, appliedIndex: number, grant?: LeaseGrant): void {
+  ready(context: number, index: number, appliedIndex: number): void {
     const group = this.#requested.get(context);
     if (group === undefined) return;
-    if (grant && group.start) this.#ports.lease?.granted(group.start, grant);
     this.#requested.delete(context);
     group.index = index;
     this.#answered.push(group);
@@ -143,7 +138,6 @@ export class ReadBarriers {
 
   #request(group: Group): void {
     const context = this.#nextContext++;
-    group.start = this.#ports.lease?.start();
     this.#requested.set(context, group);
     this.#ports.ask(context);
   }

@@ -174,7 +174,6 @@ export class PeerLink {
       from: self,
       to: peer,
       channel: 'messages',
-      honorsLeases: true,
       ...(address === undefined ? {} : { address }),
     };
     let socket: Connection;

@@ -200,9 +200,6 @@ class Incoming {
       if (message.type === 'heartbeat-reply' || message.type === 'append-reply') {
         this.#ports.answered(message.from);
       }
-      if (message.type === 'heartbeat-reply' && hello.honorsLeases !== true) {
-        this.#ports.events.replyWithoutPromise();
-      }
       this.#ports.events.message(message);
     } else if (hello.channel === 'snapshot') this.#takeSnapshot(kind, payload, hello);
     else throw unexpected(kind);

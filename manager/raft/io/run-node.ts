@@ -3,7 +3,7 @@ import type { Log } from '../../../shared/log.ts';
 import type { IdentitySource } from '../../../shared/pki/identity.ts';
 import { RaftNode } from '../node/node.ts';
 import type { NodeConfig } from '../node/node-start.ts';
-import type { LeaseState, Pulse } from '../node/ports.ts';
+import type { Pulse } from '../node/ports.ts';
 import type { FromNode, ToNode } from '../node/protocol.ts';
 import { openLog } from './open-log.ts';
 import { TlsPeerTransport } from './peer-transport.ts';
@@ -18,7 +18,6 @@ export type RunOptions = Readonly<{
   identity: IdentitySource;
   log: Log;
   pulse: Pulse;
-  leaseState: LeaseState;
 }>;
 export type RunningNode = Readonly<{ take: (batch: readonly ToNode[]) => void }>;
 
@@ -30,7 +29,7 @@ export async function runNode(
   const storage = openLog(options.directory, options.kek);
   let transport: TlsPeerTransport | undefined;
   try {
-    const { listen, advertise, identity, log, config, pulse, leaseState } = options;
+    const { listen, advertise, identity, log, config, pulse } = options;
     transport = new TlsPeerTransport({ listen, advertise, identity, log });
     await transport.listen();
     const node = new RaftNode(config, {
@@ -42,7 +41,6 @@ export async function runNode(
       defer: (fn) => setImmediate(fn),
       post,
       pulse,
-      leaseState,
     });
     node.start();
     return { take: (batch) => node.take(batch) };

@@ -15,7 +15,6 @@ import {
 } from '../node/node-start.ts';
 import { buffersOf, type FromNode, type ToNode } from '../node/protocol.ts';
 import type { RunningNode } from './run-node.ts';
-import { SharedLeaseState } from './shared-lease-state.ts';
 import { SharedPulse } from './shared-pulse.ts';
 
 export type ConsensusStart =
@@ -55,7 +54,6 @@ export type WorkerInput = Readonly<{
   identity: TlsIdentity;
   logLevel: LogLevel;
   pulse: SharedArrayBuffer;
-  leaseState: SharedArrayBuffer;
 }>;
 export type ToWorker =
   | Readonly<{ kind: 'config'; config: NodeConfig }>
@@ -78,7 +76,6 @@ export async function startWorkerConsensus(
     Readonly<{ start: ConsensusStart | Promise<ConsensusStart> }>,
 ): Promise<ConsensusClient> {
   const pulse = new SharedPulse();
-  const leaseState = new SharedLeaseState();
   const input: WorkerInput = {
     folder: options.directory,
     kek: options.kek,
@@ -87,7 +84,6 @@ export async function startWorkerConsensus(
     identity: options.identity.current(),
     logLevel: options.logLevel ?? 'info',
     pulse: pulse.memory,
-    leaseState: leaseState.memory,
   };
   const worker = new Worker(new URL('./worker.ts', import.meta.url), {
     workerData: input,
@@ -98,7 +94,7 @@ export async function startWorkerConsensus(
     worker.postMessage(message, transfer);
   const client = new ConsensusClient(
     { post: (batch) => post({ kind: 'batch', batch }, buffersOf(batch)) },
-    clientPorts(options, pulse, leaseState, () => client.started),
+    clientPorts(options, pulse, () => client.started),
   );
   const stopFollowing = options.identity.onChange((identity) =>
     post({ kind: 'identity', identity }),
@@ -127,7 +123,6 @@ export async function startInlineConsensus(options: ConsensusOptions): Promise<C
   const { runNode } = await import('./run-node.ts');
   let running: RunningNode | undefined;
   const pulse = new SharedPulse();
-  const leaseState = new SharedLeaseState();
   const inbox: ToNode[][] = [];
   const client = new ConsensusClient(
     {
@@ -136,7 +131,7 @@ export async function startInlineConsensus(options: ConsensusOptions): Promise<C
         else running.take(batch);
       },
     },
-    clientPorts(options, pulse, leaseState, () => client.started),
+    clientPorts(options, pulse, () => client.started),
   );
   running = await runNode(
     {
@@ -148,7 +143,6 @@ export async function startInlineConsensus(options: ConsensusOptions): Promise<C
       identity: options.identity,
       log: options.log,
       pulse,
-      leaseState,
     },
     // Deliver asynchronously, as a worker would.
     (batch) => setImmediate(() => client.take(batch)),
@@ -175,7 +169,6 @@ function configOf(options: ConsensusOptions): NodeConfig {
 function clientPorts(
   options: Omit<ConsensusOptions, 'start'>,
   pulse: SharedPulse,
-  leaseState: SharedLeaseState,
   started: () => Promise<string>,
 ) {
   let running = false;
@@ -192,7 +185,6 @@ function clientPorts(
     stateMachine: options.stateMachine,
     clock: systemClock,
     pulse,
-    leaseState,
     defer: (fn: () => void) => void setImmediate(fn),
     fatal: (error: Error) => {
       if (running) options.fatal(error);

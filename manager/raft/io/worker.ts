@@ -5,7 +5,6 @@ import { IdentityHolder } from '../../../shared/pki/identity.ts';
 import type { NodeConfig } from '../node/node-start.ts';
 import { buffersOf, type FromNode, type ToNode, toPlain } from '../node/protocol.ts';
 import { type RunningNode, runNode } from './run-node.ts';
-import { SharedLeaseState } from './shared-lease-state.ts';
 import { SharedPulse } from './shared-pulse.ts';
 import type { ToWorker, WorkerInput } from './start.ts';
 
@@ -38,7 +37,6 @@ async function start(): Promise<void> {
       identity,
       log: consoleLog(input.logLevel, { part: 'raft' }),
       pulse: new SharedPulse(input.pulse),
-      leaseState: new SharedLeaseState(input.leaseState),
     },
     (batch) => {
       post(batch);

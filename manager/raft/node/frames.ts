@@ -128,8 +128,6 @@ export type Hello = Readonly<{
   channel: 'messages' | 'snapshot';
   /** The sender's own listen address, in case the receiver does not have it yet. */
   address?: string;
-  /** Set if the sender keeps the promises of `node-lease.ts`. Older versions neither send nor read this field. */
-  honorsLeases?: true;
 }>;
 export type Refusal = 'wrong-cluster' | 'wrong-member' | 'wrong-node' | 'removed' | 'bad-hello';
 
@@ -141,7 +139,7 @@ export function decodeHello(payload: Uint8Array): Hello {
   const value: unknown = parseJson(payload);
   if (typeof value === 'object' && value !== null && 'version' in value && value.version === 1) {
     const hello = value as Record<string, unknown>;
-    const { clusterId, from, to, channel, address, honorsLeases } = hello;
+    const { clusterId, from, to, channel, address } = hello;
     if (
       typeof clusterId === 'string' &&
       typeof from === 'string' &&
@@ -149,8 +147,7 @@ export function decodeHello(payload: Uint8Array): Hello {
       (channel === 'messages' || channel === 'snapshot')
     ) {
       const known = typeof address === 'string' && isAddress(address) ? { address } : {};
-      const features = honorsLeases === true ? ({ honorsLeases } as const) : {};
-      return { version: 1, clusterId, from, to, channel, ...known, ...features };
+      return { version: 1, clusterId, from, to, channel, ...known };
     }
   }
   throw malformed('invalid hello message');

@@ -12,7 +12,6 @@ import { MemberRegistry } from './members.ts';
 import { NodeAdmin } from './node-admin.ts';
 import { NodeApplying } from './node-applying.ts';
 import { NodeInbox } from './node-inbox.ts';
-import { NodeLease } from './node-lease.ts';
 import { NodeOutbox } from './node-outbox.ts';
 import { NodePeers } from './node-peers.ts';
 import { NodeProposals } from './node-proposals.ts';
@@ -21,7 +20,7 @@ import { NodeSnapshots } from './node-snapshots.ts';
 import { type NodeConfig, optionsOf, prepare, recordRemoval } from './node-start.ts';
 import { hasStatusChanged, statusOf } from './node-status.ts';
 import { persistReady } from './persist.ts';
-import type { LeaseState, NodeStorage, PeerTransport, Pulse, SnapshotSink } from './ports.ts';
+import type { NodeStorage, PeerTransport, Pulse, SnapshotSink } from './ports.ts';
 import {
   type FromNode,
   type NodeStatus,
@@ -42,7 +41,6 @@ export type NodePorts = Readonly<{
   defer: (fn: () => void) => void;
   post: (batch: readonly FromNode[]) => void;
   pulse: Pulse;
-  leaseState: LeaseState;
 }>;
 
 /** Interval at which the status is checked for changes. Important changes are sent immediately. */
@@ -61,7 +59,6 @@ export class RaftNode {
   readonly #members = new MemberRegistry();
   readonly #peers: NodePeers;
   readonly #sender: NodeSender;
-  readonly #lease: NodeLease;
   readonly #applying: NodeApplying;
   readonly #health: LeaderHealthCheck;
   readonly #inbox: NodeInbox;
@@ -101,13 +98,6 @@ export class RaftNode {
       hardState,
       confState: snapshot?.confState ?? EMPTY_CONF,
       applied: snapshot?.index ?? 0,
-    });
-    this.#lease = new NodeLease({
-      clock,
-      state: ports.leaseState,
-      // With the core's own lease, no quorum confirms a read, so there is no promise to base a lease on.
-      leaseMs: config.timing.readMode === 'lease' ? 0 : tickMs,
-      hardState,
     });
     this.#peers = new NodePeers({
       id: this.#id,
@@ -205,7 +195,6 @@ export class RaftNode {
     const { transport } = this.#ports;
     transport.start(this.#id, {
       message: (message) => this.#step(message),
-      replyWithoutPromise: () => this.#lease.suspend(),
       unreachable: (id) => this.#turns.guard(() => this.#raft.reportUnreachable(id)),
       reachable: (id) => this.#turns.guard(() => this.#raft.reportReachable(id)),
       snapshotSent: (id, ok) => this.#sender.snapshotSent(id, ok),
@@ -245,7 +234,6 @@ export class RaftNode {
   #step(message: Message): void {
     this.#peers.heard(message.from);
     if (this.#parked !== undefined) return; // while the disk is full, treat the message as lost
-    if (!this.#lease.admits(message)) return;
     this.#turns.guard(() => this.#raft.step(message));
   }
 
@@ -284,7 +272,6 @@ export class RaftNode {
   #turn(): void {
     while (this.#parked === undefined && this.#raft.hasReady()) {
       const ready = this.#raft.ready();
-      this.#lease.publish(ready);
       this.#sender.send(ready.messages);
       this.#handOutEarly(ready);
       if (persistReady(ready, this.#ports.storage, this.#applying)) this.#processReady(ready);
@@ -347,14 +334,12 @@ export class RaftNode {
   /** Completes a `Ready` after it has been persisted. Raft's safety depends on this order (see `Ready`). */
   #processReady(ready: Ready): void {
     const { snapshot, entries } = ready;
-    // Take the lease first, so that a membership change in this batch revokes it.
-    const lease = ready.readStates.length > 0 ? this.#lease.grant() : undefined;
     if (snapshot !== undefined) this.#view.install(snapshot);
     this.#view.append(entries);
     if (entries.some(({ type }) => type === 'conf-change')) {
       this.#peers.update();
     }
-    this.#sender.send(this.#lease.sendable(ready.messagesAfterSync));
+    this.#sender.send(ready.messagesAfterSync);
     this.#raft.advance();
     if (snapshot !== undefined) {
       this.#applying.restore(snapshot);
@@ -368,7 +353,7 @@ export class RaftNode {
       this.#admin.roleChanged();
     }
     for (const { context, index } of ready.readStates) {
-      this.#post({ kind: 'read-ready', context, index, ...(lease && { lease }) });
+      this.#post({ kind: 'read-ready', context, index });
     }
     for (const { context, reason } of ready.droppedReads) {
       this.#ports.log.debug('Raft read request was dropped', { reason });
@@ -395,7 +380,6 @@ export class RaftNode {
   }
 
   #applyChange(entry: Entry): void {
-    this.#lease.revoke();
     const confState = this.#raft.applyConfChange(entry);
     const removed = this.#members.apply(entry, confState);
     this.#statusDue = true;

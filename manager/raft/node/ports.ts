@@ -72,20 +72,8 @@ export interface Pulse {
   silentMs(): number;
 }
 
-/**
- * The values that decide whether a read lease is still usable. The node writes them and the client reads them. They are
- * shared in memory, because a change must be visible to the client before the node's next message leaves.
- */
-export interface LeaseState {
-  /** Increases whenever the node revokes its leases. */
-  epoch: number;
-  commitIndex: number;
-}
-
 export interface TransportEvents {
   message(message: Message): void;
-  /** Called before a heartbeat reply is delivered, if the sender's version does not honor read leases. */
-  replyWithoutPromise(): void;
   unreachable(id: RaftId): void;
   /** Called when a connection to the member has been established. */
   reachable(id: RaftId): void;

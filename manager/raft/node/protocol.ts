@@ -69,16 +69,13 @@ export type FromNode =
   | Readonly<{ kind: 'failed'; firstId: number; count: number; error: PlainError }>
   /** A membership change or leadership transfer has completed. */
   | Readonly<{ kind: 'done'; id: number }>
-  | Readonly<{ kind: 'read-ready'; context: number; index: number; lease?: LeaseGrant }>
+  | Readonly<{ kind: 'read-ready'; context: number; index: number }>
   | Readonly<{ kind: 'read-dropped'; context: number }>
   | Readonly<{ kind: 'status'; status: NodeStatus }>
   | Readonly<{ kind: 'take-snapshot' }>
   | Readonly<{ kind: 'closed' }>
   /** The node has failed and the process must exit. */
   | Readonly<{ kind: 'fatal'; error: PlainError }>;
-
-/** Permission to serve reads locally for `durationMs` after the confirmed read was requested, while `epoch` is current. */
-export type LeaseGrant = Readonly<{ epoch: number; durationMs: number }>;
 
 type NodeMember = Readonly<{
   member: RaftMember;

@@ -15,7 +15,6 @@ function leading(leaderFromIndex = 1) {
       stateMachine: { apply: () => undefined, restore: () => undefined, snapshot: () => [] },
       clock: new ManualClock(),
       pulse: noPulse,
-      leaseState: { epoch: 0, commitIndex: 0 },
       defer: () => undefined, // Never flush, so that proposals stay queued.
       fatal: (error) => {
         throw error;

@@ -182,7 +182,6 @@ export class World {
         random: { next: () => 0.5, bytes: (length) => new Uint8Array(length) },
         log: silentLog,
         pulse: noPulse,
-        leaseState: { epoch: 0, commitIndex: 0 },
         defer: (fn) => this.#deferred.push(fn),
         post: (batch) => this.posted.push(...batch),
       },

@@ -93,8 +93,7 @@ export class Manager {
       },
       silentMs: () => clock.monotonicMs() - heardMs,
     };
-    const leaseState = { epoch: 0, commitIndex: 0 };
-    const common = { clock, pulse, leaseState, defer: (fn: () => void) => void clock.after(0, fn) };
+    const common = { clock, pulse, defer: (fn: () => void) => void clock.after(0, fn) };
     const client: ConsensusClient = new ConsensusClient(
       { post: (batch) => void clock.after(HOP_MS, () => node.take(batch)) },
       {

@@ -19,7 +19,6 @@ function world() {
       },
       clock,
       pulse: noPulse,
-      leaseState: { epoch: 0, commitIndex: 0 },
       defer: (fn) => deferred.push(fn),
       fatal: (error) => {
         throw error;
@@ -91,7 +90,6 @@ test('long batches and long restores report progress while they run', (t) => {
       },
       clock,
       pulse: noPulse,
-      leaseState: { epoch: 0, commitIndex: 0 },
       defer: () => undefined,
       fatal: (error) => {
         throw error;
@@ -131,7 +129,6 @@ test('a failed state restore fails the start, and no request is served from that
       },
       clock: new ManualClock(),
       pulse: noPulse,
-      leaseState: { epoch: 0, commitIndex: 0 },
       defer: (fn) => fn(),
       fatal: ({ message }) => fatal.push(message),
     },
@@ -143,23 +140,6 @@ test('a failed state restore fails the start, and no request is served from that
   await t.throwsAsync(client.started, { message: 'no such chunk' });
   t.deepEqual(fatal, ['no such chunk']);
   await t.throwsAsync(client.readBarrier());
-});
-
-test('reads under a lease do not involve the Raft thread until the lease expires', async (t) => {
-  const { client, clock, posted, turn } = world();
-  const first = client.readBarrier();
-  turn();
-  client.take([{ kind: 'read-ready', context: 1, index: 0, lease: { epoch: 0, durationMs: 100 } }]);
-  await first;
-  await client.readBarrier();
-  turn();
-  t.is(posted.length, 1);
-  await clock.advance(100);
-  const late = client.readBarrier();
-  turn();
-  t.deepEqual(posted.at(-1), [{ kind: 'read', context: 2 }]);
-  client.ended();
-  await t.throwsAsync(late);
 });
 
 /** Returns a client whose restores take one step per chunk and fail at an empty chunk. */
@@ -187,7 +167,6 @@ function restoringClient() {
       clock: { now: () => nowMs, monotonicMs: () => nowMs, after: () => ({ cancel: () => 0 }) },
       pulse: noPulse,
       defer: (fn) => deferred.push(fn),
-      leaseState: { epoch: 0, commitIndex: 0 },
       fatal: ({ message }) => seen.push(`fatal ${message}`),
     },
   );

@@ -49,10 +49,6 @@ class Ear implements TransportEvents {
   snapshots: { meta: SnapshotMeta; chunks: number[]; committed: boolean }[] = [];
   toldRemoved = false;
   removedIds: RaftId[] = [];
-  repliesWithoutPromise = 0;
-  replyWithoutPromise(): void {
-    this.repliesWithoutPromise++;
-  }
   message(message: Message): void {
     this.messages.push(message);
   }
@@ -602,26 +598,8 @@ test('a connection addressed to a different member is rejected', async (t) => {
   t.is(await hello(a.identity.current(), b, a.id), 'welcome');
 });
 
-test('heartbeat replies from a version without read leases are reported', async (t) => {
-  const [a, b] = [await end(t.context), await end(t.context)];
-  introduce(a, b);
-  const reply: Message = { type: 'heartbeat-reply', from: a.id, to: b.id, term: 1, readSeq: 1 };
-  a.transport.send(reply);
-  a.transport.flush();
-  await until('the first reply', () => b.ear.messages.length === 1);
-  t.is(b.ear.repliesWithoutPromise, 0);
-  t.is(await hello(a.identity.current(), b, a.id, reply), 'welcome');
-  await until('the second reply', () => b.ear.messages.length === 2);
-  t.is(b.ear.repliesWithoutPromise, 1);
-});
-
 /** Sends a hello that claims to come from `from`, and returns the response. */
-function hello(
-  identity: TlsIdentity,
-  to: End,
-  from: RaftId,
-  message = heartbeat(from, to.id, 66),
-): Promise<string> {
+function hello(identity: TlsIdentity, to: End, from: RaftId): Promise<string> {
   return new Promise((resolve, reject) => {
     const socket = tlsConnect({
       port: Number(to.member.raftAddress.split(':')[1]),
@@ -651,7 +629,7 @@ function hello(
     socket.write(
       encodeFrames([
         { kind: FRAME.hello, payload },
-        { kind: FRAME.message, payload: encodeMessage(message) },
+        { kind: FRAME.message, payload: encodeMessage(heartbeat(from, to.id, 66)) },
       ]),
     );
   });
