@@ -130,7 +130,8 @@ export class AddressPools {
   take(): { pool: AddressPool; value: bigint } | undefined {
     const count = this.pools.length;
     const first = this.#rotates ? (this.#current ?? count - 1) : 0;
-    for (let step = 0; step <= count; step++) {
+    // The first visit to a pool searches from its cursor, and the second one from its beginning.
+    for (let step = 0; step < 2 * count; step++) {
       this.#current = (first + step) % count;
       const pool = this.pools[this.#current];
       const value = this.#rotates ? pool?.takeNext() : pool?.take();

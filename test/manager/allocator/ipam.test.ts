@@ -1,5 +1,10 @@
 import test from 'ava';
-import { AddressPool, chooseSubnet, defaultGateway } from '../../../manager/allocator/ipam.ts';
+import {
+  AddressPool,
+  AddressPools,
+  chooseSubnet,
+  defaultGateway,
+} from '../../../manager/allocator/ipam.ts';
 import {
   type Cidr,
   cidrContains,
@@ -159,4 +164,29 @@ test('an allocated subnet is inside a pool, overlaps no other subnet and contain
       }),
     ),
   );
+});
+
+test('rotating pools find every free address, regardless of which addresses a new leader has claimed', (t) => {
+  const claimed = fc.array(fc.subarray([1n, 2n, 3n, 4n, 5n, 6n]), { minLength: 1, maxLength: 4 });
+  const property = fc.property(claimed, (offsets) => {
+    const group = new AddressPools(true);
+    group.pools = offsets.map((own, index) => {
+      const pool = new AddressPool({ subnet: cidr(`10.0.${index}.0/29`) });
+      for (const offset of own) pool.claim(pool.subnet.base + offset);
+      return pool;
+    });
+    const free = group.pools.reduce((sum, pool) => sum + pool.free, 0);
+    const taken = Array.from({ length: free }, () => group.take());
+    return !taken.includes(undefined) && group.take() === undefined;
+  });
+  // The only free address of this example is below the highest claimed address of the first pool.
+  const examples: [bigint[][]][] = [
+    [
+      [
+        [2n, 3n, 4n, 5n, 6n],
+        [1n, 2n, 3n, 4n, 5n, 6n],
+      ],
+    ],
+  ];
+  t.notThrows(() => fc.assert(property, { examples }));
 });
