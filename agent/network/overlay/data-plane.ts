@@ -116,6 +116,8 @@ export class NetworkController implements DataPlane, TrafficMeter {
   #adopted = false;
   readonly #rounds: RoundScheduler;
   #verify: Timer | undefined;
+  /** Time spent on the latest check of the kernel state, which can span several rounds. */
+  #verifyMs = 0;
   #failedRounds = 0;
   #afterRound: { resolve: () => void; reject: (error: unknown) => void }[] = [];
   #stopped = false;
@@ -384,7 +386,10 @@ export class NetworkController implements DataPlane, TrafficMeter {
     const existing = verifying ? new Set(await kernel.namespaces()) : undefined;
     const gone = view === undefined ? [] : namespaces.choose(view, this.#tasks.usedNetworks());
     await this.#applyEncryption(settings, view, verifying);
+    const { isChecking } = namespaces;
+    const prepareStartMs = clock.monotonicMs();
     await namespaces.prepare(settings, existing, this.#encrypts);
+    const prepareMs = clock.monotonicMs() - prepareStartMs;
     await this.#attacher.attachPending(settings, verifying);
     const exists = (link: ContainerPlan['interfaces'][number]) =>
       namespaces.peerLink(link) !== undefined;
@@ -402,7 +407,8 @@ export class NetworkController implements DataPlane, TrafficMeter {
       await this.#removeLeftovers(existing, view !== undefined);
       this.#unlisted ||= !good;
       this.#verifyLater(isUsed, clock.monotonicMs() - startedMs);
-    } else if (isUsed !== this.#isUsed) this.#verifyLater(isUsed, 0);
+    } else if (isChecking) this.#verifyLater(isUsed, this.#verifyMs + prepareMs);
+    else if (isUsed !== this.#isUsed) this.#verifyLater(isUsed, 0);
     this.#isUsed = isUsed;
     return good;
   }
@@ -544,7 +550,9 @@ export class NetworkController implements DataPlane, TrafficMeter {
   }
 
   #verifyLater(isUsed: boolean, lastMs: number): void {
+    if (this.#stopped) return;
     const minIntervalMs = isUsed ? VERIFY_MS : VERIFY_UNUSED_MS;
+    this.#verifyMs = lastMs;
     this.#verify?.cancel();
     this.#verify = this.#deps.clock.after(Math.max(minIntervalMs, lastMs * VERIFY_SHARE), () => {
       this.#recheck();

@@ -372,6 +372,30 @@ test('the periodic check reaches every network, and reads only those that have c
   t.is(kernel.space('sw-n-network8').routes.get('main 10.1.8.0/24'), 'unreachable');
 });
 
+test('the time spent on all networks of a periodic check delays the next check', async (t) => {
+  const { plane, kernel, clock, run } = await make();
+  const more = Array.from({ length: 4 }, (_, i) => ({
+    id: `network${i}`,
+    name: `n${i}`,
+    vni: 5000 + i,
+    subnet: `10.1.${i}.0/24`,
+  }));
+  plane.setView(view({ ...plain(), networks: [...plain().networks, ...more] }));
+  await run();
+  const matches = kernel.matches.bind(kernel);
+  kernel.matches = async (name, applied) => {
+    // The check reaches the fifth network in its second round.
+    if (name === 'sw-n-network3') await new Promise<void>((done) => clock.after(4000, done));
+    return matches(name, applied);
+  };
+  kernel.calls.length = 0;
+  const checks = () => kernel.calls.filter((call) => call === 'dump host').length;
+  for (const durationMs of [60_000, 20, 4000, 190_000]) await run(durationMs);
+  t.is(checks(), 1);
+  await run(20_000);
+  t.is(checks(), 2);
+});
+
 test("if a container's route to an added subnet fails, it stays attached and the next check retries", async (t) => {
   const world = await make();
   const { plane, kernel, run } = world;
