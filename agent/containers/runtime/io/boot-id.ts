@@ -4,14 +4,18 @@ import { replaceFileSync } from '../../../../shared/io/replace-file.ts';
 import { textOf } from '../../../host/process/io/processes.ts';
 
 /**
- * Returns an ID that stays the same across daemon restarts and changes when the host reboots. The ID is stored in
- * `runDir`, which must be on a tmpfs. The kernel's boot ID would miss the reboot of a host that is itself a container.
+ * Returns an ID that stays the same across daemon restarts and changes when the host reboots. It combines the kernel's
+ * boot ID with a random ID that is stored in `runDir`. The first alone would miss the reboot of a host that is itself a
+ * container, and the second alone would miss a reboot if `runDir` is on a disk.
  */
-export function bootId(runDir: string): string {
+export function bootId(
+  runDir: string,
+  kernelBootId = textOf('/proc/sys/kernel/random/boot_id').trim(),
+): string {
   const path = join(runDir, 'boot-id');
   const stored = textOf(path);
-  if (stored !== '') return stored;
-  const id = randomUUID();
+  if (stored.startsWith(`${kernelBootId}/`)) return stored;
+  const id = `${kernelBootId}/${randomUUID()}`;
   replaceFileSync(path, id);
   return id;
 }
