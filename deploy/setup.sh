@@ -85,7 +85,8 @@ if is_checkout; then
   if ! cmp -s package-lock.json "$stamp"; then
     if [ ! -e "$stamp" ] || ! cmp -s <(names package-lock.json) <(names "$stamp"); then
       echo "setup: installing npm packages" >&2
-      npm ci --fetch-retries=5 --no-audit --no-fund --loglevel=error >&2
+      # The build needs esbuild, which npm would omit with NODE_ENV=production.
+      npm ci --include=dev --fetch-retries=5 --no-audit --no-fund --loglevel=error >&2
     fi
     cp package-lock.json "$stamp"
   fi

@@ -1,5 +1,5 @@
 import { spawnSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { Script } from 'node:vm';
@@ -71,6 +71,27 @@ console.log(...late(), readFileSync('/proc/self/maps', 'utf8').includes('main.bu
   const SHOAL_LIB = dirname(await sanitized('malloc-trim.node'));
   const mapped = run({ ...(await sanitizedAddonEnv('malloc-trim.node')), SHOAL_LIB });
   t.is(mapped.stdout, 'µs → 🐟 true true\n', mapped.stderr);
+});
+
+test('a bundle loads the packages of optional features from node_modules', async (t) => {
+  const { out, run } = await bundled(t, {
+    'agent/main.ts': `import { createRequire } from 'node:module';
+const require = createRequire(import.meta.url);
+async function main() {
+  const functions = [
+    (await import('ioredis')).Redis,
+    (await import('@nats-io/transport-node')).connect,
+    (await import('@nats-io/jetstream')).jetstream,
+    (await import('openid-client')).discovery,
+    require('js-yaml').load,
+    require('re2js').RE2JS,
+  ];
+  console.log(functions.every((each) => typeof each === 'function'));
+}
+void main();`,
+  });
+  symlinkSync(join(import.meta.dirname, '../../node_modules'), join(out, '../node_modules'));
+  t.like(run(), { stdout: 'true\n', stderr: '' });
 });
 
 test('V8 accepts the code cache in a bundle', async (t) => {
