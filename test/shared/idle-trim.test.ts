@@ -76,6 +76,20 @@ test('decideTrim() skips the backoff after a sudden growth, but not after a grad
   t.false(decideTrim(decideTrim(rested, holding(94)).state, holding(98)).collect);
 });
 
+test('decideTrim() backs off if the memory grows back after every collection', (t) => {
+  t.deepEqual(
+    collectionsOf(500, (collections) => (90 + 8 * collections) * MIB),
+    [2, 4, 6, 14, 46, 174, 430],
+  );
+});
+
+test('decideTrim() skips the backoff again after the memory has stayed low', (t) => {
+  const rested: TrimState = { ...TRIM_START, collections: 3, bursts: 2, settledBytes: 90 * MIB };
+  const burst = { ...idle, heldBytes: 98 * MIB, checks: 3 };
+  t.false(decideTrim(rested, burst).collect);
+  t.true(decideTrim(decideTrim(rested, idle).state, burst).collect);
+});
+
 test('decideTrim() leaves a large heap to V8, unless most of it is garbage from a burst', (t) => {
   const { state } = decideTrim(TRIM_START, idle);
   const large = { ...idle, heapBytes: 200 * MIB, heldBytes: 300 * MIB };
