@@ -22,8 +22,13 @@ export const DEFAULT_COMPACTION: CompactionPolicy = {
 const MIN_LOG_RATIO = 1;
 /** Snapshots up to this size are cheap, so `leastLogRatio` does not apply to them. */
 const SMALL_SNAPSHOT_BYTES = 1 << 20;
-/** A log of this size triggers a snapshot regardless of its number of entries, which bounds the replay after a restart. */
+/** A log of this size does not wait for `snapshotEveryEntries`. `leastLogRatio` still applies. */
 const LARGE_LOG_BYTES = 32 << 20;
+/**
+ * A log with this many entries always triggers a snapshot. Each entry takes about 260 bytes of the Raft thread's heap
+ * regardless of its size, and that heap is limited to 384 MiB.
+ */
+const MAX_LOG_ENTRIES = 250_000;
 
 /**
  * Reports whether to take a snapshot. `logBytes` is the size of the entries since the last snapshot, and
@@ -35,8 +40,9 @@ export function snapshotDue(
   snapshotIndex: number,
   { logBytes, snapshotBytes } = { logBytes: 0, snapshotBytes: 0 },
 ): boolean {
-  const hasEnoughEntries = appliedIndex - snapshotIndex >= policy.snapshotEveryEntries;
-  if (!hasEnoughEntries && logBytes < LARGE_LOG_BYTES) return false;
+  const entries = appliedIndex - snapshotIndex;
+  if (entries >= MAX_LOG_ENTRIES) return true;
+  if (entries < policy.snapshotEveryEntries && logBytes < LARGE_LOG_BYTES) return false;
   if (snapshotBytes <= SMALL_SNAPSHOT_BYTES) return true;
   return logBytes >= snapshotBytes * (policy.leastLogRatio ?? MIN_LOG_RATIO);
 }

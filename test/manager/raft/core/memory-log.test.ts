@@ -97,6 +97,16 @@ test('a large state is snapshotted again only when the log has grown equally lar
   t.false(snapshotDue(DEFAULT_COMPACTION, 9_999, 0, { logBytes: 31 << 20, snapshotBytes: 0 }));
 });
 
+test('many small entries trigger a snapshot of a large state before they fill the heap', (t) => {
+  const due = (entries: number) =>
+    snapshotDue(DEFAULT_COMPACTION, 7 + entries, 7, {
+      logBytes: entries * 124,
+      snapshotBytes: 500 << 20,
+    });
+  t.false(due(249_999));
+  t.true(due(250_000));
+});
+
 test('a few large entries trigger snapshots, whose total size stays proportional to the log', (t) => {
   t.true(snapshotDue(DEFAULT_COMPACTION, 30, 0, { logBytes: 32 << 20, snapshotBytes: 0 }));
   const entryBytes = 1 << 20;
