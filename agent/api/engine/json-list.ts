@@ -2,8 +2,10 @@ import { jsonText, type Reply } from '../http/http.ts';
 
 /** A list up to this size is sent as one response with a Content-Length, so an error still gets its status code. */
 const BUFFERED_BYTES = 512 * 1024;
-/** Approximate memory of a stalled list: the unread messages from the manager and the first chunk of JSON. */
+/** Approximate memory of a stalled list of small objects: the unread messages from the manager and one chunk of JSON. */
 const STALLED_BYTES = 1024 * 1024;
+/** Number of messages that the manager can send ahead. Each can be as large as one object, such as a config of 1 MB. */
+const UNREAD_PARTS = 8;
 
 const OPEN = Buffer.from('[');
 const COMMA = Buffer.from(',');
@@ -33,11 +35,13 @@ export async function jsonList<T>(
 ): Promise<Reply> {
   const iterator = parts[Symbol.asyncIterator]();
   let isEmpty = true;
+  let largestBytes = 0;
   const next = async (): Promise<Buffer[] | undefined> => {
     const part = await iterator.next();
     if (part.done === true) return undefined;
     const text = await render(part.value);
     if (text.length === 0) return [];
+    largestBytes = Math.max(largestBytes, text.length);
     const texts = isEmpty ? [text] : [COMMA, text];
     isEmpty = false;
     return texts;
@@ -66,5 +70,6 @@ export async function jsonList<T>(
     }
   }
   const contentType = 'application/json';
-  return { kind: 'stream', status: 200, contentType, chunks: chunks(), heldBytes: STALLED_BYTES };
+  const heldBytes = () => Math.max(STALLED_BYTES, UNREAD_PARTS * largestBytes);
+  return { kind: 'stream', status: 200, contentType, chunks: chunks(), heldBytes };
 }

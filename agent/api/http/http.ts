@@ -68,8 +68,8 @@ export type Reply =
       contentType: string;
       headers?: Readonly<Record<string, string>>;
       chunks: AsyncIterable<Uint8Array | string>;
-      /** Memory that the stream retains while the client does not read. It counts against the server's buffer budget. */
-      heldBytes?: number;
+      /** Returns the memory that the stream retains while the client does not read, for the server's buffer budget. */
+      heldBytes?: () => number;
     }>
   /** Turns the connection into a raw bidirectional stream, and closes it when `run` finishes. */
   | Readonly<{

@@ -346,7 +346,8 @@ export class EngineServer {
       for await (const chunk of reply.chunks) {
         if (response.destroyed) return;
         if (chunk.length === 0 || response.write(chunk)) continue;
-        const { release } = this.#bufferBudget.hold(reply.heldBytes ?? 0, () => response.destroy());
+        const heldBytes = reply.heldBytes?.() ?? 0;
+        const { release } = this.#bufferBudget.hold(heldBytes, () => response.destroy());
         await drained(response);
         release();
       }

@@ -27,7 +27,7 @@ async function serve(t: ExecutionContext, parts: () => AsyncIterable<readonly un
   const server = new EngineServer(dispatch, {
     socketPath,
     log: silentLog,
-    mostHeldBytes: 1_500_000,
+    mostHeldBytes: 2_500_000,
   });
   await server.listen();
   t.teardown(async () => {
@@ -97,6 +97,15 @@ test('a list is read at the pace of the client, and stops when the client leaves
   const response = await (await serve(t, parts))();
   response.destroy();
   await t.notThrowsAsync(stopped);
+});
+
+test('the memory of a stalled list is estimated from its largest part so far', async (t) => {
+  const small = Array.from({ length: 12 }, () => ['x'.repeat(50_000)]);
+  const reply = await jsonList(partsOf([...small, ['x'.repeat(1_000_000)], [1]]), elementsText);
+  if (reply.kind !== 'stream') throw new Error('expected a streamed list');
+  t.is(reply.heldBytes?.(), 1 << 20);
+  await Array.fromAsync(reply.chunks);
+  t.is(reply.heldBytes?.(), 8 * 1_000_002);
 });
 
 test('a stalled list is closed when the buffer budget is exceeded', async (t) => {
