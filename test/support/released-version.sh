@@ -28,7 +28,9 @@ if same_packages; then
   for package in node_modules/*; do ln -s "../../../../$package" "$folder/node_modules"; done
 else
   echo "released-version: installing npm packages of $commit" >&2
-  (cd "$folder" && npm ci --omit=dev --ignore-scripts --fetch-retries=5 --no-audit --no-fund --loglevel=error >/dev/null)
+  # A version that bundles its daemons needs esbuild, which is a development dependency.
+  if [ -e "$folder/deploy/build.ts" ]; then dev=--include=dev; else dev=--omit=dev; fi
+  (cd "$folder" && npm ci "$dev" --ignore-scripts --fetch-retries=5 --no-audit --no-fund --loglevel=error >/dev/null)
 fi
 mkdir -p "$folder/node_modules/.bin"
 ln -sf ../../../../../node_modules/.bin/node "$folder/node_modules/.bin/node"
