@@ -1,6 +1,6 @@
 import type { Clock, Timer } from '../../../shared/clock.ts';
 import { messageOf } from '../../../shared/errors.ts';
-import type { Assignments } from '../../../shared/gen/shoal/v1/dispatcher.ts';
+import type { AssignmentChange, Assignments } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import type { Log } from '../../../shared/log.ts';
 import type { AssignmentSet } from './assignment-set.ts';
 
@@ -34,7 +34,9 @@ export class AssignmentSaver {
 
   /** Schedules a write for a message that has been applied to the set. */
   saveSoon({ complete, changes }: Assignments): void {
-    this.#unsaved = complete ? 'all' : (this.#unsaved ?? new Set());
+    // An append would leave a removed task in the file, and its environment can contain passwords.
+    const mustRewrite = complete || changes.some(isTaskRemoval);
+    this.#unsaved = mustRewrite ? 'all' : (this.#unsaved ?? new Set());
     if (this.#unsaved !== 'all') for (const { key } of changes) this.#unsaved.add(key);
     this.#schedule();
   }
@@ -70,4 +72,8 @@ export class AssignmentSaver {
       });
     }
   }
+}
+
+function isTaskRemoval({ key, item }: AssignmentChange): boolean {
+  return item === undefined && key.startsWith('task/');
 }

@@ -115,3 +115,24 @@ test('the saver writes only changed keys, never secrets, and everything if the f
   ]);
   t.is(clock.timers, 0);
 });
+
+test('the environment of a removed task does not stay on disk', async (t) => {
+  const { path, file } = temporaryFile(t);
+  const set = new AssignmentSet();
+  const receive = async (message: Assignments) => {
+    const clock = new ManualClock();
+    const saver = new AssignmentSaver(set, { file, clock, log: silentLog });
+    set.apply(message);
+    saver.saveSoon(message);
+    await clock.advance(500);
+    await saver.stop();
+  };
+  const value = { id: 't', spec: { container: { env: ['PASSWORD=hunter2'] } } };
+  const added = { key: 'task/t', item: { item: { $case: 'task' as const, value } } };
+  await receive(hosts(1, { a: 'a1' }));
+  await receive(Assignments.fromPartial({ revision: 2, changes: [added] }));
+  t.true(readFileSync(path).includes('hunter2'));
+  await receive(Assignments.fromPartial({ revision: 3, changes: [{ key: 'task/t' }] }));
+  t.false(readFileSync(path).includes('hunter2'));
+  t.is(restored(await file.load()), '3: a1');
+});
