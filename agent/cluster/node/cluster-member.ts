@@ -161,6 +161,8 @@ export class ClusterMember implements Member {
       if (identity.current().holder.role === 'manager') this.#runManager();
       else await this.#retireManager();
     }
+    // With the default port, adoption would recreate the VXLAN devices of a cluster that uses another port.
+    tasks.setDataPathPort(this.#record.dataPathPort);
     await tasks.adopt();
     dataPlane.onApplied((revision) => {
       session.applied(revision);

@@ -41,6 +41,16 @@ function sideOf(written: Role, certificate: Role) {
         yield* [];
       })(),
   };
+  const tasks = {
+    port: 0,
+    portAtAdoption: 0,
+    setDataPathPort: (port: number) => {
+      tasks.port = port;
+    },
+    adopt: async () => {
+      tasks.portAtAdoption = tasks.port;
+    },
+  };
   const session = Promise.withResolvers<void>();
   const managers = new ManagerDirectory('n1', [{ nodeId: 'n2', address: 'n2:1' }], systemRandom);
   const parts = partialFake<ClusterMemberDeps>({
@@ -52,7 +62,7 @@ function sideOf(written: Role, certificate: Role) {
       listenAddress: '',
       advertiseAddress: '',
       dataPathAddress: '',
-      dataPathPort: 0,
+      dataPathPort: 4790,
     },
     createManager: () => partialFake<LocalManager>(manager),
     clearManager: note('clear manager'),
@@ -71,7 +81,7 @@ function sideOf(written: Role, certificate: Role) {
       close: async () => undefined,
     }),
     managers,
-    tasks: partialFake({ adopt: async () => undefined }),
+    tasks: partialFake(tasks),
     images: { findByName: async () => undefined, close: async () => undefined },
     dataPlane: partialFake({
       onApplied: () => () => undefined,
@@ -91,7 +101,13 @@ function sideOf(written: Role, certificate: Role) {
     setUnlockKey: async () => undefined,
     renew: () => Promise.reject(new Error('unexpected renewal')),
   });
-  return { member: new ClusterMember(parts), done, manager, sessionStarted: session.promise };
+  return {
+    member: new ClusterMember(parts),
+    done,
+    manager,
+    tasks,
+    sessionStarted: session.promise,
+  };
 }
 
 test('a manager node starts its manager and opens its session when the manager listens', async (t) => {
@@ -117,5 +133,12 @@ test('a manager that exits during startup is reported immediately', async (t) =>
   manager.end = 'code=1 signal=';
   const message = /exited during startup \(code=1 signal=\): see the shoald log/;
   await t.throwsAsync(member.ready(new AbortController().signal), { message });
+  await member.close();
+});
+
+test('running tasks are adopted with the saved data path port', async (t) => {
+  const { member, tasks } = sideOf('worker', 'worker');
+  await member.start();
+  t.is(tasks.portAtAdoption, 4790);
   await member.close();
 });
