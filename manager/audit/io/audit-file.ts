@@ -70,9 +70,14 @@ class Appender {
       this.#file ??= await this.#open();
       const file = this.#file;
       file.isSynced = false;
+      try {
+        // A short write to the page cache costs much less than waking a thread of the pool.
+        appendFileSync(file.handle.fd, bytes);
+      } catch (error) {
+        await this.#close(); // A part of the line may have been written, which `#open` detects.
+        throw error;
+      }
       file.sizeBytes += bytes.length;
-      // A short write to the page cache costs much less than waking a thread of the pool.
-      appendFileSync(file.handle.fd, bytes);
       if (!isFirst) return;
       await file.handle.sync();
       file.isSynced = true;
@@ -93,9 +98,16 @@ class Appender {
       await appendFile(path, '', { mode: 0o600 });
       await syncDirectory(dirname(path));
     }
-    const handle = await open(path, 'a', 0o600);
+    const handle = await open(path, 'a+', 0o600);
+    const sizeBytes = isFull ? 0 : (size ?? 0);
+    try {
+      await endLastLine(handle, sizeBytes);
+    } catch (error) {
+      await handle.close();
+      throw error;
+    }
     const timer = setTimeout(() => void this.flush(), SYNC_DELAY_MS);
-    return { handle, sizeBytes: isFull ? 0 : (size ?? 0), isSynced: true, timer };
+    return { handle, sizeBytes, isSynced: true, timer };
   }
 
   /** Syncs and closes the file. A failure is only logged, because the writes have already completed. */
@@ -114,6 +126,13 @@ class Appender {
       });
     }
   }
+}
+
+/** Terminates a line that a full disk or a power loss has truncated, so that it does not corrupt the next entry. */
+async function endLastLine(handle: FileHandle, sizeBytes: number): Promise<void> {
+  if (sizeBytes === 0) return;
+  const { buffer } = await handle.read(Buffer.alloc(1), 0, 1, sizeBytes - 1);
+  if (buffer.toString() !== '\n') await handle.appendFile('\n');
 }
 
 async function sizeOf(path: string): Promise<number | undefined> {

@@ -1,4 +1,4 @@
-import { mkdtemp, readdir, rm, stat } from 'node:fs/promises';
+import { appendFile, mkdtemp, readdir, rm, stat } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
@@ -67,6 +67,21 @@ test('consecutive entries are readable before they are synced, and still rotate 
   await file.flush();
   t.deepEqual(await file.read('changes'), ['one', 'two', 'six']);
   t.is((await stat(join(directory, 'changes.log'))).size, 'six\n'.length);
+});
+
+test('an entry is not appended to a truncated line, and a deleted file is created again', async (t) => {
+  const directory = await mkdtemp(join(tmpdir(), 'shoal-audit-'));
+  t.teardown(() => rm(directory, { recursive: true }));
+  const path = join(directory, 'changes.log');
+  await appendFile(path, 'one\ntw');
+  const file = auditFile(directory, silentLog);
+  await file.append('changes', ['three']);
+  t.deepEqual(await file.read('changes'), ['one', 'tw', 'three']);
+  await rm(path);
+  await file.flush();
+  await file.append('changes', ['four']);
+  await file.flush();
+  t.deepEqual(await file.read('changes'), ['four']);
 });
 
 test('mergeLines() merges the lines of all managers in order', (t) => {
