@@ -187,8 +187,19 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'core/leadership.ts',
-        find: 'if (this.#lease.held()) {',
-        replace: 'if (this.#log.commit > 0) {',
+        find: 'this.#lease.held() ||',
+        replace: 'true ||',
+      },
+    ],
+  },
+  {
+    name: 'confirms a forwarded read although the leader and the sender are not a quorum',
+    profile: 'mixed',
+    edits: [
+      {
+        file: 'core/leadership.ts',
+        find: '(id === self || id === from ? 1 : 0)',
+        replace: '1',
       },
     ],
   },

@@ -356,13 +356,22 @@ export class Leadership {
 
   #serveReads(): void {
     if (!this.#canRead()) return;
-    if (this.#lease.held()) {
-      for (const read of this.#reads.takeWaiting(this.#log.commit)) this.#answer(read);
-      return;
-    }
+    const needsNoRound = (from: RaftId) => this.#lease.held() || this.#isQuorumWith(from);
+    for (const read of this.#reads.takeWaiting(this.#log.commit, needsNoRound)) this.#answer(read);
+    if (!this.#reads.hasWaiting()) return;
     this.#reads.startRound(this.#log.commit);
     this.#sendHeartbeats();
     this.#confirmReads(); // confirms immediately if this node alone is a quorum
+  }
+
+  /**
+   * Reports whether this node and the follower `from` form a quorum. The follower sent its request in this term and after
+   * its read began, so the request proves the same as a heartbeat reply. It proves nothing about any other read.
+   */
+  #isQuorumWith(from: RaftId): boolean {
+    const self = this.#options.id;
+    if (from === self) return false;
+    return quorumReached(this.#conf, (id) => (id === self || id === from ? 1 : 0)) === 1;
   }
 
   #confirmReads(): void {

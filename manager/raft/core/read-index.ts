@@ -52,10 +52,15 @@ export class ReadQueue {
     this.#waiting = [];
   }
 
-  /** Removes and returns the waiting reads, to be answered without a round because the leader holds a lease. */
-  takeWaiting(commit: number): ConfirmedRead[] {
-    const reads = this.#waiting.map((read) => ({ ...read, index: commit }));
-    this.#waiting = [];
+  /** Removes and returns the waiting reads that can be answered without a round. */
+  takeWaiting(commit: number, needsNoRound: (from: RaftId) => boolean): ConfirmedRead[] {
+    const reads: ConfirmedRead[] = [];
+    const rest: PendingRead[] = [];
+    for (const read of this.#waiting) {
+      if (needsNoRound(read.from)) reads.push({ ...read, index: commit });
+      else rest.push(read);
+    }
+    this.#waiting = rest;
     return reads;
   }
 

@@ -49,7 +49,7 @@ export class MemberRegistry {
       const member = isMember(confState, id) ? decodeMember(context) : undefined;
       if (member !== undefined) this.#members.set(id, member);
     }
-    const before = this.#history.at(-1)?.confState ?? EMPTY_CONF;
+    const before = this.confState;
     for (const id of before.votersOutgoing) if (!isMember(confState, id)) gone.push(id);
     for (const id of gone) {
       this.#members.delete(id);
@@ -69,6 +69,11 @@ export class MemberRegistry {
       confState: first?.confState ?? EMPTY_CONF,
       directory: first?.directory ?? this.directory(),
     };
+  }
+
+  /** The latest applied configuration. */
+  get confState(): ConfState {
+    return this.#history.at(-1)?.confState ?? EMPTY_CONF;
   }
 
   get(id: RaftId): RaftMember | undefined {

@@ -1,6 +1,7 @@
 import type { Clock, Timer } from '../../../shared/clock.ts';
 import type { SnapshotBody } from '../core/durable-log.ts';
 import type {
+  ConfState,
   HeartbeatReply,
   Message,
   RaftId,
@@ -8,6 +9,7 @@ import type {
   SnapshotRequest,
 } from '../core/types.ts';
 import type { NodeStorage, PeerTransport } from './ports.ts';
+import { ReadRounds } from './read-rounds.ts';
 import { SnapshotBackoff } from './snapshot-backoff.ts';
 import { STREAK_GAP_MS, WriteStreak } from './write-streak.ts';
 
@@ -24,11 +26,18 @@ const LINGER_MS = 4;
  */
 const SAME_ANSWER_BEATS = 1.5;
 
+/**
+ * Reads go only to the fastest quorum for this many heartbeat intervals after a full round. Every read postpones the
+ * periodic heartbeat, so the longest time between two heartbeats to another member grows by the same amount.
+ */
+const FASTEST_QUORUM_BEATS = 1 / 8;
+
 export type SenderPorts = Readonly<{
   clock: Clock;
   transport: PeerTransport;
   storage: NodeStorage;
   heartbeatMs: number;
+  confState: () => ConfState;
   /** Reports the result of sending a snapshot. */
   snapshotEnded: (to: RaftId, ok: boolean) => void;
   /** Called if the snapshot to send has been replaced by a newer one. */
@@ -43,6 +52,7 @@ export class NodeSender {
   /** The latest held-back message for each member. */
   readonly #held = new Map<RaftId, Message>();
   readonly #backoff: SnapshotBackoff;
+  readonly #rounds: ReadRounds;
   readonly #streak = new WriteStreak();
   #lingering: Timer | undefined;
   /** The last message that this node sent, if that message was a heartbeat reply. */
@@ -51,6 +61,12 @@ export class NodeSender {
   constructor(ports: SenderPorts) {
     this.#ports = ports;
     this.#backoff = new SnapshotBackoff({ clock: ports.clock, report: ports.snapshotEnded });
+    this.#rounds = new ReadRounds({
+      clock: ports.clock,
+      windowMs: FASTEST_QUORUM_BEATS * ports.heartbeatMs,
+      confState: ports.confState,
+      send: (messages) => this.#transmit(messages),
+    });
   }
 
   send(messages: readonly Message[]): void {
@@ -65,6 +81,14 @@ export class NodeSender {
     // A new append supersedes the append that was held back for the same member, and its reply covers both.
     for (const { type, to } of messages) if (type === 'append') this.#held.delete(to);
     this.#sendHeld();
+    this.#transmit(this.#rounds.select(messages));
+  }
+
+  heartbeatReplied(reply: HeartbeatReply): void {
+    this.#rounds.replied(reply);
+  }
+
+  #transmit(messages: readonly Message[]): void {
     const { transport } = this.#ports;
     for (const message of messages) {
       if (message.type === 'snapshot') this.#sendSnapshot(message);
@@ -91,12 +115,14 @@ export class NodeSender {
     this.#backoff.ended(to, ok);
   }
 
-  /** Cancels snapshot retries when this node steps down, because only leaders send snapshots. */
+  /** Cancels snapshot retries and delayed heartbeats when this node steps down, because only leaders send them. */
   unseated(): void {
+    this.#rounds.reset();
     this.#backoff.stop();
   }
 
   stop(): void {
+    this.#rounds.reset();
     this.#dropHeld();
     this.#backoff.stop();
   }

@@ -146,6 +146,7 @@ export class RaftNode {
       transport,
       storage,
       heartbeatMs: heartbeatTicks * tickMs,
+      confState: () => this.#members.confState,
       snapshotEnded: (to, ok) => this.#turns.guard(() => this.#raft.reportSnapshot(to, ok)),
       snapshotDamaged: ({ index }) => this.#turns.guard(() => this.#snapshots.renew(index)),
       // A newer snapshot has replaced the one to send, so report a failed transfer. The next heartbeat reply then
@@ -234,6 +235,7 @@ export class RaftNode {
   #step(message: Message): void {
     this.#peers.heard(message.from);
     if (this.#parked !== undefined) return; // while the disk is full, treat the message as lost
+    if (message.type === 'heartbeat-reply') this.#sender.heartbeatReplied(message);
     this.#turns.guard(() => this.#raft.step(message));
   }
 

@@ -114,6 +114,35 @@ test("a follower's read is forwarded to the leader and answered", (t) => {
   t.deepEqual(b.readStates, [{ context: 9, index: 2 }]);
 });
 
+for (const [size, expected] of [
+  [3, ['read-index-reply']],
+  [5, ['heartbeat', 'heartbeat', 'heartbeat', 'heartbeat']],
+] as const) {
+  test(`a forwarded read needs a round unless its sender completes a quorum, ${size} voters`, (t) => {
+    const group = Group.of(size);
+    const a = group.elect('a');
+    group.pass(2);
+    const b = group.get('b');
+    b.core.readIndex(1);
+    for (const message of b.run()) a.core.step(message);
+    t.deepEqual(
+      a.run().map(({ type }) => type),
+      [...expected],
+    );
+  });
+}
+
+test('a forwarded read does not confirm a read on the leader', (t) => {
+  const { group, a } = led();
+  const b = group.get('b');
+  b.core.readIndex(1);
+  const requests = b.run();
+  a.core.readIndex(2);
+  for (const message of requests) a.core.step(message);
+  a.run();
+  t.deepEqual(a.readStates, []);
+});
+
 test('a read is dropped immediately without a leader, and after a timeout without a response', (t) => {
   const b = Group.of(3).get('b');
   b.core.readIndex(1);

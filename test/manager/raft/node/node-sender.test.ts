@@ -1,4 +1,5 @@
 import test from 'ava';
+import { EMPTY_CONF } from '../../../../manager/raft/core/conf-change.ts';
 import type { HeartbeatReply, Message, RaftId } from '../../../../manager/raft/core/types.ts';
 import { NodeSender } from '../../../../manager/raft/node/node-sender.ts';
 import type { NodeStorage, PeerTransport } from '../../../../manager/raft/node/ports.ts';
@@ -16,6 +17,7 @@ function world() {
     transport: partialFake<PeerTransport>(transport),
     storage: partialFake<NodeStorage>({}),
     heartbeatMs: HEARTBEAT_MS,
+    confState: () => EMPTY_CONF,
     snapshotEnded: () => undefined,
     snapshotGone: () => undefined,
     snapshotDamaged: () => undefined,
