@@ -551,7 +551,8 @@ function rawRequest(
     target: request.url ?? '/',
     headers,
     body,
-    completeBody: () => (request.complete ? (request.read() ?? undefined) : undefined),
+    completeBody: () =>
+      request.complete ? (request.read(request.readableLength) ?? undefined) : undefined,
     signal,
     hold,
     disconnect: () => socket.destroy(),
