@@ -3,11 +3,11 @@ import { Pacer } from '../../shared/pacer.ts';
 
 type Applicant = Readonly<{ nodeId: string; isClosed: boolean }>;
 
-/** Sessions that arrive faster than one in this time accumulate as a surge. */
+/** Connections that arrive faster than one in this time accumulate as a surge. */
 const ARRIVAL_MS = 200;
 /** Number of accumulated arrivals above which more agents are assumed to be waiting for a connection. */
 const SURGE_ARRIVALS = 10;
-/** Limits the accumulated arrivals, so that a surge ends two seconds after its last session. */
+/** Limits the accumulated arrivals, so that a surge ends two seconds after its last connection. */
 const MAX_ARRIVALS = 20;
 
 /**
@@ -29,14 +29,14 @@ export class Admission {
   }
 
   /**
-   * Whether sessions are arriving in a surge. A manager cannot see the agents whose connections are still queued or in
-   * their handshake, so a surge is its only evidence of them.
+   * Whether connections are arriving in a surge. A manager cannot identify an agent whose handshake has not finished,
+   * so a surge is its only evidence of agents that are trying to reconnect.
    */
   get isSurging(): boolean {
     return this.#drainedAtMs - this.#clock.monotonicMs() > SURGE_ARRIVALS * ARRIVAL_MS;
   }
 
-  /** Records that an agent has opened a session. */
+  /** Records a new connection, whether or not it leads to a session. */
   arrived(): void {
     const nowMs = this.#clock.monotonicMs();
     const drainedAtMs = Math.max(this.#drainedAtMs, nowMs) + ARRIVAL_MS;

@@ -160,6 +160,11 @@ export class Dispatcher {
     }
   }
 
+  /** Records a new connection from the network. Many of them indicate that agents are trying to open sessions. */
+  connectionAccepted(): void {
+    this.#admission.arrived();
+  }
+
   /** Sends a log subscription to the node's agent. Returns false if the node has no session on this manager. */
   sendLogs(nodeId: string, change: LogSubscriptionChange): boolean {
     const session = this.#sessions.get(nodeId);
@@ -231,7 +236,6 @@ export class Dispatcher {
     const replaced = this.#sessions.get(nodeId);
     replaced?.close(new ShoalError('cancelled', 'the node has opened another session'));
     this.#sessions.set(nodeId, session);
-    this.#admission.arrived();
     log.debug('session opened', { nodeId, session: session.id });
     return session;
   }

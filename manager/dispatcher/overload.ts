@@ -5,6 +5,8 @@ import { SEVERE_LAG_MS } from './thread-lag.ts';
  * its pauses, and an attempt at a manager that does not respond (`agent/cluster/session`).
  */
 const RECONNECT_SPREADS = 6;
+/** Additional reconnect spreads after an overload, during which the agents have lengthened their timeouts. */
+const BACKOFF_SPREADS = 12;
 /** Number of event-loop turns that a manager is allowed for accepting a connection and opening its session. */
 const TURNS_PER_SESSION = 20;
 /** Time that overloaded managers are allowed for each session that may be queued ahead of a node's. */
@@ -27,7 +29,7 @@ export class Overload {
   #peakLagMs = 0;
 
   /**
-   * Records that a manager is overloaded. `lagMs` is 0 if it only receives a surge of sessions. An overload that
+   * Records that a manager is overloaded. `lagMs` is 0 if it only receives a surge of connections. An overload that
    * follows the previous one within `recoveryMs` continues it.
    */
   record(lagMs: number, nowMs: number, recoveryMs: number): void {
@@ -41,7 +43,10 @@ export class Overload {
     const neededMs = TURNS_PER_SESSION * this.#peakLagMs + QUEUED_SESSION_MS * size.nodes;
     const maxMs =
       this.#peakLagMs >= SEVERE_LAG_MS ? MAX_EXTENSION_MS : Math.min(neededMs, MAX_EXTENSION_MS);
-    const restartedMs = Math.max(deadlineMs, this.#lastAtMs + timeoutMs);
+    const restartedMs = Math.max(
+      deadlineMs,
+      this.#lastAtMs + timeoutMs + BACKOFF_SPREADS * size.reconnectSpreadMs,
+    );
     return Math.min(restartedMs, deadlineMs + maxMs) + reconnectMs(size);
   }
 }

@@ -39,8 +39,12 @@ const WELCOME_TIMEOUT_MS = 2_000;
  */
 const ROUNDS_BEFORE_LONGER_TIMEOUT = 3;
 const MAX_WELCOME_MS = 5_000;
-/** In a large cluster, a connection can wait behind those of other agents for this many reconnect spreads. */
+/**
+ * In a large cluster, a connection can wait behind those of other agents for this many reconnect spreads. The number
+ * doubles with each attempt that times out, because every new attempt adds a handshake to the managers' load.
+ */
 const WELCOME_SPREADS = 2;
+const MAX_WELCOME_SPREADS = 16;
 /**
  * Number of heartbeat periods without a message after which the manager is considered dead. Managers answer every
  * heartbeat. The leader marks a node as down after three periods, so a limit of two leaves time to reach another
@@ -66,6 +70,8 @@ const APPLIED_HEARTBEAT_DELAY_MS = 50;
 export class OpenSession {
   readonly target: string;
   wasWelcome = false;
+  /** True if the manager neither accepted nor refused the session in time. */
+  hasTimedOut = false;
   readonly #deps: OpenSessionDeps;
   readonly #reports: ReportQueue;
   readonly #progress: () => Heartbeat;
@@ -122,19 +128,22 @@ export class OpenSession {
   }
 
   /**
-   * Runs the session until it fails. `failures` is the number of consecutive rounds in which no manager sent a welcome.
+   * Runs the session until it fails. `failures` is the number of consecutive rounds in which no manager sent a welcome,
+   * and `timeouts` is the number of attempts that have timed out since the last welcome.
    */
-  async run(description: NodeDescription, failures = 0): Promise<void> {
+  async run(description: NodeDescription, failures = 0, timeouts = 0): Promise<void> {
     this.#reports.restart();
     const hello = { description, address: this.#deps.address, topics: this.#topics.hello() };
     this.send({ message: { $case: 'hello', value: hello } });
     const spareMs = 1_000 * Math.max(0, failures - ROUNDS_BEFORE_LONGER_TIMEOUT);
-    const queuedMs = WELCOME_SPREADS * this.#deps.managers.reconnectSpreadMs;
+    const spreads = Math.min(MAX_WELCOME_SPREADS, WELCOME_SPREADS * 2 ** timeouts);
+    const queuedMs = spreads * this.#deps.managers.reconnectSpreadMs;
     const welcomeMs =
       Math.min(MAX_WELCOME_MS, WELCOME_TIMEOUT_MS + spareMs) + queuedMs + this.#slowLinkMs();
-    this.#watchdog = this.#ownTime.after(welcomeMs, () =>
-      this.#fail('timed out waiting for the manager to accept the session'),
-    );
+    this.#watchdog = this.#ownTime.after(welcomeMs, () => {
+      this.hasTimedOut = true;
+      this.#fail('timed out waiting for the manager to accept the session');
+    });
     try {
       for await (const { message } of this.#stream.messages) {
         this.#onMessage();

@@ -162,6 +162,7 @@ export class AgentSession implements Session {
     const backoff = new Backoff(BACKOFF);
     let periodMs = 1_000;
     let failures = 0;
+    let timeouts = 0;
     let lost: string | undefined;
     const localOnlyUntilMs = clock.monotonicMs() + LOCAL_START_MS;
     while (!this.#isOver()) {
@@ -187,7 +188,7 @@ export class AgentSession implements Session {
         );
         this.#current = session;
         try {
-          await session.run(this.#description, failures);
+          await session.run(this.#description, failures, timeouts);
         } catch (error) {
           if (!this.#isOver()) {
             this.#noteLoss(session, error);
@@ -196,7 +197,9 @@ export class AgentSession implements Session {
           }
         }
         this.#current = undefined;
+        if (session.hasTimedOut) timeouts++;
         if (!session.wasWelcome) continue;
+        timeouts = 0;
         handler.connected(false);
         periodMs = session.periodMs;
         wasWelcomed = true;

@@ -173,6 +173,7 @@ export function createManagerServices(deps: ManagerServicesDeps): ManagerService
       liveness,
       logs,
     };
+    server.onConnection(() => dispatcher.connectionAccepted());
     server.serve(CONTROL_ON_SERVER, controlHandlers(methods, all));
     server.serve(AccessService, accessHandlers(methods, all));
     server.serve(DISPATCHER_ON_SERVER, dispatcherHandlers(methods, all));

@@ -46,6 +46,8 @@ export async function listenForCluster(
     log: Log;
     /** Reports whether a node is allowed to use this rejected PEM certificate to obtain a new one. */
     mayRecover: (certificatePem: string) => boolean;
+    /** Called for each TCP connection, before its handshake. */
+    accepted: () => void;
     grpc: (socket: TLSSocket) => void;
     link: (socket: TLSSocket) => void;
   }>,
@@ -78,7 +80,10 @@ export async function listenForCluster(
   const queue = new HandshakeQueue(systemClock, (socket) => tls.emit('connection', socket));
   const server = createTcpServer(
     { pauseOnConnect: true, keepAlive: true, keepAliveInitialDelay: KEEPALIVE_IDLE_MS },
-    (socket) => queue.add(socket),
+    (socket) => {
+      options.accepted();
+      queue.add(socket);
+    },
   );
   const stop = identity.onChange((next) => tls.setSecureContext(contextOptions(next)));
   await new Promise<void>((resolve, reject) => {

@@ -5,7 +5,7 @@ import { Pacer } from '../../pacer.ts';
 /** Maximum number of waiting connections, each of which holds a file descriptor. */
 const MAX_WAITING = 4_096;
 /** A connection that has waited this long is closed, because its client has given up. */
-const MAX_WAIT_MS = 20_000;
+const MAX_WAIT_MS = 40_000;
 /** One in this many handshakes goes to the oldest connection, so that a steady stream of new ones cannot starve it. */
 const OLDEST_EVERY = 4;
 

@@ -176,6 +176,7 @@ export class RpcServer {
   readonly #listeners: { close: () => void }[] = [];
   /** The open sockets that carry gRPC. */
   readonly #sockets = new Set<Socket>();
+  #onConnection: (() => void) | undefined;
   #closing: Promise<void> | undefined;
   constructor(options: RpcServerOptions) {
     this.#log = options.log ?? silentLog;
@@ -221,6 +222,11 @@ export class RpcServer {
     }
   }
 
+  /** Sets the function that is called for each connection from the network, before its client is authenticated. */
+  onConnection(listener: () => void): void {
+    this.#onConnection = listener;
+  }
+
   /** Listens on `address` (host:port) and returns the bound port. Port 0 selects a free port. */
   async listen(address: string): Promise<number> {
     const injector = this.#remote.createConnectionInjector(ServerCredentials.createInsecure());
@@ -229,6 +235,7 @@ export class RpcServer {
       identity: this.#identity,
       log: this.#log,
       mayRecover: this.#mayRecover,
+      accepted: () => this.#onConnection?.(),
       // The "insecure" credentials are safe here. The listener has done the TLS handshake, and gRPC inspects the
       // injected socket.
       grpc: (socket) => {

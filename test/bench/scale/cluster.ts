@@ -217,6 +217,7 @@ async function startManagers(): Promise<void> {
     spec: { ...DEFAULT_CLUSTER_SPEC, dispatcherHeartbeatNs: Number(flags['beat-ms']) * 1e6 },
   };
   await leader.run(flags.seeded ? withNodes(bootstrap) : { kind: 'bootstrap', bootstrap });
+  await leader.announceFeatures(founding.identity);
   const { managerToken } = await leader.control.getCluster();
   const remotes = [leader.start.advertiseAddress];
   for (let number = 2; number <= Number(flags.managers); number++) {
@@ -224,6 +225,7 @@ async function startManagers(): Promise<void> {
     const manager = await Manager.create(directory, `m${number}`, member, profiles);
     managers.push(manager);
     await manager.run({ kind: 'run', remotes });
+    await manager.announceFeatures(member.identity);
   }
 }
 

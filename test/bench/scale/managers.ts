@@ -3,13 +3,21 @@ import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { managerControl } from '../../../agent/api/engine/io/control-client.ts';
 import type { ControlClient } from '../../../agent/api/engine/types.ts';
 import { NodeStore } from '../../../agent/cluster/node/io/node-store.ts';
+import { managerLink } from '../../../agent/cluster/session/io/manager-link.ts';
+import { ManagerDirectory } from '../../../agent/cluster/session/managers.ts';
+import { AgentSession } from '../../../agent/cluster/session/session.ts';
 import { SOCKET_CALLER } from '../../../shared/access/caller.ts';
+import { NodeDescription } from '../../../shared/gen/shoal/v1/objects.ts';
+import { systemClock, systemRandom } from '../../../shared/io/system.ts';
+import { silentLog } from '../../../shared/log.ts';
 import type { ManagerMode, ManagerStart } from '../../../shared/manager-start.ts';
-import type { TlsIdentity } from '../../../shared/pki/identity.ts';
+import { IdentityHolder, type TlsIdentity } from '../../../shared/pki/identity.ts';
+import { FEATURES } from '../../../shared/version-gates/table.ts';
 import { freePort } from '../../support/ports.ts';
 import { cpuSeconds, sum } from './measure.ts';
 
@@ -109,6 +117,31 @@ export class Manager {
     const exited = once(this.#child, 'exit');
     this.#child.kill('SIGKILL');
     await exited;
+  }
+
+  /**
+   * Reports the features of this manager's node in a short session, as its shoald would. Otherwise the cluster would
+   * treat the manager as an older version, and keep the gated features off.
+   */
+  async announceFeatures(identity: TlsIdentity): Promise<void> {
+    const { nodeId, socketPath } = this.start;
+    const managers = new ManagerDirectory(nodeId, [], systemRandom);
+    managers.setLocal(`unix://${socketPath}`);
+    const ignore = () => undefined;
+    const session = new AgentSession({
+      link: managerLink(new IdentityHolder(identity)),
+      managers,
+      handler: { assignments: ignore, update: ignore, logs: ignore, connected: ignore },
+      clock: systemClock,
+      random: systemRandom,
+      log: silentLog,
+      description: NodeDescription.fromPartial({ hostname: this.name, features: [...FEATURES] }),
+      address: '127.0.0.1',
+    });
+    session.start();
+    while (!(await this.control.get('node', nodeId)).description?.features.length) await sleep(50);
+    await session.goodbye('the node runs no tasks');
+    await session.close();
   }
 
   /** Stops or continues the process. */

@@ -227,6 +227,7 @@ export async function openHosts(
       void (async () => {
         try {
           await accepted(target);
+          if (isAlive()) dispatchers.get(target)?.connectionAccepted();
           await runs(target);
           if (cut.signal.aborted || !isAlive()) return;
           const messages = dispatchers.get(target)?.session(nodeId, up, cut.signal, peerOf(nodeId));

@@ -108,13 +108,25 @@ test('the agents of a dead manager all reach a slow one, and none is marked down
   const { attempts } = hosts.counts;
   handshakeMs = 50;
   hosts.kill('m1');
-  await hosts.clock.advance(14_000);
+  await hosts.clock.advance(22_000);
   t.deepEqual(hosts.downs(), ['m1']);
   t.is(hosts.nodesOf('m2').length, 131);
   t.true(
     hosts.counts.attempts - attempts < 2 * moving,
     `${hosts.counts.attempts - attempts} for ${moving}`,
   );
+  await hosts.close();
+});
+
+test('a queue of handshakes that exceeds the first timeout drains, and no node is marked down', async (t) => {
+  let handshakeMs = 0;
+  const options = { handshakeMs: () => handshakeMs, hasRaftActivity: true };
+  const hosts = await start(2, 130, ownOrAny, options);
+  handshakeMs = 100;
+  hosts.kill('m1');
+  await hosts.clock.advance(30_000);
+  t.deepEqual(hosts.downs(), ['m1']);
+  t.is(hosts.nodesOf('m2').length, 131);
   await hosts.close();
 });
 

@@ -34,8 +34,8 @@ test('a surge of connections is served mostly newest first', async (t) => {
 test('the queue closes connections that exceed its length or have waited too long', async (t) => {
   const { clock, thread, started, closed } = setUp(16 + 4_096 + 2);
   t.deepEqual(closed, [16, 17]);
-  thread.stall(20_000);
-  await clock.advance(21_000);
+  thread.stall(40_000);
+  await clock.advance(41_000);
   t.deepEqual([started.length, closed.length], [16, 4_098]);
 });
 
