@@ -1,6 +1,6 @@
 // Runs one manager's store, orchestrator, allocator, scheduler and dispatcher without Raft, gRPC and TLS, with a
 // simulated host on each session. Prints the CPU time of the whole process.
-import { setTimeout as sleep } from 'node:timers/promises';
+import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { runAllocator } from '../../../manager/allocator/runner.ts';
 import { Dispatcher } from '../../../manager/dispatcher/dispatcher.ts';
@@ -272,11 +272,17 @@ await step('a new leader starts', async () => {
   await addTask(replicated.at(-1)?.id ?? '');
 });
 stop.abort();
-let chunks: Uint8Array[] = [];
+// Like the Raft client, yield to the event loop between the chunks of a snapshot and the steps of a restore.
+const chunks: Uint8Array[] = [];
 await step('snapshot', async () => {
-  chunks = [...store.snapshot()];
+  for (const chunk of store.snapshot()) {
+    chunks.push(chunk);
+    await nextTurn();
+  }
   return bytesText(chunks.reduce((bytes, { length }) => bytes + length, 0));
 });
-await step('restore', async () => new Store().restore(store.index, chunks));
+await step('restore', async () => {
+  for (const _ of new Store().restoreInSteps(store.index, chunks)) await nextTurn();
+});
 console.log(`peak memory ${memoryMiB(process.pid, 'VmHWM').toFixed(0)} MiB`);
 process.exit(0);
