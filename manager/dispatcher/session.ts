@@ -104,12 +104,13 @@ export class DispatcherSession {
 
   /**
    * Records a heartbeat and acknowledges it immediately, which shows the agent that its manager is alive. Returns true
-   * if the applied revision advanced or the network fault changed.
+   * if the applied revision or the network fault changed.
    */
   beat({ appliedRevision, networkFault, load, roundTripMs }: Heartbeat): boolean {
     const hasChanged =
-      appliedRevision > this.#appliedRevision || networkFault !== this.#networkFault;
-    this.#appliedRevision = Math.max(appliedRevision, this.#appliedRevision);
+      appliedRevision !== this.#appliedRevision || networkFault !== this.#networkFault;
+    // The revision can decrease, because a restored cluster continues from an earlier store index.
+    this.#appliedRevision = appliedRevision;
     this.#networkFault = networkFault;
     this.load = load;
     this.roundTripMs = roundTripMs;

@@ -567,6 +567,16 @@ test('a node that has applied all its assignments counts as up to date with the 
   t.is(digests.at(-1)?.sessions[0]?.appliedRevision, store.index);
 });
 
+test('an applied revision from before a restore does not outlast the next heartbeat', async (t) => {
+  const { connect, digests, clock } = await setUp([assigned('t1')]);
+  const agent = await connect();
+  agent.beat(1_000_000);
+  await clock.advance(600);
+  agent.beat(0);
+  await clock.advance(600);
+  t.is(digests.at(-1)?.sessions[0]?.appliedRevision, 0);
+});
+
 test('stopping the manager closes its sessions', async (t) => {
   const { connect, stop, running } = await setUp();
   const agent = await connect();
