@@ -420,8 +420,9 @@ export class AssignmentIndex implements TopicContent {
     else this.#hosts.add(id);
     const key = keyOf.host(id);
     this.#encoded.forget(key);
-    // A new host can wait, because every update that has one of its endpoints also has the pending hosts.
-    const change: TopicChange = was === undefined ? { kind: 'added', canWait: true } : ANY_CHANGE;
+    // A new host without endpoints can wait, because an update with its first endpoint also has the pending hosts.
+    const canWait = !this.#networks.hasAny(id);
+    const change: TopicChange = was === undefined ? { kind: 'added', canWait } : ANY_CHANGE;
     this.#sink.touchTopic(HOSTS_TOPIC, key, change);
     if (this.#ingress.size === 0) for (const peer of this.#peersOf(id)) this.#sink.touch(peer, key);
   }

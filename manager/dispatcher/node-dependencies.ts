@@ -37,6 +37,10 @@ export class NodeDependencies {
     return this.#objectsOf.get(nodeId)?.has(objectKey) === true;
   }
 
+  hasAny(nodeId: string): boolean {
+    return this.#objectsOf.has(nodeId);
+  }
+
   nodesOf(objectKey: string): Iterable<string> {
     return this.#nodesOf.get(objectKey)?.keys() ?? [];
   }

@@ -335,6 +335,19 @@ test('in a large cluster, a published task is announced to other hosts when it i
   t.is(dueCount(), 60);
 });
 
+test('in a large cluster, a host does not wait if its endpoints were sent before it', async (t) => {
+  const { first, commit, agents, remote, newNode, newTask, assertCurrent, dueCount } =
+    await published(60);
+  const node = newNode();
+  await commit([createAction('node', { ...node, description: undefined })]);
+  await commit(createTasks([{ ...newTask(TaskState.RUNNING), nodeId: node.id }]));
+  for (const agent of agents) agent.readAll();
+  await commit([put(first.store, 'node', node)]);
+  t.is(dueCount(), 60);
+  remote.readAll();
+  assertCurrent(remote);
+});
+
 test('a new host does not wait for more than 10 s', async (t) => {
   const { clock, commit, newNode, dueCount } = await published(60);
   await clock.advance(10_000);
