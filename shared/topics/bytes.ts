@@ -7,6 +7,9 @@ const ID_DIGITS = 25;
 const ID_BYTES = 17;
 const LITERAL_ID = 0xff;
 const DIGITS = '0123456789abcdefghijklmnopqrstuvwxyz';
+const MAX_DIGIT_GROUP = 36 ** 3 - 1;
+/** Maximum length of an id of any other form. Many short records can refer to one id, and each gets a key with that id. */
+export const MAX_ID_LENGTH = 256;
 
 /** Appends the primitive values of topic records to a buffer that grows as needed. */
 export class ByteWriter {
@@ -83,7 +86,7 @@ export class ByteWriter {
   }
 }
 
-/** Reads the values that a `ByteWriter` wrote. Throws `internal` if the input ends early. */
+/** Reads the values that a `ByteWriter` wrote. Throws `internal` if the input ends early or a value is out of range. */
 export class ByteReader {
   readonly #buffer: Buffer;
   #at = 0;
@@ -105,7 +108,7 @@ export class ByteReader {
     for (let factor = 1; factor <= Number.MAX_SAFE_INTEGER; factor *= 0x80) {
       const byte = this.byte();
       value += (byte & 0x7f) * factor;
-      if (byte < 0x80) return value;
+      if (byte < 0x80 && value <= Number.MAX_SAFE_INTEGER) return value;
     }
     throw malformedFrame('a number is too long');
   }
@@ -131,10 +134,12 @@ export class ByteReader {
 
   id(): string {
     const first = this.byte();
-    if (first === LITERAL_ID) return this.string();
+    if (first === LITERAL_ID) return this.#literalId();
+    if (first >= DIGITS.length) throw malformedFrame('an id has an invalid digit');
     const codes = [DIGITS.charCodeAt(first)];
     while (codes.length < ID_DIGITS) {
       const group = (this.byte() << 8) | this.byte();
+      if (group > MAX_DIGIT_GROUP) throw malformedFrame('an id has an invalid digit');
       codes.push(
         DIGITS.charCodeAt(Math.floor(group / (36 * 36))),
         DIGITS.charCodeAt(Math.floor(group / 36) % 36),
@@ -142,6 +147,12 @@ export class ByteReader {
       );
     }
     return String.fromCharCode(...codes);
+  }
+
+  #literalId(): string {
+    const id = this.string();
+    if (id.length > MAX_ID_LENGTH) throw malformedFrame('an id is too long');
+    return id;
   }
 
   /** Consumes `size` bytes and returns their offset. */

@@ -1,9 +1,12 @@
+import { messageOf } from '../errors.ts';
 import { type Endpoint, type Host, ServiceVip } from '../gen/shoal/v1/dispatcher.ts';
 import { Network } from '../gen/shoal/v1/objects.ts';
 import { ByteReader, malformedFrame } from './bytes.ts';
 import { RECORD_TYPE_MASK, RecordFlag, RecordType, unpackAddress } from './records.ts';
 
 type EndpointState = Pick<Endpoint, 'ready' | 'starting'>;
+
+const MAX_UINT32 = 2 ** 32 - 1;
 
 /** Receives the decoded records of a frame, in order. */
 export interface RecordSink {
@@ -19,7 +22,10 @@ export interface RecordSink {
   endpointState(shortTask: number, state: EndpointState): void;
 }
 
-/** Decodes the records that a `RecordWriter` wrote for one frame. Throws `internal` if they are malformed. */
+/**
+ * Decodes the records that a `RecordWriter` wrote for one frame. `networkId` is empty for the hosts topic. Throws
+ * `internal` if the records are malformed.
+ */
 export function readRecords(records: Buffer, networkId: string, sink: RecordSink): void {
   const reader = new RecordReader(records, networkId, sink);
   while (!reader.isAtEnd) reader.next();
@@ -45,7 +51,11 @@ class RecordReader {
   next(): void {
     const [input, sink] = [this.#input, this.#sink];
     const head = input.byte();
-    switch (head & RECORD_TYPE_MASK) {
+    const type = head & RECORD_TYPE_MASK;
+    if (type !== RecordType.REMOVED_ID && (type === RecordType.HOST) !== (this.#networkId === '')) {
+      throw malformedFrame(`record type ${type} does not belong in this topic`);
+    }
+    switch (type) {
       case RecordType.REMOVED_KEY:
         sink.removeKey(input.string());
         break;
@@ -53,11 +63,11 @@ class RecordReader {
         sink.removeId(input.id());
         break;
       case RecordType.NETWORK:
-        sink.network(Network.decode(input.bytes()));
+        sink.network(this.#message(Network));
         break;
       case RecordType.VIP: {
         const serviceId = this.#service();
-        sink.vip({ ...ServiceVip.decode(input.bytes()), networkId: this.#networkId, serviceId });
+        sink.vip({ ...this.#message(ServiceVip), networkId: this.#networkId, serviceId });
         break;
       }
       case RecordType.HOST:
@@ -70,7 +80,16 @@ class RecordReader {
         sink.endpointState(input.int32(), stateOf(head));
         break;
       default:
-        throw malformedFrame(`unknown record type ${head & RECORD_TYPE_MASK}`);
+        throw malformedFrame(`unknown record type ${type}`);
+    }
+  }
+
+  #message<T>(type: Readonly<{ decode(bytes: Uint8Array): T }>): T {
+    const bytes = this.#input.bytes();
+    try {
+      return type.decode(bytes);
+    } catch (error) {
+      throw malformedFrame(`a record has an invalid protobuf message: ${messageOf(error)}`);
     }
   }
 
@@ -80,7 +99,7 @@ class RecordReader {
       nodeId: input.id(),
       dataPathAddress: this.#address(head),
       hostname: input.string(),
-      overlayMtu: input.varint(),
+      overlayMtu: requireUint32(input.varint(), 'an MTU'),
       wireguardKey: input.string() || undefined,
     };
   }
@@ -127,8 +146,13 @@ class RecordReader {
   #address(head: number): string {
     if ((head & RecordFlag.LITERAL_ADDRESS) !== 0) return this.#input.string();
     this.#lastAddress += this.#input.signed();
-    return unpackAddress(this.#lastAddress);
+    return unpackAddress(requireUint32(this.#lastAddress, 'an address'));
   }
+}
+
+function requireUint32(value: number, name: string): number {
+  if (value < 0 || value > MAX_UINT32) throw malformedFrame(`${name} is out of range`);
+  return value;
 }
 
 function stateOf(head: number): EndpointState {

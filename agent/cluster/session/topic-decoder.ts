@@ -6,9 +6,11 @@ import {
   type TopicFrame,
   type TopicsHello,
 } from '../../../shared/gen/shoal/v1/dispatcher.ts';
-import { malformedFrame } from '../../../shared/topics/bytes.ts';
-import { HOSTS_TOPIC } from '../../../shared/topics/keys.ts';
+import { MAX_ID_LENGTH, malformedFrame } from '../../../shared/topics/bytes.ts';
+import { HOSTS_TOPIC, keyOf, networkOfTopic } from '../../../shared/topics/keys.ts';
 import { type ChangeListener, TopicReplica } from './topic-replica.ts';
+
+const FRAME_KINDS: ReadonlySet<number> = new Set(Object.values(FrameKind));
 
 /**
  * Converts the topic frames of assignment updates into ordinary assignment items. The decoder keeps its topics from one
@@ -59,6 +61,8 @@ export class TopicDecoder {
   }
 
   #apply({ topic, kind, records }: TopicFrame, changed: ChangeListener): void {
+    if (!isTopicName(topic)) throw malformedFrame('a frame has an invalid topic name');
+    if (!FRAME_KINDS.has(kind)) throw malformedFrame(`unknown frame kind ${kind}`);
     if (kind !== FrameKind.DELTA) {
       for (const key of this.#topics.get(topic)?.items.keys() ?? []) changed(key, undefined);
       this.#topics.delete(topic);
@@ -69,4 +73,10 @@ export class TopicDecoder {
     if (replica === undefined) throw malformedFrame(`this node does not hold the topic ${topic}`);
     replica.apply(records, this.#topics.get(HOSTS_TOPIC), changed);
   }
+}
+
+function isTopicName(topic: string): boolean {
+  if (topic === HOSTS_TOPIC) return true;
+  const id = networkOfTopic(topic);
+  return id !== '' && id.length <= MAX_ID_LENGTH && topic === keyOf.network(id);
 }

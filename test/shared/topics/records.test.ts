@@ -34,10 +34,10 @@ const hostFields: Fields<Host> = {
   wireguardKey: optionalText,
 };
 
-function decode(records: Buffer): unknown[] {
+function decode(records: Buffer, networkId = ''): unknown[] {
   const items: unknown[] = [];
   const keep = (item: unknown) => void items.push(item);
-  readRecords(records, 'net', partialFake<RecordSink>({ host: keep, endpoint: keep }));
+  readRecords(records, networkId, partialFake<RecordSink>({ host: keep, endpoint: keep }));
   return items;
 }
 
@@ -50,12 +50,14 @@ test('endpoints and hosts survive encoding', (t) => {
     fc.property(fc.array(endpoint), fc.array(host), fc.boolean(), (endpoints, hosts, withNames) => {
       const writer = new RecordWriter();
       for (const one of endpoints) writer.endpoint(one, undefined, withNames);
-      for (const one of hosts) writer.host(one);
+      const hostWriter = new RecordWriter();
+      for (const one of hosts) hostWriter.host(one);
       const names = withNames ? {} : { name: '', hostNames: [] };
-      t.deepEqual(decode(writer.finish()), [
-        ...endpoints.map((one) => ({ ...one, ...names })),
-        ...hosts,
-      ]);
+      t.deepEqual(
+        decode(writer.finish(), 'net'),
+        endpoints.map((one) => ({ ...one, ...names })),
+      );
+      t.deepEqual(decode(hostWriter.finish()), hosts);
     }),
   );
 });
