@@ -98,7 +98,7 @@ class PoolLoop implements LoopBody {
 
   onCommit(batch: ChangeBatch): boolean {
     if (!this.#hasPool()) {
-      if (this.#isTracking) this.#waiting.clear();
+      if (this.#waiting.size > 0) this.#waiting.clear();
       [this.#isTracking, this.#scan] = [false, undefined];
       return false;
     }

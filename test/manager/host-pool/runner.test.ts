@@ -1,0 +1,47 @@
+import test from 'ava';
+import { runHostPool } from '../../../manager/host-pool/runner.ts';
+import { createAction, removeAction, updateAction } from '../../../manager/store/tables.ts';
+import {
+  type Cluster,
+  type ClusterSpec,
+  type HostPoolSpec,
+  TaskState,
+} from '../../../shared/gen/shoal/v1/objects.ts';
+import { silentLog } from '../../../shared/log.ts';
+import { DEFAULT_HOST_POOL } from '../../../shared/model/cluster/host-pool.ts';
+import { clusterFixture, nodeFixture, serviceFixture, taskOf } from '../../support/objects.ts';
+import { storeFixture } from '../../support/store.ts';
+
+for (const isDeleted of [false, true]) {
+  const title = isDeleted
+    ? 'no host is provisioned for a task that was deleted while node autoscaling was off'
+    : 'a host is provisioned for a task that was pending before node autoscaling was turned on';
+  test(title, async (t) => {
+    const status = { state: TaskState.PENDING, err: 'no suitable node' };
+    const task = taskOf(serviceFixture(), { status });
+    const fixture = await storeFixture({ cluster: [clusterFixture()], node: [nodeFixture()] });
+    const { store, writer, clock } = fixture;
+    const setPool = (hostPool: HostPoolSpec | undefined) => {
+      const cluster = store.cluster() as Cluster;
+      const spec = { ...(cluster.spec as ClusterSpec), hostPool };
+      return writer.write([updateAction('cluster', { ...cluster, spec })]);
+    };
+    const calls: string[] = [];
+    const program = { call: async (action: string) => void calls.push(action) };
+    const stop = new AbortController();
+    const deps = { ...fixture, log: silentLog, program, rootDigest: () => 'd'.repeat(50) };
+    const ended = runHostPool(deps, stop.signal);
+    // The loop pauses after its first round, so no round sees the following states.
+    await clock.advance(1);
+    const settings = { ...DEFAULT_HOST_POOL, max: 1, pendingNs: 0 };
+    await setPool(settings);
+    await writer.write([createAction('task', task)]);
+    await setPool(undefined);
+    if (isDeleted) await writer.write([removeAction('task', task.id, 0)]);
+    await setPool(settings);
+    await clock.advance(2000);
+    stop.abort();
+    await ended;
+    t.deepEqual(calls, isDeleted ? [] : ['add']);
+  });
+}
