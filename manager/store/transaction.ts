@@ -277,8 +277,8 @@ export function nameConflict(table: TableName, name: string): string {
 }
 
 /**
- * Returns a copy of a decoded object that reuses the stored object's unchanged fields. Repeated updates of a task then share one spec, and
- * equal values are usually `===`.
+ * Returns a copy of a decoded object that reuses the stored object's unchanged fields. Repeated updates of a task
+ * then share one spec, and equal values are usually `===`.
  */
 function shareContent<T extends AnyObject>(stored: T, decoded: T): T {
   const shared: T = { ...decoded };

@@ -1,3 +1,4 @@
+import { deepStrictEqual } from 'node:assert';
 import {
   BinaryReader as LibraryReader,
   BinaryWriter as LibraryWriter,
@@ -111,4 +112,66 @@ test('strings are decoded in the same way as by the library, also if they are no
     { numRuns: 1_000 },
   );
   t.throws(() => new BinaryReader(Uint8Array.of(3, 97, 98)).string(), { instanceOf: RangeError });
+});
+
+test('arbitrary input is read, or rejected, in the same way as by the library', (t) => {
+  // Small bytes are valid lengths, and the others start or continue varints and UTF-8 sequences.
+  const byte = fc.oneof(
+    fc.nat(8),
+    fc.nat(255),
+    fc.constantFrom(0x80, 0xbf, 0xc0, 0xe0, 0xed, 0xf0, 0xf4, 0xff),
+  );
+  const method = fc.constantFrom(
+    ...(['string', 'string', 'bytes', 'uint32', 'int64', 'bool', 'double'] as const),
+  );
+  fc.assert(
+    fc.property(
+      fc.array(byte, { maxLength: 300, size: 'max' }),
+      fc.array(method, { minLength: 1, maxLength: 40, size: 'max' }),
+      fc.boolean(),
+      (bytes, methods, isBuffer) => {
+        // The input is part of a larger array, as in a batch of Raft entries.
+        const padded = [0x61, 0x61, ...bytes, 0x61, 0x61];
+        const input = (isBuffer ? Buffer.from(padded) : Uint8Array.from(padded)).subarray(2, -2);
+        const readAll = (reader: LibraryReader) =>
+          methods.map((name) => {
+            try {
+              return [reader[name](), reader.pos];
+            } catch (error) {
+              return String(error);
+            }
+          });
+        deepStrictEqual(readAll(new BinaryReader(input)), readAll(new LibraryReader(input)));
+      },
+    ),
+    { numRuns: 1_000 },
+  );
+  t.pass();
+});
+
+test('writers that take turns, are reused or are abandoned do not affect each other or earlier results', (t) => {
+  const step = fc.tuple(
+    fc.nat(2),
+    fc.constantFrom('write', 'write', 'finish', 'discard', 'abandon'),
+    fc.constantFrom(0, 1, 200, 4096, 10_000, 70_000),
+  );
+  fc.assert(
+    fc.property(fc.array(step, { maxLength: 40, size: 'max' }), (steps) => {
+      const writers = new Map<number, [BinaryWriter, LibraryWriter]>();
+      const results: [Uint8Array, Uint8Array][] = [];
+      for (const [i, [id, action, length]] of steps.entries()) {
+        const [own, library] = writers.get(id) ?? [new BinaryWriter(), new LibraryWriter()];
+        writers.set(id, [own, library]);
+        for (const to of [own, library])
+          to.fork()
+            .bytes(Buffer.alloc(length, i + 1))
+            .join();
+        if (action === 'finish') results.push([own.finish(), library.finish()]);
+        else if (action === 'discard') deepStrictEqual(own.discard(), library.finish().length);
+        else if (action === 'abandon') writers.delete(id);
+      }
+      return results.every(([own, library]) => Buffer.compare(own, library) === 0);
+    }),
+  );
+  t.pass();
 });
