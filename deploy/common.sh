@@ -30,8 +30,8 @@ find_lib() {
 # The Node flags of shoald and the manager.
 # --use-openssl-ca uses the system's root certificates, as Docker does, and loads them on demand. Node's bundled roots and
 # NODE_EXTRA_CA_CERTS would be parsed at startup and kept in memory (1.5 MiB each in shoald and the manager).
-# --bytecode-old-age lets the first idle garbage collection free code that ran only at startup (shared/io/idle-trim.ts).
-node_flags=(--expose-gc --use-openssl-ca --bytecode-old-age=2)
+# Do not add V8 flags here. They invalidate the code cache of Node's built-in modules.
+node_flags=(--use-openssl-ca)
 
 # Builds a checkout's JavaScript into the directory $1.
 build_into() { "$node" "${node_flags[@]}" --disable-warning=ExperimentalWarning "$root/deploy/build.ts" "$1"; }

@@ -1,5 +1,6 @@
 import { join } from 'node:path';
-import { getHeapStatistics } from 'node:v8';
+import { getHeapStatistics, setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
 import { isMainThread } from 'node:worker_threads';
 import { checksUntilNext, decideTrim, TRIM_START } from '../idle-trim.ts';
 import { LIB_DIRECTORY } from './lib-directory.ts';
@@ -14,11 +15,10 @@ const ADDON = join(LIB_DIRECTORY, 'malloc-trim.node');
  * rounds. The main thread also releases freed buffers that the C library holds (13 MiB in shoald after an image
  * import).
  *
- * The function does nothing without `--expose-gc`, and does not keep the process alive. `isAtWork` reports work that
+ * The function does not keep the process alive. `isAtWork` reports work that
  * uses little CPU on this thread. A collection during such work would discard compiled code that is about to run again.
  */
 export function trimWhenIdle(isAtWork: () => boolean = () => false): void {
-  if (globalThis.gc === undefined) return;
   const { collect = collectTwice, mallocTrim } = loadAddon();
   const trimMalloc = isMainThread ? mallocTrim : undefined;
   let state = TRIM_START;
@@ -34,6 +34,9 @@ export function trimWhenIdle(isAtWork: () => boolean = () => false): void {
     const decision = decideTrim(state, sample);
     state = decision.state;
     if (!decision.collect) return;
+    // Let the collection free code that ran only at startup. On the command line, a V8 flag would invalidate the code
+    // cache of Node's built-in modules, which doubles the startup time.
+    setFlagsFromString('--bytecode-old-age=2');
     collect();
     trimMalloc?.();
     state = { ...state, settledBytes: heldBytes(), liveBytes: heapBytes() };
@@ -72,7 +75,9 @@ function heldBytes(): number {
  * pages in a pool instead of returning them to the kernel.
  */
 function collectTwice(): void {
-  globalThis.gc?.({ type: 'major', execution: 'sync', flavor: 'last-resort' });
+  setFlagsFromString('--expose-gc');
+  const gc: NodeJS.GCFunction = runInNewContext('gc');
+  gc({ type: 'major', execution: 'sync', flavor: 'last-resort' });
 }
 
 /** Loads the native addon. Returns an empty object if it was not built. */

@@ -60,6 +60,8 @@ static napi_value map_source(napi_env env, napi_callback_info info) {
     return NULL;
   char *mapped = mmap(NULL, length, PROT_READ, MAP_PRIVATE, fd, 0);
   if (mapped == MAP_FAILED) return NULL;
+  /* With huge pages, compiling one function would make 2 MiB resident. */
+  madvise(mapped, length, MADV_NOHUGEPAGE);
   source = mapped;
   source_length = length;
   node_api_create_external_string_latin1(env, source, source_length, NULL, NULL, &result, &copied);
