@@ -59,6 +59,11 @@ import { StoreWriter } from './store/writer.ts';
 const REMOVED_LINGER_MS = 1_000;
 const CATCH_UP_TIMEOUT_MS = 10_000;
 const TRANSFER_TIMEOUT_MS = 2_000;
+/**
+ * A manager with more agent sessions than this never counts as idle, and leaves garbage collection to V8. Heartbeats
+ * allocate continuously, and a full collection would pause all sessions.
+ */
+const IDLE_MAX_SESSIONS = 100;
 
 const token = <T>(name: string) => Symbol(name) as InjectionToken<T>; // The cast lets resolve() infer T.
 const START = token<ManagerStart>('Start');
@@ -252,7 +257,7 @@ async function main(): Promise<void> {
   ]);
   await server.listen(start.listenAddress);
   await server.listenLocal(start.socketPath);
-  trimWhenIdle();
+  trimWhenIdle(() => services.dispatcher.nodes().length > IDLE_MAX_SESSIONS);
   log.info('manager is up', { address: start.advertiseAddress });
 
   await aborted(stop.signal);
