@@ -35,6 +35,8 @@ export interface CertificateSigner {
   signServer(request: ServerSignRequest): string;
   /** Returns the digest of the first certificate's public key. */
   keyDigest(certificatePem: string): string;
+  /** A faster `keyDigest` for a certificate that `sign` returned. */
+  issuedKeyDigest(certificatePem: string): string;
   /** Returns the node that a certificate identifies. Throws ShoalError `invalid-argument` if it is malformed. */
   holderOf(certificatePem: string): CertificateHolder | undefined;
   isIssuedByAny(certificatePem: string, rootsPem: string): boolean;
@@ -104,14 +106,20 @@ export class CertificateAuthority {
     const { role, host, labels = {} } = this.#entryByToken(request.token, cluster, root);
     const nodeId = newId(this.#deps.random);
     // Sign before writing, so that an invalid request does not leave a node object behind.
-    const certificatePem = await this.#sign(request.csrPem, nodeId, role, cluster, root);
+    const { certificatePem, keyDigest } = await this.#sign(
+      request.csrPem,
+      nodeId,
+      role,
+      cluster,
+      root,
+    );
     const node = Node.fromPartial({
       id: nodeId,
       meta: {},
       spec: { role, labels, availability: request.availability },
       status: { state: NodeState.UNKNOWN },
       certificateRole: role,
-      certificateKeyDigest: this.#deps.signer.keyDigest(certificatePem),
+      certificateKeyDigest: keyDigest,
     });
     const pooled = host && admitted(cluster, node, host);
     const actions =
@@ -165,9 +173,8 @@ export class CertificateAuthority {
       const node = this.#deps.store.get('node', nodeId);
       if (node === undefined) throw new NodeRemovedError(nodeId);
       const role = roleNow(node);
-      const certificatePem = await this.#sign(csrPem, nodeId, role, cluster, root);
-      const certificateKeyDigest = this.#deps.signer.keyDigest(certificatePem);
-      const next = { ...node, certificateRole: role, certificateKeyDigest };
+      const { certificatePem, keyDigest } = await this.#sign(csrPem, nodeId, role, cluster, root);
+      const next = { ...node, certificateRole: role, certificateKeyDigest: keyDigest };
       try {
         await this.#deps.writer.write([updateAction('node', next)], signal);
         return this.#response(nodeId, role, certificatePem, cluster, root);
@@ -289,16 +296,21 @@ export class CertificateAuthority {
     role: NodeRole,
     cluster: Cluster,
     root: RootCa,
-  ): Promise<string> {
-    const nowMs = this.#deps.clock.now();
+  ): Promise<{ certificatePem: string; keyDigest: string }> {
+    const { signer, clock } = this.#deps;
+    const nowMs = clock.now();
     const { certificatePem, keyPem } = signingRoot(root);
     const holder = { nodeId, role: roleName(role), clusterId: cluster.id };
     const servers = cluster.spec?.externalCas ?? [];
     if (servers.length > 0) {
       const external = await externalSigner(this.#deps);
-      return (await external.signNode(servers, csrPem, holder)) + chainPem(root, nowMs);
+      const signed = await external.signNode(servers, csrPem, holder);
+      return {
+        certificatePem: signed + chainPem(root, nowMs),
+        keyDigest: signer.keyDigest(signed),
+      };
     }
-    const signed = this.#deps.signer.sign({
+    const signed = signer.sign({
       csrPem,
       caCertificatePem: certificatePem,
       caKeyPem: keyPem,
@@ -306,7 +318,10 @@ export class CertificateAuthority {
       validityMs: validityMsOf(cluster.spec),
       nowMs,
     });
-    return signed + chainPem(root, nowMs);
+    return {
+      certificatePem: signed + chainPem(root, nowMs),
+      keyDigest: signer.issuedKeyDigest(signed),
+    };
   }
 
   #response(

@@ -63,6 +63,10 @@ const OID = {
   clientAuth: '1.3.6.1.5.5.7.3.2',
 } as const;
 
+/** Positions in the body of a version 3 certificate, which always starts with the version field. */
+const SUBJECT_FIELD = 5;
+const PUBLIC_KEY_FIELD = 6;
+
 const SIGNATURE_ALGORITHM = sequence(objectId(OID.ecdsaWithSha256));
 /**
  * Key usage bits. A leaf has digitalSignature (bit 0, seven unused bits). A CA has keyCertSign and cRLSign (bits 5 and
@@ -168,12 +172,20 @@ export function keyBitsOf(publicKey: Uint8Array): Uint8Array {
 
 /** Returns the DER subject Name of a certificate. */
 export function subjectOf(certificate: Uint8Array): Uint8Array {
+  return bodyField(certificate, SUBJECT_FIELD);
+}
+
+/** Returns the DER SubjectPublicKeyInfo of a certificate. */
+export function publicKeyOf(certificate: Uint8Array): Uint8Array {
+  return bodyField(certificate, PUBLIC_KEY_FIELD);
+}
+
+function bodyField(certificate: Uint8Array, position: number): Uint8Array {
   const [outer] = readDer(certificate);
   const [body] = outer === undefined ? [] : readDer(outer.content);
-  // A version 3 certificate always has the version field, so the subject is the sixth field.
-  const subject = body === undefined ? undefined : readDer(body.content)[5];
-  if (subject?.tag !== TAG.sequence) throw new RangeError('cannot parse certificate');
-  return subject.raw;
+  const field = body === undefined ? undefined : readDer(body.content)[position];
+  if (field?.tag !== TAG.sequence) throw new RangeError('cannot parse certificate');
+  return field.raw;
 }
 
 function notARequest(): RangeError {

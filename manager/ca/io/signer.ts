@@ -2,6 +2,7 @@ import { grantedLabels } from '../../../shared/pki/io/labelled-token.ts';
 import { isRecoverySigned, keyDigest } from '../../../shared/pki/io/trust.ts';
 import {
   isIssuedByAny,
+  issuedKeyDigest,
   parseCertificate,
   rootDigest,
   signCsr,
@@ -16,6 +17,7 @@ export const localSigner: CertificateSigner = {
   signServer: signServerCsr,
   rootDigest,
   keyDigest,
+  issuedKeyDigest,
   holderOf(certificatePem) {
     const { nodeId, role, clusterId } = parseCertificate(certificatePem);
     return role === undefined || nodeId === '' ? undefined : { nodeId, role, clusterId };

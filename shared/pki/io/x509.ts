@@ -18,6 +18,7 @@ import {
   keyBitsOf,
   nameOf,
   parseRequest,
+  publicKeyOf,
   requestBody,
   signed,
   subjectOf,
@@ -266,6 +267,15 @@ export function isIssuedByAny(certificatePem: string, rootsPem: string): boolean
 /** Returns the digest used in join tokens, which is the SHA-256 of the first certificate's DER bytes in base 36. */
 export function rootDigest(rootPem: string): string {
   return digestToken(createHash('sha256').update(derOf(rootPem)).digest());
+}
+
+/**
+ * Returns the same digest as `keyDigest`, without the cost of decoding and encoding the key. Use it only for a result of
+ * `signCsr`, because it does not validate the certificate.
+ */
+export function issuedKeyDigest(certificatePem: string): string {
+  const publicKey = publicKeyOf(derOf(certificatePem));
+  return digestToken(createHash('sha256').update(publicKey).digest());
 }
 
 /** Verifies a certificate request and returns its public key in DER. Throws the same errors as `signCsr`. */

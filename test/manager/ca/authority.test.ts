@@ -68,6 +68,7 @@ for (const role of ['worker', 'manager'] as const) {
       spec: { role: expected, availability: NodeAvailability.DRAIN },
       status: { state: NodeState.UNKNOWN },
       certificateRole: expected,
+      certificateKeyDigest: localSigner.keyDigest(answer.certificatePem),
     });
     const now = the.clock.now();
     t.like(parseCertificate(answer.certificatePem), {
