@@ -2,15 +2,17 @@ import type { Random } from './random.ts';
 
 const ID_LENGTH = 25;
 const ID_PATTERN = /^[0-9a-z]{25}$/;
+/** Holds the bits of the ID being created. A view of each new array would make V8 move that array off the heap. */
+const idBytes = new Uint8Array(16);
+const idView = new DataView(idBytes.buffer);
 
 /**
  * Returns a new object ID in Swarm's format, which encodes 128 random bits as 25 characters of [0-9a-z]. IDs are never
  * reused, so equal IDs always refer to the same object.
  */
 export function newId(random: Random): string {
-  const bytes = random.bytes(16);
-  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-  const value = (view.getBigUint64(0) << 64n) | view.getBigUint64(8);
+  idBytes.set(random.bytes(idBytes.length));
+  const value = (idView.getBigUint64(0) << 64n) | idView.getBigUint64(8);
   return value.toString(36).padStart(ID_LENGTH, '0');
 }
 
