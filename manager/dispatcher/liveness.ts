@@ -413,6 +413,8 @@ function evaluateNode(
   const status: NodeStatus = { state: NodeState.READY, message: '', address };
   const hasChanged =
     seen.description !== undefined && !sameValue(seen.description, node.description);
+  // Share the store's copy of an equal description, so that later evaluations compare only references.
+  if (!hasChanged && seen.description !== undefined) seen.description = node.description;
   if (!hasChanged && sameValue(status, node.status)) return undefined;
   return { nodeId: node.id, status, description: hasChanged ? seen.description : undefined };
 }
