@@ -29,12 +29,10 @@ const task = fc.record({
     message: fc.constantFrom('', 'error'),
     atMs: fc.integer({ min: 1, max: 5 }),
   }),
-  spec: fc
-    .nat(3)
-    .map((n) => ({
-      container: {},
-      resources: { reservations: { nanoCpus: n, memoryBytes: 2 * n } },
-    })),
+  spec: fc.nat(3).map((n) => ({
+    container: {},
+    resources: { reservations: { nanoCpus: n, memoryBytes: 2 * n } },
+  })),
 });
 const query = fc.record({
   search: fc.constantFrom('', '', 'WEB9.', 'host', 'fail'),
