@@ -65,9 +65,6 @@ const MAX_WRITE_ACTIONS = 1000;
 /** Minimum pause between reconciliation rounds, so that store changes that arrive together are batched. */
 const DEBOUNCE_MS = 3;
 const MAX_DEBOUNCE_MS = 250;
-/** A round is large if it has this many units, or if computing it takes this long. */
-const LARGE_ROUND_UNITS = 100;
-const LARGE_ROUND_MS = 10;
 const CONFLICTS: readonly ErrorCode[] = [
   'out-of-sequence',
   'not-found',
@@ -75,14 +72,10 @@ const CONFLICTS: readonly ErrorCode[] = [
   'failed-precondition',
 ];
 
-/** The stores for which a leader loop has computed a large round in the current turn of the event loop. */
-const busyStores = new WeakSet<WatchableStore>();
-
 /**
  * Runs `body` until `signal` aborts. The first change after an idle period is handled immediately, and later changes
  * are batched into rounds. The pause between rounds is twice the time that `decide` took, up to `MAX_DEBOUNCE_MS`. This
- * limits a loop to about a third of a core, however fast changes arrive. After a large round, the other loops wait for
- * the next turn of the event loop, so that requests and heartbeats are handled in between.
+ * limits a loop to about a third of a core, however fast changes arrive.
  *
  * After a write conflict, the round is recomputed from fresh state, first immediately and then with growing pauses and
  * smaller transactions. All other errors are retried with backoff. Only the signal ends the loop.
@@ -104,17 +97,12 @@ export async function runLeaderLoop(
     wakeup.notify();
     while (!signal.aborted) {
       await wakeup.wait(signal);
-      while (busyStores.has(store)) await sleep(clock, 0, signal);
       let pauseMs = DEBOUNCE_MS;
       const startMs = clock.monotonicMs();
       try {
         const round = body.decide();
         const elapsedMs = clock.monotonicMs() - startMs;
         pauseMs = Math.min(MAX_DEBOUNCE_MS, Math.max(DEBOUNCE_MS, 2 * elapsedMs));
-        if (round.units.length >= LARGE_ROUND_UNITS || elapsedMs >= LARGE_ROUND_MS) {
-          busyStores.add(store);
-          clock.after(0, () => busyStores.delete(store));
-        }
         for (const actions of batchUnits(round.units, { maxActions: backoff.maxActions })) {
           await deps.writer.write(actions, signal);
         }

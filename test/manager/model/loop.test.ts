@@ -1,4 +1,3 @@
-import { setImmediate } from 'node:timers/promises';
 import test from 'ava';
 import {
   batchUnits,
@@ -8,7 +7,6 @@ import {
   type Unit,
 } from '../../../manager/model/loop.ts';
 import { createAction } from '../../../manager/store/tables.ts';
-import type { Clock } from '../../../shared/clock.ts';
 import { type ErrorCode, NotLeaderError, ShoalError } from '../../../shared/errors.ts';
 import { TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { silentLog } from '../../../shared/log.ts';
@@ -144,43 +142,3 @@ test('batchUnits() keeps the order, keeps units whole and stays below both limit
   );
   t.deepEqual(batchUnits([]), []);
 });
-
-for (const [size, unitCount, expected] of [
-  ['large', 100, [1, 2, 3]],
-  ['small', 99, [3, 3, 3]],
-] as const) {
-  test(`${size} rounds of several loops run in ${new Set(expected).size} turns of the event loop`, async (t) => {
-    const fixture = await storeFixture();
-    // The test runs the timers without a delay. Those that are started during one turn are due in the next.
-    const due: (() => void)[] = [];
-    const clock: Clock = {
-      now: () => 0,
-      monotonicMs: () => 0,
-      after: (delayMs, fn) => {
-        if (delayMs === 0) due.push(fn);
-        return { cancel: () => undefined };
-      },
-    };
-    let rounds = 0;
-    const body: LoopBody = {
-      name: 'test',
-      start: () => undefined,
-      onCommit: () => false,
-      decide: () => {
-        rounds += 1;
-        return { units: Array.from({ length: unitCount }, unit) };
-      },
-      failed: (code) => t.fail(code),
-    };
-    const stop = new AbortController();
-    const deps = { ...fixture, clock, log: silentLog };
-    const loops = expected.map(() => runLeaderLoop(deps, body, stop.signal));
-    for (const roundsSoFar of expected) {
-      await setImmediate();
-      t.is(rounds, roundsSoFar);
-      for (const fn of due.splice(0)) fn();
-    }
-    stop.abort();
-    await Promise.all(loops);
-  });
-}
