@@ -1,6 +1,8 @@
 // The layout of `TopicFrame.records` is described in README.md. Each record starts with one byte that holds its type in
 // the low three bits and its flags in the other bits.
 
+import { formatIp, parseIp } from '../model/network/cidr.ts';
+
 export const RECORD_TYPE_MASK = 0b111;
 
 export const RecordType = {
@@ -24,18 +26,12 @@ export const RecordFlag = {
   DETAILS: 1 << 7,
 } as const;
 
-const OCTET = '(25[0-5]|2[0-4]\\d|1\\d\\d|[1-9]?\\d)';
-const CANONICAL_IPV4 = new RegExp(`^${OCTET}\\.${OCTET}\\.${OCTET}\\.${OCTET}$`);
-
 /** Returns an IPv4 address as a number, or undefined if `unpackAddress` would not restore the same string. */
 export function packAddress(address: string): number | undefined {
-  const match = CANONICAL_IPV4.exec(address);
-  if (match === null) return undefined;
-  return (
-    ((Number(match[1]) * 256 + Number(match[2])) * 256 + Number(match[3])) * 256 + Number(match[4])
-  );
+  const ip = parseIp(address);
+  return ip?.family === 4 ? Number(ip.value) : undefined;
 }
 
 export function unpackAddress(value: number): string {
-  return `${value >>> 24}.${(value >>> 16) & 0xff}.${(value >>> 8) & 0xff}.${value & 0xff}`;
+  return formatIp({ family: 4, value: BigInt(value) });
 }
