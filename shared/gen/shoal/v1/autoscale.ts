@@ -3,6 +3,7 @@
 
 /* eslint-disable */
 import { BinaryReader, BinaryWriter } from "../../../protobuf/io/wire.ts";
+import { ProxySample } from "./ingress.ts";
 
 /** The autoscaling settings of a service. Defaults for absent fields are in shared/model/autoscale/autoscale.ts. */
 export interface AutoscaleSpec {
@@ -213,6 +214,8 @@ export interface TaskSamples {
   samples: TaskSample[];
   /** Connection attempts to services that have no backend on this node's networks. */
   knocks: Knock[];
+  /** Set if the node runs an HTTP proxy. */
+  proxy?: ProxySample | undefined;
 }
 
 /** Rates are averages over the window that ends with the sample. A value that could not be read is absent. */
@@ -2093,7 +2096,7 @@ export const AutoscaleSchedule: MessageFns<AutoscaleSchedule> = {
 };
 
 function createBaseTaskSamples(): TaskSamples {
-  return { samples: [], knocks: [] };
+  return { samples: [], knocks: [], proxy: undefined };
 }
 
 export const TaskSamples: MessageFns<TaskSamples> = {
@@ -2103,6 +2106,9 @@ export const TaskSamples: MessageFns<TaskSamples> = {
     }
     for (const v of message.knocks) {
       Knock.encode(v!, writer.uint32(18).fork()).join();
+    }
+    if (message.proxy !== undefined) {
+      ProxySample.encode(message.proxy, writer.uint32(26).fork()).join();
     }
     return writer;
   },
@@ -2136,6 +2142,14 @@ export const TaskSamples: MessageFns<TaskSamples> = {
             message.knocks.push(Knock.decode(reader, reader.uint32()));
             continue;
           }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.proxy = ProxySample.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2155,6 +2169,9 @@ export const TaskSamples: MessageFns<TaskSamples> = {
     const message = createBaseTaskSamples();
     message.samples = object.samples?.map((e) => TaskSample.fromPartial(e)) || [];
     message.knocks = object.knocks?.map((e) => Knock.fromPartial(e)) || [];
+    message.proxy = (object.proxy !== undefined && object.proxy !== null)
+      ? ProxySample.fromPartial(object.proxy)
+      : undefined;
     return message;
   },
 };

@@ -20,6 +20,7 @@ import {
   type UntypedServiceImplementation,
 } from "@grpc/grpc-js";
 import { TaskSamples } from "./autoscale.ts";
+import { AcmeChallenge, HostCertificate, HttpIngressSettings, ServiceRoutes } from "./ingress.ts";
 import { LogPublication, LogPublicationEnd, LogSubscription } from "./logs.ts";
 import { Config, ImagePolicy, Network, Node, NodeDescription, PortConfig, Secret, Task } from "./objects.ts";
 import { TaskStatusChange } from "./store.ts";
@@ -319,7 +320,8 @@ export namespace TopicFrame_Kind {
 export interface AssignmentChange {
   /**
    * Key of the item: "task/ID", "secret/ID", "config/ID", "network/ID", "vip/NETWORK/SERVICE",
-   * "endpoint/NETWORK/TASK", "host/NODE", "sampling/SERVICE".
+   * "endpoint/NETWORK/TASK", "host/NODE", "sampling/SERVICE", "proxy/settings", "routes/SERVICE",
+   * "certificate/HOST", "challenge/TOKEN".
    */
   key: string;
   /** Absent if the item was removed. */
@@ -342,6 +344,12 @@ export interface AssignmentItem {
     | { $case: "endpoint"; value: Endpoint }
     | { $case: "host"; value: Host }
     | { $case: "sampling"; value: Sampling }
+    | //
+    /** The remaining kinds are sent only to nodes that run a proxy, and only while a route exists. */
+    { $case: "proxy"; value: HttpIngressSettings }
+    | { $case: "routes"; value: ServiceRoutes }
+    | { $case: "certificate"; value: HostCertificate }
+    | { $case: "challenge"; value: AcmeChallenge }
     | undefined;
   /**
    * True while some node may still send new connections to this stopping task. The agent delays the stop signal until
@@ -372,7 +380,15 @@ export interface ServiceVip {
     | string
     | undefined;
   /** The services that can connect to this service's tasks on this network. If absent, all can. */
-  allowFrom?: AllowFrom | undefined;
+  allowFrom?:
+    | AllowFrom
+    | undefined;
+  /** The task ports of the service's HTTP routes, which only proxies can connect to. Set only on the ingress network. */
+  http?: HttpPorts | undefined;
+}
+
+export interface HttpPorts {
+  ports: number[];
 }
 
 export interface AllowFrom {
@@ -2954,6 +2970,18 @@ export const AssignmentItem: MessageFns<AssignmentItem> = {
       case "sampling":
         Sampling.encode(message.item.value, writer.uint32(74).fork()).join();
         break;
+      case "proxy":
+        HttpIngressSettings.encode(message.item.value, writer.uint32(90).fork()).join();
+        break;
+      case "routes":
+        ServiceRoutes.encode(message.item.value, writer.uint32(98).fork()).join();
+        break;
+      case "certificate":
+        HostCertificate.encode(message.item.value, writer.uint32(106).fork()).join();
+        break;
+      case "challenge":
+        AcmeChallenge.encode(message.item.value, writer.uint32(114).fork()).join();
+        break;
     }
     if (message.draining !== undefined) {
       writer.uint32(64).bool(message.draining);
@@ -3041,6 +3069,38 @@ export const AssignmentItem: MessageFns<AssignmentItem> = {
             message.item = { $case: "sampling", value: Sampling.decode(reader, reader.uint32()) };
             continue;
           }
+          case 11: {
+            if (tag !== 90) {
+              break;
+            }
+
+            message.item = { $case: "proxy", value: HttpIngressSettings.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 12: {
+            if (tag !== 98) {
+              break;
+            }
+
+            message.item = { $case: "routes", value: ServiceRoutes.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 13: {
+            if (tag !== 106) {
+              break;
+            }
+
+            message.item = { $case: "certificate", value: HostCertificate.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 14: {
+            if (tag !== 114) {
+              break;
+            }
+
+            message.item = { $case: "challenge", value: AcmeChallenge.decode(reader, reader.uint32()) };
+            continue;
+          }
           case 8: {
             if (tag !== 64) {
               break;
@@ -3123,6 +3183,30 @@ export const AssignmentItem: MessageFns<AssignmentItem> = {
         }
         break;
       }
+      case "proxy": {
+        if (object.item?.value !== undefined && object.item?.value !== null) {
+          message.item = { $case: "proxy", value: HttpIngressSettings.fromPartial(object.item.value) };
+        }
+        break;
+      }
+      case "routes": {
+        if (object.item?.value !== undefined && object.item?.value !== null) {
+          message.item = { $case: "routes", value: ServiceRoutes.fromPartial(object.item.value) };
+        }
+        break;
+      }
+      case "certificate": {
+        if (object.item?.value !== undefined && object.item?.value !== null) {
+          message.item = { $case: "certificate", value: HostCertificate.fromPartial(object.item.value) };
+        }
+        break;
+      }
+      case "challenge": {
+        if (object.item?.value !== undefined && object.item?.value !== null) {
+          message.item = { $case: "challenge", value: AcmeChallenge.fromPartial(object.item.value) };
+        }
+        break;
+      }
     }
     message.draining = object.draining ?? undefined;
     message.drainWaitsFor = object.drainWaitsFor ?? undefined;
@@ -3141,6 +3225,7 @@ function createBaseServiceVip(): ServiceVip {
     hold: false,
     address6: undefined,
     allowFrom: undefined,
+    http: undefined,
   };
 }
 
@@ -3172,6 +3257,9 @@ export const ServiceVip: MessageFns<ServiceVip> = {
     }
     if (message.allowFrom !== undefined) {
       AllowFrom.encode(message.allowFrom, writer.uint32(74).fork()).join();
+    }
+    if (message.http !== undefined) {
+      HttpPorts.encode(message.http, writer.uint32(82).fork()).join();
     }
     return writer;
   },
@@ -3261,6 +3349,14 @@ export const ServiceVip: MessageFns<ServiceVip> = {
             message.allowFrom = AllowFrom.decode(reader, reader.uint32());
             continue;
           }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.http = HttpPorts.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3289,6 +3385,76 @@ export const ServiceVip: MessageFns<ServiceVip> = {
     message.allowFrom = (object.allowFrom !== undefined && object.allowFrom !== null)
       ? AllowFrom.fromPartial(object.allowFrom)
       : undefined;
+    message.http = (object.http !== undefined && object.http !== null) ? HttpPorts.fromPartial(object.http) : undefined;
+    return message;
+  },
+};
+
+function createBaseHttpPorts(): HttpPorts {
+  return { ports: [] };
+}
+
+export const HttpPorts: MessageFns<HttpPorts> = {
+  encode(message: HttpPorts, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.ports.length !== 0) {
+      writer.uint32(10).fork();
+      for (const v of message.ports) {
+        writer.uint32(v);
+      }
+      writer.join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): HttpPorts {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseHttpPorts();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag === 8) {
+              message.ports.push(reader.uint32());
+
+              continue;
+            }
+
+            if (tag === 10) {
+              const end2 = reader.uint32() + reader.pos;
+              while (reader.pos < end2) {
+                message.ports.push(reader.uint32());
+              }
+
+              continue;
+            }
+
+            break;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<HttpPorts>): HttpPorts {
+    return HttpPorts.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<HttpPorts>): HttpPorts {
+    const message = createBaseHttpPorts();
+    message.ports = object.ports?.map((e) => e) || [];
     return message;
   },
 };
