@@ -70,6 +70,8 @@ const OPT_IN_KINDS: ReadonlySet<string> = new Set([
   'alert',
   'user',
   'credential',
+  'issuer',
+  'certificate',
 ]);
 /**
  * Number of filtered-out changes after which a watch sends an empty message with the current index. The number is 1/16

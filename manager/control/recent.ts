@@ -9,7 +9,13 @@ import type { Change, WatchableStore } from '../store/types.ts';
 const MAX_CHANGES = 256;
 const NO_DATA = Buffer.alloc(0);
 /** Tables whose changes do not produce Docker events. */
-const TABLES_WITHOUT_EVENTS: ReadonlySet<string> = new Set(['task', 'sink', 'alert']);
+const TABLES_WITHOUT_EVENTS: ReadonlySet<string> = new Set([
+  'task',
+  'sink',
+  'alert',
+  'issuer',
+  'certificate',
+]);
 
 export type RecentChange = Readonly<{
   index: number;

@@ -33,9 +33,24 @@ export function redact(object: StoreObject): StoreObject {
       return { kind: { $case: 'user', value: { ...kind.value, passwordHash: '' } } };
     case 'credential':
       return { kind: { $case: 'credential', value: { ...kind.value, digest: Buffer.alloc(0) } } };
+    case 'issuer':
+      return { kind: { $case: 'issuer', value: withoutKey(kind.value) } };
+    case 'certificate': {
+      const { local, acme, order } = kind.value;
+      const parts = {
+        local: local && withoutKey(local),
+        acme: acme && withoutKey(acme),
+        order: order && withoutKey(order),
+      };
+      return { kind: { $case: 'certificate', value: { ...kind.value, ...parts } } };
+    }
     default:
       return object;
   }
+}
+
+function withoutKey<T extends { keyPem: string }>(holder: T): T {
+  return { ...holder, keyPem: '' };
 }
 
 /**

@@ -230,6 +230,8 @@ export class AssignmentIndex implements TopicContent {
       case 'alert':
       case 'user':
       case 'credential':
+      case 'issuer':
+      case 'certificate':
         break; // Only managers use these store tables, so nodes receive nothing.
       default:
         unreachable(change);

@@ -51,5 +51,6 @@ function* featuresInUse(view: ReadView): Generator<Feature, void, void> {
   for (const { spec } of view.all('service')) yield* usedFeatures('service', spec);
   for (const { spec } of view.all('secret')) yield* usedFeatures('secret', spec);
   for (const { spec } of view.all('config')) yield* usedFeatures('config', spec);
+  if (view.count('certificate') + view.count('issuer') > 0) yield 'route-certificates';
   yield* usedFeatures('cluster', view.cluster()?.spec);
 }

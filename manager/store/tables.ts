@@ -24,6 +24,8 @@ export const TABLE_NAMES = [
   'alert',
   'user',
   'credential',
+  'issuer',
+  'certificate',
 ] as const satisfies readonly TableName[];
 
 const NAMED_TABLES = ['service', 'network', 'secret', 'config', 'user'] as const;

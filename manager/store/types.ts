@@ -1,12 +1,14 @@
 import type {
   Alert,
   Autoscaling,
+  CertificateIssuer,
   Cluster,
   Config,
   Credential,
   EventSink,
   Network,
   Node,
+  RouteCertificate,
   Secret,
   Service,
   Task,
@@ -29,6 +31,8 @@ export interface Tables {
   alert: Alert;
   user: User;
   credential: Credential;
+  issuer: CertificateIssuer;
+  certificate: RouteCertificate;
 }
 export type TableName = keyof Tables;
 
@@ -52,6 +56,8 @@ export interface IndexNames extends Record<TableName, string> {
   sink: never;
   alert: never;
   credential: never;
+  issuer: never;
+  certificate: never;
 }
 
 /** The task counts of a service, or of one iteration of a job. */

@@ -232,6 +232,13 @@ const TABLE = {
     detect: { service: isExtended, cluster: ({ longCertExpiryMs }) => Boolean(longCertExpiryMs) },
     requiredInLog: true,
   },
+  'route-certificates': {
+    title: 'certificates for HTTP routes',
+    usage: '`shoal ingress acme enable`, or a stored certificate of an HTTP route',
+    since: '0.2.0',
+    detect: { cluster: ({ acme }) => acme?.directory && acme },
+    requiredInLog: true,
+  },
   'paced-sessions': {
     title: 'paced sessions',
     usage:

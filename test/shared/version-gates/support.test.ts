@@ -20,6 +20,7 @@ test('every name that was ever announced is still announced', (t) => {
     'extended-specs',
     'subnet-growth',
     'paced-sessions',
+    'route-certificates',
   ];
   const of020 = ['scheduled-jobs', 'event-sinks', 'backup-schedules', 'image-policy'];
   t.deepEqual([...FEATURES].sort(), [...B03E9246_FEATURES, ...later, ...of020].sort());
@@ -28,7 +29,14 @@ test('every name that was ever announced is still announced', (t) => {
 test('supports() accepts commit b03e9246 for the features that it has, and faa161a for none', (t) => {
   t.deepEqual(
     FEATURES.filter((feature) => !supports(B03E9246_FEATURES, feature)),
-    ['provider-accounts', 's3-options', 'extended-specs', 'paced-sessions', 'subnet-growth'],
+    [
+      'provider-accounts',
+      's3-options',
+      'extended-specs',
+      'route-certificates',
+      'paced-sessions',
+      'subnet-growth',
+    ],
   );
   t.false(FEATURES.some((feature) => supports([], feature)));
 });

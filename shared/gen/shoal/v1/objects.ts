@@ -4,6 +4,7 @@
 /* eslint-disable */
 import { BinaryReader, BinaryWriter } from "../../../protobuf/io/wire.ts";
 import { AutoscaleSpec, ScaleMemory, ScaleRecord } from "./autoscale.ts";
+import { AcmeOrder, AcmeSettings, CertificateFailure, IssuedCertificate, OrderAttempt } from "./certificates.ts";
 
 /** Task states in lifecycle order, with the same numbers as in Swarm. A task never returns to an earlier state. */
 export const TaskState = {
@@ -832,6 +833,10 @@ export interface ClusterSpec {
   hostPool?:
     | HostPoolSpec
     | undefined;
+  /** If absent in a request, the stored value is kept. */
+  acme?:
+    | AcmeSettings
+    | undefined;
   /** If not empty, these servers sign certificates instead of the managers. */
   externalCas: ExternalCa[];
   /** Replaces node_cert_expiry_ns, which is capped at 2^53 - 1 ns (104 days), for longer periods. */
@@ -1093,6 +1098,55 @@ export interface Credential {
   limit: AccessLimit | undefined;
 }
 
+/** The certificates of one host name of the HTTP routes. The id is the host name. */
+export interface RouteCertificate {
+  id: string;
+  meta:
+    | Meta
+    | undefined;
+  /** A certificate from a secret or from the cluster's CA. If set, the proxies present it instead of `acme`. */
+  local?: IssuedCertificate | undefined;
+  acme?: IssuedCertificate | undefined;
+  order?: AcmeOrder | undefined;
+  attempts: OrderAttempt[];
+  /** The last ACME error. A successful order clears it. */
+  failure?:
+    | CertificateFailure
+    | undefined;
+  /** Why the secret or the cluster's CA cannot provide a certificate. Empty if there is no problem. */
+  localError: string;
+  /** Why no order is placed although ACME is enabled, and until when. The time is 0 if waiting does not help. */
+  blocked: string;
+  blockedUntilMs: number;
+  /** When the host's last route was removed. 0 while a route exists. */
+  unusedSinceMs: number;
+  renewalRequested: boolean;
+  /** Values of DNS-01 TXT records that have yet to be removed. */
+  staleTxt: string[];
+}
+
+/** The ingress CA, whose id is "cluster", or an ACME account, whose id is its directory URL. */
+export interface CertificateIssuer {
+  id: string;
+  meta:
+    | Meta
+    | undefined;
+  /** Redacted from responses. */
+  keyPem: string;
+  /** The ingress CA's certificate, followed by any cross-signed roots. */
+  chainPem: string;
+  /** The cluster's signing root at the time when the ingress CA was created. */
+  clusterRootPem: string;
+  /** True if the ingress CA is its own root, because only an external CA has the key of the cluster's root. */
+  selfSigned: boolean;
+  /** Empty until the account is registered. */
+  accountUrl: string;
+  /** The contact address that the account was registered with. */
+  email: string;
+  /** The account places no orders before this time, because the certificate authority asked it to wait. */
+  pausedUntilMs: number;
+}
+
 /** Wraps any stored object. The field names of `kind` are also the table names. */
 export interface StoreObject {
   kind:
@@ -1108,6 +1162,8 @@ export interface StoreObject {
     | { $case: "alert"; value: Alert }
     | { $case: "user"; value: User }
     | { $case: "credential"; value: Credential }
+    | { $case: "certificate"; value: RouteCertificate }
+    | { $case: "issuer"; value: CertificateIssuer }
     | undefined;
 }
 
@@ -9001,6 +9057,7 @@ function createBaseClusterSpec(): ClusterSpec {
     imagePolicy: undefined,
     backupSchedule: undefined,
     hostPool: undefined,
+    acme: undefined,
     externalCas: [],
     longCertExpiryMs: undefined,
   };
@@ -9055,6 +9112,9 @@ export const ClusterSpec: MessageFns<ClusterSpec> = {
     }
     if (message.hostPool !== undefined) {
       HostPoolSpec.encode(message.hostPool, writer.uint32(130).fork()).join();
+    }
+    if (message.acme !== undefined) {
+      AcmeSettings.encode(message.acme, writer.uint32(162).fork()).join();
     }
     for (const v of message.externalCas) {
       ExternalCa.encode(v!, writer.uint32(138).fork()).join();
@@ -9209,6 +9269,14 @@ export const ClusterSpec: MessageFns<ClusterSpec> = {
             message.hostPool = HostPoolSpec.decode(reader, reader.uint32());
             continue;
           }
+          case 20: {
+            if (tag !== 162) {
+              break;
+            }
+
+            message.acme = AcmeSettings.decode(reader, reader.uint32());
+            continue;
+          }
           case 17: {
             if (tag !== 138) {
               break;
@@ -9273,6 +9341,9 @@ export const ClusterSpec: MessageFns<ClusterSpec> = {
       : undefined;
     message.hostPool = (object.hostPool !== undefined && object.hostPool !== null)
       ? HostPoolSpec.fromPartial(object.hostPool)
+      : undefined;
+    message.acme = (object.acme !== undefined && object.acme !== null)
+      ? AcmeSettings.fromPartial(object.acme)
       : undefined;
     message.externalCas = object.externalCas?.map((e) => ExternalCa.fromPartial(e)) || [];
     message.longCertExpiryMs = object.longCertExpiryMs ?? undefined;
@@ -11523,6 +11594,388 @@ export const Credential: MessageFns<Credential> = {
   },
 };
 
+function createBaseRouteCertificate(): RouteCertificate {
+  return {
+    id: "",
+    meta: undefined,
+    local: undefined,
+    acme: undefined,
+    order: undefined,
+    attempts: [],
+    failure: undefined,
+    localError: "",
+    blocked: "",
+    blockedUntilMs: 0,
+    unusedSinceMs: 0,
+    renewalRequested: false,
+    staleTxt: [],
+  };
+}
+
+export const RouteCertificate: MessageFns<RouteCertificate> = {
+  encode(message: RouteCertificate, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== "") {
+      writer.uint32(10).string(message.id);
+    }
+    if (message.meta !== undefined) {
+      Meta.encode(message.meta, writer.uint32(18).fork()).join();
+    }
+    if (message.local !== undefined) {
+      IssuedCertificate.encode(message.local, writer.uint32(26).fork()).join();
+    }
+    if (message.acme !== undefined) {
+      IssuedCertificate.encode(message.acme, writer.uint32(34).fork()).join();
+    }
+    if (message.order !== undefined) {
+      AcmeOrder.encode(message.order, writer.uint32(42).fork()).join();
+    }
+    for (const v of message.attempts) {
+      OrderAttempt.encode(v!, writer.uint32(50).fork()).join();
+    }
+    if (message.failure !== undefined) {
+      CertificateFailure.encode(message.failure, writer.uint32(58).fork()).join();
+    }
+    if (message.localError !== "") {
+      writer.uint32(66).string(message.localError);
+    }
+    if (message.blocked !== "") {
+      writer.uint32(74).string(message.blocked);
+    }
+    if (message.blockedUntilMs !== 0) {
+      writer.uint32(80).int64(message.blockedUntilMs);
+    }
+    if (message.unusedSinceMs !== 0) {
+      writer.uint32(88).int64(message.unusedSinceMs);
+    }
+    if (message.renewalRequested !== false) {
+      writer.uint32(96).bool(message.renewalRequested);
+    }
+    for (const v of message.staleTxt) {
+      writer.uint32(106).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RouteCertificate {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRouteCertificate();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.id = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.meta = Meta.decode(reader, reader.uint32());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.local = IssuedCertificate.decode(reader, reader.uint32());
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.acme = IssuedCertificate.decode(reader, reader.uint32());
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.order = AcmeOrder.decode(reader, reader.uint32());
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.attempts.push(OrderAttempt.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.failure = CertificateFailure.decode(reader, reader.uint32());
+            continue;
+          }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.localError = reader.string();
+            continue;
+          }
+          case 9: {
+            if (tag !== 74) {
+              break;
+            }
+
+            message.blocked = reader.string();
+            continue;
+          }
+          case 10: {
+            if (tag !== 80) {
+              break;
+            }
+
+            message.blockedUntilMs = longToNumber(reader.int64());
+            continue;
+          }
+          case 11: {
+            if (tag !== 88) {
+              break;
+            }
+
+            message.unusedSinceMs = longToNumber(reader.int64());
+            continue;
+          }
+          case 12: {
+            if (tag !== 96) {
+              break;
+            }
+
+            message.renewalRequested = reader.bool();
+            continue;
+          }
+          case 13: {
+            if (tag !== 106) {
+              break;
+            }
+
+            message.staleTxt.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<RouteCertificate>): RouteCertificate {
+    return RouteCertificate.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<RouteCertificate>): RouteCertificate {
+    const message = createBaseRouteCertificate();
+    message.id = object.id ?? "";
+    message.meta = (object.meta !== undefined && object.meta !== null) ? Meta.fromPartial(object.meta) : undefined;
+    message.local = (object.local !== undefined && object.local !== null)
+      ? IssuedCertificate.fromPartial(object.local)
+      : undefined;
+    message.acme = (object.acme !== undefined && object.acme !== null)
+      ? IssuedCertificate.fromPartial(object.acme)
+      : undefined;
+    message.order = (object.order !== undefined && object.order !== null)
+      ? AcmeOrder.fromPartial(object.order)
+      : undefined;
+    message.attempts = object.attempts?.map((e) => OrderAttempt.fromPartial(e)) || [];
+    message.failure = (object.failure !== undefined && object.failure !== null)
+      ? CertificateFailure.fromPartial(object.failure)
+      : undefined;
+    message.localError = object.localError ?? "";
+    message.blocked = object.blocked ?? "";
+    message.blockedUntilMs = object.blockedUntilMs ?? 0;
+    message.unusedSinceMs = object.unusedSinceMs ?? 0;
+    message.renewalRequested = object.renewalRequested ?? false;
+    message.staleTxt = object.staleTxt?.map((e) => e) || [];
+    return message;
+  },
+};
+
+function createBaseCertificateIssuer(): CertificateIssuer {
+  return {
+    id: "",
+    meta: undefined,
+    keyPem: "",
+    chainPem: "",
+    clusterRootPem: "",
+    selfSigned: false,
+    accountUrl: "",
+    email: "",
+    pausedUntilMs: 0,
+  };
+}
+
+export const CertificateIssuer: MessageFns<CertificateIssuer> = {
+  encode(message: CertificateIssuer, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== "") {
+      writer.uint32(10).string(message.id);
+    }
+    if (message.meta !== undefined) {
+      Meta.encode(message.meta, writer.uint32(18).fork()).join();
+    }
+    if (message.keyPem !== "") {
+      writer.uint32(26).string(message.keyPem);
+    }
+    if (message.chainPem !== "") {
+      writer.uint32(34).string(message.chainPem);
+    }
+    if (message.clusterRootPem !== "") {
+      writer.uint32(42).string(message.clusterRootPem);
+    }
+    if (message.selfSigned !== false) {
+      writer.uint32(48).bool(message.selfSigned);
+    }
+    if (message.accountUrl !== "") {
+      writer.uint32(58).string(message.accountUrl);
+    }
+    if (message.email !== "") {
+      writer.uint32(66).string(message.email);
+    }
+    if (message.pausedUntilMs !== 0) {
+      writer.uint32(72).int64(message.pausedUntilMs);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): CertificateIssuer {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCertificateIssuer();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.id = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.meta = Meta.decode(reader, reader.uint32());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.keyPem = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.chainPem = reader.string();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.clusterRootPem = reader.string();
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.selfSigned = reader.bool();
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.accountUrl = reader.string();
+            continue;
+          }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.email = reader.string();
+            continue;
+          }
+          case 9: {
+            if (tag !== 72) {
+              break;
+            }
+
+            message.pausedUntilMs = longToNumber(reader.int64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<CertificateIssuer>): CertificateIssuer {
+    return CertificateIssuer.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<CertificateIssuer>): CertificateIssuer {
+    const message = createBaseCertificateIssuer();
+    message.id = object.id ?? "";
+    message.meta = (object.meta !== undefined && object.meta !== null) ? Meta.fromPartial(object.meta) : undefined;
+    message.keyPem = object.keyPem ?? "";
+    message.chainPem = object.chainPem ?? "";
+    message.clusterRootPem = object.clusterRootPem ?? "";
+    message.selfSigned = object.selfSigned ?? false;
+    message.accountUrl = object.accountUrl ?? "";
+    message.email = object.email ?? "";
+    message.pausedUntilMs = object.pausedUntilMs ?? 0;
+    return message;
+  },
+};
+
 function createBaseStoreObject(): StoreObject {
   return { kind: undefined };
 }
@@ -11565,6 +12018,12 @@ export const StoreObject: MessageFns<StoreObject> = {
         break;
       case "credential":
         Credential.encode(message.kind.value, writer.uint32(98).fork()).join();
+        break;
+      case "certificate":
+        RouteCertificate.encode(message.kind.value, writer.uint32(106).fork()).join();
+        break;
+      case "issuer":
+        CertificateIssuer.encode(message.kind.value, writer.uint32(114).fork()).join();
         break;
     }
     return writer;
@@ -11679,6 +12138,22 @@ export const StoreObject: MessageFns<StoreObject> = {
             message.kind = { $case: "credential", value: Credential.decode(reader, reader.uint32()) };
             continue;
           }
+          case 13: {
+            if (tag !== 106) {
+              break;
+            }
+
+            message.kind = { $case: "certificate", value: RouteCertificate.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 14: {
+            if (tag !== 114) {
+              break;
+            }
+
+            message.kind = { $case: "issuer", value: CertificateIssuer.decode(reader, reader.uint32()) };
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -11766,6 +12241,18 @@ export const StoreObject: MessageFns<StoreObject> = {
       case "credential": {
         if (object.kind?.value !== undefined && object.kind?.value !== null) {
           message.kind = { $case: "credential", value: Credential.fromPartial(object.kind.value) };
+        }
+        break;
+      }
+      case "certificate": {
+        if (object.kind?.value !== undefined && object.kind?.value !== null) {
+          message.kind = { $case: "certificate", value: RouteCertificate.fromPartial(object.kind.value) };
+        }
+        break;
+      }
+      case "issuer": {
+        if (object.kind?.value !== undefined && object.kind?.value !== null) {
+          message.kind = { $case: "issuer", value: CertificateIssuer.fromPartial(object.kind.value) };
         }
         break;
       }
