@@ -36,6 +36,18 @@ export const autoscale = command({
       value: 'RATE',
       about: 'Target rate of new connections per task, for example 50/s',
     },
+    concurrency: {
+      value: 'N',
+      about: 'Target number of requests in progress per task (requires an HTTP route)',
+    },
+    latency: {
+      value: 'DURATION',
+      about: 'Target response time, for example 200ms (requires an HTTP route)',
+    },
+    'latency-percentile': {
+      value: 'PERCENTILE',
+      about: 'Percentile of the response time that --latency applies to (default: p95)',
+    },
     'redis-list': {
       value: 'SETTINGS',
       many: true,
@@ -136,6 +148,7 @@ export const autoscale = command({
   },
   examples: [
     'shoal service autoscale web --max 20 --cpu 70%',
+    'shoal service autoscale web --min 0 --max 20 --latency 200ms',
     'shoal service autoscale worker --min 0 --max 9 --redis-list address=redis:6379,key=jobs,per-replica=5',
     "shoal service autoscale web --unset '*'",
   ],

@@ -3085,6 +3085,26 @@ components:
                     description: The amount that one replica handles.
                     type: number
                 additionalProperties: false
+              Concurrency:
+                description: Requests in progress at the HTTP proxies. Requires a route.
+                type: object
+                properties:
+                  PerReplica:
+                    description: The amount that one replica handles.
+                    type: number
+                additionalProperties: false
+              Latency:
+                description: Response time at the HTTP proxies. Requires a route.
+                type: object
+                properties:
+                  Target:
+                    description: Target response time in nanoseconds.
+                    type: integer
+                    format: int64
+                  Percentile:
+                    description: Fraction of the responses that must be within the target. The default is 0.95.
+                    type: number
+                additionalProperties: false
               RedisList:
                 description: Length of a Redis list.
                 type: object

@@ -110,6 +110,9 @@ function ruleOf(metric: AutoscaleMetric, { request }: DecisionInput): Rule {
     case 'requests':
     case 'connections':
       return byTask(kind.value.perReplica, '/s', true);
+    case 'concurrency':
+    case 'latency':
+      return { kind: 'broken', target: 0, error: 'no samples from the proxies' };
     default: {
       const { perReplica = 0, activation = 0 } = kind.value.target ?? {};
       return { kind: 'value', target: perReplica, activation };

@@ -32,6 +32,9 @@ export function settingsOfTree(tree: unknown): Record<string, string> {
         // `on-error: hold` is the default and needs no setting.
         if (value !== 'hold') putLeaves(put, key, value, path);
         break;
+      case 'latency':
+        putLatency(put, value, path);
+        break;
       case 'warmup':
         putLeaves(put, key, isTree(value) ? { '': value.ignore } : value, path);
         break;
@@ -75,6 +78,7 @@ function putMetric(put: Put, metric: unknown, index: number, path: string): void
   const [kindName, value] = only;
   const kind = kebab(kindName);
   if (kind === 'schedule') putSchedule(put, value, index, path);
+  else if (kind === 'latency') putLatency(put, value, path);
   else if (isTree(value)) putTarget(put, kind, value, isTree(metric) ? metric.name : '', path);
   else put(kind, leaf(value, path), path);
 }
@@ -89,6 +93,13 @@ function putTarget(put: Put, kind: string, value: Tree, named: unknown, path: st
   }
   const of = name === undefined ? '' : leaf(name, path);
   putLeaves(put, of === '' ? kind : `${kind}.${of}`, leaves, path);
+}
+
+/** Accepts `200ms` and `{target: 200ms, percentile: p99}`. */
+function putLatency(put: Put, latency: unknown, path: string): void {
+  const { target, ...rest }: Tree = isTree(latency) ? latency : { target: latency };
+  put('latency', leaf(target, isTree(latency) ? `${path}.target` : path), path);
+  putLeaves(put, 'latency', rest, path);
 }
 
 function putSchedule(put: Put, schedule: unknown, index: number, path: string): void {

@@ -8,7 +8,7 @@ export const AUTOSCALE_LABELS: readonly Row[] = [
   ['`autoscale.max`', 'Maximum number of replicas, at least 1.', '**required**'],
   [
     '`autoscale.min`',
-    'Minimum number of replicas. A minimum of 0 requires the metric `requests` or `connections`, or an external source.',
+    'Minimum number of replicas. A minimum of 0 requires the metric `requests`, `connections`, `concurrency` or `latency`, or an external source.',
     '1',
   ],
   ['`autoscale.enable`', '`false` disables autoscaling.', '`true`'],
@@ -47,6 +47,21 @@ export const AUTOSCALE_LABELS: readonly Row[] = [
     '`autoscale.connections`',
     "Target rate of new connections per task, such as `50/s`, counted at the service's address.",
     '',
+  ],
+  [
+    '`autoscale.concurrency`',
+    'Target number of requests in progress per task, including open WebSockets. Requires an HTTP route.',
+    '',
+  ],
+  [
+    '`autoscale.latency`',
+    'Target response time, such as `200ms`, measured at the proxies until the response headers arrive. Requires an HTTP route.',
+    '',
+  ],
+  [
+    '`autoscale.latency.percentile`',
+    'The percentile of the response time that `autoscale.latency` applies to, from `p50` to `p99.9`.',
+    '`p95`',
   ],
   [
     '**External sources**',

@@ -20,6 +20,8 @@ import {
   EVENT_SINK_LABEL,
   PARTITION_LABEL,
 } from '../labels/names.ts';
+import { needsRoute } from '../model/autoscale/autoscale.ts';
+import { specInLabels } from '../model/autoscale/labels.ts';
 import { isJob } from '../model/jobs/jobs.ts';
 import { isAlsoOnBridge } from '../model/network/bridged.ts';
 import { isEncrypted } from '../model/network/network-options.ts';
@@ -257,6 +259,13 @@ const TABLE = {
     requiredInLog: false,
     requiresAllNodes: true,
   },
+  'http-autoscaling': {
+    title: 'autoscaling on latency or concurrency',
+    usage: 'A service with `autoscale.latency` or `autoscale.concurrency`',
+    since: '0.2.0',
+    detect: { service: usesRouteMetrics },
+    requiredInLog: true,
+  },
 } satisfies Record<string, VersionGate>;
 
 export type Feature = keyof typeof TABLE;
@@ -276,6 +285,10 @@ function cronLabels(spec: ServiceSpec): Readonly<Record<string, string>> | undef
   return Object.fromEntries(
     Object.entries(spec.labels).filter(([label]) => label.startsWith(CRON_PREFIX)),
   );
+}
+
+function usesRouteMetrics({ autoscale, labels }: ServiceSpec): boolean {
+  return [autoscale, specInLabels(labels)].some((spec) => spec?.metrics.some(needsRoute));
 }
 
 function isEnforced(policy: ImagePolicy | undefined): boolean {

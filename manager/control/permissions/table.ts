@@ -331,6 +331,8 @@ const AUTOSCALE: OfService<AutoscaleSpec> = {
       pids: { perReplica: own },
       requests: { perReplica: own },
       connections: { perReplica: own },
+      concurrency: { perReplica: own },
+      latency: { targetNs: own, percentile: own },
       redisList: { ...REDIS, key: own },
       redisStream: { ...REDIS, stream: own, group: own },
       nats: { ...SOURCE, url: metricSource, stream: own, consumer: own },

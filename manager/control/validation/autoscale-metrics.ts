@@ -1,16 +1,29 @@
+import { msToNs } from '../../../shared/docker/units.ts';
 import { messageOf } from '../../../shared/errors.ts';
-import type { AutoscaleMetric, AutoscaleSpec } from '../../../shared/gen/shoal/v1/autoscale.ts';
+import type {
+  AutoscaleMetric,
+  AutoscaleSpec,
+  LatencyTarget,
+} from '../../../shared/gen/shoal/v1/autoscale.ts';
 import type { Resources, ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
 import { metricName, withAutoscaleDefaults } from '../../../shared/model/autoscale/autoscale.ts';
 import { metricKey } from '../../../shared/model/autoscale/settings-of.ts';
 import { parseHttpUrl, parseNatsUrls, parseRedisAddresses } from '../../model/address.ts';
 import { parseJsonPath } from '../../model/json-path.ts';
-import type { AutoscaleErrors, SettingPath } from './autoscale-errors.ts';
+import {
+  type AutoscaleErrors,
+  asPercent,
+  asSeconds,
+  type SettingPath,
+} from './autoscale-errors.ts';
 
 /** Maximum number of metrics per service. Every scaling decision evaluates all of them. */
 const MAX_METRICS = 16;
 /** Maximum length of a metric name that is derived from a key or stream. Each decision record stores the name twice. */
 const MAX_NAME_LENGTH = 256;
+/** The range of latency targets that the proxies' histograms can resolve. */
+const MIN_LATENCY_NS = msToNs(2);
+const MAX_LATENCY_NS = msToNs(30_000);
 
 /** Validates the metrics that a service is scaled on. */
 export function checkMetrics(
@@ -89,6 +102,14 @@ function checkMetric(
     case 'connections':
       checkCounted(errors, service, [`${path}.Connections`, key], kind.value.perReplica);
       return;
+    case 'concurrency':
+      errors.above0([`${path}.Concurrency.PerReplica`, key], kind.value.perReplica);
+      checkRouted(errors, service, [`${path}.Concurrency`, key]);
+      return;
+    case 'latency':
+      checkLatency(errors, `${path}.Latency`, kind.value);
+      checkRouted(errors, service, [`${path}.Latency`, key]);
+      return;
     default:
       checkSource(errors, kind, path, key);
   }
@@ -152,6 +173,25 @@ function checkCounted(
   if (why !== undefined) {
     errors.add([path, key], `are counted on the service's virtual IP, but ${why}`);
   }
+}
+
+function checkLatency(errors: AutoscaleErrors, path: string, latency: LatencyTarget): void {
+  const target: SettingPath = [`${path}.Target`, 'latency'];
+  const percentile: SettingPath = [`${path}.Percentile`, 'latency.percentile'];
+  errors.between(target, latency.targetNs, MIN_LATENCY_NS, MAX_LATENCY_NS, asSeconds);
+  errors.between(percentile, latency.percentile, 0.5, 0.999, asPercent);
+}
+
+function checkRouted(errors: AutoscaleErrors, { labels }: ServiceSpec, field: SettingPath): void {
+  if (hasRoute(labels)) return;
+  errors.add(
+    field,
+    'is measured by the HTTP proxies, but the service has no route: add one with x-http or the label shoal.http.host, or remove this metric',
+  );
+}
+
+function hasRoute(labels: ServiceSpec['labels']): boolean {
+  return Object.keys(labels).some((label) => /^shoal\.http\.(.+\.)?host$/.test(label));
 }
 
 function isOnNetwork(service: ServiceSpec, name: string): boolean {

@@ -99,7 +99,7 @@ function checkZero(errors: AutoscaleErrors, spec: AutoscaleSpec, field: SettingP
   if (spec.metrics.some(isReadAtZero)) return;
   errors.add(
     field,
-    '0 requires a metric that can be read with no running tasks (requests, connections or an external source): add such a metric, or set the minimum to 1',
+    '0 requires a metric that can be read with no running tasks (requests, connections, concurrency, latency or an external source): add such a metric, or set the minimum to 1',
   );
 }
 

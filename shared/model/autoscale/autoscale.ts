@@ -40,6 +40,9 @@ export const MANUAL_SCALE_HOLD_MS = 600_000;
 /** Default CPU target, as a fraction of the reservation, for a service that specifies no metric (HPA: 0.8). */
 export const DEFAULT_CPU_UTILIZATION = 0.7;
 
+/** Default fraction of the responses that must be within a latency target. */
+export const DEFAULT_LATENCY_PERCENTILE = 0.95;
+
 const DEFAULT_MIN = 1;
 /** Default tolerance in both directions, as a fraction of the target (HPA: 0.1). */
 const DEFAULT_TOLERANCE = 0.1;
@@ -98,7 +101,7 @@ export function withAutoscaleDefaults(spec: AutoscaleSpec): FilledAutoscaleSpec 
     mode: spec.mode === '' ? 'active' : spec.mode,
     min: spec.min ?? DEFAULT_MIN,
     max: spec.max,
-    metrics: spec.metrics.length === 0 ? [DEFAULT_METRIC] : spec.metrics,
+    metrics: spec.metrics.length === 0 ? [DEFAULT_METRIC] : spec.metrics.map(withMetricDefaults),
     toleranceUp: spec.toleranceUp ?? DEFAULT_TOLERANCE,
     toleranceDown: spec.toleranceDown ?? DEFAULT_TOLERANCE,
     up: withRuleDefaults(spec.up, DEFAULT_UP_STABILIZE_MS, DEFAULT_UP_POLICIES),
@@ -119,6 +122,12 @@ const DEFAULT_METRIC: AutoscaleMetric = {
   name: '',
   kind: { $case: 'cpu', value: { utilization: DEFAULT_CPU_UTILIZATION } },
 };
+
+function withMetricDefaults(metric: AutoscaleMetric): AutoscaleMetric {
+  if (metric.kind?.$case !== 'latency') return metric;
+  const { targetNs, percentile = DEFAULT_LATENCY_PERCENTILE } = metric.kind.value;
+  return { ...metric, kind: { $case: 'latency', value: { targetNs, percentile } } };
+}
 
 function withRuleDefaults(
   rules: ScalingRules | undefined,
@@ -152,9 +161,14 @@ export function metricName(metric: AutoscaleMetric): string {
   }
 }
 
+/** Reports whether only the HTTP proxies can measure a metric, so that the service needs a route. */
+export function needsRoute({ kind }: AutoscaleMetric): boolean {
+  return kind?.$case === 'concurrency' || kind?.$case === 'latency';
+}
+
 const PER_TASK_KINDS = ['cpu', 'memory', 'network', 'pids', 'requests', 'connections'];
 
-/** Reports whether agents measure a metric for each task. The leader reads the other kinds from external systems. */
+/** Reports whether agents measure a metric for each task. */
 export function isMeasuredPerTask({ kind }: AutoscaleMetric): boolean {
   return kind !== undefined && PER_TASK_KINDS.includes(kind.$case);
 }

@@ -6,6 +6,7 @@ import {
   duration,
   flag,
   memoryTarget,
+  percentile,
   policies,
   rate,
   share,
@@ -22,6 +23,8 @@ export const METRICS = {
   pids: perTask,
   requests: rate,
   connections: rate,
+  concurrency: perTask,
+  latency: { ...duration, expected: 'a duration, like 200ms' },
 } as const;
 export type MetricKey = keyof typeof METRICS;
 export const METRIC_KEYS = Object.keys(METRICS) as MetricKey[];
@@ -37,6 +40,7 @@ export const SINGLE = {
   mode: word('active', 'recommend', 'off'),
   min: count,
   max: count,
+  'latency.percentile': percentile,
   tolerance: share,
   'tolerance.up': share,
   'tolerance.down': share,

@@ -105,7 +105,12 @@ function putMetric(put: Put, metric: AutoscaleMetric, name: string): void {
     case 'pids':
     case 'requests':
     case 'connections':
+    case 'concurrency':
       put(kind.$case, METRICS[kind.$case], kind.value.perReplica);
+      return;
+    case 'latency':
+      put('latency', METRICS.latency, kind.value.targetNs);
+      put('latency.percentile', SINGLE['latency.percentile'], kind.value.percentile);
       return;
     default: {
       const key = kindKey(metric);

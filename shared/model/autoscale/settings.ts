@@ -139,10 +139,21 @@ class Reader {
       const value = this.#one(key, METRICS[key]);
       return value === undefined ? [] : [{ name: '', kind: { $case: key, value: { ...value } } }];
     }
+    if (key === 'latency') return this.#latency();
     const perReplica = this.#one(key, METRICS[key]);
     return perReplica === undefined
       ? []
       : [{ name: '', kind: { $case: key, value: { perReplica } } }];
+  }
+
+  #latency(): AutoscaleMetric[] {
+    const percentile = this.#one('latency.percentile', SINGLE['latency.percentile']);
+    const targetNs =
+      percentile === undefined
+        ? this.#one('latency', METRICS.latency)
+        : this.#required('latency', METRICS.latency);
+    if (targetNs === undefined) return [];
+    return [{ name: '', kind: { $case: 'latency', value: { targetNs, percentile } } }];
   }
 
   #source(kind: SourceKey, name: string): AutoscaleMetric[] {

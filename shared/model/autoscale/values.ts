@@ -84,6 +84,13 @@ export const share: ValueCodec<number> = {
   expected: 'a percentage, like 10%',
 };
 
+/** A percentile, written as `p95`, `95%` or `95`, and parsed to a fraction. */
+export const percentile: ValueCodec<number> = {
+  read: (text) => percent.read(text) ?? percent.read(`${text.replace(/^p/, '')}%`),
+  write: (fraction) => `p${rounded(fraction * 100)}`,
+  expected: 'a percentile, like p99',
+};
+
 /** A size in bytes. As in Docker, `m`, `MB` and `MiB` are equivalent. */
 const size: ValueCodec<number> = {
   read: parseLabelSize,

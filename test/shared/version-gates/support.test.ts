@@ -21,6 +21,7 @@ test('every name that was ever announced is still announced', (t) => {
     'subnet-growth',
     'paced-sessions',
     'route-certificates',
+    'http-autoscaling',
   ];
   const of020 = ['scheduled-jobs', 'event-sinks', 'backup-schedules', 'image-policy'];
   t.deepEqual([...FEATURES].sort(), [...B03E9246_FEATURES, ...later, ...of020].sort());
@@ -36,6 +37,7 @@ test('supports() accepts commit b03e9246 for the features that it has, and faa16
       'route-certificates',
       'paced-sessions',
       'subnet-growth',
+      'http-autoscaling',
     ],
   );
   t.false(FEATURES.some((feature) => supports([], feature)));

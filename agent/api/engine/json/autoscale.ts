@@ -20,6 +20,7 @@ import type {
   ErrorPolicy,
   ExternalTarget,
   FastWindow,
+  LatencyTarget,
   ResourceTarget,
   ScalingPolicy,
   ScalingRules,
@@ -33,6 +34,11 @@ const resourceTarget = exact<ResourceTarget>({
 });
 
 const taskTarget = exact<TaskTarget>({ perReplica: ['PerReplica', ratio] });
+
+const latencyTarget = exact<LatencyTarget>({
+  targetNs: ['Target', int64],
+  percentile: ['Percentile', maybe(ratio)],
+});
 
 const sourceAuth = exact<SourceAuth>({
   username: ['Username', sparse(text)],
@@ -82,6 +88,8 @@ const kinds: { readonly [K in KindName]: readonly [string, Codec<ValueOf<K> | un
   pids: ['Pids', maybe(taskTarget)],
   requests: ['Requests', maybe(taskTarget)],
   connections: ['Connections', maybe(taskTarget)],
+  concurrency: ['Concurrency', maybe(taskTarget)],
+  latency: ['Latency', maybe(latencyTarget)],
   redisList: [
     'RedisList',
     maybe(

@@ -69,7 +69,18 @@ export interface AutoscaleMetric {
     | { $case: "nats"; value: NatsMetric }
     | { $case: "prometheus"; value: PrometheusMetric }
     | { $case: "http"; value: HttpMetric }
+    | //
+    /** Requests in progress at the HTTP proxies. */
+    { $case: "concurrency"; value: TaskTarget }
+    | { $case: "latency"; value: LatencyTarget }
     | undefined;
+}
+
+/** Target for the response time that the HTTP proxies measure. */
+export interface LatencyTarget {
+  targetNs: number;
+  /** The fraction of the responses that must be within the target. Defaults to 0.95. */
+  percentile?: number | undefined;
 }
 
 /** Exactly one of the two fields must be set. */
@@ -580,6 +591,12 @@ export const AutoscaleMetric: MessageFns<AutoscaleMetric> = {
       case "http":
         HttpMetric.encode(message.kind.value, writer.uint32(98).fork()).join();
         break;
+      case "concurrency":
+        TaskTarget.encode(message.kind.value, writer.uint32(162).fork()).join();
+        break;
+      case "latency":
+        LatencyTarget.encode(message.kind.value, writer.uint32(170).fork()).join();
+        break;
     }
     return writer;
   },
@@ -693,6 +710,22 @@ export const AutoscaleMetric: MessageFns<AutoscaleMetric> = {
             message.kind = { $case: "http", value: HttpMetric.decode(reader, reader.uint32()) };
             continue;
           }
+          case 20: {
+            if (tag !== 162) {
+              break;
+            }
+
+            message.kind = { $case: "concurrency", value: TaskTarget.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 21: {
+            if (tag !== 170) {
+              break;
+            }
+
+            message.kind = { $case: "latency", value: LatencyTarget.decode(reader, reader.uint32()) };
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -778,7 +811,86 @@ export const AutoscaleMetric: MessageFns<AutoscaleMetric> = {
         }
         break;
       }
+      case "concurrency": {
+        if (object.kind?.value !== undefined && object.kind?.value !== null) {
+          message.kind = { $case: "concurrency", value: TaskTarget.fromPartial(object.kind.value) };
+        }
+        break;
+      }
+      case "latency": {
+        if (object.kind?.value !== undefined && object.kind?.value !== null) {
+          message.kind = { $case: "latency", value: LatencyTarget.fromPartial(object.kind.value) };
+        }
+        break;
+      }
     }
+    return message;
+  },
+};
+
+function createBaseLatencyTarget(): LatencyTarget {
+  return { targetNs: 0, percentile: undefined };
+}
+
+export const LatencyTarget: MessageFns<LatencyTarget> = {
+  encode(message: LatencyTarget, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.targetNs !== 0) {
+      writer.uint32(8).int64(message.targetNs);
+    }
+    if (message.percentile !== undefined) {
+      writer.uint32(17).double(message.percentile);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): LatencyTarget {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseLatencyTarget();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.targetNs = longToNumber(reader.int64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 17) {
+              break;
+            }
+
+            message.percentile = reader.double();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<LatencyTarget>): LatencyTarget {
+    return LatencyTarget.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<LatencyTarget>): LatencyTarget {
+    const message = createBaseLatencyTarget();
+    message.targetNs = object.targetNs ?? 0;
+    message.percentile = object.percentile ?? undefined;
     return message;
   },
 };
