@@ -1,0 +1,25 @@
+import type { HttpProxy } from '../types.ts';
+
+/** Starts, finds and stops the HAProxy master process. */
+export interface ProxyProcess {
+  /**
+   * A directory on a tmpfs for the configuration and the private keys. The proxy's user can read the files that are
+   * created there with mode 0640, and cannot write to it. The process sees it under the same path.
+   */
+  readonly directory: string;
+  /** A directory that only root and the proxy's user can access. HAProxy creates its Unix sockets there. */
+  readonly socketDirectory: string;
+  /** The descriptor numbers under which the process inherits its listening sockets. IPv6 sockets are IPv6-only. */
+  readonly listeners: Readonly<{ http: readonly number[]; https: readonly number[] }>;
+  /** Reports whether the process runs, including one that an earlier shoald started. */
+  isRunning(): Promise<boolean>;
+  /** Starts `haproxy` with these arguments. It stays in the foreground. The implementation must not restart it. */
+  start(args: readonly string[]): Promise<void>;
+  /** Terminates the process and its workers, if they run, and waits for them to exit. */
+  stop(): Promise<void>;
+}
+
+export interface Haproxy extends HttpProxy {
+  /** Stops supervising the process and leaves it running. */
+  close(): Promise<void>;
+}
