@@ -6,6 +6,20 @@ export const DRAIN_DELAY_LABEL = 'shoal.drain-delay';
 export const PARTITION_LABEL = 'shoal.partition';
 export const PRE_STOP_LABEL = 'shoal.pre-stop';
 
+/** These labels define the default route. A further route has its name between the prefix and the option. */
+export const HTTP_PREFIX = 'shoal.http.';
+export const HTTP_HOST_LABEL = 'shoal.http.host';
+export const HTTP_PORT_LABEL = 'shoal.http.port';
+export const HTTP_PATH_LABEL = 'shoal.http.path';
+export const HTTP_PROTOCOL_LABEL = 'shoal.http.protocol';
+export const HTTP_REDIRECT_LABEL = 'shoal.http.redirect';
+export const HTTP_STICKY_LABEL = 'shoal.http.sticky';
+export const HTTP_ALLOW_LABEL = 'shoal.http.allow';
+export const HTTP_BASIC_AUTH_LABEL = 'shoal.http.basic-auth';
+export const HTTP_MAX_BODY_LABEL = 'shoal.http.max-body';
+export const HTTP_TIMEOUT_LABEL = 'shoal.http.timeout';
+export const HTTP_CERTIFICATE_LABEL = 'shoal.http.certificate';
+
 export const UPDATE_PREFIX = 'shoal.update-';
 export const UPDATE_DEADLINE_LABEL = 'shoal.update-deadline';
 export const UPDATE_CANARY_LABEL = 'shoal.update-canary';

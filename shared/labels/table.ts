@@ -10,6 +10,7 @@ export type LabelInfo = Readonly<{
   /** The section of docs/reference/labels.md that lists the label. */
   topic:
     | 'networking'
+    | 'http'
     | 'updates'
     | 'placement'
     | 'jobs'
@@ -62,6 +63,72 @@ export const LABELS: Readonly<Record<LabelName, LabelInfo>> = {
     format: '`keep`, `stop-after DURATION` or `replace-after DURATION`, from `10s` to `24h`',
     default: '`keep`',
     description: 'Controls what happens to the tasks on a node that cannot reach any manager.',
+  },
+
+  [names.HTTP_HOST_LABEL]: {
+    ...setting('http', 'service'),
+    format: 'Host names, such as `shop.example.com,*.example.org`',
+    description:
+      'Serves the service under these host names. For another route, use `shoal.http.NAME.host`, and likewise for the other options.',
+  },
+  [names.HTTP_PORT_LABEL]: {
+    ...setting('http', 'service'),
+    format: 'A port number',
+    default: '`80`',
+    description: 'The port that the tasks listen on.',
+  },
+  [names.HTTP_PATH_LABEL]: {
+    ...setting('http', 'service'),
+    format: 'A path prefix, such as `/api`',
+    default: '`/`',
+    description: 'Restricts the route to this path and the paths below it.',
+  },
+  [names.HTTP_PROTOCOL_LABEL]: {
+    ...setting('http', 'service'),
+    format: '`http`, `h2c` or `grpc`',
+    default: '`http`',
+    description: 'The protocol between the proxy and the tasks.',
+  },
+  [names.HTTP_REDIRECT_LABEL]: {
+    ...setting('http', 'service'),
+    format: '`true` or `false`',
+    default: '`true`',
+    description: 'Redirects requests from HTTP to HTTPS.',
+  },
+  [names.HTTP_STICKY_LABEL]: {
+    ...setting('http', 'service'),
+    format: '`true` or `false`',
+    default: '`false`',
+    description: "Sets a cookie that sends a client's requests to the same task.",
+  },
+  [names.HTTP_ALLOW_LABEL]: {
+    ...setting('http', 'service'),
+    format: 'Addresses or ranges, such as `192.0.2.0/24`',
+    default: 'all clients',
+    description: 'Lists the client addresses that are allowed to use the route.',
+  },
+  [names.HTTP_BASIC_AUTH_LABEL]: {
+    ...setting('http', 'service'),
+    format: 'The name of a secret',
+    description: 'Requires a user name and password from the htpasswd file in this secret.',
+  },
+  [names.HTTP_MAX_BODY_LABEL]: {
+    ...setting('http', 'service'),
+    format: 'A size, such as `10MB`',
+    default: 'no limit',
+    description: 'Maximum size of a request body.',
+  },
+  [names.HTTP_TIMEOUT_LABEL]: {
+    ...setting('http', 'service'),
+    format: 'A duration from `1ms` to `24h`',
+    default: '`60s`',
+    description: "Maximum time that the proxy waits for a task's response.",
+  },
+  [names.HTTP_CERTIFICATE_LABEL]: {
+    ...setting('http', 'service'),
+    format: 'The name of a secret',
+    default: 'a certificate that the managers obtain',
+    description: 'Presents the certificate chain and key in this secret.',
   },
 
   [names.UPDATE_DEADLINE_LABEL]: {

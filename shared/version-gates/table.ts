@@ -18,10 +18,13 @@ import {
   CRON_PREFIX,
   CRON_SCHEDULE_LABEL,
   EVENT_SINK_LABEL,
+  HTTP_HOST_LABEL,
   PARTITION_LABEL,
 } from '../labels/names.ts';
 import { needsRoute } from '../model/autoscale/autoscale.ts';
 import { specInLabels } from '../model/autoscale/labels.ts';
+import { hasCustomIngressSettings } from '../model/http/ingress-settings.ts';
+import { routesOfSpec, routesOfTask } from '../model/http/routes.ts';
 import { isJob } from '../model/jobs/jobs.ts';
 import { isAlsoOnBridge } from '../model/network/bridged.ts';
 import { isEncrypted } from '../model/network/network-options.ts';
@@ -265,6 +268,18 @@ const TABLE = {
     since: '0.2.0',
     detect: { service: usesRouteMetrics },
     requiredInLog: true,
+  },
+  'http-routes': {
+    title: 'HTTP routes',
+    usage: `A service with the label \`${HTTP_HOST_LABEL}\` or with \`x-http\`, or \`shoal ingress update\`. Older nodes run neither its tasks nor a proxy.`,
+    since: '0.2.0',
+    detect: {
+      service: (spec) => routesOfSpec(spec).length > 0,
+      cluster: (spec) => hasCustomIngressSettings(spec) && spec.httpIngress,
+    },
+    requiredInLog: true,
+    // An older node would not admit the proxies' connections to the task.
+    restrictsTask: (task) => routesOfTask(task).length > 0,
   },
 } satisfies Record<string, VersionGate>;
 

@@ -56,6 +56,7 @@ export function completeClusterSpec(given: ClusterSpec, before: ClusterSpec): Cl
     imagePolicy: given.imagePolicy ?? before.imagePolicy,
     backupSchedule: given.backupSchedule ?? before.backupSchedule,
     hostPool: given.hostPool ?? before.hostPool,
+    httpIngress: given.httpIngress ?? before.httpIngress,
     acme: given.acme ?? before.acme,
   };
 }

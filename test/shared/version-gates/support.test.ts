@@ -22,6 +22,7 @@ test('every name that was ever announced is still announced', (t) => {
     'paced-sessions',
     'route-certificates',
     'http-autoscaling',
+    'http-routes',
   ];
   const of020 = ['scheduled-jobs', 'event-sinks', 'backup-schedules', 'image-policy'];
   t.deepEqual([...FEATURES].sort(), [...B03E9246_FEATURES, ...later, ...of020].sort());
@@ -38,6 +39,7 @@ test('supports() accepts commit b03e9246 for the features that it has, and faa16
       'paced-sessions',
       'subnet-growth',
       'http-autoscaling',
+      'http-routes',
     ],
   );
   t.false(FEATURES.some((feature) => supports([], feature)));

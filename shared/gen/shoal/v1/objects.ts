@@ -5,6 +5,7 @@
 import { BinaryReader, BinaryWriter } from "../../../protobuf/io/wire.ts";
 import { AutoscaleSpec, ScaleMemory, ScaleRecord } from "./autoscale.ts";
 import { AcmeOrder, AcmeSettings, CertificateFailure, IssuedCertificate, OrderAttempt } from "./certificates.ts";
+import { HttpIngressSettings } from "./ingress.ts";
 
 /** Task states in lifecycle order, with the same numbers as in Swarm. A task never returns to an earlier state. */
 export const TaskState = {
@@ -840,7 +841,11 @@ export interface ClusterSpec {
   /** If not empty, these servers sign certificates instead of the managers. */
   externalCas: ExternalCa[];
   /** Replaces node_cert_expiry_ns, which is capped at 2^53 - 1 ns (104 days), for longer periods. */
-  longCertExpiryMs?: number | undefined;
+  longCertExpiryMs?:
+    | number
+    | undefined;
+  /** If absent in a request, the stored value is kept. */
+  httpIngress?: HttpIngressSettings | undefined;
 }
 
 export interface ClusterSpec_LabelsEntry {
@@ -9060,6 +9065,7 @@ function createBaseClusterSpec(): ClusterSpec {
     acme: undefined,
     externalCas: [],
     longCertExpiryMs: undefined,
+    httpIngress: undefined,
   };
 }
 
@@ -9121,6 +9127,9 @@ export const ClusterSpec: MessageFns<ClusterSpec> = {
     }
     if (message.longCertExpiryMs !== undefined) {
       writer.uint32(144).int64(message.longCertExpiryMs);
+    }
+    if (message.httpIngress !== undefined) {
+      HttpIngressSettings.encode(message.httpIngress, writer.uint32(154).fork()).join();
     }
     return writer;
   },
@@ -9293,6 +9302,14 @@ export const ClusterSpec: MessageFns<ClusterSpec> = {
             message.longCertExpiryMs = longToNumber(reader.int64());
             continue;
           }
+          case 19: {
+            if (tag !== 154) {
+              break;
+            }
+
+            message.httpIngress = HttpIngressSettings.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -9347,6 +9364,9 @@ export const ClusterSpec: MessageFns<ClusterSpec> = {
       : undefined;
     message.externalCas = object.externalCas?.map((e) => ExternalCa.fromPartial(e)) || [];
     message.longCertExpiryMs = object.longCertExpiryMs ?? undefined;
+    message.httpIngress = (object.httpIngress !== undefined && object.httpIngress !== null)
+      ? HttpIngressSettings.fromPartial(object.httpIngress)
+      : undefined;
     return message;
   },
 };

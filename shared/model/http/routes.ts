@@ -1,0 +1,183 @@
+// Reads the HTTP routes of a service from its labels. The labels `shoal.http.OPTION` define the default route, and
+// `shoal.http.NAME.OPTION` define further routes.
+
+import type { HttpRoute } from '../../gen/shoal/v1/ingress.ts';
+import type { ServiceSpec, Task, TaskSpec } from '../../gen/shoal/v1/objects.ts';
+import { HTTP_PREFIX } from '../../labels/names.ts';
+import { nearest } from '../../nearest.ts';
+import { isJob } from '../jobs/jobs.ts';
+import { isRouteOption, ROUTE_OPTIONS, type RouteOption } from './route-options.ts';
+
+export const DEFAULT_ROUTE = 'default';
+export const ROUTE_NAME = /^[a-z0-9][a-z0-9_-]{0,31}$/;
+const MAX_ROUTES = 100;
+/** Maximum number of combinations of a host name and a path in one service. */
+const MAX_ADDRESSES = 1000;
+const MAX_QUOTED_LENGTH = 200;
+
+const DEFAULTS: Omit<HttpRoute, 'name'> = {
+  hosts: [],
+  path: '/',
+  port: 80,
+  protocol: 'http',
+  redirect: true,
+  sticky: false,
+  allow: [],
+  maxBodyBytes: 0,
+  timeoutMs: 60_000,
+  certificateSecret: '',
+};
+
+type Labels = Readonly<Record<string, string>>;
+type Parsed = Readonly<{ routes: HttpRoute[]; errors: string[] }>;
+
+const NONE: Parsed = { routes: [], errors: [] };
+const parsedLabels = new WeakMap<Labels, Parsed>();
+
+/**
+ * Returns the routes that the labels declare, sorted by name and with their defaults. If any route label is invalid,
+ * there are no routes, so that a misspelled restriction never exposes a service. Callers must not modify the result.
+ */
+export function routesOf(labels: Labels): HttpRoute[] {
+  return cachedParse(labels).routes;
+}
+
+/** Returns an error message for each invalid route label. */
+export function routeErrors(labels: Labels): readonly string[] {
+  return cachedParse(labels).errors;
+}
+
+/** Returns the routes that are in effect for a service. Labels that an earlier version stored were never validated. */
+export function routesOfSpec(spec: ServiceSpec | undefined): HttpRoute[] {
+  if (spec === undefined) return NONE.routes;
+  const routes = routesOf(spec.labels);
+  return routes.length === 0 || unroutableReason(spec) === undefined ? routes : NONE.routes;
+}
+
+/**
+ * Returns the routes that a task's service had when the task was created. A task with routes is attached to the ingress
+ * network, and also serves the routes that its service gets later.
+ */
+export function routesOfTask(
+  task: Pick<Task, 'serviceLabels' | 'jobIteration' | 'spec'>,
+): HttpRoute[] {
+  const routes = routesOf(task.serviceLabels);
+  if (routes.length === 0) return routes;
+  return task.jobIteration === undefined && !isolatedNetwork(task.spec) ? routes : NONE.routes;
+}
+
+/** Returns the distinct ports that the routes use, in ascending order. */
+export function routePorts(routes: readonly HttpRoute[]): number[] {
+  return [...new Set(routes.map(({ port }) => port))].sort((a, b) => a - b);
+}
+
+/** Returns the reason why a service cannot have routes, if there is one. */
+export function unroutableReason(spec: ServiceSpec): string | undefined {
+  if (isJob(spec)) return 'a job cannot have an HTTP route: use a replicated or global service';
+  if (spec.endpoint?.mode === 'dnsrr') {
+    return 'a service with an HTTP route cannot use the endpoint mode dnsrr: use vip';
+  }
+  const isolated = isolatedNetwork(spec.task);
+  return isolated && `a service with an HTTP route cannot use the network "${isolated}"`;
+}
+
+function isolatedNetwork(task: TaskSpec | undefined): string | undefined {
+  return task?.networks.find(({ target }) => target === 'host' || target === 'none')?.target;
+}
+
+export function routeLabel(route: string, option: RouteOption): string {
+  return `${HTTP_PREFIX}${route === DEFAULT_ROUTE ? '' : `${route}.`}${option}`;
+}
+
+/** Splits a label that starts with `shoal.http.`. The name is undefined for a label of the default route. */
+export function splitRouteLabel(label: string): { name: string | undefined; option: string } {
+  const key = label.slice(HTTP_PREFIX.length);
+  const dot = key.lastIndexOf('.');
+  return { name: dot < 0 ? undefined : key.slice(0, dot), option: key.slice(dot + 1) };
+}
+
+/** Returns the names of the secrets that the routes use. */
+export function routeSecrets(routes: readonly HttpRoute[]): string[] {
+  const names = routes.flatMap((route) => [route.basicAuth?.secret ?? '', route.certificateSecret]);
+  return [...new Set(names)].filter((name) => name !== '');
+}
+
+function cachedParse(labels: Labels): Parsed {
+  let parsed = parsedLabels.get(labels);
+  if (parsed !== undefined) return parsed;
+  const keys = Object.keys(labels).filter((label) => label.startsWith(HTTP_PREFIX));
+  if (keys.length === 0) return NONE;
+  parsed = parse(labels, keys.sort());
+  parsedLabels.set(labels, parsed);
+  return parsed;
+}
+
+function parse(labels: Labels, keys: readonly string[]): Parsed {
+  const byName = new Map<string, HttpRoute>();
+  const errors: string[] = [];
+  for (const label of keys) {
+    const { name, option } = splitRouteLabel(label);
+    if (name === DEFAULT_ROUTE) {
+      errors.push(
+        `${shortened(label)} is not valid: omit "${DEFAULT_ROUTE}." for the default route`,
+      );
+    } else if (name !== undefined && !ROUTE_NAME.test(name)) {
+      errors.push(
+        `${quoted(label)} is not valid: use a route name of up to 32 lowercase letters, digits, dashes and underscores`,
+      );
+    } else if (isRouteOption(option)) {
+      const text = labels[label] ?? '';
+      const fields = ROUTE_OPTIONS[option](text.trim());
+      const route = byName.get(name ?? DEFAULT_ROUTE) ?? {
+        ...DEFAULTS,
+        name: name ?? DEFAULT_ROUTE,
+      };
+      if (typeof fields === 'string')
+        errors.push(`${label} ${quoted(text)} is not valid: ${fields}`);
+      else byName.set(route.name, { ...route, ...fields });
+    } else {
+      errors.push(unknownOption(label, name ?? DEFAULT_ROUTE, option));
+    }
+  }
+  const routes = [...byName.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
+  if (errors.length === 0) errors.push(...conflictsOf(routes));
+  return { routes: errors.length === 0 ? routes : [], errors };
+}
+
+function unknownOption(label: string, route: string, option: string): string {
+  const options = Object.keys(ROUTE_OPTIONS);
+  const meant = nearest(option, options);
+  const advice =
+    meant !== undefined && isRouteOption(meant)
+      ? `did you mean ${routeLabel(route, meant)}?`
+      : `the options of a route are ${options.join(', ')}`;
+  return `${shortened(label)} is unknown: ${advice}`;
+}
+
+/** Returns the errors that involve more than one label. */
+function conflictsOf(routes: readonly HttpRoute[]): string[] {
+  if (routes.length > MAX_ROUTES) return [`a service can have at most ${MAX_ROUTES} HTTP routes`];
+  const errors: string[] = [];
+  const owners = new Map<string, string>();
+  for (const { name, hosts, path } of routes) {
+    if (hosts.length === 0) errors.push(`${routeLabel(name, 'host')} is missing`);
+    for (const host of hosts) {
+      const owner = owners.get(host + path);
+      if (owner !== undefined)
+        errors.push(`the routes ${owner} and ${name} both serve ${host}${path}`);
+      owners.set(host + path, name);
+    }
+  }
+  if (owners.size > MAX_ADDRESSES) {
+    errors.push(`the routes of a service can have at most ${MAX_ADDRESSES} host names in total`);
+  }
+  return errors;
+}
+
+function shortened(text: string): string {
+  return text.length > MAX_QUOTED_LENGTH ? `${text.slice(0, MAX_QUOTED_LENGTH)}...` : text;
+}
+
+function quoted(text: string): string {
+  return JSON.stringify(shortened(text));
+}
