@@ -41,6 +41,7 @@ export function hostPaths(
     managerSocket: run('manager.sock'),
     packageMounts: run('packages'),
     pluginVolumeMounts: run('plugin-volumes'),
+    proxyRun: run('proxy'),
     runcRoot: run('runc'),
     volumeMounts: run('volumes'),
 
@@ -53,6 +54,7 @@ export function hostPaths(
     fileTool: join(libDir, 'shoal-files'),
     logger: flags.loggerPath,
     portLinkProgram: join(libDir, 'shoal-port-link'),
+    proxyLauncher: join(libDir, 'shoal-proxy'),
     ruleWatchProgram: join(libDir, 'shoal-rule-watch'),
   } as const;
 }

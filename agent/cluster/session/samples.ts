@@ -12,5 +12,6 @@ export function newest(earlier: TaskSamples | undefined, later: TaskSamples): Ta
     heldByService.set(held.serviceId, { ...held, connections });
   }
   const samples = later.samples.length > 0 ? later.samples : earlier.samples;
-  return { samples, knocks: [...heldByService.values()] };
+  const proxy = later.proxy ?? earlier.proxy;
+  return { samples, knocks: [...heldByService.values()], ...(proxy && { proxy }) };
 }

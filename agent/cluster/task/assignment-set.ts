@@ -4,6 +4,7 @@ import type {
   Assignments,
   Sampling,
 } from '../../../shared/gen/shoal/v1/dispatcher.ts';
+import type { HttpIngressSettings } from '../../../shared/gen/shoal/v1/ingress.ts';
 import type { Config, Network, Secret, Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { NetworkView, ViewUpdate } from '../../network/model/types.ts';
 
@@ -19,10 +20,18 @@ export type AssignmentDiff = Readonly<{
 }>;
 
 /**
- * The kinds of assignments that do not affect networking. These assignments are also not saved to disk, because secrets
- * and configs are confidential and sampling is pointless without a manager.
+ * The kinds of assignments that do not affect networking. These assignments are also not saved to disk, because secrets,
+ * configs and the HTTP proxy's items are confidential, and sampling is pointless without a manager.
  */
-const NOT_OF_NETWORKS: ReadonlySet<string> = new Set(['secret', 'config', 'sampling']);
+const NOT_OF_NETWORKS: ReadonlySet<string> = new Set([
+  'secret',
+  'config',
+  'sampling',
+  'proxy',
+  'routes',
+  'certificate',
+  'challenge',
+]);
 
 /**
  * The current assignments of a node, by key. The state depends only on the items, not on the sequence of messages that
@@ -92,6 +101,15 @@ export class AssignmentSet {
   /** Returns the metrics to sample, keyed by service. */
   samplings(): ReadonlyMap<string, Sampling> {
     return this.#all('sampling');
+  }
+
+  /** Returns the settings of the HTTP proxy, or undefined if this node should not run one. */
+  proxySettings(): HttpIngressSettings | undefined {
+    return valueOfKind('proxy', this.#item('proxy/settings'));
+  }
+
+  *items(): Iterable<AssignmentChange> {
+    for (const items of this.#items.values()) for (const [key, item] of items) yield { key, item };
   }
 
   network(id: string): Network | undefined {
@@ -171,15 +189,15 @@ export function viewUpdateOf({ revision, changes }: Assignments, dataPathPort: n
   };
 }
 
-function kindOf(key: string): string {
+export function kindOf(key: string): string {
   return key.slice(0, key.indexOf('/'));
 }
 
-function idOf(key: string): string {
+export function idOf(key: string): string {
   return key.slice(key.indexOf('/') + 1);
 }
 
-function valueOfKind<C extends Case>(kind: C, item: AssignmentItem | undefined) {
+export function valueOfKind<C extends Case>(kind: C, item: AssignmentItem | undefined) {
   return item?.item?.$case === kind ? (item.item.value as Values[C]) : undefined;
 }
 

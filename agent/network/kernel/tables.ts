@@ -2,6 +2,7 @@ import { type Family, IPV4 } from '../model/family.ts';
 import { hash32 } from '../model/hash.ts';
 import {
   CONTAINER_LINK_PREFIX,
+  containerLink,
   GATEWAY_LINK,
   HOST_LINK_PREFIX,
   HOST_MARK,
@@ -9,6 +10,8 @@ import {
   NETWORK_LINK_PREFIX,
   NETWORK_TABLE,
   PROBE_PORT,
+  PROXY_ADDRESS,
+  PROXY_TASK_ID,
   VXLAN_LINK,
 } from '../model/names.ts';
 import { legacyChains, legacySets } from './legacy-flows.ts';
@@ -48,6 +51,7 @@ const OUTBOUND_MARK = 2;
 const FROM_HOST = `iifname "${GATEWAY_LINK}"`;
 const TO_HOST = `oifname "${GATEWAY_LINK}"`;
 const FROM_TASK = `iifname "${CONTAINER_LINK_PREFIX}*"`;
+const FROM_PROXY = `iifname "${containerLink(PROXY_TASK_ID)}"`;
 
 /** Load-balancing slot tables exist for VIPs and, on the ingress network, for published ports. */
 export type SlotKind = 'vip' | 'port';
@@ -149,6 +153,10 @@ export function networkTable(kind: {
         name: 'pre',
         hook: 'type nat hook prerouting priority -100',
         rules: [
+          // Tasks trust the headers of the HTTP proxy, so a client of a published port must not have its address.
+          ...(ingress && family.version === 4
+            ? [`${FROM_HOST} ip saddr ${PROXY_ADDRESS} drop`]
+            : []),
           `${published} dnat ${ip} to ${protocol} . th dport map @ports`,
           ...(ingress ? [`${published} ${protocol} . th dport vmap @pub`] : []),
           `ct mark != ${OUTBOUND_MARK} ${ip} daddr vmap @svc`,
@@ -192,14 +200,22 @@ function portsMap({ addressType }: Family): string {
   return `map ports { type inet_proto . inet_service : ${addressType} . inet_service; }`;
 }
 
-function ingressSets({ ip, addressType, protocol }: Family): string[] {
+function ingressSets({ ip, addressType, protocol, version }: Family): string[] {
   return [
+    ...(version === 4 ? ['set routed { type ipv4_addr; }'] : []),
     `map ${SLOT_MAPS.port} { typeof ${protocol} . th dport . ${SLOT_NUMBER} : ${ip} daddr . th dport; }`,
     'map pub { type inet_proto . inet_service : verdict; }',
     'set held { type inet_proto . inet_service; }',
     `set targets { type ${addressType} . inet_proto . inet_service; }`,
   ];
 }
+
+/** Lets the HTTP proxy connect only to the tasks of services with routes, and lets no task connect to the proxy. */
+const PROXY_RULES = [
+  `${FROM_PROXY} meta l4proto tcp ip daddr @routed return`,
+  `${FROM_PROXY} goto refuse`,
+  `ip daddr ${PROXY_ADDRESS} goto refuse`,
+];
 
 function ingressChains(family: Family, ranges: readonly number[]): TableShape['chains'] {
   const { ip, protocol } = family;
@@ -212,6 +228,8 @@ function ingressChains(family: Family, ranges: readonly number[]): TableShape['c
       // ingress network implicitly, so its subnet must not hide external servers that use the same addresses.
       name: 'outside',
       rules: [
+        ...(family.version === 4 ? PROXY_RULES : []),
+        `${ip} daddr != @subnets return`,
         `${ip} daddr . ${protocol} . th dport @targets return`,
         `tcp dport ${PROBE_PORT} return`,
         `ct mark set ${OUTBOUND_MARK}`,
@@ -220,12 +238,12 @@ function ingressChains(family: Family, ranges: readonly number[]): TableShape['c
   ];
 }
 
-function ingressGuards({ ip, protocol }: Family, published: string): string[] {
+function ingressGuards({ protocol }: Family, published: string): string[] {
   return [
     // Record the peer host that sent the packet in the conntrack mark. Do that for every packet, because a client's
     // next flow from the same port may arrive through another host.
     `iifname "${VXLAN_LINK}" ct direction original ct mark set ether saddr map @vtep`,
-    `${FROM_TASK} ct state new ${ip} daddr @subnets jump outside`,
+    `${FROM_TASK} ct state new jump outside`,
     `ct mark ${OUTBOUND_MARK} ct direction original meta mark set ${HOST_MARK} accept`,
     // New connections to a published port in the set `held` must wait, because its service has no task. The host's
     // nftables table makes them wait, but it is updated after this network's table. Drop the packets in the meantime,

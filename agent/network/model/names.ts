@@ -38,6 +38,12 @@ export const EGRESS_POOL = '172.26.0.0/16';
  */
 export const NETWORK_INNER_ADDRESS = '169.254.64.2';
 /**
+ * The HTTP proxy is attached to the ingress network like a task with this ID and address. All hosts use the same
+ * address, because replies are routed by conntrack mark.
+ */
+export const PROXY_TASK_ID = 'proxy';
+export const PROXY_ADDRESS = '169.254.64.3';
+/**
  * The packet mark, conntrack mark and routing table ID for traffic from a network's namespace to the host. Traffic to a
  * peer host uses that host's IPv4 address as its mark and table ID instead.
  */

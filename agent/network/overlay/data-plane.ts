@@ -270,6 +270,11 @@ export class NetworkController implements DataPlane, TrafficMeter {
     return this.#traffic.isHolding(this.#namespaces.slices());
   }
 
+  /** Reports whether a service is scaled to zero or waking up, so that clients may be waiting for its first task. */
+  isHeld(serviceId: string): boolean {
+    return this.#namespaces.slices().some(({ held }) => held.has(serviceId));
+  }
+
   async heldConnections(): Promise<readonly HeldConnections[]> {
     if (this.#stopped) return [];
     return this.#traffic.heldConnections(this.#namespaces.slices(), this.#tasks.usedNetworks());

@@ -94,7 +94,7 @@ export class NetworkPlan implements Plan<NetworkInputs> {
     for (const serviceId of diff.backends) this.#services.add(serviceId);
     for (const serviceId of diff.vips) {
       this.#services.add(serviceId);
-      // The elements of an endpoint depend on its service's target ports or name.
+      // The elements of an endpoint depend on its service's target ports, routes or name.
       if (slice.isIngress || slice.isGuarded) this.#noteEndpointsOf(serviceId);
     }
   }
@@ -227,7 +227,12 @@ export class NetworkPlan implements Plan<NetworkInputs> {
       const address = addressIn(family, endpoint);
       if (address === '') continue;
       if (peer !== undefined) part.route(`main ${address}`, via(nextHop(family, peer), VXLAN_LINK));
-      if (slice.isIngress) writeTargets(part, family, address, slice.vips.get(endpoint.serviceId));
+      if (slice.isIngress) {
+        const vip = slice.vips.get(endpoint.serviceId);
+        writeTargets(part, family, address, vip);
+        if (vip?.http !== undefined && family.version === 4)
+          part.element(family, 'routed', address);
+      }
       if (!slice.isGuarded) continue;
       part.element(family, 'peers', address);
       for (const mark of admittingMarks(this.#policies, slice.policySubject(endpoint.serviceId))) {

@@ -64,7 +64,8 @@ export function nodeJson(node: Node, tls?: ClusterTls) {
   const message =
     node.status?.message ||
     (pressure && `disk pressure: ${pressure}`) ||
-    description?.inboundProblem;
+    description?.inboundProblem ||
+    description?.proxyProblem;
   return {
     ...metaFields(node),
     Spec: nodeSpec.encode(

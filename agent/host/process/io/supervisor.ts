@@ -159,8 +159,7 @@ export class Supervisor {
     if (child.pid !== undefined) {
       this.#pid = child.pid;
       try {
-        // Write atomically. A partial PID file would cause a second daemon to be started next to this one.
-        replaceFileSync(pidFile, `${child.pid} ${startTime(child.pid)}\n`);
+        writePid(pidFile, child.pid);
       } catch (error) {
         child.kill();
         throw error;
@@ -194,8 +193,13 @@ function openOutput(logFile: string): number | 'inherit' {
   }
 }
 
+/** Writes a PID file atomically. A partial file would cause a second daemon to be started next to this one. */
+export function writePid(pidFile: string, pid: number): void {
+  replaceFileSync(pidFile, `${pid} ${startTime(pid)}\n`);
+}
+
 /** Returns the PID in the file, or 0 if that process has exited or its PID has been reused. */
-function readPid(pidFile: string): number {
+export function readPid(pidFile: string): number {
   try {
     const [pid = '', started = ''] = readFileSync(pidFile, 'utf8').trim().split(' ');
     return startTime(Number(pid)) === started ? Number(pid) : 0;

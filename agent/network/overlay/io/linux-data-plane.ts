@@ -5,7 +5,7 @@ import { SocketPortReserver } from '../../kernel/io/host-ports.ts';
 import { LinuxKernel } from '../../kernel/io/linux-kernel.ts';
 import { hasIpv6 } from '../../kernel/io/network-features.ts';
 import type { RuleChanges } from '../../kernel/rule-changes.ts';
-import { EGRESS_POOL, taskNamespace } from '../../model/names.ts';
+import { EGRESS_POOL, PROXY_TASK_ID, taskNamespace } from '../../model/names.ts';
 import type { LocalTask, NetworkView, TaskNetworking, ViewUpdate } from '../../model/types.ts';
 import { taskWithoutIpv6, withoutIpv6 } from '../../model/without-ipv6.ts';
 import { NetworkController } from '../data-plane.ts';
@@ -86,8 +86,8 @@ export class LinuxDataPlane extends NetworkController {
   override async attach(task: LocalTask, signal: AbortSignal): Promise<TaskNetworking> {
     const { taskId, guest } = task;
     const networking = await super.attach(this.#hasIpv6 ? task : taskWithoutIpv6(task), signal);
-    // The bridge module runs the DNS server of a standalone container.
-    if (guest !== undefined) return networking;
+    // The bridge module runs the DNS server of a standalone container. The HTTP proxy needs none.
+    if (guest !== undefined || taskId === PROXY_TASK_ID) return networking;
     try {
       await this.#dns.start(taskId, taskNamespace(taskId));
     } catch (error) {

@@ -650,6 +650,10 @@ export interface NodeDescription {
   inboundProblem?:
     | string
     | undefined;
+  /** Set while the node should serve HTTP routes but cannot. The value is a message for the administrator. */
+  proxyProblem?:
+    | string
+    | undefined;
   /** Why a state disk of the node is under pressure. While it is set, the node receives no new tasks. */
   diskPressure?:
     | string
@@ -7000,6 +7004,7 @@ function createBaseNodeDescription(): NodeDescription {
     routes: [],
     dnsServers: [],
     inboundProblem: undefined,
+    proxyProblem: undefined,
     diskPressure: undefined,
     listeningPorts: [],
   };
@@ -7057,6 +7062,9 @@ export const NodeDescription: MessageFns<NodeDescription> = {
     }
     if (message.inboundProblem !== undefined) {
       writer.uint32(138).string(message.inboundProblem);
+    }
+    if (message.proxyProblem !== undefined) {
+      writer.uint32(146).string(message.proxyProblem);
     }
     if (message.diskPressure !== undefined) {
       writer.uint32(162).string(message.diskPressure);
@@ -7219,6 +7227,14 @@ export const NodeDescription: MessageFns<NodeDescription> = {
             message.inboundProblem = reader.string();
             continue;
           }
+          case 18: {
+            if (tag !== 146) {
+              break;
+            }
+
+            message.proxyProblem = reader.string();
+            continue;
+          }
           case 20: {
             if (tag !== 162) {
               break;
@@ -7281,6 +7297,7 @@ export const NodeDescription: MessageFns<NodeDescription> = {
     message.routes = object.routes?.map((e) => e) || [];
     message.dnsServers = object.dnsServers?.map((e) => e) || [];
     message.inboundProblem = object.inboundProblem ?? undefined;
+    message.proxyProblem = object.proxyProblem ?? undefined;
     message.diskPressure = object.diskPressure ?? undefined;
     message.listeningPorts = object.listeningPorts?.map((e) => e) || [];
     return message;

@@ -1,0 +1,19 @@
+#define _GNU_SOURCE
+#include <sys/types.h>
+
+struct sandbox {
+  /* Path of the network namespace that the program runs in. */
+  const char *netns;
+  /* An empty directory, on which the program's root file system is assembled. */
+  const char *root;
+  /* The only writable directory. It has the same path inside the sandbox. */
+  const char *files;
+  /* The user ID and group ID. */
+  uid_t id;
+};
+
+/* Prints `what` and errno's message to the standard error, and exits. */
+_Noreturn void fail(const char *what);
+
+/* Confines the calling process, which must have its own mount namespace. Exits on failure. */
+void enter_sandbox(const struct sandbox *sandbox);
