@@ -1,8 +1,10 @@
 import { type Clock, sleep } from '../../shared/clock.ts';
 import { messageOf } from '../../shared/errors.ts';
 import type { Knock, TaskSample, TaskSamples } from '../../shared/gen/shoal/v1/autoscale.ts';
+import type { ProxySample, RouteSample } from '../../shared/gen/shoal/v1/ingress.ts';
 import type { NodeSamples, SampleBatch } from '../../shared/gen/shoal/v1/peer.ts';
 import type { Log } from '../../shared/log.ts';
+import { LATENCY_BOUNDS_MS } from '../../shared/model/http/latency.ts';
 import { WakeSignal } from '../model/wake-signal.ts';
 
 /**
@@ -19,8 +21,10 @@ const BATCH_MAX_SAMPLES = 5_000;
  * dropped.
  */
 const NODE_MAX_MESSAGES = 4;
-/** Maximum number of samples per message. A node runs a few hundred tasks. */
+/** Maximum number of task samples, and of route samples, per message. A node runs a few hundred tasks. */
 const MESSAGE_MAX_SAMPLES = 2_000;
+/** Size of a route's sample with its histogram, relative to a task's sample. */
+const ROUTE_SAMPLE_WEIGHT = 3;
 /** Maximum number of wake-ups per node, both in one message and in the queue. */
 const NODE_MAX_WAKEUPS = 1_000;
 /** Valid ids have 25 characters. Much longer ones are dropped, because they could make a batch too large to send. */
@@ -38,6 +42,8 @@ export type SampleRelayDeps = Readonly<{
 type Received = Readonly<{ atMs: number; samples: readonly TaskSample[] }>;
 type Pending = {
   messages: Received[];
+  /** The proxy's samples have their own queue, because an agent can send them in separate messages. */
+  proxySamples: Readonly<{ atMs: number; proxy: ProxySample }>[];
   /** By service id, the number of client connections that wait for a task, and the arrival time of the first. */
   knocks: Map<string, { connections: number; atMs: number }>;
 };
@@ -61,13 +67,18 @@ export class SampleRelay {
     this.#deps = deps;
   }
 
-  add(nodeId: string, { samples, knocks }: TaskSamples): void {
+  add(nodeId: string, { samples, knocks, proxy }: TaskSamples): void {
     const atMs = this.#deps.clock.monotonicMs();
     const pending = this.#pendingOf(nodeId);
     if (samples.length > 0) {
       const valid = samples.slice(0, MESSAGE_MAX_SAMPLES).filter(hasIds);
       pending.messages.push({ atMs, samples: valid });
       if (pending.messages.length > NODE_MAX_MESSAGES) pending.messages.shift();
+    }
+    if (proxy !== undefined) {
+      const routes = proxy.routes.slice(0, MESSAGE_MAX_SAMPLES).filter(isBounded);
+      pending.proxySamples.push({ atMs, proxy: { ...proxy, routes } });
+      if (pending.proxySamples.length > NODE_MAX_MESSAGES) pending.proxySamples.shift();
     }
     for (const { serviceId, connections } of knocks.slice(0, NODE_MAX_WAKEUPS)) {
       if (connections === 0 || serviceId.length > ID_MAX_LENGTH) continue;
@@ -124,7 +135,7 @@ export class SampleRelay {
   #pendingOf(nodeId: string): Pending {
     const known = this.#pending.get(nodeId);
     if (known !== undefined) return known;
-    const pending: Pending = { messages: [], knocks: new Map() };
+    const pending: Pending = { messages: [], proxySamples: [], knocks: new Map() };
     this.#pending.set(nodeId, pending);
     return pending;
   }
@@ -143,9 +154,11 @@ export class SampleRelay {
     for (const { nodeId, pending } of taken) {
       const recent = pending.messages.filter(({ atMs }) => atMs > oldestMs);
       const knocks = [...pending.knocks].filter(([, { atMs }]) => atMs > oldestMs);
-      if (recent.length === 0 && knocks.length === 0) continue;
+      const proxySamples = pending.proxySamples.filter(({ atMs }) => atMs > oldestMs);
+      if (recent.length === 0 && knocks.length === 0 && proxySamples.length === 0) continue;
       const into = this.#pendingOf(nodeId);
       into.messages = [...recent, ...into.messages].slice(-NODE_MAX_MESSAGES);
+      into.proxySamples = [...proxySamples, ...into.proxySamples].slice(-NODE_MAX_MESSAGES);
       for (const [serviceId, { connections, atMs }] of knocks) {
         addWakeup(into, serviceId, connections, atMs);
         this.#isUrgent = true;
@@ -154,9 +167,13 @@ export class SampleRelay {
     }
   }
 
-  #message({ nodeId, pending: { messages, knocks } }: NodeBatch): NodeSamples[] {
+  #message({ nodeId, pending: { messages, proxySamples, knocks } }: NodeBatch): NodeSamples[] {
     const nowMs = this.#deps.clock.monotonicMs();
     const parts = messages.map(({ atMs, samples }) => nodeSamples(nodeId, nowMs - atMs, samples));
+    for (const { atMs, proxy } of proxySamples) {
+      const samples = { samples: [], knocks: [], proxy };
+      parts.push({ nodeId, ageMs: Math.round(nowMs - atMs), samples });
+    }
     if (knocks.size === 0) return parts;
     const heldConnections = [...knocks].map(([serviceId, { connections }]) => ({
       serviceId,
@@ -181,6 +198,14 @@ function hasIds({ taskId, serviceId }: TaskSample): boolean {
   return taskId.length <= ID_MAX_LENGTH && serviceId.length <= ID_MAX_LENGTH;
 }
 
+function isBounded({ serviceId, route, latencyCounts }: RouteSample): boolean {
+  return (
+    serviceId.length <= ID_MAX_LENGTH &&
+    route.length <= ID_MAX_LENGTH &&
+    latencyCounts.length <= LATENCY_BOUNDS_MS.length
+  );
+}
+
 function addWakeup(pending: Pending, serviceId: string, connections: number, atMs: number): void {
   const known = pending.knocks.get(serviceId);
   if (known === undefined && pending.knocks.size >= NODE_MAX_WAKEUPS) return;
@@ -196,8 +221,10 @@ function inBatches(taken: readonly NodeBatch[]): NodeBatch[][] {
   let batch: NodeBatch[] = [];
   let size = 0;
   for (const one of taken) {
-    const { messages, knocks } = one.pending;
-    const count = messages.reduce((sum, { samples }) => sum + samples.length, knocks.size);
+    const { messages, proxySamples, knocks } = one.pending;
+    const routes = proxySamples.reduce((sum, { proxy }) => sum + proxy.routes.length, 0);
+    const others = messages.reduce((sum, { samples }) => sum + samples.length, knocks.size);
+    const count = others + routes * ROUTE_SAMPLE_WEIGHT;
     if (batch.length > 0 && size + count > BATCH_MAX_SAMPLES) {
       batches.push(batch);
       batch = [];

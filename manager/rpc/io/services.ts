@@ -2,7 +2,7 @@ import type { Clock } from '../../../shared/clock.ts';
 import { ShoalError } from '../../../shared/errors.ts';
 import { AccessService } from '../../../shared/gen/shoal/v1/access.ts';
 import { CertificateAuthorityService } from '../../../shared/gen/shoal/v1/ca.ts';
-import { PeerService } from '../../../shared/gen/shoal/v1/peer.ts';
+import { PeerService, type SampleBatch } from '../../../shared/gen/shoal/v1/peer.ts';
 import { listeningPorts } from '../../../shared/io/listening-ports.ts';
 import type { Log } from '../../../shared/log.ts';
 import type { IdentitySource } from '../../../shared/pki/identity.ts';
@@ -31,6 +31,7 @@ import { affectsAgentClusterInfo, agentClusterInfo } from '../../model/agent-clu
 import type { ExternalDeps } from '../../model/external-signer.ts';
 import type { Consensus, StateMachine } from '../../raft/client/consensus.ts';
 import type { WatchableStore, Writer } from '../../store/types.ts';
+import { TrafficMonitor } from '../../traffic/monitor.ts';
 import { type Admitted, Guard } from '../guard.ts';
 import { leaderHandlers, leaderLink } from '../leader-link.ts';
 import { accessHandlers } from './access-handlers.ts';
@@ -108,6 +109,7 @@ export function createManagerServices(deps: ManagerServicesDeps): ManagerService
     random,
     log: log.with({ part: 'ca' }),
   });
+  const traffic = new TrafficMonitor({ store, clock });
   const autoscalerLog = log.with({ part: 'autoscaler' });
   const autoscaler = new Autoscaler({
     store,
@@ -118,7 +120,12 @@ export function createManagerServices(deps: ManagerServicesDeps): ManagerService
     decide,
     openOutside: () => createExternalReader({ store, clock, random, log: autoscalerLog }),
   });
-  const leader = leaderHandlers(writer, liveness, autoscaler, (networkIds) =>
+  const report = (batch: SampleBatch) => {
+    // The autoscaler is first because it throws on a follower. The batch is then sent again and must not count twice.
+    autoscaler.report(batch);
+    traffic.report(batch);
+  };
+  const leader = leaderHandlers(writer, liveness, { report }, (networkIds) =>
     dispatcher.followers(networkIds),
   );
   const dispatcher = new Dispatcher({
@@ -202,6 +209,7 @@ export function createManagerServices(deps: ManagerServicesDeps): ManagerService
     run,
     leaderLoops: [
       { name: 'liveness', run: (signal) => liveness.run(signal) },
+      { name: 'traffic', run: (signal) => traffic.run(signal) },
       { name: 'autoscaler', run: (signal) => autoscaler.run(signal) },
       { name: 'members', run: (signal) => runMembers({ members, store, clock }, signal) },
     ],

@@ -1,0 +1,66 @@
+import { aborted } from '../../shared/abort.ts';
+import type { Clock } from '../../shared/clock.ts';
+import type { SampleBatch } from '../../shared/gen/shoal/v1/peer.ts';
+import { routesOfSpec } from '../../shared/model/http/routes.ts';
+import type { WatchableStore } from '../store/types.ts';
+import { type Counts, emptyCounts } from './counts.ts';
+import { TrafficTable } from './table.ts';
+import type { TrafficFilter, TrafficReader, TrafficWindow } from './types.ts';
+
+export type TrafficMonitorDeps = Readonly<{ store: WatchableStore; clock: Clock }>;
+
+/** Collects the proxies' measurements on the leader. The measurements are discarded when leadership ends. */
+export class TrafficMonitor implements TrafficReader {
+  readonly #deps: TrafficMonitorDeps;
+  #table: TrafficTable | undefined;
+
+  constructor(deps: TrafficMonitorDeps) {
+    this.#deps = deps;
+  }
+
+  /** Accepts samples until the signal aborts. */
+  async run(signal: AbortSignal): Promise<void> {
+    const table = new TrafficTable((serviceId, route) => this.#hasRoute(serviceId, route));
+    this.#table = table;
+    const unsubscribe = this.#deps.store.onCommit(({ changes }) => {
+      for (const change of changes) if (change.table === 'service') table.prune(change.object.id);
+    });
+    await aborted(signal);
+    unsubscribe();
+    this.#table = undefined;
+  }
+
+  get isLeading(): boolean {
+    return this.#table !== undefined;
+  }
+
+  report({ nodes }: SampleBatch): void {
+    const nowMs = this.#deps.clock.monotonicMs();
+    for (const { nodeId, ageMs, samples } of nodes) {
+      if (samples?.proxy !== undefined) this.#table?.add(nodeId, samples.proxy, nowMs - ageMs);
+    }
+  }
+
+  recent(
+    serviceId: string,
+    windowMs: number,
+    filter: TrafficFilter = {},
+  ): TrafficWindow | undefined {
+    return this.#table?.recent(serviceId, windowMs, filter, this.#deps.clock.monotonicMs());
+  }
+
+  /** Returns the traffic since this manager became the leader. */
+  total(serviceId: string, filter: TrafficFilter = {}): Counts {
+    return this.#table?.total(serviceId, filter) ?? emptyCounts();
+  }
+
+  /** Reports whether a node's proxy has sent a sample recently. */
+  isReporting(nodeId: string): boolean {
+    return this.#table?.isReporting(nodeId, this.#deps.clock.monotonicMs()) ?? false;
+  }
+
+  #hasRoute(serviceId: string, route: string): boolean {
+    const spec = this.#deps.store.get('service', serviceId)?.spec;
+    return routesOfSpec(spec).some(({ name }) => name === route);
+  }
+}

@@ -1,0 +1,25 @@
+import type { Counts } from './counts.ts';
+
+/** The traffic through all proxies during a window. */
+export type TrafficWindow = Readonly<{
+  /** The window's length. It is shorter than requested if the proxies have not reported for long enough. */
+  windowMs: number;
+  requestsPerSecond: number;
+  errorsPerSecond: number;
+  /** Mean number of requests in progress, including held requests and open WebSockets. */
+  concurrent: number;
+  /** Pass this to `latencyQuantileMs` for a percentile. */
+  counts: Readonly<Counts>;
+}>;
+
+/** Selects a part of a service's traffic. An omitted field matches everything. */
+export type TrafficFilter = Readonly<{ route?: string; canary?: boolean }>;
+
+export interface TrafficReader {
+  /**
+   * Returns a service's traffic in the latest window of up to 60 s that all proxies have had time to report. The window
+   * ends about 2 s ago. A service without traffic has zeros. The result is undefined if the traffic is unknown, because
+   * this manager has only just become the leader or no proxy has reported for 10 s.
+   */
+  recent(serviceId: string, windowMs: number, filter?: TrafficFilter): TrafficWindow | undefined;
+}
