@@ -9,6 +9,7 @@ import {
   type VirtualIp,
 } from '../../shared/gen/shoal/v1/objects.ts';
 import { sameValue } from '../../shared/model/equal.ts';
+import { routesOfSpec, routesOfTask } from '../../shared/model/http/routes.ts';
 import {
   ADDRESS_OPTION,
   ADDRESS6_OPTION,
@@ -204,7 +205,8 @@ export function allocateService(
 ): Service | AllocationFailure | undefined {
   const ports = allocatePorts(ledger, service);
   if (ports instanceof AllocationFailure) return ports;
-  const virtualIps = allocateVips(ledger, service, ports.some(isIngress));
+  const needsIngress = ports.some(isIngress) || routesOfSpec(service.spec).length > 0;
+  const virtualIps = allocateVips(ledger, service, needsIngress);
   if (virtualIps instanceof AllocationFailure) return virtualIps;
   const previous = service.endpoint ?? { ports: [], virtualIps: [] };
   if (sameValue(previous, { ports, virtualIps }) && service.allocationError === '')
@@ -260,10 +262,10 @@ function satisfies(held: PortConfig, wanted: PortConfig): boolean {
 function allocateVips(
   ledger: Ledger,
   service: Service,
-  publishes: boolean,
+  needsIngress: boolean,
 ): VirtualIp[] | AllocationFailure {
   const targets = networkTargets(service.spec?.task?.networks ?? []);
-  if (publishes) {
+  if (needsIngress) {
     if (ledger.ingressId === undefined) {
       return new AllocationFailure(
         'there is no ingress network: create one (network create --ingress) or publish ports with mode=host',
@@ -312,7 +314,8 @@ export function allocateTask(
   nowMs: number,
 ): Task | AllocationFailure {
   const aliases = new Map<string, string[]>();
-  if (task.ports.some(isIngress) && ledger.ingressId !== undefined) {
+  const needsIngress = task.ports.some(isIngress) || routesOfTask(task).length > 0;
+  if (needsIngress && ledger.ingressId !== undefined) {
     aliases.set(ledger.ingressId, []);
   }
   const requested = new Map<string, string[]>();

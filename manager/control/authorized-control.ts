@@ -36,6 +36,7 @@ import type { VisibilityFilter } from './list.ts';
 import { checkPermission, nameless, subjectOf } from './method-permissions.ts';
 import { authorizeFields } from './permissions/authorize.ts';
 import type { NodeListeners } from './permissions/rules.ts';
+import type { InScope } from './routes.ts';
 import { claimsPorts } from './services.ts';
 
 export type AuthorizedControlDeps = Readonly<{
@@ -95,7 +96,7 @@ export class AuthorizedControl {
       object,
       signal,
       () => this.#authorizeCreate(object, listeners),
-      () => this.#deps.control.create(request, signal),
+      () => this.#deps.control.create(request, signal, this.#inScope()),
     );
   }
 
@@ -107,7 +108,7 @@ export class AuthorizedControl {
       stored,
       signal,
       () => this.#authorizeUpdate(request, listeners),
-      () => this.#deps.control.update(request, signal, !this.#usesHosts()),
+      () => this.#deps.control.update(request, signal, !this.#usesHosts(), this.#inScope()),
     );
   }
 
@@ -167,7 +168,7 @@ export class AuthorizedControl {
       if (change?.$case === 'create') this.#authorizeCreate(change.value.object, listeners);
       else if (change?.$case === 'update') this.#authorizeUpdate(change.value, listeners);
     }
-    const planned = await this.#deps.control.planService(request, signal);
+    const planned = await this.#deps.control.planService(request, signal, this.#inScope());
     const isVisible = this.#canRead();
     if (isVisible === undefined) return planned;
     const preempted = planned.displaced.map((task) => {
@@ -247,6 +248,16 @@ export class AuthorizedControl {
   #canRead(): VisibilityFilter | undefined {
     if (this.#caller.scope.length === 0) return undefined;
     return (object, view = this.#deps.store) => can(this.#caller, 'read', subjectOf(view, object));
+  }
+
+  #inScope(): InScope {
+    if (this.#caller.scope.length === 0) return undefined;
+    return (spec) =>
+      can(this.#caller, 'change', {
+        kind: 'service',
+        name: spec?.name ?? '',
+        labels: spec?.labels ?? {},
+      });
   }
 
   #check(action: Action, object: StoreObject): void {

@@ -22,6 +22,7 @@ import type { ReadView } from '../store/types.ts';
 import { backupStatusOf } from './backup-schedule.ts';
 import type { ControlDeps } from './deps.ts';
 import { redactCluster } from './redact.ts';
+import { checkProxyPorts } from './routes.ts';
 import { nextSigning } from './signing.ts';
 
 /** Returns the redacted cluster and its join tokens. Only administrators may receive the tokens. */
@@ -60,6 +61,7 @@ export async function updateCluster(
   const before = stored.spec ?? DEFAULT_CLUSTER_SPEC;
   const spec = request.spec === undefined ? before : completeClusterSpec(request.spec, before);
   checkClusterSpec(spec, before);
+  checkProxyPorts(store, spec);
   const backupStatus = backupStatusOf(stored, spec, store, clock.now());
   const required = checkVersionGates(store, 'cluster', spec, before);
   const root = withNewSecrets(rootOf(stored), request, random);

@@ -51,7 +51,8 @@ import { rebalance } from './rebalance.ts';
 import { type RecentChange, RecentChanges } from './recent.ts';
 import { redact } from './redact.ts';
 import { changeRollout } from './rollout.ts';
-import { claimsPorts, createService, removeService, updateService } from './services.ts';
+import { changesProxyPorts, type InScope } from './routes.ts';
+import { createService, needsExclusiveLock, removeService, updateService } from './services.ts';
 import { taskPageOf, taskSummaryOf } from './task-overview.ts';
 import { isVolumeStep, stepVolumeMove } from './volume-move.ts';
 
@@ -171,18 +172,23 @@ export class Control {
     return taskPageOf(this.#deps.store, request, isVisible);
   }
 
-  create(request: CreateRequest, signal?: AbortSignal): Promise<StoreObject> {
-    return this.#retryIfStale(() => this.#create(request, signal), signal);
+  /** Creates an object. With `inScope`, a service cannot use the host names of services outside the caller's scope. */
+  create(request: CreateRequest, signal?: AbortSignal, inScope?: InScope): Promise<StoreObject> {
+    return this.#retryIfStale(() => this.#create(request, inScope, signal), signal);
   }
 
-  async #create({ object }: CreateRequest, signal?: AbortSignal): Promise<StoreObject> {
+  async #create(
+    { object }: CreateRequest,
+    inScope: InScope,
+    signal?: AbortSignal,
+  ): Promise<StoreObject> {
     const kind = object?.kind;
     if (kind === undefined) throw invalid('the request has no object to create');
     switch (kind.$case) {
       case 'service': {
         const spec = required(kind.value.spec, 'service');
-        const create = () => createService(this.#deps, spec, signal);
-        const id = claimsPorts(spec)
+        const create = () => createService(this.#deps, spec, signal, inScope);
+        const id = needsExclusiveLock(spec)
           ? await this.#lock.exclusive(create, signal)
           : await this.#lock.shared(create, signal);
         return this.#response('service', id);
@@ -215,13 +221,15 @@ export class Control {
     request: UpdateRequest,
     signal?: AbortSignal,
     confinesLogin = false,
+    inScope?: InScope,
   ): Promise<StoreObject> {
-    return this.#retryIfStale(() => this.#update(request, confinesLogin, signal), signal);
+    return this.#retryIfStale(() => this.#update(request, confinesLogin, inScope, signal), signal);
   }
 
   async #update(
     request: UpdateRequest,
     confinesLogin: boolean,
+    inScope: InScope,
     signal?: AbortSignal,
   ): Promise<StoreObject> {
     const kind = request.object?.kind;
@@ -232,11 +240,18 @@ export class Control {
         if (request.serviceAction !== undefined) {
           return this.#response('service', await this.#act(request, request.serviceAction, signal));
         }
-        const options = { version, rollback, registryAuthFrom, removeAutoscale, confinesLogin };
+        const options = {
+          version,
+          rollback,
+          registryAuthFrom,
+          removeAutoscale,
+          confinesLogin,
+          inScope,
+        };
         const update = () => updateService(this.#deps, id, kind.value.spec, options, signal);
         // A rollback locks exclusively, because its target spec and ports are known only once it holds the lock.
         const updated =
-          rollback || claimsPorts(kind.value.spec)
+          rollback || needsExclusiveLock(kind.value.spec)
             ? await this.#lock.exclusive(update, signal)
             : await this.#lock.shared(update, signal);
         return this.#response('service', updated);
@@ -304,9 +319,13 @@ export class Control {
   async planService(
     request: PlanServiceRequest,
     signal?: AbortSignal,
+    inScope?: InScope,
   ): Promise<PlanServiceResponse> {
     await this.#barrier(false, signal);
-    return await this.#plans.exclusive(() => planService(this.#deps, request, signal), signal);
+    return await this.#plans.exclusive(
+      () => planService(this.#deps, request, signal, inScope),
+      signal,
+    );
   }
 
   /** Attaches a standalone container on the given node to a cluster network. */
@@ -344,7 +363,12 @@ export class Control {
   }
 
   async updateCluster(request: UpdateClusterRequest, signal?: AbortSignal): Promise<ClusterInfo> {
-    await this.#retryIfStale(() => updateCluster(this.#deps, request, signal), signal);
+    const update = () => updateCluster(this.#deps, request, signal);
+    const lockedUpdate = () =>
+      changesProxyPorts(request.spec, this.#deps.store)
+        ? this.#lock.exclusive(update, signal)
+        : update();
+    await this.#retryIfStale(lockedUpdate, signal);
     return clusterInfo(this.#deps);
   }
 

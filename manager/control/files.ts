@@ -129,5 +129,6 @@ function servicesUsing(view: ReadView, kind: FileKind, id: string, name: string)
         : container?.configs.some(({ configId }) => configId === id);
     if (uses) names.push(spec?.name ?? '');
   }
-  return names.sort();
+  const routed = kind === 'secret' ? view.byKey('service', 'routeSecret', name) : [];
+  return [...new Set([...names, ...routed.map(({ spec }) => spec?.name ?? '')])].sort();
 }

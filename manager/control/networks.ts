@@ -6,12 +6,14 @@ import {
   TaskState,
 } from '../../shared/gen/shoal/v1/objects.ts';
 import { newId } from '../../shared/ids.ts';
+import { routesOf, routesOfTask } from '../../shared/model/http/routes.ts';
 import { isAttachment } from '../../shared/model/network/attachment.ts';
 import { cidrsOverlap, formatCidr } from '../../shared/model/network/cidr.ts';
 import { requestedVxlanId } from '../../shared/model/network/network-options.ts';
 import { precondition } from '../model/errors.ts';
 import { find } from '../model/find.ts';
 import { checkVersionGates } from '../model/version-gates.ts';
+import { ANY_ROUTE } from '../store/route-keys.ts';
 import { createAction, removeAction } from '../store/tables.ts';
 import type { ReadView } from '../store/types.ts';
 import type { ControlDeps } from './deps.ts';
@@ -95,7 +97,12 @@ function checkVxlan(view: ReadView, { driverOptions }: NetworkSpec): void {
  */
 function checkUnused(view: ReadView, { id, spec: networkSpec }: Network): void {
   const name = networkSpec?.name ?? id;
-  const [publisher] = networkSpec?.ingress ? view.byKey('service', 'publishMode', 'ingress') : [];
+  const [publisher] = networkSpec?.ingress
+    ? [
+        ...view.byKey('service', 'publishMode', 'ingress'),
+        ...view.byKey('service', 'route', ANY_ROUTE),
+      ]
+    : [];
   if (publisher !== undefined) {
     throw precondition(
       `ingress network cannot be removed because service ${publisher.spec?.name} (${publisher.id}) depends on it`,
@@ -107,13 +114,20 @@ function checkUnused(view: ReadView, { id, spec: networkSpec }: Network): void {
   }
   const isAttached = (spec: TaskSpec | undefined) =>
     spec?.networks.some(({ target }) => target === id) === true;
-  for (const { specs, tasks } of view.taskGroups()) {
-    if (!specs.keys().some(isAttached)) continue;
+  // Tasks stay attached to the ingress network after their service has lost its routes.
+  const isIngress = networkSpec?.ingress === true;
+  for (const { specs, labelSets, tasks } of view.taskGroups()) {
+    const hadRoutes = isIngress && labelSets.keys().some((labels) => routesOf(labels).length > 0);
+    if (!hadRoutes && !specs.keys().some(isAttached)) continue;
     for (const task of tasks.values()) {
       const isOwned = isAttachment(task) || view.get('service', task.serviceId) !== undefined;
       const wanted = task.desiredState <= TaskState.RUNNING && isOwned;
       const live = (task.status?.state ?? 0) <= TaskState.RUNNING;
-      if (wanted && live && isAttached(task.spec)) {
+      if (
+        wanted &&
+        live &&
+        (isAttached(task.spec) || (hadRoutes && routesOfTask(task).length > 0))
+      ) {
         throw precondition(`network ${name} is in use by task ${task.id}`);
       }
     }

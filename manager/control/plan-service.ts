@@ -31,6 +31,7 @@ import { taskStatusAction, updateAction } from '../store/tables.ts';
 import { evaluate, type TransactionBase } from '../store/transaction.ts';
 import type { ReadView, TableName, Tables } from '../store/types.ts';
 import type { ControlDeps } from './deps.ts';
+import type { InScope } from './routes.ts';
 import { createService, updateService } from './services.ts';
 
 const MAX_TASKS = 1000;
@@ -53,6 +54,7 @@ export async function planService(
   deps: ControlDeps,
   { change }: PlanServiceRequest,
   signal?: AbortSignal,
+  inScope?: InScope,
 ): Promise<PlanServiceResponse> {
   const { store, clock, random } = deps;
   const actions: StoreAction[] = [];
@@ -69,10 +71,10 @@ export async function planService(
   const { spec } = object.value;
   if (change.$case === 'create') {
     if (spec === undefined) throw invalid('the service spec is missing');
-    await createService({ ...deps, writer }, spec, signal);
+    await createService({ ...deps, writer }, spec, signal, inScope);
   } else {
     const { id, version, rollback, registryAuthFrom, removeAutoscale = false } = change.value;
-    const options = { version, rollback, registryAuthFrom, removeAutoscale };
+    const options = { version, rollback, registryAuthFrom, removeAutoscale, inScope };
     await updateService({ ...deps, writer }, id, spec, options, signal);
   }
   const rehearsal = new DryRun(store, clock.now(), () => newId(random));

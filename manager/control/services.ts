@@ -3,6 +3,7 @@ import { type Service, ServiceSpec, type UpdateStatus } from '../../shared/gen/s
 import type { StoreAction } from '../../shared/gen/shoal/v1/store.ts';
 import { newId } from '../../shared/ids.ts';
 import { sameValue } from '../../shared/model/equal.ts';
+import { routesOf } from '../../shared/model/http/routes.ts';
 import { cronOf, hasSameSchedule } from '../../shared/model/jobs/cron-labels.ts';
 import { cronProgressOf, isBlocked, withNextRun } from '../../shared/model/jobs/cron-runs.ts';
 import { isJob } from '../../shared/model/jobs/jobs.ts';
@@ -19,6 +20,7 @@ import type { ReadView } from '../store/types.ts';
 import type { ControlDeps } from './deps.ts';
 import { checkPortConflicts, resolveReferences } from './references.ts';
 import { inheritedLogin } from './registry-login.ts';
+import { checkRoutes, type InScope } from './routes.ts';
 import { type Counted, countedSpec } from './scaled-replicas.ts';
 import { checkUpdateCapacity } from './update-capacity.ts';
 import { checkServiceSpec, completeServiceSpec } from './validation/service-spec.ts';
@@ -33,6 +35,7 @@ export type ServiceUpdateOptions = Readonly<{
   removeAutoscale: boolean;
   /** If true, the stored registry credentials are dropped when the service's image changes to another repository. */
   confinesLogin?: boolean;
+  inScope?: InScope;
 }>;
 
 /**
@@ -43,15 +46,21 @@ export function claimsPorts(spec: ServiceSpec | undefined): boolean {
   return spec?.endpoint?.ports.some(({ publishedPort }) => publishedPort !== 0) ?? false;
 }
 
+/** Reports whether the spec has a fixed port or an HTTP route, which both need the exclusive lock. */
+export function needsExclusiveLock(spec: ServiceSpec | undefined): boolean {
+  return claimsPorts(spec) || routesOf(spec?.labels ?? {}).length > 0;
+}
+
 export async function createService(
   { store, writer, random, clock }: ControlDeps,
   given: ServiceSpec,
   signal?: AbortSignal,
+  inScope?: InScope,
 ): Promise<string> {
   const id = newId(random);
   // Docker generates a random name if none is given. Shoal derives the name from the id.
   const named = given.name === '' ? { ...given, name: `service-${id.slice(-8)}` } : given;
-  const validated = validateService(store, named, id);
+  const validated = validateService(store, named, id, inScope);
   const { spec, declaredReplicas } = countedSpec(validated, undefined, true);
   if (store.byName('service', spec.name) !== undefined) {
     throw new ShoalError('already-exists', nameConflict('service', spec.name));
@@ -91,7 +100,7 @@ export async function updateService(
       : invalid('the new service spec is missing');
   }
   const kept = withAutoscale(withRegistryAuth(wanted, stored, options), stored, options);
-  const validated = validateService(store, kept, stored.id);
+  const validated = validateService(store, kept, stored.id, options.inScope);
   checkUnchangeable(stored.spec, validated);
   // Check the spec as the client sent it, because applying the defaults sets a missing replica count to 1.
   const hasExplicitCount = !options.rollback && explicitReplicas(wanted) !== undefined;
@@ -138,7 +147,12 @@ function checkFeatures(view: ReadView, spec: ServiceSpec, stored?: Service): Sto
 }
 
 /** Returns the spec to store, after applying defaults, validating it and resolving its references. */
-function validateService(view: ReadView, given: ServiceSpec, ownId: string): ServiceSpec {
+function validateService(
+  view: ReadView,
+  given: ServiceSpec,
+  ownId: string,
+  inScope: InScope,
+): ServiceSpec {
   const spec = completeServiceSpec(given);
   checkServiceSpec(spec);
   const stored = view.get('service', ownId);
@@ -148,6 +162,7 @@ function validateService(view: ReadView, given: ServiceSpec, ownId: string): Ser
   checkLogPatterns('TaskSpec', options, ...storedOptions);
   const resolved = resolveReferences(view, spec);
   checkPortConflicts(view, resolved, ownId);
+  checkRoutes(view, resolved, stored, inScope);
   return resolved;
 }
 

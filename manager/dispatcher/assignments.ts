@@ -31,9 +31,11 @@ import type { Change, ChangeBatch, ReadView } from '../store/types.ts';
 import { EncodedItems } from './encoded-items.ts';
 import { itemOf } from './item-of.ts';
 import { getOrCreate, NodeDependencies } from './node-dependencies.ts';
+import { ProxyItems } from './proxy-items.ts';
 import { Samplings } from './samplings.ts';
 import type { TopicContent } from './topic-encoding.ts';
 import type { ChangeKind } from './topic-log.ts';
+import { PROXY_TOPIC } from './topics.ts';
 
 /** A change of a shared item. `canWait` is true if no existing traffic and no drain depends on the change. */
 export type TopicChange = Readonly<{ kind: ChangeKind; canWait: boolean }>;
@@ -53,6 +55,8 @@ export interface TouchSink {
   followChanged(nodeId: string): void;
   /** Reports that the topic's network became or ceased to be an ingress network, which can affect any item of any node. */
   ingressChanged(topic: string): void;
+  /** Reports that the node starts or stops receiving the items of the HTTP proxies. */
+  proxyChanged?(nodeId: string): void;
 }
 
 /**
@@ -62,6 +66,7 @@ export interface TouchSink {
  *   tasks and the ingress network.
  * - the topic of all hosts. In a cluster without an ingress network, a node instead receives the hosts that share a
  *   network with it, as its own items.
+ * - the topic of the HTTP proxies, if the node runs one
  *
  * Items are built on demand from a key and the store, so repeated changes of one key cost no more than a single change.
  * The index only tracks which node follows what, which makes the cost of a commit proportional to its size. `apply`
@@ -79,6 +84,7 @@ export class AssignmentIndex implements TopicContent {
   readonly #hosts = new ShortIds();
   readonly #ingress = new Set<string>();
   readonly #samplings: Samplings;
+  readonly #proxy: ProxyItems;
   readonly #encoded = new EncodedItems();
 
   /**
@@ -95,6 +101,13 @@ export class AssignmentIndex implements TopicContent {
     this.#sink = sink;
     this.#drainWaitsFor = drainWaitsFor;
     this.#samplings = new Samplings(view, (nodeId, key) => sink.touch(nodeId, key));
+    this.#proxy = new ProxyItems(view, {
+      itemChanged: (key) => {
+        this.#encoded.forget(key);
+        sink.touchTopic(PROXY_TOPIC, key, ANY_CHANGE);
+      },
+      followerChanged: (nodeId) => sink.proxyChanged?.(nodeId),
+    });
     for (const network of view.all('network')) {
       if (isIngress(network)) this.#ingress.add(network.id);
     }
@@ -149,8 +162,13 @@ export class AssignmentIndex implements TopicContent {
     return this.#ingress.size > 0 ? [HOSTS_TOPIC, ...topics] : topics;
   }
 
+  runsProxy(nodeId: string): boolean {
+    return this.#proxy.followers.has(nodeId);
+  }
+
   /** Returns the nodes that follow a topic, or undefined if all nodes do. */
   followersOfTopic(topic: string): Iterable<string> | undefined {
+    if (topic === PROXY_TOPIC) return this.#proxy.followers;
     if (topic === HOSTS_TOPIC) return this.#ingress.size > 0 ? undefined : [];
     return this.isIngressTopic(topic) ? undefined : this.#networks.nodesOf(networkOfTopic(topic));
   }
@@ -158,6 +176,10 @@ export class AssignmentIndex implements TopicContent {
   // ---- Topics: provide the items that many nodes share ----
 
   *keysOfTopic(topic: string): Generator<string> {
+    if (topic === PROXY_TOPIC) {
+      yield* this.#proxy.items.keys();
+      return;
+    }
     if (topic === HOSTS_TOPIC) {
       for (const id of this.#hosts) yield keyOf.host(id);
       return;
@@ -169,6 +191,7 @@ export class AssignmentIndex implements TopicContent {
   }
 
   sizeOfTopic(topic: string): number {
+    if (topic === PROXY_TOPIC) return this.#proxy.items.size;
     if (topic === HOSTS_TOPIC) return this.#hosts.size;
     const id = networkOfTopic(topic);
     const members = (this.#servicesOn.get(id)?.size ?? 0) + (this.#tasksOn.get(id)?.size ?? 0);
@@ -199,6 +222,7 @@ export class AssignmentIndex implements TopicContent {
 
   apply(batch: ChangeBatch): void {
     for (const change of batch.changes) this.#applyOne(change);
+    this.#proxy.apply(batch);
   }
 
   #applyOne(change: Change): void {
@@ -225,13 +249,14 @@ export class AssignmentIndex implements TopicContent {
         break;
       case 'cluster':
         break; // Cluster settings are sent in the session update, not as an assignment item.
+      case 'certificate':
+        break; // `ProxyItems` derives the certificate items.
       case 'autoscaling':
       case 'sink':
       case 'alert':
       case 'user':
       case 'credential':
       case 'issuer':
-      case 'certificate':
         break; // Only managers use these store tables, so nodes receive nothing.
       default:
         unreachable(change);
@@ -267,7 +292,7 @@ export class AssignmentIndex implements TopicContent {
   #encode(key: string, parsed: ParsedKey): Uint8Array | undefined {
     const known = this.#encoded.get(key);
     if (known !== undefined) return known;
-    const item = itemOf(this.#view, parsed);
+    const item = this.#proxy.items.get(key) ?? itemOf(this.#view, parsed);
     if (item === undefined) return undefined;
     const bytes = AssignmentChange.encode({ key, item: this.#assignment(item) }).finish();
     // Tasks are not cached. Each task is sent to only one node, and a change of its status does not invalidate the

@@ -341,7 +341,9 @@ export class Dispatcher {
     if (isDown(store.get('node', nodeId))) await within(clock, UP_TIMEOUT_MS, session.up);
     await this.#admission.admit(session);
     if (session.isClosed) return;
-    session.feed((topics) => this.#fanOut.openOutbox(nodeId, topics));
+    session.feed((topics) =>
+      this.#fanOut.openOutbox(nodeId, topics, session.hello?.description?.features),
+    );
   }
 
   // ---- Session supervision: apply commits to all sessions and close those that must end ----

@@ -1,5 +1,6 @@
 import type { Clock, Timer } from '../../shared/clock.ts';
 import type { TopicsHello } from '../../shared/gen/shoal/v1/dispatcher.ts';
+import { supports } from '../../shared/version-gates/support.ts';
 import type { ChangeBatch, ReadView } from '../store/types.ts';
 import { AssignmentIndex, type TopicChange } from './assignments.ts';
 import { type Flushable, FlushPacer } from './flush-pacer.ts';
@@ -54,6 +55,7 @@ export class FanOut {
         this.#topics.reset(topic);
         for (const nodeId of deps.sessions.keys()) this.#dueOutbox(nodeId)?.relist();
       },
+      proxyChanged: (nodeId: string) => this.#dueOutbox(nodeId)?.relist(),
     };
     this.#index = new AssignmentIndex(deps.store, sink, (taskId) => deps.drains.waitsFor(taskId));
     this.#topics = new Topics(this.#index, deps.store, deps.limits?.minLogEntries);
@@ -74,14 +76,19 @@ export class FanOut {
     this.#pacer.request();
   }
 
-  /** Creates the outbox of a session. `hello` is undefined if the agent does not support frames. */
-  openOutbox(nodeId: string, hello: TopicsHello | undefined): Outbox {
+  /**
+   * Creates the outbox of a session. `hello` is undefined if the agent does not support frames. `features` are
+   * those of the agent's hello. After a downgrade, the store still has the features of the newer version.
+   */
+  openOutbox(nodeId: string, hello: TopicsHello | undefined, features?: readonly string[]): Outbox {
     const { store, drains, limits } = this.#deps;
     const [index, resumePoints] = [this.#index, this.#resumePoints];
+    const supportsRoutes = features === undefined || supports(features, 'http-routes');
     const source: ItemSource = {
       keys: () => index.ownKeysOf(nodeId),
       encodedChange: (key) => index.encodedChange(nodeId, key),
       followedTopics: () => index.topicsOf(nodeId),
+      runsProxy: () => supportsRoutes && index.runsProxy(nodeId),
       revision: () => store.index,
       resumeToken: () => resumePoints.token,
       isTokenAging: (revision) => resumePoints.isAging(revision),

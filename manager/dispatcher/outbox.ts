@@ -1,5 +1,5 @@
 import type { Parts } from './topic-encoding.ts';
-import type { TopicFormat, Topics } from './topics.ts';
+import { PROXY_TOPIC, type TopicFormat, type Topics } from './topics.ts';
 import { CHUNK_MAX_BYTES, changesPart, encodeAssignments, encodeRemoval } from './wire.ts';
 
 /** Provides the assignments of one node. */
@@ -10,6 +10,8 @@ export interface ItemSource {
   encodedChange(key: string): Uint8Array | undefined;
   /** Returns the topics that the node follows. The hosts topic comes first, because endpoints refer to hosts. */
   followedTopics(): Iterable<string>;
+  /** Reports whether the node receives the proxies' items. After a change, the owner must call `Outbox.relist`. */
+  runsProxy?(): boolean;
   /** Returns the store index that the items currently reflect. */
   revision(): number;
   /** Returns the token with which the agent can resume from `revision`. */
@@ -66,6 +68,8 @@ export class Outbox {
   #held: ReadonlySet<string>;
   /** Store index of the last update that was built. */
   #cursor: number;
+  /** True if the last update that was built has the proxies' items. */
+  #holdsProxyItems = false;
   #needsCompleteSet = true;
   #hasFollowChanged = false;
   /** The update that is partially sent. */
@@ -85,7 +89,7 @@ export class Outbox {
 
   /** True while there is something to send, not counting changes that can wait for a heartbeat. */
   get pending(): boolean {
-    if (this.isSending || this.#hasOwnChanges()) return true;
+    if (this.isSending || this.#hasOwnChanges() || this.#hasProxyChanges()) return true;
     for (const topic of this.#held)
       if (this.#topics.hasUrgentChange(topic, this.#cursor)) return true;
     return false;
@@ -155,8 +159,12 @@ export class Outbox {
     return this.#needsCompleteSet || this.#hasFollowChanged || this.#dirty.size > 0;
   }
 
+  #hasProxyChanges(): boolean {
+    return this.#holdsProxyItems && this.#topics.hasChanged(PROXY_TOPIC, this.#cursor);
+  }
+
   #isUpToDate(): boolean {
-    if (this.#hasOwnChanges()) return false;
+    if (this.#hasOwnChanges() || this.#hasProxyChanges()) return false;
     for (const topic of this.#held) if (this.#topics.hasChanged(topic, this.#cursor)) return false;
     return this.#format === 'items' || !this.#source.isTokenAging(this.#cursor);
   }
@@ -164,12 +172,17 @@ export class Outbox {
   #build(): Update | undefined {
     if (this.#isUpToDate()) return undefined;
     const source = this.#source;
+    const proxyDelta = this.#hasProxyChanges()
+      ? this.#topics.delta(PROXY_TOPIC, this.#cursor, 'items')
+      : [];
+    if (proxyDelta === undefined) this.relist();
     const mayDiffer = this.#needsCompleteSet || this.#hasFollowChanged;
     const followed = mayDiffer ? new Set(source.followedTopics()) : this.#held;
     const changed = this.#needsCompleteSet ? undefined : this.#changedTopics(followed);
     const isComplete = changed === undefined;
     const parts = changed ?? this.#allTopics(followed);
     const frameCount = this.#format === 'frames' ? parts.length : 0;
+    parts.push(...(isComplete ? this.#allProxyItems() : (proxyDelta ?? [])));
     for (const key of tasksLast(isComplete ? source.keys() : this.#dirty)) {
       const change = source.encodedChange(key) ?? (isComplete ? undefined : encodeRemoval(key));
       if (change !== undefined) parts.push(changesPart([change]));
@@ -181,6 +194,12 @@ export class Outbox {
     this.#hasFollowChanged = false;
     if (this.#dirty.size > 0) this.#dirty.clear();
     return { isComplete, revision, resumeToken: source.resumeToken(), parts, frameCount, next: 0 };
+  }
+
+  /** Agents treat the proxies' items like their own items, so a complete set has all of them. */
+  #allProxyItems(): Parts {
+    this.#holdsProxyItems = this.#source.runsProxy?.() ?? false;
+    return this.#holdsProxyItems ? this.#topics.snapshot(PROXY_TOPIC, 'items') : [];
   }
 
   /** Returns the topics of an incremental update, or undefined if only a complete set can update the agent. */

@@ -11,6 +11,9 @@ import { type ChangeKind, TopicLog } from './topic-log.ts';
 /** The format of a session's topics. `items` is for agents that do not support frames. */
 export type TopicFormat = 'frames' | 'items';
 
+/** The topic of the HTTP proxies' items. It is always sent in the format `items`, so agents never see its name. */
+export const PROXY_TOPIC = 'proxy';
+
 /**
  * A topic's log keeps at least this many entries plus one per item. A session that is further behind gets the snapshot,
  * which is then no larger than the changes.

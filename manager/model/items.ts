@@ -14,6 +14,7 @@ import {
   TaskState,
 } from '../../shared/gen/shoal/v1/objects.ts';
 import { sameValue } from '../../shared/model/equal.ts';
+import { routePorts, routesOfSpec } from '../../shared/model/http/routes.ts';
 import { isAttachment } from '../../shared/model/network/attachment.ts';
 import { withoutPrefix } from '../../shared/model/network/cidr.ts';
 import { taskName } from '../../shared/model/service/task-name.ts';
@@ -126,6 +127,7 @@ export function vipOf(service: Service, network: Network): ServiceVip | undefine
   if (vips.length === 0) return undefined;
   const { address, address6 } = byFamily(vips.map((vip) => vip.address));
   const allowed = allowedServices(service.spec?.labels ?? {}, network.spec?.labels ?? {});
+  const httpPorts = isIngress(network) ? routePorts(routesOfSpec(service.spec)) : [];
   const attachments = service.spec?.task?.networks ?? [];
   const isThisNetwork = (target: string) => target === network.id || target === network.spec?.name;
   return {
@@ -140,6 +142,7 @@ export function vipOf(service: Service, network: Network): ServiceVip | undefine
     hold: holdsConnections(service),
     ...(address6 && { address6 }),
     ...(allowed && !isIngress(network) && { allowFrom: { services: allowed } }),
+    ...(httpPorts.length > 0 && { http: { ports: httpPorts } }),
   };
 }
 

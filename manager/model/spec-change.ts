@@ -6,6 +6,7 @@ import type {
   TaskSpec,
 } from '../../shared/gen/shoal/v1/objects.ts';
 import { sameValue } from '../../shared/model/equal.ts';
+import { routesOfSpec, routesOfTask } from '../../shared/model/http/routes.ts';
 import { portKey } from '../../shared/model/network/port-key.ts';
 
 /**
@@ -18,13 +19,19 @@ export function sameTaskSpec(a: TaskSpec | undefined, b: TaskSpec | undefined): 
 
 /**
  * Reports whether a spec change replaces the service's tasks, because it changes the task spec or the ports that affect
- * tasks.
+ * tasks, or adds the first HTTP route.
  */
 export function replacesTasks(from: ServiceSpec, to: ServiceSpec): boolean {
   return (
     !sameTaskSpec(from.task, to.task) ||
-    taskPortsKey(from.endpoint?.ports ?? []) !== taskPortsKey(to.endpoint?.ports ?? [])
+    taskPortsKey(from.endpoint?.ports ?? []) !== taskPortsKey(to.endpoint?.ports ?? []) ||
+    (routesOfSpec(from).length === 0 && routesOfSpec(to).length > 0)
   );
+}
+
+/** Reports whether a task was created before its service's first HTTP route, so that the proxies cannot reach it. */
+export function predatesRoutes(task: Task, service: Service): boolean {
+  return routesOfSpec(service.spec).length > 0 && routesOfTask(task).length === 0;
 }
 
 /**
@@ -36,6 +43,7 @@ export function isUpToDate(task: Task, service: Service): boolean {
   if (task.specVersion >= service.specVersion) return true;
   if (task.jobIteration !== undefined) return false; // The task belongs to an earlier run of the job.
   if (taskPortsKey(task.ports) !== taskPortsKey(service.spec?.endpoint?.ports ?? [])) return false;
+  if (predatesRoutes(task, service)) return false;
   const wanted = service.spec?.task;
   // A task inherits the cluster's default log driver if its service specifies none, so ignore the driver in that case.
   const own =

@@ -1,5 +1,5 @@
 import type { Node, Service, Task, TaskSpec } from '../../shared/gen/shoal/v1/objects.ts';
-import { sameTaskSpec, taskPortsKey } from '../model/spec-change.ts';
+import { predatesRoutes, sameTaskSpec, taskPortsKey } from '../model/spec-change.ts';
 import { meets } from './nodes.ts';
 
 /** How a task's spec differs from its service's. */
@@ -23,6 +23,7 @@ export class DirtyCheck {
   isDirty(task: Task, node: Node | undefined): boolean {
     if (taskPortsKey(task.ports) !== this.#ports) return true;
     if (task.specVersion === this.#service.specVersion) return false;
+    if (predatesRoutes(task, this.#service)) return true;
     const difference = this.#differenceOf(task.spec);
     if (difference !== 'constraints') return difference === 'other';
     return (

@@ -1,5 +1,7 @@
 import { NodeRole, type Service } from '../../shared/gen/shoal/v1/objects.ts';
+import { routeSecrets } from '../../shared/model/http/routes.ts';
 import { portKey } from '../../shared/model/network/port-key.ts';
+import { claimedRoutes, routeDomainKeys, routeKeys } from './route-keys.ts';
 import type { IndexNames, TableName, Tables } from './types.ts';
 
 type Labels = Readonly<Record<string, string>>;
@@ -32,6 +34,9 @@ export const INDEXES: {
     network: ({ spec }) => spec?.task?.networks.map(({ target }) => target) ?? [],
     publishMode: ({ spec }) =>
       spec?.endpoint?.ports.map((port) => (port.publishMode === 'host' ? 'host' : 'ingress')) ?? [],
+    route: routeKeys,
+    routeDomain: routeDomainKeys,
+    routeSecret: (service) => routeSecrets(claimedRoutes(service)),
   },
   network: { ...OF_SPEC, role: ({ spec }) => (spec?.ingress ? ['ingress'] : []) },
   secret: OF_SPEC,

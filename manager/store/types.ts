@@ -43,8 +43,20 @@ export interface IndexNames extends Record<TableName, string> {
    * only key of `raft` is `member`. `wireguardAddress` is the data path address of a node that has a WireGuard key.
    */
   node: 'name' | 'label' | 'nodeLabel' | 'role' | 'raft' | 'wireguardAddress';
-  /** The keys of `port` look like `tcp/80`, those of `network` are ids, and `publishMode` is `host` or `ingress`. */
-  service: 'name' | 'label' | 'port' | 'network' | 'publishMode';
+  /**
+   * The keys of `port` look like `tcp/80`, those of `network` are ids, and `publishMode` is `host` or `ingress`. `route`
+   * has each host name with and without its path, and `ANY_ROUTE`. `routeDomain` has the wildcard that matches each
+   * host name, and `routeSecret` has the names of the routes' secrets.
+   */
+  service:
+    | 'name'
+    | 'label'
+    | 'port'
+    | 'network'
+    | 'publishMode'
+    | 'route'
+    | 'routeDomain'
+    | 'routeSecret';
   /** The only key of `role` is `ingress`. */
   network: 'name' | 'label' | 'role';
   secret: 'name' | 'label';

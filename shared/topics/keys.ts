@@ -8,7 +8,12 @@ export const keyOf = {
   endpoint: (networkId: string, taskId: string) => `endpoint/${networkId}/${taskId}`,
   host: (nodeId: string) => `host/${nodeId}`,
   sampling: (serviceId: string) => `sampling/${serviceId}`,
+  routes: (serviceId: string) => `routes/${serviceId}`,
+  certificate: (host: string) => `certificate/${host}`,
+  challenge: (token: string) => `challenge/${token}`,
 } as const;
+
+export const PROXY_SETTINGS_KEY = 'proxy/settings';
 
 export type ParsedKey = Readonly<{ kind: string; first: string; second: string }>;
 

@@ -110,7 +110,8 @@ export function clusterSecret(name: string, { view }: Context): string[] {
     : uses.map((use) => `the secret ${name}, which the cluster uses for ${use}`);
 }
 
-function secretRestrictions(
+/** Restricts the use of a secret that the managers read for a service. */
+export function secretRestrictions(
   name: string,
   context: Context,
   reason: string,

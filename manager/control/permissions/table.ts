@@ -1,5 +1,6 @@
 // Classifies every field and label of services, networks, secrets and configs. A field that is added to the protocol does not
 // compile until it has a rule here. Labels in Shoal's namespaces and options without a rule require the admin role.
+
 import type { Named } from '../../../shared/access/scope.ts';
 import type {
   AutoscaleSpec,
@@ -75,6 +76,7 @@ import { aliases, hostname, serviceName } from './network-names.ts';
 import { antiAffinity, objectName, preemption, stack, versionOf } from './other-teams.ts';
 import { publishedPort } from './ports.ts';
 import { configUse, networkUse, readsLabels, secretUse, volumeUse } from './references.ts';
+import { isRouteLabel, routeLabels } from './routes.ts';
 import {
   type Context,
   classify,
@@ -132,6 +134,7 @@ const SERVICE_LABELS: KeyRules<ServiceSpec> &
   [CRON_SUSPEND_LABEL]: own,
   [MIGRATE_SOURCE_LABEL]: migrationMark,
   [MIGRATE_BEFORE_LABEL]: migrationMark,
+  // The rules for the labels shoal.http.* are in `routes.ts`.
   // The labels autoscale.* and swarm.autoscaler* are parsed into an autoscaling spec, whose rules are in `AUTOSCALE`.
 };
 
@@ -204,7 +207,7 @@ const CONTAINER: OfService<ContainerSpec> = {
   // A new image does not inherit the stored registry credentials of another repository. See ../registry-login.ts.
   image: workload,
   registryAuth: own,
-  labels: labels(INERT_LABELS),
+  labels: keys('label', INERT_LABELS, (label) => SHOAL_LABEL.test(label) && !isRouteLabel(label)),
   command: workload,
   args: workload,
   hostname: (name, context) => [...workload(name), ...hostname(name, context)],
@@ -448,11 +451,13 @@ function labels<Spec extends Named>(rules: KeyRules<Spec>) {
 function serviceLabels(map: Strings, context: Context<ServiceSpec>): Finding[] {
   const autoscale = specInLabels(map);
   const hasMeaning = (label: string) =>
-    SHOAL_LABEL.test(label) || (label.startsWith(CRON_PREFIX) && isJob(context.spec));
+    (SHOAL_LABEL.test(label) && !isRouteLabel(label)) ||
+    (label.startsWith(CRON_PREFIX) && isJob(context.spec));
   return [
     ...keys('label', SERVICE_LABELS, hasMeaning)(map, context),
     // Validation rejects unknown autoscale labels, and the autoscaler ignores labels that it cannot parse.
     ...(autoscale ? classify(AUTOSCALE, autoscale, context) : []),
+    ...routeLabels(context),
     ...(readsLabels(context) ? workload(map) : []),
   ];
 }

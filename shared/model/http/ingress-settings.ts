@@ -1,6 +1,12 @@
+import { messageOf, ShoalError } from '../../errors.ts';
 import type { HttpIngressSettings } from '../../gen/shoal/v1/ingress.ts';
 import type { ClusterSpec } from '../../gen/shoal/v1/objects.ts';
 import { sameValue } from '../equal.ts';
+import { parseConstraints } from '../service/constraint.ts';
+import { MAX_ADDRESS_RANGES, normalizeRange } from './route-options.ts';
+
+const MAX_CONSTRAINTS = 32;
+const MAX_CONSTRAINT_LENGTH = 512;
 
 const DEFAULT_SETTINGS: HttpIngressSettings = {
   constraints: [],
@@ -10,7 +16,7 @@ const DEFAULT_SETTINGS: HttpIngressSettings = {
   proxyProtocol: false,
 };
 
-/** Returns the cluster's proxy settings with the defaults filled in. */
+/** Returns the cluster's proxy settings with the defaults filled in, and with address ranges in CIDR notation. */
 export function ingressSettingsOf(
   spec: Pick<ClusterSpec, 'httpIngress'> | undefined,
 ): HttpIngressSettings {
@@ -19,9 +25,49 @@ export function ingressSettingsOf(
     ...given,
     httpPort: given.httpPort || DEFAULT_SETTINGS.httpPort,
     httpsPort: given.httpsPort || DEFAULT_SETTINGS.httpsPort,
+    trustedProxies: [...new Set(given.trustedProxies.map((each) => normalizeRange(each) ?? each))],
   };
 }
 
 export function hasCustomIngressSettings(spec: Pick<ClusterSpec, 'httpIngress'>): boolean {
   return !sameValue(ingressSettingsOf(spec), DEFAULT_SETTINGS);
+}
+
+/** Throws ShoalError `invalid-argument` if the proxy settings are invalid. */
+export function checkIngressSettings(spec: Pick<ClusterSpec, 'httpIngress'>): void {
+  const { constraints, httpPort, httpsPort, trustedProxies, proxyProtocol } =
+    ingressSettingsOf(spec);
+  if (
+    constraints.length > MAX_CONSTRAINTS ||
+    constraints.some(({ length }) => length > MAX_CONSTRAINT_LENGTH)
+  ) {
+    throw invalid(
+      `at most ${MAX_CONSTRAINTS} constraints of ${MAX_CONSTRAINT_LENGTH} characters are allowed`,
+    );
+  }
+  try {
+    parseConstraints(constraints);
+  } catch (error) {
+    throw invalid(messageOf(error));
+  }
+  if (Math.max(httpPort, httpsPort) > 65_535) throw invalid('a port must be from 1 to 65535');
+  if (httpPort === httpsPort) throw invalid(`HTTP and HTTPS cannot both use port ${httpPort}`);
+  if (trustedProxies.length > MAX_ADDRESS_RANGES) {
+    throw invalid(`at most ${MAX_ADDRESS_RANGES} trusted proxies are allowed`);
+  }
+  const range = trustedProxies.find((each) => normalizeRange(each) === undefined);
+  if (range !== undefined) {
+    throw invalid(
+      `trusted proxy ${JSON.stringify(range)} is not valid: use an address or a range such as 192.0.2.0/24`,
+    );
+  }
+  if (proxyProtocol && trustedProxies.length === 0) {
+    throw invalid(
+      'the PROXY protocol is accepted only from trusted proxies: add the addresses of your load balancers',
+    );
+  }
+}
+
+function invalid(message: string): ShoalError {
+  return new ShoalError('invalid-argument', `HTTP ingress: ${message}`);
 }

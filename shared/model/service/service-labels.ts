@@ -1,6 +1,7 @@
 import {
   ALLOW_FROM_LABEL,
   DRAIN_DELAY_LABEL,
+  HTTP_PREFIX,
   PARTITION_LABEL,
   PLACE_PREFIX,
   PRE_STOP_LABEL,
@@ -14,7 +15,7 @@ import { nearest } from '../../nearest.ts';
  * with such a prefix are already rejected.
  */
 const SINGLE_LABELS = [ALLOW_FROM_LABEL, PRE_STOP_LABEL, PARTITION_LABEL, DRAIN_DELAY_LABEL];
-const FAMILIES = [PLACE_PREFIX, UPDATE_PREFIX, REBALANCE_PREFIX];
+const FAMILIES = [PLACE_PREFIX, UPDATE_PREFIX, REBALANCE_PREFIX, HTTP_PREFIX];
 
 type Labels = Readonly<Record<string, string>>;
 

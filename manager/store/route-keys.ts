@@ -1,0 +1,37 @@
+// The keys of the secondary indexes with which the control API finds conflicting HTTP routes.
+
+import type { HttpRoute } from '../../shared/gen/shoal/v1/ingress.ts';
+import type { Service } from '../../shared/gen/shoal/v1/objects.ts';
+import { wildcardOf } from '../../shared/model/http/host-name.ts';
+import { routesOfSpec } from '../../shared/model/http/routes.ts';
+
+/** The key of the `route` index under which every service with a route is found. */
+export const ANY_ROUTE = '';
+
+/**
+ * Returns the routes whose names and secrets are reserved for a service. During an update that can roll back
+ * automatically, they include the previous routes, because the orchestrator restores those without validation.
+ */
+export function claimedRoutes({ spec, previousSpec, updateStatus }: Service): readonly HttpRoute[] {
+  const canRollBack =
+    spec?.update?.failureAction === 'rollback' &&
+    (updateStatus?.state === 'updating' || updateStatus?.state === 'paused');
+  return canRollBack ? [...routesOfSpec(spec), ...routesOfSpec(previousSpec)] : routesOfSpec(spec);
+}
+
+/** Returns each combination of a host name and a path, such as `example.com/api`. */
+export function routeAddresses(routes: readonly HttpRoute[]): string[] {
+  return routes.flatMap(({ hosts, path }) => hosts.map((host) => host + path));
+}
+
+export function routeKeys(service: Service): string[] {
+  const routes = claimedRoutes(service);
+  if (routes.length === 0) return [];
+  return [ANY_ROUTE, ...routeAddresses(routes), ...routes.flatMap(({ hosts }) => hosts)];
+}
+
+export function routeDomainKeys(service: Service): string[] {
+  return claimedRoutes(service).flatMap(({ hosts }) =>
+    hosts.flatMap((host) => wildcardOf(host) ?? []),
+  );
+}
