@@ -1,4 +1,10 @@
 import type { Service, UpdateStatus } from '../../shared/gen/shoal/v1/objects.ts';
+import {
+  analysisStatus,
+  awaitingStatus,
+  isUnderAnalysis,
+  pendingCanaryOf,
+} from '../model/canary.ts';
 import { invalid, outOfSequence, precondition } from '../model/errors.ts';
 import { find } from '../model/find.ts';
 import { updateAction } from '../store/tables.ts';
@@ -32,6 +38,14 @@ function changedStatus(service: Service, action: Action, nowMs: number): UpdateS
   const name = spec?.name ?? '';
   const isPaused = status?.state === 'paused' || status?.state === 'rollback_paused';
   const isRollback = status?.state.startsWith('rollback') ?? false;
+  const isAnalyzed = isUnderAnalysis(service);
+  if (action === 'pause' && isAnalyzed) {
+    return awaitingStatus(
+      service,
+      status?.startedAtMs ?? nowMs,
+      'canary analysis paused by request',
+    );
+  }
   if (action === 'pause') {
     if (status?.state !== 'updating' && status?.state !== 'rollback_started') {
       throw precondition(`service ${name} has no update in progress to pause`);
@@ -44,7 +58,7 @@ function changedStatus(service: Service, action: Action, nowMs: number): UpdateS
       message,
     };
   }
-  if (status === undefined || !isPaused) {
+  if (status === undefined || !(isPaused || (isAnalyzed && action === 'promote'))) {
     throw precondition(`service ${name} has no paused update`);
   }
   const isCanary = status.heldBy === 'canary';
@@ -54,6 +68,8 @@ function changedStatus(service: Service, action: Action, nowMs: number): UpdateS
     );
   }
   if (action === 'resume' && isCanary) {
+    const analysis = pendingCanaryOf(service)?.analysis;
+    if (analysis !== undefined) return analysisStatus(status.startedAtMs, analysis.periodMs);
     throw precondition(
       `the update of ${name} is paused after its canary tasks: use "shoal service promote ${name}", or "shoal service abort ${name}"`,
     );

@@ -9,7 +9,9 @@ import { cronProgressOf, isBlocked, withNextRun } from '../../shared/model/jobs/
 import { isJob } from '../../shared/model/jobs/jobs.ts';
 import { checkLogPatterns } from '../../shared/model/logging/log-patterns.ts';
 import { explicitReplicas, replicasOf, withReplicas } from '../../shared/model/service/replicas.ts';
+import { canaryRulesOf } from '../../shared/model/service/rollout-labels.ts';
 import { missingCapability } from '../../shared/version-gates/support.ts';
+import { pendingCanaryOf } from '../model/canary.ts';
 import { invalid, notFound, outOfSequence, precondition, unimplemented } from '../model/errors.ts';
 import { find } from '../model/find.ts';
 import { replacesTasks } from '../model/spec-change.ts';
@@ -223,13 +225,14 @@ function updatedService(
   const job = isJob(spec);
   const replaces = job || replacesTasks(before, spec);
   const { heldBy } = stored.updateStatus ?? {};
-  if (heldBy !== undefined && !replaces) {
+  if ((heldBy !== undefined || isInCanaryRollout(stored)) && !replaces) {
     // Scaling or redeploying the same file does not affect an update that is paused or awaiting promotion.
     const previousSpec = stored.previousSpec && withCountOf(stored.previousSpec, spec);
     return { ...stored, spec, declaredReplicas, previousSpec };
   }
   // A canary version that was never promoted does not become the rollback target.
-  const wasTried = heldBy === 'canary' && !rollback && stored.previousSpec !== undefined;
+  const isCanary = heldBy === 'canary' || pendingCanaryOf(stored) !== undefined;
+  const wasTried = isCanary && !rollback && stored.previousSpec !== undefined;
   return {
     ...stored,
     spec,
@@ -241,6 +244,15 @@ function updatedService(
     lastExecutionAtMs: job ? nowMs : undefined,
     cron: undefined,
   };
+}
+
+/**
+ * Reports whether a service with canary rules is in an update or a rollback. Clearing its status would lose the rollback
+ * target, and would treat the updated tasks as a new canary.
+ */
+function isInCanaryRollout({ spec, updateStatus }: Service): boolean {
+  const isOpen = updateStatus !== undefined && !updateStatus.state.endsWith('completed');
+  return isOpen && canaryRulesOf(spec?.labels ?? {}) !== undefined;
 }
 
 function withCountOf(spec: ServiceSpec, other: ServiceSpec): ServiceSpec {

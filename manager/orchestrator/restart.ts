@@ -1,5 +1,6 @@
 import { type Service, type Task, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
 import { isTerminal, isWanted } from '../../shared/model/service/task-state.ts';
+import { isUnderAnalysis } from '../model/canary.ts';
 import { isDirty, type ServiceContext } from './context.ts';
 import { type Entry, observed, type ServiceDraft, type Slot, stateOf } from './draft.ts';
 import { type EvictionReason, evictionReasonOf } from './eviction-reason.ts';
@@ -139,7 +140,7 @@ function replace(
 
 export function isPaused(service: Service): boolean {
   const state = service.updateStatus?.state;
-  return state === 'paused' || state === 'rollback_paused';
+  return state === 'paused' || state === 'rollback_paused' || isUnderAnalysis(service);
 }
 
 /** Reports whether another task in the slot makes a replacement for this one unnecessary. */

@@ -4,8 +4,16 @@ import {
   TaskState,
   type UpdateStatus,
 } from '../../shared/gen/shoal/v1/objects.ts';
+import { canaryRulesOf } from '../../shared/model/service/rollout-labels.ts';
 import { slotName } from '../../shared/model/service/task-name.ts';
 import { isTerminal } from '../../shared/model/service/task-state.ts';
+import {
+  analysisStatus,
+  awaitingStatus,
+  isUnderAnalysis,
+  pendingCanaryOf,
+  withCanaryResult,
+} from '../model/canary.ts';
 import { isDirty, type ServiceContext } from './context.ts';
 import { diskPressureCheck } from './disk-pressure.ts';
 import { type Entry, isRunning, observed, type ServiceDraft, type Slot } from './draft.ts';
@@ -21,10 +29,11 @@ const START_ALLOWANCE_MS = 30_000;
 const READY_TIMEOUT_MS = 30_000;
 /** Minimum interval between changes to the update's status message. */
 const STATUS_INTERVAL_MS = 1000;
+const ANALYSIS_SKIPPED = 'canary analysis skipped because no task of the old version was left';
 
 export function isUpdating(service: Service): boolean {
   const state = service.updateStatus?.state;
-  return state === 'updating' || state === 'rollback_started';
+  return (state === 'updating' && !isUnderAnalysis(service)) || state === 'rollback_started';
 }
 
 /**
@@ -52,7 +61,9 @@ export function stepUpdate(draft: ServiceDraft, service: Service, context: Servi
   const busy = progress.inFlight + progress.unready;
   const count = policy.parallelism === 0 ? dirty.length : policy.parallelism - busy;
   const isHeld = policy.canary > 0 && dirty.length > 0;
-  const canaries = isHeld ? policy.canary - countNew(slots, service) : count;
+  const canaries = isHeld
+    ? canaryCount(service, policy, slots.length) - countNew(slots, service)
+    : count;
   if (canaries <= 0 && isHeld && isQuiet(progress, context)) {
     hold(draft, service, startedAtMs, slots.length - dirty.length, slots.length);
     return;
@@ -69,11 +80,8 @@ export function stepUpdate(draft: ServiceDraft, service: Service, context: Servi
   // A canary update pauses only after its tasks have survived the monitor period.
   if (isHeld && picked.length === 0) draft.wakeAt(progress.watchedUntilMs);
   if (done && progress.watchedUntilMs <= context.nowMs) {
-    const completedAtMs = context.nowMs;
-    const [state, message] = rollback
-      ? ['rollback_completed', 'rollback completed']
-      : ['completed', 'update completed'];
-    draft.service = { ...service, updateStatus: { state, startedAtMs, completedAtMs, message } };
+    const updateStatus = completedStatus(service, startedAtMs, context.nowMs);
+    draft.service = { ...service, updateStatus };
     return;
   }
   if (done) draft.wakeAt(progress.watchedUntilMs);
@@ -96,7 +104,7 @@ function isQuiet(progress: Progress, { nowMs }: ServiceContext): boolean {
   return waitingFor.length === 0 && inFlight === 0 && unready === 0 && watchedUntilMs <= nowMs;
 }
 
-/** Pauses the update after the canary tasks have succeeded, until the operator promotes or aborts it. */
+/** Holds the update after the canary tasks have succeeded, for the canary analysis or else for the operator. */
 function hold(
   draft: ServiceDraft,
   service: Service,
@@ -104,16 +112,37 @@ function hold(
   updated: number,
   all: number,
 ): void {
-  const name = service.spec?.name ?? '';
-  const message = `${updated} of ${all} tasks are updated: use "shoal service promote ${name}" to update the rest, or "shoal service abort ${name}"`;
-  const updateStatus = {
-    state: 'paused',
-    startedAtMs,
-    completedAtMs: 0,
-    message,
-    heldBy: 'canary',
-  };
+  const analysis = canaryRulesOf(service.spec?.labels ?? {})?.analysis;
+  const updateStatus =
+    analysis === undefined
+      ? awaitingStatus(service, startedAtMs, `${updated} of ${all} tasks are updated`)
+      : analysisStatus(startedAtMs, analysis.periodMs);
   draft.service = { ...service, updateStatus };
+}
+
+/** Returns the number of canary tasks. A canary that shares HTTP traffic leaves one task of the old version. */
+function canaryCount(service: Service, policy: UpdatePolicy, slots: number): number {
+  if (pendingCanaryOf(service) === undefined) return policy.canary;
+  return Math.min(policy.canary, Math.max(1, slots - 1));
+}
+
+/** Returns the status of a finished update or rollback. */
+function completedStatus(service: Service, startedAtMs: number, nowMs: number): UpdateStatus {
+  const { state: before, canaryResult: known } = service.updateStatus ?? {};
+  const isSkipped = pendingCanaryOf(service)?.analysis !== undefined;
+  const canaryResult = isSkipped ? ANALYSIS_SKIPPED : known;
+  const [state, text] =
+    before === 'rollback_started'
+      ? ['rollback_completed', 'rollback completed']
+      : ['completed', 'update completed'];
+  const message = withCanaryResult(text, canaryResult);
+  return {
+    state,
+    startedAtMs,
+    completedAtMs: nowMs,
+    message,
+    ...(canaryResult && { canaryResult }),
+  };
 }
 
 /** Stops a slot's old task once its new task is ready. Also stops duplicate tasks, even outside of updates. */
@@ -338,7 +367,16 @@ function fail(
   }
   const [state, operation] = rollback ? ['rollback_paused', 'rollback'] : ['paused', 'update'];
   const message = `${operation} paused ${because}`;
-  draft.service = { ...service, updateStatus: { state, startedAtMs, completedAtMs: 0, message } };
+  // Otherwise the proxies would limit all updated tasks to the canary's share of the requests.
+  const staysPromoted = service.updateStatus?.promoted && canaryRulesOf(service.spec?.labels ?? {});
+  const updateStatus = {
+    state,
+    startedAtMs,
+    completedAtMs: 0,
+    message,
+    ...(staysPromoted && { promoted: true }),
+  };
+  draft.service = { ...service, updateStatus };
   return true;
 }
 
@@ -377,7 +415,10 @@ function reportProgress(
 ): void {
   const current = service.updateStatus;
   const rollback = current?.state === 'rollback_started';
-  const basis = rollback ? (current.message.split(WAITING)[0] ?? '') : 'update in progress';
+  const canaryResult = isUpdating(service) ? current?.canaryResult : undefined;
+  const basis = rollback
+    ? (current.message.split(WAITING)[0] ?? '')
+    : withCanaryResult('update in progress', canaryResult);
   const message = obstacle === undefined ? basis : `${basis}${WAITING}${obstacle}`;
   if (isUpdating(service)) {
     if (current?.message === message && current.startedAtMs === startedAtMs) return;
@@ -388,7 +429,13 @@ function reportProgress(
     }
   }
   const state = rollback ? 'rollback_started' : 'updating';
-  const updateStatus = { state, startedAtMs, completedAtMs: 0, message };
+  const updateStatus = {
+    state,
+    startedAtMs,
+    completedAtMs: 0,
+    message,
+    ...(canaryResult && { canaryResult }),
+  };
   const isPromoted = isUpdating(service) && current?.promoted === true;
   draft.service = {
     ...service,

@@ -73,3 +73,15 @@ export function latencyQuantileMs(
   }
   return lastMs;
 }
+
+/** Returns the fraction of the responses that took longer than `limitMs`. It interpolates linearly within a bucket. */
+export function fractionSlowerThan(counts: Pick<Counts, 'latency'>, limitMs: number): number {
+  let slower = 0;
+  for (const [bucket, upperMs] of LATENCY_BOUNDS_MS.entries()) {
+    if (upperMs <= limitMs) continue;
+    const lowerMs = LATENCY_BOUNDS_MS[bucket - 1] ?? 0;
+    const part = Math.min(1, (upperMs - limitMs) / (upperMs - lowerMs));
+    slower += (counts.latency[bucket] ?? 0) * part;
+  }
+  return slower > 0 ? slower / responsesOf(counts) : 0;
+}

@@ -23,6 +23,12 @@ export const HTTP_CERTIFICATE_LABEL = 'shoal.http.certificate';
 export const UPDATE_PREFIX = 'shoal.update-';
 export const UPDATE_DEADLINE_LABEL = 'shoal.update-deadline';
 export const UPDATE_CANARY_LABEL = 'shoal.update-canary';
+export const CANARY_SHARE_LABEL = 'shoal.update-canary-share';
+export const CANARY_ANALYSIS_LABEL = 'shoal.update-canary-analysis';
+export const CANARY_ERROR_TOLERANCE_LABEL = 'shoal.update-canary-error-tolerance';
+export const CANARY_LATENCY_TOLERANCE_LABEL = 'shoal.update-canary-latency-tolerance';
+export const CANARY_MIN_REQUESTS_LABEL = 'shoal.update-canary-min-requests';
+export const CANARY_INCONCLUSIVE_LABEL = 'shoal.update-canary-inconclusive';
 
 export const PLACE_PREFIX = 'shoal.place-';
 export const PLACE_NEAR_LABEL = 'shoal.place-near';

@@ -141,7 +141,49 @@ export const LABELS: Readonly<Record<LabelName, LabelInfo>> = {
     ...setting('updates', 'service'),
     format: 'An integer from 0 to 10000',
     default: '`0`',
-    description: 'Updates this number of tasks, and then pauses until you promote or abort.',
+    description:
+      'Updates this number of tasks, and then pauses until you promote or abort. A canary share or analysis changes the default to 1.',
+  },
+  [names.CANARY_SHARE_LABEL]: {
+    ...setting('updates', 'service'),
+    format: 'A percentage from `0.1%` to `99%`',
+    default: "the canary's share of the tasks",
+    description:
+      "The share of the requests to the service's HTTP routes that the canary tasks receive.",
+  },
+  [names.CANARY_ANALYSIS_LABEL]: {
+    ...setting('updates', 'service'),
+    format: 'A duration from `5s` to `24h`',
+    default: 'no analysis',
+    description:
+      'Compares the canary with the old version for this long, and then promotes it or rolls back.',
+  },
+  [names.CANARY_ERROR_TOLERANCE_LABEL]: {
+    ...setting('updates', 'service'),
+    format: 'A percentage from `0%` to `100%`',
+    default: '`1%`',
+    description:
+      "The percentage points by which the canary's error rate can exceed that of the old version.",
+  },
+  [names.CANARY_LATENCY_TOLERANCE_LABEL]: {
+    ...setting('updates', 'service'),
+    format: 'A percentage from `25%` to `10000%`',
+    default: '`50%`',
+    description:
+      "How much the canary's median and 95th percentile latency can exceed those of the old version.",
+  },
+  [names.CANARY_MIN_REQUESTS_LABEL]: {
+    ...setting('updates', 'service'),
+    format: 'An integer from 1 to 1000000000',
+    default: '`100`',
+    description:
+      'The number of requests that each version must answer before the canary is promoted.',
+  },
+  [names.CANARY_INCONCLUSIVE_LABEL]: {
+    ...setting('updates', 'service'),
+    format: '`pause`, `promote` or `rollback`',
+    default: '`pause`',
+    description: 'The action if three analysis periods give no clear result.',
   },
   [names.PRE_STOP_LABEL]: {
     ...setting('updates', 'service'),

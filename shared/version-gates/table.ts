@@ -15,6 +15,8 @@ import type {
 } from '../gen/shoal/v1/objects.ts';
 import {
   ALLOW_FROM_LABEL,
+  CANARY_ANALYSIS_LABEL,
+  CANARY_SHARE_LABEL,
   CRON_PREFIX,
   CRON_SCHEDULE_LABEL,
   EVENT_SINK_LABEL,
@@ -251,6 +253,16 @@ const TABLE = {
     since: '0.2.0',
     detect: {},
     requiredInLog: false,
+  },
+  'canary-traffic': {
+    title: 'canary shares or canary analysis',
+    usage: `A service with the label \`${CANARY_SHARE_LABEL}\` or \`${CANARY_ANALYSIS_LABEL}\``,
+    since: '0.2.0',
+    // An older leader would neither split the requests nor hold an update that is under analysis.
+    detect: {
+      service: ({ labels }) => CANARY_SHARE_LABEL in labels || CANARY_ANALYSIS_LABEL in labels,
+    },
+    requiredInLog: true,
   },
   'subnet-growth': {
     title: 'networks that grow automatically',

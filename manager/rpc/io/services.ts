@@ -31,6 +31,7 @@ import { affectsAgentClusterInfo, agentClusterInfo } from '../../model/agent-clu
 import type { ExternalDeps } from '../../model/external-signer.ts';
 import type { Consensus, StateMachine } from '../../raft/client/consensus.ts';
 import type { WatchableStore, Writer } from '../../store/types.ts';
+import { runCanaryAnalysis } from '../../traffic/canary-loop.ts';
 import { TrafficMonitor } from '../../traffic/monitor.ts';
 import { type Admitted, Guard } from '../guard.ts';
 import { leaderHandlers, leaderLink } from '../leader-link.ts';
@@ -210,6 +211,10 @@ export function createManagerServices(deps: ManagerServicesDeps): ManagerService
     leaderLoops: [
       { name: 'liveness', run: (signal) => liveness.run(signal) },
       { name: 'traffic', run: (signal) => traffic.run(signal) },
+      {
+        name: 'canary-analysis',
+        run: (signal) => runCanaryAnalysis({ store, writer, clock, random, log, traffic }, signal),
+      },
       { name: 'autoscaler', run: (signal) => autoscaler.run(signal) },
       { name: 'members', run: (signal) => runMembers({ members, store, clock }, signal) },
     ],

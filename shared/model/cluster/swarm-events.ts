@@ -141,7 +141,9 @@ function differences(
     // Docker reports no state before the first update, and does not report that a state is cleared.
     if (all['updatestate.new'] === '') delete all['updatestate.new'];
     if (!all['updatestate.new'] || !all['updatestate.old']) delete all['updatestate.old'];
-    return all;
+    const result = now.value.updateStatus?.canaryResult;
+    const isNewResult = result !== undefined && result !== before.value.updateStatus?.canaryResult;
+    return isNewResult ? { ...all, reason: 'canary-analysis', message: result } : all;
   }
   if (now.$case === 'node' && before?.$case === 'node') {
     return changed(nodeFacts(before.value), nodeFacts(now.value));

@@ -7,6 +7,7 @@ import {
   TaskState,
   type UpdateStatus,
 } from '../../../shared/gen/shoal/v1/objects.ts';
+import { FEATURES } from '../../../shared/version-gates/table.ts';
 import { controlFixture } from '../../support/control.ts';
 import { nodeFixture, taskFixture } from '../../support/objects.ts';
 import type { MessageInitShape } from '../../support/types.ts';
@@ -99,6 +100,40 @@ test('scaling a service keeps a held update and its rollback target', async (t) 
   t.is(scaled.previousSpec?.task?.container?.image, 'web:1');
   t.deepEqual(scaled.previousSpec?.mode, { $case: 'replicated', value: { replicas: 5 } });
   await update({ task: { container: { image: 'web:3' } } });
+  t.is((await service(id)).previousSpec?.task?.container?.image, 'web:1');
+});
+
+const ANALYZED = { 'shoal.http.host': 'a.test', 'shoal.update-canary-analysis': '1m' };
+
+for (const [before, action, after] of [
+  [
+    status('updating', 'canary'),
+    'promote',
+    { state: 'updating', heldBy: undefined, promoted: true },
+  ],
+  [status('updating', 'canary'), 'pause', { state: 'paused', heldBy: 'canary' }],
+  [status('paused', 'canary'), 'resume', { state: 'updating', heldBy: 'canary' }],
+] as const) {
+  test(`${action} of a canary analysis that is ${before.state}`, async (t) => {
+    const { act, put, service, id } = await setUp();
+    const { spec } = await service(id);
+    await put({ updateStatus: before, spec: spec && { ...spec, labels: ANALYZED } });
+    await act(action);
+    t.like((await service(id)).updateStatus, after);
+  });
+}
+
+test('an update with a canary analysis keeps its rollback target from the start', async (t) => {
+  const { update, service, id, store, writer } = await setUp();
+  for (const node of [...store.all('node')]) {
+    const description = node.description && { ...node.description, features: [...FEATURES] };
+    await writer.write([updateAction('node', { ...node, description })]);
+  }
+  const spec = (image: string) => ({ labels: ANALYZED, task: { container: { image } } });
+  await update(spec('web:2'));
+  await update({ ...spec('web:2'), mode: { $case: 'replicated', value: { replicas: 5 } } });
+  t.is((await service(id)).updateStatus?.state, 'updating');
+  await update(spec('web:3'));
   t.is((await service(id)).previousSpec?.task?.container?.image, 'web:1');
 });
 

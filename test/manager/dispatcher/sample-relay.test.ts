@@ -2,6 +2,7 @@ import test, { type ExecutionContext } from 'ava';
 import { SampleRelay } from '../../../manager/dispatcher/sample-relay.ts';
 import { ShoalError } from '../../../shared/errors.ts';
 import type { TaskSample } from '../../../shared/gen/shoal/v1/autoscale.ts';
+import { RouteSample } from '../../../shared/gen/shoal/v1/ingress.ts';
 import type { SampleBatch } from '../../../shared/gen/shoal/v1/peer.ts';
 import { silentLog } from '../../../shared/log.ts';
 import { ManualClock, settle } from '../../support/manual-clock.ts';
@@ -166,4 +167,41 @@ test('invalid ids are dropped without blocking other samples', async (t) => {
       ['n2', 1, 0],
     ],
   );
+});
+
+const proxied = (...routes: Partial<RouteSample>[]) => ({
+  samples: [],
+  knocks: [],
+  proxy: { windowMs: 1_000, routes: routes.map((route) => RouteSample.fromPartial(route)) },
+});
+
+test("a proxy's samples reach the leader once after an outage, also if they are empty", async (t) => {
+  const { clock, sent, leader, relay } = await relayOf(t);
+  leader.error = new ShoalError('unavailable', 'no leader');
+  relay.add('n1', proxied({ requests: 7 }));
+  await clock.advance(1_000);
+  relay.add('n1', proxied());
+  leader.error = undefined;
+  await clock.advance(2_000);
+  const [first, second, ...more] = sent.flatMap(({ batch }) => batch.nodes);
+  t.deepEqual(first?.samples, proxied({ requests: 7 }));
+  t.deepEqual(second?.samples, proxied());
+  t.is((first?.ageMs ?? 0) - (second?.ageMs ?? 0), 1_000);
+  t.deepEqual(more, []);
+});
+
+test("the size of a proxy's samples is limited", async (t) => {
+  const { clock, sent, relay } = await relayOf(t);
+  const long = 'x'.repeat(65);
+  relay.add(
+    'n0',
+    proxied({ route: long }, { serviceId: long }, { latencyCounts: Array(49).fill(1) }),
+  );
+  const many = proxied(...Array(2_500).fill({ route: 'default' }));
+  for (const nodeId of ['n1', 'n2']) for (let i = 0; i < 10; i++) relay.add(nodeId, many);
+  await clock.advance(1_000);
+  const sizes = sent.map(({ batch }) =>
+    batch.nodes.map(({ samples }) => samples?.proxy?.routes.length),
+  );
+  t.deepEqual(sizes, [[0], Array(4).fill(2_000), Array(4).fill(2_000)]);
 });

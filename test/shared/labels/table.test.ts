@@ -9,7 +9,11 @@ import { LABELS } from '../../../shared/labels/table.ts';
 import { parseCronLabels } from '../../../shared/model/jobs/cron-labels.ts';
 import { drainDelayMs } from '../../../shared/model/service/drain-delay.ts';
 import { partitionError, partitionPolicyOf } from '../../../shared/model/service/partition.ts';
-import { rolloutErrors, rolloutOf } from '../../../shared/model/service/rollout-labels.ts';
+import {
+  canaryRulesOf,
+  rolloutErrors,
+  rolloutOf,
+} from '../../../shared/model/service/rollout-labels.ts';
 
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
 const SOURCES = globSync('{shared,manager,agent,cli,web}/**/*.ts', { cwd: ROOT })
@@ -81,23 +85,34 @@ function parsed(given: Readonly<Record<string, string>>) {
     ...(cron?.ok === false ? cron.errors : []),
     partitionError(labels) ?? [],
   ].flat();
-  const settings = [placementOf, rebalancePolicyOf, rolloutOf, partitionPolicyOf, drainDelayMs];
+  const settings = [
+    placementOf,
+    rebalancePolicyOf,
+    rolloutOf,
+    canaryRulesOf,
+    partitionPolicyOf,
+    drainDelayMs,
+  ];
   return { errors, settings: [cron, ...settings.map((read) => read(labels))] };
 }
 
 for (const [label, info] of Object.entries(LABELS)) {
   if (info.topic === 'swarm-autoscaler') continue;
+  const required = label.startsWith(`${names.UPDATE_CANARY_LABEL}-`)
+    ? { [names.HTTP_HOST_LABEL]: 'a.test', [names.CANARY_ANALYSIS_LABEL]: '1m' }
+    : {};
   const [, value] = /^`(.*)`$/.exec(info.default ?? '') ?? [];
   if (value !== undefined) {
     test(`${label}=${value} is the same as the default`, (t) => {
-      t.deepEqual(parsed({ [label]: value }), parsed({}));
+      t.deepEqual(parsed({ ...required, [label]: value }), parsed(required));
     });
   }
   const [, min, max] = /from `?(-?\w+)`? to `?(\w+)`?$/.exec(info.format) ?? [];
   if (min !== undefined && max !== undefined && label !== names.PARTITION_LABEL) {
     test(`${label} accepts ${min} to ${max}`, (t) => {
       const errorsOf = (text: string, offset: number) =>
-        parsed({ [label]: text.replace(/-?\d+/, (n) => `${Number(n) + offset}`) }).errors.length;
+        parsed({ ...required, [label]: text.replace(/-?\d+/, (n) => `${Number(n) + offset}`) })
+          .errors.length;
       t.deepEqual(
         [errorsOf(min, -1), errorsOf(min, 0), errorsOf(max, 0), errorsOf(max, 1)],
         [1, 0, 0, 1],

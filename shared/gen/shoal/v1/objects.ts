@@ -487,12 +487,19 @@ export interface UpdateStatus {
   startedAtMs: number;
   completedAtMs: number;
   message: string;
-  /** Why the update is paused, if not because of a failure: operator or canary. */
+  /**
+   * Why the update is paused, if not because of a failure: operator or canary. During an automatic canary
+   * analysis, it is canary although the state is updating.
+   */
   heldBy?:
     | string
     | undefined;
   /** True once the operator has promoted the canary tasks, so that the update continues with the rest. */
-  promoted?: boolean | undefined;
+  promoted?:
+    | boolean
+    | undefined;
+  /** The result of the automatic canary analysis, with its figures. */
+  canaryResult?: string | undefined;
 }
 
 export interface Service {
@@ -5937,7 +5944,15 @@ export const ServiceEndpoint: MessageFns<ServiceEndpoint> = {
 };
 
 function createBaseUpdateStatus(): UpdateStatus {
-  return { state: "", startedAtMs: 0, completedAtMs: 0, message: "", heldBy: undefined, promoted: undefined };
+  return {
+    state: "",
+    startedAtMs: 0,
+    completedAtMs: 0,
+    message: "",
+    heldBy: undefined,
+    promoted: undefined,
+    canaryResult: undefined,
+  };
 }
 
 export const UpdateStatus: MessageFns<UpdateStatus> = {
@@ -5959,6 +5974,9 @@ export const UpdateStatus: MessageFns<UpdateStatus> = {
     }
     if (message.promoted !== undefined) {
       writer.uint32(48).bool(message.promoted);
+    }
+    if (message.canaryResult !== undefined) {
+      writer.uint32(58).string(message.canaryResult);
     }
     return writer;
   },
@@ -6024,6 +6042,14 @@ export const UpdateStatus: MessageFns<UpdateStatus> = {
             message.promoted = reader.bool();
             continue;
           }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.canaryResult = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -6047,6 +6073,7 @@ export const UpdateStatus: MessageFns<UpdateStatus> = {
     message.message = object.message ?? "";
     message.heldBy = object.heldBy ?? undefined;
     message.promoted = object.promoted ?? undefined;
+    message.canaryResult = object.canaryResult ?? undefined;
     return message;
   },
 };
