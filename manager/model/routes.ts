@@ -7,6 +7,7 @@ import { routesOfSpec } from '../../shared/model/http/routes.ts';
 import { meetsConstraints, parseConstraints } from '../../shared/model/service/constraint.ts';
 import { supports } from '../../shared/version-gates/support.ts';
 import type { ReadView } from '../store/types.ts';
+import { canarySplitOf } from './canary.ts';
 import { holdsConnections } from './scaling.ts';
 
 type Hashes = Record<string, string>;
@@ -25,12 +26,14 @@ export function serviceRoutesOf(view: ReadView, service: Service): ServiceRoutes
   const routes = routesOfSpec(service.spec);
   if (routes.length === 0) return undefined;
   const state = service.updateStatus?.state;
+  const canary = canarySplitOf(view, service);
   return {
     serviceId: service.id,
     serviceName: service.spec?.name ?? '',
     routes: routes.map((route) => withHashes(view, route)),
     // An update that stops a task before it starts the new one can leave the service without a backend.
     hold: holdsConnections(service) || state === 'updating' || state === 'rollback_started',
+    ...(canary && { canary }),
   };
 }
 
