@@ -25,12 +25,12 @@ import { backupStoreOpener } from './backups/io/open-store.ts';
 import { runBackups } from './backups/runner.ts';
 import { localRoots } from './ca/io/roots.ts';
 import { runRootRotation } from './ca/rotation.ts';
+import { certificateLoop } from './certificates/io/loop.ts';
 import { followCompaction } from './compaction.ts';
 import { Control } from './control/control.ts';
 import { runAlerts } from './events/alerts.ts';
 import { sinkOpener } from './events/io/sinks.ts';
 import { runEvents } from './events/runner.ts';
-import { hostProgram } from './host-pool/io/run-program.ts';
 import { runHostPool } from './host-pool/runner.ts';
 import { superviseLeadership } from './leadership.ts';
 import { LogLock } from './log-lock.ts';
@@ -39,6 +39,7 @@ import type { ExternalSigner } from './model/external-signer.ts';
 import type { LeaderDeps } from './model/loop.ts';
 import { runCron } from './orchestrator/cron-runner.ts';
 import { runOrchestrator } from './orchestrator/runner.ts';
+import { operatorProgram } from './outbound/io/operator-program.ts';
 import type { Consensus } from './raft/client/consensus.ts';
 import { logOpens } from './raft/io/log-owner.ts';
 import { startWorkerConsensus } from './raft/io/start.ts';
@@ -201,7 +202,10 @@ async function main(): Promise<void> {
   const shutdown = new AbortController();
   const running = services.run(shutdown.signal);
   const deps: LeaderDeps = { store, writer, clock: systemClock, random: systemRandom, log };
-  const program = start.hostProgram === undefined ? undefined : hostProgram(start.hostProgram, log);
+  const program =
+    start.hostProgram === undefined
+      ? undefined
+      : operatorProgram('host provisioning program', start.hostProgram, log);
   const leading = superviseLeadership(
     consensus,
     [
@@ -231,6 +235,7 @@ async function main(): Promise<void> {
           return runBackups({ ...deps, store, consensus, openStore, seal: sealBackup }, signal);
         },
       },
+      { name: 'certificates', run: certificateLoop(deps, start, services.liveness) },
       { name: 'alerts', run: (signal) => runAlerts({ ...deps, consensus }, signal) },
     ],
     systemClock,

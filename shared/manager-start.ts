@@ -1,4 +1,5 @@
 import type { ClusterSpec } from './gen/shoal/v1/objects.ts';
+import type { ProxySettings } from './model/network/http-proxy.ts';
 
 /**
  * The startup configuration that shoald sends to a manager process as JSON on standard input. It uses a pipe because a
@@ -23,6 +24,10 @@ export type ManagerStart = Readonly<{
   unlockKey?: string;
   /** The absolute path of the operator's program that provisions and removes hosts for node autoscaling. */
   hostProgram?: string;
+  /** The absolute path of the operator's program that creates and removes the TXT records of DNS-01 challenges. */
+  acmeDnsProgram?: string;
+  /** The host's outbound proxies, for requests to an ACME server. */
+  proxies?: ProxySettings;
   mode: ManagerMode;
 }>;
 

@@ -1,9 +1,9 @@
 // Registers the image builder, its build contexts and the package lister.
 
 import { systemClock as clock, systemRandom as random } from '../../shared/io/system.ts';
+import type { ProxySettings } from '../../shared/model/network/http-proxy.ts';
 import type { TaskDefaults } from '../containers/common/task-defaults.ts';
 import { CONTAINERD_PROCESS } from '../containers/open.ts';
-import type { ProxySettings } from '../host/http/proxy.ts';
 import { CONTAINERD, FILE_TOOL, type OpenContext, provide, resolve, token } from '../host/open.ts';
 import { IMAGES, TRUST } from '../image/open.ts';
 import { HOST_NETWORKS } from '../network/open.ts';

@@ -3,8 +3,8 @@
 import { readFile } from 'node:fs/promises';
 import type { ImagePolicy as ClusterImagePolicy } from '../../shared/gen/shoal/v1/objects.ts';
 import { systemClock as clock } from '../../shared/io/system.ts';
+import type { ProxySettings } from '../../shared/model/network/http-proxy.ts';
 import type { SbomJson } from '../../shared/scan/scan.ts';
-import type { ProxySettings } from '../host/http/proxy.ts';
 import { CONTAINERD, type OpenContext, provide, resolve, token } from '../host/open.ts';
 import { ImageCollector, type ImageCollectorDeps } from './collector.ts';
 import type { CredentialHelper } from './credentials.ts';

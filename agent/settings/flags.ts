@@ -1,9 +1,9 @@
 import { messageOf, ShoalError } from '../../shared/errors.ts';
 import type { GenericResource } from '../../shared/gen/shoal/v1/objects.ts';
 import { IMAGE_PORT, RAFT_PORT } from '../../shared/manager-start.ts';
+import type { ProxySettings } from '../../shared/model/network/http-proxy.ts';
 import { NO_TASK_DEFAULTS, type TaskDefaults } from '../containers/common/task-defaults.ts';
 import type { PressureSettings } from '../containers/disk/pressure.ts';
-import type { ProxySettings } from '../host/http/proxy.ts';
 import type { CredentialHelper } from '../image/credentials.ts';
 import type { GarbageSettings } from '../image/garbage.ts';
 import type { ImagePolicy } from '../image/trust/policy.ts';
@@ -26,6 +26,8 @@ export type AgentFlags = Readonly<{
   metricsAddress: TcpAddress | undefined;
   /** Program that a manager runs to provision hosts for node autoscaling. Empty if there is none. */
   hostProgram: string;
+  /** Program that the leader runs to change the TXT records of DNS-01 challenges. Empty if there is none. */
+  acmeDnsProgram: string;
   /** Address that serves the dashboard over HTTPS. Undefined disables it. */
   dashboard: DashboardAddress | undefined;
   hostname: string;
@@ -161,6 +163,7 @@ function validateFlags(
     tcpHosts,
     metricsAddress: metricsAddress(text('metrics-addr', settings.metricsAddress ?? '')),
     hostProgram: path('host-program', ''),
+    acmeDnsProgram: path('acme-dns-program', ''),
     dashboard: dashboardOf(
       text('dashboard-addr', ''),
       path('dashboard-cert', ''),

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { consoleLog } from '../../shared/io/console-log.ts';
 import { LIB_DIRECTORY } from '../../shared/io/lib-directory.ts';
 import type { Log } from '../../shared/log.ts';
-import { proxiesOfEnvironment } from '../host/http/proxy.ts';
+import { proxiesOfEnvironment } from '../../shared/model/network/http-proxy.ts';
 import { Lifetime } from '../host/process/lifetime.ts';
 import { type AgentFlags, agentFlags } from './flags.ts';
 import { lockDirectories } from './io/directory-locks.ts';

@@ -39,6 +39,11 @@ export const FLAGS = [
     'Executable that provisions and removes hosts for node autoscaling (managers only)',
   ],
   [
+    'acme-dns-program',
+    'PATH',
+    'Executable that creates and removes TXT records for DNS-01 challenges (managers only)',
+  ],
+  [
     'dashboard-addr',
     'ADDRESS:PORT',
     'Serve the dashboard over HTTPS on this address, for example 0.0.0.0:2378 or 127.0.0.1:2378 (managers only)',

@@ -7,6 +7,7 @@
 # label: [rack=1]                  # for constraints: engine.labels.rack
 # dashboard-addr: 0.0.0.0:2378     # managers only: serves the dashboard over HTTPS
 # metrics-addr: 127.0.0.1:9323     # for Prometheus
+# acme-dns-program: /etc/shoal/dns   # managers only: changes TXT records for DNS-01 challenges
 # host-program: /etc/shoal/hosts   # managers only: provisions hosts for node autoscaling
 # insecure-registry: [registry.example:5000]
 # registry-mirrors: [https://mirror.example]

@@ -1,7 +1,17 @@
-import type { IssuedCertificate } from '../../shared/gen/shoal/v1/certificates.ts';
+import type { AcmeSettings, IssuedCertificate } from '../../shared/gen/shoal/v1/certificates.ts';
 import type { AcmeChallenge, HostCertificate } from '../../shared/gen/shoal/v1/ingress.ts';
 import type { RouteCertificate } from '../../shared/gen/shoal/v1/objects.ts';
 import type { ReadView } from '../store/types.ts';
+
+export const CERTIFICATES_FEATURE = 'route-certificates';
+/** The id of the ingress CA in the issuer table. */
+export const INGRESS_CA_ID = 'cluster';
+
+/** Returns the ACME settings, or undefined if ACME is disabled. */
+export function acmeSettingsOf(view: Pick<ReadView, 'cluster'>): AcmeSettings | undefined {
+  const settings = view.cluster()?.spec?.acme;
+  return settings?.directory && settings.termsAccepted ? settings : undefined;
+}
 
 /** The state of a host name's certificate. It contains no keys. */
 export type CertificateStatus = Readonly<{

@@ -43,6 +43,11 @@ export type CertificateContent = Readonly<{
   addresses?: readonly Uint8Array[];
   /** Omits the client authentication usage, so that the certificate cannot prove an identity in the cluster. */
   isServerOnly?: boolean;
+  /**
+   * Restricts a CA to issuing server certificates, with no IP address and no DNS name in or below the listed domains. The
+   * CA cannot have subordinate CAs.
+   */
+  excludedDomains?: readonly string[];
 }>;
 
 /** As in Swarm, certificates are valid from an hour before they are issued, to tolerate hosts with slow clocks. */
@@ -57,6 +62,7 @@ const OID = {
   keyUsage: '2.5.29.15',
   subjectAltName: '2.5.29.17',
   basicConstraints: '2.5.29.19',
+  nameConstraints: '2.5.29.30',
   authorityKeyId: '2.5.29.35',
   extendedKeyUsage: '2.5.29.37',
   serverAuth: '1.3.6.1.5.5.7.3.1',
@@ -75,6 +81,9 @@ const SIGNATURE_ALGORITHM = sequence(objectId(OID.ecdsaWithSha256));
 const USAGE_LEAF = bitString(Uint8Array.of(0b1000_0000), 7);
 const KEY_USAGE_CA = bitString(Uint8Array.of(0b0000_0110), 1);
 
+/** The basic constraints of a CA with a path length of 0. */
+export const CA_WITHOUT_SUBORDINATES = sequence(boolean(true), unsignedInteger(Uint8Array.of(0)));
+
 export function nameOf(name: SubjectName): Uint8Array {
   const attribute = (oid: string, value: string | undefined) =>
     value === undefined ? [] : [der(TAG.set, sequence(objectId(oid), utf8String(value)))];
@@ -89,13 +98,11 @@ export function nameOf(name: SubjectName): Uint8Array {
 export function certificateBody(content: CertificateContent): Uint8Array {
   const extension = (oid: string, critical: boolean, value: Uint8Array) =>
     sequence(objectId(oid), ...(critical ? [boolean(true)] : []), octetString(value));
+  const { excludedDomains } = content;
+  const authority = excludedDomains ? CA_WITHOUT_SUBORDINATES : sequence(boolean(true));
   const extensions = [
     extension(OID.keyUsage, true, content.isAuthority ? KEY_USAGE_CA : USAGE_LEAF),
-    extension(
-      OID.basicConstraints,
-      true,
-      content.isAuthority ? sequence(boolean(true)) : sequence(),
-    ),
+    extension(OID.basicConstraints, true, content.isAuthority ? authority : sequence()),
     extension(OID.subjectKeyId, false, octetString(content.subjectKeyId)),
     extension(
       OID.authorityKeyId,
@@ -103,6 +110,12 @@ export function certificateBody(content: CertificateContent): Uint8Array {
       sequence(der(contextTag(0, false), content.authorityKeyId)),
     ),
   ];
+  if (excludedDomains !== undefined) {
+    extensions.push(
+      extension(OID.extendedKeyUsage, false, sequence(objectId(OID.serverAuth))),
+      extension(OID.nameConstraints, true, nameConstraints(excludedDomains)),
+    );
+  }
   if (!content.isAuthority) {
     const client = content.isServerOnly ? [] : [objectId(OID.clientAuth)];
     const purposes = sequence(objectId(OID.serverAuth), ...client);
@@ -126,6 +139,16 @@ export function certificateBody(content: CertificateContent): Uint8Array {
     content.publicKey,
     der(contextTag(3, true), sequence(...extensions)),
   );
+}
+
+/** Encodes name constraints that exclude the domains and all IP addresses. */
+function nameConstraints(domains: readonly string[]): Uint8Array {
+  const subtrees = [
+    ...domains.map((domain) => der(contextTag(2, false), new TextEncoder().encode(domain))),
+    // An address and a mask of zeros, for IPv4 and for IPv6.
+    ...[8, 32].map((length) => der(contextTag(7, false), new Uint8Array(length))),
+  ];
+  return sequence(der(contextTag(1, true), ...subtrees.map((name) => sequence(name))));
 }
 
 /** Encodes the CertificationRequestInfo, which the key's owner signs. */

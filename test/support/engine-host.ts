@@ -51,7 +51,6 @@ import { LocalVolumes } from '../../agent/containers/volume/io/local-volumes.ts'
 import { kernelMounter } from '../../agent/containers/volume/io/mounter.ts';
 import { VolumeArchives } from '../../agent/containers/volume/io/volume-archives.ts';
 import { FileTool } from '../../agent/host/file-tool/io/file-tool.ts';
-import { NO_PROXIES } from '../../agent/host/http/proxy.ts';
 import type { FoundImage } from '../../agent/image/found-image.ts';
 import { ImageTrust } from '../../agent/image/trust/image-trust.ts';
 import { plainHostWarnings, type TcpHost } from '../../agent/settings/tcp-host.ts';
@@ -91,6 +90,7 @@ import {
 import { processMetrics } from '../../shared/io/process-metrics.ts';
 import { systemClock, systemRandom } from '../../shared/io/system.ts';
 import { silentLog } from '../../shared/log.ts';
+import { NO_PROXIES } from '../../shared/model/network/http-proxy.ts';
 import { isTerminal, isWanted } from '../../shared/model/service/task-state.ts';
 import { FEATURES } from '../../shared/version-gates/table.ts';
 import { containerConfig } from './container-config.ts';

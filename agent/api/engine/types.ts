@@ -28,8 +28,8 @@ import type {
   NodeDescription,
   StoreObject,
 } from '../../../shared/gen/shoal/v1/objects.ts';
+import type { ProxySettings } from '../../../shared/model/network/http-proxy.ts';
 import type { CgroupLimits } from '../../containers/runtime/cgroup-limits.ts';
-import type { ProxySettings } from '../../host/http/proxy.ts';
 import type { FoundImage } from '../../image/found-image.ts';
 import type { Reads } from '../http/http.ts';
 import type { ListPart } from './list-chunk.ts';

@@ -1,6 +1,6 @@
 import { ShoalError } from '../../../shared/errors.ts';
+import { NO_PROXIES } from '../../../shared/model/network/http-proxy.ts';
 import { bodyOf, HttpClient } from '../../host/http/io/http.ts';
-import { NO_PROXIES } from '../../host/http/proxy.ts';
 import type { DownloadedUrl, UrlVersion } from '../types.ts';
 import type { RegistryOptions } from './registry-host.ts';
 

@@ -1,7 +1,7 @@
 import { lookup } from 'node:dns/promises';
 import { cidrContains, parseCidr, parseIp } from '../../../shared/model/network/cidr.ts';
+import type { ProxySettings } from '../../../shared/model/network/http-proxy.ts';
 import { HttpClient, type HttpOptions } from '../../host/http/io/http.ts';
-import type { ProxySettings } from '../../host/http/proxy.ts';
 import { isLoopback, registryName } from '../registry-names.ts';
 import type { RegistryAuth } from '../types.ts';
 import type { Throttling } from './throttling.ts';

@@ -172,7 +172,7 @@ type Issuer = KeyAndCertificate &
 /** The CA that signed last. Parsing its key and certificate costs more than a signature. */
 let lastIssuer: Issuer | undefined;
 
-function issuerOf(certificatePem: string, keyPem: string): Issuer {
+export function issuerOf(certificatePem: string, keyPem: string): Issuer {
   if (lastIssuer?.certificatePem === certificatePem && lastIssuer.keyPem === keyPem)
     return lastIssuer;
   const bytes = derOf(certificatePem);
@@ -310,19 +310,19 @@ function derOf(pem: string): Uint8Array {
   return bytes;
 }
 
-function signWith(key: KeyObject, body: Uint8Array, label: string): string {
+export function signWith(key: KeyObject, body: Uint8Array, label: string): string {
   return toPem(label, signed(body, sign('sha256', body, { key, dsaEncoding: 'der' })));
 }
 
-function keyToPem(key: KeyObject): string {
+export function keyToPem(key: KeyObject): string {
   return key.export({ type: 'pkcs8', format: 'pem' }).toString();
 }
 
-function keyIdOf(spki: Uint8Array): Uint8Array {
+export function keyIdOf(spki: Uint8Array): Uint8Array {
   return createHash('sha1').update(keyBitsOf(spki)).digest();
 }
 
-function newSerial(): Uint8Array {
+export function newSerial(): Uint8Array {
   const serial = randomBytes(SERIAL_BYTES);
   serial[0] = ((serial[0] ?? 0) & 0x7f) | 0x40; // Make the serial positive, with no leading zero byte.
   return serial;

@@ -1,7 +1,7 @@
 import test from 'ava';
-import { NO_PROXIES } from '../../../agent/host/http/proxy.ts';
 import { agentFlags } from '../../../agent/settings/flags.ts';
 import { parseHostConfig } from '../../../agent/settings/host-config.ts';
+import { NO_PROXIES } from '../../../shared/model/network/http-proxy.ts';
 
 const read = (json: string, isOwn = false) =>
   parseHostConfig(json, '/etc/docker/daemon.json', isOwn);

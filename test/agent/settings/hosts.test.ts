@@ -1,8 +1,8 @@
 import test from 'ava';
-import { NO_PROXIES } from '../../../agent/host/http/proxy.ts';
 import { agentFlags } from '../../../agent/settings/flags.ts';
 import { parseHostConfig } from '../../../agent/settings/host-config.ts';
 import type { RawFlags } from '../../../agent/settings/raw-flags.ts';
+import { NO_PROXIES } from '../../../shared/model/network/http-proxy.ts';
 
 const DEFAULTS = {
   hostname: 'h',

@@ -2,9 +2,9 @@ import { spawnSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import test from 'ava';
-import { NO_PROXIES } from '../../../agent/host/http/proxy.ts';
 import { agentFlags } from '../../../agent/settings/flags.ts';
 import { FLAG_NAMES, FLAG_OPTIONS, USAGE } from '../../../agent/settings/usage.ts';
+import { NO_PROXIES } from '../../../shared/model/network/http-proxy.ts';
 
 const MAIN = fileURLToPath(new URL('../../../agent/main.ts', import.meta.url));
 

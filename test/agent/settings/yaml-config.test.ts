@@ -2,9 +2,9 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import { NO_PROXIES } from '../../../agent/host/http/proxy.ts';
 import { agentFlags } from '../../../agent/settings/flags.ts';
 import { readHostConfig } from '../../../agent/settings/io/host-config-file.ts';
+import { NO_PROXIES } from '../../../shared/model/network/http-proxy.ts';
 
 const DEFAULTS = {
   certificatesDir: '/c',

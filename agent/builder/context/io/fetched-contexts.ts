@@ -2,8 +2,8 @@ import { mkdir, mkdtemp, readdir, readFile, rm, stat, statfs } from 'node:fs/pro
 import { join } from 'node:path';
 import type { Clock, Timer } from '../../../../shared/clock.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
+import type { ProxySettings } from '../../../../shared/model/network/http-proxy.ts';
 import type { FileTool } from '../../../host/file-tool/io/file-tool.ts';
-import type { ProxySettings } from '../../../host/http/proxy.ts';
 import { compressionOf, decompressed, peek } from '../../../image/io/decompress.ts';
 import type { ClientSecrets } from '../../types.ts';
 import { parseGitUrl } from '../git-url.ts';

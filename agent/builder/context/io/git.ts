@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ShoalError } from '../../../../shared/errors.ts';
-import type { ProxySettings } from '../../../host/http/proxy.ts';
+import type { ProxySettings } from '../../../../shared/model/network/http-proxy.ts';
 import type { ClientSecrets } from '../../types.ts';
 import { type GitAccess, gitAccess } from '../git-access.ts';
 import type { GitSource } from '../git-url.ts';

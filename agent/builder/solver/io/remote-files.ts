@@ -5,7 +5,7 @@ import { basename, join } from 'node:path';
 import { unescape as decoded } from 'node:querystring';
 import { pipeline } from 'node:stream/promises';
 import { ShoalError } from '../../../../shared/errors.ts';
-import type { ProxySettings } from '../../../host/http/proxy.ts';
+import type { ProxySettings } from '../../../../shared/model/network/http-proxy.ts';
 import type { ContainerdImages } from '../../../image/images.ts';
 import type { DownloadedUrl, UrlVersion } from '../../../image/types.ts';
 import { parseGitUrl } from '../../context/git-url.ts';

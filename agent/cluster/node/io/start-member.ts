@@ -95,6 +95,8 @@ export async function startMember(
         raftListenAddress: joinHostPort(listening.host, flags.raftPort),
         raftAdvertiseAddress: joinHostPort(advertised.host, flags.raftPort),
         ...(flags.hostProgram !== '' && { hostProgram: flags.hostProgram }),
+        ...(flags.acmeDnsProgram !== '' && { acmeDnsProgram: flags.acmeDnsProgram }),
+        proxies: flags.proxies,
       },
       mode: begin,
       identity,

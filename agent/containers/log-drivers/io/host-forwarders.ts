@@ -2,7 +2,7 @@ import { homedir } from 'node:os';
 import { systemClock as clock, systemRandom as random } from '../../../../shared/io/system.ts';
 import type { Log } from '../../../../shared/log.ts';
 import { isHttpLogDriver } from '../../../../shared/model/logging/http-log-options.ts';
-import type { ProxySettings } from '../../../host/http/proxy.ts';
+import type { ProxySettings } from '../../../../shared/model/network/http-proxy.ts';
 import { LogForwarders } from '../forwarders.ts';
 import { cloudAddresses } from '../http/addresses.ts';
 import type { HttpDestinations } from '../http/io/http-destinations.ts';

@@ -3,6 +3,13 @@ import type { Socket } from 'node:net';
 import type { ConnectionOptions } from 'node:tls';
 import { messageOf, ShoalError } from '../../../../shared/errors.ts';
 import {
+  CONNECT_LIMITS,
+  type ConnectLimits,
+  isSocks,
+  openConnection,
+  proxyAuthorization,
+} from '../../../../shared/io/connect.ts';
+import {
   createAgent,
   HttpLimitError,
   type HttpTimeouts,
@@ -10,14 +17,11 @@ import {
   readLimited,
   sendRequest,
 } from '../../../../shared/io/http-request.ts';
-import { NO_PROXIES, type ProxySettings, proxyFor } from '../proxy.ts';
 import {
-  CONNECT_LIMITS,
-  type ConnectLimits,
-  isSocks,
-  openConnection,
-  proxyAuthorization,
-} from './connect.ts';
+  NO_PROXIES,
+  type ProxySettings,
+  proxyFor,
+} from '../../../../shared/model/network/http-proxy.ts';
 
 /** `url` is the final URL after redirects, without its query string. */
 export type HttpResponse = Response & Readonly<{ url: string }>;

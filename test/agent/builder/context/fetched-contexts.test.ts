@@ -19,9 +19,9 @@ import { FetchedContexts } from '../../../../agent/builder/context/io/fetched-co
 import type { FetchedContext } from '../../../../agent/builder/context/types.ts';
 import type { ClientSecrets } from '../../../../agent/builder/types.ts';
 import { FileTool } from '../../../../agent/host/file-tool/io/file-tool.ts';
-import { NO_PROXIES } from '../../../../agent/host/http/proxy.ts';
 import { isShoalError, ShoalError } from '../../../../shared/errors.ts';
 import { systemClock } from '../../../../shared/io/system.ts';
+import { NO_PROXIES } from '../../../../shared/model/network/http-proxy.ts';
 import { sanitized } from '../../../support/c-programs.ts';
 
 const test = anyTest as TestFn;

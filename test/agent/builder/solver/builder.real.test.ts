@@ -23,11 +23,11 @@ import type { EngineBuilder } from '../../../../agent/builder/solver/builder.ts'
 import { openBuilder } from '../../../../agent/builder/solver/io/open-builder.ts';
 import type { BuildEvent, BuildRequest } from '../../../../agent/builder/types.ts';
 import { cgroupMounts } from '../../../../agent/containers/runtime/io/cgroup-files.ts';
-import { NO_PROXIES } from '../../../../agent/host/http/proxy.ts';
 import { commandLine, processIds } from '../../../../agent/host/process/io/processes.ts';
 import { ContentStore } from '../../../../agent/image/io/content.ts';
 import { systemClock, systemRandom } from '../../../../shared/io/system.ts';
 import { silentLog } from '../../../../shared/log.ts';
+import { NO_PROXIES } from '../../../../shared/model/network/http-proxy.ts';
 import { buildRequest, folderContext } from '../../../support/build-plans.ts';
 import { soon, TestHost } from '../../../support/container-host.ts';
 import { startDockerRegistry } from '../../../support/docker-registry.ts';

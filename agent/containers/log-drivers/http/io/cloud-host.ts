@@ -1,7 +1,7 @@
 import type { Clock } from '../../../../../shared/clock.ts';
 import type { Log } from '../../../../../shared/log.ts';
+import type { ProxySettings } from '../../../../../shared/model/network/http-proxy.ts';
 import type { Random } from '../../../../../shared/random.ts';
-import type { ProxySettings } from '../../../../host/http/proxy.ts';
 import type { CloudAddresses, Environment } from '../addresses.ts';
 import type { Exchange } from './exchange.ts';
 

@@ -3,7 +3,7 @@ import {
   proxiesOfEnvironment,
   proxyFor,
   withoutCredentials,
-} from '../../../../agent/host/http/proxy.ts';
+} from '../../../../shared/model/network/http-proxy.ts';
 
 const PROXIES = { http: 'http://plain:3128', https: 'proxy:8080' };
 

@@ -1,4 +1,4 @@
-import { cidrContains, parseCidr, parseIp } from '../../../shared/model/network/cidr.ts';
+import { cidrContains, parseCidr, parseIp } from './cidr.ts';
 
 /** The values of HTTP_PROXY, HTTPS_PROXY and NO_PROXY. An empty string means unset. */
 export type ProxySettings = Readonly<{ http: string; https: string; except: string }>;

@@ -2,7 +2,7 @@ import { chmodSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import { hostProgram } from '../../../manager/host-pool/io/run-program.ts';
+import { operatorProgram } from '../../../manager/outbound/io/operator-program.ts';
 import { type Log, type LogFields, silentLog } from '../../../shared/log.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'shoal-host-program-'));
@@ -18,7 +18,7 @@ function program(name: string, script: string, withinMs?: number) {
   const lines: string[] = [];
   const info = (_: string, fields?: LogFields) => lines.push(String(fields?.line));
   const log: Log = { ...silentLog, info, with: () => log };
-  return { lines, run: hostProgram(path, log, withinMs), path };
+  return { lines, run: operatorProgram('host provisioning program', path, log, withinMs), path };
 }
 
 test('the action is the only argument, and all other input is passed on stdin', async (t) => {
@@ -42,7 +42,7 @@ test("a failure is reported with the program's last output, or else its exit cod
   const words = program('words', 'echo starting >&2; echo "quota exceeded" >&2; exit 3');
   t.is(await words.run.call('add', INPUT, signal), 'quota exceeded');
   t.is(await program('code', 'exit 3').run.call('remove', INPUT, signal), 'exit code 3');
-  const absent = hostProgram(join(folder, 'absent'), silentLog);
+  const absent = operatorProgram('host provisioning program', join(folder, 'absent'), silentLog);
   t.regex((await absent.call('add', INPUT, signal)) ?? '', /^cannot run .*absent: .*ENOENT/);
 });
 

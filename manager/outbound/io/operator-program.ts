@@ -2,11 +2,9 @@ import { spawn } from 'node:child_process';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { messageOf } from '../../../shared/errors.ts';
 import type { Log } from '../../../shared/log.ts';
-import type { HostProgram } from '../program.ts';
 
 /**
- * Timeout for the provisioning executable. It is long because provisioning takes minutes. The executable can also
- * return early and let the host join later.
+ * Timeout for the executable. It is long because provisioning a host or propagating a DNS record takes minutes.
  */
 const TIMEOUT_MS = 600_000;
 const MAX_OUTPUT_BYTES = 16 * 1024;
@@ -14,10 +12,17 @@ const OUTPUT_TIMEOUT_MS = 1_000;
 const MAX_LINES = 50;
 const MAX_LINE_LENGTH = 300;
 
-/** Runs the executable at `path` without a shell, with the action as its only argument and the input on stdin. */
-export function hostProgram(path: string, log: Log, withinMs = TIMEOUT_MS): HostProgram {
+/**
+ * Runs the operator's executable at `path` without a shell, with the action as its only argument and the input on stdin.
+ * `title` names the program in the log. A call resolves with an error message, or with undefined on success.
+ */
+export function operatorProgram(title: string, path: string, log: Log, withinMs = TIMEOUT_MS) {
   return {
-    async call(action, { text, secret }, signal) {
+    async call(
+      action: string,
+      { text, secret }: Readonly<{ text: string; secret: string }>,
+      signal: AbortSignal,
+    ): Promise<string | undefined> {
       if (signal.aborted) return 'this manager is no longer the leader';
       // Use a separate process group, so that killing the program also kills its children.
       const child = spawn(path, [action], { detached: true, stdio: ['pipe', 'pipe', 'pipe'] });
@@ -47,7 +52,7 @@ export function hostProgram(path: string, log: Log, withinMs = TIMEOUT_MS): Host
       });
       // The program does not have to read its input. Only its exit code counts.
       child.stdin.on('error', (error) =>
-        log.debug('failed to write to the stdin of the host provisioning program', {
+        log.debug(`failed to write to the stdin of the ${title}`, {
           error: messageOf(error),
         }),
       );
@@ -69,7 +74,7 @@ export function hostProgram(path: string, log: Log, withinMs = TIMEOUT_MS): Host
       };
       const lines = (clean(output.stdout) + clean(output.stderr)).split('\n').filter(isText);
       for (const line of lines.slice(0, MAX_LINES)) {
-        log.info('output of the host provisioning program', {
+        log.info(`output of the ${title}`, {
           action,
           line: line.slice(0, MAX_LINE_LENGTH),
         });

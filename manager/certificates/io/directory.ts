@@ -1,0 +1,31 @@
+import { messageOf, ShoalError } from '../../../shared/errors.ts';
+import type { AcmeSettings } from '../../../shared/gen/shoal/v1/certificates.ts';
+import type { ProxySettings } from '../../../shared/model/network/http-proxy.ts';
+import { AcmeTransport, fieldOf, problemOf, textOf } from './transport.ts';
+
+export type DirectoryInfo = Readonly<{ termsUrl: string; requiresEab: boolean }>;
+
+/** Reads an ACME directory, without using or creating an account. Throws ShoalError `failed-precondition`. */
+export async function readDirectory(
+  { directory, caPem }: Pick<AcmeSettings, 'directory' | 'caPem'>,
+  proxies: ProxySettings,
+  signal: AbortSignal,
+): Promise<DirectoryInfo> {
+  try {
+    const response = await new AcmeTransport(caPem, proxies, signal).send('GET', directory);
+    if (response.status !== 200) throw problemOf(response, 0);
+    if (textOf(response.data, 'newOrder') === '')
+      throw new Error('the URL is not an ACME directory');
+    const meta = fieldOf(response.data, 'meta');
+    return {
+      termsUrl: URL.parse(textOf(meta, 'termsOfService'))?.href ?? '',
+      requiresEab: fieldOf(meta, 'externalAccountRequired') === true,
+    };
+  } catch (error) {
+    signal.throwIfAborted();
+    throw new ShoalError(
+      'failed-precondition',
+      `cannot read the ACME directory: ${messageOf(error)}`,
+    );
+  }
+}

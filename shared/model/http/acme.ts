@@ -1,0 +1,68 @@
+import { ShoalError } from '../../errors.ts';
+import type { AcmeSettings } from '../../gen/shoal/v1/certificates.ts';
+import { fromPem } from '../../pki/pem.ts';
+
+/** The directories that can be selected by name. */
+const DIRECTORIES: ReadonlyMap<string, string> = new Map([
+  ['letsencrypt', 'https://acme-v02.api.letsencrypt.org/directory'],
+  ['letsencrypt-staging', 'https://acme-staging-v02.api.letsencrypt.org/directory'],
+]);
+const MAX_FIELD_LENGTH = 512;
+const MAX_ROOT_LENGTH = 16 * 1024;
+
+/** Returns the URL of a directory that is given by name or by URL. */
+export function directoryUrl(directory: string): string {
+  return DIRECTORIES.get(directory) ?? directory;
+}
+
+export function isLetsEncrypt(directory: string): boolean {
+  return URL.parse(directory)?.hostname.endsWith('.letsencrypt.org') === true;
+}
+
+/** Validates the settings that are needed to connect to a directory. Throws ShoalError `invalid-argument`. */
+export function checkAcmeDirectory({
+  directory,
+  caPem,
+}: Pick<AcmeSettings, 'directory' | 'caPem'>): void {
+  // Do not quote the URL, because it may contain a password.
+  if (
+    directory.length > MAX_FIELD_LENGTH ||
+    !/^https:\/\/[!-?A-~]+$/.test(directory) ||
+    !URL.canParse(directory)
+  ) {
+    throw invalid(
+      `the directory must be ${[...DIRECTORIES.keys()].join(', ')} or an https URL without credentials`,
+    );
+  }
+  if (caPem === '') return;
+  if (caPem.length > MAX_ROOT_LENGTH) throw invalid('the CA root is larger than 16 KiB');
+  // Everyone who can inspect the cluster can read the settings.
+  if (caPem.includes('PRIVATE KEY')) throw invalid('the CA root must not contain a private key');
+  if (fromPem('CERTIFICATE', caPem).length === 0) {
+    throw invalid('the CA root contains no PEM certificate');
+  }
+}
+
+/** Validates the cluster's ACME settings. Throws ShoalError `invalid-argument`. */
+export function checkAcmeSettings(settings: AcmeSettings | undefined): void {
+  if (settings === undefined || settings.directory === '') return;
+  checkAcmeDirectory(settings);
+  const { email, termsAccepted, eabKeyId, eabSecret } = settings;
+  if (Math.max(email.length, eabKeyId.length, eabSecret.length) > MAX_FIELD_LENGTH) {
+    throw invalid(
+      `the email address and the EAB settings are limited to ${MAX_FIELD_LENGTH} characters`,
+    );
+  }
+  if (!/^[\w.+'=-]+@[a-z0-9-]+(\.[a-z0-9-]+)+$/i.test(email)) {
+    throw invalid(`${JSON.stringify(email)} is not an email address`);
+  }
+  if ((eabKeyId === '') !== (eabSecret === '')) {
+    throw invalid('external account binding needs both a key ID and a secret');
+  }
+  if (!termsAccepted)
+    throw invalid("the certificate authority's terms of service must be accepted");
+}
+
+function invalid(message: string): ShoalError {
+  return new ShoalError('invalid-argument', `ACME: ${message}`);
+}
