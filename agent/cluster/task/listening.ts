@@ -1,17 +1,20 @@
 import { doubledMs } from '../../../shared/backoff.ts';
 import { type Clock, sleep } from '../../../shared/clock.ts';
 import type { Task } from '../../../shared/gen/shoal/v1/objects.ts';
+import { routesOfTask } from '../../../shared/model/http/routes.ts';
+import { PROXY_ADDRESS } from '../../network/model/names.ts';
 import { usesHostNetwork } from './container-config.ts';
 
 /** Returns the ports that a process listens on, such as "80/tcp". The set is empty if the process has exited. */
 export type OpenPorts = (pid: number) => Promise<ReadonlySet<string>>;
 
 /**
- * The ports that a task should listen on. These are its service's published ports, or else its image's exposed ports.
+ * The ports that a task should listen on. These are the ports of its service's HTTP routes, or else its published ports,
+ * or else its image's exposed ports. The ports of routes count as published.
  */
 export type ExpectedPorts = Readonly<{ ports: ReadonlySet<string>; arePublished: boolean }>;
 
-/** Reports whether a process has TCP connections that it has not accepted, or unread data on accepted ones. */
+/** Reports whether a process has unaccepted TCP connections, unread data, or connections from an HTTP proxy. */
 export type HasUnread = (pid: number) => Promise<boolean>;
 
 /**
@@ -28,6 +31,8 @@ const OTHER_PORT_MS = 5_000;
 /** Maximum wait if nothing indicates that the task will ever listen. */
 const UNKNOWN_MS = 3_000;
 const POLL_INTERVALS = { firstMs: 10, lastMs: 250 };
+/** Poll intervals while clients are waiting for the task. */
+const AWAITED_POLL_INTERVALS = { firstMs: 5, lastMs: 20 };
 /** TCP socket states in /proc/net/tcp (see include/net/tcp_states.h). */
 const LISTEN = '0A';
 const ESTABLISHED = '01';
@@ -39,6 +44,12 @@ const UNCONNECTED = '07';
  */
 const OWN_ADDRESS = /^(.{6}7F|0{24}01000000|0{16}FFFF0000.{6}7F)$/;
 
+/** Matches the HTTP proxy's address in the same format, and its IPv4-mapped form. */
+const FROM_PROXY = new RegExp(
+  `^(0{16}FFFF0000)?${Buffer.from(PROXY_ADDRESS.split('.').map(Number)).reverse().toString('hex')}:`,
+  'i',
+);
+
 /**
  * Returns the ports that a task should listen on. `exposed` uses the image format, "80/tcp" or "80". Returns undefined
  * if a port check is meaningless, either because the task shares the host's network with other listeners or because
@@ -46,6 +57,8 @@ const OWN_ADDRESS = /^(.{6}7F|0{24}01000000|0{16}FFFF0000.{6}7F)$/;
  */
 export function expectedPorts(task: Task, exposed: readonly string[]): ExpectedPorts | undefined {
   if (usesHostNetwork(task)) return undefined;
+  const routed = routesOfTask(task).map(({ port }) => `${port}/tcp`);
+  if (routed.length > 0) return { ports: new Set(routed), arePublished: true };
   const published = task.ports.map(
     ({ targetPort, protocol }) => `${targetPort}/${protocol || 'tcp'}`,
   );
@@ -92,13 +105,15 @@ const isTcp = (port: string) => port.endsWith('/tcp');
 
 /**
  * Reports whether inbound connections have unread input. `table` is the content of /proc/PID/net/tcp or tcp6. Outbound
- * connections are ignored, because they end with the process.
+ * connections are ignored, because they end with the process. A connection from an HTTP proxy counts even without
+ * unread input. The proxy closes its idle connections to a draining task, so a request is probably in progress.
  */
 export function hasUnreadInput(table: string): boolean {
   const sockets = table.split('\n').map((line) => {
-    const [, local = '', , state, queues = ''] = line.trim().split(/\s+/);
+    const [, local = '', remote = '', state, queues = ''] = line.trim().split(/\s+/);
     // For a listening socket, the receive queue counts connections that are waiting to be accepted.
-    return { port: local.split(':')[1], state, isUnread: /:0*[1-9A-F]/.test(queues) };
+    const isUnread = /:0*[1-9A-F]/.test(queues) || FROM_PROXY.test(remote);
+    return { port: local.split(':')[1], state, isUnread };
   });
   const listening = new Set(
     sockets.filter(({ state }) => state === LISTEN).map(({ port }) => port),
@@ -122,9 +137,11 @@ export async function untilReady(
     /** How long the process has already been running. */
     ranMs: number;
     notYet: () => void;
+    /** Reports whether clients are waiting for the process. */
+    isAwaited?: () => boolean;
   }>,
 ): Promise<'listening' | 'silent'> {
-  const { clock, signal, ranMs, notYet } = options;
+  const { clock, signal, ranMs, notYet, isAwaited } = options;
   const sinceMs = clock.monotonicMs() - ranMs;
   for (let polls = 1; ; polls += 1) {
     const open = await readPorts();
@@ -132,7 +149,8 @@ export async function untilReady(
       signal.aborted || clock.monotonicMs() - sinceMs >= readinessDelayMs(open, expected);
     if (isOver) return isListening(open, expected) ? 'listening' : 'silent';
     if (polls === 1) notYet();
+    const intervals = isAwaited?.() ? AWAITED_POLL_INTERVALS : POLL_INTERVALS;
     // After an abort, check one last time.
-    await sleep(clock, doubledMs(polls, POLL_INTERVALS), signal).catch(() => undefined);
+    await sleep(clock, doubledMs(polls, intervals), signal).catch(() => undefined);
   }
 }

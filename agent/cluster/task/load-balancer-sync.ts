@@ -8,17 +8,35 @@ import type { DataPlane } from '../../network/model/types.ts';
  */
 const SYNC_TIMEOUT_MS = 10_000;
 
+export type AppliedRevisions = Pick<DataPlane, 'appliedRevision' | 'onApplied'>;
+
+/** Waits until a revision has been applied, for at most `timeoutMs`. */
+export async function untilApplied(
+  source: AppliedRevisions,
+  revision: number,
+  clock: Clock,
+  timeoutMs: number,
+): Promise<void> {
+  if (source.appliedRevision >= revision) return;
+  const applied = Promise.withResolvers<void>();
+  const unsubscribe = source.onApplied((now) => {
+    if (now >= revision) applied.resolve();
+  });
+  await within(clock, timeoutMs, applied.promise);
+  unsubscribe();
+}
+
 /**
  * Tracks whether this host's load balancing tables are up to date. Before a task stops, the managers wait for all hosts
  * to remove it from their tables (`drain.ts`), but they do not wait for a host that is down. When such a host
  * reconnects, its first assignments can stop tasks that its own tables still route to.
  */
 export class LoadBalancerSync {
-  readonly #dataPlane: Pick<DataPlane, 'appliedRevision' | 'onApplied'>;
+  readonly #dataPlane: AppliedRevisions;
   readonly #clock: Clock;
   #renewal: Promise<void> | undefined;
 
-  constructor(dataPlane: Pick<DataPlane, 'appliedRevision' | 'onApplied'>, clock: Clock) {
+  constructor(dataPlane: AppliedRevisions, clock: Clock) {
     this.#dataPlane = dataPlane;
     this.#clock = clock;
   }
@@ -28,16 +46,11 @@ export class LoadBalancerSync {
    * until the data plane has applied that revision.
    */
   renewed(revision: number): void {
-    const shown = Promise.withResolvers<void>();
-    const check = (applied: number) => {
-      if (applied >= revision) shown.resolve();
-    };
-    const unsubscribe = this.#dataPlane.onApplied(check);
-    check(this.#dataPlane.appliedRevision);
-    const renewal = within(this.#clock, SYNC_TIMEOUT_MS, shown.promise).then(() => {
-      unsubscribe();
-      if (this.#renewal === renewal) this.#renewal = undefined;
-    });
+    const renewal = untilApplied(this.#dataPlane, revision, this.#clock, SYNC_TIMEOUT_MS).then(
+      () => {
+        if (this.#renewal === renewal) this.#renewal = undefined;
+      },
+    );
     this.#renewal = renewal;
   }
 

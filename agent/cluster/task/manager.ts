@@ -20,7 +20,7 @@ import { AssignmentSet, viewUpdateOf } from './assignment-set.ts';
 import { attachedTask, detachTask, hasOnlyNodeLocalNetworks } from './attach.ts';
 import { localTask } from './container-config.ts';
 import { DriverSecrets, type FetchSecret } from './driver-secrets.ts';
-import { LoadBalancerSync } from './load-balancer-sync.ts';
+import { type AppliedRevisions, LoadBalancerSync } from './load-balancer-sync.ts';
 import { PartitionGuard } from './partition-guard.ts';
 import { ProgressDelay } from './progress-delay.ts';
 import { type RunnerDeps, TaskRunner } from './runner.ts';
@@ -31,6 +31,8 @@ export type TaskManagerDeps = Readonly<
     fetchSecret?: FetchSecret;
     /** The daemon's defaults for tasks, if any. */
     defaults?: TaskDefaults;
+    /** The HTTP proxy, whose applied revision includes that of the data plane. */
+    proxy?: AppliedRevisions & { assignments(message: Assignments, assigned: AssignmentSet): void };
     file: AssignmentFile;
     clock: Clock;
     log: Log;
@@ -70,7 +72,7 @@ export class TaskManager {
     this.#saver = new AssignmentSaver(this.#set, deps);
     this.#driverSecrets = new DriverSecrets(deps.fetchSecret ?? WITHOUT_MANAGERS);
     this.#statuses = new ProgressDelay(deps.clock, deps.report);
-    this.#loadBalancerSync = new LoadBalancerSync(deps.dataPlane, deps.clock);
+    this.#loadBalancerSync = new LoadBalancerSync(deps.proxy ?? deps.dataPlane, deps.clock);
     const tasks = () => [...this.#runners.values()].map(({ task }) => task);
     this.#guard = new PartitionGuard(deps.clock, tasks, (task, afterMs) => {
       const facts = { task: task.id, service: task.serviceName, afterMs };
@@ -133,6 +135,7 @@ export class TaskManager {
     const { dataPlane, host } = this.#deps;
     if (message.complete) dataPlane.setView(this.#set.view(host.nodeId, this.#dataPathPort));
     else if (diff.networkChanged) dataPlane.updateView(viewUpdateOf(message, this.#dataPathPort));
+    this.#deps.proxy?.assignments(message, this.#set);
     if (message.complete) {
       this.#loadBalancerSync.renewed(this.#set.revision);
       this.#attachments = new Map();

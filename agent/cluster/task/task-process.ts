@@ -23,6 +23,8 @@ export type TaskProcessDeps = Readonly<{
   health: HealthStore;
   openPorts: OpenPorts;
   hasUnread: HasUnread;
+  /** Reports whether clients may be waiting for a service's first task. */
+  isHeld?: (serviceId: string) => boolean;
   loadBalancerSync: Pick<LoadBalancerSync, 'caughtUp'>;
   clock: Clock;
   log: Log;
@@ -90,6 +92,7 @@ export class TaskProcess {
           signal,
           ranMs: uptimeMs,
           notYet: reportNotListening,
+          isAwaited: () => this.#deps.isHeld?.(task().serviceId) === true,
         });
         this.#isSilent = readiness === 'silent';
       },

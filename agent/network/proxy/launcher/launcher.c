@@ -1,11 +1,12 @@
-/* shoal-proxy NETNS ROOT FILES ID LOG HTTP_PORT HTTPS_PORT PROGRAM [ARGUMENT...]
+/* shoal-proxy NETNS ROOT CONFIG SOCKETS ID LOG ipv4|dual HTTP_PORT HTTPS_PORT PROGRAM [ARGUMENT...]
  *
  * Listens on both ports in the caller's network namespace, and runs PROGRAM in a sandbox with those sockets as file
- * descriptors 3 and 4. If PROGRAM exits, it is restarted with backoff, and new connections wait in the sockets' queues.
+ * descriptors 3 and 4 (IPv4), and 5 and 6 (IPv6). If PROGRAM exits, it is restarted with backoff, and new connections
+ * wait in the sockets' queues.
  * PROGRAM's output goes to the file LOG, which is rotated. The launcher never accepts a connection.
  *
  * The launcher closes its standard error once it listens. Any earlier output is the reason for a failure.
- * SIGUSR2 is forwarded. SIGTERM stops PROGRAM, first with SIGUSR1, and then the launcher exits. */
+ * SIGTERM stops PROGRAM, first with SIGUSR1, and then the launcher exits. */
 #include "launcher.h"
 
 #include <errno.h>
@@ -26,12 +27,13 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { FIRST_LISTENER = 3, LISTENERS = 2, PROGRAM_ARGUMENT = 8 };
+enum { FIRST_LISTENER = 3, PORT_ARGUMENT = 8, PROGRAM_ARGUMENT = 10 };
 enum { FIRST_DELAY_MS = 50, LAST_DELAY_MS = 5000, STABLE_AFTER_MS = 10000, STOP_GRACE_MS = 3000 };
 enum { LOG_MAX_BYTES = 1 << 20 };
 
 static const char *log_path;
 static int log_file = -1;
+static int listeners;
 
 void fail(const char *what) {
   dprintf(STDERR_FILENO, "%s: %s\n", what, strerror(errno));
@@ -64,17 +66,15 @@ static void log_exit(int status) {
   append_log(line, length);
 }
 
-/* Returns a socket that listens on all IPv4 and IPv6 addresses, or only on IPv4 if the kernel has no IPv6. */
-static int listen_on(const char *port) {
-  const int on = 1, off = 0;
+/* Returns a socket that listens on all addresses of one family. */
+static int listen_on(const char *port, int is_ipv6) {
+  const int on = 1;
   const struct sockaddr_in6 any6 = {.sin6_family = AF_INET6, .sin6_port = htons(atoi(port))};
   const struct sockaddr_in any4 = {.sin_family = AF_INET, .sin_port = any6.sin6_port};
-  int fd = socket(AF_INET6, SOCK_STREAM, 0);
-  const int has_ipv6 = fd >= 0;
-  if (!has_ipv6) fd = socket(AF_INET, SOCK_STREAM, 0);
+  const int fd = socket(is_ipv6 ? AF_INET6 : AF_INET, SOCK_STREAM, 0);
   if (fd >= 0 && setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on) == 0 &&
-      (!has_ipv6 || setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &off, sizeof off) == 0) &&
-      (has_ipv6 ? bind(fd, (const struct sockaddr *)&any6, sizeof any6) : bind(fd, (const struct sockaddr *)&any4, sizeof any4)) == 0 &&
+      (!is_ipv6 || setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &on, sizeof on) == 0) &&
+      (is_ipv6 ? bind(fd, (const struct sockaddr *)&any6, sizeof any6) : bind(fd, (const struct sockaddr *)&any4, sizeof any4)) == 0 &&
       listen(fd, INT_MAX) == 0)
     return fd;
   if (errno == EADDRINUSE) dprintf(STDERR_FILENO, "port %s/tcp is already in use on this host\n", port);
@@ -103,7 +103,6 @@ static int open_signals(void) {
   sigemptyset(&handled);
   sigaddset(&handled, SIGCHLD);
   sigaddset(&handled, SIGTERM);
-  sigaddset(&handled, SIGUSR2);
   sigaddset(&handled, SIGPIPE);
   sigprocmask(SIG_BLOCK, &handled, NULL);
   return signalfd(-1, &handled, SFD_CLOEXEC | SFD_NONBLOCK);
@@ -129,10 +128,9 @@ static void supervise(const struct sandbox *sandbox, char **argv, int signals, c
   while (child > 0 || !is_stopping) {
     const int received = next_signal(signals, output[0], due_ms);
     int status, has_exited = 0;
-    if (received == SIGUSR2 && child > 0) kill(child, SIGUSR2);
     if (received == SIGTERM && !is_stopping) {
       is_stopping = 1;
-      for (int i = 0; i < LISTENERS; i++) close(FIRST_LISTENER + i);
+      for (int i = 0; i < listeners; i++) close(FIRST_LISTENER + i);
       if (child > 0) kill(child, SIGUSR1);
       due_ms = now_ms() + STOP_GRACE_MS;
     }
@@ -157,16 +155,15 @@ static void supervise(const struct sandbox *sandbox, char **argv, int signals, c
 }
 
 int main(int argc, char **argv) {
-  if (argc <= PROGRAM_ARGUMENT || argv[3][0] != '/') {
-    dprintf(STDERR_FILENO, "usage: shoal-proxy NETNS ROOT FILES ID LOG HTTP_PORT HTTPS_PORT PROGRAM [ARGUMENT...]\n");
+  if (argc <= PROGRAM_ARGUMENT || argv[3][0] != '/' || argv[4][0] != '/') {
+    dprintf(STDERR_FILENO, "usage: shoal-proxy NETNS ROOT CONFIG SOCKETS ID LOG ipv4|dual HTTP_PORT HTTPS_PORT PROGRAM [ARGUMENT...]\n");
     return 2;
   }
-  const struct sandbox sandbox = {.netns = argv[1], .root = argv[2], .files = argv[3], .id = atoi(argv[4])};
-  log_path = argv[5];
-  /* The program must not inherit any file that the caller has left open. */
-  closefrom(FIRST_LISTENER);
-  for (int i = 0; i < LISTENERS; i++)
-    if (listen_on(argv[6 + i]) != FIRST_LISTENER + i) fail("the standard streams must be open");
+  const struct sandbox sandbox = {.netns = argv[1], .root = argv[2], .config = argv[3], .sockets = argv[4], .id = atoi(argv[5])};
+  log_path = argv[6];
+  listeners = strcmp(argv[7], "dual") == 0 ? 4 : 2;
+  for (int i = 0; i < listeners; i++)
+    if (listen_on(argv[PORT_ARGUMENT + i % 2], i >= 2) != FIRST_LISTENER + i) fail("only the standard streams may be open");
   int output[2];
   const int signals = open_signals();
   if (signals < 0 || pipe2(output, O_CLOEXEC) < 0 || chdir("/") < 0 || dup2(STDIN_FILENO, STDERR_FILENO) < 0) fail("cannot start");

@@ -6,8 +6,9 @@ struct sandbox {
   const char *netns;
   /* An empty directory, on which the program's root file system is assembled. */
   const char *root;
-  /* The only writable directory. It has the same path inside the sandbox. */
-  const char *files;
+  /* A read-only and a writable directory, which have the same paths inside the sandbox. */
+  const char *config;
+  const char *sockets;
   /* The user ID and group ID. */
   uid_t id;
 };

@@ -45,9 +45,10 @@ static void change_root(const struct sandbox *sandbox) {
       chdir(sandbox->root) < 0)
     fail("cannot create the root file system");
   for (size_t i = 0; i < sizeof SYSTEM_PATHS / sizeof *SYSTEM_PATHS; i++) share(SYSTEM_PATHS[i], MS_RDONLY);
-  share(sandbox->files, MS_NODEV | MS_NOEXEC);
+  share(sandbox->config, MS_NODEV | MS_NOEXEC | MS_RDONLY);
+  share(sandbox->sockets, MS_NODEV | MS_NOEXEC);
   /* Detach the host's mounts, which would otherwise keep the file systems of removed containers busy. */
-  if (syscall(SYS_pivot_root, ".", ".") < 0 || umount2(".", MNT_DETACH) < 0 || chdir(sandbox->files) < 0) fail("cannot change the root file system");
+  if (syscall(SYS_pivot_root, ".", ".") < 0 || umount2(".", MNT_DETACH) < 0 || chdir(sandbox->config) < 0) fail("cannot change the root file system");
 }
 
 static void set_sysctl(const char *path, const char *value) {
@@ -63,6 +64,9 @@ static void enter_network(const char *path) {
   /* All connections to a task come from one address, so source ports limit their rate. */
   set_sysctl("/proc/sys/net/ipv4/ip_local_port_range", "1024 65535");
   set_sysctl("/proc/sys/net/ipv4/tcp_tw_reuse", "1");
+  /* Give up on a lost host after 3 s, so that a request on an idle connection fails over. Clients are not affected,
+   * because their sockets belong to the host's namespace. */
+  set_sysctl("/proc/sys/net/ipv4/tcp_retries2", "3");
 }
 
 static void drop_privileges(uid_t id) {

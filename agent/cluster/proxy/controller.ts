@@ -1,0 +1,194 @@
+import { doubledMs } from '../../../shared/backoff.ts';
+import type { Timer } from '../../../shared/clock.ts';
+import { messageOf } from '../../../shared/errors.ts';
+import type { Assignments } from '../../../shared/gen/shoal/v1/dispatcher.ts';
+import type { DataPlane } from '../../network/model/types.ts';
+import type { AssignmentSet } from '../task/assignment-set.ts';
+import { type AppliedRevisions, untilApplied } from '../task/load-balancer-sync.ts';
+import { ProxyInstance, type ProxyInstanceDeps } from './instance.ts';
+import { RouteTable } from './route-table.ts';
+
+const RETRY = { firstMs: 250, lastMs: 5_000 };
+/** Maximum wait for the routes to new backends. A broken data plane must not keep removed backends in the proxy. */
+const KERNEL_WAIT_MS = 1_000;
+const UNLIMITED = Number.POSITIVE_INFINITY;
+
+export type ProxyControllerDeps = ProxyInstanceDeps &
+  Readonly<{ dataPlane: Pick<DataPlane, 'appliedRevision' | 'onApplied'> }>;
+
+export type Assigned = Pick<AssignmentSet, 'proxySettings' | 'networks' | 'items'>;
+
+/**
+ * Runs the HTTP proxy while the node's assignments ask for one, and keeps it up to date. Its applied revision is the
+ * latest one that both the kernel and the proxy have applied.
+ */
+export class ProxyController implements AppliedRevisions {
+  readonly #deps: ProxyControllerDeps;
+  readonly #instance: ProxyInstance;
+  readonly #closing = new AbortController();
+  readonly #appliedListeners = new Set<(revision: number) => void>();
+  #onProblem: () => void = () => undefined;
+  /** Undefined if this node should not run a proxy. */
+  #table: RouteTable | undefined;
+  #mustSendAll = false;
+  /** The revision of the latest assignments. */
+  #revision = 0;
+  /** The last revision before the changes that are queued, and before those that are being applied. */
+  #queuedAfter = UNLIMITED;
+  #applyingAfter = UNLIMITED;
+  #reported = 0;
+  #isOutdated = false;
+  #loop: Promise<void> | undefined;
+  #retry: Timer | undefined;
+  #failures = 0;
+  /** Whether the proxy has failed to start. It then sends no requests, so drains need not wait for it. */
+  #isDown = false;
+  #problem: string | undefined;
+
+  constructor(deps: ProxyControllerDeps) {
+    this.#deps = deps;
+    this.#instance = new ProxyInstance(deps, (error) => {
+      this.#setProblem(error);
+      this.#mustSendAll = true;
+      this.#reconcileSoon();
+    });
+    deps.dataPlane.onApplied(() => this.#report());
+  }
+
+  get appliedRevision(): number {
+    const proxied = this.#isDown ? UNLIMITED : this.#queuedAfter;
+    return Math.min(this.#deps.dataPlane.appliedRevision, proxied, this.#applyingAfter);
+  }
+
+  /** The reason why this node does not serve its routes, as a message for the administrator. */
+  get problem(): string | undefined {
+    return this.#problem;
+  }
+
+  onApplied(listener: (revision: number) => void): () => void {
+    this.#appliedListeners.add(listener);
+    return () => this.#appliedListeners.delete(listener);
+  }
+
+  onProblem(listener: () => void): void {
+    this.#onProblem = listener;
+  }
+
+  /** Finds a proxy that an earlier shoald started. It stays unchanged until the managers send assignments. */
+  async adopt(): Promise<void> {
+    await this.#instance.adopt();
+    if (this.#instance.exists) this.#queuedAfter = 0;
+  }
+
+  /** Follows a message that has just been applied to `assigned`. The first message is complete. */
+  assignments(message: Assignments, assigned: Assigned): void {
+    const previous = this.#revision;
+    this.#revision = message.revision;
+    if (!this.#updateTable(message, assigned)) return;
+    this.#queuedAfter = Math.min(this.#queuedAfter, previous);
+    this.#reconcileSoon();
+  }
+
+  /** Stops the proxy and frees its ports. */
+  async remove(): Promise<void> {
+    await this.close();
+    await this.#instance.remove();
+  }
+
+  /** Leaves the proxy running. */
+  async close(): Promise<void> {
+    this.#closing.abort();
+    this.#retry?.cancel();
+    await this.#loop;
+    await this.#instance.release();
+  }
+
+  /** Reports whether the proxy must change. */
+  #updateTable({ complete, changes, revision }: Assignments, assigned: Assigned): boolean {
+    const before = this.#table;
+    const settings = assigned.proxySettings();
+    const ingress = settings && assigned.networks().find(({ spec }) => spec?.ingress);
+    if (settings === undefined || ingress === undefined) {
+      this.#table = undefined;
+      return before !== undefined || (complete && this.#instance.exists);
+    }
+    if (!complete && before?.networkId === ingress.id) {
+      before.apply(changes, revision);
+      return before.hasChanges;
+    }
+    this.#table = new RouteTable(ingress.id, settings);
+    this.#table.apply(assigned.items(), revision);
+    this.#mustSendAll = true;
+    return true;
+  }
+
+  #reconcileSoon(): void {
+    this.#isOutdated = true;
+    if (this.#closing.signal.aborted) return;
+    // Changes wait for the retry, unless a running proxy or the last route's removal depends on them.
+    if (this.#retry !== undefined && this.#isDown && this.#table !== undefined) return;
+    this.#loop ??= this.#run();
+  }
+
+  async #run(): Promise<void> {
+    this.#retry?.cancel();
+    this.#retry = undefined;
+    do {
+      this.#isOutdated = false;
+      this.#applyingAfter = this.#isDown ? this.#revision : this.#queuedAfter;
+      this.#queuedAfter = UNLIMITED;
+      this.#isDown = false;
+      try {
+        await this.#reconcile();
+        this.#failures = 0;
+        this.#setProblem(undefined);
+      } catch (error) {
+        this.#failed(error);
+      }
+      this.#applyingAfter = UNLIMITED;
+      this.#report();
+    } while (this.#isOutdated && this.#retry === undefined && !this.#closing.signal.aborted);
+    this.#loop = undefined;
+  }
+
+  async #reconcile(): Promise<void> {
+    const { dataPlane, clock } = this.#deps;
+    const table = this.#table;
+    if (table === undefined) return this.#instance.remove();
+    const { httpPort, httpsPort } = table.settings;
+    const binding = { networkId: table.networkId, httpPort, httpsPort };
+    const complete = this.#mustSendAll || !this.#instance.isOpenWith(binding);
+    this.#mustSendAll = false;
+    const { update, kernelRevision } = table.take(complete);
+    await untilApplied(dataPlane, kernelRevision, clock, KERNEL_WAIT_MS);
+    await this.#instance.apply(binding, update, this.#closing.signal);
+  }
+
+  #failed(error: unknown): void {
+    this.#queuedAfter = Math.min(this.#queuedAfter, this.#applyingAfter);
+    this.#isDown = !this.#instance.isRunning;
+    if (this.#closing.signal.aborted) return;
+    this.#setProblem(error);
+    this.#failures += 1;
+    this.#retry = this.#deps.clock.after(doubledMs(this.#failures, RETRY), () => {
+      this.#retry = undefined;
+      this.#reconcileSoon();
+    });
+  }
+
+  #setProblem(error: unknown): void {
+    const problem =
+      error === undefined ? undefined : `cannot serve HTTP routes: ${messageOf(error)}`;
+    if (problem === this.#problem) return;
+    this.#problem = problem;
+    if (problem !== undefined) this.#deps.log.warn(problem);
+    this.#onProblem();
+  }
+
+  #report(): void {
+    const revision = this.appliedRevision;
+    if (revision === this.#reported) return;
+    this.#reported = revision;
+    for (const listener of this.#appliedListeners) listener(revision);
+  }
+}

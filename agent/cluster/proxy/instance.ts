@@ -1,0 +1,110 @@
+import type { Clock } from '../../../shared/clock.ts';
+import { ShoalError } from '../../../shared/errors.ts';
+import type { TaskSamples } from '../../../shared/gen/shoal/v1/autoscale.ts';
+import type { Log } from '../../../shared/log.ts';
+import { sameValue } from '../../../shared/model/equal.ts';
+import { PROXY_TASK_ID } from '../../network/model/names.ts';
+import type { DataPlane } from '../../network/model/types.ts';
+import { type ProxyBinding, proxyAttachment } from '../../network/proxy/attachment.ts';
+import type { Haproxy, ProxyProcess } from '../../network/proxy/haproxy/types.ts';
+import type { ProxyUpdate } from '../../network/proxy/types.ts';
+import { ProxyReporter } from './reporter.ts';
+
+const ATTACH_MS = 30_000;
+
+export type ProxyInstanceDeps = Readonly<{
+  launcher: Readonly<{
+    isRunning(): boolean;
+    running(): Promise<ProxyBinding | undefined>;
+    prepare(binding: ProxyBinding, netnsPath: string): Promise<ProxyProcess>;
+    stop(): Promise<void>;
+    remove(): Promise<void>;
+  }>;
+  open(process: ProxyProcess, onHeld: () => void): Promise<Haproxy>;
+  dataPlane: Pick<DataPlane, 'attach' | 'detach' | 'expect'>;
+  send(samples: TaskSamples): void;
+  clock: Clock;
+  log: Log;
+}>;
+
+/** The proxy process of this host, with its network attachment and its reports. Calls must not overlap. */
+export class ProxyInstance {
+  readonly #deps: ProxyInstanceDeps;
+  readonly #onBroken: (error: unknown) => void;
+  /** Set from the creation of the network attachment until its removal. */
+  #binding: ProxyBinding | undefined;
+  #proxy: Haproxy | undefined;
+  #reporter: ProxyReporter | undefined;
+
+  constructor(deps: ProxyInstanceDeps, onBroken: (error: unknown) => void) {
+    this.#deps = deps;
+    this.#onBroken = onBroken;
+  }
+
+  get exists(): boolean {
+    return this.#binding !== undefined;
+  }
+
+  get isRunning(): boolean {
+    return this.#deps.launcher.isRunning();
+  }
+
+  /** Keeps the network attachment of a proxy that an earlier shoald started. Call it before the data plane's `adopt`. */
+  async adopt(): Promise<void> {
+    const { launcher, dataPlane } = this.#deps;
+    this.#binding = await launcher.running();
+    if (this.#binding === undefined) await launcher.remove();
+    else dataPlane.expect([proxyAttachment(this.#binding.networkId)]);
+  }
+
+  /** Reports whether the proxy accepts an incremental update. */
+  isOpenWith(binding: ProxyBinding): boolean {
+    return this.#proxy !== undefined && sameValue(binding, this.#binding);
+  }
+
+  /** Applies an update, which must be complete unless `isOpenWith` returns true. Starts the proxy if necessary. */
+  async apply(binding: ProxyBinding, update: ProxyUpdate, signal: AbortSignal): Promise<void> {
+    if (this.exists && !sameValue(binding, this.#binding)) await this.remove();
+    const isStarting = this.#proxy === undefined && !this.isRunning;
+    try {
+      const proxy = this.#proxy ?? (await this.#open(binding, signal));
+      this.#proxy = proxy;
+      await proxy.apply(update);
+      this.#reporter ??= new ProxyReporter({ ...this.#deps, proxy, onBroken: this.#onBroken });
+    } catch (error) {
+      await this.release();
+      // A proxy that has never worked must not keep the ports, because it would leave clients waiting.
+      if (isStarting) await this.#deps.launcher.stop();
+      throw error;
+    }
+  }
+
+  /** Stops the proxy, and removes its files and its network attachment. */
+  async remove(): Promise<void> {
+    await this.release();
+    await this.#deps.launcher.remove();
+    await this.#deps.dataPlane.detach(PROXY_TASK_ID);
+    this.#binding = undefined;
+  }
+
+  /** Stops configuring and measuring the proxy, and leaves it running. */
+  async release(): Promise<void> {
+    const [reporter, proxy] = [this.#reporter, this.#proxy];
+    this.#reporter = undefined;
+    this.#proxy = undefined;
+    await Promise.all([reporter?.close(), proxy?.close()]);
+  }
+
+  async #open(binding: ProxyBinding, signal: AbortSignal): Promise<Haproxy> {
+    const { dataPlane, launcher, open, clock } = this.#deps;
+    this.#binding = binding;
+    const late = new AbortController();
+    const timer = clock.after(ATTACH_MS, () =>
+      late.abort(new ShoalError('unavailable', 'the ingress network is not set up on this host')),
+    );
+    const { netnsPath } = await dataPlane
+      .attach(proxyAttachment(binding.networkId), AbortSignal.any([signal, late.signal]))
+      .finally(() => timer.cancel());
+    return open(await launcher.prepare(binding, netnsPath), () => this.#reporter?.reportHeld());
+  }
+}

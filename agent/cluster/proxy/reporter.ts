@@ -1,0 +1,88 @@
+import { type Clock, sleep } from '../../../shared/clock.ts';
+import { messageOf } from '../../../shared/errors.ts';
+import type { TaskSamples } from '../../../shared/gen/shoal/v1/autoscale.ts';
+import type { Log } from '../../../shared/log.ts';
+import type { HttpProxy } from '../../network/proxy/types.ts';
+import { newConnections } from '../signals/held-connections.ts';
+
+const PERIOD_MS = 1_000;
+/** Minimum interval between reports of held requests. The first request is reported without delay. */
+const HELD_INTERVAL_MS = 20;
+/** Number of consecutive failed samples after which the proxy counts as broken. A restart takes less time. */
+const MAX_FAILURES = 3;
+
+export type ProxyReporterDeps = Readonly<{
+  proxy: Pick<HttpProxy, 'sample' | 'heldRequests'>;
+  send(samples: TaskSamples): void;
+  /** Called when the proxy has stopped responding. */
+  onBroken(error: unknown): void;
+  clock: Clock;
+  log: Log;
+}>;
+
+/** Sends a proxy's measurements to the managers once a second, and its held requests immediately. */
+export class ProxyReporter {
+  readonly #deps: ProxyReporterDeps;
+  readonly #closing = new AbortController();
+  readonly #sampling: Promise<void>;
+  #reporting: Promise<void> | undefined;
+  #hasUnreported = false;
+  #totals: ReadonlyMap<string, number> = new Map();
+
+  constructor(deps: ProxyReporterDeps) {
+    this.#deps = deps;
+    this.#sampling = this.#sampleAll();
+  }
+
+  /** Reports the requests that the proxy has started to hold. */
+  reportHeld(): void {
+    this.#hasUnreported = true;
+    this.#reporting ??= this.#reportAllHeld();
+  }
+
+  async close(): Promise<void> {
+    this.#closing.abort();
+    await Promise.all([this.#sampling, this.#reporting]);
+  }
+
+  async #sampleAll(): Promise<void> {
+    const { proxy, send, onBroken } = this.#deps;
+    let failures = 0;
+    while (await this.#pause(PERIOD_MS)) {
+      try {
+        send({ samples: [], knocks: [], proxy: await proxy.sample() });
+        failures = 0;
+        // The proxy's notification of a held request can be lost.
+        this.reportHeld();
+      } catch (error) {
+        failures += 1;
+        if (failures % MAX_FAILURES === 0) onBroken(error);
+      }
+    }
+  }
+
+  async #reportAllHeld(): Promise<void> {
+    const { proxy, send, log } = this.#deps;
+    do {
+      this.#hasUnreported = false;
+      try {
+        const { totals, knocks } = newConnections(this.#totals, await proxy.heldRequests());
+        this.#totals = totals;
+        if (knocks.length === 0) continue;
+        send({ samples: [], knocks });
+      } catch (error) {
+        log.debug('cannot read the held requests of the HTTP proxy', { error: messageOf(error) });
+      }
+      await this.#pause(HELD_INTERVAL_MS);
+    } while (this.#hasUnreported && !this.#closing.signal.aborted);
+    this.#reporting = undefined;
+  }
+
+  /** Returns false if the reporter was closed. */
+  #pause(delayMs: number): Promise<boolean> {
+    return sleep(this.#deps.clock, delayMs, this.#closing.signal).then(
+      () => true,
+      () => false,
+    );
+  }
+}

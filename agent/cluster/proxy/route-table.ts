@@ -1,0 +1,140 @@
+import type { AssignmentChange, Endpoint } from '../../../shared/gen/shoal/v1/dispatcher.ts';
+import type {
+  HostCertificate,
+  HttpIngressSettings,
+  ServiceRoutes,
+} from '../../../shared/gen/shoal/v1/ingress.ts';
+import { isIpv4 } from '../../network/model/names.ts';
+import type { ProxiedService, ProxyUpdate } from '../../network/proxy/types.ts';
+import { idOf, kindOf, valueOfKind } from '../task/assignment-set.ts';
+
+/** An item and the revision from which the kernel needs to have it. */
+type Dated<T> = Readonly<{ value: T; since: number }>;
+
+/** An update, and the revision that the kernel must have applied before the proxy can reach its backends. */
+export type PendingUpdate = Readonly<{ update: ProxyUpdate; kernelRevision: number }>;
+
+/** A map that records which keys have changed. */
+class TrackedMap<V> {
+  readonly values = new Map<string, V>();
+  readonly changed = new Set<string>();
+
+  set(key: string, value: V | undefined): void {
+    if (value === undefined) this.values.delete(key);
+    else this.values.set(key, value);
+    this.changed.add(key);
+  }
+
+  /** Returns the changed entries, or all entries, and starts a new record. */
+  take(isComplete: boolean): Map<string, V | undefined> {
+    const keys = [...(isComplete ? this.values.keys() : this.changed)];
+    this.changed.clear();
+    return new Map(keys.map((key) => [key, this.values.get(key)]));
+  }
+}
+
+/** Converts a node's assignments into updates for its proxy. The cost of an update depends only on what has changed. */
+export class RouteTable {
+  /** The ID of the ingress network. */
+  readonly networkId: string;
+  readonly #routes = new TrackedMap<Dated<ServiceRoutes>>();
+  readonly #certificates = new TrackedMap<HostCertificate>();
+  readonly #challenges = new TrackedMap<string>();
+  /** Service IDs by task ID. */
+  readonly #serviceOf = new Map<string, string>();
+  /** The endpoints on the ingress network, by service ID and task ID. */
+  readonly #endpoints = new Map<string, Map<string, Dated<Endpoint>>>();
+  #settings: HttpIngressSettings;
+  #haveSettingsChanged = true;
+
+  constructor(networkId: string, settings: HttpIngressSettings) {
+    this.networkId = networkId;
+    this.#settings = settings;
+  }
+
+  get settings(): HttpIngressSettings {
+    return this.#settings;
+  }
+
+  /** Whether `take` would return any change. */
+  get hasChanges(): boolean {
+    const maps = [this.#routes, this.#certificates, this.#challenges];
+    return this.#haveSettingsChanged || maps.some(({ changed }) => changed.size > 0);
+  }
+
+  apply(changes: Iterable<AssignmentChange>, revision: number): void {
+    const endpointPrefix = `endpoint/${this.networkId}/`;
+    for (const { key, item } of changes) {
+      const id = idOf(key);
+      switch (kindOf(key)) {
+        case 'proxy':
+          this.#settings = valueOfKind('proxy', item) ?? this.#settings;
+          this.#haveSettingsChanged = true;
+          break;
+        case 'routes': {
+          const value = valueOfKind('routes', item);
+          const since = this.#routes.values.get(id)?.since ?? revision;
+          this.#routes.set(id, value && { value, since });
+          break;
+        }
+        case 'certificate':
+          this.#certificates.set(id, valueOfKind('certificate', item));
+          break;
+        case 'challenge':
+          this.#challenges.set(id, valueOfKind('challenge', item)?.keyAuthorization);
+          break;
+        case 'endpoint':
+          if (!key.startsWith(endpointPrefix)) break;
+          this.#setEndpoint(idOf(id), valueOfKind('endpoint', item), revision);
+      }
+    }
+  }
+
+  /** Returns the changes since the previous call, or the whole state. */
+  take(complete: boolean): PendingUpdate {
+    let kernelRevision = 0;
+    const services = new Map<string, ProxiedService | undefined>();
+    for (const [serviceId, routes] of this.#routes.take(complete)) {
+      const backends = new Map<string, string>();
+      services.set(serviceId, routes && { routes: routes.value, backends });
+      if (routes === undefined) continue;
+      for (const [taskId, { value, since }] of this.#endpoints.get(serviceId) ?? []) {
+        if (!isBackend(value)) continue;
+        backends.set(taskId, value.address);
+        kernelRevision = Math.max(kernelRevision, since, routes.since);
+      }
+    }
+    this.#haveSettingsChanged = false;
+    const certificates = this.#certificates.take(complete);
+    const challenges = this.#challenges.take(complete);
+    const settings = this.#settings;
+    return { update: { complete, settings, services, certificates, challenges }, kernelRevision };
+  }
+
+  #setEndpoint(taskId: string, now: Endpoint | undefined, revision: number): void {
+    const serviceId = now?.serviceId ?? this.#serviceOf.get(taskId);
+    if (serviceId === undefined) return;
+    const ofService = this.#endpoints.get(serviceId) ?? new Map<string, Dated<Endpoint>>();
+    const before = ofService.get(taskId);
+    if (now === undefined) {
+      ofService.delete(taskId);
+      this.#serviceOf.delete(taskId);
+    } else {
+      const isRouted = before?.value.address === now.address && before.value.nodeId === now.nodeId;
+      ofService.set(taskId, { value: now, since: isRouted ? before.since : revision });
+      this.#serviceOf.set(taskId, serviceId);
+    }
+    if (ofService.size === 0) this.#endpoints.delete(serviceId);
+    else this.#endpoints.set(serviceId, ofService);
+    if (backendAddress(before?.value) === backendAddress(now)) return;
+    if (this.#routes.values.has(serviceId)) this.#routes.changed.add(serviceId);
+  }
+}
+
+function isBackend({ ready, address }: Endpoint): boolean {
+  return ready && isIpv4(address);
+}
+
+function backendAddress(endpoint: Endpoint | undefined): string | undefined {
+  return endpoint !== undefined && isBackend(endpoint) ? endpoint.address : undefined;
+}

@@ -1,0 +1,16 @@
+import { PROXY_ADDRESS, PROXY_TASK_ID } from '../model/names.ts';
+import type { LocalTask } from '../model/types.ts';
+
+/** The parameters of a proxy process that cannot change while it runs. */
+export type ProxyBinding = Readonly<{ networkId: string; httpPort: number; httpsPort: number }>;
+
+/** Describes the proxy as a task, so that the data plane creates, adopts and repairs its link to the ingress network. */
+export function proxyAttachment(networkId: string): LocalTask {
+  return {
+    taskId: PROXY_TASK_ID,
+    serviceId: '',
+    hostname: '',
+    attachments: [{ networkId, address: `${PROXY_ADDRESS}/32` }],
+    hostPorts: [],
+  };
+}

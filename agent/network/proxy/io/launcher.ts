@@ -1,0 +1,147 @@
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { existsSync } from 'node:fs';
+import { chmod, chown, mkdir, readFile, rm } from 'node:fs/promises';
+import { join, resolve } from 'node:path';
+import { text } from 'node:stream/consumers';
+import type { Clock } from '../../../../shared/clock.ts';
+import { ShoalError } from '../../../../shared/errors.ts';
+import { replaceFileSync } from '../../../../shared/io/replace-file.ts';
+import type { Log } from '../../../../shared/log.ts';
+import { isAlive, textOf } from '../../../host/process/io/processes.ts';
+import { readPid, Supervisor, writePid } from '../../../host/process/io/supervisor.ts';
+import { TOOL_ENV } from '../../kernel/io/run.ts';
+import type { ProxyBinding } from '../attachment.ts';
+import type { ProxyProcess } from '../haproxy/types.ts';
+
+/**
+ * The proxy's user ID and group ID. Neither Debian nor systemd assigns it. Any process with this ID could read the
+ * proxy's memory, so `nobody` is not suitable.
+ */
+export const PROXY_USER = 65521;
+/** The directories that are searched for the binary. Each is visible in the proxy's sandbox. */
+const SEARCH_PATH = ['/usr/local/sbin', '/usr/sbin', '/usr/bin', '/sbin'];
+/** Longer than the launcher's own grace period, after which it kills the proxy. */
+const STOP_MS = 5_000;
+
+export type ProxyLauncherOptions = Readonly<{
+  /** Path of `shoal-proxy`. */
+  program: string;
+  /** A directory on a tmpfs that belongs to the proxy alone. */
+  directory: string;
+  /** Overrides the paths at which HAProxy is expected. */
+  binaries?: readonly string[];
+  clock: Clock;
+  log: Log;
+}>;
+
+/** Starts, finds and stops `shoal-proxy`, which runs HAProxy in a sandbox and outlives shoald. */
+export class ProxyLauncher {
+  readonly #options: ProxyLauncherOptions;
+  readonly #paths;
+
+  constructor(options: ProxyLauncherOptions) {
+    this.#options = options;
+    const path = (name: string) => resolve(options.directory, name);
+    this.#paths = {
+      binding: path('binding.json'),
+      config: path('config'),
+      log: path('proxy.log'),
+      pid: path('launcher.pid'),
+      root: path('root'),
+      sockets: path('sockets'),
+    };
+  }
+
+  get logFile(): string {
+    return this.#paths.log;
+  }
+
+  isRunning(): boolean {
+    const pid = readPid(this.#paths.pid);
+    return pid !== 0 && isAlive(pid);
+  }
+
+  /** Returns the parameters of the running proxy, which an earlier shoald may have started. */
+  async running(): Promise<ProxyBinding | undefined> {
+    return this.isRunning() ? JSON.parse(await readFile(this.#paths.binding, 'utf8')) : undefined;
+  }
+
+  /** Returns the last line that the proxy has logged. */
+  lastLogLine(): string {
+    return textOf(this.#paths.log).trimEnd().split('\n').at(-1) ?? '';
+  }
+
+  /** Creates the proxy's directories, and returns the process without starting it. */
+  async prepare(binding: ProxyBinding, netnsPath: string): Promise<ProxyProcess> {
+    const { config, sockets, root } = this.#paths;
+    for (const path of [config, sockets, root]) await mkdir(path, { recursive: true, mode: 0o700 });
+    await chmod(this.#options.directory, 0o700);
+    await chown(sockets, PROXY_USER, PROXY_USER);
+    await chown(config, 0, PROXY_USER);
+    // New files inherit the group.
+    await chmod(config, 0o2750);
+    const hasIpv6 = existsSync('/proc/net/if_inet6');
+    return {
+      directory: config,
+      socketDirectory: sockets,
+      listeners: hasIpv6 ? { http: [3, 5], https: [4, 6] } : { http: [3], https: [4] },
+      isRunning: async () => this.isRunning(),
+      start: (args) => this.#start(binding, netnsPath, hasIpv6, args),
+      stop: () => this.stop(),
+    };
+  }
+
+  /** Frees the ports at once, and gives requests in progress a few seconds to finish. */
+  stop(): Promise<void> {
+    const { clock, log } = this.#options;
+    const spec = { name: 'shoal-proxy', argv: ['false'] as const, pidFile: this.#paths.pid };
+    return new Supervisor(spec, clock, log).stop(STOP_MS);
+  }
+
+  /** Stops the proxy and deletes its files, which include private keys. */
+  async remove(): Promise<void> {
+    await this.stop();
+    await rm(this.#options.directory, { recursive: true, force: true });
+  }
+
+  async #start(
+    binding: ProxyBinding,
+    netnsPath: string,
+    hasIpv6: boolean,
+    args: readonly string[],
+  ): Promise<void> {
+    const { program, binaries = SEARCH_PATH.map((path) => join(path, 'haproxy')) } = this.#options;
+    const binary = binaries.find((path) => existsSync(path));
+    if (binary === undefined) {
+      throw refusal('haproxy is not installed: run "shoal setup" on this host');
+    }
+    if (!existsSync(program))
+      throw refusal(`${program} is missing: run "shoal setup" on this host`);
+    const { root, config, sockets, log, pid } = this.#paths;
+    replaceFileSync(this.#paths.binding, JSON.stringify(binding));
+    const sandbox = [netnsPath, root, config, sockets, PROXY_USER];
+    const listen = [hasIpv6 ? 'dual' : 'ipv4', binding.httpPort, binding.httpsPort];
+    const child = spawn(program, [...sandbox, log, ...listen, binary, ...args].map(String), {
+      detached: true,
+      stdio: ['ignore', 'ignore', 'pipe'],
+      env: TOOL_ENV,
+    });
+    child.unref();
+    try {
+      if (child.pid !== undefined) writePid(pid, child.pid);
+    } catch (error) {
+      child.kill();
+      throw error;
+    }
+    await once(child, 'spawn');
+    const reason = (await text(child.stderr)).trim();
+    if (reason === '') return;
+    await this.stop();
+    throw refusal(reason);
+  }
+}
+
+function refusal(reason: string): ShoalError {
+  return new ShoalError('failed-precondition', reason);
+}
