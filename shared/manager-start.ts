@@ -1,5 +1,4 @@
 import type { ClusterSpec } from './gen/shoal/v1/objects.ts';
-import type { ProxySettings } from './model/network/http-proxy.ts';
 
 /**
  * The startup configuration that shoald sends to a manager process as JSON on standard input. It uses a pipe because a
@@ -27,7 +26,7 @@ export type ManagerStart = Readonly<{
   /** The absolute path of the operator's program that creates and removes the TXT records of DNS-01 challenges. */
   acmeDnsProgram?: string;
   /** The host's outbound proxies, for requests to an ACME server. */
-  proxies?: ProxySettings;
+  proxies?: Readonly<{ http: string; https: string; except: string }>;
   mode: ManagerMode;
 }>;
 

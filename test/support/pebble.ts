@@ -77,7 +77,7 @@ export async function startPebble(options: PebbleOptions): Promise<Pebble> {
   const logPath = file('log', '');
   const children: ChildProcess[] = [];
   const env = {
-    PATH: process.env['PATH'],
+    PATH: process.env.PATH,
     PEBBLE_VA_NOSLEEP: '1',
     // By default, Pebble rejects nonces and reuses authorizations at random.
     PEBBLE_WFE_NONCEREJECT: '0',

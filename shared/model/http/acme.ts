@@ -1,6 +1,5 @@
 import { ShoalError } from '../../errors.ts';
 import type { AcmeSettings } from '../../gen/shoal/v1/certificates.ts';
-import { fromPem } from '../../pki/pem.ts';
 
 /** The directories that can be selected by name. */
 const DIRECTORIES: ReadonlyMap<string, string> = new Map([
@@ -38,7 +37,7 @@ export function checkAcmeDirectory({
   if (caPem.length > MAX_ROOT_LENGTH) throw invalid('the CA root is larger than 16 KiB');
   // Everyone who can inspect the cluster can read the settings.
   if (caPem.includes('PRIVATE KEY')) throw invalid('the CA root must not contain a private key');
-  if (fromPem('CERTIFICATE', caPem).length === 0) {
+  if (!caPem.includes('-----BEGIN CERTIFICATE-----')) {
     throw invalid('the CA root contains no PEM certificate');
   }
 }
