@@ -1,4 +1,6 @@
+import { Entry, PlaceError } from '../../shared/compose/reader.ts';
 import { labelsOfCompose, settingsOfTree } from '../../shared/compose/x-autoscale.ts';
+import { httpLabels } from '../../shared/compose/x-http.ts';
 import type { AutoscalingJson } from '../../shared/docker/api/extensions.ts';
 import type { Engine } from '../engine/io/engine.ts';
 import { yamlFile, yamlText } from '../files/io/yaml-file.ts';
@@ -62,12 +64,19 @@ export async function top(engine: Engine, isLive: boolean): Promise<Output | und
 }
 
 /**
- * Implements `compose autoscale FILE`. Returns an override Compose file that expresses the x-autoscale keys as labels.
+ * Implements `compose autoscale FILE`. Returns an override Compose file that expresses the x-autoscale and x-http
+ * keys as labels.
  */
 export async function composeAutoscale(file: string): Promise<Output> {
-  const labels = labelsOfCompose(await yamlFile(file));
+  const tree = await yamlFile(file);
+  const labels = labelsOfCompose(tree);
+  const root = new Entry(tree, '');
+  for (const [name, service] of root.at('services').isGiven ? root.at('services').entries : []) {
+    const routes = httpLabels(service, (key) => fixedSecretName(root, key));
+    if (Object.keys(routes).length > 0) labels[name] = { ...labels[name], ...routes };
+  }
   if (Object.keys(labels).length === 0)
-    throw new Error(`${file}: no service has an x-autoscale key`);
+    throw new Error(`${file}: no service has an x-autoscale key or an x-http key`);
   const services = Object.fromEntries(
     Object.entries(labels).map(([name, serviceLabels]) => [
       name,
@@ -75,4 +84,15 @@ export async function composeAutoscale(file: string): Promise<Output> {
     ]),
   );
   return { json: { services }, text: await yamlText({ services }) };
+}
+
+/** Returns the name of a secret in the cluster. An override file cannot depend on the name of the stack. */
+function fixedSecretName(root: Entry, key: Entry): string {
+  const secret = root.at('secrets').at(key.text);
+  if (secret.at('name').isGiven) return secret.at('name').text;
+  if (secret.at('external').value === true) return key.text;
+  throw new PlaceError(
+    key.path,
+    `the name of secret ${key.text} depends on the stack: declare it with "name" or "external: true"`,
+  );
 }

@@ -11,6 +11,7 @@ import { exec } from './exec.ts';
 import { local, setup } from './host.ts';
 import { image } from './image.ts';
 import { info } from './info.ts';
+import { ingress } from './ingress.ts';
 import { migrate } from './migrate.ts';
 import { network } from './network.ts';
 import { node } from './node.ts';
@@ -41,6 +42,7 @@ export const COMMANDS: readonly (Command | Group)[] = [
   secret,
   config,
   network,
+  ingress,
   volume,
   top,
   dashboard,

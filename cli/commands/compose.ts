@@ -6,7 +6,8 @@ import { composeBuild } from '../stack/compose-build.ts';
 
 const autoscale = command({
   name: 'autoscale',
-  about: 'Print an override file that converts the x-autoscale keys of a Compose file to labels',
+  about:
+    'Print an override file that converts the x-autoscale and x-http keys of a Compose file to labels',
   takes: 'FILE',
   examples: [
     'shoal compose autoscale compose.yaml > labels.yaml',

@@ -1,6 +1,7 @@
 import { changeObject } from '../../shared/compose/apply.ts';
 import type { ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
 import type { FileJson, ServiceJson } from '../../shared/docker/api/swarm.ts';
+import { routeSecrets, routesOf, withRouteSecrets } from '../../shared/model/http/routes.ts';
 import type { Engine } from '../engine/io/engine.ts';
 import { printLine, warn } from '../output/io/output.ts';
 import { type WatchOptions, watchServices } from '../service/io/service-watch.ts';
@@ -46,7 +47,8 @@ export async function rotate(
   const wanted = { kind, name, labels: ownLabels(known), template, data };
   const version = await fileVersion(wanted, objects);
   const services = await engine.get<ServiceJson[]>('/services');
-  const isUsed = ({ ID }: FileJson) => services.some(({ Spec }) => idsIn(Spec, kind).includes(ID));
+  const usedIds = (spec: ServiceSpecJson) => idsIn(spec, kind, objects);
+  const isUsed = ({ ID }: FileJson) => services.some(({ Spec }) => usedIds(Spec).includes(ID));
   const found = await matchingVersion(engine, kind, version, name, isUsed);
   const own = found?.Spec.Name ?? `${name}.${version.version}`;
   if (own.length > MAX_NAME_LENGTH) {
@@ -61,13 +63,18 @@ export async function rotate(
   }
   const earlier = obsoleteVersions(version, name, id);
   const replaced = new Set(earlier.map(({ ID }) => ID));
-  const users = services.filter(({ Spec }) => idsIn(Spec, kind).some((each) => replaced.has(each)));
+  const users = services.filter(({ Spec }) => usedIds(Spec).some((each) => replaced.has(each)));
   for (const { ID, Spec } of users) {
     options.signal.throwIfAborted();
     printLine(`Updating service ${Spec.Name}`);
     const target = { id, name: own };
     await changeObject<ServiceJson>(engine, `/services/${ID}`, (spec) =>
-      withFile(spec, kind, replaced, target),
+      withFile(
+        kind === 'secret' ? withRoutesUsing(spec, earlier, own) : spec,
+        kind,
+        replaced,
+        target,
+      ),
     );
     const watch = { ...options, updated: new Set([Spec.Name]) };
     await watchServices(
@@ -84,7 +91,7 @@ export async function rotate(
   if (!left.some(({ Spec }) => Spec.Name === name)) {
     await engine.post(`/${kind}s/create`, version.body(name));
   }
-  const isIdle = !services.some(({ Spec }) => idsIn(Spec, kind).includes(id));
+  const isIdle = !services.some(({ Spec }) => usedIds(Spec).includes(id));
   if (users.length === 0 && isIdle) {
     // No service uses the rotated secret or config, so keep only the copy that has no version suffix. Managers that
     // select configs by label would otherwise load the same content twice.
@@ -99,10 +106,30 @@ export async function rotate(
   );
 }
 
-function idsIn({ TaskTemplate }: ServiceSpecJson, kind: FileKind): readonly string[] {
+/** Returns the IDs of the secrets or configs that a service mounts, or that its HTTP routes use. */
+function idsIn(
+  { Labels, TaskTemplate }: ServiceSpecJson,
+  kind: FileKind,
+  objects: readonly FileJson[],
+): readonly string[] {
   const { Secrets, Configs } = TaskTemplate.ContainerSpec ?? {};
   const references = kind === 'secret' ? Secrets : Configs;
-  return (references ?? []).map((each) => each.SecretID ?? each.ConfigID ?? '');
+  const ofRoutes = kind === 'secret' ? routeSecrets(routesOf(Labels ?? {})) : [];
+  return [
+    ...(references ?? []).map((each) => each.SecretID ?? each.ConfigID ?? ''),
+    ...ofRoutes.flatMap((name) => objects.find(({ Spec }) => Spec.Name === name)?.ID ?? []),
+  ];
+}
+
+/** Returns a spec whose HTTP routes use the secret `name` instead of the replaced ones. */
+function withRoutesUsing(
+  spec: ServiceSpecJson,
+  replaced: readonly FileJson[],
+  name: string,
+): ServiceSpecJson {
+  const rename = (secret: string) =>
+    replaced.some(({ Spec }) => Spec.Name === secret) ? name : secret;
+  return { ...spec, Labels: withRouteSecrets(spec.Labels ?? {}, rename) };
 }
 
 /**

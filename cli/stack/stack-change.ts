@@ -14,6 +14,13 @@ import { isSameImageName, withoutDigest } from '../../shared/docker/reference.ts
 import { messageOf } from '../../shared/errors.ts';
 import { CRON_SCHEDULE_LABEL, STACK_IMAGE_LABEL, STACK_LABEL } from '../../shared/labels/names.ts';
 import { parseAutoscaleLabels } from '../../shared/model/autoscale/labels.ts';
+import {
+  routeAddresses,
+  routeErrors,
+  routeSecrets,
+  routesOf,
+  withRouteSecrets,
+} from '../../shared/model/http/routes.ts';
 import { parseCronLabels } from '../../shared/model/jobs/cron-labels.ts';
 import { labelWarnings } from '../../shared/model/service/service-labels.ts';
 import type { Engine } from '../engine/io/engine.ts';
@@ -119,15 +126,22 @@ export async function stackChange(
 }
 
 /**
- * Validates `x-cron` and `x-autoscale` up front. The managers would reject them only after part of the stack is
- * deployed.
+ * Validates `x-cron`, `x-autoscale` and `x-http` up front. The managers would reject them only after part of the stack
+ * is deployed.
  */
 function withCheckedLabels(read: Stack, stack: string): Stack {
+  const routed = new Map<string, string>();
   for (const { Name, Labels } of read.services) {
     const errors = [parseCronLabels, parseAutoscaleLabels].flatMap((parse) => {
       const result = parse(Labels ?? {});
       return result?.ok === false ? result.errors : [];
     });
+    errors.push(...routeErrors(Labels ?? {}));
+    for (const address of routeAddresses(routesOf(Labels ?? {}))) {
+      const other = routed.get(address);
+      if (other !== undefined) errors.push(`the route ${address} is also declared by ${other}`);
+      routed.set(address, Name);
+    }
     if (errors.length > 0)
       throw new PlaceError(`services.${Name.slice(stack.length + 1)}`, errors.join('; '));
   }
@@ -349,10 +363,11 @@ function contentOf({ source }: StackFile, variables: Project['variables']): Uint
   return Buffer.from(value);
 }
 
-function namesOfFiles({ TaskTemplate }: ServiceSpecJson): readonly string[] {
+function namesOfFiles({ Labels, TaskTemplate }: ServiceSpecJson): readonly string[] {
   const { Secrets = [], Configs = [] } = TaskTemplate.ContainerSpec ?? {};
   return [
     ...(Secrets ?? []).map(({ SecretName }) => `secret ${SecretName}`),
+    ...routeSecrets(routesOf(Labels ?? {})).map((name) => `secret ${name}`),
     ...(Configs ?? []).map(({ ConfigName }) => `config ${ConfigName}`),
   ];
 }
@@ -369,5 +384,6 @@ function withFiles(spec: ServiceSpecJson, names: ReadonlyMap<string, string>): S
     ConfigName: names.get(`config ${each.ConfigName}`) ?? each.ConfigName ?? '',
   }));
   const next = { ...ContainerSpec, ...(Secrets && { Secrets }), ...(Configs && { Configs }) };
-  return { ...spec, TaskTemplate: { ...spec.TaskTemplate, ContainerSpec: next } };
+  const Labels = withRouteSecrets(spec.Labels ?? {}, (name) => names.get(`secret ${name}`) ?? name);
+  return { ...spec, Labels, TaskTemplate: { ...spec.TaskTemplate, ContainerSpec: next } };
 }

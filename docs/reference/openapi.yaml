@@ -891,6 +891,46 @@ paths:
           description: The request succeeded.
         default:
           $ref: '#/components/responses/Error'
+  /cluster/ingress:
+    get:
+      operationId: IngressInspect
+      tags:
+        - Cluster
+      summary: Get the settings of the HTTP proxies
+      x-shoal-permission:
+        role: viewer
+        scoped: false
+        hosts: false
+      responses:
+        '200':
+          description: The settings, with their defaults.
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/IngressSettings'
+        default:
+          $ref: '#/components/responses/Error'
+    post:
+      operationId: IngressUpdate
+      tags:
+        - Cluster
+      summary: Change the settings of the HTTP proxies
+      description: Omitted fields keep their values. A null field is reset to its default.
+      x-shoal-permission:
+        role: admin
+        scoped: false
+        hosts: false
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: '#/components/schemas/IngressSettings'
+      responses:
+        '200':
+          description: The request succeeded.
+        default:
+          $ref: '#/components/responses/Error'
   /cluster/hosts:
     get:
       operationId: HostPoolInspect
@@ -3610,6 +3650,35 @@ components:
         - Counted
         - Missing
         - NotReady
+    IngressSettings:
+      type: object
+      properties:
+        Constraints:
+          description: Placement constraints that select the nodes that run a proxy. If empty, all nodes do.
+          type: array
+          items:
+            type: string
+        HTTPPort:
+          description: The port for HTTP on the proxy nodes. 0 selects 80.
+          type: integer
+          format: int64
+          minimum: 0
+          maximum: 65535
+        HTTPSPort:
+          description: The port for HTTPS on the proxy nodes. 0 selects 443.
+          type: integer
+          format: int64
+          minimum: 0
+          maximum: 65535
+        TrustedProxies:
+          description: Address ranges of the load balancers that are allowed to report a client address.
+          type: array
+          items:
+            type: string
+        ProxyProtocol:
+          description: Whether trusted load balancers use the PROXY protocol instead of `X-Forwarded-For`.
+          type: boolean
+      additionalProperties: false
     ImagePolicy:
       type: object
       properties:

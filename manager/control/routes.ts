@@ -11,6 +11,7 @@ import { isWildcard, wildcardOf } from '../../shared/model/http/host-name.ts';
 import { parseHtpasswd } from '../../shared/model/http/htpasswd.ts';
 import { ingressSettingsOf } from '../../shared/model/http/ingress-settings.ts';
 import {
+  routeAddresses,
   routeErrors,
   routeLabel,
   routesOf,
@@ -21,7 +22,7 @@ import { FIRST_DYNAMIC_PORT, LAST_DYNAMIC_PORT } from '../allocator/ports.ts';
 import { invalid, precondition } from '../model/errors.ts';
 import { secretData } from '../model/secret-data.ts';
 import { publishedPorts } from '../store/indexes.ts';
-import { ANY_ROUTE, claimedRoutes, routeAddresses } from '../store/route-keys.ts';
+import { ANY_ROUTE, claimedRoutes } from '../store/route-keys.ts';
 import type { ReadView } from '../store/types.ts';
 
 /** Reports whether a service is in the caller's scope. Undefined stands for a caller without a scope. */

@@ -3,7 +3,7 @@
 import type { HttpRoute } from '../../shared/gen/shoal/v1/ingress.ts';
 import type { Service } from '../../shared/gen/shoal/v1/objects.ts';
 import { wildcardOf } from '../../shared/model/http/host-name.ts';
-import { routesOfSpec } from '../../shared/model/http/routes.ts';
+import { routeAddresses, routesOfSpec } from '../../shared/model/http/routes.ts';
 
 /** The key of the `route` index under which every service with a route is found. */
 export const ANY_ROUTE = '';
@@ -17,11 +17,6 @@ export function claimedRoutes({ spec, previousSpec, updateStatus }: Service): re
     spec?.update?.failureAction === 'rollback' &&
     (updateStatus?.state === 'updating' || updateStatus?.state === 'paused');
   return canRollBack ? [...routesOfSpec(spec), ...routesOfSpec(previousSpec)] : routesOfSpec(spec);
-}
-
-/** Returns each combination of a host name and a path, such as `example.com/api`. */
-export function routeAddresses(routes: readonly HttpRoute[]): string[] {
-  return routes.flatMap(({ hosts, path }) => hosts.map((host) => host + path));
 }
 
 export function routeKeys(service: Service): string[] {

@@ -1,5 +1,6 @@
 import type { ServiceSpecJson } from '../docker/api/service-spec.ts';
 import { sameValue } from '../model/equal.ts';
+import { routeAddresses, routesOf } from '../model/http/routes.ts';
 import { merged } from './merge.ts';
 import type { Tree } from './reader.ts';
 import type { NetworkBody, Stack, StackFile } from './stack.ts';
@@ -49,7 +50,7 @@ export function planOf(
     ...[...old.keys()]
       .filter((name) => !wanted.has(name))
       .map((name): Step => ({ kind: 'remove', name })),
-    ...after.services.flatMap((given): readonly Step[] => {
+    ...releasingFirst(after.services, old).flatMap((given): readonly Step[] => {
       const was = old.get(given.Name);
       if (was === undefined) return [{ kind: 'create', name: given.Name, spec: given }];
       const spec = withoutDefaults(given);
@@ -60,10 +61,28 @@ export function planOf(
         {
           kind: 'update',
           name: spec.Name,
-          replaces: !sameValue(was.TaskTemplate, spec.TaskTemplate),
+          replaces:
+            !sameValue(was.TaskTemplate, spec.TaskTemplate) ||
+            (addressesOf(was).length === 0 && addressesOf(spec).length > 0),
           change: change as unknown as (live: ServiceSpecJson) => ServiceSpecJson,
         },
       ];
     }),
   ];
+}
+
+function addressesOf(spec: ServiceSpecJson | undefined): string[] {
+  return routeAddresses(routesOf(spec?.Labels ?? {}));
+}
+
+/** Puts the services that give up an HTTP route first, so that another service of the stack can take the route over. */
+function releasingFirst(
+  services: readonly ServiceSpecJson[],
+  old: ReadonlyMap<string, ServiceSpecJson>,
+): ServiceSpecJson[] {
+  const releasing = services.filter((spec) => {
+    const kept = new Set(addressesOf(spec));
+    return addressesOf(old.get(spec.Name)).some((address) => !kept.has(address));
+  });
+  return [...new Set([...releasing, ...services])];
 }

@@ -16,6 +16,7 @@ import { readPrivileges, readSwap } from './privileges.ts';
 import { readMounts } from './read-mounts.ts';
 import { Entry, filled, invalidValue, isFilled, PlaceError } from './reader.ts';
 import type { StackContext } from './stack-context.ts';
+import { httpLabels } from './x-http.ts';
 import { labelsOfService } from './x-labels.ts';
 
 /** Converts one service of a Compose file to the body of `POST /services/create`. */
@@ -44,6 +45,7 @@ export function readService(name: string, service: Entry, around: StackContext):
     Labels: {
       ...(deploy.at('labels').isGiven && deploy.at('labels').words),
       ...own,
+      ...httpLabels(service, (secret) => around.nameOf('secrets', secret)),
       ...ofStack,
       ...(stack !== '' && { [STACK_IMAGE_LABEL]: image.text }),
     },

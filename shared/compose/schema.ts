@@ -76,6 +76,7 @@ const deploy = keys({
   }),
   'x-autoscale': anything,
   'x-cron': anything,
+  'x-http': anything,
 });
 
 const files = list(

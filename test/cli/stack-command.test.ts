@@ -180,3 +180,57 @@ test.serial('rotating a secret updates all services, even after an interruption'
     /^No service was using a previous version/,
   );
 });
+
+test.serial(
+  "a route's secret is created, versioned and rotated without replacing tasks",
+  async (t) => {
+    const entry = (user: string) => `${user}:$2y$05$${'a'.repeat(53)}\n`;
+    await writeFile(
+      join(folder, 'routed.yaml'),
+      'services: {web: {image: "web:1", x-http: {host: a.test, basic_auth: users}}}\nsecrets: {users: {file: ./users}}',
+    );
+    const stack = ['--resolve-image', 'never', '-c', 'routed.yaml', 'site'];
+    const tasks = () => docker('stack', 'ps', '-q', 'site');
+    const label = '{{index .Spec.Labels "shoal.http.basic-auth"}}';
+    const secret = () => docker('service', 'inspect', '-f', label, 'site_web');
+    await writeFile(join(folder, 'users'), entry('ann'));
+    await shoal('stack', 'deploy', ...stack);
+    const before = await tasks();
+    t.is(await secret(), 'site_users\n');
+
+    await writeFile(join(folder, 'users'), entry('bob'));
+    await shoal('stack', 'deploy', ...stack);
+    const second = await secret();
+    t.regex(second, /^site_users\.\w{10}\n$/);
+    t.is(await shoal('stack', 'diff', ...stack), 'No changes.\n');
+
+    await writeFile(join(folder, 'users'), entry('eve'));
+    t.regex(
+      await shoal('secret', 'rotate', 'site_users', 'users'),
+      /is now site_users\.\w+ in site_web/,
+    );
+    t.not(await secret(), second);
+    t.is(await tasks(), before);
+    await shoal('stack', 'rm', 'site');
+  },
+);
+
+test.serial('the ingress settings survive docker swarm update', async (t) => {
+  await shoal(
+    'ingress',
+    'update',
+    '--constraint',
+    'node.role==manager',
+    '--trusted-proxy',
+    '10.0.0.7',
+  );
+  await shoal('ingress', 'update', '--constraint', '', '--https-port', '8443');
+  await docker('swarm', 'update', '--task-history-limit', '4');
+  t.deepEqual(JSON.parse(await shoal('ingress', 'inspect', '--format', 'json')), {
+    Constraints: [],
+    HTTPPort: 80,
+    HTTPSPort: 8443,
+    TrustedProxies: ['10.0.0.7/32'],
+    ProxyProtocol: false,
+  });
+});

@@ -460,6 +460,17 @@ export const SAMPLES: Readonly<Record<string, readonly Sample[]>> = {
       },
     },
   ],
+  'POST /cluster/ingress': [
+    {
+      body: {
+        Constraints: ['node.role==manager'],
+        HTTPPort: 8080,
+        HTTPSPort: 8443,
+        TrustedProxies: ['10.0.0.0/8'],
+        ProxyProtocol: true,
+      },
+    },
+  ],
   'POST /cluster/hosts': [
     { body: { Max: 0, Min: 0, Adding: 1, Pending: SECOND, Idle: 60 * SECOND, Pack: false } },
   ],

@@ -27,6 +27,8 @@ export const UNRESTRICTED_ROUTES: ReadonlySet<string> = new Set([
   'POST /cluster/image-policy',
   'GET /cluster/hosts',
   'POST /cluster/hosts',
+  'GET /cluster/ingress',
+  'POST /cluster/ingress',
   'GET /users',
   'POST /users/create',
   'POST /users/{name}/update',

@@ -1,4 +1,5 @@
 import { hostPoolSpec } from '../../../agent/api/engine/json/host-pool.ts';
+import { ingressJson } from '../../../agent/api/engine/json/ingress.ts';
 import { policyJson, scheduleJson, statusJson } from '../../../agent/api/engine/routes/cluster.ts';
 import { BACKUP_CONTENT_TYPE } from '../../../shared/backup.ts';
 import { TASK_FILTERS } from '../../../shared/dashboard/tasks.ts';
@@ -60,6 +61,16 @@ export const CLUSTER: Section = {
   name: 'Cluster',
   description: 'Node load, backups, the image policy and node autoscaling.',
   schemas: {
+    IngressSettings: fromCodec(ingressJson, {
+      Constraints:
+        'Placement constraints that select the nodes that run a proxy. If empty, all nodes do.',
+      HTTPPort: 'The port for HTTP on the proxy nodes. 0 selects 80.',
+      HTTPSPort: 'The port for HTTPS on the proxy nodes. 0 selects 443.',
+      TrustedProxies:
+        'Address ranges of the load balancers that are allowed to report a client address.',
+      ProxyProtocol:
+        'Whether trusted load balancers use the PROXY protocol instead of `X-Forwarded-For`.',
+    }),
     ImagePolicy: fromCodec(policyJson, {
       Keys: 'Public keys in PEM format. An image must be signed by one of them. If empty, no signature is required.',
       Repositories:
@@ -196,6 +207,20 @@ export const CLUSTER: Section = {
       summary: "Replace the cluster's image policy",
       role: 'admin',
       body: { schema: ref('ImagePolicy') },
+      responses: DONE,
+    },
+    'GET /cluster/ingress': {
+      id: 'IngressInspect',
+      summary: 'Get the settings of the HTTP proxies',
+      role: 'viewer',
+      responses: returns('The settings, with their defaults.', ref('IngressSettings')),
+    },
+    'POST /cluster/ingress': {
+      id: 'IngressUpdate',
+      summary: 'Change the settings of the HTTP proxies',
+      description: 'Omitted fields keep their values. A null field is reset to its default.',
+      role: 'admin',
+      body: { schema: ref('IngressSettings') },
       responses: DONE,
     },
     'GET /cluster/hosts': {

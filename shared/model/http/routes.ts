@@ -102,6 +102,21 @@ export function routeSecrets(routes: readonly HttpRoute[]): string[] {
   return [...new Set(names)].filter((name) => name !== '');
 }
 
+/** Returns the labels with each secret that a route uses replaced by the result of `rename`. */
+export function withRouteSecrets(labels: Labels, rename: (secret: string) => string): Labels {
+  const renamed = { ...labels };
+  for (const { name, basicAuth, certificateSecret } of routesOf(labels)) {
+    if (basicAuth) renamed[routeLabel(name, 'basic-auth')] = rename(basicAuth.secret);
+    if (certificateSecret) renamed[routeLabel(name, 'certificate')] = rename(certificateSecret);
+  }
+  return renamed;
+}
+
+/** Returns each combination of a host name and a path, such as `example.com/api`. */
+export function routeAddresses(routes: readonly HttpRoute[]): string[] {
+  return routes.flatMap(({ hosts, path }) => hosts.map((host) => host + path));
+}
+
 function cachedParse(labels: Labels): Parsed {
   let parsed = parsedLabels.get(labels);
   if (parsed !== undefined) return parsed;

@@ -18,11 +18,13 @@ import {
   ImagePolicy,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { DEFAULT_HOST_POOL } from '../../../../shared/model/cluster/host-pool.ts';
+import { ingressSettingsOf } from '../../../../shared/model/http/ingress-settings.ts';
 import { publicKey } from '../../../image/trust/io/public-key.ts';
 import { type Call, empty, errorResponse, HttpError, json, type Reply } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
 import type { EngineDeps } from '../deps.ts';
 import { hostPoolJson, hostPoolSpec } from '../json/host-pool.ts';
+import { changedIngress, ingressJson } from '../json/ingress.ts';
 import { checkVersionGates } from '../version-gates.ts';
 
 type Deps = Pick<EngineDeps, 'access' | 'membership'>;
@@ -60,7 +62,8 @@ export const statusJson = struct<BackupStatus>({
 });
 
 /**
- * Cluster-wide routes that Docker does not have, for node load, backup and restore, the image policy and the host pool.
+ * Cluster-wide routes that Docker does not have, for node load, backup and restore, the image policy, the host pool and
+ * the HTTP ingress.
  */
 export function clusterRoutes(deps: Deps): Route[] {
   return [
@@ -74,6 +77,8 @@ export function clusterRoutes(deps: Deps): Route[] {
     ['POST /cluster/backup-schedule/run', (call) => runBackup(deps, call)],
     ['GET /cluster/hosts', async (call) => json(hostPoolJson(await readCluster(deps, call)))],
     ['POST /cluster/hosts', (call) => setHostPool(deps, call)],
+    ['GET /cluster/ingress', (call) => ingress(deps, call)],
+    ['POST /cluster/ingress', (call) => setIngress(deps, call)],
   ];
 }
 
@@ -179,6 +184,18 @@ async function setHostPool(deps: Deps, call: Call): Promise<Reply> {
     const before = hostPoolSpec.encode(hostPool) as object;
     return { hostPool: hostPoolSpec.decode(isObject(given) ? { ...before, ...given } : given, '') };
   });
+  return empty();
+}
+
+async function ingress(deps: Deps, call: Call): Promise<Reply> {
+  return json(ingressJson.encode(ingressSettingsOf((await readCluster(deps, call)).spec)));
+}
+
+async function setIngress(deps: Deps, call: Call): Promise<Reply> {
+  const given = await call.json();
+  await changeCluster(deps, call, (spec) => ({
+    httpIngress: changedIngress(ingressSettingsOf(spec), given),
+  }));
   return empty();
 }
 

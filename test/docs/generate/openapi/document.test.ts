@@ -137,6 +137,8 @@ test('cluster routes match their schemas', async (t) => {
   await check(t, 'GET /cluster/backup-schedule');
   await check(t, 'POST /cluster/hosts', { Max: 3 });
   await check(t, 'GET /cluster/hosts');
+  await check(t, 'POST /cluster/ingress', { HTTPPort: 8080 });
+  await check(t, 'GET /cluster/ingress');
 });
 
 test('user routes match their schemas', async (t) => {

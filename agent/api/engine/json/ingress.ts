@@ -1,0 +1,18 @@
+import { exact, flag, isObject, texts, whole } from '../../../../shared/codec.ts';
+import type { HttpIngressSettings } from '../../../../shared/gen/shoal/v1/ingress.ts';
+
+const port = whole(0, 65_535);
+
+export const ingressJson = exact<HttpIngressSettings>({
+  constraints: ['Constraints', texts],
+  httpPort: ['HTTPPort', port],
+  httpsPort: ['HTTPSPort', port],
+  trustedProxies: ['TrustedProxies', texts],
+  proxyProtocol: ['ProxyProtocol', flag],
+});
+
+/** Applies the fields of a request to the settings. Omitted fields keep their values. */
+export function changedIngress(before: HttpIngressSettings, given: unknown): HttpIngressSettings {
+  const stored = ingressJson.encode(before) as object;
+  return ingressJson.decode(isObject(given) ? { ...stored, ...given } : given, '');
+}

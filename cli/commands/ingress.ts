@@ -1,0 +1,105 @@
+import { UsageError } from '../command-line/arguments.ts';
+import { command, type Flags, type Group, type Values } from '../command-line/command.ts';
+import { printOutput } from '../output/io/output.ts';
+
+const PATH = '/cluster/ingress';
+
+/** The body of `GET /cluster/ingress`. */
+type Settings = Readonly<{
+  Constraints: readonly string[];
+  HTTPPort: number;
+  HTTPSPort: number;
+  TrustedProxies: readonly string[];
+  ProxyProtocol: boolean;
+}>;
+
+const inspect = command({
+  name: 'inspect',
+  about: 'Show the settings of the HTTP proxies',
+  examples: ['shoal ingress inspect'],
+  async run({ engine, flags }) {
+    const settings = await engine.get<Settings>(PATH);
+    printOutput(flags, { json: settings, text: settingsText(settings) });
+  },
+});
+
+const UPDATE_FLAGS = {
+  constraint: {
+    value: 'CONSTRAINT',
+    many: true,
+    about:
+      'Run proxies only on nodes that meet these constraints. An empty value selects all nodes',
+  },
+  'http-port': { value: 'PORT', about: 'Port for HTTP on the proxy nodes (default: 80)' },
+  'https-port': { value: 'PORT', about: 'Port for HTTPS on the proxy nodes (default: 443)' },
+  'trusted-proxy': {
+    value: 'CIDR',
+    many: true,
+    about:
+      'Accept client addresses from load balancers in these ranges. An empty value trusts none',
+  },
+  'proxy-protocol': {
+    value: 'yes|no',
+    about: 'Expect the PROXY protocol from the trusted load balancers (default: no)',
+  },
+} as const satisfies Flags;
+
+const update = command({
+  name: 'update',
+  about: 'Change the settings of the HTTP proxies. A repeatable flag replaces its whole list',
+  flags: UPDATE_FLAGS,
+  examples: [
+    'shoal ingress update --constraint node.labels.edge==true',
+    'shoal ingress update --trusted-proxy 10.0.8.0/24 --proxy-protocol yes',
+    'shoal ingress update --http-port 8080 --https-port 8443',
+    'shoal ingress update --constraint ""',
+  ],
+  async run({ engine, flags }) {
+    await engine.post(PATH, changedSettings(flags));
+    const settings = await engine.get<Settings>(PATH);
+    printOutput(flags, { json: settings, text: settingsText(settings) });
+  },
+});
+
+function changedSettings(flags: Values<typeof UPDATE_FLAGS>): Partial<Settings> {
+  const { constraint, 'trusted-proxy': trusted, 'proxy-protocol': protocol } = flags;
+  const { 'http-port': http, 'https-port': https } = flags;
+  if (protocol !== undefined && protocol !== 'yes' && protocol !== 'no') {
+    throw new UsageError(`invalid value "${protocol}" for --proxy-protocol: use yes or no`);
+  }
+  const changed = {
+    ...(constraint && { Constraints: filled(constraint) }),
+    ...(http !== undefined && { HTTPPort: portOf('http-port', http) }),
+    ...(https !== undefined && { HTTPSPort: portOf('https-port', https) }),
+    ...(trusted && { TrustedProxies: filled(trusted.flatMap((each) => each.split(','))) }),
+    ...(protocol !== undefined && { ProxyProtocol: protocol === 'yes' }),
+  };
+  if (Object.keys(changed).length > 0) return changed;
+  throw new UsageError('no setting to change: use at least one flag');
+}
+
+function filled(values: readonly string[]): string[] {
+  return values.map((each) => each.trim()).filter((each) => each !== '');
+}
+
+function portOf(flag: string, text: string): number {
+  if (/^[1-9]\d{0,4}$/.test(text) && Number(text) <= 65_535) return Number(text);
+  throw new UsageError(`invalid value "${text}" for --${flag}: use a port from 1 to 65535`);
+}
+
+function settingsText(settings: Settings): string {
+  return [
+    `Proxy nodes:     ${settings.Constraints.join(', ') || 'all'}`,
+    `HTTP port:       ${settings.HTTPPort}`,
+    `HTTPS port:      ${settings.HTTPSPort}`,
+    `Trusted proxies: ${settings.TrustedProxies.join(', ') || 'none'}`,
+    `PROXY protocol:  ${settings.ProxyProtocol ? 'yes' : 'no'}`,
+    '',
+  ].join('\n');
+}
+
+export const ingress: Group = {
+  name: 'ingress',
+  about: 'Manage the proxies that serve HTTP routes',
+  commands: [inspect, update],
+};

@@ -1,0 +1,226 @@
+import test from 'ava';
+import { AuditLog } from '../../../manager/audit/audit-log.ts';
+import { AuthorizedControl } from '../../../manager/control/authorized-control.ts';
+import { type Caller, SOCKET_CALLER } from '../../../shared/access/caller.ts';
+import { CreateRequest } from '../../../shared/gen/shoal/v1/control.ts';
+import type { HttpIngressSettings } from '../../../shared/gen/shoal/v1/ingress.ts';
+import { NodeRole } from '../../../shared/gen/shoal/v1/objects.ts';
+import { silentLog } from '../../../shared/log.ts';
+import { controlFixture } from '../../support/control.ts';
+import { memoryAudit } from '../../support/memory-audit.ts';
+import { nodeFixture, serviceFixture, storeObject, taskOf } from '../../support/objects.ts';
+
+const USERS = `ann:$2y$05$${'a'.repeat(53)}\n`;
+const TASK = { container: { image: 'web:1' } };
+
+const route = (host: string, options: Readonly<Record<string, string>> = {}) =>
+  Object.fromEntries(
+    Object.entries({ host, ...options }).map(([key, value]) => [`shoal.http.${key}`, value]),
+  );
+const publishing = (publishedPort: number, fields: object = {}) => ({
+  endpoint: { ports: [{ targetPort: 80, publishedPort, ...fields }] },
+});
+
+async function setUp(objects: Parameters<typeof controlFixture>[0] = {}) {
+  const the = await controlFixture(objects);
+  const { control, store, consensus, clock } = the;
+  const audit = new AuditLog(memoryAudit(), clock, silentLog).by('h1');
+  return {
+    ...the,
+    async update(name: string, spec: object, rollback = false) {
+      const { id, meta } = await the.service(name);
+      await the.updateService(id, meta?.version, { name, ...spec }, { rollback });
+      return await the.service(name);
+    },
+    configure(httpIngress: Partial<HttpIngressSettings> | undefined) {
+      const { meta, spec } = store.cluster() ?? {};
+      return the.updateCluster({ version: meta?.version ?? 0, spec: { ...spec, httpIngress } });
+    },
+    /** Creates a service as an operator whose scope is the prefix of the service's name. */
+    createAsTeam(name: string, labels: object) {
+      const scope = [{ prefixes: [name.replace(/_.*/, '_')], labels: [] }];
+      const caller: Caller = {
+        ...SOCKET_CALLER,
+        role: 'operator',
+        way: 'token',
+        mayUseHosts: false,
+        scope,
+      };
+      const object = storeObject('service', { spec: { name, labels, task: TASK } });
+      return new AuthorizedControl({ control, store, consensus, audit }, caller).create(
+        CreateRequest.fromPartial({ object }),
+      );
+    },
+  };
+}
+
+test('a host name and path belong to one service, also for concurrent requests and rollbacks', async (t) => {
+  const { createService, update } = await setUp();
+  const outcomes = await Promise.allSettled(
+    ['a', 'b'].map((name) => createService({ name, labels: route('x.test') })),
+  );
+  t.deepEqual(
+    outcomes.map(({ status }) => status),
+    ['fulfilled', 'rejected'],
+  );
+  await createService({ name: 'b', labels: route('x.test', { path: '/api' }) });
+  const taken = { message: /the route x\.test\/api is already in use by service 'b'/ };
+  await t.throwsAsync(update('a', { labels: route('X.test', { path: '/api/' }) }), taken);
+  await update('a', { labels: route('y.test') });
+  await update('b', { labels: route('x.test') });
+  await t.throwsAsync(update('a', {}, true), { message: /x\.test\/ is already in use/ });
+});
+
+test('the previous routes stay reserved while an update can roll back', async (t) => {
+  const { createService, update } = await setUp();
+  await createService({ name: 'a', labels: route('x.test') });
+  const next = { update: { failureAction: 'rollback' }, task: { container: { image: 'web:2' } } };
+  await update('a', { ...next, labels: route('y.test') });
+  await t.throwsAsync(createService({ name: 'b', labels: route('x.test') }), {
+    message: /reserved for a rollback of service 'a'/,
+  });
+  await t.notThrowsAsync(update('a', {}, true));
+});
+
+test('only the first route replaces tasks', async (t) => {
+  const { createService, update } = await setUp();
+  await createService({ name: 'a' });
+  t.is((await update('a', { labels: route('x.test') })).specVersion, 2);
+  t.is(
+    (await update('a', { labels: route('y.test', { port: '81', sticky: 'true' }) })).specVersion,
+    2,
+  );
+  t.is((await update('a', {})).specVersion, 2);
+});
+
+test('a route is rejected for a service that the proxies cannot reach', async (t) => {
+  const { createService, remove } = await setUp();
+  const labels = route('x.test');
+  for (const [spec, message] of [
+    [{ mode: { $case: 'globalJob', value: {} } }, /a job cannot have an HTTP route/],
+    [{ endpoint: { mode: 'dnsrr' } }, /dnsrr/],
+    [{ task: { ...TASK, networks: [{ target: 'host' }] } }, /the network "host"/],
+    [{ labels: route('x.test:80') }, /shoal\.http\.host "x\.test:80" is not valid/],
+  ] as [object, RegExp][]) {
+    await t.throwsAsync(createService({ labels, ...spec }), { message });
+  }
+  await createService({ labels });
+  await t.throwsAsync(remove('network', 'ingress'), { message: /service web .* depends on it/ });
+  await remove('service', 'web');
+  await remove('network', 'ingress');
+  await t.throwsAsync(createService({ labels }), { message: /no ingress network is present/ });
+});
+
+test('the ingress network cannot be removed under the tasks of a removed route', async (t) => {
+  const service = serviceFixture();
+  const task = taskOf(service, { serviceLabels: route('x.test') });
+  const { remove } = await setUp({ service: [service], task: [task] });
+  await t.throwsAsync(remove('network', 'ingress'), { message: /in use by task/ });
+});
+
+test('the ports of the proxies and published ports exclude each other', async (t) => {
+  const { createService, update, configure } = await setUp();
+  const labels = route('x.test');
+  await createService({ name: 'edge', ...publishing(443, { publishMode: 'host' }) });
+  await t.throwsAsync(createService({ labels }), { message: /need port '443'.*service 'edge'/ });
+  await t.throwsAsync(update('edge', { labels, ...publishing(443) }), {
+    message: /by the proxies/,
+  });
+  await update('edge', { labels });
+  await t.throwsAsync(createService(publishing(80)), { message: /port '80' .* by the proxies/ });
+  await createService({ name: 'quic', ...publishing(443, { protocol: 'udp' }) });
+  await createService({ name: 'other', ...publishing(8080) });
+  await t.throwsAsync(configure({ httpPort: 8080 }), { message: /service 'other'/ });
+  const outcomes = await Promise.allSettled([
+    configure({ httpPort: 81 }),
+    createService(publishing(81)),
+  ]);
+  t.deepEqual(
+    outcomes.map(({ status }) => status),
+    ['fulfilled', 'rejected'],
+  );
+  await createService(publishing(80));
+});
+
+test('the settings are validated, and survive an update that omits them', async (t) => {
+  const { configure, store } = await setUp();
+  for (const [settings, message] of [
+    [{ httpPort: 443 }, /cannot both use port 443/],
+    [{ httpPort: 70_000 }, /from 1 to 65535/],
+    [{ httpPort: 2377 }, /reserved for the cluster/],
+    [{ httpsPort: 30_443 }, /reserved for published ports/],
+    [{ constraints: ['edge'] }, /constraint expected one operator/],
+    [{ trustedProxies: ['lb.example'] }, /"lb\.example" is not valid/],
+    [{ proxyProtocol: true }, /only from trusted proxies/],
+  ] as [object, RegExp][]) {
+    await t.throwsAsync(configure(settings), { message });
+  }
+  await configure({ httpPort: 8080 });
+  await configure(undefined);
+  t.is(store.cluster()?.spec?.httpIngress?.httpPort, 8080);
+});
+
+test('the secrets of a route must be usable, and cannot be removed', async (t) => {
+  const { createService, createFile, remove } = await setUp();
+  const create = (options: Record<string, string>) =>
+    createService({ labels: route('x.test', options) });
+  await t.throwsAsync(create({ certificate: 'tls' }), { message: /secret not found: tls/ });
+  await createFile('secret', 'plain', 'ann:password');
+  await t.throwsAsync(create({ 'basic-auth': 'plain' }), { message: /secret plain .*: line 1/ });
+  await createFile('secret', 'users', USERS);
+  await create({ 'basic-auth': 'users' });
+  await t.throwsAsync(remove('secret', 'users'), {
+    message: /in use by the following service: web/,
+  });
+});
+
+test("a team cannot use another team's host names or secrets", async (t) => {
+  const { createAsTeam, createFile, createService } = await setUp();
+  await createAsTeam('shop_web', route('shop.example.com,*.shop.test'));
+  await createAsTeam('shop_api', route('shop.example.com,a.shop.test', { path: '/api' }));
+  for (const labels of [
+    route('shop.example.com'),
+    route('shop.example.com', { path: '/login' }),
+    route('*.example.com'),
+    route('b.shop.test'),
+    route('*.shop.test', { path: '/login' }),
+  ]) {
+    const error = await t.throwsAsync(createAsTeam('blog_web', labels), {
+      code: 'permission-denied',
+    });
+    t.notRegex(error.message, /shop_/);
+  }
+  await createFile('secret', 'shop_users', USERS);
+  for (const option of ['basic-auth', 'certificate']) {
+    await t.throwsAsync(
+      createAsTeam('blog_web', route('blog.example.com', { [option]: 'shop_users' })),
+      {
+        code: 'permission-denied',
+      },
+    );
+  }
+  await createAsTeam('shop_admin', route('admin.example.com', { 'basic-auth': 'shop_users' }));
+  await createAsTeam('blog_web', route('blog.example.com'));
+  await createService({ name: 'status', labels: route('shop.example.com', { path: '/status' }) });
+  const outcomes = await Promise.allSettled([
+    createAsTeam('shop_new', route('new.test', { path: '/a' })),
+    createAsTeam('blog_new', route('new.test', { path: '/b' })),
+  ]);
+  t.deepEqual(outcomes.map(({ status }) => status).sort(), ['fulfilled', 'rejected']);
+});
+
+test('labels that an earlier version stored do not prevent updates', async (t) => {
+  const labels = { 'shoal.http.router': 'x' };
+  const old = nodeFixture({ spec: { role: NodeRole.MANAGER } });
+  const { update, createService } = await setUp({
+    node: [old],
+    service: [serviceFixture({ spec: { name: 'a', labels } })],
+  });
+  await update('a', { labels, task: { container: { image: 'web:2' } } });
+  await t.throwsAsync(update('a', { labels: { ...labels, ...route('x.test') } }), {
+    message: /router is unknown/,
+  });
+  await t.throwsAsync(createService({ labels: route('x.test') }), {
+    message: /cannot use HTTP routes: manager/,
+  });
+});
