@@ -68,8 +68,7 @@ export const LABELS: Readonly<Record<LabelName, LabelInfo>> = {
   [names.HTTP_HOST_LABEL]: {
     ...setting('http', 'service'),
     format: 'Host names, such as `shop.example.com,*.example.org`',
-    description:
-      'Serves the service under these host names. For another route, use `shoal.http.NAME.host`, and likewise for the other options.',
+    description: 'Serves the service under these host names.',
   },
   [names.HTTP_PORT_LABEL]: {
     ...setting('http', 'service'),

@@ -1,5 +1,5 @@
-// Reads the HTTP routes of a service from its labels. The labels `shoal.http.OPTION` define the default route, and
-// `shoal.http.NAME.OPTION` define further routes.
+// Reads the HTTP routes of a service from its labels. Labels such as `shoal.http.host` define the default route.
+// The labels of a further route have its name before the option.
 
 import type { HttpRoute } from '../../gen/shoal/v1/ingress.ts';
 import type { ServiceSpec, Task, TaskSpec } from '../../gen/shoal/v1/objects.ts';
@@ -89,7 +89,7 @@ export function routeLabel(route: string, option: RouteOption): string {
   return `${HTTP_PREFIX}${route === DEFAULT_ROUTE ? '' : `${route}.`}${option}`;
 }
 
-/** Splits a label that starts with `shoal.http.`. The name is undefined for a label of the default route. */
+/** Splits a label that starts with `HTTP_PREFIX`. The name is undefined for a label of the default route. */
 export function splitRouteLabel(label: string): { name: string | undefined; option: string } {
   const key = label.slice(HTTP_PREFIX.length);
   const dot = key.lastIndexOf('.');

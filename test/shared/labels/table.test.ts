@@ -6,6 +6,7 @@ import { placementErrors, placementOf } from '../../../manager/model/placement-l
 import { rebalanceErrors, rebalancePolicyOf } from '../../../manager/model/rebalance-labels.ts';
 import * as names from '../../../shared/labels/names.ts';
 import { LABELS } from '../../../shared/labels/table.ts';
+import { routeErrors, routesOf } from '../../../shared/model/http/routes.ts';
 import { parseCronLabels } from '../../../shared/model/jobs/cron-labels.ts';
 import { drainDelayMs } from '../../../shared/model/service/drain-delay.ts';
 import { partitionError, partitionPolicyOf } from '../../../shared/model/service/partition.ts';
@@ -75,6 +76,7 @@ function parsed(given: Readonly<Record<string, string>>) {
     [names.CRON_SCHEDULE_LABEL]: '@daily',
     [names.REBALANCE_AFTER_LABEL]: '5m',
     [names.PLACE_NEAR_LABEL]: 'db',
+    [names.HTTP_HOST_LABEL]: 'a.test',
     ...given,
   };
   const cron = parseCronLabels(labels);
@@ -82,6 +84,7 @@ function parsed(given: Readonly<Record<string, string>>) {
     ...placementErrors(labels),
     ...rebalanceErrors(labels),
     ...rolloutErrors(labels),
+    ...routeErrors(labels),
     ...(cron?.ok === false ? cron.errors : []),
     partitionError(labels) ?? [],
   ].flat();
@@ -89,6 +92,7 @@ function parsed(given: Readonly<Record<string, string>>) {
     placementOf,
     rebalancePolicyOf,
     rolloutOf,
+    routesOf,
     canaryRulesOf,
     partitionPolicyOf,
     drainDelayMs,
