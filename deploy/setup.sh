@@ -31,6 +31,7 @@ need crun crun
 need ip iproute2
 need nft nftables
 need conntrack conntrack
+need haproxy haproxy
 need nsenter util-linux
 need mount mount
 if [ -n "$is_host" ]; then need groupadd passwd; fi
@@ -58,6 +59,7 @@ if [ "${1:-}" = --test ]; then
   need wireguard-go wireguard-go
   need protoc protobuf-compiler
   need chromium chromium
+  need pebble pebble
 fi
 case ${1:-} in --test | --demo) need wrk wrk ;; esac
 
@@ -76,6 +78,7 @@ if [ -n "$missing" ]; then
   trap '[ -z "$made" ] || rm -f /usr/sbin/policy-rc.d' EXIT
   # shellcheck disable=SC2086
   DEBIAN_FRONTEND=noninteractive apt-get install -y -qq -o Acquire::Retries=3 --no-install-recommends $missing >/dev/null
+  case "$missing " in *' haproxy '*) sh deploy/disable-haproxy.sh ;; esac
 fi
 
 if is_checkout; then

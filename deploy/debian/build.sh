@@ -58,6 +58,6 @@ gzip -9nc CHANGELOG.md >"$tree/usr/share/doc/shoal/changelog.gz"
 size=$(du -sk "$tree" | cut -f1)
 sed -e "s/@VERSION@/$version/; s/@ARCH@/$arch/; s/@SIZE@/$size/" deploy/debian/control >"$tree/DEBIAN/control"
 echo /etc/shoal/shoald.yaml >"$tree/DEBIAN/conffiles"
-for script in postinst prerm postrm; do install -m 755 "deploy/debian/$script" "$tree/DEBIAN/$script"; done
+for script in preinst postinst prerm postrm; do install -m 755 "deploy/debian/$script" "$tree/DEBIAN/$script"; done
 chmod -R u=rwX,go=rX "$tree"
 dpkg-deb --root-owner-group "-Z${SHOAL_DEB_COMPRESSION:-xz}" --build "$tree" "$out" | sed 's/^dpkg-deb: //'

@@ -72,6 +72,7 @@ mmdebstrap --quiet --mode=root --variant=apt --aptopt="$work/apt.conf" --include
 
 chroot "$tree" systemctl -q enable shoald shoal-join systemd-networkd systemd-resolved
 chroot "$tree" systemctl -q disable containerd 2>/dev/null || true # Shoal starts its own containerd.
+chroot "$tree" systemctl -q disable haproxy 2>/dev/null || true # Shoal starts its own HAProxy.
 # Remove the SSH host keys, machine ID and hostname, which must be unique to each host.
 rm -f "$tree"/etc/ssh/ssh_host_* "$tree"/var/lib/dbus/machine-id "$tree"/etc/hostname
 : >"$tree/etc/machine-id"
