@@ -27,6 +27,7 @@ export type PlainView = {
     aliases?: string[];
     hold?: boolean;
     allowFrom?: string[];
+    httpPorts?: number[];
     ports?: [published: number, target: number, protocol: string][];
     tasks: {
       id: string;
@@ -75,6 +76,7 @@ export function decodeView(plain: PlainView, nodeId: string): NetworkView {
       aliases: service.aliases ?? [],
       hold: service.hold ?? false,
       allowFrom: service.allowFrom && { services: service.allowFrom },
+      http: service.httpPorts && { ports: service.httpPorts },
       ports: (service.ports ?? []).map(([publishedPort, targetPort, protocol]) => ({
         publishedPort,
         targetPort,
