@@ -1,3 +1,4 @@
+import { PROXY_PROBLEM_PREFIX } from '../../network/proxy/attachment.ts';
 import { ok, problem, warning } from './finding.ts';
 import { networkFindings } from './network-findings.ts';
 import type { ClusterNode, Finding, HostCheck, OverlayPath, ReachedManager } from './types.ts';
@@ -16,11 +17,24 @@ export function findings(check: HostCheck): Finding[] {
     kernel(check),
     ...disk(check),
     clock(check),
-    ...check.warnings.map((text) => warning('host', text, 'fix the cause of this warning')),
+    ...check.warnings.map(hostWarning),
     ...(check.cluster === undefined ? [] : clusterFindings(check.cluster)),
     ...(check.network === undefined ? [] : networkFindings(check.network)),
   ];
   return found.sort((a, b) => LEVELS.indexOf(a.level) - LEVELS.indexOf(b.level));
+}
+
+function hostWarning(text: string): Finding {
+  return text.startsWith(PROXY_PROBLEM_PREFIX)
+    ? proxyProblem('this host', text)
+    : warning('host', text, 'fix the cause of this warning');
+}
+
+function proxyProblem(host: string, text: string): Finding {
+  const remedy = text.includes('already in use')
+    ? 'stop the process or container that uses the port, or choose other ports or nodes with "shoal ingress update"'
+    : 'fix the cause on that host; Shoal retries every 5 s';
+  return problem('proxy', `${host} ${text}`, remedy);
 }
 
 function kernel({ kernelVersion }: HostCheck): Finding {
@@ -102,7 +116,9 @@ function overlay({ host, isOpen, isEncrypted }: OverlayPath): Finding {
 }
 
 function nodeFindings(nodes: readonly ClusterNode[]): Finding[] {
-  const found: Finding[] = [];
+  const found = nodes.flatMap(({ hostname, proxyProblem: text }) =>
+    text === undefined ? [] : proxyProblem(hostname, text),
+  );
   const managers = nodes.filter(({ isManager }) => isManager);
   const unreachable = managers.filter(({ isReachable }) => !isReachable);
   const spare = Math.floor((managers.length - 1) / 2) - unreachable.length;

@@ -48,6 +48,8 @@ export type ClusterNode = Readonly<{
   isManager: boolean;
   isReachable: boolean;
   version: string;
+  /** Why the node does not serve HTTP routes. Omitted for this host, whose warnings include it. */
+  proxyProblem?: string | undefined;
   overlayMtu: number;
 }>;
 

@@ -1,8 +1,9 @@
 import { doubledMs } from '../../../shared/backoff.ts';
 import type { Timer } from '../../../shared/clock.ts';
-import { messageOf } from '../../../shared/errors.ts';
+import { isShoalError, messageOf } from '../../../shared/errors.ts';
 import type { Assignments } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import type { DataPlane } from '../../network/model/types.ts';
+import { PROXY_PROBLEM_PREFIX } from '../../network/proxy/attachment.ts';
 import type { AssignmentSet } from '../task/assignment-set.ts';
 import { type AppliedRevisions, untilApplied } from '../task/load-balancer-sync.ts';
 import { ProxyInstance, type ProxyInstanceDeps } from './instance.ts';
@@ -47,11 +48,7 @@ export class ProxyController implements AppliedRevisions {
 
   constructor(deps: ProxyControllerDeps) {
     this.#deps = deps;
-    this.#instance = new ProxyInstance(deps, (error) => {
-      this.#setProblem(error);
-      this.#mustSendAll = true;
-      this.#reconcileSoon();
-    });
+    this.#instance = new ProxyInstance(deps, () => this.#reconcileSoon());
     deps.dataPlane.onApplied(() => this.#report());
   }
 
@@ -168,7 +165,9 @@ export class ProxyController implements AppliedRevisions {
     this.#queuedAfter = Math.min(this.#queuedAfter, this.#applyingAfter);
     this.#isDown = !this.#instance.isRunning;
     if (this.#closing.signal.aborted) return;
-    this.#setProblem(error);
+    const isExplained = isShoalError(error, 'failed-precondition');
+    const logFile = isExplained ? '' : ` (${this.#deps.launcher.logFile})`;
+    this.#setProblem(`${PROXY_PROBLEM_PREFIX}${messageOf(error)}${logFile}`);
     this.#failures += 1;
     this.#retry = this.#deps.clock.after(doubledMs(this.#failures, RETRY), () => {
       this.#retry = undefined;
@@ -176,9 +175,7 @@ export class ProxyController implements AppliedRevisions {
     });
   }
 
-  #setProblem(error: unknown): void {
-    const problem =
-      error === undefined ? undefined : `cannot serve HTTP routes: ${messageOf(error)}`;
+  #setProblem(problem: string | undefined): void {
     if (problem === this.#problem) return;
     this.#problem = problem;
     if (problem !== undefined) this.#deps.log.warn(problem);

@@ -1,5 +1,5 @@
 import type { Clock } from '../../../shared/clock.ts';
-import { ShoalError } from '../../../shared/errors.ts';
+import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import type { TaskSamples } from '../../../shared/gen/shoal/v1/autoscale.ts';
 import type { Log } from '../../../shared/log.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
@@ -14,6 +14,7 @@ const ATTACH_MS = 30_000;
 
 export type ProxyInstanceDeps = Readonly<{
   launcher: Readonly<{
+    logFile: string;
     isRunning(): boolean;
     running(): Promise<ProxyBinding | undefined>;
     prepare(binding: ProxyBinding, netnsPath: string): Promise<ProxyProcess>;
@@ -30,13 +31,15 @@ export type ProxyInstanceDeps = Readonly<{
 /** The proxy process of this host, with its network attachment and its reports. Calls must not overlap. */
 export class ProxyInstance {
   readonly #deps: ProxyInstanceDeps;
-  readonly #onBroken: (error: unknown) => void;
+  readonly #onBroken: () => void;
   /** Set from the creation of the network attachment until its removal. */
   #binding: ProxyBinding | undefined;
   #proxy: Haproxy | undefined;
   #reporter: ProxyReporter | undefined;
+  #isBroken = false;
 
-  constructor(deps: ProxyInstanceDeps, onBroken: (error: unknown) => void) {
+  /** `onBroken` is called if the proxy stops responding. The next update then opens it again. */
+  constructor(deps: ProxyInstanceDeps, onBroken: () => void) {
     this.#deps = deps;
     this.#onBroken = onBroken;
   }
@@ -59,18 +62,19 @@ export class ProxyInstance {
 
   /** Reports whether the proxy accepts an incremental update. */
   isOpenWith(binding: ProxyBinding): boolean {
-    return this.#proxy !== undefined && sameValue(binding, this.#binding);
+    return this.#proxy !== undefined && !this.#isBroken && sameValue(binding, this.#binding);
   }
 
   /** Applies an update, which must be complete unless `isOpenWith` returns true. Starts the proxy if necessary. */
   async apply(binding: ProxyBinding, update: ProxyUpdate, signal: AbortSignal): Promise<void> {
     if (this.exists && !sameValue(binding, this.#binding)) await this.remove();
+    if (this.#isBroken && update.complete) await this.release();
     const isStarting = this.#proxy === undefined && !this.isRunning;
     try {
       const proxy = this.#proxy ?? (await this.#open(binding, signal));
       this.#proxy = proxy;
       await proxy.apply(update);
-      this.#reporter ??= new ProxyReporter({ ...this.#deps, proxy, onBroken: this.#onBroken });
+      this.#reporter ??= this.#report(proxy);
     } catch (error) {
       await this.release();
       // A proxy that has never worked must not keep the ports, because it would leave clients waiting.
@@ -93,6 +97,16 @@ export class ProxyInstance {
     this.#reporter = undefined;
     this.#proxy = undefined;
     await Promise.all([reporter?.close(), proxy?.close()]);
+    this.#isBroken = false;
+  }
+
+  #report(proxy: Haproxy): ProxyReporter {
+    const onBroken = (error: unknown) => {
+      this.#deps.log.warn('the HTTP proxy does not respond', { error: messageOf(error) });
+      this.#isBroken = true;
+      this.#onBroken();
+    };
+    return new ProxyReporter({ ...this.#deps, proxy, isRunning: () => this.isRunning, onBroken });
   }
 
   async #open(binding: ProxyBinding, signal: AbortSignal): Promise<Haproxy> {

@@ -1,5 +1,5 @@
 import { type Clock, sleep } from '../../../shared/clock.ts';
-import { messageOf } from '../../../shared/errors.ts';
+import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import type { TaskSamples } from '../../../shared/gen/shoal/v1/autoscale.ts';
 import type { Log } from '../../../shared/log.ts';
 import type { HttpProxy } from '../../network/proxy/types.ts';
@@ -13,6 +13,7 @@ const MAX_FAILURES = 3;
 
 export type ProxyReporterDeps = Readonly<{
   proxy: Pick<HttpProxy, 'sample' | 'heldRequests'>;
+  isRunning(): boolean;
   send(samples: TaskSamples): void;
   /** Called when the proxy has stopped responding. */
   onBroken(error: unknown): void;
@@ -46,10 +47,11 @@ export class ProxyReporter {
   }
 
   async #sampleAll(): Promise<void> {
-    const { proxy, send, onBroken } = this.#deps;
+    const { proxy, isRunning, send, onBroken } = this.#deps;
     let failures = 0;
     while (await this.#pause(PERIOD_MS)) {
       try {
+        if (!isRunning()) throw new ShoalError('unavailable', 'the process has exited');
         send({ samples: [], knocks: [], proxy: await proxy.sample() });
         failures = 0;
         // The proxy's notification of a held request can be lost.

@@ -13,5 +13,5 @@ export function newest(earlier: TaskSamples | undefined, later: TaskSamples): Ta
   }
   const samples = later.samples.length > 0 ? later.samples : earlier.samples;
   const proxy = later.proxy ?? earlier.proxy;
-  return { samples, knocks: [...heldByService.values()], ...(proxy && { proxy }) };
+  return { samples, knocks: [...heldByService.values()], proxy };
 }

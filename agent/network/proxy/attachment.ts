@@ -1,6 +1,9 @@
 import { PROXY_ADDRESS, PROXY_TASK_ID } from '../model/names.ts';
 import type { LocalTask } from '../model/types.ts';
 
+/** The start of the warning for a node whose proxy does not work. */
+export const PROXY_PROBLEM_PREFIX = 'cannot serve HTTP routes: ';
+
 /** The parameters of a proxy process that cannot change while it runs. */
 export type ProxyBinding = Readonly<{ networkId: string; httpPort: number; httpsPort: number }>;
 

@@ -102,7 +102,12 @@ async function clusterCheck(
     overlayPaths(membership.networks()),
     objects,
   ]);
-  return { isLocked: false, managers, overlay, nodes: listed && clusterNodes(listed.nodes) };
+  return {
+    isLocked: false,
+    managers,
+    overlay,
+    nodes: listed && clusterNodes(listed.nodes, nodeId),
+  };
 }
 
 async function networkCheck(
@@ -158,12 +163,14 @@ function isLocalAddress(address: string): boolean {
   );
 }
 
-function clusterNodes(nodes: readonly Node[]): readonly ClusterNode[] {
-  return nodes.map(({ spec, description, managerStatus }) => ({
+function clusterNodes(nodes: readonly Node[], ownId: string): readonly ClusterNode[] {
+  return nodes.map(({ id, spec, description, status, managerStatus }) => ({
     hostname: description?.hostname ?? '',
     isManager: spec?.role === NodeRole.MANAGER,
     isReachable: managerStatus?.reachable ?? false,
     version: description === undefined ? 'unknown' : shoalVersionOf({ description }),
     overlayMtu: description?.overlayMtu ?? 0,
+    proxyProblem:
+      id === ownId || status?.state === NodeState.DOWN ? undefined : description?.proxyProblem,
   }));
 }

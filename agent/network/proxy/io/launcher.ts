@@ -8,7 +8,7 @@ import type { Clock } from '../../../../shared/clock.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
 import { replaceFileSync } from '../../../../shared/io/replace-file.ts';
 import type { Log } from '../../../../shared/log.ts';
-import { isAlive, textOf } from '../../../host/process/io/processes.ts';
+import { isAlive } from '../../../host/process/io/processes.ts';
 import { readPid, Supervisor, writePid } from '../../../host/process/io/supervisor.ts';
 import { TOOL_ENV } from '../../kernel/io/run.ts';
 import type { ProxyBinding } from '../attachment.ts';
@@ -65,11 +65,6 @@ export class ProxyLauncher {
   /** Returns the parameters of the running proxy, which an earlier shoald may have started. */
   async running(): Promise<ProxyBinding | undefined> {
     return this.isRunning() ? JSON.parse(await readFile(this.#paths.binding, 'utf8')) : undefined;
-  }
-
-  /** Returns the last line that the proxy has logged. */
-  lastLogLine(): string {
-    return textOf(this.#paths.log).trimEnd().split('\n').at(-1) ?? '';
   }
 
   /** Creates the proxy's directories, and returns the process without starting it. */

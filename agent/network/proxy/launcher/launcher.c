@@ -2,7 +2,7 @@
  *
  * Listens on both ports in the caller's network namespace, and runs PROGRAM in a sandbox with those sockets as file
  * descriptors 3 and 4 (IPv4), and 5 and 6 (IPv6). If PROGRAM exits, it is restarted with backoff, and new connections
- * wait in the sockets' queues.
+ * wait in the sockets' queues. If its first run fails quickly with code 1, it cannot work and the launcher exits.
  * PROGRAM's output goes to the file LOG, which is rotated. The launcher never accepts a connection.
  *
  * The launcher closes its standard error once it listens. Any earlier output is the reason for a failure.
@@ -122,7 +122,7 @@ static int next_signal(int signals, int output, long long due_ms) {
 
 static void supervise(const struct sandbox *sandbox, char **argv, int signals, const int output[2]) {
   pid_t child = 0;
-  int is_stopping = 0, delay_ms = FIRST_DELAY_MS;
+  int is_stopping = 0, starts = 0, delay_ms = FIRST_DELAY_MS;
   /* When to start the program or, during a stop, when to kill it. 0 means never. */
   long long due_ms = now_ms(), started_ms = 0;
   while (child > 0 || !is_stopping) {
@@ -136,12 +136,14 @@ static void supervise(const struct sandbox *sandbox, char **argv, int signals, c
     }
     if (child > 0 && waitpid(child, &status, WNOHANG) == child) {
       log_exit(status);
+      is_stopping |= starts == 1 && WIFEXITED(status) && WEXITSTATUS(status) == 1 && now_ms() - started_ms < STABLE_AFTER_MS;
       has_exited = 1;
     } else if (due_ms != 0 && now_ms() >= due_ms) {
       due_ms = 0;
       if (child > 0) kill(child, SIGKILL);
       if (is_stopping) continue;
       started_ms = now_ms();
+      starts++;
       child = start(sandbox, argv, output[1]);
       has_exited = child < 0;
       if (has_exited) dprintf(output[1], "cannot create a process: %s\n", strerror(errno));

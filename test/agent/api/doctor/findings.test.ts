@@ -46,6 +46,18 @@ const CASES: readonly [
   [{ disk: { ...WELL.disk, freeFilesRatio: 0.01 } }, 'warning', /inodes/, /prune/],
   [{ isClockSynchronized: false }, 'warning', /not synchronized/, /chrony/],
   [{ warnings: ['a rule drops packets'] }, 'warning', /a rule drops packets/, /./],
+  [
+    { warnings: ['cannot serve HTTP routes: port 80/tcp is already in use on this host'] },
+    'problem',
+    /^this host cannot serve HTTP routes: port 80/,
+    /shoal ingress update/,
+  ],
+  [
+    cluster({ nodes: [node('h1', { proxyProblem: 'cannot serve HTTP routes: no haproxy' })] }),
+    'problem',
+    /^h1 cannot serve HTTP routes: no haproxy/,
+    /retries/,
+  ],
   [cluster({ isLocked: true }), 'problem', /locked/, /docker swarm unlock/],
   [
     cluster({ managers: [{ address: 'b:2377', error: 'ECONNREFUSED' }] }),

@@ -29,3 +29,9 @@ test('newest() keeps the earlier samples if the later message has only held conn
   t.deepEqual(newest(message('old'), message('', [['web', 1]])), message('old', [['web', 1]]));
   t.deepEqual(newest(undefined, message('new')), message('new'));
 });
+
+test("newest() keeps the proxy's latest sample", (t) => {
+  const sampled = (windowMs: number) => TaskSamples.fromPartial({ proxy: { windowMs } });
+  t.deepEqual(newest(sampled(1), message('')), sampled(1));
+  t.deepEqual(newest(sampled(1), sampled(2)), sampled(2));
+});

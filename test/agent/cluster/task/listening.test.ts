@@ -4,6 +4,7 @@ import test, { type ExecutionContext } from 'ava';
 import { hasUnread, openPortsOf } from '../../../../agent/cluster/task/io/listening.ts';
 import {
   expectedPorts,
+  hasUnreadInput,
   openPorts,
   readinessDelayMs,
   untilReady,
@@ -58,6 +59,11 @@ for (const [what, task, expected] of [
     { ports: PUBLISHED, networks: NETWORKS },
     '80/tcp 53/udp 443/tcp',
   ],
+  [
+    "a route's port takes precedence over published ports",
+    { ports: PUBLISHED, serviceLabels: { 'shoal.http.host': 'a.test', 'shoal.http.port': '81' } },
+    '81/tcp',
+  ],
   ['exposed ports are the fallback', { networks: NETWORKS }, '8080/tcp 90/udp'],
   ['only published ports count without a network', { ports: PUBLISHED }, '80/tcp 53/udp 443/tcp'],
   ['none without a network or published ports', {}, undefined],
@@ -98,7 +104,7 @@ for (const [published, exposed, open, seconds] of WAITS) {
   });
 }
 
-function waiting(t: ExecutionContext, ranMs = 0) {
+function waiting(t: ExecutionContext, ranMs = 0, isAwaited = false) {
   const clock = new ManualClock();
   const stop = new AbortController();
   const seen = { open: set(''), looks: 0, notYet: 0, over: '' };
@@ -109,7 +115,7 @@ function waiting(t: ExecutionContext, ranMs = 0) {
   const notYet = () => {
     seen.notYet += 1;
   };
-  const options = { clock, signal: stop.signal, ranMs, notYet };
+  const options = { clock, signal: stop.signal, ranMs, notYet, isAwaited: () => isAwaited };
   const expected = { ports: set('80/tcp'), arePublished: true };
   void untilReady(look, expected, options).then((end) => {
     seen.over = stop.signal.aborted ? 'stopped' : end;
@@ -135,6 +141,26 @@ test('a process that never listens is polled four times a second for a bounded t
   await clock.advance(2_000);
   t.is(seen.over, 'silent');
 });
+
+test('a process that clients are waiting for is detected within 20 ms', async (t) => {
+  const { clock, seen } = waiting(t, 0, true);
+  await clock.advance(2_000);
+  seen.open = set('80/tcp');
+  await clock.advance(20);
+  t.is(seen.over, 'listening');
+});
+
+for (const [remote, state, isPending] of [
+  ['0340FEA9', '01', true],
+  [`${'0'.repeat(16)}FFFF00000340FEA9`, '01', true],
+  ['0340FEA9', '08', false],
+  ['0140FEA9', '01', false],
+] as const) {
+  test(`a connection from ${remote} in state ${state} delays a stop: ${isPending}`, (t) => {
+    const connection = line('0B01500A:0050', state).replace('00000000:0000', `${remote}:8000`);
+    t.is(hasUnreadInput(HEAD + line('00000000:0050', '0A') + connection), isPending);
+  });
+}
 
 test('a long-running process is ready at the first poll', async (t) => {
   const { seen } = waiting(t, 60_000);

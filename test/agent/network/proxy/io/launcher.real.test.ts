@@ -114,6 +114,14 @@ test('a missing binary and a port in use are reported', async (t) => {
   t.is(JSON.parse(output), 'port 80/tcp is already in use on this host');
 });
 
+test('the ports are freed if the proxy rejects its first configuration', async (t) => {
+  const host = await createHost(t);
+  await host.start('/usr/sbin/haproxy', '-f', '/missing.cfg');
+  await until(() => !isAlive(host.launcher()));
+  t.is(await host.listeners(), '');
+  t.regex(textOf(join(host.directory, 'proxy.log')), /missing\.cfg/);
+});
+
 test('the log is rotated, and a program that ignores the stop signal is killed', async (t) => {
   const host = await createHost(t);
   await host.start(

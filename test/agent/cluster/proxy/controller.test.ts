@@ -1,0 +1,247 @@
+import test from 'ava';
+import {
+  ProxyController,
+  type ProxyControllerDeps,
+} from '../../../../agent/cluster/proxy/controller.ts';
+import { AssignmentSet } from '../../../../agent/cluster/task/assignment-set.ts';
+import type { ProxyBinding } from '../../../../agent/network/proxy/attachment.ts';
+import type { ProxyUpdate } from '../../../../agent/network/proxy/types.ts';
+import { ShoalError } from '../../../../shared/errors.ts';
+import type { TaskSamples } from '../../../../shared/gen/shoal/v1/autoscale.ts';
+import type { AssignmentChange } from '../../../../shared/gen/shoal/v1/dispatcher.ts';
+import { silentLog } from '../../../../shared/log.ts';
+import { ManualClock, settle } from '../../../support/manual-clock.ts';
+import { partialFake } from '../../../support/partial-fake.ts';
+import { endpoint, ingress, message, removal, routes, settings } from './items.ts';
+
+const BINDING = { networkId: 'in', httpPort: 80, httpsPort: 443 };
+const ROUTED = [ingress(), settings(), routes('a'), endpoint('a1')];
+const IN_USE = new ShoalError('failed-precondition', 'port 80/tcp is already in use on this host');
+
+async function createHost(running?: ProxyBinding) {
+  const clock = new ManualClock();
+  const set = new AssignmentSet();
+  const kernelListeners = new Set<(revision: number) => void>();
+  const host = {
+    running,
+    isAttached: false,
+    kernelRevision: 0,
+    /** The results of the next updates. */
+    blocker: Promise.resolve(),
+    error: undefined as Error | undefined,
+    held: 0,
+    onHeld: (): void => undefined,
+    updates: [] as ProxyUpdate[],
+    sent: [] as TaskSamples[],
+    reported: [] as number[],
+  };
+  let prepared: ProxyBinding | undefined;
+  const stop = async () => {
+    host.running = undefined;
+  };
+  const attach = () => {
+    host.isAttached = true;
+  };
+  const deps: ProxyControllerDeps = {
+    launcher: {
+      logFile: '/run/proxy.log',
+      isRunning: () => host.running !== undefined,
+      running: async () => host.running,
+      prepare: async (binding) => {
+        prepared = binding;
+        return partialFake({});
+      },
+      stop,
+      remove: stop,
+    },
+    open: async (_process, onHeld) => {
+      host.onHeld = onHeld;
+      return {
+        apply: async (update) => {
+          await host.blocker;
+          if (host.error !== undefined) throw host.error;
+          host.running ??= prepared;
+          host.updates.push(update);
+        },
+        sample: async () => ({ windowMs: 1_000, routes: [] }),
+        heldRequests: async () => [{ key: 'a', serviceId: 'a', total: host.held }],
+        close: async () => undefined,
+      };
+    },
+    dataPlane: {
+      get appliedRevision() {
+        return host.kernelRevision;
+      },
+      onApplied: (listener) => {
+        kernelListeners.add(listener);
+        return () => kernelListeners.delete(listener);
+      },
+      expect: attach,
+      attach: async () => {
+        attach();
+        return partialFake({ netnsPath: '/run/netns/proxy' });
+      },
+      detach: async () => {
+        host.isAttached = false;
+      },
+    },
+    send: (samples) => host.sent.push(samples),
+    clock,
+    log: silentLog,
+  };
+  const controller = new ProxyController(deps);
+  controller.onApplied((revision) => host.reported.push(revision));
+  await controller.adopt();
+  const applyInKernel = (revision: number) => {
+    host.kernelRevision = revision;
+    for (const listener of kernelListeners) listener(revision);
+    return settle();
+  };
+  const receive = (revision: number, changes: AssignmentChange[]) => {
+    const assignments = message(revision, changes, set.revision === 0);
+    set.apply(assignments);
+    controller.assignments(assignments, set);
+    return settle();
+  };
+  const assign = async (revision: number, changes: AssignmentChange[]) => {
+    await receive(revision, changes);
+    await applyInKernel(revision);
+  };
+  return { host, controller, clock, receive, applyInKernel, assign };
+}
+
+test('the proxy runs, and timers exist, only while the node has routes', async (t) => {
+  const { host, clock, assign } = await createHost();
+  await assign(1, [ingress(), endpoint('a1')]);
+  t.deepEqual([host.running, host.isAttached, clock.timers], [undefined, false, 0]);
+  await assign(2, [settings(), routes('a')]);
+  t.deepEqual([host.running, host.isAttached], [BINDING, true]);
+  t.deepEqual(host.updates[0]?.services.get('a')?.backends, new Map([['a1', '10.0.0.1']]));
+  await assign(3, [settings(), routes('a')].map(removal));
+  t.deepEqual([host.running, host.isAttached, clock.timers], [undefined, false, 0]);
+  t.deepEqual(host.reported, [1, 2, 3]);
+});
+
+test('the applied revision waits for the proxy, and changes are batched meanwhile', async (t) => {
+  const { host, assign } = await createHost();
+  await assign(1, ROUTED);
+  await assign(2, [endpoint('c9')]);
+  const slow = Promise.withResolvers<void>();
+  host.blocker = slow.promise;
+  await assign(5, [endpoint('a1', false)]);
+  await assign(6, [endpoint('a2')]);
+  await assign(7, [endpoint('a3')]);
+  t.deepEqual(host.reported, [1, 2]);
+  slow.resolve();
+  await settle();
+  t.deepEqual(host.reported, [1, 2, 5, 7]);
+  t.deepEqual(
+    host.updates.map(({ complete, services }) => [complete, services.get('a')?.backends.size]),
+    [
+      [true, 1],
+      [false, 0],
+      [false, 2],
+    ],
+  );
+});
+
+test('an update waits for the kernel only if a backend is new to it, and for a limited time', async (t) => {
+  const { host, clock, assign, receive } = await createHost();
+  await assign(1, [...ROUTED, endpoint('a2', false)]);
+  await receive(2, [endpoint('a2')]);
+  t.is(host.updates.length, 2);
+  await receive(3, [endpoint('a3')]);
+  t.is(host.updates.length, 2);
+  await clock.advance(1_000);
+  t.is(host.updates.length, 3);
+  t.deepEqual(host.reported, [1]);
+});
+
+test('a proxy that cannot start is reported and retried, and does not delay drains', async (t) => {
+  const { host, controller, clock, assign } = await createHost();
+  host.error = IN_USE;
+  await assign(1, ROUTED);
+  await assign(2, [endpoint('a1', false)]);
+  await clock.advance(60_000);
+  t.is(controller.problem, `cannot serve HTTP routes: ${IN_USE.message}`);
+  t.deepEqual(host.reported, [1, 2]);
+  host.error = undefined;
+  await clock.advance(5_000);
+  t.deepEqual([controller.problem, host.running], [undefined, BINDING]);
+  t.like(host.updates, [{ complete: true }]);
+  t.is(host.updates[0]?.services.get('a')?.backends.size, 0);
+});
+
+test('the removal of the last route ends the retries and the problem', async (t) => {
+  const { host, controller, clock, assign } = await createHost();
+  host.error = IN_USE;
+  await assign(1, ROUTED);
+  await assign(2, [settings(), routes('a')].map(removal));
+  t.deepEqual([controller.problem, host.isAttached, clock.timers], [undefined, false, 0]);
+});
+
+test('a running proxy that has missed a change delays drains until it has caught up', async (t) => {
+  const { host, controller, clock, assign } = await createHost();
+  await assign(1, ROUTED);
+  host.error = new Error('timed out');
+  await assign(2, [endpoint('a1', false)]);
+  await assign(3, [endpoint('a2')]);
+  t.deepEqual([host.reported, host.running], [[1], BINDING]);
+  t.is(controller.problem, 'cannot serve HTTP routes: timed out (/run/proxy.log)');
+  host.error = undefined;
+  await clock.advance(5_000);
+  t.deepEqual(host.reported, [1, 3]);
+  t.true(host.updates.at(-1)?.complete);
+});
+
+test('an adopted proxy is left alone until the managers have sent assignments', async (t) => {
+  const { host, controller, clock, assign, applyInKernel } = await createHost(BINDING);
+  await applyInKernel(4);
+  await clock.advance(60_000);
+  t.deepEqual([host.updates, host.reported, host.isAttached], [[], [], true]);
+  await assign(4, ROUTED);
+  t.deepEqual(host.reported, [4]);
+  await controller.close();
+  t.is(host.running, BINDING);
+  t.is(clock.timers, 0);
+});
+
+test('an adopted proxy is stopped if its routes are gone', async (t) => {
+  const { host, assign } = await createHost(BINDING);
+  await assign(4, [ingress()]);
+  t.deepEqual([host.running, host.isAttached, host.reported], [undefined, false, [4]]);
+});
+
+test('other ports or another ingress network replace the process', async (t) => {
+  const { host, assign } = await createHost();
+  await assign(1, ROUTED);
+  await assign(2, [settings(8080)]);
+  t.deepEqual(host.running, { ...BINDING, httpPort: 8080 });
+  await assign(3, [removal(ingress()), ingress('new')]);
+  t.deepEqual(host.running, { ...BINDING, httpPort: 8080, networkId: 'new' });
+  t.true(host.updates.every(({ complete }) => complete));
+});
+
+test('samples are sent every second, and held requests without delay', async (t) => {
+  const { host, clock, assign } = await createHost();
+  await assign(1, ROUTED);
+  host.held = 1;
+  host.onHeld();
+  await settle();
+  t.deepEqual(host.sent.splice(0), [{ samples: [], knocks: [{ serviceId: 'a', connections: 1 }] }]);
+  host.held = 3;
+  host.onHeld();
+  await clock.advance(2_000);
+  t.deepEqual(
+    host.sent.map(({ knocks, proxy }) => proxy?.windowMs ?? knocks[0]?.connections),
+    [2, 1_000, 1_000],
+  );
+});
+
+test('a proxy whose process has vanished sends no samples and is started again', async (t) => {
+  const { host, clock, assign } = await createHost();
+  await assign(1, ROUTED);
+  host.running = undefined;
+  await clock.advance(3_000);
+  t.deepEqual([host.running, host.sent], [BINDING, []]);
+});

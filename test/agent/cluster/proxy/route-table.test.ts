@@ -1,0 +1,67 @@
+import assert from 'node:assert/strict';
+import test from 'ava';
+import { RouteTable } from '../../../../agent/cluster/proxy/route-table.ts';
+import { AssignmentSet } from '../../../../agent/cluster/task/assignment-set.ts';
+import fc from '../../../support/properties.ts';
+import * as items from './items.ts';
+
+const { certificate, challenge, endpoint, message, removal, routes, settings, settingsOf } = items;
+
+const anyChange = fc
+  .tuple(
+    fc.oneof(
+      fc.tuple(fc.constantFrom('a', 'b'), fc.boolean()).map((args) => routes(...args)),
+      fc
+        .tuple(fc.constantFrom('a1', 'a2', 'b3', 'c4'), fc.boolean(), fc.constantFrom('in', 'app'))
+        .map((args) => endpoint(...args)),
+      fc.constantFrom(certificate('x'), certificate('x', 'new'), challenge('t'), challenge('u')),
+    ),
+    fc.nat(3),
+  )
+  .map(([change, roll]) => (roll === 0 ? removal(change) : change));
+
+test('incremental updates add up to the complete update', (t) => {
+  fc.assert(
+    fc.property(fc.array(fc.array(anyChange, { maxLength: 6 }), { maxLength: 12 }), (batches) => {
+      const [set, table] = [new AssignmentSet(), new RouteTable('in', settingsOf())];
+      const sums = { services: new Map(), certificates: new Map(), challenges: new Map() };
+      for (const [revision, changes] of batches.entries()) {
+        set.apply(message(revision, changes));
+        table.apply(changes, revision);
+        const fresh = new RouteTable('in', settingsOf());
+        fresh.apply(set.items(), revision);
+        const whole = fresh.take(true).update;
+        const update = table.hasChanges ? table.take(false).update : undefined;
+        for (const kind of ['services', 'certificates', 'challenges'] as const) {
+          for (const [key, value] of update?.[kind] ?? []) {
+            if (value === undefined) sums[kind].delete(key);
+            else sums[kind].set(key, value);
+          }
+          assert.deepEqual(sums[kind], whole[kind]);
+        }
+      }
+    }),
+  );
+  t.pass();
+});
+
+test('only ready endpoints of routed services on the ingress network cause an update', (t) => {
+  const table = new RouteTable('in', settingsOf());
+  table.apply([routes('a'), routes('b')], 1);
+  table.take(true);
+  table.apply([endpoint('a1', false), endpoint('a2', true, 'app'), endpoint('c3')], 2);
+  t.false(table.hasChanges);
+  table.apply([endpoint('a1')], 3);
+  const { update, kernelRevision } = table.take(false);
+  t.deepEqual([...update.services.keys()], ['a']);
+  t.deepEqual(update.services.get('a')?.backends, new Map([['a1', '10.0.0.1']]));
+  t.is(kernelRevision, 2, 'the kernel has routed the task since its endpoint appeared');
+});
+
+test("the proxy's items are never saved to disk", (t) => {
+  const set = new AssignmentSet();
+  const changes = [settings(), routes('a'), certificate('x'), challenge('t')];
+  set.apply(message(1, changes, true));
+  t.deepEqual(set.forDisk().changes, []);
+  t.deepEqual(set.changesForDisk(changes.map(({ key }) => key)).changes, []);
+});
