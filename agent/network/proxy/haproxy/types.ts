@@ -3,8 +3,8 @@ import type { HttpProxy } from '../types.ts';
 /** Starts, finds and stops the HAProxy master process. */
 export interface ProxyProcess {
   /**
-   * A directory on a tmpfs for the configuration and the private keys. The proxy's user can read the files that are
-   * created there with mode 0640, and cannot write to it. The process sees it under the same path.
+   * A directory on a tmpfs for the configuration and the private keys. Its files have mode 0644, so only root and the
+   * proxy's user must be able to reach it. The process sees it under the same path.
    */
   readonly directory: string;
   /** A directory that only root and the proxy's user can access. HAProxy creates its Unix sockets there. */
@@ -13,7 +13,7 @@ export interface ProxyProcess {
   readonly listeners: Readonly<{ http: readonly number[]; https: readonly number[] }>;
   /** Reports whether the process runs, including one that an earlier shoald started. */
   isRunning(): Promise<boolean>;
-  /** Starts `haproxy` with these arguments. It stays in the foreground. The implementation must not restart it. */
+  /** Starts `haproxy` in the foreground. The implementation can restart it with the same arguments when it exits. */
   start(args: readonly string[]): Promise<void>;
   /** Terminates the process and its workers, if they run, and waits for them to exit. */
   stop(): Promise<void>;
@@ -22,4 +22,12 @@ export interface ProxyProcess {
 export interface Haproxy extends HttpProxy {
   /** Stops supervising the process and leaves it running. */
   close(): Promise<void>;
+}
+
+/** Writes files that the proxy's user can read. */
+export interface Files {
+  /** Replaces the file atomically. */
+  write(path: string, content: string): void;
+  /** Removes the file if it exists. */
+  remove(path: string): void;
 }

@@ -1,0 +1,141 @@
+import { backendName } from './backend-pool.ts';
+import type { Layout } from './layout.ts';
+import { DEFAULT_TIMEOUT_MS } from './route-entries.ts';
+import { BUCKET_MAP, backendRules, ERROR_PAGES, frontendRules, HOLD_SCRIPT } from './rules.ts';
+import { MAPS, type Tables } from './tables.ts';
+import type { ProxyProcess } from './types.ts';
+
+export type ProcessOptions = Readonly<{
+  layout: Layout;
+  listeners: ProxyProcess['listeners'];
+  threads: number;
+}>;
+
+/** Entries of the table `activity` expire after this time without a request. */
+export const ACTIVITY_EXPIRY_MS = 5000;
+
+/** Returns the part of the configuration that does not depend on the routes. */
+export function baseConfig({ layout, listeners, threads }: ProcessOptions): string {
+  const tls = `ssl crt-list ${layout.certificateList} strict-sni alpn h2,http/1.1`;
+  const relay = `server successor unix@${layout.relaySocket} pool-max-conn 0`;
+  return [
+    section('global', [
+      `nbthread ${threads}`,
+      'fd-hard-limit 131072',
+      `stats socket ${layout.workerSocket} mode 600 level admin`,
+      'stats timeout 24d',
+      'log ring@held format raw daemon debug debug',
+      `lua-load ${layout.script}`,
+      'ssl-default-bind-options ssl-min-ver TLSv1.2',
+      'ssl-default-bind-ciphers ECDHE+AESGCM:ECDHE+CHACHA20',
+    ]),
+    section('ring held', ['size 16384']),
+    section('defaults clients', [
+      'mode http',
+      'timeout http-request 10s',
+      // Longer than the 60 s for which common load balancers reuse an idle connection.
+      'timeout http-keep-alive 75s',
+      'timeout client 5m',
+      'timeout client-fin 30s',
+      'option clitcpka',
+      'option idle-close-on-response',
+      ...ERROR_PAGES,
+    ]),
+    section('frontend http', [
+      ...listeners.http.map((fd) => `bind fd@${fd}`),
+      ...frontendRules('http', layout),
+    ]),
+    section('frontend https', [
+      ...listeners.https.map((fd) => `bind fd@${fd} ${tls}`),
+      ...frontendRules('https', layout),
+    ]),
+    section('frontend relay', [
+      `bind unix@${layout.relaySocket} mode 600`,
+      ...frontendRules('relay', layout),
+    ]),
+    section('defaults internal', ['mode http', 'timeout connect 10s', 'timeout server 24h']),
+    section('backend relay-h1', [relay]),
+    section('backend relay-h2', [`${relay} proto h2`]),
+    section('backend activity', [
+      `stick-table type string len 16 size 256k expire ${ACTIVITY_EXPIRY_MS}ms store conn_cnt`,
+    ]),
+    section('backend held', [
+      'stick-table type string len 16 size 64k expire 1m store conn_cnt,conn_cur',
+    ]),
+    section('backend logins', ['stick-table type binary len 32 size 16k expire 10m']),
+    section('backend failed-logins', [
+      'stick-table type ipv6 size 64k expire 1m store http_req_rate(10s)',
+    ]),
+    // HAProxy loads only the maps that a rule refers to.
+    section(
+      'backend state',
+      [layout.map('certificates'), layout.loaded].map(
+        (path) => `http-request set-var(txn.unused) str(),map(${path})`,
+      ),
+    ),
+    section('defaults routes', [
+      'mode http',
+      'balance leastconn',
+      'timeout connect 1s',
+      `timeout server ${DEFAULT_TIMEOUT_MS}ms`,
+      'timeout tunnel 24h',
+      'retries 3',
+      'option redispatch 1',
+      'retry-on conn-failure empty-response',
+      // Detects a lost node while a request waits for its response.
+      'option srvtcpka',
+      'srvtcpka-idle 5s',
+      'srvtcpka-intvl 1s',
+      'srvtcpka-cnt 4',
+      ...ERROR_PAGES,
+      ...backendRules(layout),
+    ]),
+  ].join('');
+}
+
+/** Returns the contents of all files except the certificates, by path. The configuration file is last. */
+export function renderFiles(
+  options: ProcessOptions,
+  tables: Tables,
+  backends: number,
+  version: string,
+): Map<string, string> {
+  const { layout } = options;
+  const files = new Map(MAPS.map((name) => [layout.map(name), lines(tables.of(name))]));
+  const realms = [...tables.of('users').keys()].map((realm) => [`realm/${realm}`, '1'] as const);
+  const hosts = [...tables.of('certificates').keys()];
+  return files
+    .set(layout.loaded, lines([['version', version], ['backends', `${backends}`], ...realms]))
+    .set(layout.certificateList, lines(hosts.map((host) => [layout.certificate(host), host])))
+    .set(layout.buckets, BUCKET_MAP)
+    .set(layout.script, HOLD_SCRIPT)
+    .set(layout.config, baseConfig(options) + backendSections(tables, backends) + userList(tables));
+}
+
+function backendSections(tables: Tables, count: number): string {
+  const servers = Map.groupBy(tables.of('servers'), ([key]) => key.slice(0, key.indexOf('/')));
+  return Array.from({ length: count }, (_, index) => {
+    const name = backendName(index);
+    return section(`backend ${name}`, [
+      'use-server %[var(txn.task)] if { var(txn.task) -m found }',
+      ...(servers.get(name) ?? []).map(
+        ([key, target]) => `server ${key.slice(name.length + 1)} ${target}`,
+      ),
+    ]);
+  }).join('');
+}
+
+function userList(tables: Tables): string {
+  const users = [...tables.of('users')].flatMap(([realm, logins]) =>
+    logins.split(' ').map((login) => `user ${realm}-${login.replace(':', ' password ')}`),
+  );
+  return section('userlist users', users);
+}
+
+function section(title: string, directives: readonly string[]): string {
+  return `${title}\n${directives.map((directive) => `  ${directive}\n`).join('')}`;
+}
+
+function lines(pairs: Iterable<readonly [string, string]>): string {
+  return Array.from(pairs, ([key, value]) => `${key} ${value}\n`).join('');
+}

@@ -1,0 +1,122 @@
+import type { HttpIngressSettings } from '../../../../shared/gen/shoal/v1/ingress.ts';
+import type { Log } from '../../../../shared/log.ts';
+import { normalizeRange } from '../../../../shared/model/http/route-options.ts';
+import type { ProxiedService, ProxyUpdate } from '../types.ts';
+import type { BackendPool } from './backend-pool.ts';
+import { type Digest, hostEntries, planRoute, type RoutePlan } from './route-entries.ts';
+import { DesiredTables, type Entry } from './tables.ts';
+import { isChallenge, isUsableLogin, isUsableRoute } from './validate.ts';
+
+/** The route that a backend serves. */
+export type BackendUse = Readonly<{
+  serviceId: string;
+  route: string;
+  canary: boolean;
+  isHolding: boolean;
+}>;
+
+/** Converts updates to tables. The cost of an update depends on the services and host names that it changes. */
+export class DesiredState {
+  readonly tables = new DesiredTables();
+  readonly pool: BackendPool;
+  readonly #digest: Digest;
+  readonly #log: Log;
+  readonly #plans = new Map<string, readonly RoutePlan[]>();
+  readonly #plansByHost = new Map<string, Set<RoutePlan>>();
+
+  constructor(pool: BackendPool, digest: Digest, log: Log) {
+    this.pool = pool;
+    this.#digest = digest;
+    this.#log = log;
+  }
+
+  /** Applies everything except the certificates. */
+  update({ complete, settings, services, challenges }: ProxyUpdate): void {
+    this.tables.replace('settings', settingsEntries(settings));
+    if (complete) {
+      for (const id of [...this.#plans.keys()]) if (!services.has(id)) this.#setService(id);
+      for (const token of [...this.tables.of('challenges').keys()]) this.#setChallenge(token);
+    }
+    for (const [id, service] of services) this.#setService(id, service);
+    for (const [token, answer] of challenges) this.#setChallenge(token, answer);
+    if (complete) this.pool.retain(new Set(this.tables.of('owners').values()));
+  }
+
+  useOf(backend: string): BackendUse | undefined {
+    const [serviceId = '', route, canary] = this.tables.of('owners').get(backend)?.split('/') ?? [];
+    const plan = this.#plans.get(serviceId)?.find((each) => each.route.name === route);
+    return (
+      plan && {
+        serviceId,
+        route: plan.route.name,
+        canary: canary !== undefined || plan.isAllCanary,
+        isHolding: plan.isHolding,
+      }
+    );
+  }
+
+  #setChallenge(token: string, answer?: string): void {
+    const isValid = answer !== undefined && isChallenge(token, answer);
+    this.tables.replace(`challenge ${token}`, isValid ? [['challenges', token, answer]] : []);
+  }
+
+  #setService(id: string, service?: ProxiedService): void {
+    const before = this.#plans.get(id) ?? [];
+    const plans = service === undefined ? [] : this.#plan(id, service);
+    if (plans.length === 0) this.#plans.delete(id);
+    else this.#plans.set(id, plans);
+    const kept = new Set(plans.flatMap(({ owners }) => owners));
+    for (const owner of before.flatMap(({ owners }) => owners)) {
+      if (!kept.has(owner)) this.pool.release(owner);
+    }
+    this.tables.replace(
+      `service ${id}`,
+      plans.flatMap(({ entries }) => entries),
+    );
+
+    for (const plan of before) {
+      for (const host of plan.route.hosts) this.#plansByHost.get(host)?.delete(plan);
+    }
+    for (const plan of plans) {
+      for (const host of plan.route.hosts) {
+        this.#plansByHost.set(
+          host,
+          (this.#plansByHost.get(host) ?? new Set<RoutePlan>()).add(plan),
+        );
+      }
+    }
+    for (const host of new Set([...before, ...plans].flatMap(({ route }) => route.hosts))) {
+      const current = [...(this.#plansByHost.get(host) ?? [])];
+      if (current.length === 0) this.#plansByHost.delete(host);
+      this.tables.replace(`host ${host}`, hostEntries(host, current));
+    }
+  }
+
+  #plan(id: string, service: ProxiedService): RoutePlan[] {
+    const { routes } = service.routes;
+    // If only the invalid route were omitted, a shorter prefix of the service would serve its paths without its guards.
+    if (!routes.every((route) => isUsableRoute(id, route))) {
+      this.#log.warn('ignoring the routes of a service because one is invalid', { service: id });
+      return [];
+    }
+    const logins = routes.flatMap(({ basicAuth }) => Object.entries(basicAuth?.hashes ?? {}));
+    if (!logins.every(([user, hash]) => isUsableLogin(user, hash))) {
+      this.#log.warn('ignoring users whose password hashes are unsupported or too expensive', {
+        service: id,
+      });
+    }
+    const acquire = (owner: string) => this.pool.acquire(owner);
+    return routes.map((route) => planRoute(id, service, route, acquire, this.#digest));
+  }
+}
+
+function settingsEntries(settings: HttpIngressSettings): Entry[] {
+  const peers = settings.proxyProtocol ? 'protocol-peers' : 'header-peers';
+  const entries = settings.trustedProxies
+    .flatMap((range) => normalizeRange(range) ?? [])
+    .map((range): Entry => [peers, range, '1']);
+  if (settings.httpsPort !== 0 && settings.httpsPort !== 443) {
+    entries.push(['settings', 'https-port', `:${settings.httpsPort}`]);
+  }
+  return entries;
+}

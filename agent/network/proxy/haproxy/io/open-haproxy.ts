@@ -1,0 +1,50 @@
+import { hash } from 'node:crypto';
+import { closeSync, fchmodSync, openSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { availableParallelism } from 'node:os';
+import { dirname } from 'node:path';
+import type { Clock } from '../../../../../shared/clock.ts';
+import type { Log } from '../../../../../shared/log.ts';
+import { HaproxyController } from '../controller.ts';
+import { layoutOf } from '../layout.ts';
+import type { Files, Haproxy, ProxyProcess } from '../types.ts';
+import { unixSockets } from './sockets.ts';
+
+const MAX_THREADS = 8;
+
+type Options = Readonly<{
+  process: ProxyProcess;
+  /** Called when the proxy starts to hold a request. */
+  onHeld: () => void;
+  clock: Clock;
+  log: Log;
+}>;
+
+/** Returns the proxy. Its process starts with the first update. */
+export function openHaproxy(options: Options): Haproxy {
+  return new HaproxyController({
+    ...options,
+    layout: layoutOf(options.process),
+    listeners: options.process.listeners,
+    threads: Math.min(availableParallelism(), MAX_THREADS),
+    sockets: unixSockets,
+    files,
+    digest: (text) => hash('sha256', text).slice(0, 24),
+  });
+}
+
+/** The proxy's user can write to the directory, so these functions never follow a symbolic link in it. */
+const files: Files = {
+  write(path, content) {
+    const temporary = `${dirname(path)}/file.tmp`;
+    rmSync(temporary, { force: true });
+    const fd = openSync(temporary, 'wx');
+    try {
+      fchmodSync(fd, 0o644);
+      writeFileSync(fd, content);
+    } finally {
+      closeSync(fd);
+    }
+    renameSync(temporary, path);
+  },
+  remove: (path) => rmSync(path, { force: true }),
+};

@@ -1,0 +1,58 @@
+import { connect } from 'node:net';
+import { ShoalError } from '../../../../../shared/errors.ts';
+import type { Sockets } from '../runtime-api.ts';
+
+const IDLE_TIMEOUT_MS = 60_000;
+const MAX_OUTPUT_LENGTH = 256 * 2 ** 20;
+/** In interactive mode, HAProxy prints this after each command's output. */
+const PROMPT = '\n> ';
+
+export const unixSockets: Sockets = {
+  async run(path, commands) {
+    const output = await exchange(path, `prompt\n${commands.join('\n')}\nquit\n`);
+    const outputs = output.split(PROMPT).slice(1, -1);
+    if (outputs.length !== commands.length) {
+      throw new ShoalError('unavailable', 'HAProxy closed the connection during a command');
+    }
+    // Each line of a payload is acknowledged with a plus sign.
+    return outputs.map((each) => each.replace(/^(\n?\+ )+/, '').trim());
+  },
+
+  ask: (path, command) => exchange(path, `${command}; quit\n`),
+
+  accepts: (path) =>
+    new Promise((resolve) => {
+      const socket = connect(path, () => {
+        socket.destroy();
+        resolve(true);
+      });
+      // EAGAIN means that the listener's backlog is full.
+      socket.on('error', (error: NodeJS.ErrnoException) => resolve(error.code === 'EAGAIN'));
+    }),
+
+  follow(path, command, onOutput, onClose) {
+    const socket = connect(path);
+    socket.on('data', onOutput).on('close', onClose);
+    socket.on('error', () => socket.destroy());
+    socket.write(`${command}\n`);
+    return () => socket.off('close', onClose).destroy();
+  },
+};
+
+/** Sends the input and returns everything that arrives until HAProxy closes the connection. */
+function exchange(path: string, input: string): Promise<string> {
+  return new Promise((resolve, reject) => {
+    let output = '';
+    const socket = connect(path).setEncoding('latin1');
+    socket.setTimeout(IDLE_TIMEOUT_MS, () => socket.destroy(new Error('timeout')));
+    socket.on('data', (text: string) => {
+      output += text;
+      if (output.length > MAX_OUTPUT_LENGTH) socket.destroy(new Error('the output is too long'));
+    });
+    socket.on('error', (cause) => {
+      reject(new ShoalError('unavailable', `cannot reach HAProxy: ${cause.message}`, { cause }));
+    });
+    socket.on('close', () => resolve(output));
+    socket.write(input);
+  });
+}

@@ -1,0 +1,38 @@
+import { ShoalError } from '../../../../shared/errors.ts';
+import type { MapName } from './tables.ts';
+import type { ProxyProcess } from './types.ts';
+
+export type Layout = ReturnType<typeof layoutOf>;
+
+/** Returns the paths of HAProxy's files and sockets. */
+export function layoutOf({
+  directory,
+  socketDirectory,
+}: Pick<ProxyProcess, 'directory' | 'socketDirectory'>) {
+  for (const path of [directory, socketDirectory]) {
+    if (!/^[\w./+-]+$/.test(path)) {
+      throw new ShoalError(
+        'invalid-argument',
+        `the HTTP proxy cannot use the directory "${path}": use a run directory whose path has only letters, digits and the characters . _ + -`,
+      );
+    }
+  }
+  return {
+    config: `${directory}/haproxy.cfg`,
+    script: `${directory}/hold.lua`,
+    buckets: `${directory}/buckets.map`,
+    /** Describes the parts of the configuration that only a reload changes. */
+    loaded: `${directory}/loaded.map`,
+    certificateList: `${directory}/certificates.list`,
+    certificate: (host: string) => `${directory}/${fileNameOf(host)}`,
+    map: (name: MapName) => `${directory}/${name}.map`,
+    masterSocket: `${socketDirectory}/master`,
+    workerSocket: `${socketDirectory}/worker`,
+    relaySocket: `${socketDirectory}/relay`,
+  };
+}
+
+/** A host name can be too long for a suffix. The underscore separates certificates from the other files. */
+function fileNameOf(host: string): string {
+  return `_${host.replace('*', '_')}`;
+}

@@ -1,0 +1,158 @@
+import type { Clock } from '../../../../shared/clock.ts';
+import type { ProxySample, RouteSample } from '../../../../shared/gen/shoal/v1/ingress.ts';
+import { LATENCY_BOUNDS_MS } from '../../../../shared/model/http/latency.ts';
+import type { HeldConnections } from '../../model/types.ts';
+import { ACTIVITY_EXPIRY_MS } from './config.ts';
+import type { BackendUse } from './desired-state.ts';
+import {
+  type BackendCounters,
+  parseStats,
+  parseStickTable,
+  type Run,
+  type TableRow,
+} from './runtime-api.ts';
+
+const ALL_BACKENDS = 'show stat -1 2 -1';
+/** From this number of active backends, one command for all backends is cheaper than one for each. */
+const MANY_BACKENDS = 256;
+const REMINDER_MS = 1000;
+
+/** Converts a worker's counters to samples. It reads only the backends that had requests recently. */
+export class Meter {
+  readonly #clock: Clock;
+  readonly #useOf: (backend: string) => BackendUse | undefined;
+  #counters = new Map<string, BackendCounters>();
+  #activity = new Map<string, TableRow>();
+  /** The backends that had requests in progress at the previous reading, and the numbers of these requests. */
+  #inProgress = new Map<string, number>();
+  #unreported = new Map<string, RouteSample>();
+  #held = new Map<string, { seen: number; total: number; atMs: number }>();
+  #sampledAtMs: number;
+
+  constructor(clock: Clock, useOf: (backend: string) => BackendUse | undefined) {
+    this.#clock = clock;
+    this.#useOf = useOf;
+    this.#sampledAtMs = clock.monotonicMs();
+  }
+
+  /** Continues with a worker whose counters start at zero. */
+  reset(): void {
+    this.#counters.clear();
+    this.#activity.clear();
+    for (const held of this.#held.values()) held.seen = 0;
+  }
+
+  /** Continues with a worker that has been running, and ignores its earlier requests. */
+  async adopt(run: Run): Promise<void> {
+    const [stats = '', activity = ''] = await run([ALL_BACKENDS, 'show table activity']);
+    this.#counters = parseStats(stats);
+    this.#activity = parseStickTable(activity);
+    for (const [backend, { current }] of this.#counters) {
+      if (current > 0) this.#inProgress.set(backend, current);
+    }
+  }
+
+  /** Reads the counters. The next sample includes the result. */
+  async read(run: Run): Promise<void> {
+    const [activityOutput = '', heldOutput = ''] = await run([
+      'show table activity',
+      'show table held',
+    ]);
+    const activity = parseStickTable(activityOutput);
+    const held = parseStickTable(heldOutput);
+    const active = new Set(
+      [...activity.keys(), ...held.keys(), ...this.#inProgress.keys()].filter((key) =>
+        /^b\d+$/.test(key),
+      ),
+    );
+    const hasGap = this.#clock.monotonicMs() - this.#sampledAtMs > ACTIVITY_EXPIRY_MS / 2;
+    const outputs = await run(
+      hasGap || active.size >= MANY_BACKENDS
+        ? [ALL_BACKENDS]
+        : Array.from(active, (backend) => `show stat ${backend} 2 -1`),
+    );
+
+    const inProgress = new Map<string, number>();
+    for (const [backend, now] of parseStats(outputs.join('\n'))) {
+      const before = this.#counters.get(backend);
+      this.#counters.set(backend, now);
+      const waiting = this.#useOf(backend)?.isHolding ? (held.get(backend)?.current ?? 0) : 0;
+      const current = now.current + waiting;
+      if (current > 0) inProgress.set(backend, current);
+      const requests = increase(before?.requests, now.requests);
+      const concurrent = (current + (this.#inProgress.get(backend) ?? 0)) / 2;
+      const sample = requests > 0 || concurrent > 0 ? this.#sampleOf(backend) : undefined;
+      if (sample === undefined) continue;
+      sample.requests += requests;
+      sample.errors += increase(before?.errors, now.errors);
+      sample.concurrent = concurrent;
+    }
+    for (const [key, { total }] of activity) {
+      const [backend = '', bucket] = key.split('/');
+      const count = increase(this.#activity.get(key)?.total, total);
+      const index = Number(bucket);
+      if (count === 0 || !(index < LATENCY_BOUNDS_MS.length)) continue;
+      const counts = this.#sampleOf(backend)?.latencyCounts ?? [];
+      while (counts.length <= index) counts.push(0);
+      counts[index] = (counts[index] ?? 0) + count;
+    }
+    this.#activity = activity;
+    this.#inProgress = inProgress;
+  }
+
+  takeSample(): ProxySample {
+    const nowMs = this.#clock.monotonicMs();
+    const sample = {
+      windowMs: Math.round(nowMs - this.#sampledAtMs),
+      routes: [...this.#unreported.values()],
+    };
+    this.#sampledAtMs = nowMs;
+    this.#unreported = new Map();
+    return sample;
+  }
+
+  /** A total also grows once a second while requests wait, like a retransmitted SYN, in case a report was lost. */
+  async heldRequests(run: Run): Promise<HeldConnections[]> {
+    const [output = ''] = await run(['show table held']);
+    const nowMs = this.#clock.monotonicMs();
+    const previous = this.#held;
+    this.#held = new Map();
+    return [...parseStickTable(output)].flatMap(([backend, { total, current }]) => {
+      const use = this.#useOf(backend);
+      if (use === undefined) return [];
+      const held = previous.get(backend) ?? { seen: 0, total: 0, atMs: nowMs };
+      const isOverdue = use.isHolding && current > 0 && nowMs - held.atMs >= REMINDER_MS;
+      const added = increase(held.seen, total) || Number(isOverdue);
+      const next = { seen: total, total: held.total + added, atMs: added > 0 ? nowMs : held.atMs };
+      this.#held.set(backend, next);
+      return {
+        key: `http/${use.serviceId}/${use.route}`,
+        serviceId: use.serviceId,
+        total: next.total,
+      };
+    });
+  }
+
+  #sampleOf(backend: string): RouteSample | undefined {
+    const use = this.#useOf(backend);
+    if (use === undefined) return undefined;
+    const { serviceId, route, canary } = use;
+    const key = `${serviceId}/${route}/${canary}`;
+    const sample = this.#unreported.get(key) ?? {
+      serviceId,
+      route,
+      canary,
+      requests: 0,
+      errors: 0,
+      concurrent: 0,
+      latencyCounts: [],
+    };
+    this.#unreported.set(key, sample);
+    return sample;
+  }
+}
+
+/** Returns the growth of a counter that can restart at zero. */
+function increase(before: number | undefined, now: number): number {
+  return before === undefined || now < before ? now : now - before;
+}

@@ -1,0 +1,179 @@
+// Converts routes to table entries. rules.ts reads the values that are encoded here.
+
+import type { HttpRoute } from '../../../../shared/gen/shoal/v1/ingress.ts';
+import { bitsOf, formatIp, parseCidr, parseIp } from '../../../../shared/model/network/cidr.ts';
+import type { ProxiedService } from '../types.ts';
+import type { Entry } from './tables.ts';
+import { isUsableLogin } from './validate.ts';
+
+/** Returns a collision-resistant hash in hexadecimal. The result must be the same on all nodes. */
+export type Digest = (text: string) => string;
+
+/** The fields of a value in the `routes` map, which are separated by vertical bars. */
+export const FIELDS = [
+  'backend',
+  'flags',
+  'timeoutMs',
+  'allowList',
+  'realm',
+  'maxBodyBytes',
+  'canaryBackend',
+  'canaryShare',
+  'path',
+] as const;
+
+/** The letters of the field `flags`. */
+export const FLAGS = {
+  redirect: 'r',
+  allowList: 'a',
+  login: 'l',
+  maxBody: 'm',
+  hold: 'h',
+  sticky: 's',
+  canary: 'c',
+  grpc: 'g',
+} as const;
+
+export const SHARE_SCALE = 10_000;
+/** The response timeout of routes that take the direct path. */
+export const DEFAULT_TIMEOUT_MS = 60_000;
+
+export type RoutePlan = Readonly<{
+  route: HttpRoute;
+  backend: string;
+  /** The value in the `routes` map. */
+  value: string;
+  /** Whether requests over HTTPS need no rule other than the choice of the backend. */
+  isPlain: boolean;
+  isHolding: boolean;
+  /** Whether the main backend consists of canary tasks, because no other task is ready. */
+  isAllCanary: boolean;
+  /** The names under which the route acquired backends. */
+  owners: readonly string[];
+  entries: readonly Entry[];
+}>;
+
+export function planRoute(
+  serviceId: string,
+  { routes: { canary, hold }, backends }: ProxiedService,
+  route: HttpRoute,
+  acquire: (owner: string) => string,
+  digest: Digest,
+): RoutePlan {
+  const canaryIds = new Set(canary?.taskIds);
+  const servers = [...backends].flatMap(([taskId, address]) => {
+    const target = targetOf(address, route);
+    if (target === undefined) return [];
+    return { name: digest(`${taskId} ${target}`), target, isCanary: canaryIds.has(taskId) };
+  });
+  const canaries = servers.filter(({ isCanary }) => isCanary).length;
+  const isSplit = canaries > 0 && canaries < servers.length;
+  const isHolding = hold && servers.length === 0;
+
+  const owner = `${serviceId}/${route.name}`;
+  const owners = isSplit ? [owner, `${owner}/canary`] : [owner];
+  const entries = owners.map((each): Entry => ['owners', acquire(each), each]);
+  const backend = acquire(owner);
+  const canaryBackend = isSplit ? acquire(`${owner}/canary`) : '';
+  for (const { name, target, isCanary } of servers) {
+    const key = `${isSplit && isCanary ? canaryBackend : backend}/${name}`;
+    entries.push(['servers', key, target]);
+    if (isSplit && isCanary && route.sticky) entries.push(['canaries', key, '1']);
+  }
+
+  const allowList = route.allow.length === 0 ? '' : digest(`${owner} ${route.allow}`);
+  for (const prefix of route.allow.flatMap(addressPrefixesOf)) {
+    entries.push(['allowed', `${allowList}/${prefix}`, '1']);
+  }
+  const logins = Object.entries(route.basicAuth?.hashes ?? {})
+    .filter(([user, hash]) => isUsableLogin(user, hash))
+    .map(([user, hash]) => `${hexOf(user)}:${hash}`)
+    .sort();
+  const realm = route.basicAuth ? digest(`${owner} ${logins}`) : '';
+  if (logins.length > 0) entries.push(['users', realm, logins.join(' ')]);
+
+  const flags = [
+    route.allow.length > 0 && FLAGS.allowList,
+    route.basicAuth && FLAGS.login,
+    route.maxBodyBytes > 0 && FLAGS.maxBody,
+    route.maxBodyBytes > 0 && route.protocol === 'h2c' && FLAGS.grpc,
+    isHolding && FLAGS.hold,
+    route.sticky && FLAGS.sticky,
+    isSplit && FLAGS.canary,
+  ].filter(Boolean);
+  const fields: Record<(typeof FIELDS)[number], string | number> = {
+    backend,
+    flags: `-${route.redirect ? FLAGS.redirect : ''}${flags.join('')}`,
+    timeoutMs: route.timeoutMs,
+    allowList,
+    realm,
+    maxBodyBytes: route.maxBodyBytes,
+    path: route.path,
+    canaryBackend,
+    canaryShare: isSplit
+      ? Math.round(Math.min(Math.max(canary?.share || 0, 0), 1) * SHARE_SCALE)
+      : 0,
+  };
+  return {
+    route,
+    backend,
+    value: FIELDS.map((name) => fields[name]).join('|'),
+    isPlain: flags.length === 0 && route.timeoutMs === DEFAULT_TIMEOUT_MS,
+    isHolding,
+    isAllCanary: canaries > 0 && !isSplit,
+    owners,
+    entries,
+  };
+}
+
+/** Returns the entries that select among the routes of one host name. */
+export function hostEntries(host: string, plans: readonly RoutePlan[]): Entry[] {
+  const byPath = new Map(plans.map((plan) => [plan.route.path.replace(/\/?$/, '/'), plan]));
+  if (byPath.size === 0) return [];
+  const entries: Entry[] = [['hosts', host, host]];
+  for (const [path, { value }] of byPath) entries.push(['routes', host + path, value]);
+
+  const only = byPath.size === 1 ? byPath.get('/') : undefined;
+  if (only === undefined) {
+    const guards = new Map([['/', ['/']]]);
+    for (const [path, { route }] of byPath) {
+      if (path === '/' || (route.allow.length === 0 && !route.basicAuth)) continue;
+      guards.set(path.toLowerCase(), [...(guards.get(path.toLowerCase()) ?? []), path]);
+    }
+    for (const [path, spellings] of guards) {
+      entries.push(['guards', host + path, spellings.sort().join(',')]);
+    }
+  } else if (only.isPlain) {
+    entries.push(['direct-https', host, only.backend]);
+    if (!only.route.redirect) entries.push(['direct-http', host, only.backend]);
+  }
+  return entries;
+}
+
+function targetOf(address: string, { port, protocol }: HttpRoute): string | undefined {
+  const ip = parseIp(address);
+  if (ip === undefined) return undefined;
+  const host = ip.family === 4 ? formatIp(ip) : `[${formatIp(ip)}]`;
+  return `${host}:${port}${protocol === 'h2c' ? ' proto h2' : ''}`;
+}
+
+/**
+ * Returns the prefixes that the addresses of a range have in the form DIGITS/HEX. As strings, the ranges of all routes
+ * fit into one map.
+ */
+function addressPrefixesOf(range: string): string[] {
+  const cidr = parseCidr(range);
+  if (cidr === undefined) return [];
+  const width = bitsOf(cidr.family) / 4;
+  const digits = Math.ceil(cidr.prefix / 4);
+  const step = 1n << BigInt(4 * (width - digits));
+  return Array.from({ length: 2 ** (4 * digits - cidr.prefix) }, (_, index) => {
+    const hex = (cidr.base + BigInt(index) * step).toString(16).padStart(width, '0');
+    return `${width}/${hex.slice(0, digits).toUpperCase()}`;
+  });
+}
+
+function hexOf(text: string): string {
+  const bytes = [...new TextEncoder().encode(text)];
+  return bytes.map((byte) => byte.toString(16).padStart(2, '0').toUpperCase()).join('');
+}

@@ -1,0 +1,167 @@
+// Commands of HAProxy's runtime API, and the parsers of their output.
+
+import { ShoalError } from '../../../../shared/errors.ts';
+import type { Layout } from './layout.ts';
+import { type Change, MAPS, Tables } from './tables.ts';
+
+/** Connects to HAProxy's sockets. */
+export interface Sockets {
+  /** Runs commands on one connection and returns the output of each. */
+  run(path: string, commands: readonly string[]): Promise<string[]>;
+  /** Runs one command on the master's socket, and returns its output. */
+  ask(path: string, command: string): Promise<string>;
+  /** Reports whether a process listens on the socket. */
+  accepts(path: string): Promise<boolean>;
+  /** Runs a command whose output does not end. Returns a function that disconnects without calling `onClose`. */
+  follow(path: string, command: string, onOutput: () => void, onClose: () => void): () => void;
+}
+
+export type Run = (commands: readonly string[]) => Promise<string[]>;
+
+/** The state of a running worker. */
+export type WorkerState = Readonly<{
+  /** Lists the enabled servers, and has no users. */
+  tables: Tables;
+  /** Servers that were removed, but cannot be deleted until their connections close. */
+  disabled: Set<string>;
+  /** The contents of `Layout.loaded`. */
+  loaded: ReadonlyMap<string, string>;
+  /** Paths of the certificates in use. */
+  certificates: Set<string>;
+}>;
+
+export async function readWorker(run: Run, layout: Layout, desired?: Tables): Promise<WorkerState> {
+  const [loaded = '', servers = '', certificates = '', ...maps] = await run([
+    `show map ${layout.loaded}`,
+    'show servers state',
+    `show ssl crt-list ${layout.certificateList}`,
+    ...MAPS.map((name) => `show map ${layout.map(name)}`),
+  ]);
+  const tables = new Tables();
+  for (const [index, name] of MAPS.entries()) {
+    for (const [key, value] of parseMap(maps[index] ?? '')) tables.of(name).set(key, value);
+  }
+  const disabled = new Set<string>();
+  for (const [, backend = '', , name, , , adminState] of rowsOf(servers)) {
+    if (!/^b\d+$/.test(backend)) continue;
+    const key = `${backend}/${name}`;
+    // A server's name is a hash of its address, so the address need not be compared.
+    if (adminState === '0') tables.of('servers').set(key, desired?.of('servers').get(key) ?? '');
+    else disabled.add(key);
+  }
+  const paths = rowsOf(certificates).map(([path = '']) => path);
+  return { tables, disabled, loaded: parseMap(loaded), certificates: new Set(paths) };
+}
+
+/** Applies changes in an order in which every request finds a consistent route and a server. */
+export async function applyChanges(
+  run: Run,
+  layout: Layout,
+  worker: WorkerState,
+  changes: readonly Change[],
+): Promise<void> {
+  const byTable = Map.groupBy(changes, ({ table }) => table);
+  const servers = byTable.get('servers') ?? [];
+  const added = servers.filter(({ from }) => from === undefined);
+  const removed = servers.filter(({ to }) => to === undefined);
+  const writes: string[] = [];
+  const deletions: string[][] = [];
+  for (const name of MAPS) {
+    const target = `map ${layout.map(name)}`;
+    const deleted: string[] = [];
+    for (const { key, from, to } of byTable.get(name) ?? []) {
+      if (to === undefined) deleted.push(`del ${target} ${key}`);
+      else writes.push(`${from === undefined ? 'add' : 'set'} ${target} ${key} ${to}`);
+    }
+    deletions.unshift(deleted);
+  }
+  await expectSuccess(run, [
+    ...added.flatMap(({ key, to }) => [
+      ...(worker.disabled.delete(key) ? [] : [`add server ${key} ${to}`]),
+      `enable server ${key}`,
+    ]),
+    ...writes,
+    ...deletions.flat(),
+  ]);
+  // The second round trip lets requests that have just chosen a backend also choose a server.
+  await expectSuccess(
+    run,
+    removed.map(({ key }) => `disable server ${key}`),
+  );
+  for (const { key } of removed) worker.disabled.add(key);
+  for (const change of changes) worker.tables.record(change);
+}
+
+/** Deletes the disabled servers that have no connections. */
+export async function deleteIdleServers(run: Run, { disabled }: WorkerState): Promise<void> {
+  const keys = [...disabled];
+  const outputs = await run(keys.map((key) => `del server ${key}`));
+  for (const [index, key] of keys.entries()) {
+    if (outputs[index]?.includes('Server deleted')) disabled.delete(key);
+  }
+}
+
+async function expectSuccess(run: Run, commands: readonly string[]): Promise<void> {
+  const outputs = await run(commands);
+  const index = outputs.findIndex((output) => !/^(New server registered\.)?$/.test(output));
+  if (index >= 0) {
+    throw new ShoalError('internal', `HAProxy rejected "${commands[index]}": ${outputs[index]}`);
+  }
+}
+
+function parseMap(output: string): Map<string, string> {
+  const rows = rowsOf(output).filter(([id]) => id?.startsWith('0x'));
+  return new Map(rows.map(([, key = '', value = '']) => [key, value]));
+}
+
+export type TableRow = Readonly<{ total: number; current: number }>;
+
+/** Parses the output of `show table`. */
+export function parseStickTable(output: string): Map<string, TableRow> {
+  const rows = output.matchAll(/ key=(\S+) .*? conn_cnt=(\d+)(?: conn_cur=(\d+))?/g);
+  return new Map(
+    Array.from(rows, ([, key = '', total, current = 0]) => [
+      key,
+      { total: Number(total), current: Number(current) },
+    ]),
+  );
+}
+
+export type BackendCounters = Readonly<{ requests: number; errors: number; current: number }>;
+
+/** Parses the output of `show stat`. The positions of its columns are the same in all versions. */
+export function parseStats(output: string): Map<string, BackendCounters> {
+  const counters = new Map<string, BackendCounters>();
+  for (const line of output.split('\n')) {
+    if (!/^b\d+,BACKEND,/.test(line)) continue;
+    const columns = line.split(',', 45);
+    // The responses of the classes 1xx to 5xx.
+    const responses = columns.slice(39, 44).map(Number);
+    counters.set(columns[0] ?? '', {
+      requests: responses.reduce((sum, count) => sum + count, 0),
+      errors: responses[4] ?? 0,
+      current: Number(columns[4]),
+    });
+  }
+  return counters;
+}
+
+export type Processes = Readonly<{ reloads: number; worker: string; oldWorkers: string[] }>;
+
+/** Parses the master's `show proc`. Returns undefined if it lists no worker. */
+export function parseProcesses(output: string): Processes | undefined {
+  const [current = '', old = ''] = output.split('# old workers');
+  const workersOf = (text: string) => rowsOf(text).filter(([, type]) => type === 'worker');
+  const master = rowsOf(current).find(([, type]) => type === 'master');
+  const worker = workersOf(current)[0]?.[0];
+  if (master === undefined || worker === undefined) return undefined;
+  const oldestFirst = workersOf(old).sort((a, b) => Number(b[2]) - Number(a[2]));
+  return { reloads: Number(master[2]), worker, oldWorkers: oldestFirst.map(([pid = '']) => pid) };
+}
+
+function rowsOf(output: string): string[][] {
+  return output
+    .split('\n')
+    .filter((line) => line !== '' && !line.startsWith('#'))
+    .map((line) => line.trim().split(/\s+/));
+}

@@ -1,0 +1,127 @@
+import { type ChildProcess, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { type IncomingHttpHeaders, type RequestOptions, request } from 'node:http';
+import { request as secureRequest } from 'node:https';
+import { createServer } from 'node:net';
+import { tmpdir } from 'node:os';
+import { text } from 'node:stream/consumers';
+import { openHaproxy } from '../../../../../agent/network/proxy/haproxy/io/open-haproxy.ts';
+import { unixSockets } from '../../../../../agent/network/proxy/haproxy/io/sockets.ts';
+import { parseProcesses } from '../../../../../agent/network/proxy/haproxy/runtime-api.ts';
+import type { Haproxy, ProxyProcess } from '../../../../../agent/network/proxy/haproxy/types.ts';
+import { systemClock } from '../../../../../shared/io/system.ts';
+import { silentLog } from '../../../../../shared/log.ts';
+import { freePort } from '../../../../support/ports.ts';
+
+export type Reply = Readonly<{ status: number; headers: IncomingHttpHeaders; body: string }>;
+export type Request = RequestOptions & {
+  body?: string;
+  ca?: string;
+  headers?: Record<string, string>;
+};
+
+/** Runs HAProxy as a child process that listens on the loopback interface. */
+export class RealProxy implements ProxyProcess {
+  readonly directory = mkdtempSync(`${tmpdir()}/shoal-proxy-`);
+  readonly socketDirectory = this.directory;
+  readonly listeners = { http: [3], https: [4] };
+  readonly httpPort: number;
+  readonly httpsPort: number;
+  readonly warnings: string[] = [];
+  heldSignals = 0;
+  args: readonly string[] = [];
+  proxy: Haproxy = this.#open();
+  #child: ChildProcess | undefined;
+
+  private constructor(httpPort: number, httpsPort: number) {
+    this.httpPort = httpPort;
+    this.httpsPort = httpsPort;
+  }
+
+  static async create(): Promise<RealProxy> {
+    return new RealProxy(await freePort(), await freePort());
+  }
+
+  async isRunning(): Promise<boolean> {
+    return this.#child !== undefined;
+  }
+
+  async start(args: readonly string[]): Promise<void> {
+    const servers = [this.httpPort, this.httpsPort].map((port) =>
+      createServer().listen(port, '127.0.0.1'),
+    );
+    await Promise.all(servers.map((server) => once(server, 'listening')));
+    const fds = servers.map((server): number => Reflect.get(server, '_handle').fd);
+    const errors = process.env.SHOAL_TEST_HAPROXY_LOG ? 'inherit' : 'ignore';
+    this.args = args;
+    this.#child = spawn(process.env.SHOAL_TEST_HAPROXY ?? '/usr/sbin/haproxy', args, {
+      stdio: ['ignore', 'ignore', errors, ...fds],
+    }).on('exit', () => {
+      this.#child = undefined;
+    });
+    for (const server of servers) server.close();
+  }
+
+  async stop(): Promise<void> {
+    const child = this.#child;
+    if (child === undefined) return;
+    child.kill();
+    await once(child, 'exit');
+  }
+
+  /** Replaces the controller, as a restart of shoald does. */
+  async reopen(): Promise<void> {
+    await this.proxy.close();
+    this.proxy = this.#open();
+  }
+
+  async remove(): Promise<void> {
+    await this.proxy.close();
+    await this.stop();
+    rmSync(this.directory, { recursive: true });
+  }
+
+  async processes() {
+    const processes = parseProcesses(
+      await unixSockets.ask(`${this.directory}/master`, 'show proc'),
+    );
+    if (processes === undefined) throw new Error('HAProxy has no worker');
+    return processes;
+  }
+
+  async command(command: string): Promise<string> {
+    return (await unixSockets.run(`${this.directory}/worker`, [command])).join('');
+  }
+
+  /** Uses HTTPS if the request has a `ca`. */
+  send(host: string, path = '/', { body, ...options }: Request = {}): Promise<Reply> {
+    return new Promise((resolve, reject) => {
+      (options.ca ? secureRequest : request)(
+        {
+          host: '127.0.0.1',
+          port: options.ca ? this.httpsPort : this.httpPort,
+          path,
+          agent: false,
+          ...options,
+          headers: { host, ...options.headers },
+        },
+        (response) => {
+          const { statusCode: status = 0, headers } = response;
+          text(response).then((body) => resolve({ status, headers, body }), reject);
+        },
+      )
+        .on('error', reject)
+        .end(body);
+    });
+  }
+
+  #open(): Haproxy {
+    return openHaproxy({
+      process: this,
+      onHeld: () => this.heldSignals++,
+      clock: systemClock,
+      log: { ...silentLog, warn: (message) => this.warnings.push(message) },
+    });
+  }
+}
