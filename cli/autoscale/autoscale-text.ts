@@ -226,6 +226,8 @@ export function quantity(value: number | undefined, name: string, effective: Eff
     case 'requests':
     case 'connections':
       return `${round(value)}/s`;
+    case 'latency':
+      return `${round(value)}ms`;
     case 'cpu':
       return `${Math.round(value * 1000) / 1000} cores`;
     default:

@@ -11,6 +11,7 @@ import type { SampleBatch } from '../../shared/gen/shoal/v1/peer.ts';
 import { replicasOf } from '../../shared/model/service/replicas.ts';
 import { find } from '../model/find.ts';
 import { type LeaderDeps, runLeaderLoop } from '../model/loop.ts';
+import type { TrafficReader } from '../traffic/types.ts';
 import { AutoscaleLoop } from './loop.ts';
 import { type Replayed, replay } from './replay.ts';
 import type { ExternalReader } from './sources.ts';
@@ -20,6 +21,7 @@ import type { WatchedService } from './watched-service.ts';
 export type AutoscalerDeps = LeaderDeps &
   Readonly<{
     decide: Decide;
+    traffic: TrafficReader;
     /** Opens a reader for external metrics. It is closed when leadership ends. */
     openOutside: () => ExternalReader;
   }>;

@@ -10,6 +10,7 @@ import { EMPTY_MEMORY, recall, remember, rememberEvent } from './memory.ts';
 import { readMetrics } from './readings.ts';
 import type { ScaleReason } from './reasons.ts';
 import { plainRecord } from './records.ts';
+import { capacityMemory, withFinding } from './routed/outcome.ts';
 import { computeTarget, type ReplicaTarget } from './target.ts';
 import type { Decide, Decision, DecisionInput } from './types.ts';
 
@@ -38,8 +39,11 @@ export const decide: Decide = (spec, memory, input, nowMs) => {
     return answer('disabled-at-zero', message, known);
   }
 
-  const reads = readMetrics(rules, input, nowMs);
-  const wanted = computeTarget({ rules, limits, known, reads, input, replicas, nowMs });
+  const reads = readMetrics(rules, input, nowMs, memory.capacity);
+  const wanted = withFinding(
+    computeTarget({ rules, limits, known, reads, input, replicas, nowMs }),
+    reads,
+  );
   const manual = manualScale(rules.mode, known, input, nowMs);
   const hold = holdOf(rules.mode, wanted, manual, input, nowMs);
   const changes = hold === undefined && wanted.to !== replicas;
@@ -70,6 +74,7 @@ export const decide: Decide = (spec, memory, input, nowMs) => {
       fastSinceMs: wanted.fastAtMs,
       handSinceMs: manual?.sinceMs ?? 0,
       handReplicas: manual === undefined ? 0 : replicas,
+      ...capacityMemory(reads),
     },
   };
 };

@@ -2,7 +2,7 @@ import { formatBinarySize } from '../../shared/docker/size.ts';
 import { unreachable } from '../../shared/unreachable.ts';
 
 /** The unit in which a metric is displayed. */
-export type Unit = 'percent' | 'cores' | 'bytes' | 'bytes/s' | '/s' | '';
+export type Unit = 'percent' | 'cores' | 'bytes' | 'bytes/s' | '/s' | 'ms' | '';
 
 export function tasks(count: number): string {
   return count === 1 ? '1 task' : `${count} tasks`;
@@ -35,6 +35,8 @@ export function quantity(value: number, unit: Unit): string {
       return `${formatBinarySize(value, ' ')}/s`;
     case '/s':
       return `${round(value, 1)}/s`;
+    case 'ms':
+      return `${round(value, value < 10 ? 1 : 0)} ms`;
     case '':
       return String(round(value, 1));
     default:

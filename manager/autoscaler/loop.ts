@@ -9,6 +9,7 @@ import type { LeaderDeps, LoopBody, Round, Unit } from '../model/loop.ts';
 import { scalingOf, scalingOfSpec } from '../model/scaling.ts';
 import { removeAction, scaleDecisionAction, updateAction } from '../store/tables.ts';
 import type { Change, ChangeBatch } from '../store/types.ts';
+import type { TrafficReader } from '../traffic/types.ts';
 import { persistedMemory, shouldPersistMemory } from './persisted-memory.ts';
 import { reachOf } from './reach.ts';
 import { withInputs } from './recorded-inputs.ts';
@@ -43,6 +44,7 @@ export type AutoscaleLoopDeps = LeaderDeps &
   Readonly<{
     decide: Decide;
     outside: ExternalReader;
+    traffic: TrafficReader;
   }>;
 
 /**
@@ -99,13 +101,21 @@ export class AutoscaleLoop implements LoopBody {
         const service = this.#services.get(serviceId);
         if (service === undefined || !reaches(service.service)) continue;
         service.addHeldConnections(connections);
-        // Only a service at zero replicas needs an immediate decision.
-        if (service.replicas > 0) continue;
-        this.#due.add(serviceId);
-        isUrgent = true;
+        isUrgent = this.#wakeIfHeld(serviceId) || isUrgent;
       }
     }
     if (isUrgent) this.#wake();
+  }
+
+  /**
+   * Marks a service as due if connections wait for it at zero replicas, and reports whether it did. The connections can
+   * also arrive while the decision to scale to zero is being written.
+   */
+  #wakeIfHeld(id: string): boolean {
+    const service = this.#services.get(id);
+    if (service === undefined || service.replicas > 0 || service.knocks === 0) return false;
+    this.#due.add(id);
+    return true;
   }
 
   // ---- Leader loop callbacks: follow store commits and evaluate the services that are due ----
@@ -121,6 +131,7 @@ export class AutoscaleLoop implements LoopBody {
   onCommit({ changes }: ChangeBatch): boolean {
     const wasEmpty = this.#services.size === 0;
     let moment: Moment | undefined;
+    let isUrgent = false;
     for (const change of changes) {
       if (change.table === 'task') {
         const service = this.#services.get(change.object.serviceId);
@@ -133,9 +144,10 @@ export class AutoscaleLoop implements LoopBody {
       } else if (change.table === 'service') {
         if (change.action === 'remove') this.#unwatch(change.object.id);
         else this.#watch(change.object);
+        isUrgent = this.#wakeIfHeld(change.object.id) || isUrgent;
       } else if (change.table === 'autoscaling') this.#recorded(change);
     }
-    return this.#leftOver.size > 0 || (wasEmpty && this.#services.size > 0);
+    return isUrgent || this.#leftOver.size > 0 || (wasEmpty && this.#services.size > 0);
   }
 
   decide(): Round {
@@ -244,7 +256,7 @@ export class AutoscaleLoop implements LoopBody {
    */
   #decideOne(service: WatchedService, moment: Moment, canRecord: boolean): Unit | undefined {
     const { monotonicMs } = moment;
-    const input = service.input(this.#deps.outside, monotonicMs);
+    const input = service.input(this.#deps, monotonicMs);
     const decision = this.#tryDecide(service, input, moment);
     if (decision === undefined) return undefined;
     const { record } = decision;

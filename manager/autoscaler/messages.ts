@@ -1,8 +1,9 @@
 import { quantity, tasks } from './format.ts';
-import type { Read } from './readings.ts';
+import type { Read } from './types.ts';
 
 /** Describes a metric's load, for example `cpu at 93 % of a target of 70 % over 3 tasks, 1 not ready`. */
 export function loadSentence(read: Read, window: 'stable' | 'fast'): string {
+  if (read.summary !== undefined) return read.summary[window];
   const { name, target, counted, missing, notReady, value, fastValue } = read.reading;
   const at = quantity((window === 'fast' ? fastValue : value) ?? 0, read.unit);
   const per = read.unit === 'percent' ? '' : counted > 0 ? ' per task' : ' per replica';
@@ -15,6 +16,7 @@ export function loadSentence(read: Read, window: 'stable' | 'fast'): string {
 
 /** Describes a load briefly: `cpu at 68 % of 70 %`, or `jobs at 11 of 12 (2 a replica)` for an external metric. */
 export function loadPhrase(read: Read, replicas: number): string {
+  if (read.summary !== undefined) return read.summary.stable;
   const { name, target, value, counted } = read.reading;
   const at = `${name} at ${quantity(value ?? 0, read.unit)} of`;
   const each = quantity(target, read.unit);

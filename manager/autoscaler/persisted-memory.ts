@@ -1,4 +1,5 @@
 import type { ScaleMemory } from '../../shared/gen/shoal/v1/autoscale.ts';
+import { shouldPersistCapacity } from './routed/state.ts';
 
 // Replica recommendations are computed every second but stored only with a decision, so a new leader lacks the latest
 // recommendations. The stored scaling history therefore holds a ceiling, which is an upper bound on the unstored
@@ -32,6 +33,7 @@ export function shouldPersistMemory(
   replicas: number,
   nowMs: number,
 ): 'now' | 'soon' | undefined {
+  if (shouldPersistCapacity(stored.memory, memory)) return 'now';
   const ceiling = ceilingOf(memory, nowMs);
   if (ceiling === undefined) return undefined;
   const known = stored.memory?.ceiling;

@@ -43,6 +43,12 @@ export function floor(value: number): number {
   return Math.floor(value + ROUNDING);
 }
 
+export function toleranceOf(
+  rules: Readonly<{ toleranceUp: number; toleranceDown: number }>,
+): Tolerance {
+  return { up: rules.toleranceUp, down: rules.toleranceDown };
+}
+
 export function withinTolerance(ratio: number, tolerance: Tolerance): boolean {
   return ratio >= 1 - tolerance.down - ROUNDING && ratio <= 1 + tolerance.up + ROUNDING;
 }

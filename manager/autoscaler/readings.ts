@@ -1,34 +1,27 @@
 import { nsToMs } from '../../shared/docker/units.ts';
-import type { AutoscaleMetric, MetricReading } from '../../shared/gen/shoal/v1/autoscale.ts';
-import { type FilledAutoscaleSpec, metricName } from '../../shared/model/autoscale/autoscale.ts';
+import type {
+  AutoscaleMetric,
+  MetricReading,
+  ScaleMemory,
+} from '../../shared/gen/shoal/v1/autoscale.ts';
+import {
+  type FilledAutoscaleSpec,
+  metricName,
+  needsRoute,
+} from '../../shared/model/autoscale/autoscale.ts';
 import { tasks, type Unit } from './format.ts';
 import {
   floor,
-  type Proposal,
   proposeByTasks,
   proposeByTotal,
   type Sampled,
   type Tolerance,
+  toleranceOf,
 } from './ratio.ts';
-import type { DecisionInput, MetricInput, TaskView, Windowed } from './types.ts';
+import { readRouted } from './routed/read.ts';
+import type { DecisionInput, MetricInput, Read, TaskView, Windowed } from './types.ts';
 
-/**
- * The evaluation of one metric. It holds the reading for the decision record and the values that the decision needs.
- */
-export type Read = Readonly<{
-  reading: MetricReading;
-  unit: Unit;
-  /** `unmeasured` means that there are no samples. `failed` means that the metric could not be read. */
-  state: 'ok' | 'unmeasured' | 'failed';
-  stable: Proposal | undefined;
-  fast: Proposal | undefined;
-  /** Whether there is any load, or undefined if this metric cannot determine that. */
-  active: boolean | undefined;
-  /** Whether this kind of metric can show that a service is idle. */
-  indicatesActivity: boolean;
-  /** The replica count to use because the metric keeps failing, if the metric's error policy sets one. */
-  fallback: number | undefined;
-}>;
+export type { Read };
 
 /** The normalized form of a metric's spec. */
 type Rule =
@@ -49,8 +42,9 @@ export function readMetrics(
   rules: FilledAutoscaleSpec,
   input: DecisionInput,
   nowMs: number,
+  capacity?: ScaleMemory['capacity'],
 ): Read[] {
-  return rules.metrics.map((metric, index) => {
+  const reads = rules.metrics.map((metric, index) => {
     const rule = ruleOf(metric, input);
     const name = metricName(metric);
     const given: MetricInput = input.metrics[index] ?? {
@@ -58,6 +52,9 @@ export function readMetrics(
       error: 'no reading is available',
       failures: 0,
     };
+    if (given.kind === 'routed' && isMeasuredByProxies(metric)) {
+      return readRouted(metric, given.windows, { rules, input, capacity, nowMs });
+    }
     if (rule.kind === 'broken') return failed(name, rule, rule.error, undefined);
     if (!(rule.target > 0))
       return failed(name, rule, 'the target must be greater than 0', undefined);
@@ -80,6 +77,13 @@ export function readMetrics(
     }
     return failed(name, rule, 'no reading is available', undefined);
   });
+  if (input.usage === undefined) return reads;
+  const active = input.usage === 'in-use' ? true : undefined;
+  return reads.map((read) => (read.active === false ? { ...read, active } : read));
+}
+
+function isMeasuredByProxies(metric: AutoscaleMetric): boolean {
+  return needsRoute(metric) || metric.kind?.$case === 'requests';
 }
 
 function ruleOf(metric: AutoscaleMetric, { request }: DecisionInput): Rule {
@@ -289,10 +293,6 @@ function emptyReading(name: string, target: number): MetricReading {
 function fallbackOf(rules: FilledAutoscaleSpec, failures: number): number | undefined {
   const { after, replicas } = rules.onError;
   return after > 0 && failures >= after ? replicas : undefined;
-}
-
-function toleranceOf(rules: FilledAutoscaleSpec): Tolerance {
-  return { up: rules.toleranceUp, down: rules.toleranceDown };
 }
 
 /** Reports whether a value is a valid load. Negative and infinite values indicate a broken reading. */

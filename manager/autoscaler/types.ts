@@ -1,8 +1,13 @@
 import type {
   AutoscaleSpec,
+  CapacityState,
+  MetricReading,
   ScaleMemory,
   ScaleRecord,
 } from '../../shared/gen/shoal/v1/autoscale.ts';
+import type { Unit } from './format.ts';
+import type { Proposal } from './ratio.ts';
+import type { RouteWindows } from './routed/windows.ts';
 
 /** A task of the service whose desired state is at most RUNNING. */
 export type TaskView = Readonly<{
@@ -22,6 +27,8 @@ export type MetricInput =
   /** One load per task, in the order of `DecisionInput.tasks`. */
   | Readonly<{ kind: 'tasks'; loads: readonly Windowed[] }>
   | Readonly<{ kind: 'value'; value: Windowed }>
+  /** The proxies' measurements, or undefined if the proxies have not reported. */
+  | Readonly<{ kind: 'routed'; windows: RouteWindows | undefined }>
   /** `failures` is the number of consecutive failed reads. */
   | Readonly<{ kind: 'error'; error: string; failures: number }>;
 
@@ -43,7 +50,39 @@ export type DecisionInput = Readonly<{
   updating: boolean;
   /** Number of connections held since the last decision because the service has no task. */
   knocks: number;
+  /** Set if a service with a route has traffic that its metrics may not show, or if that cannot be determined. */
+  usage?: 'in-use' | 'unknown';
 }>;
+
+/**
+ * The evaluation of one metric. It holds the reading for the decision record and the values that the decision needs.
+ */
+export type Read = Readonly<{
+  reading: MetricReading;
+  unit: Unit;
+  /** `unmeasured` means that there are no samples. `failed` means that the metric could not be read. */
+  state: 'ok' | 'unmeasured' | 'failed';
+  stable: Proposal | undefined;
+  fast: Proposal | undefined;
+  /** Whether there is any load, or undefined if this metric cannot determine that. */
+  active: boolean | undefined;
+  /** Whether this kind of metric can show that a service is idle. */
+  indicatesActivity: boolean;
+  /** The replica count to use because the metric keeps failing, if the metric's error policy sets one. */
+  fallback: number | undefined;
+  /** True if the proxies measure the metric. Its ratio is then not proportional to the replicas that it needs. */
+  isRouted?: true;
+  /** For a routed metric, the fractional replica count that the load needs, if it is known. */
+  demand?: number | undefined;
+  /** For a routed metric, the descriptions of its load. */
+  summary?: Readonly<{ stable: string; fast: string }>;
+  /** The state of a latency or concurrency metric for the next decision. */
+  capacity?: CapacityState | undefined;
+  finding?: Finding | undefined;
+}>;
+
+/** Explains why a metric that misses its target proposes no more replicas. */
+export type Finding = Readonly<{ reason: 'evaluating' | 'bottleneck'; message: string }>;
 
 export type Decision = Readonly<{
   /** The replica count to set. It equals the current count if nothing changes. */

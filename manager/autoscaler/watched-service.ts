@@ -6,25 +6,39 @@ import type {
 } from '../../shared/gen/shoal/v1/autoscale.ts';
 import type { Autoscaling, Resources, Service } from '../../shared/gen/shoal/v1/objects.ts';
 import {
+  DEFAULT_LATENCY_PERCENTILE,
   type FilledAutoscaleSpec,
   METRIC_WINDOW_MS,
   metricName,
   withAutoscaleDefaults,
 } from '../../shared/model/autoscale/autoscale.ts';
 import { sameValue } from '../../shared/model/equal.ts';
+import { routesOfSpec } from '../../shared/model/http/routes.ts';
 import { replicasOf } from '../../shared/model/service/replicas.ts';
 import type { Signal } from '../model/scaling.ts';
-import { isActive, signalOf } from '../model/scaling.ts';
+import {
+  holdsConnections,
+  isActive,
+  isProxiedOnly,
+  isReadFromProxies,
+  samplingOf,
+  signalOf,
+} from '../model/scaling.ts';
+import type { TrafficReader } from '../traffic/types.ts';
 import { resumeMemory } from './memory.ts';
+import { routedInput } from './routed/input.ts';
 import type { Windows } from './signals.ts';
 import type { ExternalMetric, ExternalReader } from './sources.ts';
 import type { DecisionInput, MetricInput } from './types.ts';
 import { type Moment, WatchedTasks } from './watched-tasks.ts';
 
-/** The origin of a metric's value, which is agent samples or an external source. */
+/** The origin of a metric's value, which is the agents' samples, the proxies or an external source. */
 type Origin =
   | Readonly<{ kind: 'signal'; signal: Signal }>
+  | Readonly<{ kind: 'proxies'; percentile: number }>
   | Readonly<{ kind: 'outside'; wanted: ExternalMetric }>;
+
+type Readers = Readonly<{ outside: Pick<ExternalReader, 'latest'>; traffic: TrafficReader }>;
 
 /**
  * Upper limit on the count of client connections that wait for a task. The decision depends only on whether any
@@ -67,7 +81,7 @@ export class WatchedService {
     this.#spec = spec;
     this.#rules = withAutoscaleDefaults(spec);
     this.#windows = windowsOf(this.#rules);
-    this.#origins = this.#rules.metrics.map((metric) => originOf(service.id, metric));
+    this.#origins = this.#rules.metrics.map((metric) => originOf(service, metric));
     this.#request = requestOf(service);
   }
 
@@ -109,11 +123,13 @@ export class WatchedService {
     this.#service = service;
     if (service.spec === before) return false;
     this.#request = requestOf(service);
-    if (sameValue(spec, this.#spec)) return false;
+    // The origin of `requests` also depends on the service's routes, networks and ports.
+    const isSame = sameValue(spec, this.#spec);
+    if (isSame && isProxiedOnly(service.spec) === isProxiedOnly(before)) return false;
     this.#spec = spec;
     this.#rules = withAutoscaleDefaults(spec);
     this.#windows = windowsOf(this.#rules);
-    this.#origins = this.#rules.metrics.map((metric) => originOf(this.id, metric));
+    this.#origins = this.#rules.metrics.map((metric) => originOf(service, metric));
     return true;
   }
 
@@ -125,13 +141,14 @@ export class WatchedService {
     this.knocks = Math.min(MAX_HELD_CONNECTIONS, this.knocks + connections);
   }
 
-  input(reader: Pick<ExternalReader, 'latest'>, monotonicMs: number): DecisionInput {
-    const metrics = this.#origins.map(
-      (origin): MetricInput =>
-        origin.kind === 'signal'
-          ? this.tasks.metric(origin.signal, this.#windows, monotonicMs)
-          : (reader.latest(origin.wanted.key) ?? NOT_READ),
-    );
+  input({ outside, traffic }: Readers, monotonicMs: number): DecisionInput {
+    const metrics = this.#origins.map((origin): MetricInput => {
+      if (origin.kind === 'outside') return outside.latest(origin.wanted.key) ?? NOT_READ;
+      return origin.kind === 'signal'
+        ? this.tasks.metric(origin.signal, this.#windows, monotonicMs)
+        : routedInput(traffic, this.id, this.#windows, origin.percentile);
+    });
+    const usage = this.#usage(traffic, monotonicMs);
     return {
       replicas: this.replicas,
       setReplicas: this.setReplicas,
@@ -140,7 +157,23 @@ export class WatchedService {
       request: this.#request,
       updating: this.isUpdating,
       knocks: this.knocks,
+      ...(usage && { usage }),
     };
+  }
+
+  /**
+   * Checks all paths to a routed service before it scales to zero. The tasks' counters miss idle WebSockets and slow
+   * requests, and the proxies miss clients that connect directly.
+   */
+  #usage(traffic: TrafficReader, monotonicMs: number): DecisionInput['usage'] {
+    const service = this.#service;
+    if (this.replicas === 0 || !holdsConnections(service)) return undefined;
+    if (routesOfSpec(service.spec).length === 0) return undefined;
+    const proxied = traffic.recent(this.id, METRIC_WINDOW_MS);
+    if (proxied === undefined) return 'unknown';
+    if (proxied.concurrent + proxied.requestsPerSecond > 0) return 'in-use';
+    if (samplingOf(service)?.requests !== true) return undefined;
+    return this.tasks.hasRequests(this.#windows, monotonicMs) ? 'in-use' : undefined;
   }
 }
 
@@ -152,10 +185,14 @@ const UPDATING: ReadonlySet<string> = new Set([
   'rollback_paused',
 ]);
 
-function originOf(serviceId: string, metric: FilledAutoscaleSpec['metrics'][number]): Origin {
+function originOf(service: Service, metric: FilledAutoscaleSpec['metrics'][number]): Origin {
+  if (isReadFromProxies(metric, service.spec)) {
+    const given = metric.kind?.$case === 'latency' ? metric.kind.value.percentile : undefined;
+    return { kind: 'proxies', percentile: given ?? DEFAULT_LATENCY_PERCENTILE };
+  }
   const signal = signalOf(metric);
   if (signal !== undefined) return { kind: 'signal', signal };
-  return { kind: 'outside', wanted: { key: `${serviceId}/${metricName(metric)}`, metric } };
+  return { kind: 'outside', wanted: { key: `${service.id}/${metricName(metric)}`, metric } };
 }
 
 function windowsOf({ fast }: FilledAutoscaleSpec): Windows {

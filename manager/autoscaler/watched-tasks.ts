@@ -81,6 +81,15 @@ export class WatchedTasks {
     return { kind: 'tasks', loads };
   }
 
+  /** Reports whether any task has received a request in the stable window. */
+  hasRequests(windows: Windows, monotonicMs: number): boolean {
+    return this.#tasks
+      .values()
+      .some(
+        ({ ring, readyAtMs }) => ring?.windowed('requests', monotonicMs, windows, readyAtMs).stable,
+      );
+  }
+
   #put(task: Task, readyAt: Moment): void {
     const { id, nodeId } = task;
     const known = this.#tasks.get(id);

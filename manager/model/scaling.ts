@@ -1,8 +1,9 @@
 import type { AutoscaleMetric, AutoscaleSpec } from '../../shared/gen/shoal/v1/autoscale.ts';
 import type { Sampling } from '../../shared/gen/shoal/v1/dispatcher.ts';
 import type { Service, ServiceSpec } from '../../shared/gen/shoal/v1/objects.ts';
-import { withAutoscaleDefaults } from '../../shared/model/autoscale/autoscale.ts';
+import { needsRoute, withAutoscaleDefaults } from '../../shared/model/autoscale/autoscale.ts';
 import { effectiveAutoscale } from '../../shared/model/autoscale/labels.ts';
+import { routesOfSpec } from '../../shared/model/http/routes.ts';
 
 /** The per-task metrics that agents measure. */
 export type Signal = 'cpu' | 'memory' | 'network' | 'pids' | 'requests' | 'connections';
@@ -38,8 +39,16 @@ export function holdsConnections(service: Service): boolean {
 export function samplingOf(service: Service | undefined): Sampling | undefined {
   const scaling = scalingOf(service);
   if (service === undefined || scaling === undefined) return undefined;
-  const signals = withAutoscaleDefaults(scaling).metrics.map(signalOf);
-  const requests = signals.some((signal) => signal === 'requests' || signal === 'connections');
+  const { metrics } = withAutoscaleDefaults(scaling);
+  const signals = metrics
+    .filter((metric) => !isReadFromProxies(metric, service.spec))
+    .map(signalOf);
+  // Clients that bypass the proxies must also keep a service from scaling to zero.
+  const watchesDirectClients =
+    metrics.some(needsRoute) && holdsConnections(service) && !isProxiedOnly(service.spec);
+  const requests =
+    watchesDirectClients ||
+    signals.some((signal) => signal === 'requests' || signal === 'connections');
   const resources = signals.some(
     (signal) => signal !== undefined && signal !== 'requests' && signal !== 'connections',
   );
@@ -47,7 +56,19 @@ export function samplingOf(service: Service | undefined): Sampling | undefined {
   return { serviceId: service.id, resources, requests };
 }
 
-/** Returns the signal that agents measure for a metric, or undefined for an external source. */
+/** Reports whether a service has a route and no network or published port, so that the proxies see all its requests. */
+export function isProxiedOnly(spec: ServiceSpec | undefined): boolean {
+  return (
+    routesOfSpec(spec).length > 0 && !spec?.task?.networks.length && !spec?.endpoint?.ports.length
+  );
+}
+
+/** Reports whether a metric's value comes from the HTTP proxies. */
+export function isReadFromProxies(metric: AutoscaleMetric, spec: ServiceSpec | undefined): boolean {
+  return needsRoute(metric) || (metric.kind?.$case === 'requests' && isProxiedOnly(spec));
+}
+
+/** Returns the signal that agents can measure for a metric, if there is one. */
 export function signalOf({ kind }: AutoscaleMetric): Signal | undefined {
   switch (kind?.$case) {
     case 'cpu':

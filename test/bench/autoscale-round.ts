@@ -46,7 +46,13 @@ const fixture = await storeFixture({ service: objects, task: tasks });
 const { store, writer, clock } = fixture;
 const random = new SeededRandom(5);
 const outside = { follow: () => undefined, latest: () => undefined, close: async () => undefined };
-const loop = new AutoscaleLoop({ ...fixture, decide, outside, log: silentLog });
+const loop = new AutoscaleLoop({
+  ...fixture,
+  decide,
+  outside,
+  traffic: { recent: () => undefined },
+  log: silentLog,
+});
 store.onCommit((batch) => loop.onCommit(batch));
 loop.start(() => undefined);
 

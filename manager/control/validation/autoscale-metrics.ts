@@ -8,6 +8,7 @@ import type {
 import type { Resources, ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
 import { metricName, withAutoscaleDefaults } from '../../../shared/model/autoscale/autoscale.ts';
 import { metricKey } from '../../../shared/model/autoscale/settings-of.ts';
+import { routeErrors, routesOf } from '../../../shared/model/http/routes.ts';
 import { parseHttpUrl, parseNatsUrls, parseRedisAddresses } from '../../model/address.ts';
 import { parseJsonPath } from '../../model/json-path.ts';
 import {
@@ -160,7 +161,9 @@ function checkCounted(
   perReplica: number,
 ): void {
   errors.above0([`${path}.PerReplica`, key], perReplica);
-  const { endpoint, task } = service;
+  const { endpoint, task, labels } = service;
+  // A route attaches the service to the ingress network.
+  if (routesOf(labels).length > 0) return;
   const why =
     endpoint?.mode === 'dnsrr'
       ? 'endpoint mode dnsrr has no virtual IP: use vip'
@@ -183,15 +186,11 @@ function checkLatency(errors: AutoscaleErrors, path: string, latency: LatencyTar
 }
 
 function checkRouted(errors: AutoscaleErrors, { labels }: ServiceSpec, field: SettingPath): void {
-  if (hasRoute(labels)) return;
+  if (routesOf(labels).length > 0 || routeErrors(labels).length > 0) return;
   errors.add(
     field,
     'is measured by the HTTP proxies, but the service has no route: add one with x-http or the label shoal.http.host, or remove this metric',
   );
-}
-
-function hasRoute(labels: ServiceSpec['labels']): boolean {
-  return Object.keys(labels).some((label) => /^shoal\.http\.(.+\.)?host$/.test(label));
 }
 
 function isOnNetwork(service: ServiceSpec, name: string): boolean {

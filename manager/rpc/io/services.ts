@@ -119,6 +119,7 @@ export function createManagerServices(deps: ManagerServicesDeps): ManagerService
     random,
     log: autoscalerLog,
     decide,
+    traffic,
     openOutside: () => createExternalReader({ store, clock, random, log: autoscalerLog }),
   });
   const report = (batch: SampleBatch) => {

@@ -9,7 +9,7 @@ import { NotLeaderError } from '../../../shared/errors.ts';
 import type { SampleBatch } from '../../../shared/gen/shoal/v1/peer.ts';
 import { SimulatedCluster } from '../../support/leader.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
-import { Outside, scaledService } from './leader-fixture.ts';
+import { NO_TRAFFIC, Outside, scaledService } from './leader-fixture.ts';
 
 const SECOND_MS = 1_000;
 
@@ -21,7 +21,12 @@ async function clusterOf(seed: number, startMs: number) {
     faults: new SeededRandom(seed + 1_000),
     behaviour: () => ({ startMs: startMs * (0.5 + random.next()), stopMs: 100 }),
     loop: (deps: LeaderDeps, signal) => {
-      autoscaler = new Autoscaler({ ...deps, decide, openOutside: () => new Outside() });
+      autoscaler = new Autoscaler({
+        ...deps,
+        decide,
+        traffic: NO_TRAFFIC,
+        openOutside: () => new Outside(),
+      });
       return autoscaler.run(signal);
     },
   });

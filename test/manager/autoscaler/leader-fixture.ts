@@ -7,6 +7,7 @@ import type { ExternalMetric, ExternalReading } from '../../../manager/autoscale
 import type { Decide } from '../../../manager/autoscaler/types.ts';
 import { createAction, updateAction } from '../../../manager/store/tables.ts';
 import type { Writer } from '../../../manager/store/types.ts';
+import type { TrafficReader } from '../../../manager/traffic/types.ts';
 import type { AutoscaleSpec, TaskSample } from '../../../shared/gen/shoal/v1/autoscale.ts';
 import {
   type Autoscaling,
@@ -60,6 +61,8 @@ export function readyTasks(service: Service, count: number, nodeId = 'n1'): Task
   );
 }
 
+export const NO_TRAFFIC: TrafficReader = { recent: () => undefined };
+
 export class Outside {
   wanted: readonly ExternalMetric[] = [];
   readonly readings = new Map<string, ExternalReading>();
@@ -80,7 +83,12 @@ export async function lead(
   t: Pick<ExecutionContext, 'teardown'>,
   services: readonly Service[],
   tasks: readonly Task[],
-  options: { decide?: Decide; fixture?: StoreFixture; writer?: (writer: Writer) => Writer } = {},
+  options: {
+    decide?: Decide;
+    fixture?: StoreFixture;
+    writer?: (writer: Writer) => Writer;
+    traffic?: TrafficReader;
+  } = {},
 ) {
   const fixture =
     options.fixture ?? (await storeFixture({ network: [INGRESS], service: services, task: tasks }));
@@ -102,6 +110,7 @@ export async function lead(
     log: silentLog,
     decide: options.decide ?? realDecide,
     openOutside: () => outside,
+    traffic: options.traffic ?? NO_TRAFFIC,
   });
   const stop = new AbortController();
   const running = autoscaler.run(stop.signal);

@@ -314,7 +314,79 @@ export interface ScaleMemory {
    * Set only in the stored copy. No recommendation since the write has exceeded this value, because that would have
    * caused another write. If absent, the later recommendations are unknown.
    */
-  ceiling?: number | undefined;
+  ceiling?:
+    | number
+    | undefined;
+  /** Set only for a service with a latency or concurrency metric. */
+  capacity?: CapacityMemory | undefined;
+}
+
+export interface CapacityMemory {
+  metrics: CapacityState[];
+}
+
+/**
+ * What the autoscaler has learned for one latency or concurrency metric. Rates are responses per second, and a learned
+ * value of 0 is unknown.
+ */
+export interface CapacityState {
+  /** Identifies the metric and its target. */
+  metric: string;
+  /** The number of ready tasks, and when it last changed and last fell. */
+  ready: number;
+  changedAtMs: number;
+  reducedAtMs: number;
+  /** When the first task became ready after there was none. */
+  wokenAtMs: number;
+  /** When the last trial or bottleneck ended. Earlier traffic cannot start a trial. */
+  endedAtMs: number;
+  /** The rate per replica at which the target was missed, and when that value expires. */
+  limitRate: number;
+  limitUntilMs: number;
+  /** The highest rate per replica at which the target was met. */
+  provenRate: number;
+  /** The median latency without overload, in milliseconds. */
+  usualMs: number;
+  trial?: ScalingTrial | undefined;
+  bottleneck?: Bottleneck | undefined;
+}
+
+/** The throughput and latency that a number of replicas achieved. */
+export interface OperatingPoint {
+  replicas: number;
+  rate: number;
+  latencyMs: number;
+  /** The size of the sample. */
+  responses: number;
+}
+
+/** A scale-up whose effect is being measured. */
+export interface ScalingTrial {
+  before: OperatingPoint | undefined;
+  replicas: number;
+  startedAtMs: number;
+  /** When the added tasks were ready, or 0. */
+  readyAtMs: number;
+  /** The highest rate per replica since the target was first missed. */
+  peakRate: number;
+  /** True if there is evidence that the load per replica caused the miss. */
+  isConfirmed: boolean;
+}
+
+/** The result of a trial in which more replicas did not help. */
+export interface Bottleneck {
+  before: OperatingPoint | undefined;
+  after:
+    | OperatingPoint
+    | undefined;
+  /** The number of replicas that are useful. */
+  replicas: number;
+  atMs: number;
+  /** When the next trial is due, and how many have failed since the first. */
+  probeAtMs: number;
+  probes: number;
+  /** See ScalingTrial.peak_rate. */
+  peakRate: number;
 }
 
 export interface Recommendation {
@@ -2886,6 +2958,7 @@ function createBaseScaleMemory(): ScaleMemory {
     handSinceMs: 0,
     handReplicas: 0,
     ceiling: undefined,
+    capacity: undefined,
   };
 }
 
@@ -2911,6 +2984,9 @@ export const ScaleMemory: MessageFns<ScaleMemory> = {
     }
     if (message.ceiling !== undefined) {
       writer.uint32(64).int64(message.ceiling);
+    }
+    if (message.capacity !== undefined) {
+      CapacityMemory.encode(message.capacity, writer.uint32(162).fork()).join();
     }
     return writer;
   },
@@ -2984,6 +3060,14 @@ export const ScaleMemory: MessageFns<ScaleMemory> = {
             message.ceiling = longToNumber(reader.int64());
             continue;
           }
+          case 20: {
+            if (tag !== 162) {
+              break;
+            }
+
+            message.capacity = CapacityMemory.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3008,6 +3092,607 @@ export const ScaleMemory: MessageFns<ScaleMemory> = {
     message.handSinceMs = object.handSinceMs ?? 0;
     message.handReplicas = object.handReplicas ?? 0;
     message.ceiling = object.ceiling ?? undefined;
+    message.capacity = (object.capacity !== undefined && object.capacity !== null)
+      ? CapacityMemory.fromPartial(object.capacity)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseCapacityMemory(): CapacityMemory {
+  return { metrics: [] };
+}
+
+export const CapacityMemory: MessageFns<CapacityMemory> = {
+  encode(message: CapacityMemory, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.metrics) {
+      CapacityState.encode(v!, writer.uint32(10).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): CapacityMemory {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCapacityMemory();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.metrics.push(CapacityState.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<CapacityMemory>): CapacityMemory {
+    return CapacityMemory.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<CapacityMemory>): CapacityMemory {
+    const message = createBaseCapacityMemory();
+    message.metrics = object.metrics?.map((e) => CapacityState.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseCapacityState(): CapacityState {
+  return {
+    metric: "",
+    ready: 0,
+    changedAtMs: 0,
+    reducedAtMs: 0,
+    wokenAtMs: 0,
+    endedAtMs: 0,
+    limitRate: 0,
+    limitUntilMs: 0,
+    provenRate: 0,
+    usualMs: 0,
+    trial: undefined,
+    bottleneck: undefined,
+  };
+}
+
+export const CapacityState: MessageFns<CapacityState> = {
+  encode(message: CapacityState, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.metric !== "") {
+      writer.uint32(10).string(message.metric);
+    }
+    if (message.ready !== 0) {
+      writer.uint32(16).int64(message.ready);
+    }
+    if (message.changedAtMs !== 0) {
+      writer.uint32(24).int64(message.changedAtMs);
+    }
+    if (message.reducedAtMs !== 0) {
+      writer.uint32(32).int64(message.reducedAtMs);
+    }
+    if (message.wokenAtMs !== 0) {
+      writer.uint32(40).int64(message.wokenAtMs);
+    }
+    if (message.endedAtMs !== 0) {
+      writer.uint32(48).int64(message.endedAtMs);
+    }
+    if (message.limitRate !== 0) {
+      writer.uint32(57).double(message.limitRate);
+    }
+    if (message.limitUntilMs !== 0) {
+      writer.uint32(64).int64(message.limitUntilMs);
+    }
+    if (message.provenRate !== 0) {
+      writer.uint32(73).double(message.provenRate);
+    }
+    if (message.usualMs !== 0) {
+      writer.uint32(81).double(message.usualMs);
+    }
+    if (message.trial !== undefined) {
+      ScalingTrial.encode(message.trial, writer.uint32(90).fork()).join();
+    }
+    if (message.bottleneck !== undefined) {
+      Bottleneck.encode(message.bottleneck, writer.uint32(98).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): CapacityState {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCapacityState();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.metric = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.ready = longToNumber(reader.int64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.changedAtMs = longToNumber(reader.int64());
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.reducedAtMs = longToNumber(reader.int64());
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.wokenAtMs = longToNumber(reader.int64());
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.endedAtMs = longToNumber(reader.int64());
+            continue;
+          }
+          case 7: {
+            if (tag !== 57) {
+              break;
+            }
+
+            message.limitRate = reader.double();
+            continue;
+          }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.limitUntilMs = longToNumber(reader.int64());
+            continue;
+          }
+          case 9: {
+            if (tag !== 73) {
+              break;
+            }
+
+            message.provenRate = reader.double();
+            continue;
+          }
+          case 10: {
+            if (tag !== 81) {
+              break;
+            }
+
+            message.usualMs = reader.double();
+            continue;
+          }
+          case 11: {
+            if (tag !== 90) {
+              break;
+            }
+
+            message.trial = ScalingTrial.decode(reader, reader.uint32());
+            continue;
+          }
+          case 12: {
+            if (tag !== 98) {
+              break;
+            }
+
+            message.bottleneck = Bottleneck.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<CapacityState>): CapacityState {
+    return CapacityState.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<CapacityState>): CapacityState {
+    const message = createBaseCapacityState();
+    message.metric = object.metric ?? "";
+    message.ready = object.ready ?? 0;
+    message.changedAtMs = object.changedAtMs ?? 0;
+    message.reducedAtMs = object.reducedAtMs ?? 0;
+    message.wokenAtMs = object.wokenAtMs ?? 0;
+    message.endedAtMs = object.endedAtMs ?? 0;
+    message.limitRate = object.limitRate ?? 0;
+    message.limitUntilMs = object.limitUntilMs ?? 0;
+    message.provenRate = object.provenRate ?? 0;
+    message.usualMs = object.usualMs ?? 0;
+    message.trial = (object.trial !== undefined && object.trial !== null)
+      ? ScalingTrial.fromPartial(object.trial)
+      : undefined;
+    message.bottleneck = (object.bottleneck !== undefined && object.bottleneck !== null)
+      ? Bottleneck.fromPartial(object.bottleneck)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseOperatingPoint(): OperatingPoint {
+  return { replicas: 0, rate: 0, latencyMs: 0, responses: 0 };
+}
+
+export const OperatingPoint: MessageFns<OperatingPoint> = {
+  encode(message: OperatingPoint, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.replicas !== 0) {
+      writer.uint32(8).int64(message.replicas);
+    }
+    if (message.rate !== 0) {
+      writer.uint32(17).double(message.rate);
+    }
+    if (message.latencyMs !== 0) {
+      writer.uint32(25).double(message.latencyMs);
+    }
+    if (message.responses !== 0) {
+      writer.uint32(33).double(message.responses);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): OperatingPoint {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseOperatingPoint();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.replicas = longToNumber(reader.int64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 17) {
+              break;
+            }
+
+            message.rate = reader.double();
+            continue;
+          }
+          case 3: {
+            if (tag !== 25) {
+              break;
+            }
+
+            message.latencyMs = reader.double();
+            continue;
+          }
+          case 4: {
+            if (tag !== 33) {
+              break;
+            }
+
+            message.responses = reader.double();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<OperatingPoint>): OperatingPoint {
+    return OperatingPoint.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<OperatingPoint>): OperatingPoint {
+    const message = createBaseOperatingPoint();
+    message.replicas = object.replicas ?? 0;
+    message.rate = object.rate ?? 0;
+    message.latencyMs = object.latencyMs ?? 0;
+    message.responses = object.responses ?? 0;
+    return message;
+  },
+};
+
+function createBaseScalingTrial(): ScalingTrial {
+  return { before: undefined, replicas: 0, startedAtMs: 0, readyAtMs: 0, peakRate: 0, isConfirmed: false };
+}
+
+export const ScalingTrial: MessageFns<ScalingTrial> = {
+  encode(message: ScalingTrial, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.before !== undefined) {
+      OperatingPoint.encode(message.before, writer.uint32(10).fork()).join();
+    }
+    if (message.replicas !== 0) {
+      writer.uint32(16).int64(message.replicas);
+    }
+    if (message.startedAtMs !== 0) {
+      writer.uint32(24).int64(message.startedAtMs);
+    }
+    if (message.readyAtMs !== 0) {
+      writer.uint32(32).int64(message.readyAtMs);
+    }
+    if (message.peakRate !== 0) {
+      writer.uint32(41).double(message.peakRate);
+    }
+    if (message.isConfirmed !== false) {
+      writer.uint32(48).bool(message.isConfirmed);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ScalingTrial {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseScalingTrial();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.before = OperatingPoint.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.replicas = longToNumber(reader.int64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.startedAtMs = longToNumber(reader.int64());
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.readyAtMs = longToNumber(reader.int64());
+            continue;
+          }
+          case 5: {
+            if (tag !== 41) {
+              break;
+            }
+
+            message.peakRate = reader.double();
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.isConfirmed = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ScalingTrial>): ScalingTrial {
+    return ScalingTrial.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ScalingTrial>): ScalingTrial {
+    const message = createBaseScalingTrial();
+    message.before = (object.before !== undefined && object.before !== null)
+      ? OperatingPoint.fromPartial(object.before)
+      : undefined;
+    message.replicas = object.replicas ?? 0;
+    message.startedAtMs = object.startedAtMs ?? 0;
+    message.readyAtMs = object.readyAtMs ?? 0;
+    message.peakRate = object.peakRate ?? 0;
+    message.isConfirmed = object.isConfirmed ?? false;
+    return message;
+  },
+};
+
+function createBaseBottleneck(): Bottleneck {
+  return { before: undefined, after: undefined, replicas: 0, atMs: 0, probeAtMs: 0, probes: 0, peakRate: 0 };
+}
+
+export const Bottleneck: MessageFns<Bottleneck> = {
+  encode(message: Bottleneck, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.before !== undefined) {
+      OperatingPoint.encode(message.before, writer.uint32(10).fork()).join();
+    }
+    if (message.after !== undefined) {
+      OperatingPoint.encode(message.after, writer.uint32(18).fork()).join();
+    }
+    if (message.replicas !== 0) {
+      writer.uint32(24).int64(message.replicas);
+    }
+    if (message.atMs !== 0) {
+      writer.uint32(32).int64(message.atMs);
+    }
+    if (message.probeAtMs !== 0) {
+      writer.uint32(40).int64(message.probeAtMs);
+    }
+    if (message.probes !== 0) {
+      writer.uint32(48).int64(message.probes);
+    }
+    if (message.peakRate !== 0) {
+      writer.uint32(57).double(message.peakRate);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Bottleneck {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseBottleneck();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.before = OperatingPoint.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.after = OperatingPoint.decode(reader, reader.uint32());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.replicas = longToNumber(reader.int64());
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.atMs = longToNumber(reader.int64());
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.probeAtMs = longToNumber(reader.int64());
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.probes = longToNumber(reader.int64());
+            continue;
+          }
+          case 7: {
+            if (tag !== 57) {
+              break;
+            }
+
+            message.peakRate = reader.double();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<Bottleneck>): Bottleneck {
+    return Bottleneck.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<Bottleneck>): Bottleneck {
+    const message = createBaseBottleneck();
+    message.before = (object.before !== undefined && object.before !== null)
+      ? OperatingPoint.fromPartial(object.before)
+      : undefined;
+    message.after = (object.after !== undefined && object.after !== null)
+      ? OperatingPoint.fromPartial(object.after)
+      : undefined;
+    message.replicas = object.replicas ?? 0;
+    message.atMs = object.atMs ?? 0;
+    message.probeAtMs = object.probeAtMs ?? 0;
+    message.probes = object.probes ?? 0;
+    message.peakRate = object.peakRate ?? 0;
     return message;
   },
 };

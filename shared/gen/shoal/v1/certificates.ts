@@ -29,7 +29,7 @@ export interface IssuedCertificate {
   issuer: string;
   /** cluster, acme or secret. */
   source: string;
-  /** Identifies the origin within the source: the ingress CA's serial number, the directory URL, or the secret's id. */
+  /** Identifies the origin within the source: the ingress CA's version, the directory URL, or the secret's id. */
   origin: string;
   /** When the certificate is due for renewal. For a secret, when its expiry alert starts. */
   renewAtMs: number;

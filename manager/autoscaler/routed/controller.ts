@@ -1,0 +1,294 @@
+// The state machine of a latency or concurrency metric. A missed target starts a trial, which adds replicas and
+// compares the traffic before and after. The trial continues while replicas help, and ends in a bottleneck if they do
+// not. A bottleneck caps the count until a later trial (a probe) succeeds or the target is met again.
+import { nsToMs } from '../../../shared/docker/units.ts';
+import type {
+  Bottleneck,
+  CapacityState,
+  OperatingPoint,
+  ScalingTrial,
+} from '../../../shared/gen/shoal/v1/autoscale.ts';
+import { METRIC_WINDOW_MS } from '../../../shared/model/autoscale/autoscale.ts';
+import { ceil } from '../ratio.ts';
+import type { Objective, Situation } from './objective.ts';
+import { HEADROOM } from './replica-limit.ts';
+import {
+  backlogGrowth,
+  currentWindow,
+  ENOUGH_RESPONSES,
+  LONG_WINDOW_MS,
+  type RouteWindow,
+  representative,
+  SHORT_WINDOW_MS,
+  windowsSince,
+} from './windows.ts';
+
+/** Factors by which a trial multiplies the count. A smaller step than `conclusive` cannot prove a bottleneck. */
+const GROWTH = { min: 1.25, conclusive: 1.5, blind: 2, max: 8 } as const;
+/** Replicas helped if throughput or latency improved by this fraction, or by a third of a smaller step. */
+const IMPROVEMENT = 0.15;
+/** A trial whose tasks have not all become ready after this long is evaluated with the ready ones. */
+const START_TIMEOUT_MS = 60_000;
+/** A target that is missed this soon after a scale-down was missed because of it. */
+const AFTER_REDUCTION_MS = 30_000;
+/** How long a replica's limit applies. A brief outage of a dependency can look like a limit that is not confirmed. */
+const LIMIT_TTL_MS = { confirmed: 86_400_000, unconfirmed: 600_000 } as const;
+/** The interval between probes doubles from `first` to `max`. */
+const PROBE_INTERVAL_MS = { first: 300_000, max: 1_800_000 } as const;
+/** Factors by which throughput or latency must rise to start a probe early. */
+const CHANGE = { rate: 1.15, latency: 1.5 } as const;
+
+/** Returns the state after one decision. At least one task must be ready. */
+export function advance(
+  before: CapacityState,
+  objective: Objective,
+  situation: Situation,
+): CapacityState {
+  const state = withReadyCount(before, situation);
+  if (state.trial !== undefined) return advanceTrial(state, state.trial, objective, situation);
+  if (state.bottleneck !== undefined) {
+    return reviewBottleneck(state, state.bottleneck, objective, situation);
+  }
+  const { rules, windows, ready, nowMs } = situation;
+  // The first task starts with cold caches and receives all held requests at once.
+  const sinceMs = Math.max(state.endedAtMs, state.wokenAtMs + nsToMs(rules.warmupNs));
+  const window = objective.violation(windowsSince(windows, sinceMs, nowMs), ready);
+  if (window === undefined) return objective.learn(state);
+  const isConfirmed = nowMs - state.reducedAtMs < AFTER_REDUCTION_MS;
+  const trial = startTrial(window, objective, situation);
+  return { ...state, trial: { ...trial, isConfirmed } };
+}
+
+/** Returns the count that a bottleneck allows. It falls with the throughput. */
+export function bottleneckReplicas({ replicas, after }: Bottleneck, window: RouteWindow): number {
+  const share = after?.rate ? window.served / after.rate / HEADROOM : 1;
+  return Math.min(replicas, Math.max(1, ceil(replicas * share)));
+}
+
+function withReadyCount(state: CapacityState, { ready, nowMs }: Situation): CapacityState {
+  const current = nowMs < state.limitUntilMs ? state : { ...state, limitRate: 0, limitUntilMs: 0 };
+  if (ready === state.ready) return current;
+  return {
+    ...current,
+    ready,
+    changedAtMs: nowMs,
+    reducedAtMs: ready < state.ready ? nowMs : 0,
+    wokenAtMs: state.ready === 0 ? nowMs : state.wokenAtMs,
+  };
+}
+
+function startTrial(window: RouteWindow, objective: Objective, situation: Situation): ScalingTrial {
+  const { windows, ready, nowMs } = situation;
+  // Saturated replicas hide the arrival rate, which is their throughput plus the growth of their queues.
+  const arrivals = window.rate + backlogGrowth(windows);
+  const isSaturated = window.timed >= ENOUGH_RESPONSES && arrivals > GROWTH.min * window.rate;
+  const factor = Math.max(
+    GROWTH.min,
+    Math.min(GROWTH.blind, objective.growth(window, ready)),
+    isSaturated ? Math.min(GROWTH.max, arrivals / window.rate / HEADROOM) : 0,
+  );
+  return {
+    before: pointOf(window, objective, ready),
+    replicas: grown(ready, factor, objective),
+    startedAtMs: nowMs,
+    readyAtMs: 0,
+    peakRate: window.served / ready,
+    isConfirmed: false,
+  };
+}
+
+function grown(replicas: number, factor: number, { usefulReplicas }: Objective): number {
+  return Math.max(replicas + 1, Math.min(usefulReplicas, ceil(replicas * factor)));
+}
+
+function advanceTrial(
+  state: CapacityState,
+  trial: ScalingTrial,
+  objective: Objective,
+  situation: Situation,
+): CapacityState {
+  const { ready, maxReplicas, nowMs } = situation;
+  const { before } = trial;
+  if (before === undefined) return { ...state, trial: undefined };
+  if (ready <= before.replicas) return awaitTasks(state, trial, objective, situation);
+  if (trial.readyAtMs > 0) return evaluateTrial(state, trial, before, objective, situation);
+  const hasStarted =
+    ready >= Math.min(trial.replicas, maxReplicas) ||
+    nowMs - Math.max(trial.startedAtMs, state.changedAtMs) >= START_TIMEOUT_MS ||
+    nowMs - trial.startedAtMs >= PROBE_INTERVAL_MS.first;
+  return hasStarted ? { ...state, trial: { ...trial, readyAtMs: nowMs } } : state;
+}
+
+/** Keeps the trial's baseline current until its first task is ready. The first slow window is only partly affected. */
+function awaitTasks(
+  state: CapacityState,
+  trial: ScalingTrial,
+  objective: Objective,
+  situation: Situation,
+): CapacityState {
+  const { windows, ready, nowMs } = situation;
+  const { fast, short, stable, long } = windows;
+  if ([short, currentWindow(windows)].every((window) => objective.isResolved(window, ready))) {
+    return { ...state, trial: undefined, bottleneck: undefined, endedAtMs: nowMs };
+  }
+  // A probe starts from a long, steady baseline.
+  if (state.bottleneck !== undefined) return state;
+  const since = windowsSince(windows, Math.max(trial.startedAtMs, state.changedAtMs), nowMs);
+  const window =
+    since.findLast(
+      ({ timed, lengthMs }) => timed >= ENOUGH_RESPONSES && lengthMs <= stable.lengthMs,
+    ) ?? representative([fast, short, stable, long], 0);
+  if (window === undefined || objective.isResolved(window, ready)) return state;
+  const next = startTrial(window, objective, situation);
+  const replicas = Math.max(trial.replicas, next.replicas);
+  const peakRate = trial.isConfirmed ? Math.max(trial.peakRate, next.peakRate) : next.peakRate;
+  return { ...state, trial: { ...trial, before: next.before, replicas, peakRate, readyAtMs: 0 } };
+}
+
+function evaluateTrial(
+  state: CapacityState,
+  trial: ScalingTrial,
+  before: OperatingPoint,
+  objective: Objective,
+  situation: Situation,
+): CapacityState {
+  const { rules, windows, ready, maxReplicas, nowMs } = situation;
+  const since = windowsSince(windows, trial.readyAtMs, nowMs);
+  const latest = representative(since, 0);
+  if (latest === undefined) return state;
+  const point = pointOf(latest, objective, ready);
+  const isUsable = latest.timed >= ENOUGH_RESPONSES || latest.lengthMs >= METRIC_WINDOW_MS;
+  const servesMore = since.some((window) =>
+    hasMoreThroughput(before, pointOf(window, objective, ready)),
+  );
+  const isConfirmed = trial.isConfirmed || servesMore;
+  const hasHelped = servesMore || (latest.lengthMs >= SHORT_WINDOW_MS && isFaster(before, point));
+  if (isUsable && objective.isResolved(latest, hasHelped ? ready : before.replicas)) {
+    return finishTrial(state, { ...trial, isConfirmed }, objective.isMet(latest), situation);
+  }
+  // Wait while the replicas work off their queues, because they may already be enough.
+  if (backlogGrowth(windows) < -0.1 * latest.rate) return state;
+  const continued = (window: RouteWindow, peakRate: number): CapacityState => {
+    const next = startTrial(window, objective, situation);
+    const peak = Math.max(peakRate, next.peakRate);
+    return { ...state, bottleneck: undefined, trial: { ...next, peakRate: peak, isConfirmed } };
+  };
+  if (servesMore) return continued(latest, trial.peakRate);
+
+  // Replicas are declared useless only after their warm-up. Later probes observe for longer, in case it is too short.
+  const warm = windowsSince(windows, trial.readyAtMs + nsToMs(rules.warmupNs), nowMs);
+  const window = representative(
+    warm,
+    state.bottleneck?.probes === 1 ? LONG_WINDOW_MS : METRIC_WINDOW_MS,
+  );
+  if (window === undefined) return state;
+  if (window.timed < ENOUGH_RESPONSES && window.lengthMs < LONG_WINDOW_MS) return state;
+  const after = pointOf(window, objective, ready);
+  if (isFaster(before, after)) {
+    // A probe that lowers the latency shows that the earlier peak rate was too high to size the service by.
+    return objective.isResolved(window, ready)
+      ? finishTrial(state, trial, objective.isMet(window), situation)
+      : continued(window, state.bottleneck === undefined ? trial.peakRate : 0);
+  }
+  const conclusive = Math.min(maxReplicas, grown(before.replicas, GROWTH.conclusive, objective));
+  if (Math.max(ready, trial.replicas) < conclusive) {
+    return {
+      ...state,
+      trial: { ...trial, replicas: conclusive, startedAtMs: nowMs, readyAtMs: 0 },
+    };
+  }
+  const bottleneck = bottleneckOf(state.bottleneck, trial, before, after, nowMs);
+  return { ...state, trial: undefined, bottleneck };
+}
+
+/** Ends a trial. If the trial has met the target, the rate per replica at which it was missed becomes the limit. */
+function finishTrial(
+  state: CapacityState,
+  { peakRate, isConfirmed }: ScalingTrial,
+  isMet: boolean,
+  { updating, nowMs }: Situation,
+): CapacityState {
+  const ended = { ...state, trial: undefined, bottleneck: undefined, endedAtMs: nowMs };
+  const isInformative = isConfirmed || (state.limitRate === 0 && state.bottleneck === undefined);
+  if (updating || !isMet || !isInformative) return ended;
+  return {
+    ...ended,
+    limitRate: peakRate,
+    limitUntilMs: nowMs + LIMIT_TTL_MS[isConfirmed ? 'confirmed' : 'unconfirmed'],
+    provenRate: Math.min(state.provenRate, HEADROOM * peakRate),
+  };
+}
+
+function bottleneckOf(
+  earlier: Bottleneck | undefined,
+  { peakRate }: ScalingTrial,
+  before: OperatingPoint,
+  after: OperatingPoint,
+  nowMs: number,
+): Bottleneck {
+  // The last helpful step can have added more replicas than the bottleneck is able to feed.
+  const needed = peakRate > 0 ? ceil(after.rate / (HEADROOM * peakRate)) : before.replicas;
+  const probes = earlier === undefined ? 0 : earlier.probes + 1;
+  return {
+    before,
+    after,
+    replicas: earlier?.replicas ?? Math.max(1, Math.min(before.replicas, needed)),
+    atMs: nowMs,
+    probeAtMs: nowMs + Math.min(PROBE_INTERVAL_MS.max, PROBE_INTERVAL_MS.first * 2 ** probes),
+    probes,
+    peakRate,
+  };
+}
+
+function reviewBottleneck(
+  state: CapacityState,
+  bottleneck: Bottleneck,
+  objective: Objective,
+  situation: Situation,
+): CapacityState {
+  const { windows, ready, nowMs } = situation;
+  const { after, atMs, probeAtMs } = bottleneck;
+  const window = representative(windowsSince(windows, atMs, nowMs), METRIC_WINDOW_MS);
+  if (window === undefined) return state;
+  if (after === undefined || objective.isResolved(window, bottleneck.replicas)) {
+    return { ...state, bottleneck: undefined, endedAtMs: nowMs - window.lengthMs };
+  }
+  const settled = windowsSince(windows, state.changedAtMs, nowMs);
+  if (!settled.includes(window)) return state;
+  const point = pointOf(window, objective, ready);
+  const margin = noise(after, point);
+  // Latency also keeps rising behind an overloaded dependency, so it starts probes less readily than throughput does.
+  const hasChanged =
+    point.rate > after.rate * (CHANGE.rate + margin) ||
+    (point.latencyMs > after.latencyMs * (CHANGE.latency + margin) &&
+      nowMs - atMs >= (probeAtMs - atMs) / 4);
+  if (!hasChanged && nowMs < probeAtMs) return state;
+  const trial = startTrial(window, objective, situation);
+  const replicas = grown(ready, GROWTH.conclusive, objective);
+  const peakRate = Math.max(trial.peakRate, bottleneck.peakRate);
+  return { ...state, trial: { ...trial, replicas, peakRate } };
+}
+
+function pointOf(window: RouteWindow, objective: Objective, replicas: number): OperatingPoint {
+  const latencyMs = objective.latencyOf(window);
+  return { replicas, rate: window.served, latencyMs, responses: window.timed };
+}
+
+function hasMoreThroughput(before: OperatingPoint, after: OperatingPoint): boolean {
+  return after.rate > before.rate * (1 + significant(before, after));
+}
+
+function isFaster(before: OperatingPoint, after: OperatingPoint): boolean {
+  return after.latencyMs * (1 + significant(before, after)) < before.latencyMs;
+}
+
+/** Returns the smallest relative improvement that the added replicas, rather than chance, must have caused. */
+function significant(before: OperatingPoint, after: OperatingPoint): number {
+  const step = after.replicas / before.replicas - 1;
+  return Math.min(IMPROVEMENT, step / 3) + noise(before, after);
+}
+
+/** Returns two standard deviations of the relative difference between two measurements of the same traffic. */
+function noise(a: OperatingPoint, b: OperatingPoint): number {
+  return 2 * Math.sqrt(1 / Math.max(1, a.responses) + 1 / Math.max(1, b.responses));
+}

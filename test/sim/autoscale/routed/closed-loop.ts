@@ -1,0 +1,117 @@
+import { decide } from '../../../../manager/autoscaler/decide.ts';
+import { EMPTY_MEMORY } from '../../../../manager/autoscaler/memory.ts';
+import { withInputs } from '../../../../manager/autoscaler/recorded-inputs.ts';
+import { truncateRecord } from '../../../../manager/autoscaler/records.ts';
+import { routedInput } from '../../../../manager/autoscaler/routed/input.ts';
+import type { DecisionInput, TaskView } from '../../../../manager/autoscaler/types.ts';
+import { TrafficTable } from '../../../../manager/traffic/table.ts';
+import type { TrafficReader } from '../../../../manager/traffic/types.ts';
+import type { ScaleRecord } from '../../../../shared/gen/shoal/v1/autoscale.ts';
+import { FAST_WINDOW_MS, METRIC_WINDOW_MS } from '../../../../shared/model/autoscale/autoscale.ts';
+import { parseSettings, type Settings } from '../../../../shared/model/autoscale/settings.ts';
+import { LATENCY_BOUNDS_MS } from '../../../../shared/model/http/latency.ts';
+import { WrittenMemory } from '../../../support/written-memory.ts';
+import { SeededRandom } from '../../random.ts';
+import { type Conditions, QueueingService } from './service.ts';
+
+export type Scenario = Readonly<{
+  settings: Settings;
+  seconds: number;
+  at(second: number): Conditions;
+  replicas?: number;
+  startMs?: number;
+  /** Seconds between leader changes. */
+  leaderTerm?: number;
+}>;
+
+/** One simulated second. `slow` counts the responses that took longer than about 200 ms. */
+export type Second = Readonly<{
+  replicas: number;
+  responses: number;
+  slow: number;
+  reason: string;
+}>;
+
+export type Run = Readonly<{
+  seconds: readonly Second[];
+  /** The decisions that changed the count or the reason, with their inputs. */
+  records: readonly ScaleRecord[];
+  writes: number;
+}>;
+
+export const EPOCH_MS = Date.UTC(2026, 0, 5);
+const WINDOWS = { fastMs: FAST_WINDOW_MS, stableMs: METRIC_WINDOW_MS };
+const FIRST_SLOW_BUCKET = LATENCY_BOUNDS_MS.findIndex((boundMs) => boundMs >= 200) + 1;
+
+/** Runs the production traffic table and `decide` against a simulated service. */
+export function runScenario(scenario: Scenario, seed: number): Run {
+  const { startMs = 2_000, leaderTerm = Infinity } = scenario;
+  const parsed = parseSettings({ max: '40', ...scenario.settings });
+  if (!parsed.ok) throw new Error(JSON.stringify(parsed.errors));
+  const { spec } = parsed;
+  const service = new QueueingService(new SeededRandom(seed));
+  const written = new WrittenMemory();
+  const seconds: Second[] = [];
+  const records: ScaleRecord[] = [];
+  let table = new TrafficTable(() => true);
+  let memory = EMPTY_MEMORY;
+  let replicas = scenario.replicas ?? 1;
+  service.scale(replicas, 0);
+  for (let second = 0; second < scenario.seconds; second++) {
+    const nowMs = EPOCH_MS + (second + 1) * 1000;
+    if (second > 0 && second % leaderTerm === 0) {
+      table = new TrafficTable(() => true);
+      memory = written.resumed(replicas, nowMs);
+    }
+    const sample = service.run(nowMs - 1000, scenario.at(second));
+    table.add('node', { windowMs: 1000, routes: [sample] }, nowMs);
+    const traffic: TrafficReader = { recent: (id, ms) => table.recent(id, ms, {}, nowMs) };
+    const input: DecisionInput = {
+      replicas,
+      setReplicas: replicas,
+      tasks: service.replicas.map(
+        ({ readyAtMs }): TaskView =>
+          readyAtMs <= nowMs
+            ? { phase: 'ready', readySinceMs: readyAtMs }
+            : { phase: 'starting', readySinceMs: 0 },
+      ),
+      metrics: spec.metrics.map(() => routedInput(traffic, 'web', WINDOWS, 0.95)),
+      request: { cores: undefined, memoryBytes: undefined },
+      updating: false,
+      knocks: 0,
+    };
+    const decision = decide(spec, memory, input, nowMs);
+    const { record } = decision;
+    if (decision.replicas !== replicas || record.reason !== records.at(-1)?.reason) {
+      records.push(truncateRecord(withInputs(record, { spec, memory, input })));
+    }
+    written.decided(decision, nowMs);
+    ({ memory, replicas } = decision);
+    service.scale(replicas, nowMs + startMs);
+    const slow = sample.latencyCounts.slice(FIRST_SLOW_BUCKET).reduce((sum, count) => sum + count);
+    seconds.push({ replicas, responses: sample.requests, slow, reason: record.reason });
+  }
+  return { seconds, records, writes: written.writes };
+}
+
+/** Summarizes the seconds from `from` up to `to`. */
+export function summarize({ seconds }: Run, from = 0, to = seconds.length) {
+  const part = seconds.slice(from, to);
+  const sum = (of: (second: Second, index: number) => number) =>
+    part.reduce((total, second, index) => total + of(second, index), 0);
+  const counts = part.map(({ replicas }) => replicas);
+  return {
+    min: Math.min(...counts),
+    max: Math.max(...counts),
+    mean: sum(({ replicas }) => replicas) / part.length,
+    changes: sum(({ replicas }, index) => Number(index > 0 && replicas !== counts[index - 1])),
+    slowShare:
+      sum(({ slow }) => slow) /
+      Math.max(
+        1,
+        sum(({ responses }) => responses),
+      ),
+    throughput: sum(({ responses }) => responses) / part.length,
+    bottleneckShare: sum(({ reason }) => Number(reason === 'bottleneck')) / part.length,
+  };
+}

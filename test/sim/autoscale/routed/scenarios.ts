@@ -1,0 +1,94 @@
+import type { Scenario } from './closed-loop.ts';
+
+const LATENCY = { latency: '200ms' };
+const CONCURRENCY = { concurrency: '4' };
+/** A replica handles 50 requests per second. */
+const cpuMs = 20;
+
+const step: Scenario = {
+  settings: LATENCY,
+  seconds: 1200,
+  at: (second) => ({ cpuMs, rate: second < 60 ? 20 : second < 700 ? 400 : 100 }),
+};
+
+/** The database can feed three replicas. */
+const database: Scenario = {
+  settings: LATENCY,
+  seconds: 1200,
+  at: (second) => ({ cpuMs, databaseRate: 150, rate: second < 60 ? 20 : 300 }),
+};
+
+const slowDependency: Scenario = {
+  settings: LATENCY,
+  seconds: 1200,
+  replicas: 3,
+  at: (second) => ({ cpuMs, rate: 100, dependencyMs: second < 120 ? 20 : 600 }),
+};
+
+export const SCENARIOS = {
+  step,
+  'step, slow start': { ...step, startMs: 45_000 },
+  'step, cold tasks': { ...step, at: (second) => ({ ...step.at(second), coldMs: 10_000 }) },
+  'step, new leaders': { ...step, leaderTerm: 47 },
+  ramp: {
+    settings: LATENCY,
+    seconds: 1800,
+    at: (second) => ({ cpuMs, rate: 20 + 0.4 * Math.min(second, 1800 - second) }),
+  },
+  'too many replicas': {
+    settings: LATENCY,
+    seconds: 1800,
+    replicas: 20,
+    at: () => ({ cpuMs, rate: 150 }),
+  },
+  'too many replicas, waiting on I/O': {
+    settings: LATENCY,
+    seconds: 2400,
+    replicas: 12,
+    at: () => ({ cpuMs: 10, dependencyMs: 60, rate: 250 }),
+  },
+  'low traffic': {
+    settings: LATENCY,
+    seconds: 1800,
+    replicas: 3,
+    at: () => ({ cpuMs: 60, rate: 0.2 }),
+  },
+  'target below the base latency': {
+    settings: LATENCY,
+    seconds: 1200,
+    at: () => ({ cpuMs, dependencyMs: 400, rate: 0.5 }),
+  },
+  'brief outage of a dependency': {
+    settings: LATENCY,
+    seconds: 1500,
+    at: (second) => ({
+      cpuMs: 5,
+      rate: 50,
+      dependencyMs: second >= 120 && second < 128 ? 900 : 60,
+    }),
+  },
+  database,
+  'database, new leaders': { ...database, leaderTerm: 47 },
+  'database is upgraded': {
+    ...database,
+    at: (second) => ({ ...database.at(second), databaseRate: second < 250 ? 150 : 1000 }),
+  },
+  'slow dependency': slowDependency,
+  'slow dependency, then more load': {
+    ...slowDependency,
+    at: (second) => ({ ...slowDependency.at(second), rate: second < 400 ? 100 : 300 }),
+  },
+  'concurrency: step': { ...step, settings: CONCURRENCY },
+  'concurrency: step, waiting on I/O': {
+    settings: CONCURRENCY,
+    seconds: 600,
+    at: (second) => ({ cpuMs: 1, dependencyMs: 500, rate: second < 60 ? 5 : 80 }),
+  },
+  'concurrency: WebSockets': {
+    settings: CONCURRENCY,
+    seconds: 600,
+    at: (second) => ({ cpuMs, rate: 5, webSockets: second < 60 ? 0 : 39 }),
+  },
+  'concurrency: database': { ...database, settings: CONCURRENCY },
+  'concurrency: slow dependency': { ...slowDependency, settings: CONCURRENCY },
+} satisfies Record<string, Scenario>;
