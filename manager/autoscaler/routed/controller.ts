@@ -27,6 +27,8 @@ import {
 const GROWTH = { min: 1.25, conclusive: 1.5, blind: 2, max: 8 } as const;
 /** Replicas helped if throughput or latency improved by this fraction, or by a third of a smaller step. */
 const IMPROVEMENT = 0.15;
+/** Replicas count as saturated above this fraction of their peak throughput. */
+const SATURATED = 0.85;
 /** A trial whose tasks have not all become ready after this long is evaluated with the ready ones. */
 const START_TIMEOUT_MS = 60_000;
 /** A target that is missed this soon after a scale-down was missed because of it. */
@@ -173,7 +175,9 @@ function evaluateTrial(
     const peak = Math.max(peakRate, next.peakRate);
     return { ...state, bottleneck: undefined, trial: { ...next, peakRate: peak, isConfirmed } };
   };
-  if (servesMore) return continued(latest, trial.peakRate);
+  // Replicas that serve clearly less than their peak are not saturated. They can be cold, or limited by a dependency.
+  const areSaturated = latest.served / ready >= SATURATED * trial.peakRate;
+  if (servesMore && areSaturated) return continued(latest, trial.peakRate);
 
   // Replicas are declared useless only after their warm-up. Later probes observe for longer, in case it is too short.
   const warm = windowsSince(windows, trial.readyAtMs + nsToMs(rules.warmupNs), nowMs);
@@ -184,6 +188,7 @@ function evaluateTrial(
   if (window === undefined) return state;
   if (window.timed < ENOUGH_RESPONSES && window.lengthMs < LONG_WINDOW_MS) return state;
   const after = pointOf(window, objective, ready);
+  if (hasMoreThroughput(before, after)) return continued(window, trial.peakRate);
   if (isFaster(before, after)) {
     // A probe that lowers the latency shows that the earlier peak rate was too high to size the service by.
     return objective.isResolved(window, ready)
