@@ -193,6 +193,7 @@ async function main(): Promise<void> {
     clock: systemClock,
     random: systemRandom,
     log,
+    proxies: start.proxies,
     isAgentAlive: () => isLocked(dirname(start.socketPath)),
     tlsKeys: (signal) => logLock.tlsKeys(signal),
   });

@@ -311,6 +311,24 @@ export const METRICS = {
     help: 'Whether an autoscaling metric could not be read: 1 or 0.',
   },
 
+  shoal_route_certificate_expiry_timestamp_seconds: {
+    topic: 'cluster',
+    type: 'gauge',
+    labels: ['host', 'source'],
+    help: 'When the certificate of a host name expires, in Unix time. `source` is `cluster`, `acme` or `secret`.',
+  },
+  shoal_route_certificate_expiring: {
+    topic: 'cluster',
+    type: 'gauge',
+    labels: ['host'],
+    help: '1 if the renewal of a certificate is overdue, or if a certificate from a secret has to be replaced soon.',
+  },
+  shoal_route_certificate_failures: {
+    topic: 'cluster',
+    type: 'gauge',
+    labels: ['host'],
+    help: 'Number of consecutive failed ACME attempts for a host name.',
+  },
   shoal_pool_hosts: {
     topic: 'pool',
     type: 'gauge',

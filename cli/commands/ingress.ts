@@ -1,6 +1,7 @@
 import { UsageError } from '../command-line/arguments.ts';
 import { command, type Flags, type Group, type Values } from '../command-line/command.ts';
 import { printOutput } from '../output/io/output.ts';
+import { acme, certificate } from './ingress-certificates.ts';
 
 const PATH = '/cluster/ingress';
 
@@ -101,5 +102,5 @@ function settingsText(settings: Settings): string {
 export const ingress: Group = {
   name: 'ingress',
   about: 'Manage the proxies that serve HTTP routes',
-  commands: [inspect, update],
+  commands: [inspect, update, acme, certificate],
 };

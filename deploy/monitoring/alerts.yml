@@ -51,6 +51,19 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: 'The last backup of the cluster failed: see shoal backup status'
+      - alert: ShoalRouteCertificateExpiring
+        expr: >-
+          max by (host) (shoal_route_certificate_expiry_timestamp_seconds) - time()
+          and max by (host) (shoal_route_certificate_expiring) == 1
+        labels: {severity: critical}
+        annotations:
+          summary: 'The certificate of {{ $labels.host }} expires in {{ $value | humanizeDuration }}: see shoal doctor'
+      - alert: ShoalRouteCertificateFailed
+        expr: max by (host) (shoal_route_certificate_failures) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: 'No certificate can be obtained for {{ $labels.host }}: see shoal doctor'
       - alert: ShoalAutoscaleSourceFails
         expr: max by (service, metric) (shoal_autoscale_source_error) == 1
         for: 5m

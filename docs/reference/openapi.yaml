@@ -35,6 +35,8 @@ tags:
     description: Settings and decisions of the service autoscaler. See docs/guides/scaling.md.
   - name: Cluster
     description: Node load, backups, the image policy and node autoscaling.
+  - name: Certificates
+    description: The TLS certificates of HTTP routes.
   - name: Users
     description: Users, API tokens and the audit log. See docs/guides/access.md.
   - name: Images
@@ -1075,6 +1077,214 @@ paths:
                 Pack:
                   description: Whether a host also counts as idle if its tasks fit on other nodes.
                   type: boolean
+      responses:
+        '200':
+          description: The request succeeded.
+        default:
+          $ref: '#/components/responses/Error'
+  /cluster/ingress/acme:
+    get:
+      operationId: AcmeInspect
+      tags:
+        - Certificates
+      summary: Get the ACME settings
+      x-shoal-permission:
+        role: viewer
+        scoped: false
+        hosts: false
+      responses:
+        '200':
+          description: The settings.
+          content:
+            application/json:
+              schema:
+                type: object
+                properties:
+                  Directory:
+                    description: The URL of the ACME directory, `letsencrypt` or `letsencrypt-staging`. Empty while ACME is disabled.
+                    type: string
+                  Email:
+                    description: The contact address of the account.
+                    type: string
+                  AcceptTerms:
+                    description: Must be true. Accepts the certificate authority's terms of service.
+                    type: boolean
+                  CARoot:
+                    description: PEM root certificates for the connection to the directory. If empty, the system's roots are used.
+                    type: string
+                  EABKeyID:
+                    description: The key ID for external account binding.
+                    type: string
+                  EABSecret:
+                    description: The name of a secret with the HMAC key for external account binding.
+                    type: string
+                  DNSForAll:
+                    description: Validates all names by DNS-01, instead of only wildcards.
+                    type: boolean
+        default:
+          $ref: '#/components/responses/Error'
+    post:
+      operationId: AcmeEnable
+      tags:
+        - Certificates
+      summary: Enable ACME, or replace its settings
+      description: The request fails if the leader cannot read the directory.
+      x-shoal-permission:
+        role: admin
+        scoped: false
+        hosts: false
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                Directory:
+                  description: The URL of the ACME directory, `letsencrypt` or `letsencrypt-staging`. Empty while ACME is disabled.
+                  type: string
+                Email:
+                  description: The contact address of the account.
+                  type: string
+                AcceptTerms:
+                  description: Must be true. Accepts the certificate authority's terms of service.
+                  type: boolean
+                CARoot:
+                  description: PEM root certificates for the connection to the directory. If empty, the system's roots are used.
+                  type: string
+                EABKeyID:
+                  description: The key ID for external account binding.
+                  type: string
+                EABSecret:
+                  description: The name of a secret with the HMAC key for external account binding.
+                  type: string
+                DNSForAll:
+                  description: Validates all names by DNS-01, instead of only wildcards.
+                  type: boolean
+      responses:
+        '200':
+          description: ACME is enabled.
+          content:
+            application/json:
+              schema:
+                type: object
+                properties:
+                  Directory:
+                    description: The URL of the directory.
+                    type: string
+                  TermsOfService:
+                    description: The URL of the accepted terms, or empty if there are none.
+                    type: string
+                required:
+                  - Directory
+                  - TermsOfService
+        default:
+          $ref: '#/components/responses/Error'
+    delete:
+      operationId: AcmeDisable
+      tags:
+        - Certificates
+      summary: Disable ACME
+      description: Issued certificates are used until they expire.
+      x-shoal-permission:
+        role: admin
+        scoped: false
+        hosts: false
+      responses:
+        '200':
+          description: The request succeeded.
+        default:
+          $ref: '#/components/responses/Error'
+  /cluster/ingress/certificates:
+    get:
+      operationId: CertificateList
+      tags:
+        - Certificates
+      summary: List the certificates of the routes
+      x-shoal-permission:
+        role: viewer
+        scoped: true
+        hosts: false
+      responses:
+        '200':
+          description: The certificates, without their keys.
+          content:
+            application/json:
+              schema:
+                type: object
+                properties:
+                  Roots:
+                    description: The PEM roots that verify the certificates from the cluster's CA.
+                    type: string
+                  Certificates:
+                    type: array
+                    items:
+                      type: object
+                      properties:
+                        Host:
+                          type: string
+                        Source:
+                          type: string
+                          enum:
+                            - ''
+                            - cluster
+                            - acme
+                            - secret
+                        Issuer:
+                          type: string
+                        NotAfter:
+                          type: string
+                          format: date-time
+                        Pending:
+                          description: True while an ACME order is in progress.
+                          type: boolean
+                        RenewalRequested:
+                          description: True until a requested renewal starts.
+                          type: boolean
+                        Blocked:
+                          description: True if a rate limit or the configuration prevents an order.
+                          type: boolean
+                        Failed:
+                          description: True if the last ACME attempt failed.
+                          type: boolean
+                        Error:
+                          description: The current problem, or empty.
+                          type: string
+                        NextAttempt:
+                          type: string
+                          format: date-time
+                      required:
+                        - Host
+                        - Source
+                        - Issuer
+                        - Pending
+                        - RenewalRequested
+                        - Blocked
+                        - Failed
+                        - Error
+                required:
+                  - Roots
+                  - Certificates
+        default:
+          $ref: '#/components/responses/Error'
+  /cluster/ingress/certificates/{host}/renew:
+    post:
+      operationId: CertificateRenew
+      tags:
+        - Certificates
+      summary: Request the renewal of a certificate
+      description: The renewal runs in the background. It skips the backoff, but not the rate limits.
+      x-shoal-permission:
+        role: operator
+        scoped: true
+        hosts: false
+      parameters:
+        - name: host
+          in: path
+          description: A host name of a route, as written in the route.
+          required: true
+          schema:
+            type: string
       responses:
         '200':
           description: The request succeeded.

@@ -1,6 +1,7 @@
 import type { Caller } from '../../shared/access/caller.ts';
 import { type Action, can } from '../../shared/access/can.ts';
 import { isShoalError } from '../../shared/errors.ts';
+import type { ListCertificatesResponse } from '../../shared/gen/shoal/v1/certificates.ts';
 import type {
   ClusterInfo,
   CreateRequest,
@@ -24,13 +25,15 @@ import type {
 } from '../../shared/gen/shoal/v1/control.ts';
 import type { LogSubscription } from '../../shared/gen/shoal/v1/logs.ts';
 import type { StoreObject } from '../../shared/gen/shoal/v1/objects.ts';
+import { RouteCertificate } from '../../shared/gen/shoal/v1/objects.ts';
 import type { AuditTrail } from '../audit/audit-log.ts';
 import { resolveSelector } from '../logs/select.ts';
-import { outOfSequence } from '../model/errors.ts';
+import { notFound, outOfSequence } from '../model/errors.ts';
 import { find, parseKind } from '../model/find.ts';
 import type { Consensus } from '../raft/client/consensus.ts';
 import { toStoreObject } from '../store/tables.ts';
 import type { WatchableStore } from '../store/types.ts';
+import { servicesOfHost } from './certificates.ts';
 import type { Control } from './control.ts';
 import type { VisibilityFilter } from './list.ts';
 import { checkPermission, nameless, subjectOf } from './method-permissions.ts';
@@ -134,6 +137,26 @@ export class AuthorizedControl {
     const authorize = () => checkPermission(this.#caller, 'change', nameless('cluster'));
     return this.#change('update', undefined, signal, authorize, () =>
       this.#deps.control.updateCluster(request, signal),
+    );
+  }
+
+  /** Omits the host names of services that the caller is not allowed to read. */
+  certificates(signal?: AbortSignal): Promise<ListCertificatesResponse> {
+    return this.#deps.control.certificates(signal, this.#canRead());
+  }
+
+  /** Requires the permission to change the services that use the host name. */
+  renewCertificate(host: string, signal?: AbortSignal): Promise<void> {
+    const { store, control } = this.#deps;
+    const authorize = () => {
+      const services = servicesOfHost(store, host).map((one) => toStoreObject('service', one));
+      const visible = services.filter((service) => this.#canRead()?.(service) ?? true);
+      if (visible.length === 0) throw notFound('certificate', host);
+      for (const service of visible) this.#check('change', service);
+    };
+    const about = toStoreObject('certificate', RouteCertificate.fromPartial({ id: host }));
+    return this.#change('renew', about, signal, authorize, () =>
+      control.renewCertificate(host, signal),
     );
   }
 

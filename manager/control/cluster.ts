@@ -20,6 +20,7 @@ import { checkVersionGates } from '../model/version-gates.ts';
 import { updateAction } from '../store/tables.ts';
 import type { ReadView } from '../store/types.ts';
 import { backupStatusOf } from './backup-schedule.ts';
+import { checkEabSecret } from './certificates.ts';
 import type { ControlDeps } from './deps.ts';
 import { redactCluster } from './redact.ts';
 import { checkProxyPorts } from './routes.ts';
@@ -62,6 +63,7 @@ export async function updateCluster(
   const spec = request.spec === undefined ? before : completeClusterSpec(request.spec, before);
   checkClusterSpec(spec, before);
   checkProxyPorts(store, spec);
+  checkEabSecret(store, spec.acme);
   const backupStatus = backupStatusOf(stored, spec, store, clock.now());
   const required = checkVersionGates(store, 'cluster', spec, before);
   const root = withNewSecrets(rootOf(stored), request, random);

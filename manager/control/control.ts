@@ -1,4 +1,5 @@
 import { type ErrorCode, isShoalError } from '../../shared/errors.ts';
+import type { ListCertificatesResponse } from '../../shared/gen/shoal/v1/certificates.ts';
 import type {
   ClusterInfo,
   CreateRequest,
@@ -35,6 +36,7 @@ import { hasNewRecord } from '../store/scale-log.ts';
 import { toStoreObject } from '../store/tables.ts';
 import type { Change, ChangeBatch, Tables, WatchOptions } from '../store/types.ts';
 import { attachmentReady, createAttachment, removeAttachments } from './attachments.ts';
+import { listCertificates, renewCertificate } from './certificates.ts';
 import { listChunks, watchChunks } from './chunks.ts';
 import { clusterInfo, updateCluster } from './cluster.ts';
 import type { ControlDeps } from './deps.ts';
@@ -354,6 +356,18 @@ export class Control {
   ): Promise<ClusterInfo> {
     await this.#barrier(stale, signal);
     return clusterInfo(this.#deps);
+  }
+
+  async certificates(
+    signal?: AbortSignal,
+    isVisible?: VisibilityFilter,
+  ): Promise<ListCertificatesResponse> {
+    await this.#barrier(false, signal);
+    return listCertificates(this.#deps.store, isVisible);
+  }
+
+  renewCertificate(host: string, signal?: AbortSignal): Promise<void> {
+    return this.#retryIfStale(() => renewCertificate(this.#deps, host, signal), signal);
   }
 
   /** Returns the unlock key, which is empty if autolock is disabled. */

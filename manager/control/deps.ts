@@ -1,6 +1,7 @@
 import type { Clock } from '../../shared/clock.ts';
 import type { Log } from '../../shared/log.ts';
 import type { Random } from '../../shared/random.ts';
+import type { BundleReader } from '../model/certificate-secret.ts';
 import type { ExternalDeps } from '../model/external-signer.ts';
 import type { SigningRoot } from '../model/trust.ts';
 import type { Consensus } from '../raft/client/consensus.ts';
@@ -19,11 +20,12 @@ export type ControlDeps = Readonly<{
 }> &
   ExternalDeps;
 
-/** Key operations for root CA rotation. Implemented in `shared/pki/io`. */
+/** Key operations for root CA rotation and for the certificates of routes. Implemented in `shared/pki/io`. */
 export interface RootFactory {
   create(nowMs: number): SigningRoot;
   /** Returns a certificate for the public key of `nextPem`, signed by `root`. */
   crossSign(nextPem: string, root: SigningRoot, nowMs: number): string;
   /** Throws ShoalError `invalid-argument` if the certificate and key cannot serve as a root CA. */
   check(certificatePem: string, keyPem: string, nowMs: number): void;
+  readBundle: BundleReader;
 }

@@ -3,6 +3,7 @@ import { NodeRole, NodeState, TaskState } from '../../shared/gen/shoal/v1/object
 import { metric } from '../../shared/metrics.ts';
 import { POOL_HOST_STATES } from '../../shared/model/cluster/host-pool.ts';
 import { taskStateName } from '../../shared/model/service/task-state.ts';
+import { expiryAlertAtMs, servedCertificate } from '../model/certificates.ts';
 import type { ConsensusStatus } from '../raft/client/consensus.ts';
 import { isPending } from '../store/task-index.ts';
 import type { ReadView, TableName } from '../store/types.ts';
@@ -40,6 +41,7 @@ export function managerMetrics(
     ...serviceMetrics(view),
     ...backupMetrics(view),
     ...hostPoolMetrics(view),
+    ...certificateMetrics(view, now.wallMs),
   ];
 }
 
@@ -136,6 +138,33 @@ function serviceMetrics(view: ReadView): Metric[] {
       'shoal_service_tasks_running',
       services.map(
         ({ labels, mode, counts }) => [{ ...labels, mode }, counts.runningTasks] as const,
+      ),
+    ),
+  ];
+}
+
+function certificateMetrics(view: ReadView, nowMs: number): Metric[] {
+  const hosts = [...view.sorted('certificate')].flatMap((record) => {
+    const served = servedCertificate(record);
+    return served === undefined || record.unusedSinceMs > 0
+      ? []
+      : [{ ...served, record, host: record.id }];
+  });
+  if (hosts.length === 0) return [];
+  return [
+    metric(
+      'shoal_route_certificate_expiry_timestamp_seconds',
+      hosts.map(({ host, source, notAfterMs }) => [{ host, source }, notAfterMs / 1000] as const),
+    ),
+    metric(
+      'shoal_route_certificate_expiring',
+      hosts.map((one) => [{ host: one.host }, Number(nowMs >= expiryAlertAtMs(one))] as const),
+    ),
+    metric(
+      'shoal_route_certificate_failures',
+      hosts.map(
+        ({ host, record: { failure, order } }) =>
+          [{ host }, (failure?.count ?? 0) + (order?.retries ?? 0)] as const,
       ),
     ),
   ];

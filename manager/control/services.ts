@@ -19,6 +19,7 @@ import { checkFeature, checkVersionGates, featuresRequiredInLog } from '../model
 import { createAction, removeAction, updateAction } from '../store/tables.ts';
 import { nameConflict } from '../store/transaction.ts';
 import type { ReadView } from '../store/types.ts';
+import { checkCertificateSecrets } from './certificates.ts';
 import type { ControlDeps } from './deps.ts';
 import { checkPortConflicts, resolveReferences } from './references.ts';
 import { inheritedLogin } from './registry-login.ts';
@@ -54,7 +55,7 @@ export function needsExclusiveLock(spec: ServiceSpec | undefined): boolean {
 }
 
 export async function createService(
-  { store, writer, random, clock }: ControlDeps,
+  { store, writer, random, clock, roots }: ControlDeps,
   given: ServiceSpec,
   signal?: AbortSignal,
   inScope?: InScope,
@@ -62,7 +63,7 @@ export async function createService(
   const id = newId(random);
   // Docker generates a random name if none is given. Shoal derives the name from the id.
   const named = given.name === '' ? { ...given, name: `service-${id.slice(-8)}` } : given;
-  const validated = validateService(store, named, id, inScope);
+  const validated = validateService({ store, roots, clock }, named, id, inScope);
   const { spec, declaredReplicas } = countedSpec(validated, undefined, true);
   if (store.byName('service', spec.name) !== undefined) {
     throw new ShoalError('already-exists', nameConflict('service', spec.name));
@@ -87,7 +88,7 @@ export async function createService(
 }
 
 export async function updateService(
-  { store, writer, clock }: ControlDeps,
+  { store, writer, clock, roots }: ControlDeps,
   reference: string,
   given: ServiceSpec | undefined,
   options: ServiceUpdateOptions,
@@ -102,7 +103,7 @@ export async function updateService(
       : invalid('the new service spec is missing');
   }
   const kept = withAutoscale(withRegistryAuth(wanted, stored, options), stored, options);
-  const validated = validateService(store, kept, stored.id, options.inScope);
+  const validated = validateService({ store, roots, clock }, kept, stored.id, options.inScope);
   checkUnchangeable(stored.spec, validated);
   // Check the spec as the client sent it, because applying the defaults sets a missing replica count to 1.
   const hasExplicitCount = !options.rollback && explicitReplicas(wanted) !== undefined;
@@ -150,11 +151,12 @@ function checkFeatures(view: ReadView, spec: ServiceSpec, stored?: Service): Sto
 
 /** Returns the spec to store, after applying defaults, validating it and resolving its references. */
 function validateService(
-  view: ReadView,
+  deps: Pick<ControlDeps, 'store' | 'roots' | 'clock'>,
   given: ServiceSpec,
   ownId: string,
   inScope: InScope,
 ): ServiceSpec {
+  const view = deps.store;
   const spec = completeServiceSpec(given);
   checkServiceSpec(spec);
   const stored = view.get('service', ownId);
@@ -165,6 +167,7 @@ function validateService(
   const resolved = resolveReferences(view, spec);
   checkPortConflicts(view, resolved, ownId);
   checkRoutes(view, resolved, stored, inScope);
+  checkCertificateSecrets(deps, resolved, stored);
   return resolved;
 }
 

@@ -3,6 +3,7 @@ import {
   type Autoscaling,
   type Node,
   NodeState,
+  type RouteCertificate,
   type Service,
   type Task,
   TaskState,
@@ -10,6 +11,7 @@ import {
 import { isMeasuredPerTask, metricName } from '../../shared/model/autoscale/autoscale.ts';
 import { effectiveAutoscale } from '../../shared/model/autoscale/labels.ts';
 import { isWanted } from '../../shared/model/service/task-state.ts';
+import { expiryAlertAtMs, servedCertificate } from '../model/certificates.ts';
 import type { MemberStatus } from '../raft/client/consensus.ts';
 
 export type AlertKind =
@@ -18,6 +20,8 @@ export type AlertKind =
   | 'metric-unreadable'
   | 'node-down'
   | 'disk-pressure'
+  | 'certificate-failed'
+  | 'certificate-expiring'
   | 'quorum-at-risk';
 
 /**
@@ -30,6 +34,10 @@ export type Finding = Readonly<{ message?: string; recheckAtMs?: number }>;
 const CRASHES = 3;
 const CRASH_WINDOW_MS = 5 * 60_000;
 const MAX_MESSAGE = 500;
+/** Number of temporary errors of a certificate order that raise an alert. */
+const ORDER_RETRIES = 3;
+/** An expiry can be further away than the longest delay of a timer. */
+const EXPIRY_RECHECK_MS = 86_400_000;
 
 export function alertId(kind: AlertKind, subjectId: string): string {
   return `${kind}/${subjectId}`;
@@ -126,4 +134,21 @@ export function quorumAtRisk(members: readonly MemberStatus[]): Finding {
   const quorum = Math.floor(voters.length / 2) + 1;
   if (voters.length < 2 || alive > quorum) return {};
   return { message: `${alive} of ${voters.length} managers are reachable, ${quorum} are needed` };
+}
+
+/** Detects a failed ACME order, or a certificate secret that cannot be used. */
+export function certificateFailed(record: RouteCertificate | undefined): Finding {
+  if (record === undefined || record.unusedSinceMs > 0) return {};
+  const { failure, order, local, localError } = record;
+  if (failure && (failure.count > 0 || (order?.retries ?? 0) >= ORDER_RETRIES))
+    return { message: failure.message };
+  return localError === '' || local?.issuer === 'self-signed' ? {} : { message: localError };
+}
+
+export function certificateExpiring(record: RouteCertificate | undefined, nowMs: number): Finding {
+  const served = record?.unusedSinceMs === 0 ? servedCertificate(record) : undefined;
+  if (served === undefined) return {};
+  const atMs = expiryAlertAtMs(served);
+  if (nowMs < atMs) return { recheckAtMs: Math.min(atMs, nowMs + EXPIRY_RECHECK_MS) };
+  return { message: `the certificate is valid until ${new Date(served.notAfterMs).toISOString()}` };
 }

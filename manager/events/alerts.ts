@@ -7,6 +7,8 @@ import {
   type AlertKind,
   alertId,
   alertOf,
+  certificateExpiring,
+  certificateFailed,
   crashLoop,
   diskPressure,
   type Finding,
@@ -51,6 +53,9 @@ class Alerts implements LoopBody {
   readonly #nodes = new Set<string>();
   /** When to check each service again, by service id. */
   readonly #recheckAtMs = new Map<string, number>();
+  /** The host names whose certificates have changed, and when to check each of the others again. */
+  readonly #hosts = new Set<string>();
+  readonly #hostRecheckAtMs = new Map<string, number>();
   #members: readonly MemberStatus[] = [];
   #isAtRisk = false;
   #atRiskSinceMs = 0;
@@ -76,7 +81,7 @@ class Alerts implements LoopBody {
     }
     if (this.#pendingMs !== undefined) {
       for (const change of changes) this.#trackChange(change);
-      if (this.#services.size > 0 || this.#nodes.size > 0) this.#plan();
+      if (this.#services.size + this.#nodes.size + this.#hosts.size > 0) this.#plan();
     }
     return false;
   }
@@ -98,7 +103,7 @@ class Alerts implements LoopBody {
     const nowMs = clock.now();
     for (const [id, recheckAtMs] of this.#recheckAtMs)
       if (recheckAtMs <= nowMs) this.#services.add(id);
-    const actions: StoreAction[] = [];
+    const actions = this.#ofCertificates(nowMs);
     for (const id of this.#services) actions.push(...this.#ofService(id, nowMs, this.#pendingMs));
     for (const id of this.#nodes) {
       const node = store.get('node', id);
@@ -119,6 +124,7 @@ class Alerts implements LoopBody {
     if (isSettled) actions.push(...this.#ofManagers());
     const next = Math.min(
       ...this.#recheckAtMs.values(),
+      ...this.#hostRecheckAtMs.values(),
       isSettled ? Number.POSITIVE_INFINITY : nowMs + riskInMs,
     );
     return {
@@ -151,6 +157,22 @@ class Alerts implements LoopBody {
     return findings.flatMap(([kind, finding]) => this.#change(kind, subject, finding));
   }
 
+  #ofCertificates(nowMs: number): StoreAction[] {
+    for (const [id, atMs] of this.#hostRecheckAtMs) if (atMs <= nowMs) this.#hosts.add(id);
+    const actions = [...this.#hosts].flatMap((id) => {
+      const record = this.#deps.store.get('certificate', id);
+      const expiring = certificateExpiring(record, nowMs);
+      if (expiring.recheckAtMs === undefined) this.#hostRecheckAtMs.delete(id);
+      else this.#hostRecheckAtMs.set(id, expiring.recheckAtMs);
+      return [
+        ...this.#change('certificate-failed', { id, name: id }, certificateFailed(record)),
+        ...this.#change('certificate-expiring', { id, name: id }, expiring),
+      ];
+    });
+    this.#hosts.clear();
+    return actions;
+  }
+
   #ofManagers(): StoreAction[] {
     const cluster = this.#deps.store.cluster();
     const subject = { id: cluster?.id ?? '', name: cluster?.spec?.name ?? '' };
@@ -179,14 +201,18 @@ class Alerts implements LoopBody {
     this.#services.clear();
     this.#nodes.clear();
     this.#recheckAtMs.clear();
+    this.#hosts.clear();
+    this.#hostRecheckAtMs.clear();
     if (this.#pendingMs === undefined) return;
     const { store } = this.#deps;
     for (const { id } of store.all('service')) this.#services.add(id);
     for (const { id } of store.all('node')) this.#nodes.add(id);
+    for (const { id } of store.all('certificate')) this.#hosts.add(id);
     // Also check existing alerts, whose subject may have been removed. Node and service ids never collide.
     for (const { subjectId } of store.all('alert')) {
       this.#services.add(subjectId);
       this.#nodes.add(subjectId);
+      this.#hosts.add(subjectId);
     }
   }
 
@@ -194,6 +220,7 @@ class Alerts implements LoopBody {
     if (table === 'task' && object.serviceId !== '') this.#services.add(object.serviceId);
     else if (table === 'service' || table === 'autoscaling') this.#services.add(object.id);
     else if (table === 'node') this.#nodes.add(object.id);
+    else if (table === 'certificate') this.#hosts.add(object.id);
   }
 
   #plan(): void {

@@ -1,4 +1,8 @@
-import type { AcmeSettings, IssuedCertificate } from '../../shared/gen/shoal/v1/certificates.ts';
+import type {
+  AcmeSettings,
+  CertificateState,
+  IssuedCertificate,
+} from '../../shared/gen/shoal/v1/certificates.ts';
 import type { AcmeChallenge, HostCertificate } from '../../shared/gen/shoal/v1/ingress.ts';
 import type { RouteCertificate } from '../../shared/gen/shoal/v1/objects.ts';
 import type { ReadView } from '../store/types.ts';
@@ -13,21 +17,12 @@ export function acmeSettingsOf(view: Pick<ReadView, 'cluster'>): AcmeSettings | 
   return settings?.directory && settings.termsAccepted ? settings : undefined;
 }
 
-/** The state of a host name's certificate. It contains no keys. */
-export type CertificateStatus = Readonly<{
-  host: string;
-  /** `cluster`, `acme` or `secret`, or empty if the host has no certificate. */
-  source: string;
-  issuer: string;
-  /** 0 if the host has no certificate. */
-  notAfterMs: number;
-  /** Whether an ACME order is in progress. */
-  pending: boolean;
-  /** Why the host lacks the certificate that it should have, or why a renewal failed. Empty if there is no problem. */
-  error: string;
-  /** The time of the next retry or renewal, or 0 if none is scheduled. */
-  nextAttemptAtMs: number;
-}>;
+export type CertificateStatus = Readonly<
+  Pick<
+    CertificateState,
+    'host' | 'source' | 'issuer' | 'notAfterMs' | 'pending' | 'error' | 'nextAttemptAtMs'
+  >
+>;
 
 /** Returns the certificate that the proxies present for a host name. */
 export function servedCertificate(
@@ -51,9 +46,27 @@ export function certificateStatus(view: Pick<ReadView, 'get'>, host: string): Ce
   };
 }
 
-function problemOf({ local, localError, failure, blocked, acme }: RouteCertificate): string {
+/** Returns the status with the details that the certificate API and `shoal doctor` need. */
+export function certificateState(view: Pick<ReadView, 'get'>, host: string): CertificateState {
+  const record = view.get('certificate', host);
+  const served = servedCertificate(record);
+  return {
+    ...certificateStatus(view, host),
+    renewalRequested: record?.renewalRequested ?? false,
+    blocked: Boolean(record?.blocked),
+    failed: record?.failure !== undefined,
+    alertAtMs: served === undefined ? 0 : expiryAlertAtMs(served),
+  };
+}
+
+/** Returns when a certificate counts as expiring. For one that Shoal renews, that is halfway from its due date to its expiry. */
+export function expiryAlertAtMs({ source, renewAtMs, notAfterMs }: IssuedCertificate): number {
+  return source === 'secret' ? renewAtMs : Math.round((renewAtMs + notAfterMs) / 2);
+}
+
+function problemOf({ local, localError, failure, blocked }: RouteCertificate): string {
   if (local?.source === 'secret') return localError;
-  return failure?.message || (acme === undefined && localError) || blocked || localError;
+  return [blocked, failure?.message].filter(Boolean).join('; ') || localError;
 }
 
 function nextAttemptAtMs(record: RouteCertificate): number {

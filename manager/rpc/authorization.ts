@@ -57,6 +57,9 @@ export const ACCESS: Readonly<Record<MethodPath, readonly CallerKind[]>> = {
   '/shoal.v1.Control/ServiceLogs': ADMINISTRATORS,
   '/shoal.v1.Control/ExplainService': ADMINISTRATORS,
   '/shoal.v1.Control/PlanService': ADMINISTRATORS,
+  '/shoal.v1.Control/ListCertificates': ADMINISTRATORS,
+  '/shoal.v1.Control/RenewCertificate': ADMINISTRATORS,
+  '/shoal.v1.Control/ReadAcmeDirectory': ADMINISTRATORS,
   '/shoal.v1.Control/GetUnlockKey': THIS_HOST,
   '/shoal.v1.Control/FollowUnlockKey': THIS_HOST,
   '/shoal.v1.Control/Backup': THIS_HOST, // A backup contains the cluster's CA key.

@@ -474,6 +474,16 @@ export const SAMPLES: Readonly<Record<string, readonly Sample[]>> = {
   'POST /cluster/hosts': [
     { body: { Max: 0, Min: 0, Adding: 1, Pending: SECOND, Idle: 60 * SECOND, Pack: false } },
   ],
+  // The terms are not accepted, so the managers do not connect to the directory.
+  'POST /cluster/ingress/acme': [
+    {
+      body: {
+        Directory: pinned('https://127.0.0.1:9/dir'),
+        Email: 'a@example.com',
+        AcceptTerms: pinned(false),
+      },
+    },
+  ],
   'POST /users/create': [{ body: { Name: 'new', ...permissions, Hosts: false } }],
   'POST /users/{name}/update': [{ body: permissions }],
   'POST /tokens/create': [{ body: { User: TARGET, Name: 'new', ...permissions, LifeMs: 60_000 } }],

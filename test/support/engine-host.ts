@@ -544,6 +544,12 @@ export class EngineHost {
       explainService: (service) => this.control.explainService({ service }),
       planService: (change) => this.control.planService({ change }),
       nodeLoads: async () => ({ [this.self.id]: { cpu: 0.25, memory: 0.5 } }),
+      certificates: () => control.certificates(),
+      renewCertificate: (host) => control.renewCertificate(host),
+      readAcmeDirectory: async ({ directory }) => ({
+        termsUrl: `${directory}/terms`,
+        requiresEab: directory.endsWith('/eab'),
+      }),
       taskSummary: () => control.taskSummary(),
       taskPage: (request) => control.taskPage(request),
       issueServerCertificate: async (csrPem, names) => signedByServerRoot(csrPem, names),

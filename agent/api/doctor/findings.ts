@@ -11,8 +11,8 @@ const CLOCK_PROBLEM_MS = 30_000;
 
 const LEVELS = ['problem', 'warning', 'ok'] as const;
 
-/** Evaluates the collected facts and returns the findings, most severe first. */
-export function findings(check: HostCheck): Finding[] {
+/** Evaluates the collected facts and returns the findings together with `others`, most severe first. */
+export function findings(check: HostCheck, others: readonly Finding[] = []): Finding[] {
   const found = [
     kernel(check),
     ...disk(check),
@@ -20,6 +20,7 @@ export function findings(check: HostCheck): Finding[] {
     ...check.warnings.map(hostWarning),
     ...(check.cluster === undefined ? [] : clusterFindings(check.cluster)),
     ...(check.network === undefined ? [] : networkFindings(check.network)),
+    ...others,
   ];
   return found.sort((a, b) => LEVELS.indexOf(a.level) - LEVELS.indexOf(b.level));
 }

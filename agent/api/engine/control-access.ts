@@ -127,6 +127,10 @@ function withRpcErrors(client: ControlClient, by: Reads | undefined): ControlCli
     planService: (change, signal) => client.planService(change, signal).catch(raise),
     metrics: (signal) => client.metrics(signal).catch(raise),
     nodeLoads: (signal) => client.nodeLoads(signal).catch(raise),
+    certificates: (signal) => client.certificates(signal).catch(raise),
+    renewCertificate: (host, signal) => client.renewCertificate(host, signal).catch(raise),
+    readAcmeDirectory: (settings, signal) =>
+      client.readAcmeDirectory(settings, signal).catch(raise),
     taskSummary: (signal) => client.taskSummary(signal).catch(raise),
     taskPage: (request, signal) => client.taskPage(request, signal).catch(raise),
     issueServerCertificate: (csrPem, names) =>

@@ -1,4 +1,9 @@
 import type {
+  AcmeDirectory,
+  AcmeSettings,
+  ListCertificatesResponse,
+} from '../../../shared/gen/shoal/v1/certificates.ts';
+import type {
   ClusterInfo,
   ExplainServiceResponse,
   FindTaskContainerRequest,
@@ -185,6 +190,11 @@ export interface ControlClient {
   metrics(signal?: AbortSignal): Promise<readonly Metric[]>;
   /** Returns the CPU and memory usage by node id. Nodes that do not report usage are omitted. */
   nodeLoads(signal?: AbortSignal): Promise<GetNodeLoadsResponse['loads']>;
+  certificates(signal?: AbortSignal): Promise<ListCertificatesResponse>;
+  /** Marks the certificate of a route's host name for renewal. */
+  renewCertificate(host: string, signal?: AbortSignal): Promise<void>;
+  /** Reads an ACME directory from the leader's host. */
+  readAcmeDirectory(settings: AcmeSettings, signal?: AbortSignal): Promise<AcmeDirectory>;
   /** Returns the task counts of nodes and the reasons why services lack replicas. */
   taskSummary(signal?: AbortSignal): Promise<GetTaskSummaryResponse>;
   /** Returns one page of the dashboard's task table. */

@@ -3,6 +3,7 @@ import { UNRESTRICTED_ROUTES } from '../../../agent/api/engine/permissions.ts';
 import { API_VERSION } from '../../../agent/api/engine/version.ts';
 import { SHOAL_VERSION } from '../../../shared/version.ts';
 import { AUTOSCALING } from './autoscaling.ts';
+import { CERTIFICATES } from './certificates.ts';
 import { CLUSTER } from './cluster.ts';
 import { DOCKER_ADDITIONS } from './docker-additions.ts';
 import { HOST } from './host.ts';
@@ -17,6 +18,7 @@ const SECTIONS: readonly Section[] = [
   SERVICES,
   AUTOSCALING,
   CLUSTER,
+  CERTIFICATES,
   USERS,
   IMAGES,
   VOLUMES,
@@ -61,6 +63,7 @@ const PATH_PARAMETERS: Readonly<Record<string, string>> = {
   'services/{id}': 'ID or name of the service.',
   'tasks/{id}': 'ID of the task.',
   'tokens/{id}': 'ID or name of the token.',
+  'certificates/{host}': 'A host name of a route, as written in the route.',
   'users/{name}': 'Name of the user.',
   'volumes/{name}': 'Name of the volume.',
 };

@@ -1,3 +1,4 @@
+import { readBundle } from '../../../shared/pki/io/certificate-bundle.ts';
 import { checkRoot } from '../../../shared/pki/io/trust.ts';
 import { createRootCa, crossSign } from '../../../shared/pki/io/x509.ts';
 import type { RootFactory } from '../../control/deps.ts';
@@ -7,4 +8,5 @@ export const localRoots: RootFactory = {
   create: (nowMs) => createRootCa('swarm-ca', nowMs),
   crossSign,
   check: checkRoot,
+  readBundle,
 };

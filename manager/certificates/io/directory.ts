@@ -1,18 +1,24 @@
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
-import type { AcmeSettings } from '../../../shared/gen/shoal/v1/certificates.ts';
+import type { AcmeDirectory, AcmeSettings } from '../../../shared/gen/shoal/v1/certificates.ts';
 import type { ProxySettings } from '../../../shared/model/network/http-proxy.ts';
 import { AcmeTransport, fieldOf, problemOf, textOf } from './transport.ts';
 
-export type DirectoryInfo = Readonly<{ termsUrl: string; requiresEab: boolean }>;
+/** Shorter than the deadline of the call, so that the user receives the cause. */
+const TIMEOUT_MS = 8_000;
 
 /** Reads an ACME directory, without using or creating an account. Throws ShoalError `failed-precondition`. */
 export async function readDirectory(
   { directory, caPem }: Pick<AcmeSettings, 'directory' | 'caPem'>,
   proxies: ProxySettings,
   signal: AbortSignal,
-): Promise<DirectoryInfo> {
+): Promise<AcmeDirectory> {
   try {
-    const response = await new AcmeTransport(caPem, proxies, signal).send('GET', directory);
+    const response = await new AcmeTransport(caPem, proxies, signal).send(
+      'GET',
+      directory,
+      undefined,
+      TIMEOUT_MS,
+    );
     if (response.status !== 200) throw problemOf(response, 0);
     if (textOf(response.data, 'newOrder') === '')
       throw new Error('the URL is not an ACME directory');

@@ -46,7 +46,12 @@ export class AcmeTransport {
   }
 
   /** Returns the response, with its JSON parsed. Throws if there is no response. */
-  async send(method: string, address: string, body?: string): Promise<AcmeResponse> {
+  async send(
+    method: string,
+    address: string,
+    body?: string,
+    timeoutMs = TIMEOUT_MS,
+  ): Promise<AcmeResponse> {
     const url = checkedUrl(address);
     try {
       const response = await sendRequest({
@@ -59,7 +64,7 @@ export class AcmeTransport {
           'user-agent': `shoal/${SHOAL_VERSION}`,
           ...(body && { 'content-type': 'application/jose+json' }),
         },
-        signal: AbortSignal.any([this.#signal, AbortSignal.timeout(TIMEOUT_MS)]),
+        signal: AbortSignal.any([this.#signal, AbortSignal.timeout(timeoutMs)]),
       });
       const text = (await readLimited(response.body, MAX_RESPONSE_BYTES)).toString();
       const isJson = text !== '' && /json/.test(response.headers['content-type'] ?? '');

@@ -1,9 +1,11 @@
 import { ControlService } from '../../../shared/gen/shoal/v1/control.ts';
 import { processMetrics } from '../../../shared/io/process-metrics.ts';
+import { NO_PROXIES, type ProxySettings } from '../../../shared/model/network/http-proxy.ts';
 import { handleServerStream, handleUnary, type RpcServer } from '../../../shared/rpc/io/server.ts';
 import type { AuditLog } from '../../audit/audit-log.ts';
 import type { Autoscaler } from '../../autoscaler/autoscaler.ts';
 import type { CertificateAuthority } from '../../ca/authority.ts';
+import { readDirectory } from '../../certificates/io/directory.ts';
 import type { AuthorizedControl } from '../../control/authorized-control.ts';
 import { type BackupDeps, backup } from '../../control/backup.ts';
 import type { Control } from '../../control/control.ts';
@@ -41,6 +43,7 @@ type ControlHandlerDeps = BackupDeps &
     authority: CertificateAuthority;
     consensus: Consensus;
     audit: AuditLog;
+    proxies?: ProxySettings | undefined;
     tlsKeys: (signal: AbortSignal) => AsyncIterable<Uint8Array | undefined>;
   }>;
 
@@ -113,6 +116,22 @@ export function controlHandlers(methods: Methods, deps: ControlHandlerDeps) {
     updateCluster: handleUnary(
       methods.onLeader(ControlService.updateCluster, (request, signal, caller) =>
         controlFor(caller).updateCluster(request, signal),
+      ),
+    ),
+    listCertificates: handleUnary(
+      methods.here(ControlService.listCertificates.path, (_request, signal, caller) =>
+        controlFor(caller).certificates(signal),
+      ),
+    ),
+    renewCertificate: handleUnary(
+      methods.onLeader(ControlService.renewCertificate, async ({ host }, signal, caller) => {
+        await controlFor(caller).renewCertificate(host, signal);
+        return {};
+      }),
+    ),
+    readAcmeDirectory: handleUnary(
+      methods.onLeader(ControlService.readAcmeDirectory, (settings, signal) =>
+        readDirectory(settings, deps.proxies ?? NO_PROXIES, signal),
       ),
     ),
     getUnlockKey: handleUnary(

@@ -5,6 +5,7 @@ import { CertificateAuthorityService } from '../../../shared/gen/shoal/v1/ca.ts'
 import { PeerService, type SampleBatch } from '../../../shared/gen/shoal/v1/peer.ts';
 import { listeningPorts } from '../../../shared/io/listening-ports.ts';
 import type { Log } from '../../../shared/log.ts';
+import type { ProxySettings } from '../../../shared/model/network/http-proxy.ts';
 import type { IdentitySource } from '../../../shared/pki/identity.ts';
 import type { Random } from '../../../shared/random.ts';
 import type { RpcServer } from '../../../shared/rpc/io/server.ts';
@@ -54,6 +55,8 @@ export type ManagerServicesDeps = Readonly<{
   random: Random;
   log: Log;
   callPlugin: PluginCall;
+  /** The host's outbound proxies. */
+  proxies?: ProxySettings | undefined;
   /** Reports whether shoald is running on this host. */
   isAgentAlive: () => boolean;
   /** Yields the unlock key for this host's TLS key, initially and after each change. Undefined means no encryption. */

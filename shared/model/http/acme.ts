@@ -19,10 +19,7 @@ export function isLetsEncrypt(directory: string): boolean {
 }
 
 /** Validates the settings that are needed to connect to a directory. Throws ShoalError `invalid-argument`. */
-export function checkAcmeDirectory({
-  directory,
-  caPem,
-}: Pick<AcmeSettings, 'directory' | 'caPem'>): void {
+function checkAcmeDirectory({ directory, caPem }: Pick<AcmeSettings, 'directory' | 'caPem'>): void {
   // Do not quote the URL, because it may contain a password.
   if (
     directory.length > MAX_FIELD_LENGTH ||

@@ -139,6 +139,12 @@ function controlClient(
       (await link.unary(ControlService.getMetrics, {}, read(signal))).metrics,
     nodeLoads: async (signal) =>
       (await link.unary(ControlService.getNodeLoads, {}, read(signal))).loads,
+    certificates: (signal) => link.unary(ControlService.listCertificates, {}, read(signal)),
+    renewCertificate: async (host, signal) => {
+      await link.unary(ControlService.renewCertificate, { host }, write(signal));
+    },
+    readAcmeDirectory: (settings, signal) =>
+      link.unary(ControlService.readAcmeDirectory, settings, read(signal)),
     taskSummary: (signal) => link.unary(ControlService.getTaskSummary, {}, read(signal)),
     taskPage: (request, signal) => link.unary(ControlService.getTaskPage, request, read(signal)),
     issueServerCertificate: async (csrPem, names) => {

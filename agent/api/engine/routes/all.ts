@@ -7,6 +7,7 @@ import { archiveRoutes } from './archive.ts';
 import { attachRoutes } from './attach.ts';
 import { autoscaleRoutes } from './autoscale.ts';
 import { buildRoutes } from './build.ts';
+import { certificateRoutes } from './certificates.ts';
 import { changeRoutes } from './changes.ts';
 import { clusterRoutes } from './cluster.ts';
 import { commitRoutes } from './commit.ts';
@@ -46,6 +47,7 @@ export function engineRoutes(deps: EngineDeps): Route[] {
     ...eventRoutes(deps),
     ...swarmRoutes(deps),
     ...clusterRoutes(deps),
+    ...certificateRoutes(deps),
     ...userRoutes(deps),
     ...nodeRoutes(deps),
     ...serviceRoutes(deps),

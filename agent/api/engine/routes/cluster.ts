@@ -163,7 +163,7 @@ async function runBackup(deps: Deps, call: Call): Promise<Reply> {
   return json({ Requests: requests });
 }
 
-async function changeCluster(
+export async function changeCluster(
   deps: Deps,
   call: Call,
   change: (spec: ClusterSpec) => Partial<ClusterSpec>,
@@ -199,7 +199,7 @@ async function setIngress(deps: Deps, call: Call): Promise<Reply> {
   return empty();
 }
 
-async function readCluster(deps: Deps, call: Call): Promise<Cluster> {
+export async function readCluster(deps: Deps, call: Call): Promise<Cluster> {
   const { cluster } = await deps.access.control(call.caller).getCluster(call.signal);
   if (cluster === undefined) throw new HttpError(503, 'the cluster is not initialized yet');
   return cluster;

@@ -1,23 +1,32 @@
+import { messageOf } from '../../../../shared/errors.ts';
+import { certificateFindings } from '../../doctor/certificate-findings.ts';
 import { diskPressureFindings } from '../../doctor/disk-pressure.ts';
+import { warning } from '../../doctor/finding.ts';
 import { findings } from '../../doctor/findings.ts';
+import type { Finding } from '../../doctor/types.ts';
 import { json } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
 import type { EngineDeps } from '../deps.ts';
+import type { ControlClient } from '../types.ts';
 import { withDeadline } from './common.ts';
 
-type Deps = Pick<EngineDeps, 'clock' | 'disk' | 'examine'>;
+type Deps = Pick<EngineDeps, 'access' | 'clock' | 'disk' | 'examine'>;
 
 const TIMEOUT_MS = 20_000;
+const CERTIFICATES_TIMEOUT_MS = 5_000;
 
 /** Route for `shoal doctor`. Docker has no equivalent. */
-export function doctorRoutes({ clock, examine, disk }: Deps): Route[] {
+export function doctorRoutes({ access, clock, examine, disk }: Deps): Route[] {
   return [
     [
       'GET /doctor',
-      async ({ signal }) => {
-        const check = await withDeadline(clock, TIMEOUT_MS, signal, examine);
+      async ({ caller, signal }) => {
+        const [check, ofCertificates] = await Promise.all([
+          withDeadline(clock, TIMEOUT_MS, signal, examine),
+          checkCertificates(access.controlIfManager(caller), clock, signal),
+        ]);
         return json({
-          Findings: [...diskPressureFindings(disk.check()), ...findings(check)].map(
+          Findings: [...diskPressureFindings(disk.check()), ...findings(check, ofCertificates)].map(
             ({ check, level, text, remedy }) => ({
               Check: check,
               Level: level,
@@ -29,4 +38,26 @@ export function doctorRoutes({ clock, examine, disk }: Deps): Route[] {
       },
     ],
   ];
+}
+
+/** Returns no findings on a worker, which has no access to the cluster's state. */
+async function checkCertificates(
+  control: ControlClient | undefined,
+  clock: Deps['clock'],
+  signal: AbortSignal,
+): Promise<Finding[]> {
+  if (control === undefined) return [];
+  try {
+    const listed = await withDeadline(clock, CERTIFICATES_TIMEOUT_MS, signal, control.certificates);
+    return certificateFindings(listed, clock.now());
+  } catch (error) {
+    signal.throwIfAborted();
+    return [
+      warning(
+        'certificates',
+        `cannot read the certificates: ${messageOf(error)}`,
+        'make sure that the cluster has a leader',
+      ),
+    ];
+  }
 }

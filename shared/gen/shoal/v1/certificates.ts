@@ -81,6 +81,54 @@ export interface CertificateFailure {
   settingsKey: string;
 }
 
+export interface ListCertificatesRequest {
+}
+
+export interface ListCertificatesResponse {
+  /** Sorted by host name. */
+  certificates: CertificateState[];
+  /** The roots that verify the certificates from the cluster's CA. */
+  rootsPem: string;
+  acmeEnabled: boolean;
+}
+
+/** The state of a host name's certificate. It contains no keys. */
+export interface CertificateState {
+  host: string;
+  /** cluster, acme or secret, or empty if the host has no certificate. */
+  source: string;
+  issuer: string;
+  /** 0 if the host has no certificate. */
+  notAfterMs: number;
+  /** True while an ACME order is in progress. */
+  pending: boolean;
+  /** Why the host lacks the certificate that it should have, or why a renewal failed. Empty if there is no problem. */
+  error: string;
+  /** The time of the next retry or renewal, or 0 if none is scheduled. */
+  nextAttemptAtMs: number;
+  /** True from a user's request for a renewal until the renewal starts. */
+  renewalRequested: boolean;
+  /** True if a rate limit or the configuration prevents an order. */
+  blocked: boolean;
+  /** True if the last ACME attempt failed. */
+  failed: boolean;
+  /** When the certificate is close enough to its expiry to raise an alert. 0 if the host has no certificate. */
+  alertAtMs: number;
+}
+
+export interface RenewCertificateRequest {
+  host: string;
+}
+
+export interface RenewCertificateResponse {
+}
+
+export interface AcmeDirectory {
+  /** Empty if the certificate authority publishes no terms of service. */
+  termsUrl: string;
+  requiresEab: boolean;
+}
+
 function createBaseAcmeSettings(): AcmeSettings {
   return { directory: "", email: "", termsAccepted: false, caPem: "", eabKeyId: "", eabSecret: "", dnsForAll: false };
 }
@@ -757,6 +805,480 @@ export const CertificateFailure: MessageFns<CertificateFailure> = {
     message.retryAtMs = object.retryAtMs ?? 0;
     message.notBeforeMs = object.notBeforeMs ?? 0;
     message.settingsKey = object.settingsKey ?? "";
+    return message;
+  },
+};
+
+function createBaseListCertificatesRequest(): ListCertificatesRequest {
+  return {};
+}
+
+export const ListCertificatesRequest: MessageFns<ListCertificatesRequest> = {
+  encode(_: ListCertificatesRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ListCertificatesRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseListCertificatesRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ListCertificatesRequest>): ListCertificatesRequest {
+    return ListCertificatesRequest.fromPartial(base ?? {});
+  },
+  fromPartial(_: DeepPartial<ListCertificatesRequest>): ListCertificatesRequest {
+    const message = createBaseListCertificatesRequest();
+    return message;
+  },
+};
+
+function createBaseListCertificatesResponse(): ListCertificatesResponse {
+  return { certificates: [], rootsPem: "", acmeEnabled: false };
+}
+
+export const ListCertificatesResponse: MessageFns<ListCertificatesResponse> = {
+  encode(message: ListCertificatesResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.certificates) {
+      CertificateState.encode(v!, writer.uint32(10).fork()).join();
+    }
+    if (message.rootsPem !== "") {
+      writer.uint32(18).string(message.rootsPem);
+    }
+    if (message.acmeEnabled !== false) {
+      writer.uint32(24).bool(message.acmeEnabled);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ListCertificatesResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseListCertificatesResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.certificates.push(CertificateState.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.rootsPem = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.acmeEnabled = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ListCertificatesResponse>): ListCertificatesResponse {
+    return ListCertificatesResponse.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ListCertificatesResponse>): ListCertificatesResponse {
+    const message = createBaseListCertificatesResponse();
+    message.certificates = object.certificates?.map((e) => CertificateState.fromPartial(e)) || [];
+    message.rootsPem = object.rootsPem ?? "";
+    message.acmeEnabled = object.acmeEnabled ?? false;
+    return message;
+  },
+};
+
+function createBaseCertificateState(): CertificateState {
+  return {
+    host: "",
+    source: "",
+    issuer: "",
+    notAfterMs: 0,
+    pending: false,
+    error: "",
+    nextAttemptAtMs: 0,
+    renewalRequested: false,
+    blocked: false,
+    failed: false,
+    alertAtMs: 0,
+  };
+}
+
+export const CertificateState: MessageFns<CertificateState> = {
+  encode(message: CertificateState, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.host !== "") {
+      writer.uint32(10).string(message.host);
+    }
+    if (message.source !== "") {
+      writer.uint32(18).string(message.source);
+    }
+    if (message.issuer !== "") {
+      writer.uint32(26).string(message.issuer);
+    }
+    if (message.notAfterMs !== 0) {
+      writer.uint32(32).int64(message.notAfterMs);
+    }
+    if (message.pending !== false) {
+      writer.uint32(40).bool(message.pending);
+    }
+    if (message.error !== "") {
+      writer.uint32(50).string(message.error);
+    }
+    if (message.nextAttemptAtMs !== 0) {
+      writer.uint32(56).int64(message.nextAttemptAtMs);
+    }
+    if (message.renewalRequested !== false) {
+      writer.uint32(64).bool(message.renewalRequested);
+    }
+    if (message.blocked !== false) {
+      writer.uint32(72).bool(message.blocked);
+    }
+    if (message.failed !== false) {
+      writer.uint32(80).bool(message.failed);
+    }
+    if (message.alertAtMs !== 0) {
+      writer.uint32(88).int64(message.alertAtMs);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): CertificateState {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCertificateState();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.host = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.source = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.issuer = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.notAfterMs = longToNumber(reader.int64());
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.pending = reader.bool();
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.error = reader.string();
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.nextAttemptAtMs = longToNumber(reader.int64());
+            continue;
+          }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.renewalRequested = reader.bool();
+            continue;
+          }
+          case 9: {
+            if (tag !== 72) {
+              break;
+            }
+
+            message.blocked = reader.bool();
+            continue;
+          }
+          case 10: {
+            if (tag !== 80) {
+              break;
+            }
+
+            message.failed = reader.bool();
+            continue;
+          }
+          case 11: {
+            if (tag !== 88) {
+              break;
+            }
+
+            message.alertAtMs = longToNumber(reader.int64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<CertificateState>): CertificateState {
+    return CertificateState.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<CertificateState>): CertificateState {
+    const message = createBaseCertificateState();
+    message.host = object.host ?? "";
+    message.source = object.source ?? "";
+    message.issuer = object.issuer ?? "";
+    message.notAfterMs = object.notAfterMs ?? 0;
+    message.pending = object.pending ?? false;
+    message.error = object.error ?? "";
+    message.nextAttemptAtMs = object.nextAttemptAtMs ?? 0;
+    message.renewalRequested = object.renewalRequested ?? false;
+    message.blocked = object.blocked ?? false;
+    message.failed = object.failed ?? false;
+    message.alertAtMs = object.alertAtMs ?? 0;
+    return message;
+  },
+};
+
+function createBaseRenewCertificateRequest(): RenewCertificateRequest {
+  return { host: "" };
+}
+
+export const RenewCertificateRequest: MessageFns<RenewCertificateRequest> = {
+  encode(message: RenewCertificateRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.host !== "") {
+      writer.uint32(10).string(message.host);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RenewCertificateRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRenewCertificateRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.host = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<RenewCertificateRequest>): RenewCertificateRequest {
+    return RenewCertificateRequest.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<RenewCertificateRequest>): RenewCertificateRequest {
+    const message = createBaseRenewCertificateRequest();
+    message.host = object.host ?? "";
+    return message;
+  },
+};
+
+function createBaseRenewCertificateResponse(): RenewCertificateResponse {
+  return {};
+}
+
+export const RenewCertificateResponse: MessageFns<RenewCertificateResponse> = {
+  encode(_: RenewCertificateResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RenewCertificateResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRenewCertificateResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<RenewCertificateResponse>): RenewCertificateResponse {
+    return RenewCertificateResponse.fromPartial(base ?? {});
+  },
+  fromPartial(_: DeepPartial<RenewCertificateResponse>): RenewCertificateResponse {
+    const message = createBaseRenewCertificateResponse();
+    return message;
+  },
+};
+
+function createBaseAcmeDirectory(): AcmeDirectory {
+  return { termsUrl: "", requiresEab: false };
+}
+
+export const AcmeDirectory: MessageFns<AcmeDirectory> = {
+  encode(message: AcmeDirectory, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.termsUrl !== "") {
+      writer.uint32(10).string(message.termsUrl);
+    }
+    if (message.requiresEab !== false) {
+      writer.uint32(16).bool(message.requiresEab);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): AcmeDirectory {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseAcmeDirectory();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.termsUrl = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.requiresEab = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<AcmeDirectory>): AcmeDirectory {
+    return AcmeDirectory.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<AcmeDirectory>): AcmeDirectory {
+    const message = createBaseAcmeDirectory();
+    message.termsUrl = object.termsUrl ?? "";
+    message.requiresEab = object.requiresEab ?? false;
     return message;
   },
 };

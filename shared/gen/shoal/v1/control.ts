@@ -18,6 +18,14 @@ import {
   type UntypedServiceImplementation,
 } from "@grpc/grpc-js";
 import { AutoscaleSpec, ScaleRecord } from "./autoscale.ts";
+import {
+  AcmeDirectory,
+  AcmeSettings,
+  ListCertificatesRequest,
+  ListCertificatesResponse,
+  RenewCertificateRequest,
+  RenewCertificateResponse,
+} from "./certificates.ts";
 import { NodeLoad } from "./dispatcher.ts";
 import { LogMessage, LogSubscription } from "./logs.ts";
 import { Cluster, ClusterSpec, NodeRole, StoreObject, Task, TaskState, VolumeMove } from "./objects.ts";
@@ -4940,6 +4948,40 @@ export const ControlService = {
     responseDeserialize: (value: Buffer): IssueServerCertificateResponse =>
       IssueServerCertificateResponse.decode(value),
   },
+  /** Returns the state of the routes' certificates. */
+  listCertificates: {
+    path: "/shoal.v1.Control/ListCertificates" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: ListCertificatesRequest): Buffer =>
+      Buffer.from(ListCertificatesRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): ListCertificatesRequest => ListCertificatesRequest.decode(value),
+    responseSerialize: (value: ListCertificatesResponse): Buffer =>
+      Buffer.from(ListCertificatesResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): ListCertificatesResponse => ListCertificatesResponse.decode(value),
+  },
+  /** Marks the certificate of a route's host name for renewal. */
+  renewCertificate: {
+    path: "/shoal.v1.Control/RenewCertificate" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: RenewCertificateRequest): Buffer =>
+      Buffer.from(RenewCertificateRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): RenewCertificateRequest => RenewCertificateRequest.decode(value),
+    responseSerialize: (value: RenewCertificateResponse): Buffer =>
+      Buffer.from(RenewCertificateResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): RenewCertificateResponse => RenewCertificateResponse.decode(value),
+  },
+  /** Reads an ACME directory from the leader's host. Changes nothing. */
+  readAcmeDirectory: {
+    path: "/shoal.v1.Control/ReadAcmeDirectory" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: AcmeSettings): Buffer => Buffer.from(AcmeSettings.encode(value).finish()),
+    requestDeserialize: (value: Buffer): AcmeSettings => AcmeSettings.decode(value),
+    responseSerialize: (value: AcmeDirectory): Buffer => Buffer.from(AcmeDirectory.encode(value).finish()),
+    responseDeserialize: (value: Buffer): AcmeDirectory => AcmeDirectory.decode(value),
+  },
   /** Explains why each task of a service is pending or was placed on its node. */
   explainService: {
     path: "/shoal.v1.Control/ExplainService" as const,
@@ -5024,6 +5066,12 @@ export interface ControlServer extends UntypedServiceImplementation {
    * certificate.
    */
   issueServerCertificate: handleUnaryCall<IssueServerCertificateRequest, IssueServerCertificateResponse>;
+  /** Returns the state of the routes' certificates. */
+  listCertificates: handleUnaryCall<ListCertificatesRequest, ListCertificatesResponse>;
+  /** Marks the certificate of a route's host name for renewal. */
+  renewCertificate: handleUnaryCall<RenewCertificateRequest, RenewCertificateResponse>;
+  /** Reads an ACME directory from the leader's host. Changes nothing. */
+  readAcmeDirectory: handleUnaryCall<AcmeSettings, AcmeDirectory>;
   /** Explains why each task of a service is pending or was placed on its node. */
   explainService: handleUnaryCall<ExplainServiceRequest, ExplainServiceResponse>;
   /** Previews the effect of creating or updating a service on its tasks. Changes nothing. */
@@ -5267,6 +5315,54 @@ export interface ControlClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: IssueServerCertificateResponse) => void,
+  ): ClientUnaryCall;
+  /** Returns the state of the routes' certificates. */
+  listCertificates(
+    request: ListCertificatesRequest,
+    callback: (error: ServiceError | null, response: ListCertificatesResponse) => void,
+  ): ClientUnaryCall;
+  listCertificates(
+    request: ListCertificatesRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: ListCertificatesResponse) => void,
+  ): ClientUnaryCall;
+  listCertificates(
+    request: ListCertificatesRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: ListCertificatesResponse) => void,
+  ): ClientUnaryCall;
+  /** Marks the certificate of a route's host name for renewal. */
+  renewCertificate(
+    request: RenewCertificateRequest,
+    callback: (error: ServiceError | null, response: RenewCertificateResponse) => void,
+  ): ClientUnaryCall;
+  renewCertificate(
+    request: RenewCertificateRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: RenewCertificateResponse) => void,
+  ): ClientUnaryCall;
+  renewCertificate(
+    request: RenewCertificateRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: RenewCertificateResponse) => void,
+  ): ClientUnaryCall;
+  /** Reads an ACME directory from the leader's host. Changes nothing. */
+  readAcmeDirectory(
+    request: AcmeSettings,
+    callback: (error: ServiceError | null, response: AcmeDirectory) => void,
+  ): ClientUnaryCall;
+  readAcmeDirectory(
+    request: AcmeSettings,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: AcmeDirectory) => void,
+  ): ClientUnaryCall;
+  readAcmeDirectory(
+    request: AcmeSettings,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: AcmeDirectory) => void,
   ): ClientUnaryCall;
   /** Explains why each task of a service is pending or was placed on its node. */
   explainService(

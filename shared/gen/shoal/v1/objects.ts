@@ -1051,9 +1051,12 @@ export interface Alert {
   meta:
     | Meta
     | undefined;
-  /** task-pending, crash-loop, node-down, disk-pressure, quorum-at-risk or metric-unreadable. */
+  /**
+   * task-pending, crash-loop, node-down, disk-pressure, quorum-at-risk, metric-unreadable, certificate-failed or
+   * certificate-expiring.
+   */
   kind: string;
-  /** Id of the affected service, node or cluster. */
+  /** Id of the affected service, node or cluster, or the host name of a certificate. */
   subjectId: string;
   subjectName: string;
   message: string;

@@ -137,6 +137,14 @@ test('cluster routes match their schemas', async (t) => {
   await check(t, 'GET /cluster/backup-schedule');
   await check(t, 'POST /cluster/hosts', { Max: 3 });
   await check(t, 'GET /cluster/hosts');
+  await check(t, 'POST /cluster/ingress/acme', {
+    Directory: 'https://ca.test/dir',
+    Email: 'ops@example.com',
+    AcceptTerms: true,
+  });
+  await check(t, 'GET /cluster/ingress/acme');
+  await check(t, 'DELETE /cluster/ingress/acme');
+  await check(t, 'GET /cluster/ingress/certificates');
   await check(t, 'POST /cluster/ingress', { HTTPPort: 8080 });
   await check(t, 'GET /cluster/ingress');
 });

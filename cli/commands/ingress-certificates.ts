@@ -1,0 +1,189 @@
+import { sleep } from '../../shared/clock.ts';
+import { ShoalError } from '../../shared/errors.ts';
+import { systemClock } from '../../shared/io/system.ts';
+import { directoryUrl, isLetsEncrypt } from '../../shared/model/http/acme.ts';
+import { printable } from '../../shared/text.ts';
+import { UsageError } from '../command-line/arguments.ts';
+import { type Call, command, type Flags } from '../command-line/command.ts';
+import type { Engine } from '../engine/io/engine.ts';
+import { printLine, printList, printOutput } from '../output/io/output.ts';
+import { bytesIn } from '../stack/io/compose-files.ts';
+
+const ACME_PATH = '/cluster/ingress/acme';
+const CERTIFICATES_PATH = '/cluster/ingress/certificates';
+const RENEWAL_WAIT_MS = 120_000;
+const POLL_MS = 250;
+
+type AcmeJson = Readonly<{
+  Directory: string;
+  Email: string;
+  CARoot: string;
+  EABKeyID: string;
+  DNSForAll: boolean;
+}>;
+type CertificateJson = Readonly<{
+  Host: string;
+  Source: string;
+  Issuer: string;
+  NotAfter?: string;
+  Pending: boolean;
+  RenewalRequested: boolean;
+  Blocked: boolean;
+  Failed: boolean;
+  Error: string;
+  NextAttempt?: string;
+}>;
+type CertificatesJson = Readonly<{ Roots: string; Certificates: readonly CertificateJson[] }>;
+
+const ENABLE_FLAGS = {
+  directory: { value: 'URL', about: 'ACME directory: letsencrypt, letsencrypt-staging or a URL' },
+  email: { value: 'ADDRESS', about: 'Contact address of the account' },
+  'accept-terms': { about: "Accept the certificate authority's terms of service" },
+  'ca-root': {
+    value: 'FILE',
+    about: "Root certificate of a private directory (default: the system's roots)",
+  },
+  'eab-key-id': { value: 'ID', about: 'Key ID for external account binding' },
+  'eab-secret': { value: 'SECRET', about: 'Secret with the HMAC key for external account binding' },
+  'dns-for-all': { about: 'Validate all names by DNS-01, instead of only wildcards' },
+} as const satisfies Flags;
+
+export const acme = command({
+  name: 'acme',
+  about:
+    "Obtain the routes' certificates from an ACME certificate authority, such as Let's Encrypt",
+  takes: 'enable|disable|inspect',
+  flags: ENABLE_FLAGS,
+  examples: [
+    'shoal ingress acme enable --directory letsencrypt --email ops@example.com --accept-terms',
+    'shoal ingress acme enable --directory https://ca.example.com/acme/directory --ca-root root.pem --email ops@example.com --accept-terms',
+    'shoal ingress acme inspect',
+    'shoal ingress acme disable',
+  ],
+  async run(call) {
+    const { engine, flags, rest } = call;
+    const action = rest.join(' ');
+    if (action === 'enable') return enable(call);
+    if (action !== 'disable' && action !== 'inspect') {
+      throw new UsageError('"shoal ingress acme" requires one of: enable, disable, inspect');
+    }
+    const misplaced = Object.entries(flags).find(([name, value]) => value && name in ENABLE_FLAGS);
+    if (misplaced)
+      throw new UsageError(`--${misplaced[0]} applies only to "shoal ingress acme enable"`);
+    if (action === 'disable') await engine.remove(ACME_PATH);
+    const settings = await engine.get<AcmeJson>(ACME_PATH);
+    printOutput(flags, { json: settings, text: settingsText(settings) });
+  },
+});
+
+async function enable({ engine, flags }: Call<typeof ENABLE_FLAGS>): Promise<void> {
+  const { directory, email, 'ca-root': rootPath } = flags;
+  if (!directory || !email)
+    throw new UsageError('"shoal ingress acme enable" requires --directory and --email');
+  if (!flags['accept-terms']) {
+    // The certificate authority is not contacted before its terms are accepted, not even to look them up.
+    const where = isLetsEncrypt(directoryUrl(directory))
+      ? 'at https://letsencrypt.org/repository/'
+      : 'that its directory links to as "termsOfService"';
+    throw new UsageError(
+      `read the certificate authority's terms of service ${where}, and add --accept-terms`,
+    );
+  }
+  const enabled = await engine.post<{ Directory: string; TermsOfService: string }>(ACME_PATH, {
+    Directory: directory,
+    Email: email,
+    AcceptTerms: true,
+    CARoot: rootPath === undefined ? '' : new TextDecoder().decode(bytesIn(rootPath)),
+    EABKeyID: flags['eab-key-id'] ?? '',
+    EABSecret: flags['eab-secret'] ?? '',
+    DNSForAll: flags['dns-for-all'] ?? false,
+  });
+  const terms =
+    enabled.TermsOfService && `Accepted terms of service: ${printable(enabled.TermsOfService)}\n`;
+  printOutput(flags, {
+    json: enabled,
+    text: `ACME is enabled with ${enabled.Directory}\n${terms}`,
+  });
+}
+
+function settingsText({ Directory, Email, CARoot, EABKeyID, DNSForAll }: AcmeJson): string {
+  if (Directory === '')
+    return 'ACME is disabled. Issued certificates are used until they expire.\n';
+  return [
+    `Directory:  ${Directory}`,
+    `Email:      ${Email}`,
+    `CA root:    ${CARoot === '' ? 'system' : 'custom'}`,
+    `EAB key ID: ${printable(EABKeyID) || 'none'}`,
+    `DNS-01:     ${DNSForAll ? 'all names' : 'wildcards'}`,
+    '',
+  ].join('\n');
+}
+
+export const certificate = command({
+  name: 'certificate',
+  about: "List or renew the routes' certificates, or print the root of the cluster's CA",
+  takes: 'ls|renew HOST|ca',
+  examples: [
+    'shoal ingress certificate ls',
+    'shoal ingress certificate renew shop.example.com',
+    'shoal ingress certificate ca > root.pem',
+  ],
+  async run({ engine, flags, rest }) {
+    const [action, host] = rest;
+    if (action === 'renew' && host && rest.length === 2) {
+      const renewed = await renew(engine, host.toLowerCase());
+      if (flags.format === 'json') printOutput(flags, { json: renewed, text: '' });
+      else
+        printLine(
+          `Renewed the certificate of ${renewed.Host}. It expires at ${timeOf(renewed.NotAfter)}.`,
+        );
+      return;
+    }
+    if ((action !== 'ls' && action !== 'ca') || rest.length > 1) {
+      throw new UsageError('"shoal ingress certificate" requires one of: ls, renew HOST, ca');
+    }
+    const { Roots, Certificates } = await engine.get<CertificatesJson>(CERTIFICATES_PATH);
+    if (action === 'ca') return printOutput(flags, { json: { Roots }, text: Roots });
+    printList(flags, Certificates, {
+      headings: ['HOST', 'SOURCE', 'ISSUER', 'EXPIRES', 'NEXT ATTEMPT', 'ERROR'],
+      rows: Certificates.map((one) => [
+        one.Host,
+        one.Source || 'none',
+        one.Issuer,
+        timeOf(one.NotAfter),
+        one.Pending && !one.Failed ? 'in progress' : timeOf(one.NextAttempt),
+        one.Error,
+      ]),
+    });
+  },
+});
+
+/** Requests a renewal and waits for its outcome. */
+async function renew(engine: Engine, host: string): Promise<CertificateJson> {
+  await engine.post(`${CERTIFICATES_PATH}/${encodeURIComponent(host)}/renew`);
+  const endMs = systemClock.monotonicMs() + RENEWAL_WAIT_MS;
+  for (;;) {
+    await sleep(systemClock, POLL_MS);
+    const { Certificates } = await engine.get<CertificatesJson>(CERTIFICATES_PATH);
+    const state = Certificates.find(({ Host }) => Host === host);
+    if (state === undefined) throw new ShoalError('not-found', `the route of ${host} was removed`);
+    const isRunning = state.Pending || state.RenewalRequested;
+    if (state.Blocked || (state.Failed && !isRunning)) {
+      throw new ShoalError(
+        'failed-precondition',
+        `the certificate was not renewed: ${state.Error}`,
+      );
+    }
+    if (!isRunning) return state;
+    if (systemClock.monotonicMs() < endMs) continue;
+    const reason = state.Error && `. The last error was: ${state.Error}`;
+    throw new ShoalError(
+      'unavailable',
+      `the renewal has not finished and continues in the background${reason}`,
+    );
+  }
+}
+
+function timeOf(time: string | undefined): string {
+  return time?.replace(/\.\d+/, '') ?? '';
+}
