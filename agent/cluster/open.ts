@@ -91,6 +91,7 @@ function createMembership(context: DaemonContext): NodeMembership {
   const taskServer = resolve(TASK_SERVER);
   const host: HostParts = {
     flags,
+    paths,
     runtime: resolve(RUNTIME),
     images: resolve(IMAGES),
     gate: trust,

@@ -14,6 +14,7 @@ import type { Log } from '../../../shared/log.ts';
 import type { IdentityHolder, IdentitySource, TlsIdentity } from '../../../shared/pki/identity.ts';
 import type { ClusterLinks } from '../../network/guests/cluster-links.ts';
 import type { DataPlane } from '../../network/model/types.ts';
+import type { ProxyController } from '../proxy/controller.ts';
 import type { ManagerDirectory } from '../session/managers.ts';
 import type { Session, SessionHandler } from '../session/types.ts';
 import type { TaskManager } from '../task/manager.ts';
@@ -60,6 +61,7 @@ export type ClusterMemberDeps = Readonly<{
   managers: ManagerDirectory;
   tasks: TaskManager;
   dataPlane: DataPlane;
+  proxy: Pick<ProxyController, 'adopt' | 'onApplied' | 'problem' | 'remove' | 'close'>;
   /** Attachments of standalone containers to cluster networks. */
   guests: Pick<ClusterLinks, 'setAttachments' | 'leave'>;
   images: Readonly<{ findByName: Member['findImage']; close(): Promise<void> }>;
@@ -153,7 +155,7 @@ export class ClusterMember implements Member {
 
   /** Adopts the running tasks and then opens the session with a manager. */
   async start(): Promise<void> {
-    const { session, tasks, dataPlane, certificates, signals, identity, log } = this.#deps;
+    const { session, tasks, dataPlane, proxy, certificates, signals, identity, log } = this.#deps;
     if (this.#record.role === 'manager') {
       // If the saved role is manager but the certificate's role is worker, the leader has removed this node from the
       // Raft group and shoald exited before it stopped the manager process. Do not restart that manager. It could never
@@ -163,11 +165,10 @@ export class ClusterMember implements Member {
     }
     // With the default port, adoption would recreate the VXLAN devices of a cluster that uses another port.
     tasks.setDataPathPort(this.#record.dataPathPort);
+    await proxy.adopt();
     await tasks.adopt();
-    dataPlane.onApplied((revision) => {
-      session.applied(revision);
-      signals.refresh();
-    });
+    proxy.onApplied((revision) => session.applied(revision));
+    dataPlane.onApplied(() => signals.refresh());
     dataPlane.onFault((reason) => session.networkFault(reason));
     const { signal } = this.#shutdown;
     this.#managerStarted = this.#awaitManager(signal);
@@ -235,8 +236,8 @@ export class ClusterMember implements Member {
   }
 
   warnings(): readonly string[] {
-    const { dataPlane, inbound } = this.#deps;
-    return [...dataPlane.warnings, ...(inbound.problem === undefined ? [] : [inbound.problem])];
+    const { dataPlane, inbound, proxy } = this.#deps;
+    return [...dataPlane.warnings, ...[inbound, proxy].flatMap(({ problem }) => problem ?? [])];
   }
 
   async inboundProblem(recheck?: AbortSignal): Promise<string | undefined> {
@@ -277,6 +278,7 @@ export class ClusterMember implements Member {
     await signals.close();
     await this.#deps.images.close();
     await session.close();
+    await this.#deps.proxy.remove();
     await tasks.removeAll();
     this.#deps.guests.leave(true);
     await dataPlane.removeAll();
@@ -292,6 +294,7 @@ export class ClusterMember implements Member {
     await signals.close();
     await this.#deps.images.close();
     await session.close();
+    await this.#deps.proxy.close();
     this.#deps.guests.leave(false);
     await dataPlane.close();
     await this.#manager?.stop();

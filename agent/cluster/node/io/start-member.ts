@@ -136,6 +136,7 @@ export async function startMember(
       plugins,
       listeningPorts: listeners,
       inboundProblem: inbound.problem,
+      proxyProblem: proxy.problem,
       tls: tlsFacts(identity.current()),
       imagePort: sharing.port,
       diskPressure: parts.disk.pressure,
@@ -187,7 +188,7 @@ export async function startMember(
   const renew = async (signal: AbortSignal) =>
     saved(await renewCertificate(identity.current(), directory.targets(), signal));
   let member: ClusterMember;
-  const { tasks, dataPlane } = createTaskRuntime(
+  const { tasks, dataPlane, proxy } = createTaskRuntime(
     parts,
     record,
     host,
@@ -196,6 +197,7 @@ export async function startMember(
     {
       neighboursOf: (taskId) => sharing.neighboursOf(taskId),
       fetchSecret: secretFetcher(identity, () => directory.targets()),
+      sendSamples: (samples) => session.sample(samples),
     },
   );
   const session = new AgentSession({
@@ -211,6 +213,7 @@ export async function startMember(
   });
   identity.onChange(() => session.describe(description()));
   dataPlane.encryption.onKey(() => session.describe(description()));
+  proxy.onProblem(() => session.describe(description()));
   parts.guests.join({
     attachNetwork: (request) => session.attachNetwork(request),
     detachNetwork: (request) => session.detachNetwork(request),
@@ -250,6 +253,7 @@ export async function startMember(
     managers: directory,
     tasks,
     dataPlane,
+    proxy,
     guests: parts.guests,
     images: sharing,
     followHost: async (signal) => {

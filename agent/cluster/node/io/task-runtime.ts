@@ -1,4 +1,5 @@
 import { join } from 'node:path';
+import type { TaskSamples } from '../../../../shared/gen/shoal/v1/autoscale.ts';
 import type { NodeDescription, TaskStatus } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { newHexId } from '../../../../shared/ids.ts';
 import { systemClock, systemRandom } from '../../../../shared/io/system.ts';
@@ -23,7 +24,10 @@ import type { SocketPortReserver } from '../../../network/kernel/io/host-ports.t
 import type { RuleChanges } from '../../../network/kernel/rule-changes.ts';
 import { taskNamespace } from '../../../network/model/names.ts';
 import { LinuxDataPlane } from '../../../network/overlay/io/linux-data-plane.ts';
+import { ProxyLauncher } from '../../../network/proxy/io/launcher.ts';
 import type { AgentFlags } from '../../../settings/flags.ts';
+import type { HostPaths } from '../../../settings/paths.ts';
+import { ProxyController } from '../../proxy/controller.ts';
 import type { FetchSecret } from '../../task/driver-secrets.ts';
 import { assignmentFile } from '../../task/io/assignment-file.ts';
 import { hasUnread, openPortsOf } from '../../task/io/listening.ts';
@@ -34,6 +38,7 @@ import { describeHost } from './description.ts';
 /** The components that a host has whether or not it is in a cluster. */
 export type HostParts = Readonly<{
   flags: AgentFlags;
+  paths: Pick<HostPaths, 'proxyLauncher' | 'proxyRun'>;
   runtime: ContainerdRuntime;
   images: ContainerdImages;
   gate: ImageGate;
@@ -53,7 +58,7 @@ export type HostParts = Readonly<{
   log: Log;
 }>;
 
-/** Creates the task manager and the data plane, which run tasks independently of where the assignments come from. */
+/** Creates the task manager, the data plane and the HTTP proxy, which run tasks independently of where the assignments come from. */
 export function createTaskRuntime(
   parts: HostParts,
   record: NodeRecord,
@@ -63,6 +68,7 @@ export function createTaskRuntime(
   managers?: Readonly<{
     neighboursOf: (taskId: string) => ImagePeers;
     fetchSecret: FetchSecret;
+    sendSamples: (samples: TaskSamples) => void;
   }>,
 ) {
   const { flags } = parts;
@@ -78,11 +84,25 @@ export function createTaskRuntime(
       parts.containerNames.lookupShared(taskNamespace(taskId), question),
     log: log.with({ part: 'network' }),
   });
+  const proxyDeps = { clock: systemClock, log: log.with({ part: 'proxy' }) };
+  const { proxyLauncher: program, proxyRun: directory } = parts.paths;
+  const proxy = new ProxyController({
+    ...proxyDeps,
+    dataPlane,
+    launcher: new ProxyLauncher({ ...proxyDeps, program, directory }),
+    open: async (process, onHeld) => {
+      const { openHaproxy } = await import('../../../network/proxy/haproxy/io/open-haproxy.ts');
+      return openHaproxy({ ...proxyDeps, process, onHeld });
+    },
+    send: (samples) => managers?.sendSamples(samples),
+  });
   const tasks = new TaskManager({
     runtime: eventedRuntime(parts.runtime, parts.events),
     images: parts.images,
     gate: parts.gate,
     dataPlane,
+    proxy,
+    isHeld: (serviceId) => dataPlane.isHeld(serviceId),
     hostNetworks: parts.networks,
     volumes: parts.volumes,
     volumeClaims: parts.volumeClaims,
@@ -106,7 +126,7 @@ export function createTaskRuntime(
     clock: systemClock,
     log: log.with({ part: 'tasks' }),
   });
-  return { tasks, dataPlane };
+  return { tasks, dataPlane, proxy };
 }
 
 /**
@@ -115,8 +135,9 @@ export function createTaskRuntime(
 export async function removeTasks(parts: HostParts, record: NodeRecord): Promise<void> {
   const log = parts.log.with({ node: record.nodeId });
   const host = describeNode(parts.flags, record.dataPathAddress);
-  const { tasks, dataPlane } = createTaskRuntime(parts, record, host, log, () => undefined);
+  const { tasks, dataPlane, proxy } = createTaskRuntime(parts, record, host, log, () => undefined);
   try {
+    await proxy.remove();
     await tasks.adopt();
     await tasks.removeAll();
     await dataPlane.removeAll();

@@ -88,6 +88,11 @@ function sideOf(written: Role, certificate: Role) {
       onFault: () => () => undefined,
       close: async () => undefined,
     }),
+    proxy: partialFake({
+      adopt: async () => undefined,
+      onApplied: () => () => undefined,
+      close: async () => undefined,
+    }),
     followHost: async () => undefined,
     inbound: partialFake({ run: async () => undefined }),
     guests: { setAttachments: () => undefined, leave: () => undefined },
