@@ -14,6 +14,7 @@ export const SETTING_FLAGS = {
   latency: 'latency',
   'latency-percentile': 'latency.percentile',
   tolerance: 'tolerance',
+  forecast: 'forecast',
   warmup: 'warmup',
   'up-stabilize': 'up.stabilize',
   'up-policies': 'up.policies',

@@ -44,6 +44,8 @@ export function explainText(state: AutoscalingJson): string {
     );
   }
   parts.push(`Up: ${rulesText(effective, 'up')}. Down: ${rulesText(effective, 'down')}.`, '');
+  if (state.Forecast !== undefined)
+    parts.push('Forecast:', ...state.Forecast.Messages.map((message) => `  ${message}`), '');
   parts.push(
     state.Records.length === 0
       ? 'No decisions have been recorded yet.'

@@ -122,6 +122,10 @@ export const autoscale = command({
       about:
         'Load, as a percentage of the target, at which the short averaging window (--fast-window) triggers a scale-up (default: 120%)',
     },
+    forecast: {
+      value: 'true|false',
+      about: "Learn the service's load and scale ahead of it (default: true)",
+    },
     'cooldown-to-zero': {
       value: 'DURATION',
       about: 'How long the service must be idle before it is scaled to zero (default: 5m)',

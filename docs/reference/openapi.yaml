@@ -3711,6 +3711,9 @@ components:
                 description: IANA time zone. The default is UTC.
                 type: string
             additionalProperties: false
+        Forecast:
+          description: Whether the autoscaler learns the load and scales ahead of it. The default is true.
+          type: boolean
       additionalProperties: false
     Autoscaling:
       type: object
@@ -3744,6 +3747,9 @@ components:
         Last:
           description: The latest decision, even if it was not recorded.
           $ref: '#/components/schemas/ScaleRecord'
+        Forecast:
+          description: Absent if the forecast is disabled.
+          $ref: '#/components/schemas/Forecast'
         Records:
           description: Recorded decisions, oldest first.
           type: array
@@ -3756,6 +3762,65 @@ components:
         - ReadyTasks
         - SetByHand
         - Records
+    Forecast:
+      type: object
+      properties:
+        Active:
+          description: Whether the forecast affects the replica count.
+          type: boolean
+        ObservedSeconds:
+          description: Time for which the load has been observed.
+          type: integer
+          format: int64
+        StartSeconds:
+          description: Mean time that a task needs to become ready.
+          type: number
+        Level:
+          description: Mean number of tasks that the load needed in the last quarter of an hour.
+          type: number
+        Deviation:
+          description: Standard deviation of the load, in tasks.
+          type: number
+        Peak:
+          description: Highest load of the last days, in tasks.
+          type: number
+        Headroom:
+          description: Replica count that is kept for bursts, or 0.
+          type: integer
+          format: int64
+        Expected:
+          description: The next recurring rises of the load, earliest first.
+          type: array
+          items:
+            type: object
+            properties:
+              Period:
+                description: '`hour`, `day` or `week`.'
+                type: string
+              At:
+                type: string
+                format: date-time
+              Replicas:
+                type: integer
+                format: int64
+            required:
+              - Period
+              - At
+              - Replicas
+        Messages:
+          description: The same facts in human-readable form.
+          type: array
+          items:
+            type: string
+      required:
+        - Active
+        - ObservedSeconds
+        - Level
+        - Deviation
+        - Peak
+        - Headroom
+        - Expected
+        - Messages
     ScaleRecord:
       type: object
       properties:

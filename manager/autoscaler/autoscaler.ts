@@ -60,7 +60,7 @@ export class Autoscaler {
    */
   describe(request: GetAutoscalingRequest): GetAutoscalingResponse {
     const loop = this.#leading();
-    const { store } = this.#deps;
+    const { store, clock } = this.#deps;
     const services =
       request.services.length > 0
         ? request.services.map((reference) => find(store, 'service', reference))
@@ -71,7 +71,12 @@ export class Autoscaler {
         const watched = loop.service(service.id);
         const stored =
           watched === undefined ? store.get('autoscaling', service.id) : watched.stored;
-        return { ...describe(service, watched), ...history(stored, detail) };
+        const learned = watched?.learner?.status(clock.now(), loop.canForecast);
+        return {
+          ...describe(service, watched),
+          ...history(stored, detail),
+          ...(learned && { forecast: learned }),
+        };
       }),
     };
   }

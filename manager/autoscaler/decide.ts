@@ -4,6 +4,7 @@ import {
   MANUAL_SCALE_HOLD_MS,
   withAutoscaleDefaults,
 } from '../../shared/model/autoscale/autoscale.ts';
+import { situationOf } from './forecast/situation.ts';
 import { formatTime, tasks } from './format.ts';
 import { limitsAt } from './limits.ts';
 import { EMPTY_MEMORY, recall, remember, rememberEvent } from './memory.ts';
@@ -40,8 +41,9 @@ export const decide: Decide = (spec, memory, input, nowMs) => {
   }
 
   const reads = readMetrics(rules, input, nowMs, memory.capacity);
+  const situation = situationOf(rules, reads, input, nowMs);
   const wanted = withFinding(
-    computeTarget({ rules, limits, known, reads, input, replicas, nowMs }),
+    computeTarget({ rules, limits, known, reads, situation, input, replicas, nowMs }),
     reads,
   );
   const manual = manualScale(rules.mode, known, input, nowMs);
@@ -51,6 +53,7 @@ export const decide: Decide = (spec, memory, input, nowMs) => {
   const recommended = wanted.recommended;
   return {
     replicas: result,
+    situation,
     record: {
       ...answer(hold?.reason ?? wanted.reason, hold?.message ?? wanted.message, known).record,
       to: wanted.to,

@@ -19,6 +19,10 @@ export function formatDateTime(atMs: number, nowMs: number): string {
   return day(atMs) === day(nowMs) ? formatTime(atMs) : `${day(atMs)} ${formatTime(atMs)}`;
 }
 
+export function formatSeconds(ms: number): string {
+  return `${round(ms / 1000, ms < 10_000 ? 1 : 0)} s`;
+}
+
 export function percent(share: number): string {
   return `${round(share * 100, 1)} %`;
 }

@@ -1,15 +1,17 @@
 import { messageOf } from '../../shared/errors.ts';
-import type { ScaleMemory, ScaleRecord } from '../../shared/gen/shoal/v1/autoscale.ts';
+import type { LoadModel, ScaleMemory, ScaleRecord } from '../../shared/gen/shoal/v1/autoscale.ts';
 import type { Service } from '../../shared/gen/shoal/v1/objects.ts';
 import type { SampleBatch } from '../../shared/gen/shoal/v1/peer.ts';
 import type { StoreAction } from '../../shared/gen/shoal/v1/store.ts';
 import { DECISION_INTERVAL_MS } from '../../shared/model/autoscale/autoscale.ts';
 import { withReplicas } from '../../shared/model/service/replicas.ts';
+import { blockingNode } from '../../shared/version-gates/support.ts';
 import type { LeaderDeps, LoopBody, Round, Unit } from '../model/loop.ts';
 import { scalingOf, scalingOfSpec } from '../model/scaling.ts';
 import { removeAction, scaleDecisionAction, updateAction } from '../store/tables.ts';
 import type { Change, ChangeBatch } from '../store/types.ts';
 import type { TrafficReader } from '../traffic/types.ts';
+import { NO_MODEL } from './forecast/learner.ts';
 import { persistedMemory, shouldPersistMemory } from './persisted-memory.ts';
 import { reachOf } from './reach.ts';
 import { withInputs } from './recorded-inputs.ts';
@@ -32,6 +34,8 @@ const MAX_EVALUATIONS = 500;
  * this kind are recorded a second later if they still apply.
  */
 const MAX_REASONS = 64;
+/** Maximum number of models that are stored per round. A model has up to 4 kB. */
+const MAX_MODELS = 16;
 /**
  * A decision that keeps the replica count is recorded only after its reason has applied for this long, because every
  * new leader briefly has no samples.
@@ -69,6 +73,8 @@ export class AutoscaleLoop implements LoopBody {
   #wake: () => void = () => undefined;
   #nextRoundMs = 0;
   #externalSourcesChanged = true;
+  #canForecast: boolean | undefined;
+  #modelsLeft = 0;
 
   constructor(deps: AutoscaleLoopDeps) {
     this.#deps = deps;
@@ -82,6 +88,13 @@ export class AutoscaleLoop implements LoopBody {
 
   ids(): Iterable<string> {
     return this.#services.keys();
+  }
+
+  /** Reports whether all managers support forecasts. Until then, models learn but are neither used nor stored. */
+  get canForecast(): boolean {
+    this.#canForecast ??=
+      blockingNode(this.#deps.store.all('node'), 'load-forecasts') === undefined;
+    return this.#canForecast;
   }
 
   /** Accepts samples from agents. Data about other nodes' tasks, or services that a node cannot reach, is ignored. */
@@ -146,6 +159,7 @@ export class AutoscaleLoop implements LoopBody {
         else this.#watch(change.object);
         isUrgent = this.#wakeIfHeld(change.object.id) || isUrgent;
       } else if (change.table === 'autoscaling') this.#recorded(change);
+      else if (change.table === 'node') this.#canForecast = undefined;
     }
     return isUrgent || this.#leftOver.size > 0 || (wasEmpty && this.#services.size > 0);
   }
@@ -162,6 +176,7 @@ export class AutoscaleLoop implements LoopBody {
       outside.follow([...this.#services.values()].flatMap((service) => [...service.outside()]));
     }
     const units: Unit[] = this.#cleanupUnits(moment);
+    this.#modelsLeft = MAX_MODELS;
     let reasons = MAX_REASONS;
     let evaluationsLeft = MAX_EVALUATIONS;
     for (const id of this.#due) {
@@ -243,7 +258,7 @@ export class AutoscaleLoop implements LoopBody {
       const service = store.get('service', id);
       if (stored === undefined) this.#leftOver.delete(id);
       else if (service === undefined) units.push([removeAction('autoscaling', id)]);
-      else units.push([switchOff(service, nowMs)]);
+      else units.push([switchOff(service, stored, nowMs)]);
     }
     return units;
   }
@@ -256,9 +271,12 @@ export class AutoscaleLoop implements LoopBody {
    */
   #decideOne(service: WatchedService, moment: Moment, canRecord: boolean): Unit | undefined {
     const { monotonicMs } = moment;
-    const input = service.input(this.#deps, monotonicMs);
+    const outlook = this.canForecast ? service.learner?.outlook(moment.nowMs) : undefined;
+    const measured = service.input(this.#deps, monotonicMs);
+    const input = outlook === undefined ? measured : { ...measured, outlook };
     const decision = this.#tryDecide(service, input, moment);
     if (decision === undefined) return undefined;
+    service.learner?.observe(decision);
     const { record } = decision;
     const inputs = { spec: service.spec, memory: service.memory, input };
     if (service.last?.reason !== record.reason) service.reasonSinceMs = monotonicMs;
@@ -275,17 +293,27 @@ export class AutoscaleLoop implements LoopBody {
       decision.replicas,
       moment.nowMs,
     );
-    if (!needsRecord && needsPersist !== 'now' && !(canRecord && needsPersist === 'soon')) {
+    const model = this.#modelToStore(service);
+    const needsWrite = needsRecord || model !== undefined || needsPersist === 'now';
+    if (!needsWrite && !(canRecord && needsPersist === 'soon')) {
       service.memory = decision.memory;
       return undefined;
     }
     this.#pending.set(service.id, { memory: decision.memory, knocks: input.knocks });
     const kept = persistAction(service, decision, {
       record: needsRecord ? withInputs(record, inputs) : undefined,
+      model,
       changes,
       nowMs: moment.nowMs,
     });
     return changes ? [scale(service.service, decision.replicas), kept] : [kept];
+  }
+
+  #modelToStore({ learner, stored }: WatchedService): LoadModel | undefined {
+    const isDue = learner === undefined ? stored?.model !== undefined : learner.shouldSave;
+    if (!isDue || this.#modelsLeft === 0 || !this.canForecast) return undefined;
+    this.#modelsLeft -= 1;
+    return learner?.save() ?? NO_MODEL;
   }
 
   #tryDecide(
@@ -330,9 +358,14 @@ export class AutoscaleLoop implements LoopBody {
 function persistAction(
   { id, isActive, stored, replicas: present, service }: WatchedService,
   { replicas, memory }: Decision,
-  outcome: Readonly<{ record: ScaleRecord | undefined; changes: boolean; nowMs: number }>,
+  outcome: Readonly<{
+    record: ScaleRecord | undefined;
+    model: LoadModel | undefined;
+    changes: boolean;
+    nowMs: number;
+  }>,
 ): StoreAction {
-  const { record, changes, nowMs } = outcome;
+  const { record, model, changes, nowMs } = outcome;
   // Treat the initial count as set by the autoscaler, so that a later manual change is detected.
   const before = stored?.setReplicas ?? (present > 0 ? present : undefined);
   const setReplicas = changes ? replicas : isActive ? before : undefined;
@@ -340,6 +373,7 @@ function persistAction(
     serviceId: id,
     record: record && truncateRecord(record),
     memory: persistedMemory(memory, replicas, nowMs),
+    model,
     setReplicas,
     serviceName: service.spec?.name ?? '',
   });

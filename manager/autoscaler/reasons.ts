@@ -27,6 +27,10 @@ export const SCALE_REASONS = [
   'fast-window',
   /** Not scaled down, because the load in the fast window recently exceeded its threshold. */
   'fast-window-holds',
+  /** Scaled up, or kept above what the metrics call for, because more load is expected. */
+  'forecast',
+  /** Not scaled down, because the count changed less than a minute ago. */
+  'settling',
   'within-tolerance',
   /** The load is outside the tolerance, but no other count would be closer to the target. */
   'as-needed',

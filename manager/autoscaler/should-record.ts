@@ -15,6 +15,8 @@ const ROUTINE_REASONS: ReadonlySet<string> = new Set([
   'stabilized-up',
   'stabilized-down',
   'fast-window-holds',
+  'forecast',
+  'settling',
   'rate-limited',
   'cooling-down',
   'at-min',

@@ -4,6 +4,7 @@ import {
   type FilledAutoscaleSpec,
   METRIC_WINDOW_MS,
 } from '../../shared/model/autoscale/autoscale.ts';
+import { floorOf, type Situation } from './forecast/outlook.ts';
 import { formatDateTime, formatTime, percent, tasks } from './format.ts';
 import type { Limits } from './limits.ts';
 import { loadPhrase, loadSentence } from './messages.ts';
@@ -26,6 +27,7 @@ export type RecommendationInput = Readonly<{
   limits: Limits;
   known: ScaleMemory;
   reads: readonly Read[];
+  situation: Situation | undefined;
   input: DecisionInput;
   replicas: number;
   nowMs: number;
@@ -106,9 +108,9 @@ function scaleToZero(question: RecommendationInput): ReplicaTarget | undefined {
   return { ...unchanged(question), to: 0, reason: 'to-zero', message, recommended: 0 };
 }
 
-/** Scales by the metrics, like HPA, with the addition of Knative's fast window. */
+/** Scales by the metrics, like HPA, with the addition of Knative's fast window and of the forecast. */
 function byMetrics(question: RecommendationInput): ReplicaTarget {
-  const { reads, rules, limits, known, replicas, nowMs } = question;
+  const { reads, rules, limits, known, situation, input, replicas, nowMs } = question;
   const base = unchanged(question);
   const measured = reads.filter((read) => read.stable !== undefined);
   const broken = reads.filter((read) => read.state !== 'ok');
@@ -128,11 +130,16 @@ function byMetrics(question: RecommendationInput): ReplicaTarget {
   // A fallback can raise the count but never lower it, because the real load is unknown.
   const fallbackReplicas = fallback === undefined ? 0 : Math.max(fallback.replicas, replicas);
   const byFallback = fallback !== undefined && fallbackReplicas > (best?.replicas ?? -1);
-  const proposed = byFallback ? fallbackReplicas : (best?.replicas ?? replicas);
-  const load =
+  const needed = byFallback ? fallbackReplicas : (best?.replicas ?? replicas);
+  const measuredLoad =
     byFallback || best === undefined
       ? `${failures(broken)}, the fallback is ${tasks(fallback?.replicas ?? replicas)}`
       : loadSentence(best.read, best.window);
+  // The forecast only raises the proposal. The windows, policies and limits below apply to it as to any metric.
+  const floor = input.outlook && situation && floorOf(input.outlook, situation);
+  const byForecast = floor !== undefined && floor.replicas > Math.max(needed, limits.min, 1);
+  const proposed = byForecast ? floor.replicas : needed;
+  const load = byForecast ? `${measuredLoad}, but ${floor.why()}` : measuredLoad;
   if (broken.length > 0 && proposed < replicas) {
     const message = `kept at ${replicas}: ${failures(broken)}; ${load} calls for ${proposed}`;
     const reason = broken.some((read) => read.state === 'failed') ? 'metric-failed' : 'no-samples';
@@ -141,7 +148,9 @@ function byMetrics(question: RecommendationInput): ReplicaTarget {
 
   const windows = { upMs: nsToMs(rules.up.stabilizeNs), downMs: nsToMs(rules.down.stabilizeNs) };
   const stable = stabilize(replicas, proposed, known.recommendations, windows, nowMs);
-  const stabilized = open ? Math.max(replicas, stable.replicas) : stable.replicas;
+  const holdUntilMs = (situation && input.outlook?.holdUntilMs) ?? 0;
+  const isSettling = holdUntilMs !== 0 && nowMs < holdUntilMs;
+  const stabilized = open || isSettling ? Math.max(replicas, stable.replicas) : stable.replicas;
   const limited =
     stabilized > replicas
       ? Math.min(stabilized, upLimit(rules.up, replicas, known.events, nowMs))
@@ -151,7 +160,8 @@ function byMetrics(question: RecommendationInput): ReplicaTarget {
   const to = allowed(limited);
   const result = { ...base, to, proposed, stabilized, limited, fastAtMs, recommended: proposed };
 
-  const proposalSuffix = to === proposed ? '' : ` (the metric calls for ${proposed}`;
+  const proposalSuffix =
+    to === proposed ? '' : ` (the ${byForecast ? 'forecast' : 'metric'} calls for ${proposed}`;
   if (to !== replicas) {
     const cut =
       to !== limited
@@ -162,10 +172,12 @@ function byMetrics(question: RecommendationInput): ReplicaTarget {
             ? `, but ${recommended(stable.by)})`
             : ')';
     const message = `${load}: ${replicas} -> ${to}${proposalSuffix === '' ? '' : proposalSuffix + cut}`;
-    const up = best?.window === 'fast' ? 'fast-window' : 'above-target';
-    const reason = to < replicas ? 'below-target' : byFallback ? 'fallback' : up;
+    const up = byForecast ? 'forecast' : best?.window === 'fast' ? 'fast-window' : 'above-target';
+    const reason = to < replicas ? 'below-target' : byFallback && !byForecast ? 'fallback' : up;
     return { ...result, reason, message };
   }
+  if (proposed === replicas && byForecast)
+    return { ...result, reason: 'forecast', message: `kept at ${replicas}: ${load}` };
   if (proposed === replicas)
     return { ...result, ...steady(question, byFallback ? undefined : best, load) };
   // If the minimum or maximum replica count blocks the change, report that limit. The other reasons are only temporary.
@@ -176,6 +188,10 @@ function byMetrics(question: RecommendationInput): ReplicaTarget {
     const until = formatTime(stable.by.atMs + (up ? windows.upMs : windows.downMs));
     const message = `would scale to ${goal}, held until ${until} because ${recommended(stable.by)}: ${load}`;
     return { ...result, reason: up ? 'stabilized-up' : 'stabilized-down', message };
+  }
+  if (stabilized !== stable.replicas && !open) {
+    const message = `would scale to ${allowed(stable.replicas)}, held until ${formatTime(holdUntilMs)} because the count changed recently: ${load}`;
+    return { ...result, reason: 'settling', message };
   }
   if (stabilized !== stable.replicas) {
     const until = formatTime(fastAtMs + METRIC_WINDOW_MS);

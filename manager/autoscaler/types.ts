@@ -5,6 +5,7 @@ import type {
   ScaleMemory,
   ScaleRecord,
 } from '../../shared/gen/shoal/v1/autoscale.ts';
+import type { Outlook, Situation } from './forecast/outlook.ts';
 import type { Unit } from './format.ts';
 import type { Proposal } from './ratio.ts';
 import type { RouteWindows } from './routed/windows.ts';
@@ -52,6 +53,8 @@ export type DecisionInput = Readonly<{
   knocks: number;
   /** Set if a service with a route has traffic that its metrics may not show, or if that cannot be determined. */
   usage?: 'in-use' | 'unknown';
+  /** What the service's model predicts. Absent while there is no forecast. */
+  outlook?: Outlook | undefined;
 }>;
 
 /**
@@ -93,6 +96,8 @@ export type Decision = Readonly<{
   record: ScaleRecord;
   /** The scaling history to pass to the next decision. */
   memory: ScaleMemory;
+  /** The measured load, from which the model learns. Absent if the load is unknown. */
+  situation?: Situation | undefined;
 }>;
 
 /** The scaling algorithm. It is a pure function. */

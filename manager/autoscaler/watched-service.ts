@@ -25,6 +25,7 @@ import {
   signalOf,
 } from '../model/scaling.ts';
 import type { TrafficReader } from '../traffic/types.ts';
+import { Learner } from './forecast/learner.ts';
 import { resumeMemory } from './memory.ts';
 import { routedInput } from './routed/input.ts';
 import type { Windows } from './signals.ts';
@@ -50,7 +51,9 @@ const NOT_READ: MetricInput = { kind: 'value', value: { stable: undefined, fast:
 /** The leader's state for one autoscaled service. */
 export class WatchedService {
   readonly id: string;
-  readonly tasks = new WatchedTasks();
+  readonly tasks = new WatchedTasks((afterMs) => this.learner?.taskStarted(afterMs));
+  /** Undefined if the forecast is disabled. */
+  learner: Learner | undefined;
   /** The stored autoscaling object, or undefined if nothing has been recorded yet. */
   stored: Autoscaling | undefined;
   /** The scaling history for the next decision. */
@@ -83,6 +86,7 @@ export class WatchedService {
     this.#windows = windowsOf(this.#rules);
     this.#origins = this.#rules.metrics.map((metric) => originOf(service, metric));
     this.#request = requestOf(service);
+    this.#configureLearner(spec);
   }
 
   get service(): Service {
@@ -123,6 +127,7 @@ export class WatchedService {
     this.#service = service;
     if (service.spec === before) return false;
     this.#request = requestOf(service);
+    this.#configureLearner(spec);
     // The origin of `requests` also depends on the service's routes, networks and ports.
     const isSame = sameValue(spec, this.#spec);
     if (isSame && isProxiedOnly(service.spec) === isProxiedOnly(before)) return false;
@@ -174,6 +179,12 @@ export class WatchedService {
     if (proxied.concurrent + proxied.requestsPerSecond > 0) return 'in-use';
     if (samplingOf(service)?.requests !== true) return undefined;
     return this.tasks.hasRequests(this.#windows, monotonicMs) ? 'in-use' : undefined;
+  }
+
+  #configureLearner(spec: AutoscaleSpec): void {
+    if (spec.forecast === false) this.learner = undefined;
+    else if (this.learner !== undefined) this.learner.configure(spec, this.#request);
+    else this.learner = new Learner(spec, this.#request, this.stored?.model);
   }
 }
 

@@ -13,6 +13,8 @@ type WatchedTask = {
   view: TaskView;
   /** The monotonic time at which the task became ready. */
   readyAtMs: number;
+  /** The monotonic time since which the task has been starting, if that was observed. */
+  startingAtMs: number | undefined;
   ring: SampleRing | undefined;
 };
 
@@ -23,6 +25,12 @@ export class WatchedTasks {
   readonly #tasks = new Map<string, WatchedTask>();
   #views: readonly TaskView[] | undefined;
   #ready = 0;
+  readonly #onStarted: (afterMs: number) => void;
+
+  /** `onStarted` is called with the time that a task needed to become ready, excluding any wait for capacity. */
+  constructor(onStarted: (afterMs: number) => void = () => undefined) {
+    this.#onStarted = onStarted;
+  }
 
   /**
    * Adds a task that existed before tracking started. The time at which it became ready comes from its status, which
@@ -38,8 +46,22 @@ export class WatchedTasks {
   }
 
   changed(task: Task, at: Moment): void {
-    if (concerns(task)) this.#put(task, at);
-    else this.removed(task.id);
+    if (!concerns(task)) {
+      this.removed(task.id);
+      return;
+    }
+    const before = this.#tasks.get(task.id);
+    const watched = this.#put(task, at);
+    const { phase } = watched.view;
+    if (phase === 'ready' && before?.startingAtMs !== undefined)
+      this.#onStarted(at.monotonicMs - before.startingAtMs);
+    // Only a start that is observed from before the task has a node is timed. A task that is held in the desired
+    // state READY, such as a replacement during the restart delay, is not timed.
+    const isStarting = phase === 'starting' && task.desiredState === TaskState.RUNNING;
+    const isBeginning = (task.status?.state ?? TaskState.NEW) <= TaskState.PENDING;
+    watched.startingAtMs = isStarting
+      ? (before?.startingAtMs ?? (isBeginning ? at.monotonicMs : undefined))
+      : undefined;
   }
 
   removed(taskId: string): void {
@@ -90,21 +112,24 @@ export class WatchedTasks {
       );
   }
 
-  #put(task: Task, readyAt: Moment): void {
+  #put(task: Task, readyAt: Moment): WatchedTask {
     const { id, nodeId } = task;
     const known = this.#tasks.get(id);
     const phase = phaseOf(task);
-    if (known !== undefined && known.view.phase === phase && known.nodeId === nodeId) return;
+    if (known !== undefined && known.view.phase === phase && known.nodeId === nodeId) return known;
     const isReady = phase === 'ready';
     const wasReady = known?.view.phase === 'ready';
     if (isReady !== wasReady) this.#ready += isReady ? 1 : -1;
-    this.#tasks.set(id, {
+    const watched: WatchedTask = {
       nodeId,
       view: { phase, readySinceMs: isReady ? readyAt.nowMs : 0 },
       readyAtMs: isReady ? readyAt.monotonicMs : Number.POSITIVE_INFINITY,
+      startingAtMs: undefined,
       ring: known?.ring,
-    });
+    };
+    this.#tasks.set(id, watched);
     this.#views = undefined;
+    return watched;
   }
 }
 

@@ -59,7 +59,7 @@ function withoutKey<T extends { keyPem: string }>(holder: T): T {
  */
 function lastOnly(scaling: Autoscaling): Autoscaling {
   const records = scaling.records.slice(-1).map((record) => ({ ...record, inputJson: '' }));
-  return { ...scaling, records, memory: undefined };
+  return { ...scaling, records, memory: undefined, model: undefined };
 }
 
 export function redactCluster(cluster: Cluster): Cluster {

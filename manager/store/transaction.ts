@@ -184,10 +184,12 @@ class Draft {
     return undefined;
   }
 
-  #decided({ serviceId: id, record, serviceName, memory, setReplicas }: ScaleDecision): void {
+  #decided(decision: ScaleDecision): void {
+    const { serviceId: id, record, serviceName, memory, setReplicas } = decision;
     if (this.#get('service', id) === undefined) return;
     const stored = this.#get('autoscaling', id);
     const records = stored?.records ?? [];
+    const model = decision.model ?? stored?.model;
     const object: Autoscaling = {
       id,
       meta: this.#metaAfter(stored),
@@ -195,6 +197,7 @@ class Draft {
       memory,
       setReplicas,
       serviceName,
+      model: model !== undefined && model.observedMs > 0 ? model : undefined,
     };
     this.#put('autoscaling', object);
   }

@@ -141,6 +141,11 @@ export const AUTOSCALE_LABELS: readonly Row[] = [
   ],
   ['`autoscale.fast.disable`', '`true` disables the fast window.', '`false`'],
   [
+    '`autoscale.forecast`',
+    '`false` disables the [forecast](../guides/scaling.md#forecasts) and discards what was learned.',
+    '`true`',
+  ],
+  [
     '`autoscale.warmup`',
     'Time after a task becomes ready during which its CPU usage is ignored.',
     '5s',

@@ -274,6 +274,19 @@ const TABLE = {
     requiredInLog: false,
     requiresAllNodes: true,
   },
+  'load-forecasts': {
+    title: 'load forecasts',
+    usage:
+      'Automatic. Until all managers support it, the autoscaler makes no forecast and `autoscale.forecast` is rejected.',
+    since: '0.2.0',
+    // An older manager would ignore all autoscaling labels because of the unknown one. The stored models do not prevent
+    // a downgrade, because an older manager drops them and scales without them.
+    detect: {
+      service: ({ autoscale, labels }) =>
+        (autoscale?.forecast ?? specInLabels(labels)?.forecast) !== undefined,
+    },
+    requiredInLog: true,
+  },
   'http-autoscaling': {
     title: 'autoscaling on latency or concurrency',
     usage: 'A service with `autoscale.latency` or `autoscale.concurrency`',

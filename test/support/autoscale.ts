@@ -99,6 +99,7 @@ export const anyAutoscale: fc.Arbitrary<AutoscaleSpec> = fc.record({
   warmupNs: maybe(size),
   onError: maybe(fc.record({ after: size, replicas: size })),
   cooldownToZeroNs: maybe(size),
+  forecast: maybe(fc.boolean()),
   schedules: fc.array(
     fc.record({ cron: text, forNs: size, min: size, max: maybe(size), timezone: text }),
     { maxLength: 2 },
@@ -194,6 +195,7 @@ export const sensibleAutoscale: fc.Arbitrary<AutoscaleSpec> = fc.record({
   warmupNs: maybe(lengthNs),
   onError: maybe(fc.record({ after: whole, replicas: whole })),
   cooldownToZeroNs: maybe(lengthNs),
+  forecast: maybe(fc.boolean()),
   schedules: fc.array(
     fc.record({
       cron: words,

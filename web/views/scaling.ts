@@ -13,17 +13,20 @@ export function Scaling({ id, name }: Readonly<{ id: string; name: string }>) {
   const [samples, setSamples] = useState<readonly Sample[]>([]);
   const [decisions, setDecisions] = useState<readonly ScaleRecordJson[]>([]);
   const [now, setNow] = useState('');
+  const [forecast, setForecast] = useState('');
   useEffect(() => {
     const stop = new AbortController();
     setSamples([]);
     setDecisions([]);
     setNow('');
+    setForecast('');
     watchScaling(
       id,
       (shown) => {
         setSamples((seen) => withSamples(seen, shown));
         setDecisions(decisionsOf(shown));
         setNow(shown.Last?.Message ?? '');
+        setForecast(shown.Forecast?.Messages.join('; ') ?? '');
       },
       stop.signal,
     );
@@ -34,6 +37,7 @@ export function Scaling({ id, name }: Readonly<{ id: string; name: string }>) {
     { class: 'scaling' },
     h(Chart, { samples, name }),
     now !== '' && h('p', { class: 'now', title: now }, now),
+    forecast !== '' && h('p', { class: 'forecast' }, `Forecast: ${forecast}`),
     h(List<ScaleRecordJson>, {
       label: `scaling decisions of ${name}`,
       items: decisions,

@@ -363,6 +363,7 @@ const AUTOSCALE: OfService<AutoscaleSpec> = {
   warmupNs: own,
   onError: { after: own, replicas: own },
   cooldownToZeroNs: own,
+  forecast: own,
   schedules: { cron: own, forNs: own, min: own, max: own, timezone: own },
 };
 

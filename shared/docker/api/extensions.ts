@@ -15,6 +15,8 @@ export type AutoscalingJson = Readonly<{
   Settings?: StringMap;
   Effective?: StringMap;
   Last?: ScaleRecordJson;
+  /** Absent if the forecast is disabled. */
+  Forecast?: Readonly<{ Messages: readonly string[] }>;
   Records: readonly ScaleRecordJson[];
 }>;
 

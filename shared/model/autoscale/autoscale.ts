@@ -115,6 +115,7 @@ export function withAutoscaleDefaults(spec: AutoscaleSpec): FilledAutoscaleSpec 
     onError: spec.onError ?? { after: 0, replicas: 0 },
     cooldownToZeroNs: spec.cooldownToZeroNs ?? msToNs(DEFAULT_COOLDOWN_TO_ZERO_MS),
     schedules: spec.schedules,
+    forecast: spec.forecast ?? true,
   };
 }
 

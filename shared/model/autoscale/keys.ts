@@ -47,6 +47,7 @@ export const SINGLE = {
   'fast.window': duration,
   'fast.threshold': share,
   'fast.disable': flag,
+  forecast: flag,
   warmup: duration,
   'cooldown-to-zero': duration,
   'on-error.after': count,

@@ -50,6 +50,7 @@ export function settingsOf(spec: AutoscaleSpec): Record<string, string> {
   put('fast.disable', flag, spec.fast?.disabled || undefined);
   put('fast.window', duration, spec.fast?.windowNs);
   put('fast.threshold', percent, spec.fast?.threshold);
+  put('forecast', flag, spec.forecast);
   put('warmup', duration, spec.warmupNs);
   put('on-error.after', count, spec.onError?.after);
   put('on-error.replicas', count, spec.onError?.replicas);

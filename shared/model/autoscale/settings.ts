@@ -79,6 +79,7 @@ class Reader {
       up: this.#rules('up'),
       down: this.#rules('down'),
       fast: this.#fast(),
+      forecast: this.#one('forecast', SINGLE.forecast),
       warmupNs: this.#one('warmup', SINGLE.warmup),
       onError: this.#onError(),
       cooldownToZeroNs: this.#one('cooldown-to-zero', SINGLE['cooldown-to-zero']),

@@ -22,6 +22,7 @@ test('every name that was ever announced is still announced', (t) => {
     'paced-sessions',
     'canary-traffic',
     'route-certificates',
+    'load-forecasts',
     'http-autoscaling',
     'http-routes',
   ];
@@ -40,6 +41,7 @@ test('supports() accepts commit b03e9246 for the features that it has, and faa16
       'paced-sessions',
       'canary-traffic',
       'subnet-growth',
+      'load-forecasts',
       'http-autoscaling',
       'http-routes',
     ],

@@ -222,4 +222,5 @@ export const autoscaleSpec = exact<AutoscaleSpec>({
   onError: ['OnError', maybe(onError)],
   cooldownToZeroNs: ['CooldownToZero', maybe(int64)],
   schedules: ['Schedules', sparse(list(schedule))],
+  forecast: ['Forecast', maybe(flag)],
 });

@@ -1,4 +1,8 @@
-import type { MetricReading, ScaleRecord } from '../../../../shared/gen/shoal/v1/autoscale.ts';
+import type {
+  ForecastStatus,
+  MetricReading,
+  ScaleRecord,
+} from '../../../../shared/gen/shoal/v1/autoscale.ts';
 import type { ServiceAutoscaling } from '../../../../shared/gen/shoal/v1/control.ts';
 import { withAutoscaleDefaults } from '../../../../shared/model/autoscale/autoscale.ts';
 import { settingsOf } from '../../../../shared/model/autoscale/settings-of.ts';
@@ -7,7 +11,7 @@ import { rfc3339 } from './meta.ts';
 
 /** Returns a service's autoscaling state for `GET /services/{id}/autoscale`. */
 export function autoscalingJson(shown: ServiceAutoscaling): Record<string, unknown> {
-  const { spec, last } = shown;
+  const { spec, last, forecast } = shown;
   return {
     ServiceID: shown.serviceId,
     ServiceName: shown.serviceName,
@@ -21,6 +25,7 @@ export function autoscalingJson(shown: ServiceAutoscaling): Record<string, unkno
       Effective: settingsOf(withAutoscaleDefaults(spec)),
     }),
     ...(last && { Last: recordJson(last) }),
+    ...(forecast && { Forecast: forecastJson(forecast) }),
     Records: shown.records.map((record, index) => {
       const replay = shown.replayed[index];
       return {
@@ -44,6 +49,25 @@ export function autoscaleStatusJson({ last, records, replicas, setByHand }: Serv
     SetByHand: setByHand,
     ...(last && { Reason: last.reason, Message: last.message, At: rfc3339(last.atMs) }),
     ...(scaled && { LastScale: rfc3339(scaled.atMs) }),
+  };
+}
+
+function forecastJson(forecast: ForecastStatus) {
+  const { startMs } = forecast;
+  return {
+    Active: forecast.active,
+    ObservedSeconds: Math.floor(forecast.observedMs / 1000),
+    ...(startMs !== undefined && { StartSeconds: startMs / 1000 }),
+    Level: forecast.level,
+    Deviation: forecast.deviation,
+    Peak: forecast.peak,
+    Headroom: forecast.headroom,
+    Expected: forecast.expected.map(({ period, atMs, replicas }) => ({
+      Period: period,
+      At: rfc3339(atMs),
+      Replicas: replicas,
+    })),
+    Messages: forecast.messages,
   };
 }
 

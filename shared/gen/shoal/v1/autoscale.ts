@@ -42,6 +42,8 @@ export interface AutoscaleSpec {
    * `min` applies.
    */
   schedules: AutoscaleSchedule[];
+  /** Whether the autoscaler learns the service's load and scales ahead of it. Defaults to true. */
+  forecast?: boolean | undefined;
 }
 
 export interface AutoscaleMetric {
@@ -401,6 +403,91 @@ export interface ScaleEvent {
   firstMs?: number | undefined;
 }
 
+/**
+ * What the autoscaler has learned about a service (manager/autoscaler/forecast/README.md). A load is the number of tasks
+ * that it needs at the target, as a fraction.
+ */
+export interface LoadModel {
+  /** Hash of the metrics and targets that the loads refer to. */
+  basis: number;
+  /** Time of the last observation, and the total time observed. */
+  atMs: number;
+  observedMs: number;
+  /** Mean time that a task needs to become ready. Absent if no start has been observed. */
+  startMs?:
+    | number
+    | undefined;
+  /** Mean load of the last quarter of an hour. */
+  level: number;
+  /** Variation of the load over minutes and over seconds, relative to the square root of `level`. */
+  spread: number;
+  noise: number;
+  /** Highest load, decaying over days. */
+  peak: number;
+  /** Median change of the load from one minute to the next. */
+  jitter: number;
+  budget: ForecastBudget | undefined;
+  surge: ForecastGain | undefined;
+  trend:
+    | ForecastGain
+    | undefined;
+  /** Oldest first, at most 200. */
+  rises: LoadRise[];
+}
+
+/** Compares a service with a simulated Kubernetes HPA, called the reference. */
+export interface ForecastBudget {
+  /** The reference's mean number of spare tasks, and its mean changes of the count per second. */
+  spare: number;
+  changes: number;
+  /** Spare task-seconds that the reference used and the service did not. */
+  credit: number;
+  /** Changes and overloads of the service, minus the changes of the reference. */
+  pressure: number;
+}
+
+/** Decaying sums of the growth that was extrapolated, and of the growth that followed. */
+export interface ForecastGain {
+  predicted: number;
+  actual: number;
+}
+
+/** A rise of the load that was too steep for new tasks to start in time. */
+export interface LoadRise {
+  /** Start in Unix minutes, and duration. */
+  minute: number;
+  minutes: number;
+  /** The load at the end of the rise, and its difference from the load before. */
+  demand: number;
+  growth: number;
+}
+
+export interface ForecastStatus {
+  /** False while the forecast does not affect the replica count. */
+  active: boolean;
+  observedMs: number;
+  startMs?:
+    | number
+    | undefined;
+  /** The mean load, its standard deviation and its recent peak. */
+  level: number;
+  deviation: number;
+  peak: number;
+  /** The count that is kept for bursts, or 0. */
+  headroom: number;
+  /** The next recurring rises, earliest first. */
+  expected: ExpectedLoad[];
+  /** The same facts in human-readable form. */
+  messages: string[];
+}
+
+export interface ExpectedLoad {
+  /** hour, day or week. */
+  period: string;
+  atMs: number;
+  replicas: number;
+}
+
 function createBaseAutoscaleSpec(): AutoscaleSpec {
   return {
     mode: "",
@@ -416,6 +503,7 @@ function createBaseAutoscaleSpec(): AutoscaleSpec {
     onError: undefined,
     cooldownToZeroNs: undefined,
     schedules: [],
+    forecast: undefined,
   };
 }
 
@@ -459,6 +547,9 @@ export const AutoscaleSpec: MessageFns<AutoscaleSpec> = {
     }
     for (const v of message.schedules) {
       AutoscaleSchedule.encode(v!, writer.uint32(106).fork()).join();
+    }
+    if (message.forecast !== undefined) {
+      writer.uint32(240).bool(message.forecast);
     }
     return writer;
   },
@@ -580,6 +671,14 @@ export const AutoscaleSpec: MessageFns<AutoscaleSpec> = {
             message.schedules.push(AutoscaleSchedule.decode(reader, reader.uint32()));
             continue;
           }
+          case 30: {
+            if (tag !== 240) {
+              break;
+            }
+
+            message.forecast = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -616,6 +715,7 @@ export const AutoscaleSpec: MessageFns<AutoscaleSpec> = {
       : undefined;
     message.cooldownToZeroNs = object.cooldownToZeroNs ?? undefined;
     message.schedules = object.schedules?.map((e) => AutoscaleSchedule.fromPartial(e)) || [];
+    message.forecast = object.forecast ?? undefined;
     return message;
   },
 };
@@ -3839,6 +3939,714 @@ export const ScaleEvent: MessageFns<ScaleEvent> = {
     message.atMs = object.atMs ?? 0;
     message.change = object.change ?? 0;
     message.firstMs = object.firstMs ?? undefined;
+    return message;
+  },
+};
+
+function createBaseLoadModel(): LoadModel {
+  return {
+    basis: 0,
+    atMs: 0,
+    observedMs: 0,
+    startMs: undefined,
+    level: 0,
+    spread: 0,
+    noise: 0,
+    peak: 0,
+    jitter: 0,
+    budget: undefined,
+    surge: undefined,
+    trend: undefined,
+    rises: [],
+  };
+}
+
+export const LoadModel: MessageFns<LoadModel> = {
+  encode(message: LoadModel, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.basis !== 0) {
+      writer.uint32(8).uint32(message.basis);
+    }
+    if (message.atMs !== 0) {
+      writer.uint32(16).int64(message.atMs);
+    }
+    if (message.observedMs !== 0) {
+      writer.uint32(24).int64(message.observedMs);
+    }
+    if (message.startMs !== undefined) {
+      writer.uint32(37).float(message.startMs);
+    }
+    if (message.level !== 0) {
+      writer.uint32(45).float(message.level);
+    }
+    if (message.spread !== 0) {
+      writer.uint32(53).float(message.spread);
+    }
+    if (message.noise !== 0) {
+      writer.uint32(61).float(message.noise);
+    }
+    if (message.peak !== 0) {
+      writer.uint32(69).float(message.peak);
+    }
+    if (message.jitter !== 0) {
+      writer.uint32(77).float(message.jitter);
+    }
+    if (message.budget !== undefined) {
+      ForecastBudget.encode(message.budget, writer.uint32(82).fork()).join();
+    }
+    if (message.surge !== undefined) {
+      ForecastGain.encode(message.surge, writer.uint32(90).fork()).join();
+    }
+    if (message.trend !== undefined) {
+      ForecastGain.encode(message.trend, writer.uint32(98).fork()).join();
+    }
+    for (const v of message.rises) {
+      LoadRise.encode(v!, writer.uint32(106).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): LoadModel {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseLoadModel();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.basis = reader.uint32();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.atMs = longToNumber(reader.int64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.observedMs = longToNumber(reader.int64());
+            continue;
+          }
+          case 4: {
+            if (tag !== 37) {
+              break;
+            }
+
+            message.startMs = reader.float();
+            continue;
+          }
+          case 5: {
+            if (tag !== 45) {
+              break;
+            }
+
+            message.level = reader.float();
+            continue;
+          }
+          case 6: {
+            if (tag !== 53) {
+              break;
+            }
+
+            message.spread = reader.float();
+            continue;
+          }
+          case 7: {
+            if (tag !== 61) {
+              break;
+            }
+
+            message.noise = reader.float();
+            continue;
+          }
+          case 8: {
+            if (tag !== 69) {
+              break;
+            }
+
+            message.peak = reader.float();
+            continue;
+          }
+          case 9: {
+            if (tag !== 77) {
+              break;
+            }
+
+            message.jitter = reader.float();
+            continue;
+          }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.budget = ForecastBudget.decode(reader, reader.uint32());
+            continue;
+          }
+          case 11: {
+            if (tag !== 90) {
+              break;
+            }
+
+            message.surge = ForecastGain.decode(reader, reader.uint32());
+            continue;
+          }
+          case 12: {
+            if (tag !== 98) {
+              break;
+            }
+
+            message.trend = ForecastGain.decode(reader, reader.uint32());
+            continue;
+          }
+          case 13: {
+            if (tag !== 106) {
+              break;
+            }
+
+            message.rises.push(LoadRise.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<LoadModel>): LoadModel {
+    return LoadModel.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<LoadModel>): LoadModel {
+    const message = createBaseLoadModel();
+    message.basis = object.basis ?? 0;
+    message.atMs = object.atMs ?? 0;
+    message.observedMs = object.observedMs ?? 0;
+    message.startMs = object.startMs ?? undefined;
+    message.level = object.level ?? 0;
+    message.spread = object.spread ?? 0;
+    message.noise = object.noise ?? 0;
+    message.peak = object.peak ?? 0;
+    message.jitter = object.jitter ?? 0;
+    message.budget = (object.budget !== undefined && object.budget !== null)
+      ? ForecastBudget.fromPartial(object.budget)
+      : undefined;
+    message.surge = (object.surge !== undefined && object.surge !== null)
+      ? ForecastGain.fromPartial(object.surge)
+      : undefined;
+    message.trend = (object.trend !== undefined && object.trend !== null)
+      ? ForecastGain.fromPartial(object.trend)
+      : undefined;
+    message.rises = object.rises?.map((e) => LoadRise.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseForecastBudget(): ForecastBudget {
+  return { spare: 0, changes: 0, credit: 0, pressure: 0 };
+}
+
+export const ForecastBudget: MessageFns<ForecastBudget> = {
+  encode(message: ForecastBudget, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.spare !== 0) {
+      writer.uint32(13).float(message.spare);
+    }
+    if (message.changes !== 0) {
+      writer.uint32(21).float(message.changes);
+    }
+    if (message.credit !== 0) {
+      writer.uint32(29).float(message.credit);
+    }
+    if (message.pressure !== 0) {
+      writer.uint32(37).float(message.pressure);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ForecastBudget {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseForecastBudget();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 13) {
+              break;
+            }
+
+            message.spare = reader.float();
+            continue;
+          }
+          case 2: {
+            if (tag !== 21) {
+              break;
+            }
+
+            message.changes = reader.float();
+            continue;
+          }
+          case 3: {
+            if (tag !== 29) {
+              break;
+            }
+
+            message.credit = reader.float();
+            continue;
+          }
+          case 4: {
+            if (tag !== 37) {
+              break;
+            }
+
+            message.pressure = reader.float();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ForecastBudget>): ForecastBudget {
+    return ForecastBudget.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ForecastBudget>): ForecastBudget {
+    const message = createBaseForecastBudget();
+    message.spare = object.spare ?? 0;
+    message.changes = object.changes ?? 0;
+    message.credit = object.credit ?? 0;
+    message.pressure = object.pressure ?? 0;
+    return message;
+  },
+};
+
+function createBaseForecastGain(): ForecastGain {
+  return { predicted: 0, actual: 0 };
+}
+
+export const ForecastGain: MessageFns<ForecastGain> = {
+  encode(message: ForecastGain, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.predicted !== 0) {
+      writer.uint32(13).float(message.predicted);
+    }
+    if (message.actual !== 0) {
+      writer.uint32(21).float(message.actual);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ForecastGain {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseForecastGain();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 13) {
+              break;
+            }
+
+            message.predicted = reader.float();
+            continue;
+          }
+          case 2: {
+            if (tag !== 21) {
+              break;
+            }
+
+            message.actual = reader.float();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ForecastGain>): ForecastGain {
+    return ForecastGain.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ForecastGain>): ForecastGain {
+    const message = createBaseForecastGain();
+    message.predicted = object.predicted ?? 0;
+    message.actual = object.actual ?? 0;
+    return message;
+  },
+};
+
+function createBaseLoadRise(): LoadRise {
+  return { minute: 0, minutes: 0, demand: 0, growth: 0 };
+}
+
+export const LoadRise: MessageFns<LoadRise> = {
+  encode(message: LoadRise, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.minute !== 0) {
+      writer.uint32(8).int32(message.minute);
+    }
+    if (message.minutes !== 0) {
+      writer.uint32(16).uint32(message.minutes);
+    }
+    if (message.demand !== 0) {
+      writer.uint32(29).float(message.demand);
+    }
+    if (message.growth !== 0) {
+      writer.uint32(37).float(message.growth);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): LoadRise {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseLoadRise();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.minute = reader.int32();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.minutes = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 29) {
+              break;
+            }
+
+            message.demand = reader.float();
+            continue;
+          }
+          case 4: {
+            if (tag !== 37) {
+              break;
+            }
+
+            message.growth = reader.float();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<LoadRise>): LoadRise {
+    return LoadRise.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<LoadRise>): LoadRise {
+    const message = createBaseLoadRise();
+    message.minute = object.minute ?? 0;
+    message.minutes = object.minutes ?? 0;
+    message.demand = object.demand ?? 0;
+    message.growth = object.growth ?? 0;
+    return message;
+  },
+};
+
+function createBaseForecastStatus(): ForecastStatus {
+  return {
+    active: false,
+    observedMs: 0,
+    startMs: undefined,
+    level: 0,
+    deviation: 0,
+    peak: 0,
+    headroom: 0,
+    expected: [],
+    messages: [],
+  };
+}
+
+export const ForecastStatus: MessageFns<ForecastStatus> = {
+  encode(message: ForecastStatus, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.active !== false) {
+      writer.uint32(8).bool(message.active);
+    }
+    if (message.observedMs !== 0) {
+      writer.uint32(16).int64(message.observedMs);
+    }
+    if (message.startMs !== undefined) {
+      writer.uint32(25).double(message.startMs);
+    }
+    if (message.level !== 0) {
+      writer.uint32(33).double(message.level);
+    }
+    if (message.deviation !== 0) {
+      writer.uint32(41).double(message.deviation);
+    }
+    if (message.peak !== 0) {
+      writer.uint32(49).double(message.peak);
+    }
+    if (message.headroom !== 0) {
+      writer.uint32(56).int64(message.headroom);
+    }
+    for (const v of message.expected) {
+      ExpectedLoad.encode(v!, writer.uint32(66).fork()).join();
+    }
+    for (const v of message.messages) {
+      writer.uint32(74).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ForecastStatus {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseForecastStatus();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.active = reader.bool();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.observedMs = longToNumber(reader.int64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 25) {
+              break;
+            }
+
+            message.startMs = reader.double();
+            continue;
+          }
+          case 4: {
+            if (tag !== 33) {
+              break;
+            }
+
+            message.level = reader.double();
+            continue;
+          }
+          case 5: {
+            if (tag !== 41) {
+              break;
+            }
+
+            message.deviation = reader.double();
+            continue;
+          }
+          case 6: {
+            if (tag !== 49) {
+              break;
+            }
+
+            message.peak = reader.double();
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.headroom = longToNumber(reader.int64());
+            continue;
+          }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.expected.push(ExpectedLoad.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 9: {
+            if (tag !== 74) {
+              break;
+            }
+
+            message.messages.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ForecastStatus>): ForecastStatus {
+    return ForecastStatus.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ForecastStatus>): ForecastStatus {
+    const message = createBaseForecastStatus();
+    message.active = object.active ?? false;
+    message.observedMs = object.observedMs ?? 0;
+    message.startMs = object.startMs ?? undefined;
+    message.level = object.level ?? 0;
+    message.deviation = object.deviation ?? 0;
+    message.peak = object.peak ?? 0;
+    message.headroom = object.headroom ?? 0;
+    message.expected = object.expected?.map((e) => ExpectedLoad.fromPartial(e)) || [];
+    message.messages = object.messages?.map((e) => e) || [];
+    return message;
+  },
+};
+
+function createBaseExpectedLoad(): ExpectedLoad {
+  return { period: "", atMs: 0, replicas: 0 };
+}
+
+export const ExpectedLoad: MessageFns<ExpectedLoad> = {
+  encode(message: ExpectedLoad, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.period !== "") {
+      writer.uint32(10).string(message.period);
+    }
+    if (message.atMs !== 0) {
+      writer.uint32(16).int64(message.atMs);
+    }
+    if (message.replicas !== 0) {
+      writer.uint32(24).int64(message.replicas);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ExpectedLoad {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseExpectedLoad();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.period = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.atMs = longToNumber(reader.int64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.replicas = longToNumber(reader.int64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ExpectedLoad>): ExpectedLoad {
+    return ExpectedLoad.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ExpectedLoad>): ExpectedLoad {
+    const message = createBaseExpectedLoad();
+    message.period = object.period ?? "";
+    message.atMs = object.atMs ?? 0;
+    message.replicas = object.replicas ?? 0;
     return message;
   },
 };

@@ -17,7 +17,7 @@ import {
   type ServiceError,
   type UntypedServiceImplementation,
 } from "@grpc/grpc-js";
-import { AutoscaleSpec, ScaleRecord } from "./autoscale.ts";
+import { AutoscaleSpec, ForecastStatus, ScaleRecord } from "./autoscale.ts";
 import {
   AcmeDirectory,
   AcmeSettings,
@@ -246,6 +246,8 @@ export interface ServiceAutoscaling {
   setByHand: boolean;
   /** If `replay` was requested, one result for each element of `records`, in the same order. */
   replayed: ScaleReplay[];
+  /** Absent if the forecast is disabled. */
+  forecast?: ForecastStatus | undefined;
 }
 
 export interface ScaleReplay {
@@ -2636,6 +2638,7 @@ function createBaseServiceAutoscaling(): ServiceAutoscaling {
     records: [],
     setByHand: false,
     replayed: [],
+    forecast: undefined,
   };
 }
 
@@ -2667,6 +2670,9 @@ export const ServiceAutoscaling: MessageFns<ServiceAutoscaling> = {
     }
     for (const v of message.replayed) {
       ScaleReplay.encode(v!, writer.uint32(74).fork()).join();
+    }
+    if (message.forecast !== undefined) {
+      ForecastStatus.encode(message.forecast, writer.uint32(242).fork()).join();
     }
     return writer;
   },
@@ -2756,6 +2762,14 @@ export const ServiceAutoscaling: MessageFns<ServiceAutoscaling> = {
             message.replayed.push(ScaleReplay.decode(reader, reader.uint32()));
             continue;
           }
+          case 30: {
+            if (tag !== 242) {
+              break;
+            }
+
+            message.forecast = ForecastStatus.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2786,6 +2800,9 @@ export const ServiceAutoscaling: MessageFns<ServiceAutoscaling> = {
     message.records = object.records?.map((e) => ScaleRecord.fromPartial(e)) || [];
     message.setByHand = object.setByHand ?? false;
     message.replayed = object.replayed?.map((e) => ScaleReplay.fromPartial(e)) || [];
+    message.forecast = (object.forecast !== undefined && object.forecast !== null)
+      ? ForecastStatus.fromPartial(object.forecast)
+      : undefined;
     return message;
   },
 };

@@ -3,7 +3,7 @@
 
 /* eslint-disable */
 import { BinaryReader, BinaryWriter } from "../../../protobuf/io/wire.ts";
-import { AutoscaleSpec, ScaleMemory, ScaleRecord } from "./autoscale.ts";
+import { AutoscaleSpec, LoadModel, ScaleMemory, ScaleRecord } from "./autoscale.ts";
 import { AcmeOrder, AcmeSettings, CertificateFailure, IssuedCertificate, OrderAttempt } from "./certificates.ts";
 import { HttpIngressSettings } from "./ingress.ts";
 
@@ -603,6 +603,7 @@ export interface Autoscaling {
     | undefined;
   /** The service's name, for events. */
   serviceName: string;
+  model?: LoadModel | undefined;
 }
 
 export interface NodeSpec {
@@ -6718,7 +6719,15 @@ export const CronProgress: MessageFns<CronProgress> = {
 };
 
 function createBaseAutoscaling(): Autoscaling {
-  return { id: "", meta: undefined, records: [], memory: undefined, setReplicas: undefined, serviceName: "" };
+  return {
+    id: "",
+    meta: undefined,
+    records: [],
+    memory: undefined,
+    setReplicas: undefined,
+    serviceName: "",
+    model: undefined,
+  };
 }
 
 export const Autoscaling: MessageFns<Autoscaling> = {
@@ -6740,6 +6749,9 @@ export const Autoscaling: MessageFns<Autoscaling> = {
     }
     if (message.serviceName !== "") {
       writer.uint32(50).string(message.serviceName);
+    }
+    if (message.model !== undefined) {
+      LoadModel.encode(message.model, writer.uint32(242).fork()).join();
     }
     return writer;
   },
@@ -6805,6 +6817,14 @@ export const Autoscaling: MessageFns<Autoscaling> = {
             message.serviceName = reader.string();
             continue;
           }
+          case 30: {
+            if (tag !== 242) {
+              break;
+            }
+
+            message.model = LoadModel.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -6830,6 +6850,9 @@ export const Autoscaling: MessageFns<Autoscaling> = {
       : undefined;
     message.setReplicas = object.setReplicas ?? undefined;
     message.serviceName = object.serviceName ?? "";
+    message.model = (object.model !== undefined && object.model !== null)
+      ? LoadModel.fromPartial(object.model)
+      : undefined;
     return message;
   },
 };

@@ -3,7 +3,7 @@
 
 /* eslint-disable */
 import { BinaryReader, BinaryWriter } from "../../../protobuf/io/wire.ts";
-import { ScaleMemory, ScaleRecord } from "./autoscale.ts";
+import { LoadModel, ScaleMemory, ScaleRecord } from "./autoscale.ts";
 import { StoreObject, TaskState, TaskStatus } from "./objects.ts";
 
 export interface StoreAction {
@@ -70,6 +70,8 @@ export interface ScaleDecision {
   memory: ScaleMemory | undefined;
   setReplicas?: number | undefined;
   serviceName: string;
+  /** If absent, the stored model is kept. A model without observations removes the stored one. */
+  model?: LoadModel | undefined;
 }
 
 /** One Raft entry. Its actions are applied atomically, so none is applied if a check fails. */
@@ -529,7 +531,14 @@ export const TaskDesiredStateChange: MessageFns<TaskDesiredStateChange> = {
 };
 
 function createBaseScaleDecision(): ScaleDecision {
-  return { serviceId: "", record: undefined, memory: undefined, setReplicas: undefined, serviceName: "" };
+  return {
+    serviceId: "",
+    record: undefined,
+    memory: undefined,
+    setReplicas: undefined,
+    serviceName: "",
+    model: undefined,
+  };
 }
 
 export const ScaleDecision: MessageFns<ScaleDecision> = {
@@ -548,6 +557,9 @@ export const ScaleDecision: MessageFns<ScaleDecision> = {
     }
     if (message.serviceName !== "") {
       writer.uint32(42).string(message.serviceName);
+    }
+    if (message.model !== undefined) {
+      LoadModel.encode(message.model, writer.uint32(242).fork()).join();
     }
     return writer;
   },
@@ -605,6 +617,14 @@ export const ScaleDecision: MessageFns<ScaleDecision> = {
             message.serviceName = reader.string();
             continue;
           }
+          case 30: {
+            if (tag !== 242) {
+              break;
+            }
+
+            message.model = LoadModel.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -631,6 +651,9 @@ export const ScaleDecision: MessageFns<ScaleDecision> = {
       : undefined;
     message.setReplicas = object.setReplicas ?? undefined;
     message.serviceName = object.serviceName ?? "";
+    message.model = (object.model !== undefined && object.model !== null)
+      ? LoadModel.fromPartial(object.model)
+      : undefined;
     return message;
   },
 };

@@ -1,0 +1,108 @@
+import { formatSeconds, formatTime, quantity, tasks } from '../format.ts';
+import { ceil } from '../ratio.ts';
+import { describeRise, type ExpectedRise } from './rises.ts';
+
+/**
+ * Time constants of two moving averages. `Outlook.recent` averages the demand, and `Outlook.smoothed` averages `recent`.
+ * On a steady ramp, each lags its input by its time constant, which gives the slope.
+ */
+export const RECENT_MS = 7_000;
+export const SMOOTHING_MS = 30_000;
+/**
+ * The count is not lowered for this long after a change. A rising load is extrapolated this far beyond the start of
+ * the new tasks, so that one step replaces several.
+ */
+export const SETTLE_MS = 60_000;
+/** A rising load is extrapolated to at most the highest recent load, or to this multiple of itself if that is more. */
+const MAX_GROWTH = 1.5;
+
+/** The present state of a service, as one decision measured it. */
+export type Situation = Readonly<{
+  /** The number of tasks that the load in the fast window needs at the target, as a fraction. */
+  demand: number;
+  replicas: number;
+  readyTasks: number;
+  tolerance: number;
+}>;
+
+/**
+ * The part of a service's model that one decision uses. It is recorded with the other inputs, so a replay does not need
+ * the model. Loads are in tasks, like `Situation.demand`.
+ */
+export type Outlook = Readonly<{
+  /** Time from a recommendation until the new tasks are ready. */
+  leadMs: number;
+  /** The count that covers the usual bursts, or 0. */
+  headroom: number;
+  /** The highest recurring rise for which tasks must be starting or running now. */
+  rise: ExpectedRise | undefined;
+  recent: number;
+  smoothed: number;
+  /** The demand must exceed `recent` by this much to count as a surge. */
+  noise: number;
+  peak: number;
+  /** For each kind of growth, the fraction of the extrapolated growth that came true recently. */
+  gains: Readonly<Record<Growth, number>>;
+  /** The lasting overload at which a task is added, or undefined if the spec sets the tolerance. */
+  drift: number | undefined;
+  /** The count is not lowered before this time. It is 0 if the spec has its own rules for scaling down. */
+  holdUntilMs: number;
+}>;
+
+/** A surge shows within seconds, and a trend within a minute. */
+export type Growth = 'surge' | 'trend';
+export const GROWTHS: readonly Growth[] = ['surge', 'trend'];
+
+/** A lower bound for the replica count. `why` returns a clause that explains it. */
+export type Floor = Readonly<{ replicas: number; why: () => string }>;
+
+/**
+ * Returns by how much the demand would grow from `recent` until new tasks have started and settled, if it kept
+ * its slope. Returns 0 unless the load is about to exceed the replica count.
+ */
+export function extrapolate(
+  growth: Growth,
+  { leadMs, recent, smoothed, noise }: Pick<Outlook, 'leadMs' | 'recent' | 'smoothed' | 'noise'>,
+  { demand, replicas, tolerance }: Situation,
+): number {
+  const aheadMs = RECENT_MS + leadMs;
+  if (growth === 'surge') {
+    // Two seconds of samples are noisy, so a surge needs a wider margin than the tolerance.
+    if (demand <= replicas * (1 + 1.5 * tolerance) || demand - recent <= noise) return 0;
+    return ((demand - recent) / RECENT_MS) * (aheadMs + SETTLE_MS);
+  }
+  const slope = (recent - smoothed) / SMOOTHING_MS;
+  const exceeds = slope > 0 && recent + slope * aheadMs > replicas * (1 + tolerance);
+  return exceeds ? slope * (aheadMs + SETTLE_MS) : 0;
+}
+
+/** Returns the highest count that any part of the forecast calls for. */
+export function floorOf(outlook: Outlook, situation: Situation): Floor {
+  const { headroom, rise, recent, smoothed, peak, gains, drift, leadMs } = outlook;
+  const { demand, replicas, tolerance } = situation;
+  let floor: Floor = {
+    replicas: headroom,
+    why: () => `the usual bursts need ${tasks(headroom)}`,
+  };
+  const raise = (load: number, why: () => string) => {
+    if (ceil(load) > floor.replicas) floor = { replicas: ceil(load), why };
+  };
+  if (rise !== undefined) raise(rise.demand, () => describeRise(rise, formatTime(rise.atMs)));
+  for (const growth of GROWTHS) {
+    const grown = gains[growth] * extrapolate(growth, outlook, situation);
+    const load = Math.min(recent + grown, Math.max(peak, demand * MAX_GROWTH));
+    if (grown === 0 || load <= replicas * (1 + tolerance)) continue;
+    raise(load, () => {
+      const within = formatSeconds(leadMs + SETTLE_MS);
+      return `the load is ${growth === 'surge' ? 'surging' : 'rising'} and is expected to need ${tasks(ceil(load))} within ${within}`;
+    });
+  }
+  // The tolerance absorbs noise. An overload that also shows in the longer average is not noise.
+  if (drift !== undefined && Math.min(smoothed, recent) > replicas * (1 + drift)) {
+    raise(
+      recent * (1 + drift / 2),
+      () => `the load has stayed above the target and needs ${quantity(smoothed, '')} tasks`,
+    );
+  }
+  return floor;
+}
