@@ -23,7 +23,7 @@ import { backupStatusOf } from './backup-schedule.ts';
 import { checkEabSecret } from './certificates.ts';
 import type { ControlDeps } from './deps.ts';
 import { redactCluster } from './redact.ts';
-import { checkProxyPorts } from './routes.ts';
+import { checkProxySettings } from './routes.ts';
 import { nextSigning } from './signing.ts';
 
 /** Returns the redacted cluster and its join tokens. Only administrators may receive the tokens. */
@@ -62,7 +62,7 @@ export async function updateCluster(
   const before = stored.spec ?? DEFAULT_CLUSTER_SPEC;
   const spec = request.spec === undefined ? before : completeClusterSpec(request.spec, before);
   checkClusterSpec(spec, before);
-  checkProxyPorts(store, spec);
+  checkProxySettings(store, spec);
   checkEabSecret(store, spec.acme);
   const backupStatus = backupStatusOf(stored, spec, store, clock.now());
   const required = checkVersionGates(store, 'cluster', spec, before);

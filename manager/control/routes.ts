@@ -20,6 +20,7 @@ import {
 } from '../../shared/model/http/routes.ts';
 import { FIRST_DYNAMIC_PORT, LAST_DYNAMIC_PORT } from '../allocator/ports.ts';
 import { invalid, precondition } from '../model/errors.ts';
+import { proxyNodeFilter } from '../model/routes.ts';
 import { secretData } from '../model/secret-data.ts';
 import { publishedPorts } from '../store/indexes.ts';
 import { ANY_ROUTE, claimedRoutes } from '../store/route-keys.ts';
@@ -66,8 +67,19 @@ export function changesProxyPorts(spec: ClusterSpec | undefined, view: ReadView)
   );
 }
 
-/** Checks that the new ports of the proxies are not used for anything else. */
-export function checkProxyPorts(view: ReadView, spec: ClusterSpec): void {
+/** Checks new settings of the proxies against the nodes and the published ports. */
+export function checkProxySettings(view: ReadView, spec: ClusterSpec): void {
+  checkProxyPorts(view, spec);
+  const { constraints } = ingressSettingsOf(spec);
+  if (sameValue(constraints, ingressSettingsOf(view.cluster()?.spec).constraints)) return;
+  if (view.countByKey('service', 'route', ANY_ROUTE) === 0) return;
+  if ([...view.all('node')].some(proxyNodeFilter(spec))) return;
+  throw precondition(
+    'HTTP ingress: no node meets these constraints, so all routes would become unreachable: label the nodes first',
+  );
+}
+
+function checkProxyPorts(view: ReadView, spec: ClusterSpec): void {
   if (!changesProxyPorts(spec, view)) return;
   const ports = proxyPorts(spec);
   for (const port of ports) {

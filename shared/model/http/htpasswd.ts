@@ -3,7 +3,7 @@ import { decodeText } from '../../text.ts';
 
 const MAX_USERS = 1000;
 const USER_NAME = /^[a-zA-Z0-9][\w.@+-]{0,63}$/;
-/** A proxy hashes the password of every request, and its thread serves no other request during that time. */
+/** A proxy's thread serves no other request while it verifies a password. */
 const MAX_BCRYPT_COST = 10;
 const MAX_SHA_ROUNDS = 50_000;
 const ADVICE = 'create the entry with "htpasswd -B"';
@@ -11,11 +11,10 @@ const ADVICE = 'create the entry with "htpasswd -B"';
 const BCRYPT = /^\$2[aby]\$(0[4-9]|[1-3]\d)\$[./A-Za-z0-9]{53}$/;
 const SHA256_CRYPT = /^\$5\$(?:rounds=([1-9]\d{3,8})\$)?[./A-Za-z0-9]{1,16}\$[./A-Za-z0-9]{43}$/;
 const SHA512_CRYPT = /^\$6\$(?:rounds=([1-9]\d{3,8})\$)?[./A-Za-z0-9]{1,16}\$[./A-Za-z0-9]{86}$/;
-/** Formats with a fixed cost: MD5-crypt, yescrypt with its default parameters, and DES. */
+/** Formats with a fixed cost: MD5-crypt, and yescrypt with its default parameters. */
 const FIXED_COST = [
   /^\$1\$[./A-Za-z0-9]{1,8}\$[./A-Za-z0-9]{22}$/,
   /^\$y\$j9T\$[./A-Za-z0-9]{1,86}\$[./A-Za-z0-9]{43}$/,
-  /^[./A-Za-z0-9]{12}[.26AEIMQUYcgkosw]$/,
 ];
 
 /**
@@ -68,6 +67,9 @@ function unsupportedFormat(hash: string): string {
   if (hash.startsWith('$$')) return 'has doubled dollar signs, which only a Compose file needs';
   if (hash.startsWith('$apr1$')) {
     return "has an apr1 hash, which is htpasswd's default but which the proxies cannot verify";
+  }
+  if (/^[./A-Za-z0-9]{13}$/.test(hash)) {
+    return 'has a password in clear text, or a DES hash, which covers only eight characters of the password';
   }
   if (hash.startsWith('{')) return 'has a SHA-1 hash, which the proxies cannot verify';
   return hash.startsWith('$')

@@ -224,3 +224,16 @@ test('labels that an earlier version stored do not prevent updates', async (t) =
     message: /cannot use HTTP routes: manager/,
   });
 });
+
+test('constraints that would stop all proxies are rejected', async (t) => {
+  const node = nodeFixture({
+    spec: { labels: { edge: 'true' } },
+    description: { features: ['http-routes'] },
+  });
+  const { configure, createService } = await setUp({ node: [node] });
+  await createService({ labels: route('x.test') });
+  await t.throwsAsync(configure({ constraints: ['node.labels.egde==true'] }), {
+    message: /no node meets/,
+  });
+  await t.notThrowsAsync(configure({ constraints: ['node.labels.edge==true'] }));
+});

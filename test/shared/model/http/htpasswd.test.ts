@@ -9,7 +9,6 @@ const OTHER_HASHES = [
   '$5$salt$Oo0nc86Ktkc05wTAggFOZIQJhfxhAZY1mlIogZJN.i.',
   '$1$salt$IXp9zPHZ94CMcVBXaZFPN/',
   '$y$j9T$abcdefgh$UGYCVcUwcoG0k8SZZ.Uz3i0RYQNy1YmYj4I4poBPer2',
-  'abzlUXK5ed5rs',
 ];
 const APR1 = '$apr1$salt$dIQSC7CZVMfwYUarWFsjy0';
 
@@ -36,6 +35,7 @@ test('an unusable entry is explained without quoting it', (t) => {
     [`\nann:${APR1}`, /^line 2 has an apr1 hash.*htpasswd -B/],
     ['ann:{SHA}hunter2=', /SHA-1/],
     ['ann:hunter2', /clear text/],
+    ['ann:abzlUXK5ed5rs', /DES hash/],
     ['hunter2', /USER:HASH/],
     [`ann:${BCRYPT.replaceAll('$', '$$$$')}`, /doubled dollar signs/],
     [`ann:${BCRYPT.slice(0, -1)}`, /incomplete/],
