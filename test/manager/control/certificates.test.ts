@@ -1,8 +1,16 @@
 import test from 'ava';
+import { AuditLog } from '../../../manager/audit/audit-log.ts';
+import { AuthorizedControl } from '../../../manager/control/authorized-control.ts';
+import { SOCKET_CALLER } from '../../../shared/access/caller.ts';
+import type { Role } from '../../../shared/access/roles.ts';
+import { AuditQuery } from '../../../shared/gen/shoal/v1/access.ts';
 import { AcmeSettings } from '../../../shared/gen/shoal/v1/certificates.ts';
 import { UpdateClusterRequest } from '../../../shared/gen/shoal/v1/control.ts';
+import { RouteCertificate } from '../../../shared/gen/shoal/v1/objects.ts';
+import { silentLog } from '../../../shared/log.ts';
 import { issueRouteCertificate } from '../../../shared/pki/io/ingress-ca.ts';
 import { controlFixture } from '../../support/control.ts';
+import { memoryAudit } from '../../support/memory-audit.ts';
 
 test('a certificate secret is validated when a route declares it', async (t) => {
   const { createFile, createService, clock } = await controlFixture();
@@ -69,4 +77,38 @@ test('ACME settings are validated, and survive an update that omits them', async
   await update(valid);
   await update();
   t.deepEqual(store.cluster()?.spec?.acme, AcmeSettings.fromPartial(valid));
+});
+
+test('users see and renew only the certificates in their scope, and a renewal is audited', async (t) => {
+  const hosts = { shop_web: 'shop.example.com', blog_web: 'blog.example.com' };
+  const { control, store, consensus, clock, createService } = await controlFixture({
+    certificate: Object.values(hosts).map((id) =>
+      RouteCertificate.fromPartial({ id, local: { source: 'cluster' } }),
+    ),
+  });
+  for (const [name, host] of Object.entries(hosts))
+    await createService({ name, labels: { 'shoal.http.host': host } });
+  const audit = new AuditLog(memoryAudit(), clock, silentLog);
+  const scope = [{ prefixes: ['shop_'], labels: [] }];
+  const as = (role: Role) =>
+    new AuthorizedControl(
+      { control, store, consensus, audit: audit.by('h1') },
+      { ...SOCKET_CALLER, name: 'ann', way: 'token', role, scope },
+    );
+  t.deepEqual(
+    (await as('viewer').certificates()).certificates.map(({ host }) => host),
+    [hosts.shop_web],
+  );
+  await t.throwsAsync(as('viewer').renewCertificate(hosts.shop_web), { code: 'permission-denied' });
+  await t.throwsAsync(as('operator').renewCertificate(hosts.blog_web), { code: 'not-found' });
+  await as('operator').renewCertificate(hosts.shop_web);
+  t.deepEqual(
+    Object.values(hosts).map((id) => store.get('certificate', id)?.renewalRequested),
+    [true, false],
+  );
+  t.like((await audit.read(AuditQuery.fromPartial({}))).at(-1), {
+    action: 'renew',
+    kind: 'certificate',
+    id: hosts.shop_web,
+  });
 });
