@@ -20,6 +20,7 @@ test('every user-facing RPC method has a permission rule', (t) => {
 /** The roles that can call each method. Methods that are authorized per object pass this check for every role. */
 const ALLOWED: Readonly<Record<string, string>> = {
   'Control/GetUnlockKey': 'admin',
+  'Control/ReadAcmeDirectory': 'admin',
   'Control/FollowUnlockKey': '',
   'Control/Backup': '',
   'Control/GetMetrics': 'admin',
