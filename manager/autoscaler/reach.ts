@@ -4,9 +4,9 @@ import type { ReadView } from '../store/types.ts';
 
 /**
  * Returns a predicate for the services that a node can have seen connections to. These are services that publish an
- * ingress port, and services with a virtual IP on a network that one of the node's tasks is attached to. No stricter
- * check or rate limit is needed, because a malicious node could scale these services up from zero by connecting to them
- * anyway.
+ * ingress port or have an HTTP route, and services with a virtual IP on a network that one of the node's tasks is
+ * attached to. No stricter check or rate limit is needed, because a malicious node could scale these services up from
+ * zero by connecting to them anyway.
  */
 export function reachOf(
   view: Pick<ReadView, 'get' | 'tasksOfNode'>,

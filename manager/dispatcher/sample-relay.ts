@@ -12,7 +12,7 @@ import { WakeSignal } from '../model/wake-signal.ts';
  * from zero, bypass the interval because a client is waiting.
  */
 const BATCH_PERIOD_MS = 500;
-/** Delay for batching wake-ups that arrive together. */
+/** Delay for batching samples that arrive together, and minimum interval between batches with wake-ups. */
 const BATCH_DELAY_MS = 5;
 /** Maximum number of samples and wake-ups per call, which is about 0.5 MB. */
 const BATCH_MAX_SAMPLES = 5_000;
@@ -94,7 +94,7 @@ export class SampleRelay {
     let sentAtMs = Number.NEGATIVE_INFINITY;
     while (!signal.aborted) {
       await this.#wakeup.wait(signal);
-      await this.#pause(sentAtMs + BATCH_PERIOD_MS, signal);
+      await this.#pause(sentAtMs, signal);
       if (signal.aborted) return;
       sentAtMs = clock.monotonicMs();
       const taken = this.#take();
@@ -110,7 +110,7 @@ export class SampleRelay {
           error: messageOf(error),
         });
         // Wait a full batch period even if requests to scale up from zero are pending, because a new leader will not be
-        // available within their usual delay of 5 ms.
+        // available within their usual interval of 5 ms.
         await sleep(clock, BATCH_PERIOD_MS, signal).catch(() => undefined);
         this.#requeue(taken.slice(sent));
       }
@@ -118,18 +118,20 @@ export class SampleRelay {
   }
 
   /** Waits until the next batch is due. A wake-up ends the wait early. */
-  async #pause(untilMs: number, signal: AbortSignal): Promise<void> {
+  async #pause(sentAtMs: number, signal: AbortSignal): Promise<void> {
     const { clock } = this.#deps;
     const earlyWake = new AbortController();
     this.#wakeEarly = () => earlyWake.abort();
     if (!this.#isUrgent) {
+      const untilMs = sentAtMs + BATCH_PERIOD_MS;
       const either = AbortSignal.any([signal, earlyWake.signal]);
       await sleep(clock, Math.max(BATCH_DELAY_MS, untilMs - clock.monotonicMs()), either).catch(
         () => undefined,
       );
     }
     this.#wakeEarly = undefined;
-    if (this.#isUrgent) await sleep(clock, BATCH_DELAY_MS, signal).catch(() => undefined);
+    const remainingMs = sentAtMs + BATCH_DELAY_MS - clock.monotonicMs();
+    if (remainingMs > 0) await sleep(clock, remainingMs, signal).catch(() => undefined);
   }
 
   #pendingOf(nodeId: string): Pending {

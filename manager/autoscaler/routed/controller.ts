@@ -29,6 +29,8 @@ const GROWTH = { min: 1.25, conclusive: 1.5, blind: 2, max: 8 } as const;
 const IMPROVEMENT = 0.15;
 /** Replicas count as saturated above this fraction of their peak throughput. */
 const SATURATED = 0.85;
+/** At the maximum count, replicas that miss the target below this fraction of their peak are waiting for a dependency. */
+const UNDERUSED = 0.6;
 /** A trial whose tasks have not all become ready after this long is evaluated with the ready ones. */
 const START_TIMEOUT_MS = 60_000;
 /** A target that is missed this soon after a scale-down was missed because of it. */
@@ -173,7 +175,9 @@ function evaluateTrial(
   const continued = (window: RouteWindow, peakRate: number): CapacityState => {
     const next = startTrial(window, objective, situation);
     const peak = Math.max(peakRate, next.peakRate);
-    return { ...state, bottleneck: undefined, trial: { ...next, peakRate: peak, isConfirmed } };
+    // At the maximum there is no next step, so the evaluation of this one continues.
+    const step = ready < maxReplicas ? next : { ...trial, replicas: next.replicas };
+    return { ...state, bottleneck: undefined, trial: { ...step, peakRate: peak, isConfirmed } };
   };
   // Replicas that serve clearly less than their peak are not saturated. They can be cold, or limited by a dependency.
   const areSaturated = latest.served / ready >= SATURATED * trial.peakRate;
@@ -188,12 +192,19 @@ function evaluateTrial(
   if (window === undefined) return state;
   if (window.timed < ENOUGH_RESPONSES && window.lengthMs < LONG_WINDOW_MS) return state;
   const after = pointOf(window, objective, ready);
-  if (hasMoreThroughput(before, after)) return continued(window, trial.peakRate);
-  if (isFaster(before, after)) {
-    // A probe that lowers the latency shows that the earlier peak rate was too high to size the service by.
-    return objective.isResolved(window, ready)
-      ? finishTrial(state, trial, objective.isMet(window), situation)
-      : continued(window, state.bottleneck === undefined ? trial.peakRate : 0);
+  const limited = (replicas: number): CapacityState => {
+    const bottleneck = bottleneckOf(state.bottleneck, trial, after, replicas, nowMs);
+    return { ...state, trial: undefined, bottleneck };
+  };
+  const servesMoreWhenWarm = hasMoreThroughput(before, after);
+  if (servesMoreWhenWarm || isFaster(before, after)) {
+    if (objective.isResolved(window, ready)) {
+      return finishTrial(state, { ...trial, isConfirmed }, objective.isMet(window), situation);
+    }
+    // A probe that only lowers the latency shows that the earlier peak rate is too high to size the service by.
+    const peakRate = servesMoreWhenWarm || state.bottleneck === undefined ? trial.peakRate : 0;
+    const areUnderused = after.rate / ready < UNDERUSED * peakRate;
+    return ready >= maxReplicas && areUnderused ? limited(ready) : continued(window, peakRate);
   }
   const conclusive = Math.min(maxReplicas, grown(before.replicas, GROWTH.conclusive, objective));
   if (Math.max(ready, trial.replicas) < conclusive) {
@@ -202,8 +213,7 @@ function evaluateTrial(
       trial: { ...trial, replicas: conclusive, startedAtMs: nowMs, readyAtMs: 0 },
     };
   }
-  const bottleneck = bottleneckOf(state.bottleneck, trial, before, after, nowMs);
-  return { ...state, trial: undefined, bottleneck };
+  return limited(before.replicas);
 }
 
 /** Ends a trial. If the trial has met the target, the rate per replica at which it was missed becomes the limit. */
@@ -224,20 +234,21 @@ function finishTrial(
   };
 }
 
+/** Returns the result of a failed trial. `helpful` is the highest count that has brought an improvement. */
 function bottleneckOf(
   earlier: Bottleneck | undefined,
-  { peakRate }: ScalingTrial,
-  before: OperatingPoint,
+  { before, peakRate }: ScalingTrial,
   after: OperatingPoint,
+  helpful: number,
   nowMs: number,
 ): Bottleneck {
   // The last helpful step can have added more replicas than the bottleneck is able to feed.
-  const needed = peakRate > 0 ? ceil(after.rate / (HEADROOM * peakRate)) : before.replicas;
+  const needed = peakRate > 0 ? ceil(after.rate / (HEADROOM * peakRate)) : helpful;
   const probes = earlier === undefined ? 0 : earlier.probes + 1;
   return {
     before,
     after,
-    replicas: earlier?.replicas ?? Math.max(1, Math.min(before.replicas, needed)),
+    replicas: Math.max(1, Math.min(helpful, earlier?.replicas ?? needed)),
     atMs: nowMs,
     probeAtMs: nowMs + Math.min(PROBE_INTERVAL_MS.max, PROBE_INTERVAL_MS.first * 2 ** probes),
     probes,
@@ -259,7 +270,7 @@ function reviewBottleneck(
     return { ...state, bottleneck: undefined, endedAtMs: nowMs - window.lengthMs };
   }
   const settled = windowsSince(windows, state.changedAtMs, nowMs);
-  if (!settled.includes(window)) return state;
+  if (!settled.includes(window) || ready >= situation.maxReplicas) return state;
   const point = pointOf(window, objective, ready);
   const margin = noise(after, point);
   // Latency also keeps rising behind an overloaded dependency, so it starts probes less readily than throughput does.

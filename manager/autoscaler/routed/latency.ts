@@ -42,8 +42,9 @@ export class LatencyObjective implements Objective {
     // A burst that has ended stays in the longer windows.
     const latest = candidates.find(({ timed }) => timed >= ENOUGH_RESPONSES);
     if (latest !== undefined && latest.latencyMs <= this.#targetMs) return undefined;
-    if (latest === undefined && this.#isUnreachable(currentWindow(windows))) return undefined;
+    const isBaseSlow = this.#isUnreachable(currentWindow(windows));
     return candidates.find((window) => {
+      if (isBaseSlow && window.timed < ENOUGH_RESPONSES) return false;
       if (window.lowerBoundMs <= this.#toleratedMs || this.#isUnreachable(window)) return false;
       if (window.lengthMs >= METRIC_WINDOW_MS)
         return window.lengthMs <= currentWindow(windows).lengthMs;

@@ -86,6 +86,20 @@ test('a wake-up is sent immediately, batched with simultaneous ones', async (t) 
   );
 });
 
+test('the first wake-up waits for no timer, and those that follow are batched', async (t) => {
+  const { clock, sent, relay, knock } = await relayOf(t);
+  relay.add('n1', knock('web', 1));
+  await clock.advance(0);
+  t.is(sent.length, 1);
+  for (const node of ['n2', 'n3']) {
+    relay.add(node, knock('web', 1));
+    await clock.advance(2);
+  }
+  t.is(sent.length, 1);
+  await clock.advance(1);
+  t.is(sent[1]?.batch.nodes.length, 2);
+});
+
 test('without a leader the newest samples are kept, wake-ups are summed and old entries expire', async (t) => {
   const { clock, sent, relay, leader, samples, knock } = await relayOf(t);
   leader.error = new ShoalError('unavailable', 'no leader');

@@ -68,6 +68,8 @@ export const SCENARIOS = {
     }),
   },
   database,
+  'database, low maximum': { ...database, settings: { ...LATENCY, max: '8' } },
+  'step, low maximum': { ...step, settings: { ...LATENCY, max: '6' } },
   'database, new leaders': { ...database, leaderTerm: 47 },
   'database is upgraded': {
     ...database,

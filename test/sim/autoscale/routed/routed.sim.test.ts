@@ -1,0 +1,132 @@
+import test, { type ExecutionContext } from 'ava';
+import { replay } from '../../../../manager/autoscaler/replay.ts';
+import { type Run, runScenario, summarize } from './closed-loop.ts';
+import { SCENARIOS } from './scenarios.ts';
+
+const SEED = 3;
+
+/** Runs a scenario, and checks that its decisions replay exactly and cause few Raft writes. */
+function run(t: ExecutionContext, name: keyof typeof SCENARIOS): Run {
+  const result = runScenario(SCENARIOS[name], SEED);
+  t.deepEqual(
+    replay(undefined, result.records).flatMap(({ differs }) => differs),
+    [],
+  );
+  between(t, result.writes, 1, result.seconds.length / 12);
+  return result;
+}
+
+function between(t: ExecutionContext, value: number, low: number, high: number): void {
+  t.true(value >= low && value <= high, `${value} is not between ${low} and ${high}`);
+}
+
+// 400 requests per second saturate 8 replicas, and 100 saturate 2.
+for (const [name, recoveredAt] of [
+  ['step', 105],
+  ['step, slow start', 190],
+  ['step, cold tasks', 130],
+  ['step, new leaders', 105],
+  ['concurrency: step', 105],
+] as const) {
+  test(`${name}: the target is reached and kept, also while scaling down`, (t) => {
+    const result = run(t, name);
+    between(t, summarize(result, recoveredAt).slowShare, 0, 0.01);
+    const high = summarize(result, 320, 700);
+    between(t, high.min, 9, 12);
+    between(t, high.changes, 0, 1);
+    t.like(summarize(result, 850), { min: 3, max: 3 });
+    t.is(summarize(result).bottleneckShare, 0);
+  });
+}
+
+test('a ramp is followed up and down', (t) => {
+  const { slowShare, max, mean, bottleneckShare } = summarize(run(t, 'ramp'));
+  between(t, slowShare, 0, 0.015);
+  between(t, max, 8, 12);
+  between(t, mean, 4, 7);
+  t.is(bottleneckShare, 0);
+});
+
+for (const name of ['too many replicas', 'too many replicas, waiting on I/O'] as const) {
+  test(`${name}: the count falls and then stays`, (t) => {
+    const result = run(t, name);
+    between(t, summarize(result).slowShare, 0, 0.01);
+    const settled = summarize(result, 800);
+    between(t, settled.max, 3, 5);
+    between(t, settled.changes, 0, 1);
+  });
+}
+
+test('single slow responses of a quiet service add no replica', (t) => {
+  const result = run(t, 'low traffic');
+  t.true(summarize(result).slowShare > 0);
+  t.is(summarize(result, 100).max, 1);
+});
+
+test('a target below the base latency adds no replica, and is explained', (t) => {
+  const result = run(t, 'target below the base latency');
+  t.is(summarize(result).max, 1);
+  between(t, summarize(result).bottleneckShare, 0.9, 1);
+  t.true(result.records.some(({ message }) => message.includes('requests do not queue')));
+});
+
+test('a brief outage of a dependency leaves no replicas behind', (t) => {
+  t.is(summarize(run(t, 'brief outage of a dependency'), 900).max, 1);
+});
+
+for (const name of [
+  'database',
+  'database, low maximum',
+  'database, new leaders',
+  'concurrency: database',
+] as const) {
+  test(`${name}: useless replicas are removed without losing throughput`, (t) => {
+    const result = run(t, name);
+    t.like(summarize(result, 240, 390), { min: 4, max: 4 });
+    const { mean, throughput, bottleneckShare } = summarize(result, 240);
+    between(t, mean, 4, 5);
+    between(t, throughput, 147, 153);
+    between(t, bottleneckShare, 0.7, 1);
+    t.regex(
+      result.records.find(({ reason }) => reason === 'bottleneck')?.message ?? '',
+      /^more replicas do not help.* \d+ tasks \([\d.]+\/s at \d+ ms\) with \d+ tasks \([\d.]+\/s at \d+ ms\); limited to 4 tasks/,
+    );
+  });
+}
+
+test('a service that is saturated at its maximum is not reported as a bottleneck', (t) => {
+  const result = run(t, 'step, low maximum');
+  t.is(summarize(result).bottleneckShare, 0);
+  t.like(result.seconds[600], { replicas: 6, reason: 'at-max' });
+});
+
+test('scaling resumes before the next probe is due when the bottleneck goes away', (t) => {
+  const { slowShare, bottleneckShare, min } = summarize(run(t, 'database is upgraded'), 310);
+  between(t, slowShare, 0, 0.01);
+  between(t, min, 7, 9);
+  t.is(bottleneckShare, 0);
+});
+
+for (const name of ['slow dependency', 'concurrency: slow dependency'] as const) {
+  test(`${name}: the count returns to its earlier value, and probes do not raise it`, (t) => {
+    const result = run(t, name);
+    const before = summarize(result, 120, 121).max;
+    t.like(summarize(result, 250, 400), { max: before, bottleneckShare: 1 });
+    t.true(summarize(result, 400, 600).max > before);
+    t.like(summarize(result, 600, 1000), { max: before, bottleneckShare: 1 });
+  });
+}
+
+test('a service behind a slow dependency still grows with its load', (t) => {
+  const { throughput, min } = summarize(run(t, 'slow dependency, then more load'), 500);
+  between(t, throughput, 295, 305);
+  between(t, min, 7, 10);
+});
+
+for (const name of ['concurrency: step, waiting on I/O', 'concurrency: WebSockets'] as const) {
+  test(`${name}: the count is proportional while the latency is as usual`, (t) => {
+    const result = run(t, name);
+    between(t, summarize(result, 80).min, 10, 12);
+    t.is(summarize(result).bottleneckShare, 0);
+  });
+}
