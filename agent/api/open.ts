@@ -17,6 +17,7 @@ import {
   RUNTIME,
   type RuntimeStart,
   STANDALONE,
+  USAGE,
   VOLUME_ARCHIVES,
   VOLUME_CLAIMS,
   VOLUMES,
@@ -53,6 +54,7 @@ import { checkTcpHosts } from './engine/io/tcp-listeners.ts';
 import { engineRoutes } from './engine/routes/all.ts';
 import { metricsRoutes } from './engine/routes/metrics.ts';
 import type { Membership } from './engine/types.ts';
+import { recommendationRoutes, usageRoutes } from './recommend/routes.ts';
 import { RemoteTaskHosts } from './relay/io/task-hosts.ts';
 import { TaskServer } from './relay/io/task-server.ts';
 import { relayedRoutes } from './relay/relayed-routes.ts';
@@ -142,9 +144,16 @@ async function serve(context: DaemonContext, options: ServeOptions): Promise<voi
   const deps = await engineDeps(context, options, access, authenticator);
   const { runtime } = deps;
   const routes = engineRoutes(deps);
+  const usage = resolve(USAGE);
 
   const taskServer = resolve(TASK_SERVER);
-  taskServer.open(engineDispatch([...taskRoutes(routes, runtime), ...volumeRoutes(routes)]));
+  taskServer.open(
+    engineDispatch([
+      ...taskRoutes(routes, runtime),
+      ...volumeRoutes(routes),
+      ...usageRoutes(usage),
+    ]),
+  );
   lifetime.defer(() => taskServer.close());
 
   const relay = {
@@ -155,6 +164,7 @@ async function serve(context: DaemonContext, options: ServeOptions): Promise<voi
   const api = engineDispatch([
     ...relayedRoutes(routes, { ...relay, runtime, log }),
     ...volumeRoutesOfNodes(routes, relay),
+    ...recommendationRoutes({ ...relay, access, usage, clock }),
   ]);
   const server = new EngineServer(api, {
     socketPath: paths.apiSocket,

@@ -46,6 +46,8 @@ import { StandaloneContainers } from './standalone/containers.ts';
 import { PendingOperationFiles } from './standalone/io/pending-operations.ts';
 import { Lifecycle } from './standalone/lifecycle.ts';
 import { removeStandalone } from './standalone/removal.ts';
+import { readCounters, usageFile } from './usage/io/host-usage.ts';
+import { UsageRecorder } from './usage/recorder.ts';
 import { LocalVolumes } from './volume/io/local-volumes.ts';
 import { kernelMounter } from './volume/io/mounter.ts';
 import { VolumeArchives } from './volume/io/volume-archives.ts';
@@ -60,6 +62,7 @@ export const HEALTH = token<HealthStore>('Health');
 export const LIFECYCLE = token<Lifecycle>('Lifecycle');
 export const RUNTIME = token<ContainerdRuntime>('Runtime');
 export const STANDALONE = token<StandaloneContainers>('Standalone');
+export const USAGE = token<UsageRecorder>('Usage');
 export const VOLUMES = token<LocalVolumes>('Volumes');
 export const VOLUME_ARCHIVES = token<VolumeArchives>('VolumeArchives');
 export const VOLUME_CLAIMS = token<VolumeClaims>('VolumeClaims');
@@ -95,6 +98,7 @@ type Context = OpenContext<
   | 'pendingOperations'
   | 'pluginVolumeMounts'
   | 'runcRoot'
+  | 'serviceUsage'
   | 'stateDir'
   | 'volumeMounts'
   | 'volumes'
@@ -137,7 +141,7 @@ export function openContainers(context: Context, ports: ContainersPorts) {
       );
     },
 
-    /** Publishes the runtime's events, and unmounts the volumes of containers that exit. */
+    /** Publishes the runtime's events, records the usage of tasks, and unmounts the volumes of containers that exit. */
     followRuntime(): void {
       const runtime = resolve(RUNTIME);
       lifetime.background(
@@ -148,6 +152,7 @@ export function openContainers(context: Context, ports: ContainersPorts) {
         resolve(MOUNTED_VOLUMES).follow(runtime.events(signal)),
         'cannot unmount the volumes of stopped containers',
       );
+      lifetime.background(resolve(USAGE).run(signal), 'cannot record the usage of tasks');
     },
 
     /**
@@ -254,6 +259,12 @@ function registerRuntime({ flags, paths, log }: Context): void {
       clock,
       log,
     });
+  });
+  provide(USAGE, () => {
+    const runtime = resolve(RUNTIME);
+    const mounts = cgroupMounts();
+    const read = (id: string) => readCounters(mounts, runtime.cgroupOf(id));
+    return new UsageRecorder({ runtime, read, file: usageFile(paths.serviceUsage), clock, log });
   });
   provide(HEALTH, () => {
     const deps = { runtime: resolve(RUNTIME), events: resolve(EVENTS), log };

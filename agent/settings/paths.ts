@@ -26,6 +26,7 @@ export function hostPaths(
     keptContexts: state('build', 'kept-contexts'),
     networkDefinitions: state('networks.json'),
     pendingOperations: state('standalone', 'half-done'),
+    serviceUsage: state('service-usage.json'),
     signatures: state('signatures'),
     volumes: state('volumes'),
 

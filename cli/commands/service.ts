@@ -10,12 +10,14 @@ import { yamlFile } from '../files/io/yaml-file.ts';
 import { cronText, hasSchedule, withForceUpdate } from '../jobs/cron.ts';
 import { printLine, printList, printOutput, warn } from '../output/io/output.ts';
 import { serviceRows, taskRows } from '../output/rows.ts';
+import { failuresText, serviceFailures } from '../service/failures.ts';
 import { converge } from '../service/io/converge.ts';
 import { plansOfDocker } from '../service/io/docker-plan.ts';
 import { serviceLogs } from '../service/io/service-logs.ts';
 import { waitForMove } from '../service/io/wait-for-tasks.ts';
 import { explainPlacement, placementText, plansOutput } from '../service/placement.ts';
 import { dockerArguments, planOfSpec } from '../service/plan.ts';
+import { serviceRecommend } from '../service/recommend.ts';
 import {
   imageRepository,
   scaledMode,
@@ -339,7 +341,8 @@ const logs = command({
 
 const explain = command({
   name: 'explain',
-  about: 'Explain the task placement, autoscaling decisions and job schedule of a service',
+  about:
+    'Explain the failures, task placement, autoscaling decisions and job schedule of a service',
   takes: 'SERVICE',
   examples: ['shoal service explain web'],
   async run({ engine, flags, rest }) {
@@ -348,12 +351,25 @@ const explain = command({
     const found = await engine.get<ServiceJson[]>(`/services?status=true&filters=${filters}`);
     const service = found.find(({ Spec }) => Spec.Name === name);
     const Placement = await explainPlacement(engine, name);
+    const Failures = await serviceFailures(engine, name);
     const count =
       service !== undefined && hasSchedule(service)
         ? { json: service, text: cronText(service, Date.now()) }
         : await serviceExplain(engine, name);
-    const parts = [count.text, placementText(Placement)].filter((text) => text !== '');
-    printOutput(flags, { json: { ...count.json, Placement }, text: parts.join('\n') });
+    const parts = [failuresText(Failures), count.text, placementText(Placement)].filter(
+      (text) => text !== '',
+    );
+    printOutput(flags, { json: { ...count.json, Placement, Failures }, text: parts.join('\n') });
+  },
+});
+
+const recommend = command({
+  name: 'recommend',
+  about: 'Recommend CPU and memory reservations and limits, based on observed usage and OOM kills',
+  takes: '[SERVICE...]',
+  examples: ['shoal service recommend web', 'shoal service recommend --format json'],
+  async run({ engine, flags, rest }) {
+    printOutput(flags, await serviceRecommend(engine, rest));
   },
 });
 
@@ -404,6 +420,7 @@ export const service: Group = {
     logs,
     autoscale,
     explain,
+    recommend,
     plan,
   ],
 };

@@ -33,6 +33,8 @@ tags:
     description: Placement, dry runs and control of updates. See docs/guides/services.md.
   - name: Autoscaling
     description: Settings and decisions of the service autoscaler. See docs/guides/scaling.md.
+  - name: Diagnostics
+    description: Failures and resource recommendations of services. See docs/guides/resources.md.
   - name: Cluster
     description: Node load, backups, the image policy and node autoscaling.
   - name: Certificates
@@ -364,6 +366,12 @@ paths:
           required: false
           schema:
             type: boolean
+        - name: history
+          in: query
+          description: Include the recent readings.
+          required: false
+          schema:
+            type: boolean
       responses:
         '200':
           description: The autoscaling state.
@@ -429,6 +437,68 @@ paths:
                       - type: 'null'
                 required:
                   - Warnings
+        default:
+          $ref: '#/components/responses/Error'
+  /services/{id}/failures:
+    get:
+      operationId: ServiceFailures
+      tags:
+        - Diagnostics
+      summary: Get the recent failures of a service's tasks
+      description: Reports failures of the last hour, and older ones from which a replica has not recovered.
+      x-shoal-permission:
+        role: viewer
+        scoped: true
+        hosts: true
+      parameters:
+        - name: id
+          in: path
+          description: ID or name of the service.
+          required: true
+          schema:
+            type: string
+        - name: tail
+          in: query
+          description: Number of log lines, from 0 to 100. The default is 10.
+          required: false
+          schema:
+            type: integer
+            format: int64
+      responses:
+        '200':
+          description: The failures.
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/Failures'
+        default:
+          $ref: '#/components/responses/Error'
+  /recommendations:
+    get:
+      operationId: ServiceRecommend
+      tags:
+        - Diagnostics
+      summary: Recommend CPU and memory reservations and limits
+      x-shoal-permission:
+        role: viewer
+        scoped: true
+        hosts: true
+      parameters:
+        - name: service
+          in: query
+          description: Name or ID. Repeat it for up to 20 services.
+          required: true
+          schema:
+            type: string
+      responses:
+        '200':
+          description: One result for each service.
+          content:
+            application/json:
+              schema:
+                type: array
+                items:
+                  $ref: '#/components/schemas/Recommendation'
         default:
           $ref: '#/components/responses/Error'
   /cluster/load:
@@ -3755,6 +3825,52 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/ScaleRecord'
+        History:
+          description: The current leader's readings of up to 30 minutes, oldest first. Null marks a gap. Present only with `history`.
+          type: object
+          properties:
+            Start:
+              description: The time of the first sample.
+              type: string
+              format: date-time
+            IntervalMs:
+              type: integer
+              format: int64
+            Replicas:
+              type: array
+              items:
+                anyOf:
+                  - type: number
+                  - type: 'null'
+            Metrics:
+              type: array
+              items:
+                type: object
+                properties:
+                  Name:
+                    type: string
+                  Values:
+                    type: array
+                    items:
+                      anyOf:
+                        - type: number
+                        - type: 'null'
+                  Loads:
+                    description: The load as a multiple of the target.
+                    type: array
+                    items:
+                      anyOf:
+                        - type: number
+                        - type: 'null'
+                required:
+                  - Name
+                  - Values
+                  - Loads
+          required:
+            - Start
+            - IntervalMs
+            - Replicas
+            - Metrics
       required:
         - ServiceID
         - ServiceName
@@ -3925,6 +4041,261 @@ components:
         - Counted
         - Missing
         - NotReady
+    Failures:
+      type: object
+      properties:
+        ServiceID:
+          type: string
+        ServiceName:
+          type: string
+        Now:
+          description: The manager's time.
+          type: string
+          format: date-time
+        Failures:
+          description: Number of recent failures in the task history.
+          type: integer
+          format: int64
+        Truncated:
+          description: True if the task history limit has removed further recent failures.
+          type: boolean
+        Slots:
+          description: At most five replicas, with unrecovered ones first.
+          type: array
+          items:
+            $ref: '#/components/schemas/FailedSlot'
+        MoreSlots:
+          description: Number of affected replicas that were omitted.
+          type: integer
+          format: int64
+        Log:
+          description: The end of the log of the first task in `Slots`. Absent if the task was rejected.
+          type: object
+          properties:
+            TaskID:
+              type: string
+            Lines:
+              description: At most 500 bytes of each line, without control characters.
+              type: array
+              items:
+                type: string
+            Note:
+              description: Why lines are missing.
+              type: string
+          required:
+            - TaskID
+            - Lines
+      required:
+        - ServiceID
+        - ServiceName
+        - Now
+        - Failures
+        - Truncated
+        - Slots
+        - MoreSlots
+    FailedSlot:
+      type: object
+      properties:
+        TaskID:
+          description: The task that failed most recently.
+          type: string
+        Name:
+          description: The name that `docker service ps` shows.
+          type: string
+        Hostname:
+          type: string
+        At:
+          type: string
+          format: date-time
+        Cause:
+          type: string
+          enum:
+            - exit
+            - out-of-memory
+            - unhealthy
+            - rejected
+            - error
+        ExitCode:
+          type: integer
+          format: int64
+        Signal:
+          description: The signal that an exit code above 128 stands for.
+          type: string
+        MemoryLimitBytes:
+          type: integer
+          format: int64
+        Error:
+          type: string
+        Failures:
+          description: Number of recent failures of this replica.
+          type: integer
+          format: int64
+        Outcome:
+          description: The state of the replacement. `abandoned` means that the restart policy allows none, and `stopped` that none is needed.
+          type: string
+          enum:
+            - waiting
+            - starting
+            - running
+            - completed
+            - stopped
+            - abandoned
+        BackoffMs:
+          description: The restart delay, while the outcome is `waiting`.
+          type: integer
+          format: int64
+        NextAttempt:
+          description: The end of the restart delay.
+          type: string
+          format: date-time
+      required:
+        - TaskID
+        - Name
+        - Hostname
+        - At
+        - Cause
+        - Error
+        - Failures
+        - Outcome
+    Recommendation:
+      type: object
+      properties:
+        ServiceID:
+          type: string
+        ServiceName:
+          type: string
+        ComposeService:
+          description: The service's name without the prefix of its stack.
+          type: string
+        Confidence:
+          description: '`none` means too little data.'
+          type: string
+          enum:
+            - none
+            - low
+            - medium
+            - high
+        Current:
+          $ref: '#/components/schemas/TaskResources'
+        Recommended:
+          description: A setting is absent if there is too little data for it.
+          $ref: '#/components/schemas/TaskResources'
+        Evidence:
+          type: object
+          properties:
+            From:
+              type: string
+              format: date-time
+            To:
+              type: string
+              format: date-time
+            Samples:
+              type: integer
+              format: int64
+            CPU:
+              description: Cores per task, averaged over a minute.
+              $ref: '#/components/schemas/Percentiles'
+            Memory:
+              description: Working set per task in bytes.
+              $ref: '#/components/schemas/Percentiles'
+            Throttled:
+              description: Fraction of scheduling periods that the current limit throttled.
+              type: number
+            OOMKills:
+              type: integer
+              format: int64
+            OOMKillBytes:
+              description: The highest memory usage at which a process was killed.
+              type: integer
+              format: int64
+          required:
+            - Samples
+            - OOMKills
+        Nodes:
+          type: object
+          properties:
+            Reporting:
+              description: Number of nodes that returned usage of the service.
+              type: integer
+              format: int64
+            Skipped:
+              description: Number of nodes with tasks of the service that were not queried.
+              type: integer
+              format: int64
+            Missing:
+              description: Nodes with tasks of the service that are unreachable or too old.
+              type: array
+              items:
+                type: object
+                properties:
+                  NodeID:
+                    type: string
+                  Hostname:
+                    type: string
+                  Reason:
+                    type: string
+                required:
+                  - NodeID
+                  - Hostname
+                  - Reason
+          required:
+            - Reporting
+            - Skipped
+            - Missing
+        Notes:
+          type: array
+          items:
+            type: string
+      required:
+        - ServiceID
+        - ServiceName
+        - ComposeService
+        - Confidence
+        - Current
+        - Recommended
+        - Evidence
+        - Nodes
+        - Notes
+    TaskResources:
+      type: object
+      properties:
+        Reservations:
+          type: object
+          properties:
+            NanoCPUs:
+              type: integer
+              format: int64
+            MemoryBytes:
+              type: integer
+              format: int64
+        Limits:
+          type: object
+          properties:
+            NanoCPUs:
+              type: integer
+              format: int64
+            MemoryBytes:
+              type: integer
+              format: int64
+      required:
+        - Reservations
+        - Limits
+    Percentiles:
+      type: object
+      properties:
+        P50:
+          type: number
+        P90:
+          type: number
+        P99:
+          type: number
+        Peak:
+          type: number
+      required:
+        - P50
+        - P90
+        - P99
+        - Peak
     IngressSettings:
       type: object
       properties:

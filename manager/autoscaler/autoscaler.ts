@@ -72,10 +72,15 @@ export class Autoscaler {
         const stored =
           watched === undefined ? store.get('autoscaling', service.id) : watched.stored;
         const learned = watched?.learner?.status(clock.now(), loop.canForecast);
+        const samples =
+          request.history && !detail.isOverview
+            ? watched?.loadHistory.samples(clock.now(), clock.monotonicMs())
+            : undefined;
         return {
           ...describe(service, watched),
           ...history(stored, detail),
           ...(learned && { forecast: learned }),
+          ...(samples && { history: samples }),
         };
       }),
     };

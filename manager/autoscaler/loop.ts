@@ -281,6 +281,7 @@ export class AutoscaleLoop implements LoopBody {
     const inputs = { spec: service.spec, memory: service.memory, input };
     if (service.last?.reason !== record.reason) service.reasonSinceMs = monotonicMs;
     service.last = record;
+    service.loadHistory.add(monotonicMs, service.replicas, record.metrics);
     service.knocks = 0;
     // In `recommend` mode, the replica count is never written to the service.
     const changes = service.isActive && decision.replicas !== input.replicas;

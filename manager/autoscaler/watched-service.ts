@@ -26,6 +26,7 @@ import {
 } from '../model/scaling.ts';
 import type { TrafficReader } from '../traffic/types.ts';
 import { Learner } from './forecast/learner.ts';
+import { LoadHistory } from './load-history.ts';
 import { resumeMemory } from './memory.ts';
 import { routedInput } from './routed/input.ts';
 import type { Windows } from './signals.ts';
@@ -54,6 +55,7 @@ export class WatchedService {
   readonly tasks = new WatchedTasks((afterMs) => this.learner?.taskStarted(afterMs));
   /** Undefined if the forecast is disabled. */
   learner: Learner | undefined;
+  readonly loadHistory = new LoadHistory();
   /** The stored autoscaling object, or undefined if nothing has been recorded yet. */
   stored: Autoscaling | undefined;
   /** The scaling history for the next decision. */

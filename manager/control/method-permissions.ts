@@ -37,6 +37,8 @@ export const METHOD_PERMISSIONS: Readonly<Record<AuthorizedPath, Rule>> = {
   '/shoal.v1.Control/GetAutoscaling': 'by-object',
   '/shoal.v1.Control/ServiceLogs': 'by-object',
   '/shoal.v1.Control/ExplainService': 'by-object',
+  '/shoal.v1.Control/GetServiceFailures': 'by-object',
+  '/shoal.v1.Control/FindUsageNodes': 'by-object',
   '/shoal.v1.Control/PlanService': 'by-object',
   '/shoal.v1.Control/GetTaskSummary': 'by-object',
   '/shoal.v1.Control/GetTaskPage': 'by-object',

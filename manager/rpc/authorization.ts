@@ -56,6 +56,8 @@ export const ACCESS: Readonly<Record<MethodPath, readonly CallerKind[]>> = {
   '/shoal.v1.Control/GetAutoscaling': ADMINISTRATORS,
   '/shoal.v1.Control/ServiceLogs': ADMINISTRATORS,
   '/shoal.v1.Control/ExplainService': ADMINISTRATORS,
+  '/shoal.v1.Control/GetServiceFailures': ADMINISTRATORS,
+  '/shoal.v1.Control/FindUsageNodes': THIS_HOST,
   '/shoal.v1.Control/PlanService': ADMINISTRATORS,
   '/shoal.v1.Control/ListCertificates': ADMINISTRATORS,
   '/shoal.v1.Control/RenewCertificate': ADMINISTRATORS,

@@ -1,4 +1,5 @@
 // Tests autoscaling on CPU load and on queue length, and waking a service from zero replicas on its first connection.
+
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
@@ -6,6 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import test from 'ava';
+import type { AutoscalingJson } from '../../shared/docker/api/extensions.ts';
 import { IMAGE, OVERTAKEN, TestCluster, until } from './support/cluster.ts';
 
 const cluster = new TestCluster('e2e-auto');
@@ -127,6 +129,13 @@ test.serial(
     });
     await stop();
     await until('one task again', async () => (await replicasOf('app_web')) === 1);
+    const { body } = await cluster.api(
+      cluster.host(2),
+      'GET',
+      '/services/app_web/autoscale?history=1',
+    );
+    const { History } = body as AutoscalingJson;
+    t.true(History?.Metrics[0]?.Loads.some((load) => load !== null));
     await cluster.ok(h1, 'stack rm app');
   },
 );

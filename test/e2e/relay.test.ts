@@ -1,4 +1,5 @@
 // Tests access from managers to tasks on any host, with the docker CLI and the shoal command.
+
 import { spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
@@ -6,6 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import test from 'ava';
+import type { RecommendationJson } from '../../shared/docker/api/advice.ts';
 import { type Host, PAGE, type TaskView, TestCluster, until } from './support/cluster.ts';
 
 const SHOAL = fileURLToPath(new URL('../../deploy/shoal', import.meta.url));
@@ -186,3 +188,36 @@ test.serial("the audit log and the host's events record each action and its call
   });
   t.regex(event, /by=root.*from=\S+/);
 });
+
+test.serial(
+  'an OOM kill on a worker is explained, and the recommended limit fixes it',
+  async (t) => {
+    const manager = cluster.host(2);
+    const flags = '-d --constraint node.role==worker --limit-memory 16m --restart-delay 1h';
+    const script =
+      'echo loading; dd if=/dev/zero of=/dev/null bs=60M count=1 || exit; echo loaded; sleep 1h';
+    await cluster.create(manager, 'hungry', `${flags} --stop-grace-period 0s`, 'sh', '-c', script);
+    const explained = await until('the failure and its log', async () => {
+      const text = (await shoal(manager, ['service', 'explain', 'hungry'])).stdout.toString();
+      return /backoff.*\| loading/s.test(text) ? text : undefined;
+    });
+    t.regex(explained, /on h3, .*: exit code 137 \(SIGKILL\): out of memory \(limit 16 MiB\)/);
+    const { Evidence, Command } = await until("the worker's usage", async () => {
+      const { stdout } = await shoal(manager, [
+        'service',
+        'recommend',
+        'hungry',
+        '--format',
+        'json',
+      ]);
+      const all = JSON.parse(stdout.toString()) as (RecommendationJson & { Command: string })[];
+      return all.find(({ Nodes }) => Nodes.Reporting === 1);
+    });
+    t.true(Evidence.OOMKills > 0);
+    t.is(Evidence.OOMKillBytes, 16 << 20);
+    await cluster.ok(manager, `${Command.replace('docker ', '')} -d --restart-delay 1s`);
+    await until('a task that has loaded', async () =>
+      (await cluster.docker(manager, 'service logs hungry')).stdout.includes('loaded'),
+    );
+  },
+);

@@ -29,6 +29,7 @@ import type {
   ObjectOf,
 } from '../../agent/api/engine/types.ts';
 import type { Reply } from '../../agent/api/http/http.ts';
+import { recommendationRoutes, usageRoutes } from '../../agent/api/recommend/routes.ts';
 import { type RelayedCall, relayedRoutes } from '../../agent/api/relay/relayed-routes.ts';
 import { taskRoutes } from '../../agent/api/relay/task-routes.ts';
 import { volumeRoutes, volumeRoutesOfNodes } from '../../agent/api/relay/volume-routes.ts';
@@ -47,6 +48,7 @@ import { ContainerFiles } from '../../agent/containers/files/container-files.ts'
 import { StandaloneContainers } from '../../agent/containers/standalone/containers.ts';
 import { PendingOperationFiles } from '../../agent/containers/standalone/io/pending-operations.ts';
 import { Lifecycle } from '../../agent/containers/standalone/lifecycle.ts';
+import type { UsageProfiles } from '../../agent/containers/usage/recorder.ts';
 import { LocalVolumes } from '../../agent/containers/volume/io/local-volumes.ts';
 import { kernelMounter } from '../../agent/containers/volume/io/mounter.ts';
 import { VolumeArchives } from '../../agent/containers/volume/io/volume-archives.ts';
@@ -58,7 +60,10 @@ import { runAllocator } from '../../manager/allocator/runner.ts';
 import type { AuditTrail } from '../../manager/audit/audit-log.ts';
 import { localRoots } from '../../manager/ca/io/roots.ts';
 import { Control } from '../../manager/control/control.ts';
+import { readableService } from '../../manager/control/readable-service.ts';
+import { serviceFailures } from '../../manager/control/service-failures.ts';
 import { findTaskContainer } from '../../manager/control/task-container.ts';
+import { usageNodes } from '../../manager/control/usage-nodes.ts';
 import { findVolumeHost } from '../../manager/control/volume-host.ts';
 import { runOrchestrator } from '../../manager/orchestrator/runner.ts';
 import { runScheduler } from '../../manager/scheduler/runner.ts';
@@ -197,6 +202,8 @@ export class EngineHost {
   readonly dispatch: Dispatch;
   /** The patterns of all registered routes. */
   readonly routePatterns: readonly string[];
+  /** The usage profiles of this host and of the other hosts. */
+  readonly usage: Record<'own' | 'far', UsageProfiles> = { own: {}, far: {} };
   /** Stub for the manager's user administration. */
   userAdministration: UserAdministration | undefined;
   readonly #server: EngineServer;
@@ -352,6 +359,7 @@ export class EngineHost {
     const far = engineDispatch([
       ...taskRoutes(farRoutes, this.farRuntime),
       ...volumeRoutes(farRoutes),
+      ...usageRoutes({ profiles: () => this.usage.far }),
     ]);
     const { runtime, access } = deps;
     const routes = engineRoutes(deps);
@@ -363,6 +371,7 @@ export class EngineHost {
     const served = [
       ...relayedRoutes(routes, { ...relay, runtime, log: silentLog }),
       ...volumeRoutesOfNodes(routes, relay),
+      ...recommendationRoutes({ ...relay, ...deps, usage: { profiles: () => this.usage.own } }),
     ];
     this.routePatterns = served.map(([pattern]) => pattern);
     this.dispatch = engineDispatch(served);
@@ -542,6 +551,16 @@ export class EngineHost {
       updateCluster: (request) => control.updateCluster(request),
       metrics: async () => this.managerMetrics(),
       explainService: (service) => this.control.explainService({ service }),
+      serviceFailures: async (service) =>
+        serviceFailures(
+          this.store,
+          readableService(this.store, SOCKET_CALLER, service),
+          Date.now(),
+        ),
+      findUsageNodes: async (services) => {
+        const found = services.map((id) => readableService(this.store, SOCKET_CALLER, id));
+        return usageNodes(this.store, found, Date.now());
+      },
       planService: (change) => this.control.planService({ change }),
       nodeLoads: async () => ({ [this.self.id]: { cpu: 0.25, memory: 0.5 } }),
       certificates: () => control.certificates(),

@@ -124,6 +124,8 @@ function withRpcErrors(client: ControlClient, by: Reads | undefined): ControlCli
     updateCluster: (request, signal) => client.updateCluster(request, signal).catch(raise),
     autoscaling: (request, signal) => client.autoscaling(request, signal).catch(raise),
     explainService: (service, signal) => client.explainService(service, signal).catch(raise),
+    serviceFailures: (service, signal) => client.serviceFailures(service, signal).catch(raise),
+    findUsageNodes: (services, signal) => client.findUsageNodes(services, signal).catch(raise),
     planService: (change, signal) => client.planService(change, signal).catch(raise),
     metrics: (signal) => client.metrics(signal).catch(raise),
     nodeLoads: (signal) => client.nodeLoads(signal).catch(raise),

@@ -1,4 +1,8 @@
 import type {
+  FindUsageNodesResponse,
+  GetServiceFailuresResponse,
+} from '../../../shared/gen/shoal/v1/advice.ts';
+import type {
   AcmeDirectory,
   AcmeSettings,
   ListCertificatesResponse,
@@ -181,6 +185,10 @@ export interface ControlClient {
   ): Promise<GetAutoscalingResponse>;
   /** Explains the placement of a service's tasks, and why any are pending. */
   explainService(service: string, signal?: AbortSignal): Promise<ExplainServiceResponse>;
+  /** Returns the recent failures of a service's tasks. */
+  serviceFailures(service: string, signal?: AbortSignal): Promise<GetServiceFailuresResponse>;
+  /** Returns the nodes to query for the resource usage of services. */
+  findUsageNodes(services: string[], signal?: AbortSignal): Promise<FindUsageNodesResponse>;
   /** Dry run that returns the effect that creating or updating a service would have on its tasks. */
   planService(
     change: NonNullable<PlanServiceRequest['change']>,

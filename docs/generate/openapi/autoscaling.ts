@@ -111,6 +111,21 @@ export const AUTOSCALING: Section = {
       'Last?': ref('ScaleRecord', 'The latest decision, even if it was not recorded.'),
       'Forecast?': ref('Forecast', 'Absent if the forecast is disabled.'),
       Records: array(ref('ScaleRecord'), 'Recorded decisions, oldest first.'),
+      'History?': object(
+        {
+          Start: time('The time of the first sample.'),
+          IntervalMs: integer(),
+          Replicas: array(nullable(number())),
+          Metrics: array(
+            object({
+              Name: string(),
+              Values: array(nullable(number())),
+              Loads: array(nullable(number()), 'The load as a multiple of the target.'),
+            }),
+          ),
+        },
+        "The current leader's readings of up to 30 minutes, oldest first. Null marks a gap. Present only with `history`.",
+      ),
     }),
     Forecast: object({
       Active: boolean('Whether the forecast affects the replica count.'),
@@ -173,6 +188,7 @@ export const AUTOSCALING: Section = {
       query: {
         'records?': boolean('Include the recorded decisions. The default is true.'),
         'replay?': boolean('Compute each recorded decision again from its stored inputs.'),
+        'history?': boolean('Include the recent readings.'),
       },
       responses: returns('The autoscaling state.', ref('Autoscaling')),
     },

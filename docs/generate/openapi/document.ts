@@ -2,6 +2,7 @@ import { dump } from 'js-yaml';
 import { UNRESTRICTED_ROUTES } from '../../../agent/api/engine/permissions.ts';
 import { API_VERSION } from '../../../agent/api/engine/version.ts';
 import { SHOAL_VERSION } from '../../../shared/version.ts';
+import { ADVICE } from './advice.ts';
 import { AUTOSCALING } from './autoscaling.ts';
 import { CERTIFICATES } from './certificates.ts';
 import { CLUSTER } from './cluster.ts';
@@ -17,6 +18,7 @@ import { VOLUMES } from './volumes.ts';
 const SECTIONS: readonly Section[] = [
   SERVICES,
   AUTOSCALING,
+  ADVICE,
   CLUSTER,
   CERTIFICATES,
   USERS,

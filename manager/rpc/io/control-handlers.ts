@@ -10,7 +10,10 @@ import type { AuthorizedControl } from '../../control/authorized-control.ts';
 import { type BackupDeps, backup } from '../../control/backup.ts';
 import type { Control } from '../../control/control.ts';
 import { autoscaleMetrics, managerMetrics } from '../../control/metrics.ts';
+import { readableService } from '../../control/readable-service.ts';
+import { serviceFailures } from '../../control/service-failures.ts';
 import { findTaskContainer } from '../../control/task-container.ts';
+import { usageNodes } from '../../control/usage-nodes.ts';
 import { findVolumeHost } from '../../control/volume-host.ts';
 import type { LeaderLiveness } from '../../dispatcher/leader-liveness.ts';
 import type { LogBroker } from '../../logs/broker.ts';
@@ -157,6 +160,19 @@ export function controlHandlers(methods: Methods, deps: ControlHandlerDeps) {
       methods.here(ControlService.explainService.path, (request, signal, caller) =>
         controlFor(caller).explainService(request, signal),
       ),
+    ),
+    getServiceFailures: handleUnary(
+      methods.here(ControlService.getServiceFailures.path, async ({ service }, signal, caller) => {
+        await deps.consensus.readBarrier(signal);
+        const found = readableService(deps.store, caller.user, service);
+        return serviceFailures(deps.store, found, deps.clock.now());
+      }),
+    ),
+    findUsageNodes: handleUnary(
+      methods.here(ControlService.findUsageNodes.path, ({ services }, _signal, caller) => {
+        const found = services.map((service) => readableService(deps.store, caller.user, service));
+        return usageNodes(deps.store, found, deps.clock.now());
+      }),
     ),
     planService: handleUnary(
       methods.here(ControlService.planService.path, (request, signal, caller) =>

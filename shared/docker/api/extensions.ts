@@ -1,4 +1,5 @@
 // The responses of the routes that Shoal adds to Docker's API.
+import type { LoadHistoryJson } from './advice.ts';
 import type { StringMap } from './common.ts';
 import type { TaskJson } from './swarm.ts';
 
@@ -18,6 +19,7 @@ export type AutoscalingJson = Readonly<{
   /** Absent if the forecast is disabled. */
   Forecast?: Readonly<{ Messages: readonly string[] }>;
   Records: readonly ScaleRecordJson[];
+  History?: LoadHistoryJson;
 }>;
 
 export type ScaleRecordJson = Readonly<{

@@ -16,6 +16,12 @@ export const SIGTERM = 15;
 const RTMIN = 34; // The C library's SIGRTMIN, which Docker also uses.
 const RTMAX = 64;
 
+/** Returns the name of the signal that an exit code above 128 stands for, such as `SIGKILL` for 137. */
+export function signalOfExitCode(exitCode: number): string | undefined {
+  const name = NAMES[exitCode - 129];
+  return name && `SIG${name}`;
+}
+
 /**
  * Returns the Linux signal number for a name such as `SIGTERM`, `term`, `15` or `RTMIN+3`, or undefined if it is
  * invalid.

@@ -42,6 +42,7 @@ secret rotate --timeout=1m | key key.txt
 config rotate --timeout=1m | site site.conf
 service logs --follow -f --tail=5 | web
 service explain | web
+service recommend | web db
 service autoscale --min=1 --max=2 --mode=M --cpu=1 --memory=1 --pids=1 --requests=1 --connections=1 --tolerance=1 | web
 service autoscale --warmup=1 --up-stabilize=1 --up-policies=1 --up-select=1 --down-stabilize=1 --down-policies=1 | web
 service autoscale --down-select=1 --fast-window=1 --fast-threshold=1 --cooldown-to-zero=1 --network=N --file=F | web

@@ -46,6 +46,8 @@ const EXPECTED: Readonly<Record<string, string>> = {
   'Control/GetAutoscaling': '                         no  no  yes yes',
   'Control/ServiceLogs': '                            no  no  yes yes',
   'Control/ExplainService': '                         no  no  yes yes',
+  'Control/GetServiceFailures': '                     no  no  yes yes',
+  'Control/FindUsageNodes': '                         no  no  no  yes',
   'Control/PlanService': '                            no  no  yes yes',
   'Control/ListCertificates': '                       no  no  yes yes',
   'Control/RenewCertificate': '                       no  no  yes yes',

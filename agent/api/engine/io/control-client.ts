@@ -133,6 +133,10 @@ function controlClient(
       link.unary(ControlService.getAutoscaling, request, read(signal)),
     explainService: (service, signal) =>
       link.unary(ControlService.explainService, { service }, read(signal)),
+    serviceFailures: (service, signal) =>
+      link.unary(ControlService.getServiceFailures, { service }, read(signal)),
+    findUsageNodes: (services, signal) =>
+      link.unary(ControlService.findUsageNodes, { services }, read(signal)),
     planService: (change, signal) =>
       link.unary(ControlService.planService, { change }, read(signal)),
     metrics: async (signal) =>

@@ -7,6 +7,7 @@ import type { ServiceAutoscaling } from '../../../../shared/gen/shoal/v1/control
 import { withAutoscaleDefaults } from '../../../../shared/model/autoscale/autoscale.ts';
 import { settingsOf } from '../../../../shared/model/autoscale/settings-of.ts';
 import { autoscaleSpec } from './autoscale.ts';
+import { loadHistoryJson } from './load-history.ts';
 import { rfc3339 } from './meta.ts';
 
 /** Returns a service's autoscaling state for `GET /services/{id}/autoscale`. */
@@ -26,6 +27,7 @@ export function autoscalingJson(shown: ServiceAutoscaling): Record<string, unkno
     }),
     ...(last && { Last: recordJson(last) }),
     ...(forecast && { Forecast: forecastJson(forecast) }),
+    ...(shown.history && { History: loadHistoryJson(shown.history) }),
     Records: shown.records.map((record, index) => {
       const replay = shown.replayed[index];
       return {

@@ -17,6 +17,7 @@ import { doctorRoutes } from './doctor.ts';
 import { eventRoutes } from './events.ts';
 import { execRoutes } from './exec.ts';
 import { exportRoutes } from './export.ts';
+import { failureRoutes } from './failures.ts';
 import { fileRoutes } from './files.ts';
 import { imageRoutes } from './images.ts';
 import { logRoutes } from './logs.ts';
@@ -51,6 +52,7 @@ export function engineRoutes(deps: EngineDeps): Route[] {
     ...userRoutes(deps),
     ...nodeRoutes(deps),
     ...serviceRoutes(deps),
+    ...failureRoutes(deps),
     ...autoscaleRoutes(deps),
     ...taskRoutes(deps),
     ...taskOverviewRoutes(deps),

@@ -17,6 +17,13 @@ import {
   type ServiceError,
   type UntypedServiceImplementation,
 } from "@grpc/grpc-js";
+import {
+  FindUsageNodesRequest,
+  FindUsageNodesResponse,
+  GetServiceFailuresRequest,
+  GetServiceFailuresResponse,
+  LoadSamples,
+} from "./advice.ts";
 import { AutoscaleSpec, ForecastStatus, ScaleRecord } from "./autoscale.ts";
 import {
   AcmeDirectory,
@@ -223,6 +230,8 @@ export interface GetAutoscalingRequest {
   records: boolean;
   /** Replays each record's inputs through the current algorithm, and includes the results. */
   replay: boolean;
+  /** Includes the recent readings. It applies only if `services` is not empty. */
+  history?: boolean | undefined;
 }
 
 export interface GetAutoscalingResponse {
@@ -247,7 +256,11 @@ export interface ServiceAutoscaling {
   /** If `replay` was requested, one result for each element of `records`, in the same order. */
   replayed: ScaleReplay[];
   /** Absent if the forecast is disabled. */
-  forecast?: ForecastStatus | undefined;
+  forecast?:
+    | ForecastStatus
+    | undefined;
+  /** Set if `history` was requested and this leader has evaluated the service. */
+  history?: LoadSamples | undefined;
 }
 
 export interface ScaleReplay {
@@ -2494,7 +2507,7 @@ export const MetricSample_LabelsEntry: MessageFns<MetricSample_LabelsEntry> = {
 };
 
 function createBaseGetAutoscalingRequest(): GetAutoscalingRequest {
-  return { services: [], records: false, replay: false };
+  return { services: [], records: false, replay: false, history: undefined };
 }
 
 export const GetAutoscalingRequest: MessageFns<GetAutoscalingRequest> = {
@@ -2507,6 +2520,9 @@ export const GetAutoscalingRequest: MessageFns<GetAutoscalingRequest> = {
     }
     if (message.replay !== false) {
       writer.uint32(24).bool(message.replay);
+    }
+    if (message.history !== undefined) {
+      writer.uint32(32).bool(message.history);
     }
     return writer;
   },
@@ -2548,6 +2564,14 @@ export const GetAutoscalingRequest: MessageFns<GetAutoscalingRequest> = {
             message.replay = reader.bool();
             continue;
           }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.history = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2568,6 +2592,7 @@ export const GetAutoscalingRequest: MessageFns<GetAutoscalingRequest> = {
     message.services = object.services?.map((e) => e) || [];
     message.records = object.records ?? false;
     message.replay = object.replay ?? false;
+    message.history = object.history ?? undefined;
     return message;
   },
 };
@@ -2639,6 +2664,7 @@ function createBaseServiceAutoscaling(): ServiceAutoscaling {
     setByHand: false,
     replayed: [],
     forecast: undefined,
+    history: undefined,
   };
 }
 
@@ -2673,6 +2699,9 @@ export const ServiceAutoscaling: MessageFns<ServiceAutoscaling> = {
     }
     if (message.forecast !== undefined) {
       ForecastStatus.encode(message.forecast, writer.uint32(242).fork()).join();
+    }
+    if (message.history !== undefined) {
+      LoadSamples.encode(message.history, writer.uint32(162).fork()).join();
     }
     return writer;
   },
@@ -2770,6 +2799,14 @@ export const ServiceAutoscaling: MessageFns<ServiceAutoscaling> = {
             message.forecast = ForecastStatus.decode(reader, reader.uint32());
             continue;
           }
+          case 20: {
+            if (tag !== 162) {
+              break;
+            }
+
+            message.history = LoadSamples.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2802,6 +2839,9 @@ export const ServiceAutoscaling: MessageFns<ServiceAutoscaling> = {
     message.replayed = object.replayed?.map((e) => ScaleReplay.fromPartial(e)) || [];
     message.forecast = (object.forecast !== undefined && object.forecast !== null)
       ? ForecastStatus.fromPartial(object.forecast)
+      : undefined;
+    message.history = (object.history !== undefined && object.history !== null)
+      ? LoadSamples.fromPartial(object.history)
       : undefined;
     return message;
   },
@@ -5011,6 +5051,30 @@ export const ControlService = {
       Buffer.from(ExplainServiceResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): ExplainServiceResponse => ExplainServiceResponse.decode(value),
   },
+  /** Returns the recent failures of a service's tasks, and when the tasks restart. */
+  getServiceFailures: {
+    path: "/shoal.v1.Control/GetServiceFailures" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: GetServiceFailuresRequest): Buffer =>
+      Buffer.from(GetServiceFailuresRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): GetServiceFailuresRequest => GetServiceFailuresRequest.decode(value),
+    responseSerialize: (value: GetServiceFailuresResponse): Buffer =>
+      Buffer.from(GetServiceFailuresResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): GetServiceFailuresResponse => GetServiceFailuresResponse.decode(value),
+  },
+  /** Returns the nodes to query for the resource usage of services. Called by the local shoald. */
+  findUsageNodes: {
+    path: "/shoal.v1.Control/FindUsageNodes" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: FindUsageNodesRequest): Buffer =>
+      Buffer.from(FindUsageNodesRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): FindUsageNodesRequest => FindUsageNodesRequest.decode(value),
+    responseSerialize: (value: FindUsageNodesResponse): Buffer =>
+      Buffer.from(FindUsageNodesResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): FindUsageNodesResponse => FindUsageNodesResponse.decode(value),
+  },
   /** Previews the effect of creating or updating a service on its tasks. Changes nothing. */
   planService: {
     path: "/shoal.v1.Control/PlanService" as const,
@@ -5091,6 +5155,10 @@ export interface ControlServer extends UntypedServiceImplementation {
   readAcmeDirectory: handleUnaryCall<AcmeSettings, AcmeDirectory>;
   /** Explains why each task of a service is pending or was placed on its node. */
   explainService: handleUnaryCall<ExplainServiceRequest, ExplainServiceResponse>;
+  /** Returns the recent failures of a service's tasks, and when the tasks restart. */
+  getServiceFailures: handleUnaryCall<GetServiceFailuresRequest, GetServiceFailuresResponse>;
+  /** Returns the nodes to query for the resource usage of services. Called by the local shoald. */
+  findUsageNodes: handleUnaryCall<FindUsageNodesRequest, FindUsageNodesResponse>;
   /** Previews the effect of creating or updating a service on its tasks. Changes nothing. */
   planService: handleUnaryCall<PlanServiceRequest, PlanServiceResponse>;
   /** Returns the node that runs a task's container, and records the action in the audit log. Called by the local shoald. */
@@ -5396,6 +5464,38 @@ export interface ControlClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: ExplainServiceResponse) => void,
+  ): ClientUnaryCall;
+  /** Returns the recent failures of a service's tasks, and when the tasks restart. */
+  getServiceFailures(
+    request: GetServiceFailuresRequest,
+    callback: (error: ServiceError | null, response: GetServiceFailuresResponse) => void,
+  ): ClientUnaryCall;
+  getServiceFailures(
+    request: GetServiceFailuresRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: GetServiceFailuresResponse) => void,
+  ): ClientUnaryCall;
+  getServiceFailures(
+    request: GetServiceFailuresRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: GetServiceFailuresResponse) => void,
+  ): ClientUnaryCall;
+  /** Returns the nodes to query for the resource usage of services. Called by the local shoald. */
+  findUsageNodes(
+    request: FindUsageNodesRequest,
+    callback: (error: ServiceError | null, response: FindUsageNodesResponse) => void,
+  ): ClientUnaryCall;
+  findUsageNodes(
+    request: FindUsageNodesRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: FindUsageNodesResponse) => void,
+  ): ClientUnaryCall;
+  findUsageNodes(
+    request: FindUsageNodesRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: FindUsageNodesResponse) => void,
   ): ClientUnaryCall;
   /** Previews the effect of creating or updating a service on its tasks. Changes nothing. */
   planService(

@@ -4,10 +4,13 @@ import { engineDispatch, type RawRequest } from '../../../../agent/api/engine/di
 import { checkRoute, UNRESTRICTED_ROUTES } from '../../../../agent/api/engine/permissions.ts';
 import { engineRoutes } from '../../../../agent/api/engine/routes/all.ts';
 import { empty } from '../../../../agent/api/http/http.ts';
+import { recommendationRoutes } from '../../../../agent/api/recommend/routes.ts';
 import { type Caller, SOCKET_CALLER } from '../../../../shared/access/caller.ts';
 import { isShoalError } from '../../../../shared/errors.ts';
 
-const ROUTES = engineRoutes({} as EngineDeps).map(([pattern]) => pattern);
+const ROUTES = [...engineRoutes({} as EngineDeps), ...recommendationRoutes({} as never)].map(
+  ([pattern]) => pattern,
+);
 const caller = (rest: Partial<Caller>): Caller => ({
   ...SOCKET_CALLER,
   name: 'ann',

@@ -1,0 +1,32 @@
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { replaceFile } from '../../../../shared/io/replace-file.ts';
+import { readStateFile } from '../../../../shared/io/state-file.ts';
+import type { CgroupMounts } from '../../runtime/cgroup.ts';
+import { type Counters, countersOf } from '../counters.ts';
+import { isProfiles } from '../profile.ts';
+import type { RecorderDeps, UsageProfiles } from '../recorder.ts';
+
+/** Reads the counters of a cgroup. The files are not kept open, because they are read only once a minute. */
+export function readCounters(
+  mounts: CgroupMounts,
+  cgroup: string | undefined,
+): Counters | undefined {
+  if (cgroup === undefined) return undefined;
+  return countersOf(mounts.version, (controller, file) => {
+    const root = mounts.version === 2 ? mounts.root : mounts.roots[controller];
+    try {
+      return root === undefined ? '' : readFileSync(join(root, cgroup, file), 'utf8');
+    } catch {
+      return ''; // The kernel lacks this file, or the cgroup has been removed.
+    }
+  });
+}
+
+export function usageFile(path: string): RecorderDeps['file'] {
+  const remedy = 'the history starts again, and no action is needed';
+  return {
+    load: async () => (await readStateFile<UsageProfiles>(path, isProfiles, remedy)) ?? {},
+    save: (profiles) => replaceFile(path, JSON.stringify(profiles)),
+  };
+}

@@ -1,0 +1,199 @@
+import { type Clock, sleep, type Timer } from '../../../shared/clock.ts';
+import { messageOf } from '../../../shared/errors.ts';
+import { SERVICE_ID_LABEL } from '../../../shared/labels/names.ts';
+import type { Log } from '../../../shared/log.ts';
+import type { ContainerConfig, Runtime, RuntimeEvent } from '../runtime/types.ts';
+import { type Counters, INITIAL_COUNTERS, sampleBetween } from './counters.ts';
+import { addSample, ageProfile, emptyProfile, type UsageProfile } from './profile.ts';
+
+const INTERVAL_MS = 60_000;
+const SAVE_INTERVAL_MS = 30 * 60_000;
+/** A younger container is left for the next round, because its average would consist only of its startup. */
+const MIN_WINDOW_MS = 10_000;
+/** Number of containers to read before yielding to the event loop. */
+const READ_AT_ONCE = 16;
+/** Beyond this number, the profile that was updated least recently is dropped. */
+const MAX_SERVICES = 2_000;
+
+export type UsageProfiles = Readonly<Record<string, UsageProfile>>;
+
+export type RecorderDeps = Readonly<{
+  runtime: Pick<Runtime, 'events' | 'list'>;
+  /** Returns a container's counters, or undefined if its cgroup is gone. */
+  read(containerId: string): Counters | undefined;
+  file: Readonly<{ load(): Promise<UsageProfiles>; save(profiles: UsageProfiles): Promise<void> }>;
+  clock: Clock;
+  log: Log;
+}>;
+
+type Tracked = {
+  readonly serviceId: string;
+  readonly config: ContainerConfig;
+  counters: Counters;
+  /** The monotonic time of `counters`. */
+  readAtMs: number;
+};
+
+/**
+ * Records the CPU and memory usage of this host's tasks by service. It reads each container once a minute, after an OOM
+ * kill and at its exit. A host without tasks has no timer.
+ */
+export class UsageRecorder {
+  readonly #deps: RecorderDeps;
+  readonly #containers = new Map<string, Tracked>();
+  /** Least recently updated first. */
+  #profiles = new Map<string, UsageProfile>();
+  #timer: Timer | undefined;
+  #round: Promise<void> | undefined;
+  /** The monotonic time of the oldest sample that has not been saved. */
+  #unsavedSinceMs: number | undefined;
+  #isStopped = false;
+
+  constructor(deps: RecorderDeps) {
+    this.#deps = deps;
+  }
+
+  /** Records until the signal aborts, and then saves the profiles. */
+  async run(signal: AbortSignal): Promise<void> {
+    const { runtime, file, log } = this.#deps;
+    const saved = await file.load().catch((error: unknown) => {
+      log.warn('cannot read the usage history of services', { error: messageOf(error) });
+      return {};
+    });
+    this.#profiles = new Map(Object.entries(saved));
+    try {
+      const events = runtime.events(signal);
+      await this.#adopt();
+      for await (const event of events) {
+        if (event.kind === 'resync') await this.#adopt();
+        else this.#handle(event);
+      }
+    } finally {
+      this.#isStopped = true;
+      this.#timer?.cancel();
+      await this.#round;
+      await this.#save();
+    }
+  }
+
+  /** Returns the profiles of those services that have run on this host. */
+  profiles(serviceIds: readonly string[]): UsageProfiles {
+    // Read new containers now, so that a service has evidence before its first round.
+    for (const tracked of this.#containers.values()) {
+      const isNew = tracked.counters === INITIAL_COUNTERS;
+      if (isNew && serviceIds.includes(tracked.serviceId)) this.#readIfDue(tracked);
+    }
+    return this.#current(serviceIds);
+  }
+
+  #current(serviceIds: readonly string[]): UsageProfiles {
+    const found: Record<string, UsageProfile> = {};
+    for (const id of serviceIds) {
+      const profile = this.#profiles.get(id);
+      if (profile === undefined) continue;
+      ageProfile(profile, this.#deps.clock.now());
+      if (profile.days.length === 0) this.#profiles.delete(id);
+      else found[id] = profile;
+    }
+    return found;
+  }
+
+  /** Tracks the running containers whose start was not observed. Their earlier usage is not recorded. */
+  async #adopt(): Promise<void> {
+    const all = await this.#deps.runtime.list();
+    const ids = new Set(all.map(({ config }) => config.id));
+    for (const id of this.#containers.keys()) if (!ids.has(id)) this.#containers.delete(id);
+    for (const { config, state } of all) {
+      if (state.status !== 'running' || this.#containers.has(config.id)) continue;
+      const counters = serviceOf(config) === undefined ? undefined : this.#deps.read(config.id);
+      if (counters !== undefined) this.#track(config, counters);
+    }
+  }
+
+  #handle(event: Exclude<RuntimeEvent, { kind: 'resync' }>): void {
+    if (event.kind === 'start') this.#track(event.config, INITIAL_COUNTERS);
+    const tracked = this.#containers.get(event.id);
+    if (tracked === undefined || event.kind === 'start') return;
+    const counters = this.#deps.read(event.id);
+    if (event.kind !== 'exit') {
+      if (counters !== undefined) this.#record(tracked, counters);
+      return;
+    }
+    this.#containers.delete(event.id);
+    // The usage of a task that failed during its startup says nothing about a working task.
+    const isFailedStart = event.exitCode !== 0 && tracked.counters === INITIAL_COUNTERS;
+    if (!event.oomKilled && (counters === undefined || isFailedStart)) return;
+    const last = counters ?? { ...tracked.counters, cpuNs: undefined };
+    // The memory of an exited container has been freed, so only its peak is meaningful.
+    const oomKills = Math.max(last.oomKills, Number(event.oomKilled));
+    this.#record(tracked, { ...last, workingSetBytes: undefined, oomKills });
+  }
+
+  #track(config: ContainerConfig, counters: Counters): void {
+    const serviceId = serviceOf(config);
+    if (serviceId === undefined) return;
+    const readAtMs = this.#deps.clock.monotonicMs();
+    this.#containers.set(config.id, { serviceId, config, counters, readAtMs });
+    this.#schedule();
+  }
+
+  #schedule(): void {
+    if (this.#timer !== undefined || this.#isStopped) return;
+    this.#timer = this.#deps.clock.after(INTERVAL_MS, () => {
+      this.#round = this.#readAll().finally(() => {
+        this.#timer = undefined;
+        if (this.#containers.size > 0) this.#schedule();
+      });
+    });
+  }
+
+  async #readAll(): Promise<void> {
+    const { clock } = this.#deps;
+    let count = 0;
+    for (const tracked of this.#containers.values()) {
+      if (this.#isStopped) return;
+      this.#readIfDue(tracked);
+      if (++count % READ_AT_ONCE === 0) await sleep(clock, 0);
+    }
+    const unsavedMs = clock.monotonicMs() - (this.#unsavedSinceMs ?? Number.POSITIVE_INFINITY);
+    if (unsavedMs >= SAVE_INTERVAL_MS) await this.#save();
+  }
+
+  #readIfDue(tracked: Tracked): void {
+    if (this.#deps.clock.monotonicMs() - tracked.readAtMs < MIN_WINDOW_MS) return;
+    const counters = this.#deps.read(tracked.config.id);
+    if (counters === undefined) this.#containers.delete(tracked.config.id);
+    else this.#record(tracked, counters);
+  }
+
+  #record(tracked: Tracked, counters: Counters): void {
+    const { clock } = this.#deps;
+    const { serviceId, config } = tracked;
+    const readAtMs = clock.monotonicMs();
+    const durationMs = readAtMs - tracked.readAtMs;
+    const profile = this.#profiles.get(serviceId) ?? emptyProfile(clock.now());
+    const sample = sampleBetween(tracked.counters, counters, durationMs, config.resources);
+    addSample(profile, sample, clock.now());
+    tracked.counters = counters;
+    tracked.readAtMs = readAtMs;
+    this.#unsavedSinceMs ??= readAtMs;
+    this.#profiles.delete(serviceId);
+    this.#profiles.set(serviceId, profile);
+    const [oldest = ''] = this.#profiles.keys();
+    if (this.#profiles.size > MAX_SERVICES) this.#profiles.delete(oldest);
+  }
+
+  async #save(): Promise<void> {
+    if (this.#unsavedSinceMs === undefined) return;
+    this.#unsavedSinceMs = undefined;
+    const { file, log } = this.#deps;
+    await file.save(this.#current([...this.#profiles.keys()])).catch((error: unknown) => {
+      log.warn('cannot save the usage history of services', { error: messageOf(error) });
+    });
+  }
+}
+
+/** Returns the service of a task's container. A standalone container has none, whatever its labels are. */
+function serviceOf({ standalone, labels }: ContainerConfig): string | undefined {
+  return standalone === undefined ? labels[SERVICE_ID_LABEL] : undefined;
+}

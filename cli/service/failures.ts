@@ -1,0 +1,45 @@
+import type { FailuresJson } from '../../shared/docker/api/advice.ts';
+import { causeText, failureSummary, outcomeText } from '../../shared/docker/failure-text.ts';
+import { printable } from '../../shared/text.ts';
+import { type Engine, EngineError } from '../engine/io/engine.ts';
+import { ageText } from '../terminal/table.ts';
+
+/** Returns the recent failures of a service, or undefined if the daemon is too old to report them. */
+export async function serviceFailures(
+  engine: Engine,
+  name: string,
+): Promise<FailuresJson | undefined> {
+  try {
+    return await engine.get<FailuresJson>(`/services/${encodeURIComponent(name)}/failures`);
+  } catch (error) {
+    if (error instanceof EngineError && [404, 501].includes(error.status)) return undefined;
+    throw error;
+  }
+}
+
+/** Formats the failures for `service explain`. The text is empty if there are none. */
+export function failuresText(failures: FailuresJson | undefined): string {
+  if (failures === undefined || failures.Slots.length === 0) return '';
+  const { ServiceName, Now, Slots, MoreSlots, Log } = failures;
+  const lines = [`${ServiceName}: ${failureSummary(failures)}`];
+  for (const slot of Slots) {
+    const { Name, Hostname, At, NextAttempt } = slot;
+    const age = ageText(Date.parse(Now) - Date.parse(At));
+    const time = NextAttempt === undefined ? '' : `, at ${NextAttempt.slice(11, 19)} UTC`;
+    lines.push(
+      `  ${Name}${Hostname && ` on ${Hostname}`}, ${age} ago: ${causeText(slot)}`,
+      `    ${outcomeText(slot, Now)}${time}`,
+    );
+  }
+  if (MoreSlots > 0) lines.push(`  and ${MoreSlots} more`);
+  if (Log !== undefined) {
+    const notes = Log.Note ?? (Log.Lines.length === 0 ? 'the log is empty' : []);
+    lines.push(
+      '',
+      `Last log lines of ${Slots[0]?.Name} (task ${Log.TaskID}):`,
+      ...Log.Lines.map((line) => `  | ${line}`),
+      ...[notes].flat().map((note) => `  ${note.replaceAll('\n', ' ')}`),
+    );
+  }
+  return `${lines.map(printable).join('\n')}\n`;
+}

@@ -1,0 +1,51 @@
+// Describes the failures of a service in sentences that the CLI and the dashboard share.
+import type { FailedSlotJson, FailuresJson } from './api/advice.ts';
+
+/** Returns a summary such as `at least 4 recent failures in 2 replicas`. */
+export function failureSummary({ Failures, Truncated, Slots, MoreSlots }: FailuresJson): string {
+  const replicas = Slots.length + MoreSlots;
+  const count = `${Truncated ? 'at least ' : ''}${Failures} recent failure${Failures === 1 ? '' : 's'}`;
+  return replicas === 1 ? count : `${count} in ${replicas} replicas`;
+}
+
+/** Returns why a task failed, such as `exit code 139 (SIGSEGV)`. */
+export function causeText(slot: FailedSlotJson): string {
+  const { Cause, ExitCode, Signal, MemoryLimitBytes, Error: message } = slot;
+  const exit = `exit code ${ExitCode}${Signal === undefined ? '' : ` (${Signal})`}`;
+  switch (Cause) {
+    case 'exit': {
+      if (ExitCode === 0) return `${exit}: the process finished, but a service must keep running`;
+      return `${exit}${message.replace(/^task: non-zero exit \(-?\d+\)/, '')}`;
+    }
+    case 'out-of-memory': {
+      const limit =
+        MemoryLimitBytes === undefined
+          ? 'no memory limit'
+          : `limit ${Math.round(MemoryLimitBytes / 2 ** 20)} MiB`;
+      return `${exit}: out of memory (${limit})`;
+    }
+    case 'unhealthy':
+      return `health check failed${message.replace(/^task: unhealthy container(: $)?/, '')}`;
+    case 'rejected':
+      return `rejected: ${message}`;
+    default:
+      return message;
+  }
+}
+
+/** Returns what follows a failure, such as `next attempt in 12s (backoff 30s)`. `now` is the manager's time. */
+export function outcomeText(slot: FailedSlotJson, now: string): string {
+  const { Outcome, BackoffMs = 0, NextAttempt = now } = slot;
+  if (Outcome !== 'waiting') return OUTCOMES[Outcome] ?? Outcome;
+  const inSeconds = Math.ceil((Date.parse(NextAttempt) - Date.parse(now)) / 1000);
+  const backoff = BackoffMs < 950 ? (BackoffMs / 1000).toFixed(1) : Math.round(BackoffMs / 1000);
+  return `next attempt in ${Math.max(0, inSeconds)}s (backoff ${backoff}s)`;
+}
+
+const OUTCOMES: Readonly<Record<string, string>> = {
+  starting: 'a replacement is starting',
+  running: 'a replacement is running',
+  completed: 'a replacement has completed',
+  stopped: 'no replacement is needed',
+  abandoned: 'the restart policy allows no further attempt',
+};

@@ -1,0 +1,70 @@
+import test from 'ava';
+import fc from 'fast-check';
+import {
+  countersOf,
+  INITIAL_COUNTERS,
+  sampleBetween,
+} from '../../../../agent/containers/usage/counters.ts';
+import '../../../support/properties.ts';
+
+const read = (files: Record<string, string>) => (_: string, file: string) => files[file] ?? '';
+const V2 = {
+  'cpu.stat': 'usage_usec 2000\nuser_usec 1500\nnr_periods 10\nnr_throttled 4\n',
+  'memory.current': '900\n',
+  'memory.stat': 'anon 500\ninactive_file 300\n',
+  'memory.events': 'max 7\noom 2\noom_kill 1\n',
+};
+const EXPECTED = {
+  ...{ cpuNs: 2e6, periods: 10, throttled: 4, oomKills: 1 },
+  ...{ workingSetBytes: 600, inactiveFileBytes: 300, peakBytes: 1200 },
+};
+
+test('countersOf() reads cgroup v1 and v2', (t) => {
+  const v1 = {
+    'cpuacct.usage': '2000000\n',
+    'cpu.stat': 'nr_periods 10\nnr_throttled 4\nthrottled_time 5\n',
+    'memory.usage_in_bytes': '900\n',
+    'memory.max_usage_in_bytes': '1200\n',
+    'memory.stat': 'inactive_file 1\ntotal_inactive_file 300\n',
+    'memory.oom_control': 'oom_kill_disable 0\nunder_oom 0\noom_kill 1\n',
+  };
+  t.deepEqual(countersOf(1, read(v1)), EXPECTED);
+  t.deepEqual(countersOf(2, read({ ...V2, 'memory.peak': '1200\n' })), EXPECTED);
+  t.deepEqual(countersOf(2, read(V2)), { ...EXPECTED, peakBytes: undefined });
+  t.is(countersOf(2, read({})), undefined);
+});
+
+test('sampleBetween() attributes an OOM kill to the limit only if the task reached it', (t) => {
+  const killedAt = (peakBytes: number | undefined, memoryBytes: number) =>
+    sampleBetween(INITIAL_COUNTERS, { ...EXPECTED, peakBytes }, 1, { nanoCpus: 0, memoryBytes })
+      .oomBytes;
+  t.deepEqual(
+    [killedAt(1200, 1250), killedAt(undefined, 1250), killedAt(1200, 9000), killedAt(1200, 0)],
+    [1250, 1250, 1200, 1200],
+  );
+});
+
+test('sampleBetween() reports a spike once, and the working set afterwards', (t) => {
+  const limits = { nanoCpus: 0, memoryBytes: 0 };
+  const after = { ...EXPECTED, oomKills: 0 };
+  t.is(sampleBetween(INITIAL_COUNTERS, after, 60_000, limits).memoryBytes, 900);
+  t.is(sampleBetween(after, after, 60_000, limits).memoryBytes, 600);
+});
+
+test('malformed cgroup files never give a sample that JSON cannot store', (t) => {
+  const keys = fc.constantFrom('', 'usage_usec ', 'nr_periods ', 'inactive_file ', 'oom_kill ');
+  const text = fc
+    .tuple(keys, fc.oneof(fc.string(), fc.nat().map(String)))
+    .map((all) => all.join(''));
+  fc.assert(
+    fc.property(fc.constantFrom(1 as const, 2 as const), fc.func(text), (version, files) => {
+      const counters = countersOf(version, files) ?? INITIAL_COUNTERS;
+      const sample = sampleBetween(INITIAL_COUNTERS, counters, 2_000, {
+        nanoCpus: 0,
+        memoryBytes: 0,
+      });
+      return Object.values(sample).every((value) => Number.isFinite(value ?? 0));
+    }),
+  );
+  t.pass();
+});
