@@ -383,7 +383,9 @@ export class AuthorizedControl {
     try {
       const object = typeof about === 'function' ? about() : about;
       if (object === undefined) return { kind: 'cluster', name: '', id: '' };
-      const { name } = subjectOf(this.#deps.store, object);
+      const { kind } = object;
+      const name =
+        kind?.$case === 'certificate' ? kind.value.id : subjectOf(this.#deps.store, object).name;
       return { kind: object.kind?.$case ?? '', name, id: object.kind?.value.id ?? '' };
     } catch (error) {
       if (isShoalError(error)) return { kind: '', name: '', id: '' };

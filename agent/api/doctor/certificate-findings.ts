@@ -5,7 +5,7 @@ import type {
 import { ok, problem, warning } from './finding.ts';
 import type { Finding } from './types.ts';
 
-const CHECK = 'certificates';
+const CHECK = 'https';
 const MAX_FINDINGS = 20;
 const LIST = 'run "shoal ingress certificate ls"';
 

@@ -1,5 +1,5 @@
 // Adapts the acme-client package, which signs the requests and handles nonces and external account binding. Import this
-// file lazily, because the package takes about 30 MB of memory.
+// file lazily, because the package takes about 35 MB of memory.
 import { AsyncLocalStorage } from 'node:async_hooks';
 import acme, { type Client, type Order } from 'acme-client';
 import type { Clock } from '../../../shared/clock.ts';

@@ -76,13 +76,10 @@ export class AcmeTransport {
     } catch (error) {
       this.#signal.throwIfAborted();
       const { code = '' } = error as { code?: string };
-      const advice = /SELF_SIGNED|UNABLE_TO_(GET|VERIFY)/.test(code)
-        ? ': pass its root certificate to "shoal ingress acme enable --ca-root"'
-        : '';
-      throw new Error(
-        `cannot reach the ACME server ${url.host}: ${messageOf(error) || code}${advice}`,
-        { cause: error },
-      );
+      const reason = /SELF_SIGNED|UNABLE_TO_(GET|VERIFY)/.test(code)
+        ? 'its certificate is signed by an unknown authority: pass the root certificate to "shoal ingress acme enable --ca-root"'
+        : messageOf(error) || code;
+      throw new Error(`cannot reach the ACME server ${url.host}: ${reason}`, { cause: error });
     }
   }
 }

@@ -6,6 +6,8 @@ import { fromPem, toPem } from '../pem.ts';
 import { keyToPem } from './x509.ts';
 
 const MAX_BYTES = 64 * 1024;
+/** HAProxy receives a chain and its key in a single buffer of 16 KiB. */
+const MAX_SERVED_BYTES = 15_000;
 const MAX_CERTIFICATES = 10;
 const MIN_RSA_BITS = 2048;
 const MAX_ISSUER_LENGTH = 100;
@@ -34,6 +36,11 @@ export function readBundle(data: Uint8Array): CertificateBundle {
     .map(({ raw }) => toPem('CERTIFICATE', raw))
     .join('');
   const keyPem = keyToPem(key);
+  if (chainPem.length + keyPem.length > MAX_SERVED_BYTES) {
+    throw invalid(
+      `its chain and key are larger than ${MAX_SERVED_BYTES} bytes: omit the root certificate, or use fewer names`,
+    );
+  }
   try {
     createSecureContext({ cert: chainPem, key: keyPem });
   } catch (error) {

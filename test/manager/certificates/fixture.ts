@@ -72,5 +72,3 @@ export async function certificateFixture(nowMs?: number) {
     },
   };
 }
-
-export type CertificateFixture = Awaited<ReturnType<typeof certificateFixture>>;

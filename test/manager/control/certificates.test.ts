@@ -109,6 +109,6 @@ test('users see and renew only the certificates in their scope, and a renewal is
   t.like((await audit.read(AuditQuery.fromPartial({}))).at(-1), {
     action: 'renew',
     kind: 'certificate',
-    id: hosts.shop_web,
+    name: hosts.shop_web,
   });
 });

@@ -48,6 +48,7 @@ test('readBundle() explains why a file is unusable', (t) => {
     ...pem,
     type: 'pkcs1',
   });
+  const huge = issueRouteCertificate('a.'.repeat(6_000), intermediate, Date.now());
   const cases: [string, RegExp][] = [
     ['', /no PEM certificate/],
     [cert, /no PEM private key/],
@@ -57,6 +58,7 @@ test('readBundle() explains why a file is unusable', (t) => {
     [cert + weak, /at least 2048 bits/],
     [key + cert + ca.slice(0, 200), /truncated/],
     [cert.repeat(11) + key, /more than 10/],
+    [huge.chainPem + huge.keyPem, /larger than 15000 bytes/],
     [all.padEnd(70_000), /larger than 64 KiB/],
   ];
   for (const [file, message] of cases)

@@ -10,6 +10,7 @@ import { changeCluster, readCluster } from './cluster.ts';
 
 type Deps = Pick<EngineDeps, 'access' | 'membership'>;
 
+const MAX_HOST_LENGTH = 253;
 const DISABLED = AcmeSettings.fromPartial({});
 
 /** Routes for the certificates of HTTP routes. Docker has no equivalent. */
@@ -33,6 +34,8 @@ export function certificateRoutes(deps: Deps): Route[] {
       'POST /cluster/ingress/certificates/{host}/renew',
       async (call) => {
         const host = (call.params.host ?? '').toLowerCase();
+        if (host.length > MAX_HOST_LENGTH)
+          throw new HttpError(400, `a host name has at most ${MAX_HOST_LENGTH} characters`);
         await deps.access.control(call.caller).renewCertificate(host, call.signal);
         return empty();
       },

@@ -54,7 +54,7 @@ async function checkCertificates(
     signal.throwIfAborted();
     return [
       warning(
-        'certificates',
+        'https',
         `cannot read the certificates: ${messageOf(error)}`,
         'make sure that the cluster has a leader',
       ),
