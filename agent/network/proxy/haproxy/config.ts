@@ -1,7 +1,14 @@
 import { backendName } from './backend-pool.ts';
 import type { Layout } from './layout.ts';
 import { DEFAULT_TIMEOUT_MS } from './route-entries.ts';
-import { BUCKET_MAP, backendRules, ERROR_PAGES, frontendRules, HOLD_SCRIPT } from './rules.ts';
+import {
+  BUCKET_MAP,
+  backendRules,
+  ERROR_PAGES,
+  frontendRules,
+  holdScript,
+  SERVER_OPTIONS,
+} from './rules.ts';
 import { MAPS, type Tables } from './tables.ts';
 import type { ProxyProcess } from './types.ts';
 
@@ -12,7 +19,7 @@ export type ProcessOptions = Readonly<{
 }>;
 
 /** Entries of the table `activity` expire after this time without a request. */
-export const ACTIVITY_EXPIRY_MS = 5000;
+export const ACTIVITY_EXPIRY_MS = 15_000;
 
 /** Returns the part of the configuration that does not depend on the routes. */
 export function baseConfig({ layout, listeners, threads }: ProcessOptions): string {
@@ -76,10 +83,10 @@ export function baseConfig({ layout, listeners, threads }: ProcessOptions): stri
     section('defaults routes', [
       'mode http',
       'balance leastconn',
-      'timeout connect 1s',
+      'timeout connect 500ms',
       `timeout server ${DEFAULT_TIMEOUT_MS}ms`,
       'timeout tunnel 24h',
-      'retries 3',
+      'retries 6',
       'option redispatch 1',
       'retry-on conn-failure empty-response',
       // Detects a lost node while a request waits for its response.
@@ -108,7 +115,7 @@ export function renderFiles(
     .set(layout.loaded, lines([['version', version], ['backends', `${backends}`], ...realms]))
     .set(layout.certificateList, lines(hosts.map((host) => [layout.certificate(host), host])))
     .set(layout.buckets, BUCKET_MAP)
-    .set(layout.script, HOLD_SCRIPT)
+    .set(layout.script, holdScript(layout))
     .set(layout.config, baseConfig(options) + backendSections(tables, backends) + userList(tables));
 }
 
@@ -119,7 +126,7 @@ function backendSections(tables: Tables, count: number): string {
     return section(`backend ${name}`, [
       'use-server %[var(txn.task)] if { var(txn.task) -m found }',
       ...(servers.get(name) ?? []).map(
-        ([key, target]) => `server ${key.slice(name.length + 1)} ${target}`,
+        ([key, target]) => `server ${key.slice(name.length + 1)} ${target} ${SERVER_OPTIONS}`,
       ),
     ]);
   }).join('');

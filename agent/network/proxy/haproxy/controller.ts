@@ -13,7 +13,7 @@ import { DesiredState } from './desired-state.ts';
 import { Master } from './master.ts';
 import { Meter } from './meter.ts';
 import type { Digest } from './route-entries.ts';
-import { HOLD_SCRIPT } from './rules.ts';
+import { holdScript } from './rules.ts';
 import {
   applyChanges,
   deleteIdleServers,
@@ -64,7 +64,7 @@ export class HaproxyController implements Haproxy {
     this.#meter = new Meter(options.clock, (backend) => this.#desired?.state.useOf(backend));
     this.#run = async (commands) =>
       commands.length === 0 ? [] : options.sockets.run(options.layout.workerSocket, commands);
-    this.#version = options.digest(baseConfig(options) + HOLD_SCRIPT);
+    this.#version = options.digest(baseConfig(options) + holdScript(options.layout));
   }
 
   apply(update: ProxyUpdate): Promise<void> {
@@ -110,7 +110,11 @@ export class HaproxyController implements Haproxy {
     const backends = Number(worker?.loaded.get('backends')) || 0;
     const pool = new BackendPool(backends, worker?.tables.of('owners'));
     const state = new DesiredState(pool, digest, log);
-    const installed = worker?.tables.of('certificates') ?? new Map();
+    const installed = new Map(
+      [...(worker?.tables.of('certificates') ?? [])].filter(([host]) =>
+        worker?.certificates.has(layout.certificate(host)),
+      ),
+    );
     return { state, certificates: new Certificates(this.#options, state.tables, installed) };
   }
 

@@ -23,6 +23,8 @@ export class DesiredState {
   readonly #log: Log;
   readonly #plans = new Map<string, readonly RoutePlan[]>();
   readonly #plansByHost = new Map<string, Set<RoutePlan>>();
+  /** Owners whose backends are released after the update. Until it is in effect, requests still reach them. */
+  readonly #unused: string[] = [];
 
   constructor(pool: BackendPool, digest: Digest, log: Log) {
     this.pool = pool;
@@ -39,6 +41,7 @@ export class DesiredState {
     }
     for (const [id, service] of services) this.#setService(id, service);
     for (const [token, answer] of challenges) this.#setChallenge(token, answer);
+    for (const owner of this.#unused.splice(0)) this.pool.release(owner);
     if (complete) this.pool.retain(new Set(this.tables.of('owners').values()));
   }
 
@@ -67,7 +70,7 @@ export class DesiredState {
     else this.#plans.set(id, plans);
     const kept = new Set(plans.flatMap(({ owners }) => owners));
     for (const owner of before.flatMap(({ owners }) => owners)) {
-      if (!kept.has(owner)) this.pool.release(owner);
+      if (!kept.has(owner)) this.#unused.push(owner);
     }
     this.tables.replace(
       `service ${id}`,

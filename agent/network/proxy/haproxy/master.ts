@@ -53,8 +53,10 @@ export class Master {
 
   /** Starts a worker with the current files, and waits until the previous worker routes no more requests. */
   async reload(): Promise<void> {
-    const before = await this.#processes();
-    if (before === undefined) throw new ShoalError('unavailable', 'HAProxy has no worker');
+    const before = await this.#poll(START_TIMEOUT_MS, async () => {
+      return (await this.#options.process.isRunning()) && this.#processes();
+    });
+    if (before === false) throw new ShoalError('unavailable', 'HAProxy has no worker');
     await this.#ask('reload');
     let after = before;
     const isDone = await this.#poll(START_TIMEOUT_MS, async () => {
@@ -93,7 +95,7 @@ export class Master {
   }
 
   /** Repeats `check` until it returns a result. Returns false after the timeout. */
-  async #poll(timeoutMs: number, check: () => Promise<boolean | undefined>): Promise<boolean> {
+  async #poll<T>(timeoutMs: number, check: () => Promise<T | undefined>): Promise<T | false> {
     const { clock } = this.#options;
     const deadlineMs = clock.monotonicMs() + timeoutMs;
     for (;;) {

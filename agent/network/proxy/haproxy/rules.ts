@@ -17,6 +17,11 @@ const MAX_TRUSTED_HOPS = 3;
 /** Above this request rate per backend, the latency of one request in `SAMPLING` is recorded. */
 const FULL_SAMPLING_RATE = 64;
 const SAMPLING = 32;
+/** Up to this request rate per backend, HAProxy keeps a copy of each safe request to resend it. That costs 15% more CPU. */
+const MAX_REPLAY_RATE = 1000;
+
+/** Closes idle connections before the tasks do, and soon after a task is removed. */
+export const SERVER_OPTIONS = 'pool-purge-delay 1s';
 
 const found = (sample: string) => `{ ${sample} -m found }`;
 const field = (name: (typeof FIELDS)[number]) =>
@@ -49,13 +54,12 @@ export function frontendRules(frontend: Frontend, layout: Layout): string[] {
     `http-request set-var(txn.owner) var(txn.backend),map(${layout.map('owners')})`,
     ...bodyRules(),
     ...holdRules(),
-    'http-request allow if { stopping }',
-    // The backend can have been assigned to another route while the request waited.
-    `${reject(503, 'The route was removed.')} unless { var(txn.backend),map(${layout.map('owners')}),strcmp(txn.owner) eq 0 }`,
+    // If the route was removed while the request waited, its backend can belong to another route by now.
+    `http-request set-var(txn.stale) bool(1) unless { var(txn.backend),map(${layout.map('owners')}),strcmp(txn.owner) eq 0 }`,
     ...taskRules(layout),
-    `use_backend relay-h2 if { stopping } { fc_http_major eq 2 } !${found('req.hdr(upgrade)')}`,
-    'use_backend relay-h1 if { stopping }',
-    'use_backend %[var(txn.backend)]',
+    `use_backend %[var(txn.backend)] unless { stopping } || ${found('var(txn.stale)')}`,
+    `use_backend relay-h2 if { fc_http_major eq 2 } !${found('req.hdr(upgrade)')}`,
+    'default_backend relay-h1',
   ];
 }
 
@@ -80,13 +84,15 @@ function clientRules(scheme: 'http' | 'https', layout: Layout): string[] {
     `tcp-request connection expect-proxy layer4 if ${isPeer('src', 'protocol-peers')}`,
     `tcp-request session set-var(sess.trusted) bool(1) if ${isPeer('src', 'header-peers')}`,
     'tcp-request session set-var-fmt(sess.client) %[src]',
-    `http-request set-var(txn.backend) req.fhdr(host),field(1,:),map(${layout.map(`direct-${scheme}`)}) unless ${supplied} || { path_beg ${ACME_PATH} }`,
+    `http-request set-var(txn.backend) req.fhdr(host),field(1,:),map(${layout.map(`direct-${scheme}`)}) unless ${supplied} || ${found('req.hdr(upgrade)')} || { path_beg ${ACME_PATH} }`,
     ...forward('%[var(sess.client)]', scheme, ` if ${direct}`),
     `http-request allow if ${direct}`,
 
     'http-request set-var(txn.client) src',
     ...hops,
     `http-request set-var(txn.scheme) req.hdr(x-forwarded-proto,-1),lower if ${trusted} { req.hdr(x-forwarded-proto,-1) -i -m str http https }`,
+    // After an upgrade to HTTP/2, the client could send the task requests that no rule checks.
+    'http-request del-header upgrade if { req.fhdr(upgrade) -i -m sub h2 }',
     // Some servers treat underscores in header names as dashes.
     `http-request del-header ^(forwarded|x[-_]forwarded[-_].*|x[-_]real[-_]ip)$ -m reg if ${supplied}`,
     ...forward('%[var(txn.client)]', `%[var(txn.scheme,${scheme})]`, ''),
@@ -187,14 +193,18 @@ function holdRules(): string[] {
   ];
 }
 
-/** Waits for the backend's first server. The message wakes shoald, and the polling slows as more requests wait. */
-export const HOLD_SCRIPT = `core.register_action("hold", { "http-req" }, function(txn)
+/** Waits for the backend's first server, a reload or the route's removal. The message wakes shoald, and the polling slows as more requests wait. */
+export const holdScript = (
+  layout: Layout,
+) => `local owners = Map.new("${layout.map('owners')}", Map._str)
+core.register_action("hold", { "http-req" }, function(txn)
   local backend = txn:get_var("txn.backend")
   local deadline = txn.f:date(0, "ms") + math.min(tonumber(txn:get_var("txn.patience")), ${MAX_HOLD_MS})
   core.Debug("held")
   while txn.c:nbsrv(backend) == 0 and txn.f:date(0, "ms") < deadline do
     local stopping = txn.f:stopping()
     if stopping == true or stopping == 1 then return end
+    if owners:lookup(backend) ~= txn:get_var("txn.owner") then return end
     core.msleep(4 + txn.f:sc2_conn_cur() // 20)
   end
 end)
@@ -217,7 +227,7 @@ function taskRules(layout: Layout): string[] {
 
 /** The rules of every route's backend. The table `activity` lists the backends in use and counts their latencies. */
 export const backendRules = (layout: Layout) => [
-  'http-request disable-l7-retry unless { method GET HEAD OPTIONS }',
+  `http-request disable-l7-retry if { be_sess_rate gt ${MAX_REPLAY_RATE} } || !{ method GET HEAD OPTIONS }`,
   `http-request set-timeout server ${field('timeoutMs')}`,
   `http-request track-sc0 be_name table activity if { rand(${SAMPLING}) eq 0 } || { be_sess_rate le ${FULL_SAMPLING_RATE} }`,
   `http-response add-header set-cookie "${COOKIE}=%s; Path=%[var(txn.cookie)]; HttpOnly; SameSite=Lax" if ${found('var(txn.cookie)')} !{ srv_name,strcmp(txn.task) eq 0 }`,

@@ -2,6 +2,7 @@
 
 import { ShoalError } from '../../../../shared/errors.ts';
 import type { Layout } from './layout.ts';
+import { SERVER_OPTIONS } from './rules.ts';
 import { type Change, MAPS, Tables } from './tables.ts';
 
 /** Connects to HAProxy's sockets. */
@@ -77,7 +78,7 @@ export async function applyChanges(
   }
   await expectSuccess(run, [
     ...added.flatMap(({ key, to }) => [
-      ...(worker.disabled.delete(key) ? [] : [`add server ${key} ${to}`]),
+      ...(worker.disabled.delete(key) ? [] : [`add server ${key} ${to} ${SERVER_OPTIONS}`]),
       `enable server ${key}`,
     ]),
     ...writes,

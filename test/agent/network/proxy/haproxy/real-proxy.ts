@@ -13,6 +13,7 @@ import type { Haproxy, ProxyProcess } from '../../../../../agent/network/proxy/h
 import { systemClock } from '../../../../../shared/io/system.ts';
 import { silentLog } from '../../../../../shared/log.ts';
 import { freePort } from '../../../../support/ports.ts';
+import { until } from '../../../../support/until.ts';
 
 export type Reply = Readonly<{ status: number; headers: IncomingHttpHeaders; body: string }>;
 export type Request = RequestOptions & {
@@ -55,7 +56,8 @@ export class RealProxy implements ProxyProcess {
     const fds = servers.map((server): number => Reflect.get(server, '_handle').fd);
     const errors = process.env.SHOAL_TEST_HAPROXY_LOG ? 'inherit' : 'ignore';
     this.args = args;
-    this.#child = spawn(process.env.SHOAL_TEST_HAPROXY ?? '/usr/sbin/haproxy', args, {
+    const binary = process.env.SHOAL_TEST_HAPROXY ?? '/usr/sbin/haproxy';
+    this.#child = spawn('/usr/bin/setpriv', ['--pdeathsig', 'TERM', binary, ...args], {
       stdio: ['ignore', 'ignore', errors, ...fds],
     }).on('exit', () => {
       this.#child = undefined;
@@ -82,16 +84,22 @@ export class RealProxy implements ProxyProcess {
     rmSync(this.directory, { recursive: true });
   }
 
-  async processes() {
-    const processes = parseProcesses(
-      await unixSockets.ask(`${this.directory}/master`, 'show proc'),
+  processes() {
+    return until('a worker', async () =>
+      parseProcesses(await unixSockets.ask(`${this.directory}/master`, 'show proc')),
     );
-    if (processes === undefined) throw new Error('HAProxy has no worker');
-    return processes;
   }
 
   async command(command: string): Promise<string> {
     return (await unixSockets.run(`${this.directory}/worker`, [command])).join('');
+  }
+
+  /** Waits until the number of requests in progress is `count`. A request can end after its response has arrived. */
+  async settle(count = 0): Promise<void> {
+    await until(
+      `${count} requests`,
+      async () => (await this.command('show sess')).split(' fe=http').length === count + 1,
+    );
   }
 
   /** Uses HTTPS if the request has a `ca`. */

@@ -1,4 +1,5 @@
 import { once } from 'node:events';
+import { Agent } from 'node:http';
 import { connect as connectHttp2, createServer as createHttp2Server } from 'node:http2';
 import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
@@ -49,13 +50,14 @@ test.serial('routes by host name, wildcard and longest path prefix', async (t) =
     ['only.w.test', '/x/../internal', 400],
     ['x.y.w.test', '/', 404],
     ['w.test', '/', 404],
-    ['a.test/api', '/', 404],
     ['empty.test', '/', 503],
   ] as const) {
     const reply = await real.send(host, path);
     t.is(reply.status === 200 ? echoOf(reply).task : reply.status, expected, host + path);
     if (reply.status === 200) t.is(echoOf(reply).url, path);
   }
+  // HAProxy 3.0 rejects this host name before any rule runs.
+  t.true([400, 404].includes((await real.send('a.test/api')).status));
   t.regex((await real.send('w.test')).body, /^No route matches/);
   t.regex((await real.send('empty.test')).body, /no task that is ready/);
 });
@@ -168,6 +170,7 @@ test.serial('accepts a client address only from a trusted load balancer', async 
     X_Forwarded_For: '203.0.113.1',
     'X-Real-IP': '203.0.113.1',
     Forwarded: 'for=203.0.113.1',
+    Upgrade: 'h2c',
   };
   const forwarded = (client: string, proto: string) => ({
     host: 'a.test',
@@ -373,6 +376,7 @@ test.serial(
     t.is(echoOf(moved).task, 4);
     t.is(moved.headers['set-cookie']?.length, 1);
 
+    await real.settle();
     const abort = new AbortController();
     const hanging = real.send('a.test', '/hang', { signal: abort.signal });
     await until(
@@ -380,7 +384,10 @@ test.serial(
       async () => (await real.command('show stat')).match(/^b\d+,\w{24},0,0,1,/m) ?? false,
     );
     const tasks = new Set<number>();
-    for (let i = 0; i < 6; i++) tasks.add(echoOf(await real.send('a.test')).task);
+    for (let i = 0; i < 6; i++) {
+      await real.settle(1);
+      tasks.add(echoOf(await real.send('a.test')).task);
+    }
     t.is(tasks.size, 1);
     abort.abort();
     await t.throwsAsync(hanging);
@@ -420,9 +427,11 @@ test.serial('gives canary tasks their share, and measures them separately', asyn
     updateOf({
       site: serviceOf([routeOf('a.test', port)], tasks, { canary: { taskIds: ['t3'], share } }),
     });
+  const agent = new Agent({ keepAlive: true });
   const canaryHits = async (count: number) => {
     let hits = 0;
-    for (let i = 0; i < count; i++) hits += Number(echoOf(await real.send('a.test')).task === 3);
+    for (let i = 0; i < count; i++)
+      hits += Number(echoOf(await real.send('a.test', '/', { agent })).task === 3);
     return hits;
   };
   await real.proxy.apply({ ...site(0), complete: true });
@@ -430,6 +439,7 @@ test.serial('gives canary tasks their share, and measures them separately', asyn
   await real.send('a.test', '/fail');
   await real.proxy.apply(site(1));
   await real.send('a.test', '/slow');
+  await real.settle();
   const { routes } = await real.proxy.sample();
   const [stable, canary] = routes.sort((a, b) => Number(a.canary) - Number(b.canary));
   t.like(stable, { serviceId: 'site', route: 'default', canary: false, requests: 11, errors: 1 });

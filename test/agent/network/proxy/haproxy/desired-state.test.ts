@@ -1,0 +1,252 @@
+import { hash } from 'node:crypto';
+import test from 'ava';
+import { BackendPool } from '../../../../../agent/network/proxy/haproxy/backend-pool.ts';
+import { renderFiles } from '../../../../../agent/network/proxy/haproxy/config.ts';
+import { DesiredState } from '../../../../../agent/network/proxy/haproxy/desired-state.ts';
+import { layoutOf } from '../../../../../agent/network/proxy/haproxy/layout.ts';
+import {
+  applyChanges,
+  parseProcesses,
+  parseStats,
+  parseStickTable,
+  readWorker,
+} from '../../../../../agent/network/proxy/haproxy/runtime-api.ts';
+import { Tables } from '../../../../../agent/network/proxy/haproxy/tables.ts';
+import { isUsableLogin, pemBundleOf } from '../../../../../agent/network/proxy/haproxy/validate.ts';
+import type { ProxyUpdate } from '../../../../../agent/network/proxy/types.ts';
+import { HttpIngressSettings } from '../../../../../shared/gen/shoal/v1/ingress.ts';
+import { silentLog } from '../../../../../shared/log.ts';
+import fc from '../../../../support/properties.ts';
+import { routeOf, serviceOf, updateOf } from './updates.ts';
+
+const layout = layoutOf({ directory: '/run/proxy', socketDirectory: '/run/sockets' });
+const options = { layout, listeners: { http: [3], https: [4] }, threads: 1 };
+const HASH = `$6$salt$${'a'.repeat(86)}`;
+
+/** Returns the desired state, a model of the worker, and a function that returns the commands for an update. */
+function model() {
+  const state = new DesiredState(
+    new BackendPool(),
+    (text) => hash('sha256', text).slice(0, 24),
+    silentLog,
+  );
+  const worker = {
+    tables: new Tables(),
+    disabled: new Set<string>(),
+    loaded: new Map(),
+    certificates: new Set<string>(),
+  };
+  const apply = async (update: ProxyUpdate) => {
+    const sent: string[] = [];
+    const run = async (commands: readonly string[]) => {
+      sent.push(...commands);
+      return commands.map(() => '');
+    };
+    state.update(update);
+    await applyChanges(run, layout, worker, state.tables.takeChanges(worker.tables));
+    return sent;
+  };
+  return { state, worker, apply };
+}
+
+test('a change among 1,000 routes needs only its own commands', async (t) => {
+  const { apply } = model();
+  const service = (index: number, tasks = [1], hold = false) =>
+    serviceOf([routeOf(`s${index}.test`, 80)], tasks, { hold });
+  const all = Object.fromEntries(Array.from({ length: 1000 }, (_, i) => [`s${i}`, service(i)]));
+  await apply(updateOf(all, { complete: true }));
+  t.deepEqual(await apply(updateOf(all, { complete: true })), []);
+  t.deepEqual(await apply(updateOf({ s7: service(7, [1], true) })), []);
+  const verbs = async (tasks: number[]) =>
+    (await apply(updateOf({ s7: service(7, tasks) }))).map((each) => each.split(' b7/')[0]);
+  t.deepEqual(await verbs([2]), ['add server', 'enable server', 'disable server']);
+  t.deepEqual(await verbs([1, 2]), ['enable server']);
+});
+
+test('an update does not give a removed route’s backend to another route', async (t) => {
+  const { state, apply } = model();
+  const service = (name: string) => serviceOf([routeOf(`${name}.test`, 80)]);
+  const names = Array.from({ length: state.pool.size }, (_, i) => `s${i}`);
+  await apply(updateOf(Object.fromEntries(names.map((name) => [name, service(name)]))));
+  await apply(updateOf({ s0: undefined, next: service('next') }));
+  t.is(state.useOf('b0'), undefined);
+  t.is(state.pool.size, 2 * names.length);
+});
+
+test('any sequence of updates results in the same tables as one complete update', async (t) => {
+  const ids = ['a', 'b', 'c'] as const;
+  const service = (id: string) =>
+    fc
+      .record({
+        hosts: fc.subarray(['x.test', '*.x.test'], { minLength: 1 }),
+        allow: fc.subarray(['10.0.0.0/7', '::/0']),
+        sticky: fc.boolean(),
+        tasks: fc.subarray([1, 2, 3]),
+        taskIds: fc.subarray(['t1', 't2']),
+        hold: fc.boolean(),
+      })
+      .map(({ tasks, taskIds, hold, ...fields }) =>
+        serviceOf([routeOf('', 80, { ...fields, path: id === 'a' ? '/' : `/${id}` })], tasks, {
+          hold,
+          canary: { taskIds, share: 0.1 },
+        }),
+      );
+  const change = fc.record(
+    Object.fromEntries(ids.map((id) => [id, fc.option(service(id), { nil: undefined })])),
+    { requiredKeys: [] },
+  );
+  // The choice of backends depends on the order of the updates, so their owners replace their names.
+  const contents = (tables: Tables) =>
+    Array.from(tables.entries(), (entry) =>
+      entry.join(' ').replace(/\bb\d+\b/g, (name) => `${tables.of('owners').get(name)}`),
+    ).sort();
+  await fc.assert(
+    fc.asyncProperty(fc.array(fc.tuple(change, fc.boolean())), async (steps) => {
+      const [stepwise, atOnce] = [model(), model()];
+      let services = {};
+      for (const [changed, complete] of steps) {
+        services = complete ? changed : { ...services, ...changed };
+        await stepwise.apply(updateOf(changed, { complete }));
+      }
+      await atOnce.apply(updateOf(services, { complete: true }));
+      t.deepEqual(contents(stepwise.worker.tables), contents(atOnce.worker.tables));
+    }),
+  );
+});
+
+const hostile = fc
+  .array(
+    fc.oneof(
+      fc.constantFrom(...'\n\r\t\0 ;#"\'\\$%{}|,<', '<<\n', '$HOME', 'INJECTED'),
+      fc.string({ unit: 'binary', maxLength: 2 }),
+    ),
+    { minLength: 1, maxLength: 4 },
+  )
+  .map((parts) => `${parts.join('')} INJECTED`);
+
+test('no value can inject configuration or runtime commands', async (t) => {
+  const strings = {
+    id: 'site',
+    name: 'default',
+    host: 'a.test',
+    path: '/a',
+    protocol: 'h2c',
+    range: '10.0.0.0/8',
+    user: 'ann',
+    hash: HASH,
+    task: 't1',
+    address: '10.0.0.1',
+    token: 'token',
+    answer: 'token.key',
+    peer: '10.0.0.0/8',
+  };
+  await fc.assert(
+    fc.asyncProperty(hostile, fc.nat(12), async (text, position) => {
+      for (const [field, valid] of Object.entries(strings)) {
+        const v = { ...strings, [field]: valid.slice(0, position) + text + valid.slice(position) };
+        const route = routeOf(v.host, 80, {
+          name: v.name,
+          path: v.path,
+          protocol: v.protocol,
+          sticky: true,
+          allow: [v.range],
+          basicAuth: { secret: text, hashes: { [v.user]: v.hash } },
+        });
+        const service = {
+          ...serviceOf([route], [], { serviceName: text }),
+          backends: new Map([[v.task, v.address]]),
+        };
+        const { state, apply } = model();
+        const commands = await apply(
+          updateOf(
+            { [v.id]: service },
+            {
+              settings: HttpIngressSettings.create({ trustedProxies: [v.peer] }),
+              challenges: new Map([[v.token, v.answer]]),
+            },
+          ),
+        );
+        const files = renderFiles(options, state.tables, 1, 'version');
+        t.false(
+          [...commands, ...files.values()].some((each) => each.includes('INJECTED')),
+          field,
+        );
+        t.deepEqual(
+          commands.filter(
+            (each) =>
+              !/^(add map \S+ \S+ \S+|(add|enable) server .*)$/.test(each) ||
+              /[^\w ./:*|,-]/.test(each),
+          ),
+          [],
+        );
+      }
+    }),
+  );
+});
+
+test('a certificate is reduced to PEM blocks, which cannot end the payload of a command', (t) => {
+  const block = (label: string, body: string) =>
+    `-----BEGIN ${label}-----\n${body}\n-----END ${label}-----\n`;
+  const body = fc.oneof(hostile, fc.stringMatching(/^[A-Za-z \n\r]{0,200}$/));
+  fc.assert(
+    fc.property(hostile, body, (text, inner) => {
+      const keyPem = text + block('PRIVATE KEY', 'AAAA') + text;
+      const chainPem = `${block('CERTIFICATE', inner)}\n\n${text}${block('CERTIFICATE', 'AAAA')}`;
+      t.regex(
+        pemBundleOf({ host: 'a.test', keyPem, chainPem }) ?? '',
+        /^((-----[A-Z ]+-----|[A-Za-z0-9+/=]{1,64})\n)+$/,
+      );
+    }),
+  );
+  t.is(
+    pemBundleOf({
+      host: 'a.test',
+      keyPem: block('PRIVATE KEY', 'AAAA'),
+      chainPem: block('CERTIFICATE', 'A'.repeat(15_000)),
+    }),
+    undefined,
+  );
+});
+
+test('accepts only password hashes that are supported and quick to verify', (t) => {
+  const digest = 'a'.repeat(53);
+  for (const [prefix, expected] of [
+    ['$2y$05$', true],
+    ['$2b$12$', true],
+    ['$2y$13$', false],
+    ['$5$salt$', true],
+    ['$6$rounds=656000$salt$', true],
+    ['$6$rounds=1000000$salt$', false],
+    ['$y$j9T$salt$', true],
+    ['$apr1$salt$', false],
+    ['{SHA}', false],
+    ['', false],
+  ] as const) {
+    t.is(isUsableLogin('ann', prefix + digest), expected, prefix);
+  }
+});
+
+test('the parsers of the runtime API accept any output', async (t) => {
+  const words = fc.constantFrom(
+    '\n',
+    ' ',
+    ',',
+    '#',
+    '0x1',
+    'b1',
+    'b1,BACKEND,',
+    'worker',
+    'master',
+    '7',
+    ' key=b1 ',
+    'conn_cnt=',
+  );
+  await fc.assert(
+    fc.asyncProperty(fc.array(fc.oneof(words, fc.string()), { maxLength: 40 }), async (parts) => {
+      const output = parts.join('');
+      for (const parse of [parseProcesses, parseStats, parseStickTable])
+        t.notThrows(() => parse(output));
+      await t.notThrowsAsync(readWorker(async (commands) => commands.map(() => output), layout));
+    }),
+  );
+});
