@@ -5,9 +5,6 @@ import { ceil } from '../ratio.ts';
 // load. The forecast may use the spare capacity that the reference would have used, but it does so only while the
 // service is overloaded or changes its count more often than the reference.
 
-export const REFERENCE_INTERVAL_MS = 15_000;
-export const REFERENCE_WINDOW_MS = 300_000;
-const REFERENCE_TOLERANCE = 0.1;
 /** The fraction of the reference's spare capacity that may be used. The rest covers errors in the estimate. */
 const SPARE_SHARE = 0.95;
 /** The balances are limited to what the reference accumulates in this time, on average. */
@@ -16,13 +13,25 @@ const MIN_CREDIT_LIMIT = 100;
 const MIN_PRESSURE_LIMIT = 10;
 /** The pressure from one second of overload while tasks are starting, relative to one change of the count. */
 const OVERLOAD_PRESSURE = 0.2;
+/** Churn builds up while the service changes its count more often than this multiple of the reference's changes. */
+const ALLOWED_CHANGES = 1.25;
 
-export const EMPTY_BUDGET: ForecastBudget = { spare: 0, changes: 0, credit: 0, pressure: 0 };
+export const EMPTY_BUDGET: ForecastBudget = {
+  spare: 0,
+  changes: 0,
+  credit: 0,
+  pressure: 0,
+  churn: 0,
+};
 
 export type Usage = Readonly<{
   demand: number;
   replicas: number;
   isChanged: boolean;
+  reference: number;
+  isReferenceChanged: boolean;
+  /** Whether the load varies by less than the tolerance. */
+  isSmooth: boolean;
   /** Whether the ready tasks are overloaded while more are starting. */
   isWaiting: boolean;
   seconds: number;
@@ -32,9 +41,6 @@ export type Usage = Readonly<{
 
 export class Budget {
   readonly state: { -readonly [K in keyof ForecastBudget]: number };
-  #reference: number | undefined;
-  #recommendations: { atMs: number; replicas: number }[] = [];
-  #changes = 0;
 
   constructor(stored: ForecastBudget) {
     this.state = { ...stored };
@@ -51,40 +57,27 @@ export class Budget {
     return Math.max(0, Math.min(1, 1 + this.state.credit / this.#creditLimit));
   }
 
-  /** Makes one decision of the reference. Call it once per REFERENCE_INTERVAL_MS. */
-  stepReference(
-    demand: number,
-    { min, max }: Readonly<{ min: number; max: number }>,
-    windowMs: number,
-    nowMs: number,
-  ): void {
-    const current = this.#reference ?? ceil(demand);
-    const isSteady = Math.abs(demand - current) <= REFERENCE_TOLERANCE * current;
-    const wanted = isSteady ? current : ceil(demand);
-    // Only recommendations that are higher than all later ones can be the window's maximum.
-    this.#recommendations = this.#recommendations.filter(
-      ({ atMs, replicas }) => replicas > wanted && atMs <= nowMs && nowMs - atMs < windowMs,
-    );
-    this.#recommendations.push({ atMs: nowMs, replicas: wanted });
-    const highest = this.#recommendations[0]?.replicas ?? wanted;
-    const next = Math.min(max, Math.max(1, min, wanted, Math.min(current, highest)));
-    if (this.#reference !== undefined && next !== current) this.#changes += 1;
-    this.#reference = next;
+  /** Reports whether a smooth load has caused clearly more changes than it did for the reference. */
+  get isChurning(): boolean {
+    return this.state.churn > this.#pressureLimit / 2;
   }
 
-  account({ demand, replicas, isChanged, isWaiting, seconds, weight }: Usage): void {
+  account(usage: Usage): void {
+    const { demand, replicas, isChanged, reference, isWaiting, isSmooth, seconds, weight } = usage;
+    const changes = Number(usage.isReferenceChanged);
     const { state } = this;
     const needed = Math.max(1, ceil(demand));
-    const allowed = Math.max(0, (this.#reference ?? needed) - needed);
+    const allowed = Math.max(0, reference - needed);
     const used = Math.max(0, replicas - needed);
     state.spare += weight * (allowed - state.spare);
-    state.changes += weight * (this.#changes / seconds - state.changes);
+    state.changes += weight * (changes / seconds - state.changes);
     const credit = state.credit + (SPARE_SHARE * allowed - used) * seconds;
     state.credit = Math.max(-this.#creditLimit, Math.min(this.#creditLimit, credit));
     const added = Number(isChanged) + (isWaiting ? OVERLOAD_PRESSURE * seconds : 0);
-    const pressure = state.pressure + added - this.#changes;
+    const pressure = state.pressure + added - changes;
     state.pressure = Math.max(0, Math.min(this.#pressureLimit, pressure));
-    this.#changes = 0;
+    const churn = isSmooth ? state.churn + Number(isChanged) - ALLOWED_CHANGES * changes : 0;
+    state.churn = Math.max(0, Math.min(this.#pressureLimit, churn));
   }
 
   get #creditLimit(): number {

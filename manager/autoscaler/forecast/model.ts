@@ -3,7 +3,7 @@ import type { AutoscaleSpec, LoadModel } from '../../../shared/gen/shoal/v1/auto
 import type { FilledAutoscaleSpec } from '../../../shared/model/autoscale/autoscale.ts';
 import { limitsAt } from '../limits.ts';
 import { GAP_MS } from '../memory.ts';
-import { Budget, EMPTY_BUDGET, REFERENCE_INTERVAL_MS, REFERENCE_WINDOW_MS } from './budget.ts';
+import { Budget, EMPTY_BUDGET } from './budget.ts';
 import { Gain, INITIAL_GAIN } from './gain.ts';
 import {
   extrapolate,
@@ -15,6 +15,7 @@ import {
   type Situation,
   SMOOTHING_MS,
 } from './outlook.ts';
+import { REFERENCE_INTERVAL_MS, REFERENCE_WINDOW_MS, Reference } from './reference.ts';
 import { type ExpectedRise, expectedRises, MINUTE_MS, RiseLog } from './rises.ts';
 
 /** The forecast applies once the load has been observed for this long. */
@@ -30,6 +31,8 @@ const MIN_SIGMAS = -1;
 const MAX_SIGMAS = 4;
 /** Below this share of the budget, the headroom fades to zero. */
 const FADE_SHARE = 0.1;
+/** A load is smooth if its standard deviation is below this fraction of its level. */
+const SMOOTH_DEVIATION = 0.1;
 const SURGE_SIGMAS = 3;
 /** Tasks for an expected rise are ready this long before the rise. */
 const RISE_MARGIN_MS = 15_000;
@@ -56,6 +59,7 @@ export class Model {
   #recent = 0;
   #smoothed: number | undefined;
   #atMs: number;
+  readonly #reference = new Reference();
   #referenceAtMs = Number.NEGATIVE_INFINITY;
   #changedAtMs = Number.NEGATIVE_INFINITY;
   readonly #gains: Readonly<Record<Growth, Gain>>;
@@ -118,18 +122,24 @@ export class Model {
     this.#noise += weight(SPREAD_MS) * (Math.abs(surprise) / scale - this.#noise);
     this.peak = Math.max(recent, this.peak * (1 - elapsedMs / (2 * LONG_TERM_MS)));
 
+    if (readyTasks > 0) this.#reference.observe(demand / readyTasks);
+    let isReferenceChanged = false;
     if (Math.abs(nowMs - this.#referenceAtMs) >= REFERENCE_INTERVAL_MS) {
       this.#referenceAtMs = nowMs;
       // A user who sets the scale-down window has chosen how much spare capacity to pay for.
       const windowNs = spec.down?.stabilizeNs;
       const windowMs = windowNs === undefined ? REFERENCE_WINDOW_MS : nsToMs(windowNs);
-      this.budget.stepReference(recent, limitsAt(rules, nowMs), windowMs, nowMs);
+      const { min, max } = limitsAt(rules, nowMs);
+      isReferenceChanged = this.#reference.step(recent, { min, max, windowMs, leadMs }, nowMs);
       this.#updateHeadroom();
     }
     this.budget.account({
       demand: recent,
       replicas,
       isChanged,
+      reference: this.#reference.replicas ?? 0,
+      isReferenceChanged,
+      isSmooth: this.deviation < SMOOTH_DEVIATION * this.level,
       isWaiting: readyTasks < replicas && demand > readyTasks * rules.fast.threshold,
       seconds: elapsedMs / 1000,
       weight: weight(LONG_TERM_MS),
@@ -146,13 +156,14 @@ export class Model {
       if (each.atMs > nowMs + leadMs + RISE_MARGIN_MS) break;
       if (each.demand > (rise?.demand ?? 0)) rise = each;
     }
-    const { solvency } = this.budget;
+    const { solvency, isChurning } = this.budget;
     const hasDownRules =
       spec.down?.stabilizeNs !== undefined || Boolean(spec.down?.policies.length);
     const isSettling = nowMs >= this.#changedAtMs && nowMs < this.#changedAtMs + SETTLE_MS;
     return {
       leadMs,
       headroom: this.headroom,
+      retained: isChurning && !hasDownRules ? (this.#reference.replicas ?? 0) : 0,
       rise,
       recent: this.#recent,
       smoothed,
@@ -162,7 +173,7 @@ export class Model {
         surge: rules.fast.disabled ? 0 : this.#gains.surge.value * solvency,
         trend: this.#gains.trend.value * solvency,
       },
-      drift: spec.toleranceUp === undefined ? rules.toleranceUp / 2 : undefined,
+      drift: spec.toleranceUp === undefined && !isChurning ? rules.toleranceUp / 2 : undefined,
       holdUntilMs: isSettling && !hasDownRules ? this.#changedAtMs + SETTLE_MS : 0,
     };
   }

@@ -34,6 +34,8 @@ export type Outlook = Readonly<{
   leadMs: number;
   /** The count that covers the usual bursts, or 0. */
   headroom: number;
+  /** Tasks up to this count are not removed, because the count has been changing too often. Otherwise it is 0. */
+  retained: number;
   /** The highest recurring rise for which tasks must be starting or running now. */
   rise: ExpectedRise | undefined;
   recent: number;
@@ -43,7 +45,7 @@ export type Outlook = Readonly<{
   peak: number;
   /** For each kind of growth, the fraction of the extrapolated growth that came true recently. */
   gains: Readonly<Record<Growth, number>>;
-  /** The lasting overload at which a task is added, or undefined if the spec sets the tolerance. */
+  /** The lasting overload at which a task is added, or undefined if only the tolerance applies. */
   drift: number | undefined;
   /** The count is not lowered before this time. It is 0 if the spec has its own rules for scaling down. */
   holdUntilMs: number;
@@ -78,7 +80,7 @@ export function extrapolate(
 
 /** Returns the highest count that any part of the forecast calls for. */
 export function floorOf(outlook: Outlook, situation: Situation): Floor {
-  const { headroom, rise, recent, smoothed, peak, gains, drift, leadMs } = outlook;
+  const { headroom, retained, rise, recent, smoothed, peak, gains, drift, leadMs } = outlook;
   const { demand, replicas, tolerance } = situation;
   let floor: Floor = {
     replicas: headroom,
@@ -87,6 +89,10 @@ export function floorOf(outlook: Outlook, situation: Situation): Floor {
   const raise = (load: number, why: () => string) => {
     if (ceil(load) > floor.replicas) floor = { replicas: ceil(load), why };
   };
+  raise(
+    Math.min(replicas, retained),
+    () => 'the load fluctuates, so tasks are kept for five minutes',
+  );
   if (rise !== undefined) raise(rise.demand, () => describeRise(rise, formatTime(rise.atMs)));
   for (const growth of GROWTHS) {
     const grown = gains[growth] * extrapolate(growth, outlook, situation);

@@ -444,6 +444,8 @@ export interface ForecastBudget {
   credit: number;
   /** Changes and overloads of the service, minus the changes of the reference. */
   pressure: number;
+  /** Changes of the service under a smooth load, minus a multiple of the changes of the reference. */
+  churn: number;
 }
 
 /** Decaying sums of the growth that was extrapolated, and of the growth that followed. */
@@ -4163,7 +4165,7 @@ export const LoadModel: MessageFns<LoadModel> = {
 };
 
 function createBaseForecastBudget(): ForecastBudget {
-  return { spare: 0, changes: 0, credit: 0, pressure: 0 };
+  return { spare: 0, changes: 0, credit: 0, pressure: 0, churn: 0 };
 }
 
 export const ForecastBudget: MessageFns<ForecastBudget> = {
@@ -4179,6 +4181,9 @@ export const ForecastBudget: MessageFns<ForecastBudget> = {
     }
     if (message.pressure !== 0) {
       writer.uint32(37).float(message.pressure);
+    }
+    if (message.churn !== 0) {
+      writer.uint32(45).float(message.churn);
     }
     return writer;
   },
@@ -4228,6 +4233,14 @@ export const ForecastBudget: MessageFns<ForecastBudget> = {
             message.pressure = reader.float();
             continue;
           }
+          case 5: {
+            if (tag !== 45) {
+              break;
+            }
+
+            message.churn = reader.float();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -4249,6 +4262,7 @@ export const ForecastBudget: MessageFns<ForecastBudget> = {
     message.changes = object.changes ?? 0;
     message.credit = object.credit ?? 0;
     message.pressure = object.pressure ?? 0;
+    message.churn = object.churn ?? 0;
     return message;
   },
 };

@@ -19,6 +19,7 @@ import {
 const CALM: Outlook = {
   leadMs: 45_000,
   headroom: 0,
+  retained: 0,
   rise: undefined,
   recent: 4,
   smoothed: 4,
@@ -46,6 +47,10 @@ const CASES: Record<string, readonly [Ask, Answer]> = {
   'headroom keeps tasks': [
     row({ headroom: 4 }, { tasks: four(0.1) }),
     { to: 4, reason: 'forecast', says: /^kept at 4: cpu at 10 %/ },
+  ],
+  'tasks are retained, but not added, while the count changes too often': [
+    row({ retained: 6 }, { tasks: four(0.1) }),
+    { to: 4, reason: 'forecast', says: /kept for five minutes/ },
   ],
   'an expected rise adds tasks': [
     row({ rise: RISE }),
