@@ -8,10 +8,11 @@ export type MetricInfo = Readonly<{
     | 'raft'
     | 'cluster'
     | 'autoscaling'
+    | 'routes'
     | 'pool'
     | 'backups';
   /** A counter only increases until the process restarts, and its name must end in `_total`. */
-  type: 'gauge' | 'counter';
+  type: 'gauge' | 'counter' | 'histogram';
   /** The labels that every sample has. */
   labels: readonly string[];
   help: string;
@@ -329,6 +330,55 @@ export const METRICS = {
     labels: ['host'],
     help: 'Number of consecutive failed ACME attempts for a host name.',
   },
+  shoal_http_routes: {
+    topic: 'routes',
+    type: 'gauge',
+    labels: [],
+    help: 'Number of HTTP routes.',
+  },
+  shoal_http_proxies: {
+    topic: 'routes',
+    type: 'gauge',
+    labels: [],
+    help: 'Number of nodes that should run a proxy.',
+  },
+  shoal_http_proxies_failing: {
+    topic: 'routes',
+    type: 'gauge',
+    labels: [],
+    help: 'Number of proxies that have a problem or do not report. `shoal route ls` names them.',
+  },
+  shoal_http_backends_ready: {
+    topic: 'routes',
+    type: 'gauge',
+    labels: ['service', 'service_id', 'route'],
+    help: "Number of tasks that receive a route's requests.",
+  },
+  shoal_http_requests_total: {
+    topic: 'routes',
+    type: 'counter',
+    labels: ['service', 'service_id', 'route'],
+    help: 'Number of requests that all proxies have answered.',
+  },
+  shoal_http_errors_total: {
+    topic: 'routes',
+    type: 'counter',
+    labels: ['service', 'service_id', 'route'],
+    help: 'Number of responses with a 5xx status.',
+  },
+  shoal_http_in_progress_seconds_total: {
+    topic: 'routes',
+    type: 'counter',
+    labels: ['service', 'service_id', 'route'],
+    help: 'Total time that requests and WebSockets were in progress. Its rate is the mean number of concurrent requests.',
+  },
+  shoal_http_response_duration_seconds: {
+    topic: 'routes',
+    type: 'histogram',
+    labels: ['service', 'service_id', 'route'],
+    help: 'Time until the response headers. The buckets and the sum are estimated from a finer histogram.',
+  },
+
   shoal_pool_hosts: {
     topic: 'pool',
     type: 'gauge',

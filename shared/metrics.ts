@@ -17,6 +17,31 @@ export function metric<N extends Name>(name: N, values: ValuesOf<N>): Metric {
   return { name, help, type, samples: samples(values) };
 }
 
+/** `buckets` has each upper bound with the number of observations up to that bound. */
+type Distribution = Readonly<{
+  buckets: readonly (readonly [number, number])[];
+  count: number;
+  sum: number;
+}>;
+
+/** Returns the current values of a histogram that is declared in metric-table.ts. */
+export function histogram<N extends Name>(
+  name: N,
+  values: readonly (readonly [Readonly<Record<LabelName<N>, string>>, Distribution])[],
+): Metric {
+  const { help, type } = METRICS[name];
+  const all = values.flatMap(([labels, { buckets, count, sum }]): MetricSample[] => [
+    ...[...buckets, ['+Inf', count] as const].map(([bound, value]) => ({
+      suffix: '_bucket',
+      labels: { ...labels, le: String(bound) },
+      value,
+    })),
+    { suffix: '_sum', labels, value: sum },
+    { suffix: '_count', labels, value: count },
+  ]);
+  return { name, help, type, samples: all };
+}
+
 function samples(values: Values): MetricSample[] {
   if (typeof values === 'number') return [{ labels: {}, value: values }];
   return values.map(([labels, value]) => ({ labels: { ...labels }, value }));
@@ -38,7 +63,9 @@ export function metricsText(metrics: readonly Metric[], accept = ''): MetricsTex
     // In OpenMetrics, the family name of a counter omits the `_total` suffix of its samples.
     const family = isOpen && type === 'counter' ? name.replace(/_total$/, '') : name;
     lines.push(`# HELP ${family} ${escaped(help, false)}`, `# TYPE ${family} ${type}`);
-    for (const { labels, value } of samples) lines.push(`${name}${labelsText(labels)} ${value}`);
+    for (const { labels, value, suffix = '' } of samples) {
+      lines.push(`${name}${suffix}${labelsText(labels)} ${value}`);
+    }
   }
   if (isOpen) lines.push('# EOF');
   const version = isOpen ? `${OPEN_METRICS}; version=1.0.0` : 'text/plain; version=0.0.4';

@@ -2,6 +2,7 @@ export const PAGES = [
   'overview',
   'services',
   'stacks',
+  'routes',
   'tasks',
   'nodes',
   'networks',

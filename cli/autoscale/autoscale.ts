@@ -1,5 +1,6 @@
 import { Entry, PlaceError } from '../../shared/compose/reader.ts';
 import { labelsOfCompose, settingsOfTree } from '../../shared/compose/x-autoscale.ts';
+import { canaryLabels } from '../../shared/compose/x-canary.ts';
 import { httpLabels } from '../../shared/compose/x-http.ts';
 import type { AutoscalingJson } from '../../shared/docker/api/extensions.ts';
 import type { Engine } from '../engine/io/engine.ts';
@@ -64,8 +65,8 @@ export async function top(engine: Engine, isLive: boolean): Promise<Output | und
 }
 
 /**
- * Implements `compose autoscale FILE`. Returns an override Compose file that expresses the x-autoscale and x-http
- * keys as labels.
+ * Implements `compose autoscale FILE`. Returns an override Compose file that expresses the x-autoscale, x-http
+ * and x-canary keys as labels.
  */
 export async function composeAutoscale(file: string): Promise<Output> {
   const tree = await yamlFile(file);
@@ -73,7 +74,8 @@ export async function composeAutoscale(file: string): Promise<Output> {
   const root = new Entry(tree, '');
   for (const [name, service] of root.at('services').isGiven ? root.at('services').entries : []) {
     const routes = httpLabels(service, (key) => fixedSecretName(root, key));
-    if (Object.keys(routes).length > 0) labels[name] = { ...labels[name], ...routes };
+    const added = { ...routes, ...canaryLabels(service.value) };
+    if (Object.keys(added).length > 0) labels[name] = { ...labels[name], ...added };
   }
   if (Object.keys(labels).length === 0)
     throw new Error(`${file}: no service has an x-autoscale key or an x-http key`);

@@ -18,6 +18,7 @@ import { node } from './node.ts';
 import { portForward } from './port-forward.ts';
 import { ps } from './ps.ts';
 import { config, secret } from './rotation.ts';
+import { route } from './route.ts';
 import { service } from './service.ts';
 import { stack } from './stack.ts';
 import { swarm } from './swarm.ts';
@@ -42,6 +43,7 @@ export const COMMANDS: readonly (Command | Group)[] = [
   secret,
   config,
   network,
+  route,
   ingress,
   volume,
   top,

@@ -7,7 +7,7 @@ import { composeBuild } from '../stack/compose-build.ts';
 const autoscale = command({
   name: 'autoscale',
   about:
-    'Print an override file that converts the x-autoscale and x-http keys of a Compose file to labels',
+    'Print an override file that converts the x-autoscale, x-http and x-canary keys of a Compose file to labels',
   takes: 'FILE',
   examples: [
     'shoal compose autoscale compose.yaml > labels.yaml',

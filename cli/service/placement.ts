@@ -16,6 +16,8 @@ export type ExplanationJson = Readonly<{
   MoreTasks: number;
   /** The rebalancing status, for services whose labels enable rebalancing. */
   Rebalancing?: string;
+  /** The state or result of the latest update's canary. */
+  Canary?: string;
 }>;
 
 type PlannedJson = Readonly<{ Name: string; From?: string; To?: string; Reason?: string }>;
@@ -55,8 +57,9 @@ export function placementText(explained: ExplanationJson): string {
     ]),
   );
   const moves = Rebalancing === undefined ? '' : `\nRebalancing: ${Rebalancing}\n`;
+  const canary = explained.Canary === undefined ? '' : `\nCanary: ${explained.Canary}\n`;
   const first = Tasks.length === 0 ? `${ServiceName} has no tasks\n` : `${tasks}${more}`;
-  return `${first}\n${nodes}${moves}`;
+  return `${first}\n${nodes}${moves}${canary}`;
 }
 
 export function plansOutput(plans: readonly PlanJson[]): Output {

@@ -22,6 +22,7 @@ import {
   withRouteSecrets,
 } from '../../shared/model/http/routes.ts';
 import { parseCronLabels } from '../../shared/model/jobs/cron-labels.ts';
+import { rolloutErrors } from '../../shared/model/service/rollout-labels.ts';
 import { labelWarnings } from '../../shared/model/service/service-labels.ts';
 import type { Engine } from '../engine/io/engine.ts';
 import { buildsOfCompose } from './compose-file.ts';
@@ -126,8 +127,8 @@ export async function stackChange(
 }
 
 /**
- * Validates `x-cron`, `x-autoscale` and `x-http` up front. The managers would reject them only after part of the stack
- * is deployed.
+ * Validates `x-cron`, `x-autoscale`, `x-http` and `x-canary` up front. The managers would reject them only after part
+ * of the stack is deployed.
  */
 function withCheckedLabels(read: Stack, stack: string): Stack {
   const routed = new Map<string, string>();
@@ -136,7 +137,7 @@ function withCheckedLabels(read: Stack, stack: string): Stack {
       const result = parse(Labels ?? {});
       return result?.ok === false ? result.errors : [];
     });
-    errors.push(...routeErrors(Labels ?? {}));
+    errors.push(...routeErrors(Labels ?? {}), ...rolloutErrors(Labels ?? {}));
     for (const address of routeAddresses(routesOf(Labels ?? {}))) {
       const other = routed.get(address);
       if (other !== undefined) errors.push(`the route ${address} is also declared by ${other}`);

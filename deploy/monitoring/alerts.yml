@@ -70,6 +70,20 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: '{{ $labels.service }} cannot be autoscaled on {{ $labels.metric }}, because the metric cannot be read'
+      - alert: ShoalRouteErrors
+        expr: >-
+          sum by (service, route) (rate(shoal_http_errors_total[5m]))
+          / sum by (service, route) (rate(shoal_http_requests_total[5m])) > 0.05
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $value | humanizePercentage }} of the requests to the route {{ $labels.route }} of {{ $labels.service }} fail'
+      - alert: ShoalProxyFails
+        expr: max(shoal_http_proxies_failing) > 0 or max(shoal_http_proxies) == 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: 'An HTTP proxy has a problem, or no node runs one: see shoal route ls'
       - alert: ShoalContainerNearMemoryLimit
         expr: >-
           container_memory_working_set_bytes / container_spec_memory_limit_bytes > 0.95

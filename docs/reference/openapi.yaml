@@ -35,6 +35,8 @@ tags:
     description: Settings and decisions of the service autoscaler. See docs/guides/scaling.md.
   - name: Diagnostics
     description: Failures and resource recommendations of services. See docs/guides/resources.md.
+  - name: HTTP routes
+    description: The state and traffic of HTTP routes. See docs/guides/http.md.
   - name: Cluster
     description: Node load, backups, the image policy and node autoscaling.
   - name: Certificates
@@ -499,6 +501,60 @@ paths:
                 type: array
                 items:
                   $ref: '#/components/schemas/Recommendation'
+        default:
+          $ref: '#/components/responses/Error'
+  /routes:
+    get:
+      operationId: RouteList
+      tags:
+        - HTTP routes
+      summary: List HTTP routes
+      x-shoal-permission:
+        role: viewer
+        scoped: true
+        hosts: false
+      parameters:
+        - name: filters
+          in: query
+          description: JSON filters, as in `{"host":["shop.example.com"]}`. `service` matches a name or an ID, and `host` matches the routes that serve a host name.
+          required: false
+          schema:
+            type: string
+      responses:
+        '200':
+          description: The routes and proxy problems in the caller's scope.
+          content:
+            application/json:
+              schema:
+                type: object
+                properties:
+                  Routes:
+                    type: array
+                    items:
+                      $ref: '#/components/schemas/Route'
+                  Proxies:
+                    description: Number of nodes that should run a proxy.
+                    type: integer
+                    format: int64
+                  ProxyProblems:
+                    type: array
+                    items:
+                      type: object
+                      properties:
+                        NodeID:
+                          type: string
+                        Hostname:
+                          type: string
+                        Message:
+                          type: string
+                      required:
+                        - NodeID
+                        - Hostname
+                        - Message
+                required:
+                  - Routes
+                  - Proxies
+                  - ProxyProblems
         default:
           $ref: '#/components/responses/Error'
   /cluster/load:
@@ -3271,6 +3327,9 @@ components:
           description: Number of tasks that were omitted.
           type: integer
           format: int64
+        Canary:
+          description: The state or result of the latest update's canary.
+          type: string
         Rebalancing:
           description: What automatic rebalancing would move, if the service enables it.
           type: string
@@ -4296,6 +4355,126 @@ components:
         - P90
         - P99
         - Peak
+    Route:
+      type: object
+      properties:
+        ServiceID:
+          type: string
+        ServiceName:
+          type: string
+        Name:
+          description: The route's name within the service. An unnamed route is `default`.
+          type: string
+        Hosts:
+          type: array
+          items:
+            type: object
+            properties:
+              Host:
+                type: string
+              Certificate:
+                description: The certificate that the proxies present.
+                type: object
+                properties:
+                  Source:
+                    type: string
+                    enum:
+                      - cluster
+                      - acme
+                      - secret
+                  Issuer:
+                    type: string
+                  NotAfter:
+                    type: string
+                    format: date-time
+                required:
+                  - Source
+                  - Issuer
+                  - NotAfter
+              CertificatePending:
+                description: Whether an ACME order is in progress.
+                type: boolean
+              CertificateError:
+                description: Why a certificate could not be obtained or renewed.
+                type: string
+            required:
+              - Host
+              - CertificatePending
+        Path:
+          type: string
+        Port:
+          description: The port that the tasks listen on.
+          type: integer
+          format: int64
+        ReadyBackends:
+          description: Number of tasks that receive requests.
+          type: integer
+          format: int64
+        DesiredBackends:
+          description: Number of tasks that should run.
+          type: integer
+          format: int64
+        Traffic:
+          description: Absent while no proxy reports to the leader.
+          $ref: '#/components/schemas/RouteTraffic'
+        Canary:
+          description: Present during a canary update.
+          type: object
+          properties:
+            Share:
+              description: The fraction of the requests that the canary tasks receive.
+              type: number
+            Traffic:
+              description: The canary tasks' part of the route's traffic.
+              $ref: '#/components/schemas/RouteTraffic'
+          required:
+            - Share
+      required:
+        - ServiceID
+        - ServiceName
+        - Name
+        - Hosts
+        - Path
+        - Port
+        - ReadyBackends
+        - DesiredBackends
+    RouteTraffic:
+      type: object
+      properties:
+        Window:
+          description: The measured period in nanoseconds, which is at most 30 s.
+          type: integer
+          format: int64
+        RequestsPerSecond:
+          type: number
+        ErrorsPerSecond:
+          description: Responses with a 5xx status.
+          type: number
+        Concurrent:
+          description: Mean number of requests in progress, including open WebSockets.
+          type: number
+        Latency:
+          description: Percentiles of the time until the response headers, in nanoseconds.
+          type: object
+          properties:
+            P50:
+              type: integer
+              format: int64
+            P95:
+              type: integer
+              format: int64
+            P99:
+              type: integer
+              format: int64
+          required:
+            - P50
+            - P95
+            - P99
+      required:
+        - Window
+        - RequestsPerSecond
+        - ErrorsPerSecond
+        - Concurrent
     IngressSettings:
       type: object
       properties:

@@ -26,6 +26,7 @@ import type {
 import type { LogSubscription } from '../../shared/gen/shoal/v1/logs.ts';
 import type { StoreObject } from '../../shared/gen/shoal/v1/objects.ts';
 import { RouteCertificate } from '../../shared/gen/shoal/v1/objects.ts';
+import type { ListRoutesResponse } from '../../shared/gen/shoal/v1/route_status.ts';
 import type { AuditTrail } from '../audit/audit-log.ts';
 import { resolveSelector } from '../logs/select.ts';
 import { notFound, outOfSequence } from '../model/errors.ts';
@@ -201,6 +202,19 @@ export class AuthorizedControl {
       return isSeen ? task : { ...task, name: 'a task outside your scope' };
     });
     return { ...planned, displaced: preempted };
+  }
+
+  /** Omits the routes of services, and the problems of nodes, that the caller is not allowed to read. */
+  routes(response: ListRoutesResponse): ListRoutesResponse {
+    const isVisible = this.#canRead();
+    if (isVisible === undefined) return response;
+    return {
+      ...response,
+      routes: response.routes.filter(({ serviceId }) =>
+        isVisible(this.#stored('service', serviceId)),
+      ),
+      problems: response.problems.filter(({ nodeId }) => isVisible(this.#stored('node', nodeId))),
+    };
   }
 
   autoscaling(response: GetAutoscalingResponse): GetAutoscalingResponse {

@@ -9,6 +9,7 @@ import { newId } from '../../shared/ids.ts';
 import { PARTITION_LABEL, REBALANCE_AFTER_LABEL } from '../../shared/labels/names.ts';
 import { slotName } from '../../shared/model/service/task-name.ts';
 import { isTerminal, isWanted } from '../../shared/model/service/task-state.ts';
+import { explainCanary } from '../model/canary.ts';
 import { displayName, find } from '../model/find.ts';
 import { rebalancePolicyOf } from '../model/rebalance-labels.ts';
 import { stateOf } from '../orchestrator/draft.ts';
@@ -55,6 +56,7 @@ export function explainService(
     nodes: nodes.sort((a, b) => (a.hostname < b.hostname ? -1 : 1)),
     tasks: explainTasks(store, service, cluster, tasks.slice(0, MAX_TASKS)),
     moreTasks: Math.max(0, tasks.length - MAX_TASKS),
+    canary: explainCanary(store, service),
     rebalancing: explainRebalancing(
       { store, cluster, nowMs: clock.now(), newId: createId },
       service,

@@ -35,6 +35,7 @@ export const METHOD_PERMISSIONS: Readonly<Record<AuthorizedPath, Rule>> = {
   '/shoal.v1.Control/UpdateCluster': 'by-object',
   '/shoal.v1.Control/Watch': 'by-object',
   '/shoal.v1.Control/GetAutoscaling': 'by-object',
+  '/shoal.v1.Control/ListRoutes': 'by-object',
   '/shoal.v1.Control/ServiceLogs': 'by-object',
   '/shoal.v1.Control/ExplainService': 'by-object',
   '/shoal.v1.Control/GetServiceFailures': 'by-object',

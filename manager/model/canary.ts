@@ -60,3 +60,16 @@ export function awaitingStatus(service: Service, startedAtMs: number, why: strin
 export function withCanaryResult(message: string, result: string | undefined): string {
   return result === undefined ? message : `${message}: ${result}`;
 }
+
+/** Describes the state or the result of the latest update's canary, or returns undefined if it had none. */
+export function explainCanary(view: ReadView, service: Service): string | undefined {
+  const status = service.updateStatus;
+  if (status === undefined) return undefined;
+  const split = canarySplitOf(view, service);
+  if (split !== undefined) {
+    return `${Number((split.share * 100).toFixed(1))}% of the requests go to the canary; ${status.message}`;
+  }
+  return status.heldBy === 'canary' || status.canaryResult !== undefined
+    ? status.message
+    : undefined;
+}

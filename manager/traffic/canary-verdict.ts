@@ -1,7 +1,7 @@
 import { formatCompactDuration } from '../../shared/docker/duration.ts';
 import { msToNs } from '../../shared/docker/units.ts';
 import type { CanaryAnalysis } from '../../shared/model/service/rollout-labels.ts';
-import { type Counts, fractionSlowerThan, latencyQuantileMs } from './counts.ts';
+import { type Counts, latencyQuantileMs, responsesOf, responsesWithin } from './counts.ts';
 import { excessEvidence, rateOf } from './evidence.ts';
 
 /** Evidence, in standard deviations, for a rollback at the end of a period. */
@@ -78,9 +78,10 @@ function latencyExcesses(rules: CanaryAnalysis, seen: Observation): Excess[] {
   const { canary, stable } = seen;
   return PERCENTILES.flatMap((percentile) => {
     const stableMs = latencyQuantileMs(stable, percentile / 100);
-    if (stableMs === undefined) return [];
+    if (stableMs === undefined || canary.timed <= 0) return [];
     const limitMs = stableMs * (1 + rules.latencyTolerance) + LATENCY_SLACK_MS;
-    const [slow, allowed] = [fractionSlowerThan(canary, limitMs), 1 - percentile / 100];
+    const slow = 1 - responsesWithin(canary, limitMs) / responsesOf(canary);
+    const allowed = 1 - percentile / 100;
     if (slow <= allowed) return [];
     const evidence = excessEvidence(
       { events: slow * canary.timed, trials: canary.timed },

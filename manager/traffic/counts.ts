@@ -74,14 +74,11 @@ export function latencyQuantileMs(
   return lastMs;
 }
 
-/** Returns the fraction of the responses that took longer than `limitMs`. It interpolates linearly within a bucket. */
-export function fractionSlowerThan(counts: Pick<Counts, 'latency'>, limitMs: number): number {
-  let slower = 0;
-  for (const [bucket, upperMs] of LATENCY_BOUNDS_MS.entries()) {
-    if (upperMs <= limitMs) continue;
+/** Returns the number of responses that took at most `limitMs`. It interpolates linearly within a bucket. */
+export function responsesWithin(counts: Pick<Counts, 'latency'>, limitMs: number): number {
+  return LATENCY_BOUNDS_MS.reduce((sum, upperMs, bucket) => {
     const lowerMs = LATENCY_BOUNDS_MS[bucket - 1] ?? 0;
-    const part = Math.min(1, (upperMs - limitMs) / (upperMs - lowerMs));
-    slower += (counts.latency[bucket] ?? 0) * part;
-  }
-  return slower > 0 ? slower / responsesOf(counts) : 0;
+    const part = Math.min(1, Math.max(0, (limitMs - lowerMs) / (upperMs - lowerMs)));
+    return sum + (counts.latency[bucket] ?? 0) * part;
+  }, 0);
 }

@@ -4,7 +4,7 @@ import type { SampleBatch } from '../../shared/gen/shoal/v1/peer.ts';
 import { routesOfSpec } from '../../shared/model/http/routes.ts';
 import type { WatchableStore } from '../store/types.ts';
 import { type Counts, emptyCounts } from './counts.ts';
-import { TrafficTable } from './table.ts';
+import { SILENT_AFTER_MS, TrafficTable } from './table.ts';
 import type { TrafficFilter, TrafficReader, TrafficWindow } from './types.ts';
 
 export type TrafficMonitorDeps = Readonly<{ store: WatchableStore; clock: Clock }>;
@@ -13,6 +13,7 @@ export type TrafficMonitorDeps = Readonly<{ store: WatchableStore; clock: Clock 
 export class TrafficMonitor implements TrafficReader {
   readonly #deps: TrafficMonitorDeps;
   #table: TrafficTable | undefined;
+  #leadingSinceMs = 0;
 
   constructor(deps: TrafficMonitorDeps) {
     this.#deps = deps;
@@ -22,6 +23,7 @@ export class TrafficMonitor implements TrafficReader {
   async run(signal: AbortSignal): Promise<void> {
     const table = new TrafficTable((serviceId, route) => this.#hasRoute(serviceId, route));
     this.#table = table;
+    this.#leadingSinceMs = this.#deps.clock.monotonicMs();
     const unsubscribe = this.#deps.store.onCommit(({ changes }) => {
       for (const change of changes) if (change.table === 'service') table.prune(change.object.id);
     });
@@ -54,9 +56,11 @@ export class TrafficMonitor implements TrafficReader {
     return this.#table?.total(serviceId, filter) ?? emptyCounts();
   }
 
-  /** Reports whether a node's proxy has sent a sample recently. */
-  isReporting(nodeId: string): boolean {
-    return this.#table?.isReporting(nodeId, this.#deps.clock.monotonicMs()) ?? false;
+  /** Reports whether a node's proxy has sent no sample recently. A new leader first waits for the samples. */
+  isSilent(nodeId: string): boolean {
+    const nowMs = this.#deps.clock.monotonicMs();
+    if (this.#table === undefined || nowMs - this.#leadingSinceMs <= SILENT_AFTER_MS) return false;
+    return !this.#table.isReporting(nodeId, nowMs);
   }
 
   #hasRoute(serviceId: string, route: string): boolean {

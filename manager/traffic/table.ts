@@ -6,7 +6,7 @@ import type { TrafficFilter, TrafficWindow } from './types.ts';
 /** Time until all proxies have reported a moment: a second between samples, and half a second between batches. */
 const REPORT_DELAY_MS = 1_600;
 /** A proxy without a sample for this long is not reporting. */
-const SILENT_AFTER_MS = 10_000;
+export const SILENT_AFTER_MS = 10_000;
 
 type RouteSeries = { stable?: Series; canary?: Series };
 

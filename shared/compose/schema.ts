@@ -75,6 +75,7 @@ const deploy = keys({
     max_replicas_per_node: count,
   }),
   'x-autoscale': anything,
+  'x-canary': anything,
   'x-cron': anything,
   'x-http': anything,
 });

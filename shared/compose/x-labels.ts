@@ -1,12 +1,17 @@
 import { isTree, PlaceError, type Tree } from './reader.ts';
 import { labelsOfCompose } from './x-autoscale.ts';
+import { canaryLabels } from './x-canary.ts';
 
-/** Converts the `x-autoscale` and `x-cron` keys of a service or its `deploy` section to labels. */
+/** Converts the `x-autoscale`, `x-cron` and `x-canary` keys of a service or its `deploy` section to labels. */
 export function labelsOfService(service: unknown): Readonly<Record<string, string>> {
   const tree = isTree(service) ? service : {};
   const deploy: Tree = isTree(tree.deploy) ? tree.deploy : {};
   const cron = tree['x-cron'] ?? deploy['x-cron'];
-  return { ...labelsOfCompose({ services: { '': service } })[''], ...cronLabels(cron) };
+  return {
+    ...labelsOfCompose({ services: { '': service } })[''],
+    ...cronLabels(cron),
+    ...canaryLabels(service),
+  };
 }
 
 /**

@@ -12,7 +12,7 @@ const NAME = '[\\w.-]+';
  */
 const CALLS: Readonly<Record<string, readonly string[]>> = {
   GET: [
-    'nodes|services|tasks|autoscale|events|networks|volumes|secrets|configs',
+    'nodes|services|tasks|autoscale|routes|events|networks|volumes|secrets|configs',
     'cluster/(load|task-summary|task-page)',
     'containers/json',
     `services/${NAME}(/logs|/autoscale)?`,

@@ -70,6 +70,8 @@ import { runScheduler } from '../../manager/scheduler/runner.ts';
 import { Store } from '../../manager/store/store.ts';
 import { createAction, taskStatusAction } from '../../manager/store/tables.ts';
 import { StoreWriter } from '../../manager/store/writer.ts';
+import { TrafficMonitor } from '../../manager/traffic/monitor.ts';
+import { listRoutes } from '../../manager/traffic/route-status.ts';
 import { type Caller, SOCKET_CALLER } from '../../shared/access/caller.ts';
 import { ShoalError } from '../../shared/errors.ts';
 import {
@@ -173,6 +175,8 @@ export class EngineHost {
   /** Stub for the leader's autoscaler. */
   autoscaling: (request: GetAutoscalingRequest) => Promise<GetAutoscalingResponse> = () =>
     Promise.resolve({ services: [] });
+  /** The proxies' measurements. Tests can replace it with one that has samples. */
+  traffic = new TrafficMonitor({ store: this.store, clock: systemClock });
   /** Stub for the manager's metrics. */
   managerMetrics: () => readonly Metric[] = () => [];
   /** The packages that `GET /images/{name}/sbom` reports for every image. */
@@ -569,6 +573,7 @@ export class EngineHost {
         termsUrl: `${directory}/terms`,
         requiresEab: directory.endsWith('/eab'),
       }),
+      listRoutes: async () => listRoutes(this.store, this.traffic),
       taskSummary: () => control.taskSummary(),
       taskPage: (request) => control.taskPage(request),
       issueServerCertificate: async (csrPem, names) => signedByServerRoot(csrPem, names),

@@ -6,11 +6,13 @@ import anyTest, { type TestFn } from 'ava';
 import type { Browser, BrowserContext, Page } from 'playwright-core';
 import { DashboardServer } from '../../cli/dashboard/io/dashboard-server.ts';
 import { Engine } from '../../cli/engine/io/engine.ts';
+import { createAction } from '../../manager/store/tables.ts';
 import type { ServiceJson } from '../../shared/docker/api/swarm.ts';
-import { NodeAvailability } from '../../shared/gen/shoal/v1/objects.ts';
+import { NodeAvailability, RouteCertificate } from '../../shared/gen/shoal/v1/objects.ts';
 import { until } from '../e2e/support/cluster.ts';
 import { BROWSER_WITHIN_MS, openBrowser } from '../support/browser.ts';
 import { EngineHost } from '../support/engine-host.ts';
+import { measuredTraffic, routeSample } from '../support/traffic.ts';
 
 type Context = {
   host: EngineHost;
@@ -271,6 +273,46 @@ test.serial('the task table and the dialogs never download all tasks', async (t)
   await opened(page, 'Task lost.1').getByText('no suitable node').waitFor();
   t.false(urls.some((url) => url.endsWith('/api/tasks')));
   await page.close();
+});
+
+test.serial('the routes page shows traffic and problems, and opens the service', async (t) => {
+  const { host, engine, page, complaints } = t.context;
+  await page.getByRole('link', { name: 'Routes' }).click();
+  await page.getByText('No routes.').waitFor();
+  const { ID: serviceId } = await engine.post<{ ID: string }>('/services/create', {
+    Name: 'routed',
+    Labels: {
+      'shoal.http.host': 'shop.test',
+      'shoal.http.api.host': 'api.test',
+      'shoal.http.api.path': '/v1',
+    },
+    TaskTemplate: { ContainerSpec: { Image: 'web:1' } },
+  });
+  const local = { source: 'cluster', notAfterMs: Date.now() + 30.5 * 86_400_000 };
+  await host.writer.write(
+    [
+      { id: 'shop.test', local },
+      { id: 'api.test', failure: { message: MARKUP } },
+    ].map((record) => createAction('certificate', RouteCertificate.fromPartial(record))),
+  );
+  host.traffic = await measuredTraffic(host.store, 'other', [
+    routeSample({ serviceId, requests: 250, errors: 2 }),
+  ]);
+  const shop = row(page, 'routes', 'shop.test');
+  for (const text of ['1 / 1', 'cluster, 30 days left', '250', '0.8%']) {
+    await shop.getByText(text, { exact: true }).waitFor();
+  }
+  await row(page, 'routes', 'api.test/v1')
+    .getByText(`certificate of api.test: ${MARKUP}`)
+    .waitFor();
+  await page.getByRole('alert').getByText('the proxy has not reported').waitFor();
+  await shop.click();
+  await opened(page, 'Service routed').waitFor();
+  await page.keyboard.press('Escape');
+  await engine.remove('/services/routed');
+  await page.getByText('No routes.').waitFor();
+  await page.getByRole('link', { name: 'Overview' }).click();
+  t.deepEqual(complaints, []);
 });
 
 test.serial('a node can be drained and reactivated', async (t) => {

@@ -24,6 +24,7 @@ import { TaskView } from './task.ts';
 import { TaskTable } from './task-table.ts';
 
 const Editor = lazy(async () => (await import('./editor.ts')).Editor);
+const HttpRoutes = lazy(async () => (await import('./http-routes.ts')).HttpRoutes);
 const NewService = lazy(async () => (await import('./new-service.ts')).NewService);
 
 export function App() {
@@ -133,6 +134,8 @@ function Page({ route, shared, scaled, events }: PageProps) {
       return h(Services, { shared });
     case 'stacks':
       return h(Stacks, { shared });
+    case 'routes':
+      return h(HttpRoutes, { shared });
     case 'tasks':
       return h(TaskTable, { shared });
     case 'nodes':

@@ -12,6 +12,7 @@ export const TITLES: Readonly<Record<PageName, string>> = {
   overview: 'Overview',
   services: 'Services',
   stacks: 'Stacks',
+  routes: 'Routes',
   tasks: 'Tasks',
   nodes: 'Nodes',
   networks: 'Networks',

@@ -133,6 +133,7 @@ function withRpcErrors(client: ControlClient, by: Reads | undefined): ControlCli
     renewCertificate: (host, signal) => client.renewCertificate(host, signal).catch(raise),
     readAcmeDirectory: (settings, signal) =>
       client.readAcmeDirectory(settings, signal).catch(raise),
+    listRoutes: (signal) => client.listRoutes(signal).catch(raise),
     taskSummary: (signal) => client.taskSummary(signal).catch(raise),
     taskPage: (request, signal) => client.taskPage(request, signal).catch(raise),
     issueServerCertificate: (csrPem, names) =>

@@ -62,6 +62,7 @@ export const UNRESTRICTED_ROUTES: ReadonlySet<string> = new Set([
   'GET /services/{id}/autoscale',
   'POST /services/{id}/autoscale',
   'GET /autoscale',
+  'GET /routes',
   'GET /tasks',
   'GET /tasks/{id}',
   'GET /tasks/{id}/logs',

@@ -37,6 +37,7 @@ import type {
   NodeDescription,
   StoreObject,
 } from '../../../shared/gen/shoal/v1/objects.ts';
+import type { ListRoutesResponse } from '../../../shared/gen/shoal/v1/route_status.ts';
 import type { ProxySettings } from '../../../shared/model/network/http-proxy.ts';
 import type { CgroupLimits } from '../../containers/runtime/cgroup-limits.ts';
 import type { FoundImage } from '../../image/found-image.ts';
@@ -183,6 +184,8 @@ export interface ControlClient {
     request: GetAutoscalingRequest,
     signal?: AbortSignal,
   ): Promise<GetAutoscalingResponse>;
+  /** Returns the HTTP routes with their recent traffic. */
+  listRoutes(signal?: AbortSignal): Promise<ListRoutesResponse>;
   /** Explains the placement of a service's tasks, and why any are pending. */
   explainService(service: string, signal?: AbortSignal): Promise<ExplainServiceResponse>;
   /** Returns the recent failures of a service's tasks. */

@@ -8,6 +8,7 @@ import { CERTIFICATES } from './certificates.ts';
 import { CLUSTER } from './cluster.ts';
 import { DOCKER_ADDITIONS } from './docker-additions.ts';
 import { HOST } from './host.ts';
+import { HTTP_ROUTES } from './http-routes.ts';
 import { IMAGES } from './images.ts';
 import type { Body, Operation, Response, Section } from './operation.ts';
 import { object, ref, type Schema, string } from './schema.ts';
@@ -19,6 +20,7 @@ const SECTIONS: readonly Section[] = [
   SERVICES,
   AUTOSCALING,
   ADVICE,
+  HTTP_ROUTES,
   CLUSTER,
   CERTIFICATES,
   USERS,

@@ -41,6 +41,7 @@ export const SERVICES: Section = {
         'At most 200 tasks, with pending ones first.',
       ),
       MoreTasks: integer('Number of tasks that were omitted.'),
+      'Canary?': string("The state or result of the latest update's canary."),
       'Rebalancing?': string('What automatic rebalancing would move, if the service enables it.'),
     }),
     Plan: object({

@@ -19,6 +19,9 @@ import type { LeaderLiveness } from '../../dispatcher/leader-liveness.ts';
 import type { LogBroker } from '../../logs/broker.ts';
 import { toMessages } from '../../logs/wire.ts';
 import type { Consensus } from '../../raft/client/consensus.ts';
+import { routeMetrics } from '../../traffic/metrics.ts';
+import type { TrafficMonitor } from '../../traffic/monitor.ts';
+import { listRoutes } from '../../traffic/route-status.ts';
 import type { Admitted } from '../guard.ts';
 import type { Methods } from './methods.ts';
 
@@ -41,6 +44,7 @@ type ControlHandlerDeps = BackupDeps &
     controlFor: (caller: Admitted) => AuthorizedControl;
     hostnameOf: (nodeId: string) => string;
     autoscaler: Autoscaler;
+    traffic: TrafficMonitor;
     logs: LogBroker;
     liveness: LeaderLiveness;
     authority: CertificateAuthority;
@@ -156,6 +160,12 @@ export function controlHandlers(methods: Methods, deps: ControlHandlerDeps) {
         return controlFor(caller).autoscaling(autoscaler.describe(request));
       }),
     ),
+    listRoutes: handleUnary(
+      methods.onLeader(ControlService.listRoutes, async (_request, signal, caller) => {
+        await deps.consensus.readBarrier(signal);
+        return controlFor(caller).routes(listRoutes(deps.store, deps.traffic));
+      }),
+    ),
     explainService: handleUnary(
       methods.here(ControlService.explainService.path, (request, signal, caller) =>
         controlFor(caller).explainService(request, signal),
@@ -201,6 +211,7 @@ export function controlHandlers(methods: Methods, deps: ControlHandlerDeps) {
           metrics: [
             ...managerMetrics(store, status, now),
             ...(autoscaler.isLeading ? autoscaleMetrics(autoscaler.describe(all).services) : []),
+            ...(deps.traffic.isLeading ? routeMetrics(store, deps.traffic) : []),
             ...processMetrics('shoal-manager'),
           ],
         };

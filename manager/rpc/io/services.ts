@@ -180,6 +180,7 @@ export function createManagerServices(deps: ManagerServicesDeps): ManagerService
       access,
       authority,
       autoscaler,
+      traffic,
       channels,
       dispatcher,
       liveness,

@@ -17,6 +17,7 @@ import {
 } from '../../../shared/gen/shoal/v1/control.ts';
 import { LogSubscription } from '../../../shared/gen/shoal/v1/logs.ts';
 import { type StoreObject, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
+import { ListRoutesResponse } from '../../../shared/gen/shoal/v1/route_status.ts';
 import { silentLog } from '../../../shared/log.ts';
 import { controlFixture } from '../../support/control.ts';
 import { memoryAudit } from '../../support/memory-audit.ts';
@@ -388,4 +389,20 @@ test('an operator can create overlay networks, but not networks on host interfac
     the.by(operator).create({ object: object('network', { name: `shop_${driver}`, driver }) });
   await create('overlay');
   t.true(isDenied(await t.throwsAsync(() => create('macvlan'))));
+});
+
+test("the list of routes omits services outside the caller's scope", async (t) => {
+  const the = await setUp();
+  const routes = [];
+  for (const name of ['shop_web', 'blog']) {
+    routes.push({ serviceName: name, serviceId: await the.createService({ name }) });
+  }
+  const listed = ListRoutesResponse.fromPartial({ routes });
+  const namesFor = (caller: Caller) =>
+    the
+      .by(caller)
+      .routes(listed)
+      .routes.map(({ serviceName }) => serviceName);
+  t.deepEqual(namesFor(operator), ['shop_web']);
+  t.deepEqual(namesFor(viewer), ['shop_web', 'blog']);
 });

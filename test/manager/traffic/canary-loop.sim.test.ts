@@ -12,7 +12,7 @@ import { withReplicas } from '../../../shared/model/service/replicas.ts';
 import { SimulatedCluster } from '../../support/leader.ts';
 import { serviceFixture, taskSpecFixture } from '../../support/objects.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
-import { routeSample } from './support.ts';
+import { routeSample } from '../../support/traffic.ts';
 
 const LABELS = {
   'shoal.http.host': 'shop.test',

@@ -3,7 +3,7 @@ import { latencyQuantileMs } from '../../../manager/traffic/counts.ts';
 import { TrafficTable } from '../../../manager/traffic/table.ts';
 import type { RouteSample } from '../../../shared/gen/shoal/v1/ingress.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
-import { histogramOf, routeSample } from './support.ts';
+import { histogramOf, routeSample } from '../../support/traffic.ts';
 
 function tableOf() {
   const routes = new Set(['web/default', 'web/api']);

@@ -149,6 +149,7 @@ function controlClient(
     },
     readAcmeDirectory: (settings, signal) =>
       link.unary(ControlService.readAcmeDirectory, settings, read(signal)),
+    listRoutes: (signal) => link.unary(ControlService.listRoutes, {}, read(signal)),
     taskSummary: (signal) => link.unary(ControlService.getTaskSummary, {}, read(signal)),
     taskPage: (request, signal) => link.unary(ControlService.getTaskPage, request, read(signal)),
     issueServerCertificate: async (csrPem, names) => {

@@ -26,6 +26,7 @@ export function explanationJson(explained: ExplainServiceResponse) {
       Reason: task.reason,
     })),
     MoreTasks: explained.moreTasks,
+    ...(explained.canary !== undefined && { Canary: explained.canary }),
     ...(explained.rebalancing !== '' && { Rebalancing: explained.rebalancing }),
   };
 }

@@ -19,6 +19,7 @@ import { execRoutes } from './exec.ts';
 import { exportRoutes } from './export.ts';
 import { failureRoutes } from './failures.ts';
 import { fileRoutes } from './files.ts';
+import { httpRouteRoutes } from './http-routes.ts';
 import { imageRoutes } from './images.ts';
 import { logRoutes } from './logs.ts';
 import { metricsRoutes } from './metrics.ts';
@@ -54,6 +55,7 @@ export function engineRoutes(deps: EngineDeps): Route[] {
     ...serviceRoutes(deps),
     ...failureRoutes(deps),
     ...autoscaleRoutes(deps),
+    ...httpRouteRoutes(deps),
     ...taskRoutes(deps),
     ...taskOverviewRoutes(deps),
     ...fileRoutes(deps),

@@ -36,6 +36,7 @@ import {
 import { NodeLoad } from "./dispatcher.ts";
 import { LogMessage, LogSubscription } from "./logs.ts";
 import { Cluster, ClusterSpec, NodeRole, StoreObject, Task, TaskState, VolumeMove } from "./objects.ts";
+import { ListRoutesRequest, ListRoutesResponse } from "./route_status.ts";
 
 export interface ExplainServiceRequest {
   /** Id or name. */
@@ -53,6 +54,8 @@ export interface ExplainServiceResponse {
   moreTasks: number;
   /** Describes what automatic rebalancing would move, or why it would not. Empty if the service has not enabled it. */
   rebalancing: string;
+  /** The state or result of the latest canary update. Absent if the latest update had no canary. */
+  canary?: string | undefined;
 }
 
 export interface NodeVerdict {
@@ -205,7 +208,7 @@ export interface GetMetricsResponse {
 export interface Metric {
   name: string;
   help: string;
-  /** counter or gauge. */
+  /** counter, gauge or histogram. */
   type: string;
   samples: MetricSample[];
 }
@@ -213,6 +216,8 @@ export interface Metric {
 export interface MetricSample {
   labels: { [key: string]: string };
   value: number;
+  /** Appended to the name of a histogram: _bucket, _sum or _count. */
+  suffix?: string | undefined;
 }
 
 export interface MetricSample_LabelsEntry {
@@ -530,7 +535,7 @@ export const ExplainServiceRequest: MessageFns<ExplainServiceRequest> = {
 };
 
 function createBaseExplainServiceResponse(): ExplainServiceResponse {
-  return { serviceId: "", serviceName: "", nodes: [], tasks: [], moreTasks: 0, rebalancing: "" };
+  return { serviceId: "", serviceName: "", nodes: [], tasks: [], moreTasks: 0, rebalancing: "", canary: undefined };
 }
 
 export const ExplainServiceResponse: MessageFns<ExplainServiceResponse> = {
@@ -552,6 +557,9 @@ export const ExplainServiceResponse: MessageFns<ExplainServiceResponse> = {
     }
     if (message.rebalancing !== "") {
       writer.uint32(50).string(message.rebalancing);
+    }
+    if (message.canary !== undefined) {
+      writer.uint32(98).string(message.canary);
     }
     return writer;
   },
@@ -617,6 +625,14 @@ export const ExplainServiceResponse: MessageFns<ExplainServiceResponse> = {
             message.rebalancing = reader.string();
             continue;
           }
+          case 12: {
+            if (tag !== 98) {
+              break;
+            }
+
+            message.canary = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -640,6 +656,7 @@ export const ExplainServiceResponse: MessageFns<ExplainServiceResponse> = {
     message.tasks = object.tasks?.map((e) => TaskPlacement.fromPartial(e)) || [];
     message.moreTasks = object.moreTasks ?? 0;
     message.rebalancing = object.rebalancing ?? "";
+    message.canary = object.canary ?? undefined;
     return message;
   },
 };
@@ -2362,7 +2379,7 @@ export const Metric: MessageFns<Metric> = {
 };
 
 function createBaseMetricSample(): MetricSample {
-  return { labels: {}, value: 0 };
+  return { labels: {}, value: 0, suffix: undefined };
 }
 
 export const MetricSample: MessageFns<MetricSample> = {
@@ -2372,6 +2389,9 @@ export const MetricSample: MessageFns<MetricSample> = {
     });
     if (message.value !== 0) {
       writer.uint32(17).double(message.value);
+    }
+    if (message.suffix !== undefined) {
+      writer.uint32(26).string(message.suffix);
     }
     return writer;
   },
@@ -2408,6 +2428,14 @@ export const MetricSample: MessageFns<MetricSample> = {
             message.value = reader.double();
             continue;
           }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.suffix = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2435,6 +2463,7 @@ export const MetricSample: MessageFns<MetricSample> = {
       {},
     );
     message.value = object.value ?? 0;
+    message.suffix = object.suffix ?? undefined;
     return message;
   },
 };
@@ -4927,6 +4956,16 @@ export const ControlService = {
       Buffer.from(GetAutoscalingResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): GetAutoscalingResponse => GetAutoscalingResponse.decode(value),
   },
+  /** Returns the HTTP routes with the traffic that the leader has measured. */
+  listRoutes: {
+    path: "/shoal.v1.Control/ListRoutes" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: ListRoutesRequest): Buffer => Buffer.from(ListRoutesRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): ListRoutesRequest => ListRoutesRequest.decode(value),
+    responseSerialize: (value: ListRoutesResponse): Buffer => Buffer.from(ListRoutesResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): ListRoutesResponse => ListRoutesResponse.decode(value),
+  },
   serviceLogs: {
     path: "/shoal.v1.Control/ServiceLogs" as const,
     requestStream: false as const,
@@ -5131,6 +5170,8 @@ export interface ControlServer extends UntypedServiceImplementation {
   watch: handleServerStreamingCall<WatchRequest, WatchChunk>;
   /** Returns the leader's current autoscaling state for services. */
   getAutoscaling: handleUnaryCall<GetAutoscalingRequest, GetAutoscalingResponse>;
+  /** Returns the HTTP routes with the traffic that the leader has measured. */
+  listRoutes: handleUnaryCall<ListRoutesRequest, ListRoutesResponse>;
   serviceLogs: handleServerStreamingCall<LogSubscription, LogMessage>;
   /** Streams a header and then a consistent snapshot of the state. Includes the CA's signing key. */
   backup: handleServerStreamingCall<BackupRequest, BackupMessage>;
@@ -5304,6 +5345,22 @@ export interface ControlClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: GetAutoscalingResponse) => void,
+  ): ClientUnaryCall;
+  /** Returns the HTTP routes with the traffic that the leader has measured. */
+  listRoutes(
+    request: ListRoutesRequest,
+    callback: (error: ServiceError | null, response: ListRoutesResponse) => void,
+  ): ClientUnaryCall;
+  listRoutes(
+    request: ListRoutesRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: ListRoutesResponse) => void,
+  ): ClientUnaryCall;
+  listRoutes(
+    request: ListRoutesRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: ListRoutesResponse) => void,
   ): ClientUnaryCall;
   serviceLogs(request: LogSubscription, options?: Partial<CallOptions>): ClientReadableStream<LogMessage>;
   serviceLogs(

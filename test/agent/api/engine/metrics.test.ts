@@ -1,4 +1,5 @@
 // Tests a host's metrics over its real socket, and checks that a real Prometheus can scrape and query them.
+
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
@@ -7,11 +8,13 @@ import anyTest, { type TestFn } from 'ava';
 import { load } from 'js-yaml';
 import { serveMetrics } from '../../../../agent/api/engine/io/metrics-server.ts';
 import { managerMetrics } from '../../../../manager/control/metrics.ts';
+import { routeMetrics } from '../../../../manager/traffic/metrics.ts';
 import { silentLog } from '../../../../shared/log.ts';
 import { containerConfig } from '../../../support/container-config.ts';
 import { EngineHost } from '../../../support/engine-host.ts';
-import { http } from '../../../support/engine-http.ts';
+import { http, httpJson } from '../../../support/engine-http.ts';
 import { freePort } from '../../../support/ports.ts';
+import { measuredTraffic, routeSample } from '../../../support/traffic.ts';
 
 const MONITORING = resolve('deploy/monitoring');
 const TOOLS = join(process.env.SHOAL_TEST_CACHE ?? '/var/cache/shoal', 'prometheus/usr/bin');
@@ -25,8 +28,21 @@ test.before(async (t) => {
   const host = await EngineHost.start();
   stopServing = await serveMetrics(host.dispatch, { address: '127.0.0.1', port }, silentLog);
   t.context = { host, port };
-  host.managerMetrics = () =>
-    managerMetrics(host.store, host.consensus.status(), { wallMs: Date.now(), monotonicMs: 0 });
+  await httpJson(host.socketPath, 'POST', '/services/create', {
+    Name: 'shop',
+    Labels: { 'shoal.http.host': 'shop.test' },
+    Mode: { Replicated: { Replicas: 0 } },
+    TaskTemplate: { ContainerSpec: { Image: 'web:1' } },
+  });
+  const serviceId = host.store.byName('service', 'shop')?.id ?? '';
+  const traffic = await measuredTraffic(host.store, host.self.id, [
+    routeSample({ serviceId, requests: 9, errors: 1, concurrent: 2 }, 15),
+    routeSample({ serviceId, requests: 1, canary: true }, 500),
+  ]);
+  host.managerMetrics = () => [
+    ...managerMetrics(host.store, host.consensus.status(), { wallMs: Date.now(), monotonicMs: 0 }),
+    ...routeMetrics(host.store, traffic),
+  ];
   const labels = { 'com.docker.swarm.service.name': 'web', 'my"label': 'not shown' };
   host.runtime.add(containerConfig('', { name: 'web.1.abc', labels }));
 });
@@ -60,6 +76,22 @@ test('the metrics cover the host, its containers and its manager', async (t) => 
     .split('\n')
     .filter((line) => !/^(swarm_manager_\w+_total .*)?$/.test(line));
   t.deepEqual(complaints, []);
+});
+
+test('a route has counters and a cumulative histogram', async (t) => {
+  const { body } = await http(t.context.host.socketPath, 'GET', '/metrics');
+  const values = (name: string) =>
+    body
+      .split('\n')
+      .filter((line) => line.startsWith(`shoal_http_${name}{service="shop",`))
+      .map((line) => Number(line.split(' ').at(-1)));
+  t.deepEqual(values('requests_total'), [200]);
+  t.deepEqual(values('errors_total'), [20]);
+  t.deepEqual(values('in_progress_seconds_total'), [40]);
+  t.deepEqual(values('response_duration_seconds_bucket'), [0, 180, 180, 180, 200, 200, 200, 200]);
+  t.deepEqual(values('response_duration_seconds_count'), [200]);
+  t.regex(body, /^# TYPE shoal_http_response_duration_seconds histogram$/m);
+  t.regex(body, /^shoal_http_proxies_failing 0$/m);
 });
 
 test('a second process that serves metrics at the same address fails with an error', async (t) => {

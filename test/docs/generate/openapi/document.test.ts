@@ -11,6 +11,7 @@ import { PAYLOAD, SIGNATURE, SIGNED_DIGEST, SIGNER } from '../../../support/cosi
 import { EngineHost } from '../../../support/engine-host.ts';
 import { http } from '../../../support/engine-http.ts';
 import { imageFixture } from '../../../support/fake-host.ts';
+import { measuredTraffic, routeSample } from '../../../support/traffic.ts';
 import { DOCKER_ROUTES } from './docker-routes.ts';
 import { violations } from './violations.ts';
 
@@ -124,6 +125,17 @@ test('autoscaling routes match their schemas', async (t) => {
   t.like(await check(t, 'GET /services/web'), { AutoscaleStatus: { SetByHand: false } });
   await check(t, 'POST /services/web/autoscale', { Set: { max: '20' }, Unset: [] });
   await check(t, 'POST /services/web/autoscale', { Autoscale: null });
+});
+
+test('the list of HTTP routes matches its schema', async (t) => {
+  const { host } = t.context;
+  const Labels = { 'shoal.http.host': 'listed.test' };
+  await check(t, 'POST /services/create', { Name: 'listed', ...TASK, Labels });
+  const serviceId = host.store.byName('service', 'listed')?.id ?? '';
+  host.traffic = await measuredTraffic(host.store, 'other', [
+    routeSample({ serviceId, requests: 3 }),
+  ]);
+  t.like(await check(t, 'GET /routes'), { Routes: [{ Traffic: { RequestsPerSecond: 3 } }] });
 });
 
 test('cluster routes match their schemas', async (t) => {

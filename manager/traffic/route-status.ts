@@ -1,0 +1,79 @@
+import { type Node, type Service, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
+import type {
+  ListRoutesResponse,
+  ProxyProblem,
+  RouteStatus,
+  RouteTraffic,
+} from '../../shared/gen/shoal/v1/route_status.ts';
+import { routesOfSpec } from '../../shared/model/http/routes.ts';
+import { isWanted } from '../../shared/model/service/task-state.ts';
+import { canarySplitOf } from '../model/canary.ts';
+import { certificateStatus } from '../model/certificates.ts';
+import { displayName } from '../model/find.ts';
+import { takesTraffic } from '../model/items.ts';
+import { proxyNodeFilter } from '../model/routes.ts';
+import { ANY_ROUTE } from '../store/route-keys.ts';
+import type { ReadView } from '../store/types.ts';
+import { latencyQuantileMs } from './counts.ts';
+import type { TrafficMonitor } from './monitor.ts';
+import type { TrafficWindow } from './types.ts';
+
+const WINDOW_MS = 30_000;
+
+type Traffic = Pick<TrafficMonitor, 'recent' | 'isSilent'>;
+
+/** Returns all routes with their backends, certificates and recent traffic, and the problems of the proxies. */
+export function listRoutes(view: ReadView, traffic: Traffic): ListRoutesResponse {
+  const services = view.byKey('service', 'route', ANY_ROUTE);
+  const address = ({ hosts, path }: RouteStatus) => `${hosts[0]?.host} ${path}`;
+  const routes = services
+    .flatMap((service) => statusesOf(view, traffic, service))
+    .sort((a, b) => (address(a) < address(b) ? -1 : 1));
+  if (routes.length === 0) return { routes, proxies: 0, problems: [] };
+  const nodes = [...view.all('node')].filter(proxyNodeFilter(view.cluster()?.spec));
+  const problems = nodes
+    .flatMap((node) => problemsOf(node, traffic))
+    .sort((a, b) => (a.hostname < b.hostname ? -1 : 1));
+  return { routes, proxies: nodes.length, problems };
+}
+
+function statusesOf(view: ReadView, traffic: Traffic, service: Service): RouteStatus[] {
+  const wanted = [...view.tasksOfService(service.id)].filter((task) => isWanted(task.desiredState));
+  const ready = wanted.filter(
+    ({ status, nodeId }) =>
+      status?.state === TaskState.RUNNING &&
+      status.healthy &&
+      takesTraffic(view.get('node', nodeId)),
+  );
+  const split = canarySplitOf(view, service);
+  return routesOfSpec(service.spec).map(({ name, hosts, path, port }) => ({
+    serviceId: service.id,
+    serviceName: service.spec?.name ?? '',
+    name,
+    hosts: hosts.map((host) => certificateStatus(view, host)),
+    path,
+    port,
+    readyBackends: ready.length,
+    desiredBackends: wanted.length,
+    traffic: summaryOf(traffic.recent(service.id, WINDOW_MS, { route: name })),
+    canary: split && {
+      share: split.share,
+      traffic: summaryOf(traffic.recent(service.id, WINDOW_MS, { route: name, canary: true })),
+    },
+  }));
+}
+
+function summaryOf(window: TrafficWindow | undefined): RouteTraffic | undefined {
+  if (window === undefined) return undefined;
+  const { counts, ...rates } = window;
+  const [p50Ms, p95Ms, p99Ms] = [0.5, 0.95, 0.99].map((each) => latencyQuantileMs(counts, each));
+  return { ...rates, p50Ms, p95Ms, p99Ms };
+}
+
+function problemsOf(node: Node, traffic: Traffic): ProxyProblem[] {
+  const silence = traffic.isSilent(node.id) ? 'the proxy has not reported in the last 10 s' : '';
+  const message = takesTraffic(node)
+    ? node.description?.proxyProblem || silence
+    : 'the node is down';
+  return message === '' ? [] : [{ nodeId: node.id, hostname: displayName('node', node), message }];
+}

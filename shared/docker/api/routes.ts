@@ -1,0 +1,37 @@
+/** The response of `GET /routes`, which Docker does not have. */
+export type RoutesJson = Readonly<{
+  Routes: readonly RouteJson[];
+  /** Number of nodes that should run a proxy. */
+  Proxies: number;
+  ProxyProblems: readonly Readonly<{ NodeID: string; Hostname: string; Message: string }>[];
+}>;
+
+export type RouteJson = Readonly<{
+  ServiceID: string;
+  ServiceName: string;
+  Name: string;
+  Hosts: readonly RouteHostJson[];
+  Path: string;
+  Port: number;
+  ReadyBackends: number;
+  DesiredBackends: number;
+  /** Absent while no proxy reports. */
+  Traffic?: RouteTrafficJson;
+  Canary?: Readonly<{ Share: number; Traffic?: RouteTrafficJson }>;
+}>;
+
+export type RouteHostJson = Readonly<{
+  Host: string;
+  Certificate?: Readonly<{ Source: string; Issuer: string; NotAfter: string }>;
+  CertificatePending: boolean;
+  CertificateError?: string;
+}>;
+
+/** Durations are in nanoseconds. */
+export type RouteTrafficJson = Readonly<{
+  Window: number;
+  RequestsPerSecond: number;
+  ErrorsPerSecond: number;
+  Concurrent: number;
+  Latency?: Readonly<{ P50: number; P95: number; P99: number }>;
+}>;

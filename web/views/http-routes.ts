@@ -1,0 +1,112 @@
+import { h } from 'preact';
+import { useEffect, useState } from 'preact/hooks';
+import type { RoutesJson } from '../../shared/docker/api/routes.ts';
+import { type HttpRouteRow, httpRouteRows } from '../http-routes.ts';
+import { get } from '../io/api.ts';
+import { messageOf } from '../io/feeds.ts';
+import { poll } from '../io/poll.ts';
+import { List } from './list.ts';
+import { matches } from './overview.ts';
+import { Panel, Replicas, StatusDot, type ViewContext } from './parts.ts';
+import { emptyText } from './tables.ts';
+
+const MAX_PROXY_PROBLEMS = 3;
+const HEADINGS = ['', 'Route', 'Ready', 'Certificate', 'Requests/s', 'Errors', 'Median', 'p95'];
+
+/** The list page for HTTP routes. A row opens the route's service. */
+export function HttpRoutes({ shared }: Readonly<{ shared: ViewContext }>) {
+  const { query, navigate } = shared;
+  const { listed, problem } = useRoutes();
+  const rows = httpRouteRows(listed?.Routes ?? [], Date.now()).filter(
+    ({ addresses, serviceName }) => matches(query, addresses, serviceName),
+  );
+  const problems = [...(problem === '' ? [] : [problem]), ...(listed ? proxyProblems(listed) : [])];
+  const proxies = listed?.Proxies ?? 0;
+  return h(
+    Panel,
+    {
+      name: 'page',
+      title: 'HTTP routes',
+      ...(listed && { count: rows.length }),
+      aside:
+        proxies > 0 &&
+        h(
+          'small',
+          { class: 'note' },
+          `last 30 s, on ${proxies} proxy ${proxies === 1 ? 'node' : 'nodes'}`,
+        ),
+    },
+    problems.map((text) => h('p', { key: text, class: 'problem', role: 'alert' }, text)),
+    rows.length > 0 &&
+      h(
+        'div',
+        { class: 'cells http-route headings', 'aria-hidden': 'true' },
+        HEADINGS.map((text) => h('span', { key: text }, text)),
+      ),
+    h(List<HttpRouteRow>, {
+      label: 'routes',
+      items: rows,
+      rowHeight: 52,
+      keyOf: ({ key }) => key,
+      open: ({ serviceId }) => navigate({ kind: 'service', id: serviceId }),
+      empty: listed
+        ? emptyText(query, 'No routes. Add x-http to a service in a Compose file.')
+        : '',
+      draw: drawRoute,
+    }),
+  );
+}
+
+function useRoutes() {
+  const [listed, setListed] = useState<RoutesJson>();
+  const [problem, setProblem] = useState('');
+  useEffect(() => {
+    const stop = new AbortController();
+    const round = async () => {
+      try {
+        setListed(await get<RoutesJson>('routes', stop.signal));
+        setProblem('');
+      } catch (error) {
+        if (!stop.signal.aborted) setProblem(messageOf(error));
+      }
+    };
+    poll(round, stop.signal);
+    return () => stop.abort();
+  }, []);
+  return { listed, problem };
+}
+
+function proxyProblems({ Routes, Proxies, ProxyProblems }: RoutesJson): string[] {
+  if (Routes.length > 0 && Proxies === 0) {
+    return ['No node runs a proxy. See the constraints in "shoal ingress inspect".'];
+  }
+  const more = ProxyProblems.length - MAX_PROXY_PROBLEMS;
+  return [
+    ...ProxyProblems.slice(0, MAX_PROXY_PROBLEMS).map(
+      ({ Hostname, Message }) => `Proxy on ${Hostname}: ${Message}`,
+    ),
+    ...(more > 0 ? [`And ${more} more. "shoal route ls" lists all of them.`] : []),
+  ];
+}
+
+function drawRoute(row: HttpRouteRow) {
+  const { level, addresses, note, ready, desired, certificate, issuer } = row;
+  const figure = (title: string, text: string) => h('span', { class: 'figure', title }, text);
+  return h(
+    'div',
+    { class: 'cells http-route' },
+    h(StatusDot, { level }),
+    h(
+      'span',
+      { class: 'two' },
+      h('span', { class: 'name', title: addresses }, addresses),
+      h('span', { class: level === 'bad' ? 'reason bad' : 'quiet', title: note }, note),
+    ),
+    h(Replicas, { running: ready, wanted: desired, level: ready < desired ? 'busy' : 'ok' }),
+    h('span', { class: 'quiet', title: issuer }, certificate),
+    figure('Requests per second', row.requests),
+    figure('Responses with a 5xx status', row.errors),
+    figure('Median latency', row.p50),
+    figure('95th percentile of the latency', row.p95),
+  );
+}
