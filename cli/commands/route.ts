@@ -10,7 +10,6 @@ const ls = command({
   about: 'List HTTP routes with their certificates and their traffic in the last 30 seconds',
   flags: {
     filter: {
-      short: 'f',
       value: 'KEY=VALUE',
       many: true,
       about: 'Show only the routes that match service=NAME or host=NAME',

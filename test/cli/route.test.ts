@@ -67,7 +67,7 @@ test('route ls --quiet prints the addresses that match a filter', async (t) => {
   const { host } = t.context;
   const { stdout } = await shoal(host, 'route', 'ls', '-q', '--filter', 'service=web');
   t.is(stdout, 'shop.test\nwww.shop.test\n');
-  await t.throwsAsync(shoal(host, 'route', 'ls', '-f', 'web'), {
+  await t.throwsAsync(shoal(host, 'route', 'ls', '--filter', 'web'), {
     message: /expected service=NAME/,
   });
 });

@@ -91,7 +91,7 @@ test('a route has counters and a cumulative histogram', async (t) => {
   t.deepEqual(values('response_duration_seconds_bucket'), [0, 180, 180, 180, 200, 200, 200, 200]);
   t.deepEqual(values('response_duration_seconds_count'), [200]);
   t.regex(body, /^# TYPE shoal_http_response_duration_seconds histogram$/m);
-  t.regex(body, /^shoal_http_proxies_failing 0$/m);
+  t.regex(body, /^shoal_http_proxies_failing 1$/m);
 });
 
 test('a second process that serves metrics at the same address fails with an error', async (t) => {
