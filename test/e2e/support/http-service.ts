@@ -1,0 +1,39 @@
+import { realpathSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { type Host, IMAGE, type TestCluster } from './cluster.ts';
+
+const ROOT = resolve(import.meta.dirname, '../../..');
+
+/** The body of a response from `http-app.ts`. */
+export type AppAnswer = Readonly<{
+  task: string;
+  version: string;
+  client: string;
+  listeningAtMs: number;
+}>;
+
+/** Returns the flags of `docker service create` that let a task of the test image run this machine's programs. */
+export function machineMounts(...paths: string[]): string {
+  return ['/lib', '/usr', ...(process.arch === 'x64' ? ['/lib64'] : []), ...paths]
+    .map((path) => `--mount type=bind,src=${realpathSync(path)},dst=${path},ro`)
+    .join(' ');
+}
+
+/** Creates a service that runs `http-app.ts` and has a route for `hostName`. */
+export function createApp(
+  cluster: TestCluster,
+  manager: Host,
+  name: string,
+  hostName: string,
+  flags = '',
+): Promise<string> {
+  const route = `--label shoal.http.host=${hostName} --label shoal.http.port=8080`;
+  const mounts = machineMounts(ROOT, process.execPath);
+  const command = [process.execPath, join(import.meta.dirname, 'http-app.ts')];
+  return cluster.ok(
+    manager,
+    `service create -d --name ${name} ${route} ${mounts} ${flags}`,
+    IMAGE,
+    ...command,
+  );
+}
