@@ -64,7 +64,11 @@ export function startLoad(
 function clientsOf(site: Site, path: string): Client[] {
   const agent = new Agent({ keepAlive: true, maxSockets: 1 });
   return [
-    { name: `${site.address}, new connections`, send: () => post(site, path), close() {} },
+    {
+      name: `${site.address}, new connections`,
+      send: () => post(site, path),
+      close: () => undefined,
+    },
     {
       name: `${site.address}, keep-alive`,
       send: () => post(site, path, agent),
@@ -77,7 +81,8 @@ function clientsOf(site: Site, path: string): Client[] {
 /** Like a browser, the client opens a new connection after a GOAWAY frame. */
 function http2Client({ address, hostName, ca }: Site, path: string): Client {
   // A connection error also fails the request in progress, which reports it.
-  const open = () => connect(`https://${address}`, { servername: hostName, ca }).on('error', () => {});
+  const open = () =>
+    connect(`https://${address}`, { servername: hostName, ca }).on('error', () => undefined);
   let session = open();
   return {
     name: `${address}, HTTP/2`,
