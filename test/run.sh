@@ -102,7 +102,7 @@ mapfile -t unit < <(node test/unit/files.ts)
 NODE_COMPILE_CACHE="$out/compiled" suite 'integration tests and simulations' --concurrency $(($(nproc) + 1)) 'test/**/*.test.ts' "${unit[@]/#/!}"
 if [ -z "$quick" ]; then
   # These tests run alone because they saturate the CPU, measure CPU usage, or count requests that time out.
-  alone=(test/e2e/{autoscale,chaos,drain,failures,load,starved,trust}.test.ts)
+  alone=(test/e2e/{autoscale,chaos,drain,failures,http-routes,load,starved,trust}.test.ts)
   suite 'end to end, three clusters at a time' --config test/e2e/ava.config.js --concurrency 3 'test/e2e/*.test.ts' "${alone[@]/#/!}"
   suite 'end to end, one cluster at a time' --config test/e2e/ava.config.js "${alone[@]}"
   suite 'compared with dockerd' --config test/differential/ava.config.js --concurrency 2

@@ -7,12 +7,13 @@ const NAMES = ['chromium', 'chromium-browser', 'google-chrome'];
 export const BROWSER_WITHIN_MS = 100_000;
 
 /** Launches the installed Chromium in headless mode, with its background network traffic disabled. */
-export function openBrowser(): Promise<Browser> {
+export function openBrowser(flags: readonly string[] = []): Promise<Browser> {
   const args = [
     '--disable-quic',
     '--disable-background-networking',
     '--disable-component-update',
     '--disable-sync',
+    ...flags,
   ];
   return chromium.launch({ executablePath: found(), args, timeout: BROWSER_WITHIN_MS });
 }

@@ -1,0 +1,249 @@
+// Serves a stack by host name over HTTPS on three hosts, with certificates from Pebble. Checks that no request is lost
+// and no WebSocket is closed while the routes, tasks, certificates and daemons change.
+import { execFile } from 'node:child_process';
+import { createHash, X509Certificate } from 'node:crypto';
+import { once } from 'node:events';
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { connect } from 'node:tls';
+import { promisify } from 'node:util';
+import test from 'ava';
+import { openBrowser } from '../support/browser.ts';
+import { type Pebble, startPebble } from '../support/pebble.ts';
+import { type Host, IMAGE, OVERTAKEN, PAGE, TestCluster, until } from './support/cluster.ts';
+import { type AppAnswer, createApp } from './support/http-service.ts';
+import { openWebSocket, post, type Site, startLoad } from './support/https-clients.ts';
+
+const SHOP = 'shop.example.com';
+const STACK = `services:
+  web:
+    image: shop:1
+    x-http: {host: ${SHOP}, port: 8080}
+    x-autoscale: {min: 0, max: 20, latency: 200ms}
+`;
+
+const cluster = new TestCluster('e2e-web', {
+  HTTPS_PROXY: 'http://127.0.0.1:9',
+  NO_PROXY: '10.0.0.0/8',
+});
+let pebble: Pebble;
+let directory = '';
+
+test.before(async () => {
+  directory = await mkdtemp(join(tmpdir(), 'shoal-routes-'));
+  await cluster.up();
+  const { address } = cluster.host(1);
+  const machine = address.replace(/\d+$/, '254');
+  pebble = await startPebble({ httpPort: 80, address: machine, resolvesTo: address });
+  await writeFile(join(directory, 'acme.pem'), pebble.caPem);
+  await writeFile(join(directory, 'issuer.pem'), pebble.issuerRootPem);
+  await writeFile(join(directory, 'compose.yaml'), STACK);
+  await writeFile(join(directory, 'Dockerfile'), `FROM ${IMAGE}\nENV PORT=8080\n`);
+  await cluster.ok(cluster.host(1), 'build -q -t shop:1', directory);
+});
+test.after.always(async () => {
+  await pebble?.stop();
+  await cluster.down();
+  await rm(directory, { recursive: true, force: true });
+});
+
+function siteOn({ address }: Host, hostName: string): Site {
+  return { address, hostName, ca: pebble.issuerRootPem };
+}
+
+/** Fetches the shop's page from a host with curl, starting over plain HTTP and trusting only Pebble. */
+async function curlShop({ address }: Host): Promise<string> {
+  const { stdout } = await promisify(execFile)('curl', [
+    ...['-fsSL', '--noproxy', '*', '--max-time', '60', '--cacert', join(directory, 'issuer.pem')],
+    ...[80, 443].flatMap((port) => ['--resolve', `${SHOP}:${port}:${address}`]),
+    ...['-w', '%{url_effective} HTTP/%{http_version}', `http://${SHOP}${PAGE}`],
+  ]);
+  return stdout;
+}
+
+/** Returns the verified certificate that a host presents. */
+async function certificateOn(host: Host, hostName: string): Promise<X509Certificate> {
+  const socket = connect({
+    ...{ host: host.address, port: 443 },
+    ...{ servername: hostName, ca: pebble.issuerRootPem },
+  });
+  try {
+    await once(socket, 'secureConnect');
+    return new X509Certificate(socket.getPeerCertificate().raw);
+  } finally {
+    socket.destroy();
+  }
+}
+
+/** Renews a certificate through the first of `hosts`, and waits until all of them present the new one. */
+async function renew(hostName: string, hosts: readonly Host[]): Promise<void> {
+  const [manager = cluster.host(1)] = hosts;
+  const { serialNumber } = await certificateOn(manager, hostName);
+  await cluster.shoal(manager, 'ingress', 'certificate', 'renew', hostName);
+  for (const host of hosts) {
+    await until(
+      `a new certificate on ${host.name}`,
+      async () => (await certificateOn(host, hostName)).serialNumber !== serialNumber,
+    );
+  }
+}
+
+async function untilServed(hostName: string, hosts = cluster.hosts): Promise<void> {
+  for (const host of hosts) {
+    await until(
+      `${hostName} on ${host.name}`,
+      async () => (await post(siteOn(host, hostName))).status === 200,
+    );
+  }
+}
+
+async function proxiesOn(host: Host): Promise<string[]> {
+  return (await cluster.local('pids', '--host', host.name)).match(/^haproxy \d+$/gm) ?? [];
+}
+
+async function listensOnWebPorts(host: Host): Promise<boolean> {
+  const { stdout } = await cluster.exec(host, 'ss', '-Hltn', 'sport = :80 or sport = :443');
+  return stdout.trim() !== '';
+}
+
+test.serial('without routes, no proxy runs and ports 80 and 443 are free', async (t) => {
+  await cluster.shoal(
+    cluster.host(1),
+    ...['ingress', 'acme', 'enable', '--directory', pebble.directory, '--accept-terms'],
+    ...['--email', 'admin@example.com', '--ca-root', join(directory, 'acme.pem')],
+  );
+  for (const host of cluster.hosts) {
+    t.deepEqual(await proxiesOn(host), []);
+    t.false(await listensOnWebPorts(host));
+  }
+});
+
+test.serial('every host serves a stack over HTTPS, to curl and Chromium', async (t) => {
+  const manager = cluster.host(1);
+  await cluster.shoal(manager, 'stack', 'deploy', '-c', join(directory, 'compose.yaml'), 'shop');
+  for (const host of cluster.hosts) {
+    const output = await until(`the shop on ${host.name}`, () => curlShop(host));
+    t.regex(output, /^Hello from .*\nhttps:\/\/shop\.example\.com\/\S+ HTTP\/2$/);
+  }
+  t.deepEqual(pebble.counts(), { orders: 1, certificates: 1 });
+  t.regex(await cluster.shoal(manager, 'route', 'ls'), /shop\.example\.com.* shop_web /);
+
+  // Chromium has no flag that adds a root, so it trusts the key of the certificate that was verified here.
+  const { publicKey } = await certificateOn(cluster.host(2), SHOP);
+  const key = createHash('sha256').update(publicKey.export({ type: 'spki', format: 'der' }));
+  const browser = await openBrowser([
+    `--ignore-certificate-errors-spki-list=${key.digest('base64')}`,
+    `--host-resolver-rules=MAP ${SHOP} ${cluster.host(2).address}, MAP * ~NOTFOUND`,
+    '--no-proxy-server',
+  ]);
+  t.teardown(() => browser.close());
+  const response = await (await browser.newPage()).goto(`http://${SHOP}${PAGE}`);
+  t.is(response?.url(), `https://${SHOP}${PAGE}`);
+  t.regex((await response?.text()) ?? '', /^Hello from /);
+  t.regex((await response?.securityDetails())?.issuer ?? '', /^Pebble/);
+});
+
+test.serial('a request to a service at zero is held until a task is ready', async (t) => {
+  const manager = cluster.host(1);
+  const setLabels = (change: string) =>
+    cluster.okOnceLet(manager, [OVERTAKEN], `service update -d ${change} shop_web`);
+  await setLabels(
+    '--label-add autoscale.cooldown-to-zero=5s --label-add autoscale.down.stabilize=1s',
+  );
+  await cluster.running(manager, 'shop_web', 0);
+  await setLabels('--label-rm autoscale.cooldown-to-zero');
+  t.regex(await curlShop(cluster.host(3)), /^Hello from /);
+});
+
+test.serial('no request is lost and no WebSocket is closed by any change', async (t) => {
+  const manager = cluster.host(1);
+  const [api, chat] = ['api.example.com', 'chat.example.com'];
+  await createApp(cluster, manager, 'api', api, '--replicas 3 --update-monitor 500ms');
+  await createApp(cluster, manager, 'chat', chat);
+  await cluster.running(manager, 'api', 3);
+  await untilServed(api);
+  await untilServed(chat);
+  const answer: AppAnswer = JSON.parse((await post(siteOn(cluster.host(2), api))).body);
+  t.is(answer.client, manager.address.replace(/\d+$/, '254'));
+
+  const sockets = await Promise.all(cluster.hosts.map((host) => openWebSocket(siteOn(host, chat))));
+  const stopLoad = startLoad(
+    cluster.hosts.map((host) => siteOn(host, api)),
+    '/?wait=20',
+  );
+  const step = async (name: string, change: () => Promise<unknown>) => {
+    t.log(`${new Date().toISOString()} ${name}`);
+    await change();
+  };
+  const update = async (flags: string) => {
+    await cluster.okOnceLet(manager, [OVERTAKEN], `service update -d ${flags} api`);
+    await until(`the update with ${flags}`, async () => {
+      const state = await cluster.ok(manager, 'service inspect api -f {{.UpdateStatus.State}}');
+      return state === 'completed';
+    });
+  };
+  const scale = async (replicas: number) => {
+    await cluster.okOnceLet(manager, [OVERTAKEN], `service scale -d api=${replicas}`);
+    await cluster.running(manager, 'api', replicas);
+  };
+
+  await step('stop-first update', () => update('--env-add VERSION=2'));
+  await step('add a route', async () => {
+    await createApp(cluster, manager, 'blog', 'blog.example.com', '--label shoal.http.sticky=true');
+    await untilServed('blog.example.com');
+  });
+  await step('scale up', () => scale(5));
+  await step('change the route', async () => {
+    const labels = `shoal.http.timeout=20s --label-add shoal.http.host=${api},api2.example.com`;
+    await cluster.okOnceLet(manager, [OVERTAKEN], `service update -d --label-add ${labels} api`);
+    await untilServed('api2.example.com');
+  });
+  await step('scale down', () => scale(1));
+  await step('start-first update', () => update('--env-add VERSION=3 --update-order start-first'));
+  await step('renew', () => Promise.all([api, chat].map((name) => renew(name, cluster.hosts))));
+  await step('remove a route', () => cluster.ok(manager, 'service rm blog'));
+  await step('restart shoald', async () => {
+    await cluster.local('restart', '--host', 'h2');
+    await cluster.ready(manager, 3);
+  });
+  await step('scale after the restart', () => scale(3));
+  await step('last update', () => update('--env-add VERSION=4 --update-parallelism 3'));
+
+  const { sent, failures } = await stopLoad();
+  t.log(`${sent} requests`);
+  t.deepEqual(failures, []);
+  t.deepEqual(await Promise.all(sockets.map((stillEchoes) => stillEchoes())), [true, true, true]);
+  t.like(JSON.parse((await post(siteOn(cluster.host(2), api))).body), { version: '4' });
+});
+
+test.serial('the site survives the loss of the leader, and renews its certificate', async (t) => {
+  const leader = await cluster.leader(cluster.host(1));
+  const others = cluster.hosts.filter((host) => host !== leader);
+  const before = pebble.counts();
+  await cluster.local('kill', '--host', leader.name);
+  for (const host of others) {
+    t.regex(await until(`the shop on ${host.name}`, () => curlShop(host)), /^Hello from /);
+  }
+  const [survivor = leader] = others;
+  await until('a new leader', async () => (await cluster.leader(survivor)) !== leader);
+  await pebble.resolve(SHOP, survivor.address);
+  await renew(SHOP, others);
+  t.deepEqual(pebble.counts(), {
+    orders: before.orders + 1,
+    certificates: before.certificates + 1,
+  });
+
+  await cluster.local('start', '--host', leader.name);
+  t.regex(await until('the shop on the returned host', () => curlShop(leader)), /^Hello from /);
+  await cluster.ready(survivor, 3);
+});
+
+test.serial('the proxies stop when the last route is removed', async (t) => {
+  await cluster.ok(cluster.host(1), 'service rm shop_web api chat');
+  for (const host of cluster.hosts) {
+    await until(`no proxy on ${host.name}`, async () => (await proxiesOn(host)).length === 0);
+    await until(`free ports on ${host.name}`, async () => !(await listensOnWebPorts(host)));
+  }
+  t.is(await cluster.shoal(cluster.host(1), 'route', 'ls', '--quiet'), '');
+});
