@@ -11,7 +11,15 @@ import { promisify } from 'node:util';
 import test from 'ava';
 import { openBrowser } from '../support/browser.ts';
 import { type Pebble, startPebble } from '../support/pebble.ts';
-import { type Host, IMAGE, OVERTAKEN, PAGE, TestCluster, until } from './support/cluster.ts';
+import {
+  type Host,
+  IMAGE,
+  OVERTAKEN,
+  PAGE,
+  type TaskView,
+  TestCluster,
+  until,
+} from './support/cluster.ts';
 import { type AppAnswer, createApp } from './support/http-service.ts';
 import { openWebSocket, post, type Site, startLoad } from './support/https-clients.ts';
 
@@ -176,11 +184,16 @@ test.serial('no request is lost and no WebSocket is closed by any change', async
     t.log(`${new Date().toISOString()} ${name}`);
     await change();
   };
-  const update = async (flags: string) => {
-    await cluster.okOnceLet(manager, [OVERTAKEN], `service update -d ${flags} api`);
-    await until(`the update with ${flags}`, async () => {
+  const update = async (version: number, flags = '') => {
+    const command = `service update -d --env-add VERSION=${version} ${flags} api`;
+    await cluster.okOnceLet(manager, [OVERTAKEN], command);
+    await until(`all tasks to have version ${version}`, async () => {
+      const running = (await cluster.tasks(manager, 'api', [])).filter(
+        ({ Status }) => Status.State === 'running',
+      );
       const state = await cluster.ok(manager, 'service inspect api -f {{.UpdateStatus.State}}');
-      return state === 'completed';
+      const isNew = ({ Spec }: TaskView) => Spec.ContainerSpec.Env?.includes(`VERSION=${version}`);
+      return state === 'completed' && running.length > 0 && running.every(isNew);
     });
   };
   const scale = async (replicas: number) => {
@@ -188,7 +201,7 @@ test.serial('no request is lost and no WebSocket is closed by any change', async
     await cluster.running(manager, 'api', replicas);
   };
 
-  await step('stop-first update', () => update('--env-add VERSION=2'));
+  await step('stop-first update', () => update(2));
   await step('add a route', async () => {
     await createApp(cluster, manager, 'blog', 'blog.example.com', '--label shoal.http.sticky=true');
     await untilServed('blog.example.com');
@@ -200,7 +213,8 @@ test.serial('no request is lost and no WebSocket is closed by any change', async
     await untilServed('api2.example.com');
   });
   await step('scale down', () => scale(1));
-  await step('start-first update', () => update('--env-add VERSION=3 --update-order start-first'));
+  await step('stop-first update of the only task', () => update(3));
+  await step('start-first update', () => update(4, '--update-order start-first'));
   await step('renew', () => Promise.all([api, chat].map((name) => renew(name, cluster.hosts))));
   await step('remove a route', () => cluster.ok(manager, 'service rm blog'));
   await step('restart shoald', async () => {
@@ -208,13 +222,13 @@ test.serial('no request is lost and no WebSocket is closed by any change', async
     await cluster.ready(manager, 3);
   });
   await step('scale after the restart', () => scale(3));
-  await step('last update', () => update('--env-add VERSION=4 --update-parallelism 3'));
+  await step('last update', () => update(5, '--update-parallelism 3'));
 
   const { sent, failures } = await stopLoad();
   t.log(`${sent} requests`);
   t.deepEqual(failures, []);
   t.deepEqual(await Promise.all(sockets.map((stillEchoes) => stillEchoes())), [true, true, true]);
-  t.like(JSON.parse((await post(siteOn(cluster.host(2), api))).body), { version: '4' });
+  t.like(JSON.parse((await post(siteOn(cluster.host(2), api))).body), { version: '5' });
 });
 
 test.serial('the site survives the loss of the leader, and renews its certificate', async (t) => {
