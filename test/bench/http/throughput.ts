@@ -122,13 +122,12 @@ async function startTraefik(path: string): Promise<Proxy> {
 async function measure(proxy: Proxy, scheme: 'http' | 'https', seconds: number): Promise<number> {
   const pids = await proxy.pids();
   const cpu = () => pids.reduce((sum, pid) => sum + cpuSeconds(pid), 0);
-  const url = `${scheme}://${cluster.host(1).address}:${proxy[scheme]}/`;
+  // wrk takes the TLS server name from the URL, so it runs with a hosts file of its own.
+  const hosts = await file('hosts', `${cluster.host(1).address} ${HOST_NAME}\n`);
+  const wrk = `wrk -t1 -c64 -d${seconds}s -H 'Host: ${HOST_NAME}' ${scheme}://${HOST_NAME}:${proxy[scheme]}/`;
+  const script = `mount --bind ${hosts} /etc/hosts && exec ${wrk}`;
   const before = cpu();
-  const output = execFileSync(
-    'wrk',
-    ['-t1', '-c64', `-d${seconds}s`, '-H', `Host: ${HOST_NAME}`, url],
-    { encoding: 'utf8' },
-  );
+  const output = execFileSync('unshare', ['--mount', 'sh', '-c', script], { encoding: 'utf8' });
   const requests = Number(/(\d+) requests in/.exec(output)?.[1]);
   if (!(requests > 0) || /Non-2xx|Socket errors/.test(output)) throw new Error(output);
   return requests / (cpu() - before);
