@@ -22,7 +22,18 @@ import {
 import { TaskSamples } from "./autoscale.ts";
 import { AcmeChallenge, HostCertificate, HttpIngressSettings, ServiceRoutes } from "./ingress.ts";
 import { LogPublication, LogPublicationEnd, LogSubscription } from "./logs.ts";
-import { Config, ImagePolicy, Network, Node, NodeDescription, PortConfig, Secret, Task } from "./objects.ts";
+import {
+  Config,
+  ImagePolicy,
+  Network,
+  Node,
+  NodeDescription,
+  PortConfig,
+  Secret,
+  Task,
+  Volume,
+  VolumeClaim,
+} from "./objects.ts";
 import { TaskStatusChange } from "./store.ts";
 
 export interface InboundCheck {
@@ -321,7 +332,7 @@ export interface AssignmentChange {
   /**
    * Key of the item: "task/ID", "secret/ID", "config/ID", "network/ID", "vip/NETWORK/SERVICE",
    * "endpoint/NETWORK/TASK", "host/NODE", "sampling/SERVICE", "proxy/settings", "routes/SERVICE",
-   * "certificate/HOST", "challenge/TOKEN".
+   * "certificate/HOST", "challenge/TOKEN", "volume/VOLUME/NODE".
    */
   key: string;
   /** Absent if the item was removed. */
@@ -350,6 +361,9 @@ export interface AssignmentItem {
     | { $case: "routes"; value: ServiceRoutes }
     | { $case: "certificate"; value: HostCertificate }
     | { $case: "challenge"; value: AcmeChallenge }
+    | //
+    /** A volume of which this node has a claim or a copy. */
+    { $case: "volume"; value: AssignedVolume }
     | undefined;
   /**
    * True while some node may still send new connections to this stopping task. The agent delays the stop signal until
@@ -360,6 +374,23 @@ export interface AssignmentItem {
     | undefined;
   /** Human-readable list of those nodes. Set only when the drain is delayed. */
   drainWaitsFor?: string | undefined;
+}
+
+export interface AssignedVolume {
+  volume:
+    | Volume
+    | undefined;
+  /** This node's claim, if it has one. */
+  claim?:
+    | VolumeClaim
+    | undefined;
+  /** The values of `VolumeSpec.secrets`, by key. */
+  secrets: { [key: string]: string };
+}
+
+export interface AssignedVolume_SecretsEntry {
+  key: string;
+  value: string;
 }
 
 /** A service's virtual IP, names and policy on one network. */
@@ -2982,6 +3013,9 @@ export const AssignmentItem: MessageFns<AssignmentItem> = {
       case "challenge":
         AcmeChallenge.encode(message.item.value, writer.uint32(114).fork()).join();
         break;
+      case "volume":
+        AssignedVolume.encode(message.item.value, writer.uint32(162).fork()).join();
+        break;
     }
     if (message.draining !== undefined) {
       writer.uint32(64).bool(message.draining);
@@ -3101,6 +3135,14 @@ export const AssignmentItem: MessageFns<AssignmentItem> = {
             message.item = { $case: "challenge", value: AcmeChallenge.decode(reader, reader.uint32()) };
             continue;
           }
+          case 20: {
+            if (tag !== 162) {
+              break;
+            }
+
+            message.item = { $case: "volume", value: AssignedVolume.decode(reader, reader.uint32()) };
+            continue;
+          }
           case 8: {
             if (tag !== 64) {
               break;
@@ -3207,9 +3249,176 @@ export const AssignmentItem: MessageFns<AssignmentItem> = {
         }
         break;
       }
+      case "volume": {
+        if (object.item?.value !== undefined && object.item?.value !== null) {
+          message.item = { $case: "volume", value: AssignedVolume.fromPartial(object.item.value) };
+        }
+        break;
+      }
     }
     message.draining = object.draining ?? undefined;
     message.drainWaitsFor = object.drainWaitsFor ?? undefined;
+    return message;
+  },
+};
+
+function createBaseAssignedVolume(): AssignedVolume {
+  return { volume: undefined, claim: undefined, secrets: {} };
+}
+
+export const AssignedVolume: MessageFns<AssignedVolume> = {
+  encode(message: AssignedVolume, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.volume !== undefined) {
+      Volume.encode(message.volume, writer.uint32(10).fork()).join();
+    }
+    if (message.claim !== undefined) {
+      VolumeClaim.encode(message.claim, writer.uint32(18).fork()).join();
+    }
+    globalThis.Object.entries(message.secrets).forEach(([key, value]: [string, string]) => {
+      AssignedVolume_SecretsEntry.encode({ key: key as any, value }, writer.uint32(26).fork()).join();
+    });
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): AssignedVolume {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseAssignedVolume();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.volume = Volume.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.claim = VolumeClaim.decode(reader, reader.uint32());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            const entry3 = AssignedVolume_SecretsEntry.decode(reader, reader.uint32());
+            if (entry3.value !== undefined) {
+              message.secrets[entry3.key] = entry3.value;
+            }
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<AssignedVolume>): AssignedVolume {
+    return AssignedVolume.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<AssignedVolume>): AssignedVolume {
+    const message = createBaseAssignedVolume();
+    message.volume = (object.volume !== undefined && object.volume !== null)
+      ? Volume.fromPartial(object.volume)
+      : undefined;
+    message.claim = (object.claim !== undefined && object.claim !== null)
+      ? VolumeClaim.fromPartial(object.claim)
+      : undefined;
+    message.secrets = (globalThis.Object.entries(object.secrets ?? {}) as [string, string][]).reduce(
+      (acc: { [key: string]: string }, [key, value]: [string, string]) => {
+        if (value !== undefined) {
+          acc[key] = globalThis.String(value);
+        }
+        return acc;
+      },
+      {},
+    );
+    return message;
+  },
+};
+
+function createBaseAssignedVolume_SecretsEntry(): AssignedVolume_SecretsEntry {
+  return { key: "", value: "" };
+}
+
+export const AssignedVolume_SecretsEntry: MessageFns<AssignedVolume_SecretsEntry> = {
+  encode(message: AssignedVolume_SecretsEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.key !== "") {
+      writer.uint32(10).string(message.key);
+    }
+    if (message.value !== "") {
+      writer.uint32(18).string(message.value);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): AssignedVolume_SecretsEntry {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseAssignedVolume_SecretsEntry();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.key = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.value = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<AssignedVolume_SecretsEntry>): AssignedVolume_SecretsEntry {
+    return AssignedVolume_SecretsEntry.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<AssignedVolume_SecretsEntry>): AssignedVolume_SecretsEntry {
+    const message = createBaseAssignedVolume_SecretsEntry();
+    message.key = object.key ?? "";
+    message.value = object.value ?? "";
     return message;
   },
 };

@@ -6,6 +6,8 @@ import { BinaryReader, BinaryWriter } from "../../../protobuf/io/wire.ts";
 import { AutoscaleSpec, LoadModel, ScaleMemory, ScaleRecord } from "./autoscale.ts";
 import { AcmeOrder, AcmeSettings, CertificateFailure, IssuedCertificate, OrderAttempt } from "./certificates.ts";
 import { HttpIngressSettings } from "./ingress.ts";
+import { Replication, ReplicationSupport } from "./replication.ts";
+import { ClaimState, CsiDriver, VolumeAttachment, VolumeInfo, VolumeSpec } from "./storage.ts";
 
 /** Task states in lifecycle order, with the same numbers as in Swarm. A task never returns to an earlier state. */
 export const TaskState = {
@@ -153,12 +155,20 @@ export interface Task {
     | string
     | undefined;
   /** The node that has the slot's local volumes, which is where the previous task ran. */
-  volumeNodeId?: string | undefined;
+  volumeNodeId?:
+    | string
+    | undefined;
+  /** The cluster volumes that the scheduler assigned to the task. */
+  volumes?: TaskVolumes | undefined;
 }
 
 export interface Task_ServiceLabelsEntry {
   key: string;
   value: string;
+}
+
+export interface TaskVolumes {
+  attachments: VolumeAttachment[];
 }
 
 export interface TaskSpec {
@@ -668,11 +678,18 @@ export interface NodeDescription {
     | undefined;
   /** Ports on which processes of the host listen, as `tcp/22`. Reported only while the cluster has users. */
   listeningPorts: string[];
+  /** Absent if the node has no CSI driver and is too old for replicated volumes. */
+  storage?: NodeStorage | undefined;
 }
 
 export interface NodeDescription_EngineLabelsEntry {
   key: string;
   value: string;
+}
+
+export interface NodeStorage {
+  csi: CsiDriver[];
+  replication?: ReplicationSupport | undefined;
 }
 
 /** The TLS material that a node currently uses. Digests have the same format as in join tokens. */
@@ -814,6 +831,47 @@ export interface Config {
   id: string;
   meta: Meta | undefined;
   spec: ConfigSpec | undefined;
+}
+
+export interface Volume {
+  id: string;
+  meta: Meta | undefined;
+  spec:
+    | VolumeSpec
+    | undefined;
+  /** Absent until the volume has been created. */
+  info?:
+    | VolumeInfo
+    | undefined;
+  /** True once removal was requested. The object is deleted after its data. */
+  pendingDelete: boolean;
+  /** Why the volume cannot be created, expanded, used or deleted. Empty if there is no problem. */
+  problem: string;
+  /** Set if the driver is `replicated`. */
+  replication?: Replication | undefined;
+}
+
+/**
+ * A node's use of a volume. It is created in the transaction that assigns the node's first task of the volume, and holds
+ * everything that is needed to detach the volume after the node is gone. Its id is `volume_id/node_id`.
+ */
+export interface VolumeClaim {
+  id: string;
+  meta: Meta | undefined;
+  volumeId: string;
+  nodeId: string;
+  state: ClaimState;
+  /** CsiNodeService.node_id at the time of the claim. */
+  driverNodeId: string;
+  /** The result of ControllerPublishVolume. */
+  publishContext: { [key: string]: string };
+  /** Why the claim does not advance. Empty if there is no problem. */
+  problem: string;
+}
+
+export interface VolumeClaim_PublishContextEntry {
+  key: string;
+  value: string;
 }
 
 export interface ClusterSpec {
@@ -1606,6 +1664,7 @@ function createBaseTask(): Task {
     assignedResources: [],
     stopReason: undefined,
     volumeNodeId: undefined,
+    volumes: undefined,
   };
 }
 
@@ -1664,6 +1723,9 @@ export const Task: MessageFns<Task> = {
     }
     if (message.volumeNodeId !== undefined) {
       writer.uint32(146).string(message.volumeNodeId);
+    }
+    if (message.volumes !== undefined) {
+      TaskVolumes.encode(message.volumes, writer.uint32(242).fork()).join();
     }
     return writer;
   },
@@ -1828,6 +1890,14 @@ export const Task: MessageFns<Task> = {
             message.volumeNodeId = reader.string();
             continue;
           }
+          case 30: {
+            if (tag !== 242) {
+              break;
+            }
+
+            message.volumes = TaskVolumes.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1873,6 +1943,9 @@ export const Task: MessageFns<Task> = {
     message.assignedResources = object.assignedResources?.map((e) => GenericResource.fromPartial(e)) || [];
     message.stopReason = object.stopReason ?? undefined;
     message.volumeNodeId = object.volumeNodeId ?? undefined;
+    message.volumes = (object.volumes !== undefined && object.volumes !== null)
+      ? TaskVolumes.fromPartial(object.volumes)
+      : undefined;
     return message;
   },
 };
@@ -1940,6 +2013,61 @@ export const Task_ServiceLabelsEntry: MessageFns<Task_ServiceLabelsEntry> = {
     const message = createBaseTask_ServiceLabelsEntry();
     message.key = object.key ?? "";
     message.value = object.value ?? "";
+    return message;
+  },
+};
+
+function createBaseTaskVolumes(): TaskVolumes {
+  return { attachments: [] };
+}
+
+export const TaskVolumes: MessageFns<TaskVolumes> = {
+  encode(message: TaskVolumes, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.attachments) {
+      VolumeAttachment.encode(v!, writer.uint32(10).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): TaskVolumes {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseTaskVolumes();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.attachments.push(VolumeAttachment.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<TaskVolumes>): TaskVolumes {
+    return TaskVolumes.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<TaskVolumes>): TaskVolumes {
+    const message = createBaseTaskVolumes();
+    message.attachments = object.attachments?.map((e) => VolumeAttachment.fromPartial(e)) || [];
     return message;
   },
 };
@@ -7060,6 +7188,7 @@ function createBaseNodeDescription(): NodeDescription {
     proxyProblem: undefined,
     diskPressure: undefined,
     listeningPorts: [],
+    storage: undefined,
   };
 }
 
@@ -7124,6 +7253,9 @@ export const NodeDescription: MessageFns<NodeDescription> = {
     }
     for (const v of message.listeningPorts) {
       writer.uint32(242).string(v!);
+    }
+    if (message.storage !== undefined) {
+      NodeStorage.encode(message.storage, writer.uint32(250).fork()).join();
     }
     return writer;
   },
@@ -7304,6 +7436,14 @@ export const NodeDescription: MessageFns<NodeDescription> = {
             message.listeningPorts.push(reader.string());
             continue;
           }
+          case 31: {
+            if (tag !== 250) {
+              break;
+            }
+
+            message.storage = NodeStorage.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -7353,6 +7493,9 @@ export const NodeDescription: MessageFns<NodeDescription> = {
     message.proxyProblem = object.proxyProblem ?? undefined;
     message.diskPressure = object.diskPressure ?? undefined;
     message.listeningPorts = object.listeningPorts?.map((e) => e) || [];
+    message.storage = (object.storage !== undefined && object.storage !== null)
+      ? NodeStorage.fromPartial(object.storage)
+      : undefined;
     return message;
   },
 };
@@ -7420,6 +7563,75 @@ export const NodeDescription_EngineLabelsEntry: MessageFns<NodeDescription_Engin
     const message = createBaseNodeDescription_EngineLabelsEntry();
     message.key = object.key ?? "";
     message.value = object.value ?? "";
+    return message;
+  },
+};
+
+function createBaseNodeStorage(): NodeStorage {
+  return { csi: [], replication: undefined };
+}
+
+export const NodeStorage: MessageFns<NodeStorage> = {
+  encode(message: NodeStorage, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.csi) {
+      CsiDriver.encode(v!, writer.uint32(10).fork()).join();
+    }
+    if (message.replication !== undefined) {
+      ReplicationSupport.encode(message.replication, writer.uint32(18).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): NodeStorage {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseNodeStorage();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.csi.push(CsiDriver.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.replication = ReplicationSupport.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<NodeStorage>): NodeStorage {
+    return NodeStorage.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<NodeStorage>): NodeStorage {
+    const message = createBaseNodeStorage();
+    message.csi = object.csi?.map((e) => CsiDriver.fromPartial(e)) || [];
+    message.replication = (object.replication !== undefined && object.replication !== null)
+      ? ReplicationSupport.fromPartial(object.replication)
+      : undefined;
     return message;
   },
 };
@@ -9110,6 +9322,373 @@ export const Config: MessageFns<Config> = {
     message.spec = (object.spec !== undefined && object.spec !== null)
       ? ConfigSpec.fromPartial(object.spec)
       : undefined;
+    return message;
+  },
+};
+
+function createBaseVolume(): Volume {
+  return {
+    id: "",
+    meta: undefined,
+    spec: undefined,
+    info: undefined,
+    pendingDelete: false,
+    problem: "",
+    replication: undefined,
+  };
+}
+
+export const Volume: MessageFns<Volume> = {
+  encode(message: Volume, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== "") {
+      writer.uint32(10).string(message.id);
+    }
+    if (message.meta !== undefined) {
+      Meta.encode(message.meta, writer.uint32(18).fork()).join();
+    }
+    if (message.spec !== undefined) {
+      VolumeSpec.encode(message.spec, writer.uint32(26).fork()).join();
+    }
+    if (message.info !== undefined) {
+      VolumeInfo.encode(message.info, writer.uint32(34).fork()).join();
+    }
+    if (message.pendingDelete !== false) {
+      writer.uint32(40).bool(message.pendingDelete);
+    }
+    if (message.problem !== "") {
+      writer.uint32(50).string(message.problem);
+    }
+    if (message.replication !== undefined) {
+      Replication.encode(message.replication, writer.uint32(58).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Volume {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseVolume();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.id = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.meta = Meta.decode(reader, reader.uint32());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.spec = VolumeSpec.decode(reader, reader.uint32());
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.info = VolumeInfo.decode(reader, reader.uint32());
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.pendingDelete = reader.bool();
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.problem = reader.string();
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.replication = Replication.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<Volume>): Volume {
+    return Volume.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<Volume>): Volume {
+    const message = createBaseVolume();
+    message.id = object.id ?? "";
+    message.meta = (object.meta !== undefined && object.meta !== null) ? Meta.fromPartial(object.meta) : undefined;
+    message.spec = (object.spec !== undefined && object.spec !== null)
+      ? VolumeSpec.fromPartial(object.spec)
+      : undefined;
+    message.info = (object.info !== undefined && object.info !== null)
+      ? VolumeInfo.fromPartial(object.info)
+      : undefined;
+    message.pendingDelete = object.pendingDelete ?? false;
+    message.problem = object.problem ?? "";
+    message.replication = (object.replication !== undefined && object.replication !== null)
+      ? Replication.fromPartial(object.replication)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseVolumeClaim(): VolumeClaim {
+  return {
+    id: "",
+    meta: undefined,
+    volumeId: "",
+    nodeId: "",
+    state: 0,
+    driverNodeId: "",
+    publishContext: {},
+    problem: "",
+  };
+}
+
+export const VolumeClaim: MessageFns<VolumeClaim> = {
+  encode(message: VolumeClaim, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== "") {
+      writer.uint32(10).string(message.id);
+    }
+    if (message.meta !== undefined) {
+      Meta.encode(message.meta, writer.uint32(18).fork()).join();
+    }
+    if (message.volumeId !== "") {
+      writer.uint32(26).string(message.volumeId);
+    }
+    if (message.nodeId !== "") {
+      writer.uint32(34).string(message.nodeId);
+    }
+    if (message.state !== 0) {
+      writer.uint32(40).int32(message.state);
+    }
+    if (message.driverNodeId !== "") {
+      writer.uint32(50).string(message.driverNodeId);
+    }
+    globalThis.Object.entries(message.publishContext).forEach(([key, value]: [string, string]) => {
+      VolumeClaim_PublishContextEntry.encode({ key: key as any, value }, writer.uint32(58).fork()).join();
+    });
+    if (message.problem !== "") {
+      writer.uint32(66).string(message.problem);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): VolumeClaim {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseVolumeClaim();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.id = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.meta = Meta.decode(reader, reader.uint32());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.volumeId = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.nodeId = reader.string();
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.state = reader.int32() as any;
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.driverNodeId = reader.string();
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            const entry7 = VolumeClaim_PublishContextEntry.decode(reader, reader.uint32());
+            if (entry7.value !== undefined) {
+              message.publishContext[entry7.key] = entry7.value;
+            }
+            continue;
+          }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.problem = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<VolumeClaim>): VolumeClaim {
+    return VolumeClaim.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<VolumeClaim>): VolumeClaim {
+    const message = createBaseVolumeClaim();
+    message.id = object.id ?? "";
+    message.meta = (object.meta !== undefined && object.meta !== null) ? Meta.fromPartial(object.meta) : undefined;
+    message.volumeId = object.volumeId ?? "";
+    message.nodeId = object.nodeId ?? "";
+    message.state = object.state ?? 0;
+    message.driverNodeId = object.driverNodeId ?? "";
+    message.publishContext = (globalThis.Object.entries(object.publishContext ?? {}) as [string, string][]).reduce(
+      (acc: { [key: string]: string }, [key, value]: [string, string]) => {
+        if (value !== undefined) {
+          acc[key] = globalThis.String(value);
+        }
+        return acc;
+      },
+      {},
+    );
+    message.problem = object.problem ?? "";
+    return message;
+  },
+};
+
+function createBaseVolumeClaim_PublishContextEntry(): VolumeClaim_PublishContextEntry {
+  return { key: "", value: "" };
+}
+
+export const VolumeClaim_PublishContextEntry: MessageFns<VolumeClaim_PublishContextEntry> = {
+  encode(message: VolumeClaim_PublishContextEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.key !== "") {
+      writer.uint32(10).string(message.key);
+    }
+    if (message.value !== "") {
+      writer.uint32(18).string(message.value);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): VolumeClaim_PublishContextEntry {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseVolumeClaim_PublishContextEntry();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.key = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.value = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<VolumeClaim_PublishContextEntry>): VolumeClaim_PublishContextEntry {
+    return VolumeClaim_PublishContextEntry.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<VolumeClaim_PublishContextEntry>): VolumeClaim_PublishContextEntry {
+    const message = createBaseVolumeClaim_PublishContextEntry();
+    message.key = object.key ?? "";
+    message.value = object.value ?? "";
     return message;
   },
 };
