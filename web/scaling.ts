@@ -1,30 +1,66 @@
+import type { LoadHistoryJson } from '../shared/docker/api/advice.ts';
 import type { AutoscalingJson, ScaleRecordJson } from '../shared/docker/api/extensions.ts';
 
-/** One point of the scaling chart: the task count, and the load as a fraction of the target. */
-export type Sample = Readonly<{ atMs: number; tasks: number; load: number | undefined }>;
+/**
+ * One point of the scaling chart: the task count, and the load as a fraction of the target. An undefined value is a gap.
+ * `metric` names the metric with the highest load, which determines the replica count.
+ */
+export type Sample = Readonly<{
+  atMs: number;
+  tasks: number | undefined;
+  load: number | undefined;
+  metric: string | undefined;
+}>;
 
-/** Maximum number of samples, which covers half an hour at one sample per second. */
-const MAX_SAMPLES = 1_800;
+const CHART_MS = 30 * 60_000;
+/** Samples that are further apart are not connected by a line. */
+const GAP_MS = 12_000;
 
-/** Appends chart samples for the recorded decisions and the latest evaluation in the autoscaling status `shown`. */
+/**
+ * Returns the chart's samples after the autoscaling status `shown` has arrived. Samples from before the leader's history
+ * are kept, because a new leader starts with an empty one. An older leader has no history, and adds only its latest
+ * reading.
+ */
 export function withSamples(seen: readonly Sample[], shown: AutoscalingJson): readonly Sample[] {
-  const last = seen.at(-1)?.atMs ?? 0;
-  const added = [...shown.Records, ...(shown.Last ? [shown.Last] : [])]
-    .map(sampleOf)
-    .filter(({ atMs }) => atMs > last)
-    .sort((a, b) => a.atMs - b.atMs)
-    .filter(({ atMs }, index, all) => atMs !== all[index - 1]?.atMs);
-  return added.length === 0 ? seen : [...seen, ...added].slice(-MAX_SAMPLES);
+  const { History, Last, Replicas } = shown;
+  const fresh = History ? historySamples(History) : Last ? [latestSample(Last, Replicas)] : [];
+  const [first] = fresh;
+  if (first === undefined) return seen;
+  // The times of the same history differ by a few milliseconds between responses.
+  const earlier = seen.filter(({ atMs }) => atMs < first.atMs - (History?.IntervalMs ?? 0) / 2);
+  const lastMs = earlier.at(-1)?.atMs ?? first.atMs;
+  const gap = first.atMs - lastMs > GAP_MS ? [sampleOf((lastMs + first.atMs) / 2, null, [])] : [];
+  const endMs = fresh.at(-1)?.atMs ?? 0;
+  return [...earlier, ...gap, ...fresh].filter(({ atMs }) => atMs > endMs - CHART_MS);
 }
 
-function sampleOf(record: ScaleRecordJson): Sample {
-  const ratios = record.Metrics.flatMap(({ Ratio }) => Ratio ?? []);
-  return {
-    atMs: Date.parse(record.At),
-    tasks: record.To,
-    // The metric with the highest ratio determines the replica count.
-    load: ratios.length === 0 ? undefined : Math.max(...ratios),
-  };
+function historySamples({ Start, IntervalMs, Replicas, Metrics }: LoadHistoryJson): Sample[] {
+  return Replicas.map((tasks, index) =>
+    sampleOf(
+      Date.parse(Start) + index * IntervalMs,
+      tasks,
+      Metrics.map(({ Name, Loads }) => [Name, Loads[index] ?? null]),
+    ),
+  );
+}
+
+function latestSample({ At, Metrics }: ScaleRecordJson, replicas: number): Sample {
+  return sampleOf(
+    Date.parse(At),
+    replicas,
+    Metrics.map(({ Name, Ratio }) => [Name, Ratio ?? null]),
+  );
+}
+
+function sampleOf(
+  atMs: number,
+  tasks: number | null,
+  loads: readonly (readonly [metric: string, load: number | null])[],
+): Sample {
+  const [highest] = loads
+    .flatMap(([metric, load]) => (load === null ? [] : { metric, load }))
+    .sort((a, b) => b.load - a.load);
+  return { atMs, tasks: tasks ?? undefined, load: highest?.load, metric: highest?.metric };
 }
 
 /** Returns the decisions that changed the replica count, newest first. */

@@ -451,7 +451,7 @@ paths:
       x-shoal-permission:
         role: viewer
         scoped: true
-        hosts: true
+        hosts: false
       parameters:
         - name: id
           in: path
@@ -484,7 +484,7 @@ paths:
       x-shoal-permission:
         role: viewer
         scoped: true
-        hosts: true
+        hosts: false
       parameters:
         - name: service
           in: query

@@ -15,7 +15,7 @@ const CALLS: Readonly<Record<string, readonly string[]>> = {
     'nodes|services|tasks|autoscale|routes|events|networks|volumes|secrets|configs',
     'cluster/(load|task-summary|task-page)',
     'containers/json',
-    `services/${NAME}(/logs|/autoscale)?`,
+    `services/${NAME}(/logs|/autoscale|/failures)?`,
     `(tasks|containers)/${NAME}/logs`,
     `nodes/${NAME}`,
     `exec/${NAME}/(json|ws)`,

@@ -129,6 +129,17 @@ test('client certificates determine user permissions on both managers and worker
     ],
   );
 
+  // Failures and recommendations need no hosts permission, and respect the scope.
+  const statusFor = (name: string, path: string) => {
+    const keys = `--cert ${FOLDER}/${name}.pem --key ${FOLDER}/${name}.key`;
+    const args = `-sk --noproxy * -o /dev/null -w %{http_code} ${keys} https://${h1.address}:2376${path}`;
+    return execFileSync('curl', args.split(' '), { encoding: 'utf8' });
+  };
+  await cluster.ok(h1, create('blog', '--replicas 0'));
+  for (const path of ['/services/blog/failures', '/recommendations?service=blog']) {
+    t.deepEqual([statusFor('vic', path), statusFor('olga', path)], ['200', '403'], path);
+  }
+
   // A worker reports the ports that its host listens on.
   const publish = `service create --no-resolve-image -d --name shop_port --replicas 0 -p ${WORKER_PORT}:80 ${IMAGE}`;
   await until('the port of the worker to be protected', async () => {

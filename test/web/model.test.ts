@@ -138,15 +138,44 @@ test('withSamples() adds only new samples, in chronological order', (t) => {
     Limited: To,
   });
   const shown = { ServiceID: 'a', ServiceName: 'a', Replicas: 2, ReadyTasks: 2, SetByHand: false };
-  const first = withSamples([], { ...shown, Last: record(3, 3), Records: [record(1, 2)] });
-  const second = withSamples(first, { ...shown, Last: record(4, 3), Records: [record(1, 2)] });
+  const Records = [record(1, 2)];
+  const first = withSamples([], { ...shown, Last: record(3, 3), Records });
+  const again = withSamples(first, { ...shown, Last: record(3, 3), Records });
+  const second = withSamples(again, { ...shown, Replicas: 3, Last: record(4, 3), Records });
   t.deepEqual(
-    second.map(({ tasks, load }) => [tasks, load]),
+    second.map(({ tasks, load, metric }) => [tasks, load, metric]),
     [
-      [2, 1.5],
-      [3, 1.5],
-      [3, 1.5],
+      [2, 1.5, 'queue'],
+      [3, 1.5, 'queue'],
     ],
   );
-  t.is(withSamples(second, { ...shown, Records: [record(1, 2)] }), second);
+  t.is(withSamples(second, { ...shown, Records }), second);
+});
+
+test("withSamples() plots the leader's history, with gaps where it has no readings", (t) => {
+  const shown = { ServiceID: 'a', ServiceName: 'a', Replicas: 2, ReadyTasks: 2, SetByHand: false };
+  const status = (startMs: number, Loads: (number | null)[]) => ({
+    ...shown,
+    Records: [],
+    History: {
+      Start: new Date(startMs).toISOString(),
+      IntervalMs: 5_000,
+      Replicas: Loads.map(() => 2),
+      Metrics: [{ Name: 'cpu', Values: Loads, Loads }],
+    },
+  });
+  const first = withSamples([], status(0, [0.5, null]));
+  const second = withSamples(first, status(2, [0.5, null, 0.7]));
+  const newLeader = withSamples(second, status(40_002, [0.9]));
+  t.deepEqual(
+    newLeader.map(({ atMs, tasks, load }) => [atMs, tasks, load]),
+    [
+      [2, 2, 0.5],
+      [5_002, 2, undefined],
+      [10_002, 2, 0.7],
+      [25_002, undefined, undefined],
+      [40_002, 2, 0.9],
+    ],
+  );
+  t.false(withSamples(newLeader, status(3_600_000, [1])).some(({ load }) => load === 0.9));
 });

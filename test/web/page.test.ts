@@ -11,6 +11,7 @@ import type { ServiceJson } from '../../shared/docker/api/swarm.ts';
 import { NodeAvailability, RouteCertificate } from '../../shared/gen/shoal/v1/objects.ts';
 import { until } from '../e2e/support/cluster.ts';
 import { BROWSER_WITHIN_MS, openBrowser } from '../support/browser.ts';
+import { createCrashedService } from '../support/crashed-service.ts';
 import { EngineHost } from '../support/engine-host.ts';
 import { measuredTraffic, routeSample } from '../support/traffic.ts';
 
@@ -404,6 +405,21 @@ test.serial('only the visible rows of 1,000 services and 10,000 tasks are render
   await page.keyboard.press('End');
   await table.getByRole('option', { selected: true }).getByText('service-999.1').waitFor();
   t.true((await table.getByRole('option').count()) < 60);
+  await page.close();
+});
+
+test.serial('a crashed service shows its exit code, its backoff and its log as text', async (t) => {
+  const { host, engine, server, visitor } = t.context;
+  await createCrashedService(host, engine, 'crashed');
+  const page = await visitor.newPage();
+  await page.goto(server.url);
+  await row(page, 'services', 'crashed').click();
+  const failures = opened(page, 'Service crashed').getByRole('group', { name: 'recent failures' });
+  await failures.getByText(`said ${MARKUP}`).waitFor();
+  t.regex(
+    await failures.innerText(),
+    /exit code 139 \(SIGSEGV\)\s+next attempt in \d+s \(backoff 3600s\)/,
+  );
   await page.close();
 });
 

@@ -89,7 +89,11 @@ export function watchScaling(
   onUpdate: (shown: AutoscalingJson) => void,
   signal: AbortSignal,
 ): void {
-  watchValue(() => get<AutoscalingJson>(`services/${id}/autoscale`, signal), onUpdate, signal);
+  watchValue(
+    () => get<AutoscalingJson>(`services/${id}/autoscale?history=1`, signal),
+    onUpdate,
+    signal,
+  );
 }
 
 /** Polls a value that only one view shows. */

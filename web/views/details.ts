@@ -14,6 +14,8 @@ type Props = Readonly<{
   facts: readonly string[];
   /** The reason why the object is unhealthy. */
   problem?: string;
+  /** Further details of the problem. */
+  diagnosis?: ComponentChildren;
   buttons?: ComponentChildren;
   tabs: readonly Tab[];
   tab: string;
@@ -41,6 +43,7 @@ export function Details(props: Props) {
       ),
     ),
     problem !== '' && h('p', { class: 'problem' }, problem),
+    props.diagnosis,
     buttons && h('div', { class: 'buttons' }, buttons),
     tabs.length > 1 &&
       h(

@@ -84,7 +84,7 @@ function Chart({ samples, name }: Readonly<{ samples: readonly Sample[]; name: s
   useEffect(() => {
     plot.current?.setData([
       samples.map(({ atMs }) => atMs / 1000),
-      samples.map(({ tasks }) => tasks),
+      samples.map(({ tasks }) => tasks ?? null),
       samples.map(({ load }) => (load === undefined ? null : load * 100)),
     ]);
   }, [samples]);
@@ -92,7 +92,7 @@ function Chart({ samples, name }: Readonly<{ samples: readonly Sample[]; name: s
   const load =
     last?.load === undefined
       ? 'load unknown'
-      : `load at ${Math.round(last.load * 100)} % of the target`;
+      : `${last.metric} at ${Math.round(last.load * 100)} % of the target`;
   return h(
     'figure',
     { 'aria-label': last ? `${name}: ${last.tasks} tasks, ${load}` : `${name}: no readings yet` },
@@ -108,6 +108,14 @@ function Chart({ samples, name }: Readonly<{ samples: readonly Sample[]; name: s
 
 /** Returns a getter for a stylesheet colour, so that the chart follows changes between light and dark themes. */
 const colour = (name: string) => () => getComputedStyle(document.body).getPropertyValue(name);
+
+/** Returns the indexes of the samples of a series whose neighbours are both gaps. */
+function isolatedSamples(chart: uPlot, series: number): number[] | null {
+  const values = [...(chart.data[series] ?? [])];
+  const isSet = (index: number) => typeof values[index] === 'number';
+  const found = [...values.keys()].filter((at) => isSet(at) && !isSet(at - 1) && !isSet(at + 1));
+  return found.length > 0 ? found : null;
+}
 
 function options(width: number): uPlot.Options {
   const axis = { stroke: colour('--quiet'), ticks: { show: false }, font: '11px system-ui' };
@@ -154,8 +162,8 @@ function options(width: number): uPlot.Options {
         scale: 'load',
         stroke: colour('--load'),
         width: 1.5,
-        points: { show: false },
-        spanGaps: true,
+        // A sample between two gaps has no line, so it is drawn as a point.
+        points: { show: false, size: 4, fill: colour('--load'), filter: isolatedSamples },
       },
     ],
   };

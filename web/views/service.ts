@@ -5,6 +5,7 @@ import { removeService, restart, rollBack, scale } from '../io/actions.ts';
 import type { ServiceRow } from '../model.ts';
 import { changeDeniedReason } from '../permissions.ts';
 import { Details } from './details.ts';
+import { Failures } from './failures.ts';
 import { List } from './list.ts';
 import { Logs } from './logs.ts';
 import { ActionButton, type ViewContext } from './parts.ts';
@@ -39,6 +40,7 @@ export function Service({ service, shared, tab, show, close }: Props) {
     level,
     facts: [image, kind, `${running} of ${wanted} running`, ...ports.map((port) => `port ${port}`)],
     problem: reason,
+    diagnosis: h(Failures, { id }),
     buttons: [
       kind !== 'global' && button('Scale…', scale(service, isScaled)),
       button('Restart…', restart(service)),

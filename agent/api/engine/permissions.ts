@@ -55,6 +55,8 @@ export const UNRESTRICTED_ROUTES: ReadonlySet<string> = new Set([
   'POST /services/{id}/rollout',
   'POST /services/{id}/rebalance',
   'GET /services/{id}/explain',
+  'GET /services/{id}/failures',
+  'GET /recommendations',
   'POST /services/plan',
   'POST /services/{id}/plan',
   'DELETE /services/{id}',
