@@ -35,15 +35,31 @@ export async function serviceRecommend(engine: Engine, names: readonly string[])
   const found: RecommendationJson[] = [];
   for (let at = 0; at < services.length; at += MAX_RECOMMENDED_SERVICES) {
     const batch = services.slice(at, at + MAX_RECOMMENDED_SERVICES);
-    const query = batch.map((name) => `service=${encodeURIComponent(name)}`).join('&');
-    found.push(
-      ...(await engine.get<RecommendationJson[]>(`/recommendations?${query}`).catch(ifOld)),
-    );
+    found.push(...(await (names.length > 0 ? request : requestExisting)(engine, batch)));
   }
   return {
     json: found.map((one) => ({ ...one, Command: commandOf(one), Compose: composeOf(one) })),
     text: found.length === 0 ? 'no services\n' : found.map(recommendationText).join('\n'),
   };
+}
+
+function request(engine: Engine, names: readonly string[]): Promise<RecommendationJson[]> {
+  const query = names.map((name) => `service=${encodeURIComponent(name)}`).join('&');
+  return engine.get<RecommendationJson[]>(`/recommendations?${query}`).catch(ifOld);
+}
+
+/** Like `request`, but omits the services that have been removed since they were listed. */
+async function requestExisting(
+  engine: Engine,
+  names: readonly string[],
+): Promise<RecommendationJson[]> {
+  try {
+    return await request(engine, names);
+  } catch (error) {
+    if (!(error instanceof EngineError && error.status === 404)) throw error;
+    if (names.length === 1) return [];
+    return (await Promise.all(names.map((name) => requestExisting(engine, [name])))).flat();
+  }
 }
 
 async function allServices(engine: Engine): Promise<string[]> {
