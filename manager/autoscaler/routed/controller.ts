@@ -10,6 +10,7 @@ import type {
 } from '../../../shared/gen/shoal/v1/autoscale.ts';
 import { METRIC_WINDOW_MS } from '../../../shared/model/autoscale/autoscale.ts';
 import { ceil } from '../ratio.ts';
+import { hasChanged, hasMoreThroughput, isFaster } from './comparison.ts';
 import type { Objective, Situation } from './objective.ts';
 import { HEADROOM } from './replica-limit.ts';
 import {
@@ -25,8 +26,6 @@ import {
 
 /** Factors by which a trial multiplies the count. A smaller step than `conclusive` cannot prove a bottleneck. */
 const GROWTH = { min: 1.25, conclusive: 1.5, blind: 2, max: 8 } as const;
-/** Replicas helped if throughput or latency improved by this fraction, or by a third of a smaller step. */
-const IMPROVEMENT = 0.15;
 /** Replicas count as saturated above this fraction of their peak throughput. */
 const SATURATED = 0.85;
 /** At the maximum count, replicas that miss the target below this fraction of their peak are waiting for a dependency. */
@@ -39,8 +38,6 @@ const AFTER_REDUCTION_MS = 30_000;
 const LIMIT_TTL_MS = { confirmed: 86_400_000, unconfirmed: 600_000 } as const;
 /** The interval between probes doubles from `first` to `max`. */
 const PROBE_INTERVAL_MS = { first: 300_000, max: 1_800_000 } as const;
-/** Factors by which throughput or latency must rise to start a probe early. */
-const CHANGE = { rate: 1.15, latency: 1.5 } as const;
 
 /** Returns the state after one decision. At least one task must be ready. */
 export function advance(
@@ -145,7 +142,10 @@ function awaitTasks(
   if (window === undefined || objective.isResolved(window, ready)) return state;
   const next = startTrial(window, objective, situation);
   const replicas = Math.max(trial.replicas, next.replicas);
-  const peakRate = trial.isConfirmed ? Math.max(trial.peakRate, next.peakRate) : next.peakRate;
+  // With few timed responses, the baseline is a long window that can begin before the overload.
+  const isSettled = windowsSince(windows, state.changedAtMs, nowMs).includes(fast);
+  const latestRate = isSettled && window.lengthMs > short.lengthMs ? fast.served / ready : 0;
+  const peakRate = Math.max(next.peakRate, latestRate, trial.isConfirmed ? trial.peakRate : 0);
   return { ...state, trial: { ...trial, before: next.before, replicas, peakRate, readyAtMs: 0 } };
 }
 
@@ -163,10 +163,11 @@ function evaluateTrial(
   const point = pointOf(latest, objective, ready);
   const isUsable = latest.timed >= ENOUGH_RESPONSES || latest.lengthMs >= METRIC_WINDOW_MS;
   const servesMore = since.some((window) =>
-    hasMoreThroughput(before, pointOf(window, objective, ready)),
+    hasMoreThroughput(before, pointOf(window, objective, ready), 'certain'),
   );
   const isConfirmed = trial.isConfirmed || servesMore;
-  const hasHelped = servesMore || (latest.lengthMs >= SHORT_WINDOW_MS && isFaster(before, point));
+  const hasHelped =
+    servesMore || (latest.lengthMs >= SHORT_WINDOW_MS && isFaster(before, point, 'certain'));
   if (isUsable && objective.isResolved(latest, hasHelped ? ready : before.replicas)) {
     return finishTrial(state, { ...trial, isConfirmed }, objective.isMet(latest), situation);
   }
@@ -196,8 +197,9 @@ function evaluateTrial(
     const bottleneck = bottleneckOf(state.bottleneck, trial, after, replicas, nowMs);
     return { ...state, trial: undefined, bottleneck };
   };
-  const servesMoreWhenWarm = hasMoreThroughput(before, after);
-  if (servesMoreWhenWarm || isFaster(before, after)) {
+  // A wrong verdict costs minutes of overload, and one more step costs little. A likely improvement is enough here.
+  const servesMoreWhenWarm = hasMoreThroughput(before, after, 'likely');
+  if (servesMoreWhenWarm || isFaster(before, after, 'likely')) {
     if (objective.isResolved(window, ready)) {
       return finishTrial(state, { ...trial, isConfirmed }, objective.isMet(window), situation);
     }
@@ -271,14 +273,10 @@ function reviewBottleneck(
   }
   const settled = windowsSince(windows, state.changedAtMs, nowMs);
   if (!settled.includes(window) || ready >= situation.maxReplicas) return state;
-  const point = pointOf(window, objective, ready);
-  const margin = noise(after, point);
+  const changed = hasChanged(after, pointOf(window, objective, ready));
   // Latency also keeps rising behind an overloaded dependency, so it starts probes less readily than throughput does.
-  const hasChanged =
-    point.rate > after.rate * (CHANGE.rate + margin) ||
-    (point.latencyMs > after.latencyMs * (CHANGE.latency + margin) &&
-      nowMs - atMs >= (probeAtMs - atMs) / 4);
-  if (!hasChanged && nowMs < probeAtMs) return state;
+  const isEarly = changed.rate || (changed.latency && nowMs - atMs >= (probeAtMs - atMs) / 4);
+  if (!isEarly && nowMs < probeAtMs) return state;
   const trial = startTrial(window, objective, situation);
   const replicas = grown(ready, GROWTH.conclusive, objective);
   const peakRate = Math.max(trial.peakRate, bottleneck.peakRate);
@@ -286,25 +284,7 @@ function reviewBottleneck(
 }
 
 function pointOf(window: RouteWindow, objective: Objective, replicas: number): OperatingPoint {
-  const latencyMs = objective.latencyOf(window);
-  return { replicas, rate: window.served, latencyMs, responses: window.timed };
-}
-
-function hasMoreThroughput(before: OperatingPoint, after: OperatingPoint): boolean {
-  return after.rate > before.rate * (1 + significant(before, after));
-}
-
-function isFaster(before: OperatingPoint, after: OperatingPoint): boolean {
-  return after.latencyMs * (1 + significant(before, after)) < before.latencyMs;
-}
-
-/** Returns the smallest relative improvement that the added replicas, rather than chance, must have caused. */
-function significant(before: OperatingPoint, after: OperatingPoint): number {
-  const step = after.replicas / before.replicas - 1;
-  return Math.min(IMPROVEMENT, step / 3) + noise(before, after);
-}
-
-/** Returns two standard deviations of the relative difference between two measurements of the same traffic. */
-function noise(a: OperatingPoint, b: OperatingPoint): number {
-  return 2 * Math.sqrt(1 / Math.max(1, a.responses) + 1 / Math.max(1, b.responses));
+  const { served, timed, lengthMs } = window;
+  const responses = Math.round((served * lengthMs) / 1000);
+  return { replicas, rate: served, latencyMs: objective.latencyOf(window), responses, timed };
 }

@@ -68,13 +68,21 @@ export class LatencyObjective implements Objective {
   learn(state: CapacityState): CapacityState {
     const window = this.#settledWindow(state);
     if (window === undefined || window.latencyMs > MARGIN * this.#targetMs) return state;
-    const { ready } = this.#situation;
+    const { ready, nowMs } = this.#situation;
     const proven = { ...state, provenRate: Math.max(state.provenRate, window.served / ready) };
+    // Clients that wait for each response saturate any number of replicas, so a scale-up creates no headroom. None is
+    // needed while their latency is good.
+    const isAfterScaleUp =
+      state.reducedAtMs === 0 && nowMs - state.changedAtMs < 2 * window.lengthMs;
+    const lacksHeadroom = state.limitRate > 0 && window.served / ready > HEADROOM * state.limitRate;
+    if (isAfterScaleUp && lacksHeadroom && occupancyOf(window, ready) > 1) {
+      return { ...proven, limitRate: window.served / ready / HEADROOM };
+    }
     return window.latencyMs > this.#targetMs / 2 ? proven : withRaisedLimit(proven, window, ready);
   }
 
   size(state: CapacityState): Sizing {
-    const { rules, windows, replicas } = this.#situation;
+    const { rules, windows, replicas, nowMs } = this.#situation;
     const window = currentWindow(windows);
     const isUnreachable = window.lowerBoundMs > this.#toleratedMs && this.#isUnreachable(window);
     if (state.limitRate === 0 || isUnreachable) {
@@ -82,12 +90,16 @@ export class LatencyObjective implements Objective {
       return { replicas: reduced, fast: undefined, demand: undefined, isUnreachable };
     }
     const capacity = HEADROOM * state.limitRate;
-    const propose = (rate: number) => proposeByTotal(rate, capacity, replicas, toleranceOf(rules));
+    // New replicas can raise the request rate themselves, so it adds no more until their effect is known.
+    const isSettled = windowsSince(windows, state.changedAtMs, nowMs).includes(windows.stable);
+    const counted = (rate: number) => (isSettled ? rate : Math.min(rate, capacity * replicas));
+    const propose = (rate: number) =>
+      proposeByTotal(counted(rate), capacity, replicas, toleranceOf(rules));
     const proposed = propose(window.rate).replicas;
     return {
       replicas: window.lowerBoundMs > this.#targetMs ? Math.max(replicas, proposed) : proposed,
       fast: rules.fast.disabled ? undefined : propose(certainRate(windows.fast)),
-      demand: window.rate / capacity,
+      demand: counted(window.rate) / capacity,
       isUnreachable,
     };
   }

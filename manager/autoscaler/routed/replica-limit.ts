@@ -11,9 +11,14 @@ export const HEADROOM = 0.75;
  */
 export const OCCUPANCY = { negligible: 0.1, light: 0.3, queueing: 0.5, safe: 0.7 } as const;
 
-/** Returns the requests in progress per replica. The bound from Little's law excludes open WebSockets. */
-export function occupancyOf({ concurrent, rate, latencyMs }: RouteWindow, ready: number): number {
-  return Math.min(concurrent, (2 * rate * latencyMs) / 1000) / ready;
+/**
+ * Returns the requests in progress per replica. The proxies' count is a snapshot, which misses short requests and
+ * includes open WebSockets, so it is bounded by Little's law.
+ */
+export function occupancyOf(window: RouteWindow, ready: number): number {
+  const { concurrent, rate, latencyMs, medianMs } = window;
+  const [low, high] = [(rate * medianMs) / 1000, (2 * rate * latencyMs) / 1000];
+  return Math.min(Math.max(concurrent, low), high) / ready;
 }
 
 /** Raises a limit at which replicas would be partly idle, because requests have become cheaper since it was measured. */

@@ -358,8 +358,9 @@ export interface OperatingPoint {
   replicas: number;
   rate: number;
   latencyMs: number;
-  /** The size of the sample. */
+  /** The number of responses, and the number among them whose latency was measured. */
   responses: number;
+  timed: number;
 }
 
 /** A scale-up whose effect is being measured. */
@@ -3461,7 +3462,7 @@ export const CapacityState: MessageFns<CapacityState> = {
 };
 
 function createBaseOperatingPoint(): OperatingPoint {
-  return { replicas: 0, rate: 0, latencyMs: 0, responses: 0 };
+  return { replicas: 0, rate: 0, latencyMs: 0, responses: 0, timed: 0 };
 }
 
 export const OperatingPoint: MessageFns<OperatingPoint> = {
@@ -3477,6 +3478,9 @@ export const OperatingPoint: MessageFns<OperatingPoint> = {
     }
     if (message.responses !== 0) {
       writer.uint32(33).double(message.responses);
+    }
+    if (message.timed !== 0) {
+      writer.uint32(41).double(message.timed);
     }
     return writer;
   },
@@ -3526,6 +3530,14 @@ export const OperatingPoint: MessageFns<OperatingPoint> = {
             message.responses = reader.double();
             continue;
           }
+          case 5: {
+            if (tag !== 41) {
+              break;
+            }
+
+            message.timed = reader.double();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3547,6 +3559,7 @@ export const OperatingPoint: MessageFns<OperatingPoint> = {
     message.rate = object.rate ?? 0;
     message.latencyMs = object.latencyMs ?? 0;
     message.responses = object.responses ?? 0;
+    message.timed = object.timed ?? 0;
     return message;
   },
 };

@@ -1,4 +1,5 @@
 import { decide } from '../../../../manager/autoscaler/decide.ts';
+import { Learner } from '../../../../manager/autoscaler/forecast/learner.ts';
 import { EMPTY_MEMORY } from '../../../../manager/autoscaler/memory.ts';
 import { withInputs } from '../../../../manager/autoscaler/recorded-inputs.ts';
 import { truncateRecord } from '../../../../manager/autoscaler/records.ts';
@@ -6,7 +7,7 @@ import { routedInput } from '../../../../manager/autoscaler/routed/input.ts';
 import type { DecisionInput, TaskView } from '../../../../manager/autoscaler/types.ts';
 import { TrafficTable } from '../../../../manager/traffic/table.ts';
 import type { TrafficReader } from '../../../../manager/traffic/types.ts';
-import type { ScaleRecord } from '../../../../shared/gen/shoal/v1/autoscale.ts';
+import type { LoadModel, ScaleRecord } from '../../../../shared/gen/shoal/v1/autoscale.ts';
 import { FAST_WINDOW_MS, METRIC_WINDOW_MS } from '../../../../shared/model/autoscale/autoscale.ts';
 import { parseSettings, type Settings } from '../../../../shared/model/autoscale/settings.ts';
 import { LATENCY_BOUNDS_MS } from '../../../../shared/model/http/latency.ts';
@@ -43,7 +44,7 @@ export const EPOCH_MS = Date.UTC(2026, 0, 5);
 const WINDOWS = { fastMs: FAST_WINDOW_MS, stableMs: METRIC_WINDOW_MS };
 const FIRST_SLOW_BUCKET = LATENCY_BOUNDS_MS.findIndex((boundMs) => boundMs >= 200) + 1;
 
-/** Runs the production traffic table and `decide` against a simulated service. */
+/** Runs the production traffic table, forecast and `decide` against a simulated service. */
 export function runScenario(scenario: Scenario, seed: number): Run {
   const { startMs = 2_000, leaderTerm = Infinity } = scenario;
   const parsed = parseSettings({ max: '40', ...scenario.settings });
@@ -54,6 +55,9 @@ export function runScenario(scenario: Scenario, seed: number): Run {
   const seconds: Second[] = [];
   const records: ScaleRecord[] = [];
   let table = new TrafficTable(() => true);
+  const request = { cores: undefined, memoryBytes: undefined };
+  let learner = new Learner(spec, request, undefined);
+  let model: LoadModel | undefined;
   let memory = EMPTY_MEMORY;
   let replicas = scenario.replicas ?? 1;
   service.scale(replicas, 0);
@@ -62,6 +66,7 @@ export function runScenario(scenario: Scenario, seed: number): Run {
     if (second > 0 && second % leaderTerm === 0) {
       table = new TrafficTable(() => true);
       memory = written.resumed(replicas, nowMs);
+      learner = new Learner(spec, request, model);
     }
     const sample = service.run(nowMs - 1000, scenario.at(second));
     table.add('node', { windowMs: 1000, routes: [sample] }, nowMs);
@@ -76,7 +81,8 @@ export function runScenario(scenario: Scenario, seed: number): Run {
             : { phase: 'starting', readySinceMs: 0 },
       ),
       metrics: spec.metrics.map(() => routedInput(traffic, 'web', WINDOWS, 0.95)),
-      request: { cores: undefined, memoryBytes: undefined },
+      request,
+      outlook: learner.outlook(nowMs),
       updating: false,
       knocks: 0,
     };
@@ -86,9 +92,14 @@ export function runScenario(scenario: Scenario, seed: number): Run {
       records.push(truncateRecord(withInputs(record, { spec, memory, input })));
     }
     written.decided(decision, nowMs);
+    learner.observe(decision);
+    if (decision.replicas > replicas) learner.taskStarted(startMs);
+    if (learner.shouldSave) model = learner.save();
     ({ memory, replicas } = decision);
     service.scale(replicas, nowMs + startMs);
-    const slow = sample.latencyCounts.slice(FIRST_SLOW_BUCKET).reduce((sum, count) => sum + count);
+    const total = (counts: readonly number[]) => counts.reduce((sum, count) => sum + count);
+    const weight = sample.requests / Math.max(1, total(sample.latencyCounts));
+    const slow = weight * total(sample.latencyCounts.slice(FIRST_SLOW_BUCKET));
     seconds.push({ replicas, responses: sample.requests, slow, reason: record.reason });
   }
   return { seconds, records, writes: written.writes };

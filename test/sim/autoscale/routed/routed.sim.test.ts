@@ -26,6 +26,7 @@ for (const [name, recoveredAt] of [
   ['step, slow start', 190],
   ['step, cold tasks', 130],
   ['step, new leaders', 105],
+  ['step, sampled latency', 105],
   ['concurrency: step', 105],
 ] as const) {
   test(`${name}: the target is reached and kept, also while scaling down`, (t) => {
@@ -56,6 +57,13 @@ for (const name of ['too many replicas', 'too many replicas, waiting on I/O'] as
     between(t, settled.changes, 0, 1);
   });
 }
+
+test('clients that wait for each response do not drive the count up once the target is met', (t) => {
+  const { slowShare, max, bottleneckShare } = summarize(run(t, 'a fixed number of clients'), 100);
+  between(t, slowShare, 0, 0.05);
+  between(t, max, 8, 12);
+  t.is(bottleneckShare, 0);
+});
 
 test('single slow responses of a quiet service add no replica', (t) => {
   const result = run(t, 'low traffic');
@@ -93,6 +101,12 @@ for (const name of [
     );
   });
 }
+
+test('a bottleneck is also found if the proxy measures only some latencies', (t) => {
+  const result = run(t, 'database, sampled latency');
+  between(t, summarize(result, 240, 390).max, 4, 5);
+  between(t, summarize(result, 240).bottleneckShare, 0.7, 1);
+});
 
 test('a service that is saturated at its maximum is not reported as a bottleneck', (t) => {
   const result = run(t, 'step, low maximum');

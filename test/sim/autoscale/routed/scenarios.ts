@@ -30,6 +30,12 @@ export const SCENARIOS = {
   'step, slow start': { ...step, startMs: 45_000 },
   'step, cold tasks': { ...step, at: (second) => ({ ...step.at(second), coldMs: 10_000 }) },
   'step, new leaders': { ...step, leaderTerm: 47 },
+  'step, sampled latency': { ...step, at: (second) => ({ ...step.at(second), sampling: 32 }) },
+  'a fixed number of clients': {
+    settings: LATENCY,
+    seconds: 300,
+    at: () => ({ cpuMs: 40, rate: 2000, clients: 16, sampling: 4 }),
+  },
   ramp: {
     settings: LATENCY,
     seconds: 1800,
@@ -70,6 +76,10 @@ export const SCENARIOS = {
   database,
   'database, low maximum': { ...database, settings: { ...LATENCY, max: '8' } },
   'step, low maximum': { ...step, settings: { ...LATENCY, max: '6' } },
+  'database, sampled latency': {
+    ...database,
+    at: (second) => ({ ...database.at(second), sampling: 32 }),
+  },
   'database, new leaders': { ...database, leaderTerm: 47 },
   'database is upgraded': {
     ...database,

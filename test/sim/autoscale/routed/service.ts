@@ -15,6 +15,8 @@ export type Conditions = Readonly<{
   /** Maximum number of requests in progress. Further clients give up. */
   clients?: number;
   webSockets?: number;
+  /** The proxy measures the latency of one in this many responses. */
+  sampling?: number;
   /** For this long after it becomes ready, a replica needs five times the CPU time. */
   coldMs?: number;
 }>;
@@ -35,6 +37,7 @@ export class QueueingService {
   readonly #responsesByTick = new Map<number, Response[]>();
   #databaseFreeAtMs = 0;
   #inProgress = 0;
+  #responses = 0;
 
   constructor(random: Random) {
     this.#random = random;
@@ -61,6 +64,7 @@ export class QueueingService {
         replica.inProgress -= 1;
         this.#inProgress -= 1;
         requests += 1;
+        if (this.#responses++ % (conditions.sampling ?? 1) !== 0) continue;
         const found = LATENCY_BOUNDS_MS.findIndex((boundMs) => latencyMs <= boundMs);
         const bucket = found < 0 ? latencyCounts.length - 1 : found;
         latencyCounts[bucket] = (latencyCounts[bucket] ?? 0) + 1;
