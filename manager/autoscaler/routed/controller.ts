@@ -168,7 +168,8 @@ function evaluateTrial(
   const isConfirmed = trial.isConfirmed || servesMore;
   const hasHelped =
     servesMore || (latest.lengthMs >= SHORT_WINDOW_MS && isFaster(before, point, 'certain'));
-  if (isUsable && objective.isResolved(latest, hasHelped ? ready : before.replicas)) {
+  if (objective.isResolved(latest, hasHelped ? ready : before.replicas)) {
+    if (!isUsable) return state;
     return finishTrial(state, { ...trial, isConfirmed }, objective.isMet(latest), situation);
   }
   // Wait while the replicas work off their queues, because they may already be enough.
