@@ -14,9 +14,8 @@ const MAX_HOLD_MS = 600_000;
 const MAX_UNDECLARED_BYTES = 12_288;
 const MAX_FAILED_LOGINS = 20;
 const MAX_TRUSTED_HOPS = 3;
-/** Above this request rate per backend, the latency of one request in `SAMPLING` is recorded. */
-const FULL_SAMPLING_RATE = 64;
-const SAMPLING = 32;
+/** Maximum number of latencies that are recorded per second and backend. Above this rate, requests are chosen at random. */
+const TIMED_PER_SECOND = 256;
 /** Up to this request rate per backend, HAProxy keeps a copy of each safe request to resend it. That costs 15% more CPU. */
 const MAX_REPLAY_RATE = 1000;
 
@@ -227,9 +226,10 @@ function taskRules(layout: Layout): string[] {
 
 /** The rules of every route's backend. The table `activity` lists the backends in use and counts their latencies. */
 export const backendRules = (layout: Layout) => [
-  `http-request disable-l7-retry if { be_sess_rate gt ${MAX_REPLAY_RATE} } || !{ method GET HEAD OPTIONS }`,
+  'http-request set-var(req.rate) be_sess_rate',
+  `http-request disable-l7-retry if { var(req.rate) -m int gt ${MAX_REPLAY_RATE} } || !{ method GET HEAD OPTIONS }`,
   `http-request set-timeout server ${field('timeoutMs')}`,
-  `http-request track-sc0 be_name table activity if { rand(${SAMPLING}) eq 0 } || { be_sess_rate le ${FULL_SAMPLING_RATE} }`,
+  `http-request track-sc0 be_name table activity if { rand(1000),mul(req.rate) lt ${1000 * TIMED_PER_SECOND} }`,
   `http-response add-header set-cookie "${COOKIE}=%s; Path=%[var(txn.cookie)]; HttpOnly; SameSite=Lax" if ${found('var(txn.cookie)')} !{ srv_name,strcmp(txn.task) eq 0 }`,
   'http-response allow unless { sc0_tracked }',
   'http-response set-var-fmt(txn.latency) %Tr',
