@@ -5,7 +5,6 @@ import type { HttpRoute } from '../../gen/shoal/v1/ingress.ts';
 import type { ServiceSpec, Task, TaskSpec } from '../../gen/shoal/v1/objects.ts';
 import { HTTP_PREFIX } from '../../labels/names.ts';
 import { nearest } from '../../nearest.ts';
-import { isJob } from '../jobs/jobs.ts';
 import { isRouteOption, ROUTE_OPTIONS, type RouteOption } from './route-options.ts';
 
 export const DEFAULT_ROUTE = 'default';
@@ -73,7 +72,10 @@ export function routePorts(routes: readonly HttpRoute[]): number[] {
 
 /** Returns the reason why a service cannot have routes, if there is one. */
 export function unroutableReason(spec: ServiceSpec): string | undefined {
-  if (isJob(spec)) return 'a job cannot have an HTTP route: use a replicated or global service';
+  // The dashboard loads this file, and `isJob` would import generated code that a browser cannot run.
+  if (spec.mode?.$case === 'replicatedJob' || spec.mode?.$case === 'globalJob') {
+    return 'a job cannot have an HTTP route: use a replicated or global service';
+  }
   if (spec.endpoint?.mode === 'dnsrr') {
     return 'a service with an HTTP route cannot use the endpoint mode dnsrr: use vip';
   }
