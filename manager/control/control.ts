@@ -75,6 +75,8 @@ const OPT_IN_KINDS: ReadonlySet<string> = new Set([
   'credential',
   'issuer',
   'certificate',
+  'volume',
+  'claim',
 ]);
 /**
  * Number of filtered-out changes after which a watch sends an empty message with the current index. The number is 1/16

@@ -15,6 +15,7 @@ const TABLES_WITHOUT_EVENTS: ReadonlySet<string> = new Set([
   'alert',
   'issuer',
   'certificate',
+  'claim',
 ]);
 
 export type RecentChange = Readonly<{

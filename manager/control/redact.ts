@@ -6,6 +6,7 @@ import type {
   StoreObject,
   Task,
   TaskSpec,
+  Volume,
 } from '../../shared/gen/shoal/v1/objects.ts';
 
 /**
@@ -44,9 +45,16 @@ export function redact(object: StoreObject): StoreObject {
       };
       return { kind: { $case: 'certificate', value: { ...kind.value, ...parts } } };
     }
+    case 'volume':
+      return { kind: { $case: 'volume', value: redactVolume(kind.value) } };
     default:
       return object;
   }
+}
+
+export function redactVolume(volume: Volume): Volume {
+  const { replication } = volume;
+  return replication ? { ...volume, replication: { ...replication, secret: '' } } : volume;
 }
 
 function withoutKey<T extends { keyPem: string }>(holder: T): T {

@@ -257,6 +257,8 @@ export class AssignmentIndex implements TopicContent {
       case 'user':
       case 'credential':
       case 'issuer':
+      case 'volume':
+      case 'claim':
         break; // Only managers use these store tables, so nodes receive nothing.
       default:
         unreachable(change);

@@ -1,6 +1,7 @@
 import { NodeRole, type Service } from '../../shared/gen/shoal/v1/objects.ts';
 import { routeSecrets } from '../../shared/model/http/routes.ts';
 import { portKey } from '../../shared/model/network/port-key.ts';
+import { clusterMounts } from '../../shared/model/volume/cluster-mounts.ts';
 import { claimedRoutes, routeDomainKeys, routeKeys } from './route-keys.ts';
 import type { IndexNames, TableName, Tables } from './types.ts';
 
@@ -37,11 +38,20 @@ export const INDEXES: {
     route: routeKeys,
     routeDomain: routeDomainKeys,
     routeSecret: (service) => routeSecrets(claimedRoutes(service)),
+    volume: ({ spec }) => clusterMounts(spec?.task).map(({ source }) => source),
   },
   network: { ...OF_SPEC, role: ({ spec }) => (spec?.ingress ? ['ingress'] : []) },
   secret: OF_SPEC,
   config: OF_SPEC,
   user: { name: ({ spec }) => (spec?.name ? [spec.name] : []) },
+  volume: {
+    ...OF_SPEC,
+    group: ({ spec }) => (spec?.group ? [spec.group] : []),
+    driver: ({ spec }) => (spec?.driver ? [spec.driver] : []),
+    secret: ({ spec }) => spec?.secrets.map(({ secret }) => secret) ?? [],
+    copy: ({ replication }) => replication?.copies ?? [],
+  },
+  claim: { volume: ({ volumeId }) => [volumeId], node: ({ nodeId }) => [nodeId] },
 };
 
 /** Returns both the requested and the allocated ports. Dynamic ports appear only among the allocated ones. */

@@ -17,6 +17,8 @@ export const TABLE_NAMES = [
   'network',
   'secret',
   'config',
+  'volume',
+  'claim',
   'service',
   'task',
   'autoscaling',
@@ -28,7 +30,7 @@ export const TABLE_NAMES = [
   'certificate',
 ] as const satisfies readonly TableName[];
 
-const NAMED_TABLES = ['service', 'network', 'secret', 'config', 'user'] as const;
+const NAMED_TABLES = ['service', 'network', 'secret', 'config', 'user', 'volume'] as const;
 type NamedTable = (typeof NAMED_TABLES)[number];
 
 export type AnyObject = Tables[TableName];

@@ -15,6 +15,8 @@ import type {
   TaskSpec,
   TaskState,
   User,
+  Volume,
+  VolumeClaim,
 } from '../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../shared/gen/shoal/v1/store.ts';
 
@@ -33,6 +35,8 @@ export interface Tables {
   credential: Credential;
   issuer: CertificateIssuer;
   certificate: RouteCertificate;
+  volume: Volume;
+  claim: VolumeClaim;
 }
 export type TableName = keyof Tables;
 
@@ -46,7 +50,7 @@ export interface IndexNames extends Record<TableName, string> {
   /**
    * The keys of `port` look like `tcp/80`, those of `network` are ids, and `publishMode` is `host` or `ingress`. `route`
    * has each host name with and without its path, and `ANY_ROUTE`. `routeDomain` has the wildcard that matches each
-   * host name, and `routeSecret` has the names of the routes' secrets.
+   * host name, and `routeSecret` has the names of the routes' secrets. `volume` has the sources of the cluster mounts.
    */
   service:
     | 'name'
@@ -56,12 +60,17 @@ export interface IndexNames extends Record<TableName, string> {
     | 'publishMode'
     | 'route'
     | 'routeDomain'
-    | 'routeSecret';
+    | 'routeSecret'
+    | 'volume';
   /** The only key of `role` is `ingress`. */
   network: 'name' | 'label' | 'role';
   secret: 'name' | 'label';
   config: 'name' | 'label';
   user: 'name';
+  /** The keys of `secret` are ids. `copy` has the ids of the nodes that hold a copy of a replicated volume. */
+  volume: 'name' | 'label' | 'group' | 'driver' | 'secret' | 'copy';
+  /** The keys are ids. */
+  claim: 'volume' | 'node';
   cluster: never;
   task: never;
   autoscaling: never;
@@ -109,7 +118,7 @@ export interface ReadView {
    */
   sorted<K extends TableName>(table: K, test?: (object: Tables[K]) => boolean): Iterable<Tables[K]>;
   count(table: TableName): number;
-  /** Looks up a service, network, secret, config or user by its unique name, or a node by hostname (lowest id wins). */
+  /** Looks up a service, network, secret, config, user or volume by its unique name, or a node by hostname (lowest id wins). */
   byName<K extends TableName>(table: K, name: string): Tables[K] | undefined;
   /** Returns at most `limit` objects whose id starts with `prefix`. */
   byIdPrefix<K extends TableName>(table: K, prefix: string, limit: number): readonly Tables[K][];

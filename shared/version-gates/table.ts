@@ -13,6 +13,7 @@ import type {
   TaskSpec,
   User,
 } from '../gen/shoal/v1/objects.ts';
+import type { VolumeSpec } from '../gen/shoal/v1/storage.ts';
 import {
   ALLOW_FROM_LABEL,
   CANARY_ANALYSIS_LABEL,
@@ -32,6 +33,7 @@ import { isAlsoOnBridge } from '../model/network/bridged.ts';
 import { isEncrypted } from '../model/network/network-options.ts';
 import { isNodeLocal } from '../model/network/node-local.ts';
 import { partitionPolicyOf } from '../model/service/partition.ts';
+import { clusterMounts } from '../model/volume/cluster-mounts.ts';
 
 /** The stored data that can use a feature, by the name of its table. */
 export type Subjects = Readonly<{
@@ -41,6 +43,7 @@ export type Subjects = Readonly<{
   secret: Pick<SecretSpec, 'driver'>;
   config: Pick<ConfigSpec, 'labels'>;
   user: User;
+  volume: VolumeSpec;
 }>;
 
 /** Facts about a task that are stored in other objects. */
@@ -305,6 +308,15 @@ const TABLE = {
     requiredInLog: true,
     // An older node would not admit the proxies' connections to the task.
     restrictsTask: (task) => routesOfTask(task).length > 0,
+  },
+  'cluster-volumes': {
+    title: 'cluster volumes',
+    usage: 'A CSI volume or a replicated volume, or a service that mounts one',
+    since: '0.2.0',
+    detect: { volume: () => true, service: ({ task }) => clusterMounts(task).length > 0 },
+    requiredInLog: true,
+    // An older node cannot mount the volume.
+    restrictsTask: ({ spec }) => clusterMounts(spec).length > 0,
   },
 } satisfies Record<string, VersionGate>;
 

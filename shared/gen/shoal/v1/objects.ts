@@ -7,7 +7,7 @@ import { AutoscaleSpec, LoadModel, ScaleMemory, ScaleRecord } from "./autoscale.
 import { AcmeOrder, AcmeSettings, CertificateFailure, IssuedCertificate, OrderAttempt } from "./certificates.ts";
 import { HttpIngressSettings } from "./ingress.ts";
 import { Replication, ReplicationSupport } from "./replication.ts";
-import { ClaimState, CsiDriver, VolumeAttachment, VolumeInfo, VolumeSpec } from "./storage.ts";
+import { ClaimState, CsiDriver, VolumeAttachment, VolumeInfo, VolumeSnapshot, VolumeSpec } from "./storage.ts";
 
 /** Task states in lifecycle order, with the same numbers as in Swarm. A task never returns to an earlier state. */
 export const TaskState = {
@@ -279,7 +279,7 @@ export interface Ulimit {
 }
 
 export interface Mount {
-  /** bind, volume or tmpfs. Other types are rejected. */
+  /** bind, volume, tmpfs or cluster. Other types are rejected. */
   type: string;
   source: string;
   target: string;
@@ -848,7 +848,11 @@ export interface Volume {
   /** Why the volume cannot be created, expanded, used or deleted. Empty if there is no problem. */
   problem: string;
   /** Set if the driver is `replicated`. */
-  replication?: Replication | undefined;
+  replication?:
+    | Replication
+    | undefined;
+  /** A volume cannot be removed while it has snapshots. */
+  snapshots: VolumeSnapshot[];
 }
 
 /**
@@ -867,6 +871,8 @@ export interface VolumeClaim {
   publishContext: { [key: string]: string };
   /** Why the claim does not advance. Empty if there is no problem. */
   problem: string;
+  /** True once an administrator has confirmed that the node is off, so the node's own unpublish steps are skipped. */
+  detachRequested: boolean;
 }
 
 export interface VolumeClaim_PublishContextEntry {
@@ -1242,6 +1248,8 @@ export interface StoreObject {
     | { $case: "credential"; value: Credential }
     | { $case: "certificate"; value: RouteCertificate }
     | { $case: "issuer"; value: CertificateIssuer }
+    | { $case: "volume"; value: Volume }
+    | { $case: "claim"; value: VolumeClaim }
     | undefined;
 }
 
@@ -9335,6 +9343,7 @@ function createBaseVolume(): Volume {
     pendingDelete: false,
     problem: "",
     replication: undefined,
+    snapshots: [],
   };
 }
 
@@ -9360,6 +9369,9 @@ export const Volume: MessageFns<Volume> = {
     }
     if (message.replication !== undefined) {
       Replication.encode(message.replication, writer.uint32(58).fork()).join();
+    }
+    for (const v of message.snapshots) {
+      VolumeSnapshot.encode(v!, writer.uint32(162).fork()).join();
     }
     return writer;
   },
@@ -9433,6 +9445,14 @@ export const Volume: MessageFns<Volume> = {
             message.replication = Replication.decode(reader, reader.uint32());
             continue;
           }
+          case 20: {
+            if (tag !== 162) {
+              break;
+            }
+
+            message.snapshots.push(VolumeSnapshot.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -9463,6 +9483,7 @@ export const Volume: MessageFns<Volume> = {
     message.replication = (object.replication !== undefined && object.replication !== null)
       ? Replication.fromPartial(object.replication)
       : undefined;
+    message.snapshots = object.snapshots?.map((e) => VolumeSnapshot.fromPartial(e)) || [];
     return message;
   },
 };
@@ -9477,6 +9498,7 @@ function createBaseVolumeClaim(): VolumeClaim {
     driverNodeId: "",
     publishContext: {},
     problem: "",
+    detachRequested: false,
   };
 }
 
@@ -9505,6 +9527,9 @@ export const VolumeClaim: MessageFns<VolumeClaim> = {
     });
     if (message.problem !== "") {
       writer.uint32(66).string(message.problem);
+    }
+    if (message.detachRequested !== false) {
+      writer.uint32(160).bool(message.detachRequested);
     }
     return writer;
   },
@@ -9589,6 +9614,14 @@ export const VolumeClaim: MessageFns<VolumeClaim> = {
             message.problem = reader.string();
             continue;
           }
+          case 20: {
+            if (tag !== 160) {
+              break;
+            }
+
+            message.detachRequested = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -9622,6 +9655,7 @@ export const VolumeClaim: MessageFns<VolumeClaim> = {
       {},
     );
     message.problem = object.problem ?? "";
+    message.detachRequested = object.detachRequested ?? false;
     return message;
   },
 };
@@ -12694,6 +12728,12 @@ export const StoreObject: MessageFns<StoreObject> = {
       case "issuer":
         CertificateIssuer.encode(message.kind.value, writer.uint32(114).fork()).join();
         break;
+      case "volume":
+        Volume.encode(message.kind.value, writer.uint32(122).fork()).join();
+        break;
+      case "claim":
+        VolumeClaim.encode(message.kind.value, writer.uint32(130).fork()).join();
+        break;
     }
     return writer;
   },
@@ -12823,6 +12863,22 @@ export const StoreObject: MessageFns<StoreObject> = {
             message.kind = { $case: "issuer", value: CertificateIssuer.decode(reader, reader.uint32()) };
             continue;
           }
+          case 15: {
+            if (tag !== 122) {
+              break;
+            }
+
+            message.kind = { $case: "volume", value: Volume.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 16: {
+            if (tag !== 130) {
+              break;
+            }
+
+            message.kind = { $case: "claim", value: VolumeClaim.decode(reader, reader.uint32()) };
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -12922,6 +12978,18 @@ export const StoreObject: MessageFns<StoreObject> = {
       case "issuer": {
         if (object.kind?.value !== undefined && object.kind?.value !== null) {
           message.kind = { $case: "issuer", value: CertificateIssuer.fromPartial(object.kind.value) };
+        }
+        break;
+      }
+      case "volume": {
+        if (object.kind?.value !== undefined && object.kind?.value !== null) {
+          message.kind = { $case: "volume", value: Volume.fromPartial(object.kind.value) };
+        }
+        break;
+      }
+      case "claim": {
+        if (object.kind?.value !== undefined && object.kind?.value !== null) {
+          message.kind = { $case: "claim", value: VolumeClaim.fromPartial(object.kind.value) };
         }
         break;
       }

@@ -46,6 +46,8 @@ export interface VolumeSpec {
   secrets: VolumeSecret[];
   /** active, pause (admits no new tasks) or drain (also stops the running tasks). */
   availability: string;
+  /** The snapshot that provides the volume's initial content. */
+  source?: SnapshotSource | undefined;
 }
 
 export interface VolumeSpec_LabelsEntry {
@@ -56,6 +58,34 @@ export interface VolumeSpec_LabelsEntry {
 export interface VolumeSpec_DriverOptionsEntry {
   key: string;
   value: string;
+}
+
+export interface SnapshotSource {
+  /** Ids or names in a request. Control resolves them to ids before storing them. */
+  volume: string;
+  snapshot: string;
+  /** The driver's id for the snapshot. Set by control. */
+  driverSnapshotId: string;
+}
+
+/**
+ * Control adds a snapshot with its id, name and time, and sets `pending_delete`. The leader calls the driver, sets the
+ * other fields, and removes the entry after DeleteSnapshot.
+ */
+export interface VolumeSnapshot {
+  /** Unique in the cluster, and the name in CreateSnapshot. */
+  id: string;
+  /** Unique among the snapshots of the volume. */
+  name: string;
+  requestedAtMs: number;
+  pendingDelete: boolean;
+  /** The driver's id for the snapshot. Empty until CreateSnapshot has succeeded. */
+  driverSnapshotId: string;
+  sizeBytes: number;
+  /** True once a volume can be created from the snapshot. */
+  ready: boolean;
+  /** Why the snapshot cannot be created or deleted. Empty if there is no problem. */
+  problem: string;
 }
 
 export interface VolumeAccessMode {
@@ -141,6 +171,7 @@ function createBaseVolumeSpec(): VolumeSpec {
     preferred: [],
     secrets: [],
     availability: "",
+    source: undefined,
   };
 }
 
@@ -181,6 +212,9 @@ export const VolumeSpec: MessageFns<VolumeSpec> = {
     }
     if (message.availability !== "") {
       writer.uint32(98).string(message.availability);
+    }
+    if (message.source !== undefined) {
+      SnapshotSource.encode(message.source, writer.uint32(106).fork()).join();
     }
     return writer;
   },
@@ -300,6 +334,14 @@ export const VolumeSpec: MessageFns<VolumeSpec> = {
             message.availability = reader.string();
             continue;
           }
+          case 13: {
+            if (tag !== 106) {
+              break;
+            }
+
+            message.source = SnapshotSource.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -347,6 +389,9 @@ export const VolumeSpec: MessageFns<VolumeSpec> = {
     message.preferred = object.preferred?.map((e) => Topology.fromPartial(e)) || [];
     message.secrets = object.secrets?.map((e) => VolumeSecret.fromPartial(e)) || [];
     message.availability = object.availability ?? "";
+    message.source = (object.source !== undefined && object.source !== null)
+      ? SnapshotSource.fromPartial(object.source)
+      : undefined;
     return message;
   },
 };
@@ -481,6 +526,233 @@ export const VolumeSpec_DriverOptionsEntry: MessageFns<VolumeSpec_DriverOptionsE
     const message = createBaseVolumeSpec_DriverOptionsEntry();
     message.key = object.key ?? "";
     message.value = object.value ?? "";
+    return message;
+  },
+};
+
+function createBaseSnapshotSource(): SnapshotSource {
+  return { volume: "", snapshot: "", driverSnapshotId: "" };
+}
+
+export const SnapshotSource: MessageFns<SnapshotSource> = {
+  encode(message: SnapshotSource, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.volume !== "") {
+      writer.uint32(10).string(message.volume);
+    }
+    if (message.snapshot !== "") {
+      writer.uint32(18).string(message.snapshot);
+    }
+    if (message.driverSnapshotId !== "") {
+      writer.uint32(26).string(message.driverSnapshotId);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SnapshotSource {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSnapshotSource();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.volume = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.snapshot = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.driverSnapshotId = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<SnapshotSource>): SnapshotSource {
+    return SnapshotSource.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<SnapshotSource>): SnapshotSource {
+    const message = createBaseSnapshotSource();
+    message.volume = object.volume ?? "";
+    message.snapshot = object.snapshot ?? "";
+    message.driverSnapshotId = object.driverSnapshotId ?? "";
+    return message;
+  },
+};
+
+function createBaseVolumeSnapshot(): VolumeSnapshot {
+  return {
+    id: "",
+    name: "",
+    requestedAtMs: 0,
+    pendingDelete: false,
+    driverSnapshotId: "",
+    sizeBytes: 0,
+    ready: false,
+    problem: "",
+  };
+}
+
+export const VolumeSnapshot: MessageFns<VolumeSnapshot> = {
+  encode(message: VolumeSnapshot, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== "") {
+      writer.uint32(10).string(message.id);
+    }
+    if (message.name !== "") {
+      writer.uint32(18).string(message.name);
+    }
+    if (message.requestedAtMs !== 0) {
+      writer.uint32(24).int64(message.requestedAtMs);
+    }
+    if (message.pendingDelete !== false) {
+      writer.uint32(32).bool(message.pendingDelete);
+    }
+    if (message.driverSnapshotId !== "") {
+      writer.uint32(42).string(message.driverSnapshotId);
+    }
+    if (message.sizeBytes !== 0) {
+      writer.uint32(48).int64(message.sizeBytes);
+    }
+    if (message.ready !== false) {
+      writer.uint32(56).bool(message.ready);
+    }
+    if (message.problem !== "") {
+      writer.uint32(66).string(message.problem);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): VolumeSnapshot {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseVolumeSnapshot();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.id = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.requestedAtMs = longToNumber(reader.int64());
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.pendingDelete = reader.bool();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.driverSnapshotId = reader.string();
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.sizeBytes = longToNumber(reader.int64());
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.ready = reader.bool();
+            continue;
+          }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.problem = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<VolumeSnapshot>): VolumeSnapshot {
+    return VolumeSnapshot.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<VolumeSnapshot>): VolumeSnapshot {
+    const message = createBaseVolumeSnapshot();
+    message.id = object.id ?? "";
+    message.name = object.name ?? "";
+    message.requestedAtMs = object.requestedAtMs ?? 0;
+    message.pendingDelete = object.pendingDelete ?? false;
+    message.driverSnapshotId = object.driverSnapshotId ?? "";
+    message.sizeBytes = object.sizeBytes ?? 0;
+    message.ready = object.ready ?? false;
+    message.problem = object.problem ?? "";
     return message;
   },
 };
