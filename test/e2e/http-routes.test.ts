@@ -107,7 +107,7 @@ async function untilServed(hostName: string, hosts = cluster.hosts): Promise<voi
 }
 
 async function proxiesOn(host: Host): Promise<string[]> {
-  return (await cluster.local('pids', '--host', host.name)).match(/^haproxy \d+$/gm) ?? [];
+  return (await cluster.local('pids', '--host', host.name)).match(/^shoal-proxy \d+$/gm) ?? [];
 }
 
 async function listensOnWebPorts(host: Host): Promise<boolean> {

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { IMAGE, TestCluster, until } from '../../e2e/support/cluster.ts';
 import { machineMounts } from '../../e2e/support/http-service.ts';
-import { cpuSeconds, median } from '../scale/measure.ts';
+import { cpuSeconds, descendantsOf, median } from '../scale/measure.ts';
 
 const ROUNDS = 5;
 const ROUND_SECONDS = 4;
@@ -67,11 +67,11 @@ frontend app\n  bind :8080\n  http-request return status 200 content-type text/p
   const flags = `--replicas 2 ${labels.map((label) => `--label ${label}`).join(' ')}`;
   await createService('app', flags, '/usr/sbin/haproxy', '-f', config);
   const pids = async () => {
-    const lines = (await cluster.local('pids', '--host', 'h1')).matchAll(
-      /^(?:haproxy|shoald|shoal-manager) (\d+)$/gm,
-    );
-    const peers = pidsMatching(directory);
-    return [...lines].map(([, pid]) => Number(pid)).filter((pid) => !peers.includes(pid));
+    const listing = await cluster.local('pids', '--host', 'h1');
+    const pidOf = (name: string) => Number(new RegExp(`^${name} (\\d+)$`, 'm').exec(listing)?.[1]);
+    const haproxy = descendantsOf(pidOf('shoal-proxy'));
+    if (haproxy.length === 0) throw new Error('the proxy is not running');
+    return [...haproxy, pidOf('shoald'), pidOf('shoal-manager')];
   };
   return { name: 'Shoal route', http: 80, https: 443, pids };
 }
