@@ -29,6 +29,8 @@ export function baseConfig({ layout, listeners, threads }: ProcessOptions): stri
     section('global', [
       `nbthread ${threads}`,
       'fd-hard-limit 131072',
+      // The patterns are short or in trees, so a cache of results costs more than it saves.
+      'tune.pattern.cache-size 0',
       `stats socket ${layout.workerSocket} mode 600 level admin`,
       'stats timeout 24d',
       'log ring@held format raw daemon debug debug',

@@ -15,7 +15,7 @@ const MAX_UNDECLARED_BYTES = 12_288;
 const MAX_FAILED_LOGINS = 20;
 const MAX_TRUSTED_HOPS = 3;
 /** Maximum number of latencies that are recorded per second and backend. Above this rate, requests are chosen at random. */
-const TIMED_PER_SECOND = 256;
+const TIMED_PER_SECOND = 200;
 /** Up to this request rate per backend, HAProxy keeps a copy of each safe request to resend it. That costs 15% more CPU. */
 const MAX_REPLAY_RATE = 1000;
 
