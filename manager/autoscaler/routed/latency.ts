@@ -91,7 +91,9 @@ export class LatencyObjective implements Objective {
     }
     const capacity = HEADROOM * state.limitRate;
     // New replicas can raise the request rate themselves, so it adds no more until their effect is known.
-    const isSettled = windowsSince(windows, state.changedAtMs, nowMs).includes(windows.stable);
+    const isSettled =
+      nowMs > state.endedAtMs &&
+      windowsSince(windows, state.changedAtMs, nowMs).includes(windows.stable);
     const counted = (rate: number) => (isSettled ? rate : Math.min(rate, capacity * replicas));
     const propose = (rate: number) =>
       proposeByTotal(counted(rate), capacity, replicas, toleranceOf(rules));
