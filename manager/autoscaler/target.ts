@@ -4,7 +4,7 @@ import {
   type FilledAutoscaleSpec,
   METRIC_WINDOW_MS,
 } from '../../shared/model/autoscale/autoscale.ts';
-import { floorOf, type Situation } from './forecast/outlook.ts';
+import { floorOf, isNoise, type Situation, withoutStaleLoad } from './forecast/outlook.ts';
 import { formatDateTime, formatTime, percent, tasks } from './format.ts';
 import type { Limits } from './limits.ts';
 import { loadPhrase, loadSentence } from './messages.ts';
@@ -123,23 +123,28 @@ function byMetrics(question: RecommendationInput): ReplicaTarget {
     return { ...base, reason, message, recommended: isQuiet(reads) ? replicas : undefined };
   }
 
-  const exceeded = measured.some((read) => (read.fast?.ratio ?? 0) >= rules.fast.threshold);
+  const exceeded =
+    measured.some((read) => (read.fast?.ratio ?? 0) >= rules.fast.threshold) &&
+    !(input.outlook && situation && isNoise(input.outlook, situation));
   const fastAtMs = exceeded ? nowMs : base.fastAtMs;
   const open = fastAtMs > 0;
   const best = largest(measured, open);
   // A fallback can raise the count but never lower it, because the real load is unknown.
   const fallbackReplicas = fallback === undefined ? 0 : Math.max(fallback.replicas, replicas);
   const byFallback = fallback !== undefined && fallbackReplicas > (best?.replicas ?? -1);
-  const needed = byFallback ? fallbackReplicas : (best?.replicas ?? replicas);
+  const asked = byFallback ? fallbackReplicas : (best?.replicas ?? replicas);
+  const { outlook } = input;
+  const needed = outlook && situation ? withoutStaleLoad(asked, outlook, situation) : asked;
   const measuredLoad =
     byFallback || best === undefined
       ? `${failures(broken)}, the fallback is ${tasks(fallback?.replicas ?? replicas)}`
       : loadSentence(best.read, best.window);
   // The forecast only raises the proposal. The windows, policies and limits below apply to it as to any metric.
-  const floor = input.outlook && situation && floorOf(input.outlook, situation);
+  const floor = outlook && situation && floorOf(outlook, situation);
   const byForecast = floor !== undefined && floor.replicas > Math.max(needed, limits.min, 1);
   const proposed = byForecast ? floor.replicas : needed;
-  const load = byForecast ? `${measuredLoad}, but ${floor.why()}` : measuredLoad;
+  const stale = needed < asked ? ', part of which new tasks have taken over' : '';
+  const load = `${measuredLoad}${byForecast ? `, but ${floor.why()}` : stale}`;
   if (broken.length > 0 && proposed < replicas) {
     const message = `kept at ${replicas}: ${failures(broken)}; ${load} calls for ${proposed}`;
     const reason = broken.some((read) => read.state === 'failed') ? 'metric-failed' : 'no-samples';
@@ -148,7 +153,7 @@ function byMetrics(question: RecommendationInput): ReplicaTarget {
 
   const windows = { upMs: nsToMs(rules.up.stabilizeNs), downMs: nsToMs(rules.down.stabilizeNs) };
   const stable = stabilize(replicas, proposed, known.recommendations, windows, nowMs);
-  const holdUntilMs = (situation && input.outlook?.holdUntilMs) ?? 0;
+  const holdUntilMs = (situation && outlook?.holdUntilMs) ?? 0;
   const isSettling = holdUntilMs !== 0 && nowMs < holdUntilMs;
   const stabilized = open || isSettling ? Math.max(replicas, stable.replicas) : stable.replicas;
   const limited =
@@ -176,8 +181,10 @@ function byMetrics(question: RecommendationInput): ReplicaTarget {
     const reason = to < replicas ? 'below-target' : byFallback && !byForecast ? 'fallback' : up;
     return { ...result, reason, message };
   }
-  if (proposed === replicas && byForecast)
-    return { ...result, reason: 'forecast', message: `kept at ${replicas}: ${load}` };
+  if (proposed === replicas && (byForecast || needed < asked)) {
+    const reason = byForecast ? 'forecast' : 'as-needed';
+    return { ...result, reason, message: `kept at ${replicas}: ${load}` };
+  }
   if (proposed === replicas)
     return { ...result, ...steady(question, byFallback ? undefined : best, load) };
   // If the minimum or maximum replica count blocks the change, report that limit. The other reasons are only temporary.

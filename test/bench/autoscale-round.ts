@@ -4,6 +4,8 @@
 // Usage: node test/bench/autoscale-round.ts [SERVICES [TASKS [ROUNDS]]]
 
 import { decide } from '../../manager/autoscaler/decide.ts';
+import { Learner } from '../../manager/autoscaler/forecast/learner.ts';
+import { MAX_RISES } from '../../manager/autoscaler/forecast/rises.ts';
 import { AutoscaleLoop } from '../../manager/autoscaler/loop.ts';
 import { batchUnits } from '../../manager/model/loop.ts';
 import type { TaskSample } from '../../shared/gen/shoal/v1/autoscale.ts';
@@ -55,6 +57,21 @@ const loop = new AutoscaleLoop({
 });
 store.onCommit((batch) => loop.onCommit(batch));
 loop.start(() => undefined);
+
+// Every service starts with a trained model that has a full log of hourly rises, which is the most expensive case.
+for (const id of loop.ids()) {
+  const service = loop.service(id);
+  if (service?.learner === undefined) continue;
+  const rises = Array.from({ length: MAX_RISES }, (_, hour) => ({
+    minute: Math.floor(clock.now() / 60_000) - 60 * (MAX_RISES - hour) + 30,
+    minutes: 1,
+    demand: 2 * replicas,
+    growth: replicas,
+  }));
+  const learned = { atMs: clock.now(), observedMs: 86_400_000, level: replicas, noise: 0.1, rises };
+  const model = { ...service.learner.save(), ...learned };
+  service.learner = new Learner(service.spec, { cores: 0.5, memoryBytes: undefined }, model);
+}
 
 /** Returns encoded sample batches as other managers send them, with noise of `spread` around the target. */
 function batches(spread: number): Uint8Array[] {

@@ -6,9 +6,11 @@ import { ceil } from '../ratio.ts';
 // service is overloaded or changes its count more often than the reference.
 
 /** The fraction of the reference's spare capacity that may be used. The rest covers errors in the estimate. */
-const SPARE_SHARE = 0.95;
+const SPARE_SHARE = 0.98;
 /** The balances are limited to what the reference accumulates in this time, on average. */
 const BALANCE_SECONDS = 3 * 3600;
+/** The fraction of the credit limit that can be used in advance, so that a new service gets headroom at once. */
+const ADVANCE = 0.25;
 const MIN_CREDIT_LIMIT = 100;
 const MIN_PRESSURE_LIMIT = 10;
 /** The pressure from one second of overload while tasks are starting, relative to one change of the count. */
@@ -49,12 +51,15 @@ export class Budget {
   /** The fraction of the maximum headroom that is both affordable and useful, from 0 to 1. */
   get share(): number {
     const { credit, pressure } = this.state;
-    return Math.max(0, Math.min(credit / this.#creditLimit, pressure / this.#pressureLimit, 1));
+    return Math.max(
+      0,
+      Math.min(credit / this.#creditLimit + ADVANCE, pressure / this.#pressureLimit, 1),
+    );
   }
 
-  /** 1 while the service is within its budget, falling to 0 as the debt reaches its limit. */
+  /** 1 while the service is within its budget, falling as its debt grows. */
   get solvency(): number {
-    return Math.max(0, Math.min(1, 1 + this.state.credit / this.#creditLimit));
+    return Math.max(0, Math.min(1, 1 + ADVANCE + this.state.credit / this.#creditLimit));
   }
 
   /** Reports whether a smooth load has caused clearly more changes than it did for the reference. */

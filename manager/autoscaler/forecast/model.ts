@@ -31,9 +31,8 @@ const MIN_SIGMAS = -1;
 const MAX_SIGMAS = 4;
 /** Below this share of the budget, the headroom fades to zero. */
 const FADE_SHARE = 0.1;
-/** A load is smooth if its standard deviation is below this fraction of its level. */
+/** A load is smooth if its standard deviation is below this fraction of its level, or below half a task. */
 const SMOOTH_DEVIATION = 0.1;
-const SURGE_SIGMAS = 3;
 /** Tasks for an expected rise are ready this long before the rise. */
 const RISE_MARGIN_MS = 15_000;
 
@@ -100,7 +99,7 @@ export class Model {
       leadMs,
       recent: this.#recent,
       smoothed: this.#smoothed,
-      noise: this.#surgeThreshold,
+      noise: this.#noiseDeviation,
     };
     const endMs = nowMs + leadMs + SETTLE_MS + RECENT_MS;
     for (const growth of GROWTHS) {
@@ -139,7 +138,7 @@ export class Model {
       isChanged,
       reference: this.#reference.replicas ?? 0,
       isReferenceChanged,
-      isSmooth: this.deviation < SMOOTH_DEVIATION * this.level,
+      isSmooth: this.deviation < Math.max(0.5, SMOOTH_DEVIATION * this.level),
       isWaiting: readyTasks < replicas && demand > readyTasks * rules.fast.threshold,
       seconds: elapsedMs / 1000,
       weight: weight(LONG_TERM_MS),
@@ -167,7 +166,9 @@ export class Model {
       rise,
       recent: this.#recent,
       smoothed,
-      noise: this.#surgeThreshold,
+      noise: this.#noiseDeviation,
+      // With several metrics, the noise of one must not hide a burst in another.
+      filtersNoise: spec.fast === undefined && rules.metrics.length === 1,
       peak: this.peak,
       gains: {
         surge: rules.fast.disabled ? 0 : this.#gains.surge.value * solvency,
@@ -229,7 +230,7 @@ export class Model {
     return Math.sqrt(Math.max(this.level, 0.1));
   }
 
-  get #surgeThreshold(): number {
-    return SURGE_SIGMAS * SIGMA * this.#noise * this.#scale;
+  get #noiseDeviation(): number {
+    return SIGMA * this.#noise * this.#scale;
   }
 }

@@ -15,6 +15,9 @@ export const SMOOTHING_MS = 30_000;
 export const SETTLE_MS = 60_000;
 /** A rising load is extrapolated to at most the highest recent load, or to this multiple of itself if that is more. */
 const MAX_GROWTH = 1.5;
+/** Multiples of the noise at which a surge is extrapolated, and at which the fast window adds tasks. */
+const SURGE_SIGMAS = 3;
+const FAST_SIGMAS = 4;
 
 /** The present state of a service, as one decision measured it. */
 export type Situation = Readonly<{
@@ -23,6 +26,8 @@ export type Situation = Readonly<{
   replicas: number;
   readyTasks: number;
   tolerance: number;
+  /** Whether the only metric is measured per task, and its stable window began before the newest task was ready. */
+  isRebalancing: boolean;
 }>;
 
 /**
@@ -40,8 +45,10 @@ export type Outlook = Readonly<{
   rise: ExpectedRise | undefined;
   recent: number;
   smoothed: number;
-  /** The demand must exceed `recent` by this much to count as a surge. */
+  /** The standard deviation of the demand around `recent`. */
   noise: number;
+  /** Whether noise in the fast window is ignored. It is not if the spec configures that window. */
+  filtersNoise: boolean;
   peak: number;
   /** For each kind of growth, the fraction of the extrapolated growth that came true recently. */
   gains: Readonly<Record<Growth, number>>;
@@ -70,12 +77,41 @@ export function extrapolate(
   const aheadMs = RECENT_MS + leadMs;
   if (growth === 'surge') {
     // Two seconds of samples are noisy, so a surge needs a wider margin than the tolerance.
-    if (demand <= replicas * (1 + 1.5 * tolerance) || demand - recent <= noise) return 0;
+    if (demand <= replicas * (1 + 1.5 * tolerance) || demand - recent <= SURGE_SIGMAS * noise)
+      return 0;
     return ((demand - recent) / RECENT_MS) * (aheadMs + SETTLE_MS);
   }
   const slope = (recent - smoothed) / SMOOTHING_MS;
-  const exceeds = slope > 0 && recent + slope * aheadMs > replicas * (1 + tolerance);
+  // The averages are about a third as noisy as the demand, so this is a test at the same significance.
+  const exceeds =
+    recent - smoothed > noise && recent + slope * aheadMs > replicas * (1 + tolerance);
   return exceeds ? slope * (aheadMs + SETTLE_MS) : 0;
+}
+
+/**
+ * Reports whether the excess in the fast window is within the service's random variation. With one or two tasks, random
+ * arrivals alone cross the fast window's threshold every few minutes.
+ */
+export function isNoise(
+  { recent, noise, filtersNoise }: Outlook,
+  { demand, replicas }: Situation,
+): boolean {
+  return filtersNoise && demand - Math.min(recent, replicas) < FAST_SIGMAS * noise;
+}
+
+/**
+ * Limits a scale-up to what the total load needs. Right after a scale-up, the stable window of the older tasks still
+ * contains the load that the new tasks have taken over, which would cause a second scale-up.
+ */
+export function withoutStaleLoad(
+  proposal: number,
+  { recent }: Outlook,
+  situation: Situation,
+): number {
+  const { demand, replicas, tolerance, isRebalancing } = situation;
+  if (!isRebalancing || proposal <= replicas) return proposal;
+  const load = Math.max(demand, recent);
+  return load > replicas * (1 + tolerance) ? Math.min(proposal, ceil(load)) : replicas;
 }
 
 /** Returns the highest count that any part of the forecast calls for. */

@@ -1,9 +1,10 @@
 import { DEFAULT_CPU_UTILIZATION } from '../../../shared/model/autoscale/autoscale.ts';
-import { ceil } from '../ratio.ts';
+import { ceil, floor, withinTolerance } from '../ratio.ts';
 
 export const REFERENCE_INTERVAL_MS = 15_000;
 export const REFERENCE_WINDOW_MS = 300_000;
-const TOLERANCE = 0.1;
+const TOLERANCE = { up: 0.1, down: 0.1 };
+const TARGET_PERCENT = 100 * DEFAULT_CPU_UTILIZATION;
 
 export type ReferenceRules = Readonly<{
   min: number;
@@ -32,7 +33,9 @@ export class Reference {
     const current = before ?? Math.max(1, ceil(demand));
     this.#counts = [...this.#counts, current].slice(-1 - Math.ceil(leadMs / REFERENCE_INTERVAL_MS));
     const seen = Math.min(demand, Math.min(...this.#counts) * this.#saturation);
-    const wanted = Math.abs(seen - current) <= TOLERANCE * current ? current : ceil(seen);
+    // The HPA truncates the utilization to whole percents.
+    const ratio = floor((seen / current) * TARGET_PERCENT) / TARGET_PERCENT;
+    const wanted = withinTolerance(ratio, TOLERANCE) ? current : ceil(ratio * current);
     this.#recommendations = this.#recommendations.filter(
       ({ atMs, replicas }) => replicas > wanted && atMs <= nowMs && nowMs - atMs < windowMs,
     );

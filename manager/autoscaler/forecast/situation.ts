@@ -1,5 +1,8 @@
 import { nsToMs } from '../../../shared/docker/units.ts';
-import type { FilledAutoscaleSpec } from '../../../shared/model/autoscale/autoscale.ts';
+import {
+  type FilledAutoscaleSpec,
+  METRIC_WINDOW_MS,
+} from '../../../shared/model/autoscale/autoscale.ts';
 import type { DecisionInput, Read, TaskView, Windowed } from '../types.ts';
 import type { Situation } from './outlook.ts';
 
@@ -23,8 +26,14 @@ export function situationOf(
   });
   if (demand < 0) return undefined;
   let readyTasks = 0;
-  for (const { phase } of tasks) if (phase === 'ready') readyTasks++;
-  return { demand, replicas, readyTasks, tolerance: rules.toleranceUp };
+  let hasNewTask = false;
+  for (const { phase, readySinceMs } of tasks) {
+    if (phase !== 'ready') continue;
+    readyTasks++;
+    hasNewTask ||= Math.abs(nowMs - readySinceMs) < METRIC_WINDOW_MS;
+  }
+  const isRebalancing = hasNewTask && reads.length === 1 && input.metrics[0]?.kind === 'tasks';
+  return { demand, replicas, readyTasks, tolerance: rules.toleranceUp, isRebalancing };
 }
 
 function demandOf(

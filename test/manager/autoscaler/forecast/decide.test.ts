@@ -23,7 +23,8 @@ const CALM: Outlook = {
   rise: undefined,
   recent: 4,
   smoothed: 4,
-  noise: 0.5,
+  noise: 0.2,
+  filtersNoise: false,
   peak: 20,
   gains: { surge: 1, trend: 1 },
   drift: 0.05,
@@ -75,6 +76,25 @@ const CASES: Record<string, readonly [Ask, Answer]> = {
   'a lasting overload within the tolerance adds a task': [
     row({ recent: 4.3, smoothed: 4.3 }, { tasks: four(0.75) }),
     { to: 5, reason: 'forecast' },
+  ],
+  'the fast window ignores a burst within the usual noise': [
+    row({ filtersNoise: true, noise: 0.4 }, { spec: { fast: undefined }, fast: four(0.9) }),
+    { to: 4 },
+  ],
+  'the fast window reacts to a burst beyond the usual noise': [
+    row(
+      { filtersNoise: true, gains: { surge: 0, trend: 0 } },
+      { spec: { fast: undefined }, fast: four(0.9) },
+    ),
+    { to: 6, reason: 'fast-window' },
+  ],
+  'load that a new task has taken over is not counted twice': [
+    row({}, { spec: { warmupNs: 0 }, tasks: [0.93, 0.93, 0.93, { young: 0.7 }], fast: four(0.7) }),
+    { to: 4, reason: 'as-needed', says: /new tasks have taken over/ },
+  ],
+  'a load that stays high after a scale-up adds more tasks': [
+    row({ recent: 5.7, smoothed: 5.7 }, { spec: { warmupNs: 0 }, tasks: [1, 1, 1, { young: 1 }] }),
+    { to: 6 },
   ],
   'a recent change delays scaling down': [
     row({ holdUntilMs: NOW + 5_000 }, { tasks: four(0.1) }),

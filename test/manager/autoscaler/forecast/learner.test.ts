@@ -18,7 +18,7 @@ function observe(learner: Learner, nowMs: number, demand: number, change = 0): v
     replicas: replicas + change,
     record: plainRecord(replicas, 'as-needed', '', nowMs),
     memory: EMPTY_MEMORY,
-    situation: { demand, replicas, readyTasks: replicas, tolerance: 0.1 },
+    situation: { demand, replicas, readyTasks: replicas, tolerance: 0.1, isRebalancing: false },
   });
 }
 
@@ -84,10 +84,10 @@ test("the user's own rules replace the settling time and the early scale-up", (t
     observe(learner, at(1801), 4, 1);
     return learner.outlook(at(1802));
   };
-  t.like(outlook({}), { holdUntilMs: at(1861), drift: 0.05 });
+  t.like(outlook({}), { holdUntilMs: at(1861), drift: 0.05, filtersNoise: true });
   t.like(outlook({ down: { stabilizeNs: 5 * S, select: '', policies: [] } }), { holdUntilMs: 0 });
   t.like(outlook({ toleranceUp: 0.1 }), { drift: undefined });
-  t.like(outlook({ fast: { disabled: true } }), { gains: { surge: 0 } });
+  t.like(outlook({ fast: { disabled: true } }), { gains: { surge: 0 }, filtersNoise: false });
 });
 
 test('the model is stored six times in its first hour, then hourly, and never without load', (t) => {
