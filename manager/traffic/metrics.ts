@@ -11,10 +11,7 @@ const BUCKETS_MS = [5, 25, 100, 250, 1_000, 2_500, 10_000];
 const MAX_ROUTES = 1_000;
 
 /** Returns the leader's metrics of the HTTP routes and proxies. A cluster without routes has none. */
-export function routeMetrics(
-  view: ReadView,
-  traffic: Pick<TrafficMonitor, 'recent' | 'isSilent' | 'total'>,
-): Metric[] {
+export function routeMetrics(view: ReadView, traffic: TrafficMonitor): Metric[] {
   const { routes, proxies, problems } = listRoutes(view, traffic);
   if (routes.length === 0) return [];
   const rows = routes.slice(0, MAX_ROUTES).map((route) => ({

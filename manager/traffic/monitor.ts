@@ -4,7 +4,8 @@ import type { SampleBatch } from '../../shared/gen/shoal/v1/peer.ts';
 import { routesOfSpec } from '../../shared/model/http/routes.ts';
 import type { WatchableStore } from '../store/types.ts';
 import { type Counts, emptyCounts } from './counts.ts';
-import { SILENT_AFTER_MS, TrafficTable } from './table.ts';
+import { SLOT_MS } from './series.ts';
+import { MAX_LAG_MS, SILENT_AFTER_MS, TrafficTable } from './table.ts';
 import type { TrafficFilter, TrafficReader, TrafficWindow } from './types.ts';
 
 export type TrafficMonitorDeps = Readonly<{ store: WatchableStore; clock: Clock }>;
@@ -49,6 +50,17 @@ export class TrafficMonitor implements TrafficReader {
     filter: TrafficFilter = {},
   ): TrafficWindow | undefined {
     return this.#table?.recent(serviceId, windowMs, filter, this.#deps.clock.monotonicMs());
+  }
+
+  /** Like `recent`, but the window does not start before the wall-clock time `sinceMs`. */
+  recentSince(
+    serviceId: string,
+    windowMs: number,
+    filter: TrafficFilter,
+    sinceMs: number,
+  ): TrafficWindow | undefined {
+    const maxMs = this.#deps.clock.now() - MAX_LAG_MS - sinceMs;
+    return maxMs < SLOT_MS ? undefined : this.recent(serviceId, Math.min(windowMs, maxMs), filter);
   }
 
   /** Returns the traffic since this manager became the leader. */

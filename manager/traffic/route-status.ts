@@ -20,7 +20,7 @@ import type { TrafficWindow } from './types.ts';
 
 const WINDOW_MS = 30_000;
 
-type Traffic = Pick<TrafficMonitor, 'recent' | 'isSilent'>;
+type Traffic = Pick<TrafficMonitor, 'recent' | 'recentSince' | 'isSilent'>;
 
 /** Returns all routes with their backends, certificates and recent traffic, and the problems of the proxies. */
 export function listRoutes(view: ReadView, traffic: Traffic): ListRoutesResponse {
@@ -46,6 +46,8 @@ function statusesOf(view: ReadView, traffic: Traffic, service: Service): RouteSt
       takesTraffic(view.get('node', nodeId)),
   );
   const split = canarySplitOf(view, service);
+  // Earlier samples of the canary group belong to the canary of another update.
+  const startedAtMs = service.updateStatus?.startedAtMs ?? 0;
   return routesOfSpec(service.spec).map(({ name, hosts, path, port }) => ({
     serviceId: service.id,
     serviceName: service.spec?.name ?? '',
@@ -58,7 +60,9 @@ function statusesOf(view: ReadView, traffic: Traffic, service: Service): RouteSt
     traffic: summaryOf(traffic.recent(service.id, WINDOW_MS, { route: name })),
     canary: split && {
       share: split.share,
-      traffic: summaryOf(traffic.recent(service.id, WINDOW_MS, { route: name, canary: true })),
+      traffic: summaryOf(
+        traffic.recentSince(service.id, WINDOW_MS, { route: name, canary: true }, startedAtMs),
+      ),
     },
   }));
 }

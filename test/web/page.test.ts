@@ -6,9 +6,13 @@ import anyTest, { type TestFn } from 'ava';
 import type { Browser, BrowserContext, Page } from 'playwright-core';
 import { DashboardServer } from '../../cli/dashboard/io/dashboard-server.ts';
 import { Engine } from '../../cli/engine/io/engine.ts';
-import { createAction } from '../../manager/store/tables.ts';
+import { createAction, taskStatusAction } from '../../manager/store/tables.ts';
 import type { ServiceJson } from '../../shared/docker/api/swarm.ts';
-import { NodeAvailability, RouteCertificate } from '../../shared/gen/shoal/v1/objects.ts';
+import {
+  NodeAvailability,
+  RouteCertificate,
+  TaskState,
+} from '../../shared/gen/shoal/v1/objects.ts';
 import { until } from '../e2e/support/cluster.ts';
 import { BROWSER_WITHIN_MS, openBrowser } from '../support/browser.ts';
 import { createCrashedService } from '../support/crashed-service.ts';
@@ -300,20 +304,27 @@ test.serial('the routes page shows traffic and problems, and opens the service',
     routeSample({ serviceId, requests: 250, errors: 2 }),
   ]);
   const shop = row(page, 'routes', 'shop.test');
+  await shop.getByText('no task is ready').waitFor();
+  await until('a running task', async () => {
+    const [task] = host.store.tasksOfService(serviceId);
+    if (task?.status?.state !== TaskState.RUNNING) return false;
+    await host.writer.write([taskStatusAction(task.id, { ...task.status, healthy: true })]);
+    return true;
+  });
   for (const text of ['1 / 1', 'cluster, 30 days left', '250', '0.8%']) {
     await shop.getByText(text, { exact: true }).waitFor();
   }
   await row(page, 'routes', 'api.test/v1')
     .getByText(`certificate of api.test: ${MARKUP}`)
     .waitFor();
-  await page.getByRole('alert').getByText('the proxy has not reported').waitFor();
+  await page.getByRole('alert').getByText('Proxy on h2: the proxy has not').waitFor();
   await shop.click();
   await opened(page, 'Service routed').waitFor();
   await page.keyboard.press('Escape');
-  await engine.remove('/services/routed');
-  await page.getByText('No routes.').waitFor();
+  await opened(page, 'Service routed').waitFor({ state: 'detached' });
   await page.getByRole('link', { name: 'Overview' }).click();
   t.deepEqual(complaints, []);
+  await engine.remove('/services/routed');
 });
 
 test.serial('a node can be drained and reactivated', async (t) => {

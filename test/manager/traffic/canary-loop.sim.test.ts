@@ -1,10 +1,12 @@
 // Runs canary updates through the real leader loops. Fake proxies split the requests as the managers specify.
 
 import test, { type ExecutionContext } from 'ava';
-import { canarySplitOf, isUnderAnalysis } from '../../../manager/model/canary.ts';
+import { isUnderAnalysis } from '../../../manager/model/canary.ts';
+import { serviceRoutesOf } from '../../../manager/model/routes.ts';
 import { toStoreObject, updateAction } from '../../../manager/store/tables.ts';
 import { runCanaryAnalysis } from '../../../manager/traffic/canary-loop.ts';
 import { TrafficMonitor } from '../../../manager/traffic/monitor.ts';
+import { listRoutes } from '../../../manager/traffic/route-status.ts';
 import { WatchEvent } from '../../../shared/gen/shoal/v1/control.ts';
 import { type ServiceSpec, type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { swarmEvents } from '../../../shared/model/cluster/swarm-events.ts';
@@ -43,7 +45,7 @@ async function updating(t: ExecutionContext, image: string, options: Options = {
   };
   const id = await cluster.create(serviceFixture({ spec }));
   await cluster.until(() => cluster.serving(id).length === replicas);
-  const split = () => canarySplitOf(store, cluster.service(id));
+  const split = () => serviceRoutesOf(store, cluster.service(id))?.canary;
   const status = () => cluster.service(id).updateStatus;
   const images = () => cluster.serving(id).map(imageOf).sort();
   const events: string[] = [];
@@ -66,12 +68,13 @@ async function updating(t: ExecutionContext, image: string, options: Options = {
     const { taskIds = [], share = 0 } = split() ?? {};
     const canary = cluster.serving(id).find((task) => taskIds.includes(task.id));
     const requests = canary === undefined ? 0 : Math.round(rate * share);
-    const errors = image === 'web:bad' ? requests / 10 : 0;
+    const version = canary && imageOf(canary);
+    const errors = version === 'web:bad' ? requests / 10 : 0;
     const routes = [
       routeSample({ serviceId: id, requests: rate - requests }),
       routeSample(
         { serviceId: id, canary: true, requests, errors },
-        image === 'web:slow' ? 200 : 20,
+        version === 'web:slow' ? 200 : 20,
       ),
     ];
     const samples = { samples: [], knocks: [], proxy: { windowMs: 1_000, routes } };
@@ -86,7 +89,8 @@ async function updating(t: ExecutionContext, image: string, options: Options = {
   const reaches = (state: string) => cluster.until(() => status()?.state === state);
   const analysis = () => cluster.until(() => isUnderAnalysis(cluster.service(id)));
   await cluster.update(id, (old) => ({ ...old, task: taskSpecFixture({ container: { image } }) }));
-  return { cluster, id, split, status, images, events, change, reaches, analysis };
+  const route = () => traffic && listRoutes(store, traffic).routes[0];
+  return { cluster, id, route, split, status, images, events, change, reaches, analysis };
 }
 
 test('a good canary gets its share from its first moment, and is promoted', async (t) => {
@@ -120,6 +124,19 @@ for (const [image, faults, reason] of [
     t.is(events.length, 1);
   });
 }
+
+test("the list of routes does not attribute an earlier canary's errors to the next one", async (t) => {
+  const { cluster, id, route, reaches, analysis } = await updating(t, 'web:bad');
+  await reaches('rollback_completed');
+  await cluster.update(id, (old) => ({
+    ...old,
+    task: taskSpecFixture({ container: { image: 'web:2' } }),
+  }));
+  await analysis();
+  await cluster.run(4_000);
+  t.like(route(), { readyBackends: 3, canary: { share: 0.2, traffic: { errorsPerSecond: 0 } } });
+  t.true((route()?.traffic?.errorsPerSecond ?? 0) > 0);
+});
 
 test('a new leader continues the analysis, and added replicas run the old version', async (t) => {
   const { cluster, images, change, reaches, analysis, status } = await updating(t, 'web:2');
