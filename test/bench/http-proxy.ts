@@ -105,6 +105,9 @@ try {
     await real.proxy.apply(updateOf({ [`s${i}`]: service(`s${i}.test`) }));
     await held[i];
   });
+  // Most servers of a cluster are added at run time, where HAProxy has other defaults than in a file.
+  const moved = serviceOf(paths.routes.routes, [2]);
+  await real.proxy.apply(updateOf({ site: service('localhost', [2]), paths: moved }));
   await setTimeout(1500);
   const { worker } = await real.processes();
   console.log(/VmRSS.*/.exec(readFileSync(`/proc/${worker}/status`, 'utf8'))?.[0]);

@@ -19,8 +19,11 @@ const TIMED_PER_SECOND = 200;
 /** Up to this request rate per backend, HAProxy keeps a copy of each safe request to resend it. That costs 15% more CPU. */
 const MAX_REPLAY_RATE = 1000;
 
-/** Closes idle connections before the tasks do, and soon after a task is removed. */
-export const SERVER_OPTIONS = 'pool-purge-delay 1s';
+/**
+ * A server that is added at run time has no defaults, and reuses no connection without `pool-max-conn`. The short delay
+ * closes idle connections before the tasks do, and soon after a task is removed.
+ */
+export const SERVER_OPTIONS = 'pool-max-conn -1 pool-purge-delay 1s';
 
 const found = (sample: string) => `{ ${sample} -m found }`;
 const field = (name: (typeof FIELDS)[number]) =>

@@ -220,3 +220,20 @@ test.serial(
     t.is(await until('a reply', task), 3);
   },
 );
+
+test.serial(
+  'a task that is added at run time receives requests on reused connections',
+  async (t) => {
+    const { real, port } = await fixture(t);
+    const site = (task: number) => serviceOf([routeOf('a.test', port)], [task]);
+    await real.proxy.apply(updateOf({ site: site(1) }, { complete: true }));
+    await real.proxy.apply(updateOf({ site: site(2) }));
+    const agent = new Agent({ keepAlive: true });
+    await t.notThrowsAsync(
+      until('a reused connection', async () => {
+        await real.send('a.test', '/', { agent });
+        return /\.reuse\.1:\w+:u64:[1-9]/.test(await real.command('show stat b0 4 -1 typed'));
+      }),
+    );
+  },
+);
