@@ -18,7 +18,7 @@ import type { Decide, Decision, DecisionInput } from './types.ts';
 /**
  * Computes a service's replica count and the reason for it. The algorithm follows the Kubernetes HPA v2 above zero
  * replicas, KEDA for scaling to and from zero, and Knative for the fast window, which reacts to sudden load. README.md
- * lists the differences. A decision for a service with ten tasks takes about 4 µs.
+ * lists the differences. A decision for a service with ten tasks takes a few microseconds.
  */
 export const decide: Decide = (spec, memory, input, nowMs) => {
   const rules = rulesOf(spec);

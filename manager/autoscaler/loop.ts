@@ -272,8 +272,9 @@ export class AutoscaleLoop implements LoopBody {
   #decideOne(service: WatchedService, moment: Moment, canRecord: boolean): Unit | undefined {
     const { monotonicMs } = moment;
     const outlook = this.canForecast ? service.learner?.outlook(moment.nowMs) : undefined;
-    const measured = service.input(this.#deps, monotonicMs);
-    const input = outlook === undefined ? measured : { ...measured, outlook };
+    const input = service.input(this.#deps, monotonicMs);
+    // Copying the input instead would slow down every round.
+    if (outlook !== undefined) Object.assign(input, { outlook });
     const decision = this.#tryDecide(service, input, moment);
     if (decision === undefined) return undefined;
     service.learner?.observe(decision);

@@ -73,7 +73,7 @@ export class Learner {
   /** Learns from the load that a decision measured. */
   observe({ situation, record, replicas }: Decision): void {
     if (situation === undefined) return;
-    const seen = { ...situation, isChanged: replicas !== record.from, nowMs: record.atMs };
+    const seen = { situation, isChanged: replicas !== record.from, nowMs: record.atMs };
     this.#model.observe(seen, this.#settings, this.#leadMs);
     if (situation.demand > 0) this.#hasUnsavedLoad = true;
   }

@@ -39,7 +39,7 @@ const RISE_MARGIN_MS = 15_000;
 /** The autoscaling spec as declared, which shows the rules that the user set, and with its defaults. */
 export type Settings = Readonly<{ spec: AutoscaleSpec; rules: FilledAutoscaleSpec }>;
 
-export type Observation = Situation & Readonly<{ isChanged: boolean; nowMs: number }>;
+type Observation = Readonly<{ situation: Situation; isChanged: boolean; nowMs: number }>;
 
 /** The statistics of one service's load. All loads are in tasks, like `Situation.demand`. */
 export class Model {
@@ -84,8 +84,12 @@ export class Model {
     return SIGMA * this.#spread * this.#scale;
   }
 
-  observe(seen: Observation, { spec, rules }: Settings, leadMs: number): void {
-    const { demand, replicas, readyTasks, isChanged, nowMs } = seen;
+  observe(
+    { situation, isChanged, nowMs }: Observation,
+    { spec, rules }: Settings,
+    leadMs: number,
+  ): void {
+    const { demand, replicas, readyTasks } = situation;
     const elapsedMs = nowMs - this.#atMs;
     if (isChanged) this.#changedAtMs = nowMs;
     this.#atMs = nowMs;
@@ -103,7 +107,7 @@ export class Model {
     };
     const endMs = nowMs + leadMs + SETTLE_MS + RECENT_MS;
     for (const growth of GROWTHS) {
-      const predicted = replicas === 0 ? 0 : extrapolate(growth, trend, seen);
+      const predicted = replicas === 0 ? 0 : extrapolate(growth, trend, situation);
       this.#gains[growth].observe(this.#recent, predicted, endMs, nowMs);
     }
 

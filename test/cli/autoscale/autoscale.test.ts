@@ -199,6 +199,14 @@ TIME                 COUNT   REASON        WHY
   );
 });
 
+test('explainText() shows the forecast', (t) => {
+  const Messages = ['tasks start in 45 s', 'keeping no headroom for bursts'];
+  t.regex(
+    explainText({ ...STATE, Forecast: { Messages } }),
+    /\n\nForecast:\n {2}tasks start in 45 s\n {2}keeping no headroom for bursts\n\nTIME/,
+  );
+});
+
 test('explainText() shows past decisions for a service that is no longer autoscaled', (t) => {
   const { Settings: _, Effective: __, Last: ___, ...bare } = STATE;
   t.is(
