@@ -57,6 +57,11 @@ export const SWARM_AUTOSCALER_LABEL = 'swarm.autoscaler';
 export const SWARM_AUTOSCALER_MINIMUM_LABEL = 'swarm.autoscaler.minimum';
 export const SWARM_AUTOSCALER_MAXIMUM_LABEL = 'swarm.autoscaler.maximum';
 
+export const CSI_ID_LABEL = 'shoal.csi.id';
+export const CSI_TYPE_LABEL = 'shoal.csi.type';
+export const CSI_FENCING_LABEL = 'shoal.csi.fencing';
+export const VOLUME_WATCHDOG_LABEL = 'shoal.volume.watchdog';
+
 export const EVENT_SINK_LABEL = 'shoal.event-sink';
 export const SIGN_IN_LABEL = 'shoal.sign-in';
 export const VERSION_LABEL = 'shoal.version';

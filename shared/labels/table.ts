@@ -13,6 +13,7 @@ export type LabelInfo = Readonly<{
     | 'http'
     | 'updates'
     | 'placement'
+    | 'storage'
     | 'jobs'
     | 'swarm-autoscaler'
     | 'configs'
@@ -234,6 +235,29 @@ export const LABELS: Readonly<Record<LabelName, LabelInfo>> = {
     format: 'An integer from 1 to 1000',
     default: '`10`',
     description: 'Maximum number of tasks that automatic rebalancing moves per hour.',
+  },
+
+  [names.CSI_ID_LABEL]: {
+    ...setting('storage', 'service'),
+    format: 'A driver name',
+    description: 'Runs the service as a CSI driver. Volumes use this name as their driver.',
+  },
+  [names.CSI_TYPE_LABEL]: {
+    ...setting('storage', 'service'),
+    format: '`controller`, `node` or `monolith`',
+    description: 'Specifies which CSI services the driver provides. A monolith provides both.',
+  },
+  [names.CSI_FENCING_LABEL]: {
+    ...setting('storage', 'service'),
+    format: '`detach`',
+    description:
+      "Declares on a controller that detaching a volume cuts the node off from it, so that a lost node's volumes can move.",
+  },
+  [names.VOLUME_WATCHDOG_LABEL]: {
+    ...setting('storage', 'volume'),
+    format: 'A duration between `10s` and `1h`',
+    description:
+      'Kills the tasks that use a CSI volume when their node has not reached the managers for this long, so that the volume can move.',
   },
 
   [names.CRON_SCHEDULE_LABEL]: {

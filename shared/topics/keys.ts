@@ -11,6 +11,7 @@ export const keyOf = {
   routes: (serviceId: string) => `routes/${serviceId}`,
   certificate: (host: string) => `certificate/${host}`,
   challenge: (token: string) => `challenge/${token}`,
+  volume: (volumeId: string, nodeId: string) => `volume/${volumeId}/${nodeId}`,
 } as const;
 
 export const PROXY_SETTINGS_KEY = 'proxy/settings';

@@ -10,7 +10,9 @@ import { driverSecret, type PluginCall } from '../../dispatcher/driver-secret.ts
 import { imageSources } from '../../dispatcher/image-sources.ts';
 import { reachesNode } from '../../dispatcher/io/reach-node.ts';
 import type { LogBroker } from '../../logs/broker.ts';
-import type { WatchableStore } from '../../store/types.ts';
+import type { Consensus } from '../../raft/client/consensus.ts';
+import type { WatchableStore, Writer } from '../../store/types.ts';
+import { renewLeases, reportVolume } from '../../volumes/node-calls.ts';
 import type { Methods } from './methods.ts';
 
 /**
@@ -31,6 +33,8 @@ export const DISPATCHER_ON_SERVER = {
   locateImage: DispatcherService.locateImage,
   getDriverSecret: DispatcherService.getDriverSecret,
   checkInbound: DispatcherService.checkInbound,
+  reportVolume: DispatcherService.reportVolume,
+  renewVolumeLeases: DispatcherService.renewVolumeLeases,
 } as const;
 
 /**
@@ -44,6 +48,8 @@ type DispatcherHandlerDeps = Readonly<{
   dispatcher: Dispatcher;
   logs: LogBroker;
   store: WatchableStore;
+  writer: Writer;
+  consensus: Pick<Consensus, 'readBarrier'>;
   identity: IdentitySource;
   clock: Clock;
   random: Random;
@@ -94,6 +100,17 @@ export function dispatcherHandlers(methods: Methods, deps: DispatcherHandlerDeps
         await control.detachNetwork(nodeId, request, signal);
         return {};
       }),
+    ),
+    reportVolume: handleUnary(
+      methods.onLeader(DispatcherService.reportVolume, async (report, signal, { nodeId }) => {
+        await reportVolume(deps, nodeId, report, signal);
+        return {};
+      }),
+    ),
+    renewVolumeLeases: handleUnary(
+      methods.here(DispatcherService.renewVolumeLeases.path, (_request, signal, { nodeId }) =>
+        renewLeases(deps, nodeId, signal),
+      ),
     ),
   } satisfies Parameters<typeof RpcServer.prototype.serve<typeof DISPATCHER_ON_SERVER>>[1];
 }

@@ -34,6 +34,8 @@ const EXPECTED: Readonly<Record<string, string>> = {
   'Dispatcher/DetachNetwork': '                       no  yes yes yes',
   'Dispatcher/LocateImage': '                         no  yes yes yes',
   'Dispatcher/CheckInbound': '                        no  yes yes yes',
+  'Dispatcher/ReportVolume': '                        no  yes yes yes',
+  'Dispatcher/RenewVolumeLeases': '                   no  yes yes yes',
   'Dispatcher/GetDriverSecret': '                     no  yes yes yes',
   'Control/Get': '                                    no  no  yes yes',
   'Control/List': '                                   no  no  yes yes',

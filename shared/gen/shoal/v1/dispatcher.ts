@@ -36,6 +36,41 @@ import {
 } from "./objects.ts";
 import { TaskStatusChange } from "./store.ts";
 
+export interface VolumeReport {
+  volumeId: string;
+  /** VolumeClaim.generation. */
+  generation: number;
+  result:
+    | //
+    /** No container uses the volume, and it is unpublished and unstaged. Accepted only in the state pending-node-unpublish. */
+    { $case: "unpublished"; value: boolean }
+    | //
+    /** Why the node cannot mount, expand or unmount the volume. An empty string clears the problem. */
+    { $case: "problem"; value: string }
+    | //
+    /** NodeExpandVolume has succeeded for this VolumeInfo.node_expansion_bytes. */
+    { $case: "expandedBytes"; value: number }
+    | undefined;
+}
+
+export interface VolumeReportResponse {
+}
+
+export interface VolumeLeaseRequest {
+}
+
+/** A claim that is not listed keeps its previous deadline. */
+export interface VolumeLeases {
+  leases: VolumeLease[];
+}
+
+export interface VolumeLease {
+  volumeId: string;
+  generation: number;
+  /** Counted from the moment before the node sent the request. */
+  leaseMs: number;
+}
+
 export interface InboundCheck {
   /** The node's advertised IP address, and the port where it serves images. */
   address: string;
@@ -482,6 +517,348 @@ export interface LogSubscriptionChange {
   /** The node's tasks that match the subscription. */
   taskIds: string[];
 }
+
+function createBaseVolumeReport(): VolumeReport {
+  return { volumeId: "", generation: 0, result: undefined };
+}
+
+export const VolumeReport: MessageFns<VolumeReport> = {
+  encode(message: VolumeReport, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.volumeId !== "") {
+      writer.uint32(10).string(message.volumeId);
+    }
+    if (message.generation !== 0) {
+      writer.uint32(16).int64(message.generation);
+    }
+    switch (message.result?.$case) {
+      case "unpublished":
+        writer.uint32(24).bool(message.result.value);
+        break;
+      case "problem":
+        writer.uint32(34).string(message.result.value);
+        break;
+      case "expandedBytes":
+        writer.uint32(40).int64(message.result.value);
+        break;
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): VolumeReport {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseVolumeReport();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.volumeId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.generation = longToNumber(reader.int64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.result = { $case: "unpublished", value: reader.bool() };
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.result = { $case: "problem", value: reader.string() };
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.result = { $case: "expandedBytes", value: longToNumber(reader.int64()) };
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<VolumeReport>): VolumeReport {
+    return VolumeReport.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<VolumeReport>): VolumeReport {
+    const message = createBaseVolumeReport();
+    message.volumeId = object.volumeId ?? "";
+    message.generation = object.generation ?? 0;
+    switch (object.result?.$case) {
+      case "unpublished": {
+        if (object.result?.value !== undefined && object.result?.value !== null) {
+          message.result = { $case: "unpublished", value: object.result.value };
+        }
+        break;
+      }
+      case "problem": {
+        if (object.result?.value !== undefined && object.result?.value !== null) {
+          message.result = { $case: "problem", value: object.result.value };
+        }
+        break;
+      }
+      case "expandedBytes": {
+        if (object.result?.value !== undefined && object.result?.value !== null) {
+          message.result = { $case: "expandedBytes", value: object.result.value };
+        }
+        break;
+      }
+    }
+    return message;
+  },
+};
+
+function createBaseVolumeReportResponse(): VolumeReportResponse {
+  return {};
+}
+
+export const VolumeReportResponse: MessageFns<VolumeReportResponse> = {
+  encode(_: VolumeReportResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): VolumeReportResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseVolumeReportResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<VolumeReportResponse>): VolumeReportResponse {
+    return VolumeReportResponse.fromPartial(base ?? {});
+  },
+  fromPartial(_: DeepPartial<VolumeReportResponse>): VolumeReportResponse {
+    const message = createBaseVolumeReportResponse();
+    return message;
+  },
+};
+
+function createBaseVolumeLeaseRequest(): VolumeLeaseRequest {
+  return {};
+}
+
+export const VolumeLeaseRequest: MessageFns<VolumeLeaseRequest> = {
+  encode(_: VolumeLeaseRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): VolumeLeaseRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseVolumeLeaseRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<VolumeLeaseRequest>): VolumeLeaseRequest {
+    return VolumeLeaseRequest.fromPartial(base ?? {});
+  },
+  fromPartial(_: DeepPartial<VolumeLeaseRequest>): VolumeLeaseRequest {
+    const message = createBaseVolumeLeaseRequest();
+    return message;
+  },
+};
+
+function createBaseVolumeLeases(): VolumeLeases {
+  return { leases: [] };
+}
+
+export const VolumeLeases: MessageFns<VolumeLeases> = {
+  encode(message: VolumeLeases, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.leases) {
+      VolumeLease.encode(v!, writer.uint32(10).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): VolumeLeases {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseVolumeLeases();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.leases.push(VolumeLease.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<VolumeLeases>): VolumeLeases {
+    return VolumeLeases.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<VolumeLeases>): VolumeLeases {
+    const message = createBaseVolumeLeases();
+    message.leases = object.leases?.map((e) => VolumeLease.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseVolumeLease(): VolumeLease {
+  return { volumeId: "", generation: 0, leaseMs: 0 };
+}
+
+export const VolumeLease: MessageFns<VolumeLease> = {
+  encode(message: VolumeLease, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.volumeId !== "") {
+      writer.uint32(10).string(message.volumeId);
+    }
+    if (message.generation !== 0) {
+      writer.uint32(16).int64(message.generation);
+    }
+    if (message.leaseMs !== 0) {
+      writer.uint32(24).int64(message.leaseMs);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): VolumeLease {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseVolumeLease();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.volumeId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.generation = longToNumber(reader.int64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.leaseMs = longToNumber(reader.int64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<VolumeLease>): VolumeLease {
+    return VolumeLease.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<VolumeLease>): VolumeLease {
+    const message = createBaseVolumeLease();
+    message.volumeId = object.volumeId ?? "";
+    message.generation = object.generation ?? 0;
+    message.leaseMs = object.leaseMs ?? 0;
+    return message;
+  },
+};
 
 function createBaseInboundCheck(): InboundCheck {
   return { address: "", port: 0 };
@@ -4238,6 +4615,30 @@ export const DispatcherService = {
     responseSerialize: (value: InboundResult): Buffer => Buffer.from(InboundResult.encode(value).finish()),
     responseDeserialize: (value: Buffer): InboundResult => InboundResult.decode(value),
   },
+  /**
+   * Reports the result of the calling node's steps for one of its claims. Idempotent. A report about a claim that no
+   * longer exists is ignored.
+   */
+  reportVolume: {
+    path: "/shoal.v1.Dispatcher/ReportVolume" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: VolumeReport): Buffer => Buffer.from(VolumeReport.encode(value).finish()),
+    requestDeserialize: (value: Buffer): VolumeReport => VolumeReport.decode(value),
+    responseSerialize: (value: VolumeReportResponse): Buffer =>
+      Buffer.from(VolumeReportResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): VolumeReportResponse => VolumeReportResponse.decode(value),
+  },
+  /** Renews the leases of the calling node's claims. The response reflects every commit that preceded the request. */
+  renewVolumeLeases: {
+    path: "/shoal.v1.Dispatcher/RenewVolumeLeases" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: VolumeLeaseRequest): Buffer => Buffer.from(VolumeLeaseRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): VolumeLeaseRequest => VolumeLeaseRequest.decode(value),
+    responseSerialize: (value: VolumeLeases): Buffer => Buffer.from(VolumeLeases.encode(value).finish()),
+    responseDeserialize: (value: Buffer): VolumeLeases => VolumeLeases.decode(value),
+  },
 } as const;
 
 export interface DispatcherServer extends UntypedServiceImplementation {
@@ -4259,6 +4660,13 @@ export interface DispatcherServer extends UntypedServiceImplementation {
   getDriverSecret: handleUnaryCall<DriverSecretRequest, DriverSecret>;
   /** The manager connects back to the calling node, to find out whether the node accepts inbound connections. */
   checkInbound: handleUnaryCall<InboundCheck, InboundResult>;
+  /**
+   * Reports the result of the calling node's steps for one of its claims. Idempotent. A report about a claim that no
+   * longer exists is ignored.
+   */
+  reportVolume: handleUnaryCall<VolumeReport, VolumeReportResponse>;
+  /** Renews the leases of the calling node's claims. The response reflects every commit that preceded the request. */
+  renewVolumeLeases: handleUnaryCall<VolumeLeaseRequest, VolumeLeases>;
 }
 
 export interface DispatcherClient extends Client {
@@ -4366,6 +4774,41 @@ export interface DispatcherClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: InboundResult) => void,
+  ): ClientUnaryCall;
+  /**
+   * Reports the result of the calling node's steps for one of its claims. Idempotent. A report about a claim that no
+   * longer exists is ignored.
+   */
+  reportVolume(
+    request: VolumeReport,
+    callback: (error: ServiceError | null, response: VolumeReportResponse) => void,
+  ): ClientUnaryCall;
+  reportVolume(
+    request: VolumeReport,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: VolumeReportResponse) => void,
+  ): ClientUnaryCall;
+  reportVolume(
+    request: VolumeReport,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: VolumeReportResponse) => void,
+  ): ClientUnaryCall;
+  /** Renews the leases of the calling node's claims. The response reflects every commit that preceded the request. */
+  renewVolumeLeases(
+    request: VolumeLeaseRequest,
+    callback: (error: ServiceError | null, response: VolumeLeases) => void,
+  ): ClientUnaryCall;
+  renewVolumeLeases(
+    request: VolumeLeaseRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: VolumeLeases) => void,
+  ): ClientUnaryCall;
+  renewVolumeLeases(
+    request: VolumeLeaseRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: VolumeLeases) => void,
   ): ClientUnaryCall;
 }
 

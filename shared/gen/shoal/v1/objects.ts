@@ -168,7 +168,11 @@ export interface Task_ServiceLabelsEntry {
 }
 
 export interface TaskVolumes {
+  /** Empty until the task is assigned. */
   attachments: VolumeAttachment[];
+  /** Until the task is assigned, the volumes and the node of the slot's previous task. */
+  previous: VolumeAttachment[];
+  previousNodeId: string;
 }
 
 export interface TaskSpec {
@@ -853,6 +857,8 @@ export interface Volume {
     | undefined;
   /** A volume cannot be removed while it has snapshots. */
   snapshots: VolumeSnapshot[];
+  /** Committed before the first CreateVolume call. While it is false, the CSI driver has nothing to delete. */
+  createStarted?: boolean | undefined;
 }
 
 /**
@@ -873,6 +879,14 @@ export interface VolumeClaim {
   problem: string;
   /** True once an administrator has confirmed that the node is off, so the node's own unpublish steps are skipped. */
   detachRequested: boolean;
+  /** Distinguishes the claim from earlier claims with the same id, which had lower values. */
+  generation: number;
+  /** If not 0, the node's watchdog stops the volume's users unless the node renews the lease within this time. */
+  leaseMs: number;
+  /** Why the node's own unpublish steps were skipped: operator, watchdog or detach. Empty if they were not. */
+  fencedBy: string;
+  /** The size to which the node has expanded the volume. */
+  expandedBytes: number;
 }
 
 export interface VolumeClaim_PublishContextEntry {
@@ -2026,13 +2040,19 @@ export const Task_ServiceLabelsEntry: MessageFns<Task_ServiceLabelsEntry> = {
 };
 
 function createBaseTaskVolumes(): TaskVolumes {
-  return { attachments: [] };
+  return { attachments: [], previous: [], previousNodeId: "" };
 }
 
 export const TaskVolumes: MessageFns<TaskVolumes> = {
   encode(message: TaskVolumes, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.attachments) {
       VolumeAttachment.encode(v!, writer.uint32(10).fork()).join();
+    }
+    for (const v of message.previous) {
+      VolumeAttachment.encode(v!, writer.uint32(18).fork()).join();
+    }
+    if (message.previousNodeId !== "") {
+      writer.uint32(26).string(message.previousNodeId);
     }
     return writer;
   },
@@ -2058,6 +2078,22 @@ export const TaskVolumes: MessageFns<TaskVolumes> = {
             message.attachments.push(VolumeAttachment.decode(reader, reader.uint32()));
             continue;
           }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.previous.push(VolumeAttachment.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.previousNodeId = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2076,6 +2112,8 @@ export const TaskVolumes: MessageFns<TaskVolumes> = {
   fromPartial(object: DeepPartial<TaskVolumes>): TaskVolumes {
     const message = createBaseTaskVolumes();
     message.attachments = object.attachments?.map((e) => VolumeAttachment.fromPartial(e)) || [];
+    message.previous = object.previous?.map((e) => VolumeAttachment.fromPartial(e)) || [];
+    message.previousNodeId = object.previousNodeId ?? "";
     return message;
   },
 };
@@ -9344,6 +9382,7 @@ function createBaseVolume(): Volume {
     problem: "",
     replication: undefined,
     snapshots: [],
+    createStarted: undefined,
   };
 }
 
@@ -9372,6 +9411,9 @@ export const Volume: MessageFns<Volume> = {
     }
     for (const v of message.snapshots) {
       VolumeSnapshot.encode(v!, writer.uint32(162).fork()).join();
+    }
+    if (message.createStarted !== undefined) {
+      writer.uint32(168).bool(message.createStarted);
     }
     return writer;
   },
@@ -9453,6 +9495,14 @@ export const Volume: MessageFns<Volume> = {
             message.snapshots.push(VolumeSnapshot.decode(reader, reader.uint32()));
             continue;
           }
+          case 21: {
+            if (tag !== 168) {
+              break;
+            }
+
+            message.createStarted = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -9484,6 +9534,7 @@ export const Volume: MessageFns<Volume> = {
       ? Replication.fromPartial(object.replication)
       : undefined;
     message.snapshots = object.snapshots?.map((e) => VolumeSnapshot.fromPartial(e)) || [];
+    message.createStarted = object.createStarted ?? undefined;
     return message;
   },
 };
@@ -9499,6 +9550,10 @@ function createBaseVolumeClaim(): VolumeClaim {
     publishContext: {},
     problem: "",
     detachRequested: false,
+    generation: 0,
+    leaseMs: 0,
+    fencedBy: "",
+    expandedBytes: 0,
   };
 }
 
@@ -9530,6 +9585,18 @@ export const VolumeClaim: MessageFns<VolumeClaim> = {
     }
     if (message.detachRequested !== false) {
       writer.uint32(160).bool(message.detachRequested);
+    }
+    if (message.generation !== 0) {
+      writer.uint32(168).int64(message.generation);
+    }
+    if (message.leaseMs !== 0) {
+      writer.uint32(176).int64(message.leaseMs);
+    }
+    if (message.fencedBy !== "") {
+      writer.uint32(186).string(message.fencedBy);
+    }
+    if (message.expandedBytes !== 0) {
+      writer.uint32(192).int64(message.expandedBytes);
     }
     return writer;
   },
@@ -9622,6 +9689,38 @@ export const VolumeClaim: MessageFns<VolumeClaim> = {
             message.detachRequested = reader.bool();
             continue;
           }
+          case 21: {
+            if (tag !== 168) {
+              break;
+            }
+
+            message.generation = longToNumber(reader.int64());
+            continue;
+          }
+          case 22: {
+            if (tag !== 176) {
+              break;
+            }
+
+            message.leaseMs = longToNumber(reader.int64());
+            continue;
+          }
+          case 23: {
+            if (tag !== 186) {
+              break;
+            }
+
+            message.fencedBy = reader.string();
+            continue;
+          }
+          case 24: {
+            if (tag !== 192) {
+              break;
+            }
+
+            message.expandedBytes = longToNumber(reader.int64());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -9656,6 +9755,10 @@ export const VolumeClaim: MessageFns<VolumeClaim> = {
     );
     message.problem = object.problem ?? "";
     message.detachRequested = object.detachRequested ?? false;
+    message.generation = object.generation ?? 0;
+    message.leaseMs = object.leaseMs ?? 0;
+    message.fencedBy = object.fencedBy ?? "";
+    message.expandedBytes = object.expandedBytes ?? 0;
     return message;
   },
 };

@@ -10,7 +10,7 @@ export const ClaimState = {
   PENDING_PUBLISH: 0,
   /** PUBLISHED - The node can mount the volume and run its tasks. */
   PUBLISHED: 1,
-  /** PENDING_NODE_UNPUBLISH - The last task has ended. The node unmounts the volume and reports that. */
+  /** PENDING_NODE_UNPUBLISH - The last task has ended, or the node is lost. Once its tasks have stopped, the node unmounts the volume and reports that. */
   PENDING_NODE_UNPUBLISH: 2,
   /** PENDING_CONTROLLER_UNPUBLISH - The leader detaches the volume from the node. */
   PENDING_CONTROLLER_UNPUBLISH: 3,
@@ -86,6 +86,8 @@ export interface VolumeSnapshot {
   ready: boolean;
   /** Why the snapshot cannot be created or deleted. Empty if there is no problem. */
   problem: string;
+  /** Committed before the first CreateSnapshot call. While it is false, the driver has nothing to delete. */
+  createStarted?: boolean | undefined;
 }
 
 export interface VolumeAccessMode {
@@ -122,6 +124,12 @@ export interface VolumeInfo {
   context: { [key: string]: string };
   /** If empty, every node that has the driver can use the volume. */
   accessible: Topology[];
+  /** The `required_bytes` of the last creation or expansion. A driver does not have to report a capacity. */
+  requestedBytes?:
+    | number
+    | undefined;
+  /** If set, a node that has published the volume calls NodeExpandVolume until its claim's `expanded_bytes` has this size. */
+  nodeExpansionBytes?: number | undefined;
 }
 
 export interface VolumeInfo_ContextEntry {
@@ -147,6 +155,13 @@ export interface CsiDriver {
     | undefined;
   /** True if the node runs the driver's controller service. */
   controller: boolean;
+  /**
+   * The controller's capabilities by their CSI names, such as PUBLISH_UNPUBLISH_VOLUME. The list also has OFFLINE if the
+   * driver expands only detached volumes.
+   */
+  capabilities: string[];
+  /** True if an administrator has declared that ControllerUnpublishVolume cuts a node off from the volume. */
+  fencesByDetach: boolean;
 }
 
 export interface CsiNodeService {
@@ -154,7 +169,11 @@ export interface CsiNodeService {
   nodeId: string;
   /** 0 means no limit. */
   maxVolumes: number;
-  topology?: Topology | undefined;
+  topology?:
+    | Topology
+    | undefined;
+  /** True if the node service has the capability EXPAND_VOLUME. */
+  expands: boolean;
 }
 
 function createBaseVolumeSpec(): VolumeSpec {
@@ -619,6 +638,7 @@ function createBaseVolumeSnapshot(): VolumeSnapshot {
     sizeBytes: 0,
     ready: false,
     problem: "",
+    createStarted: undefined,
   };
 }
 
@@ -647,6 +667,9 @@ export const VolumeSnapshot: MessageFns<VolumeSnapshot> = {
     }
     if (message.problem !== "") {
       writer.uint32(66).string(message.problem);
+    }
+    if (message.createStarted !== undefined) {
+      writer.uint32(72).bool(message.createStarted);
     }
     return writer;
   },
@@ -728,6 +751,14 @@ export const VolumeSnapshot: MessageFns<VolumeSnapshot> = {
             message.problem = reader.string();
             continue;
           }
+          case 9: {
+            if (tag !== 72) {
+              break;
+            }
+
+            message.createStarted = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -753,6 +784,7 @@ export const VolumeSnapshot: MessageFns<VolumeSnapshot> = {
     message.sizeBytes = object.sizeBytes ?? 0;
     message.ready = object.ready ?? false;
     message.problem = object.problem ?? "";
+    message.createStarted = object.createStarted ?? undefined;
     return message;
   },
 };
@@ -1061,7 +1093,14 @@ export const VolumeSecret: MessageFns<VolumeSecret> = {
 };
 
 function createBaseVolumeInfo(): VolumeInfo {
-  return { volumeId: "", capacityBytes: 0, context: {}, accessible: [] };
+  return {
+    volumeId: "",
+    capacityBytes: 0,
+    context: {},
+    accessible: [],
+    requestedBytes: undefined,
+    nodeExpansionBytes: undefined,
+  };
 }
 
 export const VolumeInfo: MessageFns<VolumeInfo> = {
@@ -1077,6 +1116,12 @@ export const VolumeInfo: MessageFns<VolumeInfo> = {
     });
     for (const v of message.accessible) {
       Topology.encode(v!, writer.uint32(34).fork()).join();
+    }
+    if (message.requestedBytes !== undefined) {
+      writer.uint32(40).int64(message.requestedBytes);
+    }
+    if (message.nodeExpansionBytes !== undefined) {
+      writer.uint32(48).int64(message.nodeExpansionBytes);
     }
     return writer;
   },
@@ -1129,6 +1174,22 @@ export const VolumeInfo: MessageFns<VolumeInfo> = {
             message.accessible.push(Topology.decode(reader, reader.uint32()));
             continue;
           }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.requestedBytes = longToNumber(reader.int64());
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.nodeExpansionBytes = longToNumber(reader.int64());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1158,6 +1219,8 @@ export const VolumeInfo: MessageFns<VolumeInfo> = {
       {},
     );
     message.accessible = object.accessible?.map((e) => Topology.fromPartial(e)) || [];
+    message.requestedBytes = object.requestedBytes ?? undefined;
+    message.nodeExpansionBytes = object.nodeExpansionBytes ?? undefined;
     return message;
   },
 };
@@ -1309,7 +1372,7 @@ export const VolumeAttachment: MessageFns<VolumeAttachment> = {
 };
 
 function createBaseCsiDriver(): CsiDriver {
-  return { name: "", node: undefined, controller: false };
+  return { name: "", node: undefined, controller: false, capabilities: [], fencesByDetach: false };
 }
 
 export const CsiDriver: MessageFns<CsiDriver> = {
@@ -1322,6 +1385,12 @@ export const CsiDriver: MessageFns<CsiDriver> = {
     }
     if (message.controller !== false) {
       writer.uint32(24).bool(message.controller);
+    }
+    for (const v of message.capabilities) {
+      writer.uint32(34).string(v!);
+    }
+    if (message.fencesByDetach !== false) {
+      writer.uint32(40).bool(message.fencesByDetach);
     }
     return writer;
   },
@@ -1363,6 +1432,22 @@ export const CsiDriver: MessageFns<CsiDriver> = {
             message.controller = reader.bool();
             continue;
           }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.capabilities.push(reader.string());
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.fencesByDetach = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1385,12 +1470,14 @@ export const CsiDriver: MessageFns<CsiDriver> = {
       ? CsiNodeService.fromPartial(object.node)
       : undefined;
     message.controller = object.controller ?? false;
+    message.capabilities = object.capabilities?.map((e) => e) || [];
+    message.fencesByDetach = object.fencesByDetach ?? false;
     return message;
   },
 };
 
 function createBaseCsiNodeService(): CsiNodeService {
-  return { nodeId: "", maxVolumes: 0, topology: undefined };
+  return { nodeId: "", maxVolumes: 0, topology: undefined, expands: false };
 }
 
 export const CsiNodeService: MessageFns<CsiNodeService> = {
@@ -1403,6 +1490,9 @@ export const CsiNodeService: MessageFns<CsiNodeService> = {
     }
     if (message.topology !== undefined) {
       Topology.encode(message.topology, writer.uint32(26).fork()).join();
+    }
+    if (message.expands !== false) {
+      writer.uint32(32).bool(message.expands);
     }
     return writer;
   },
@@ -1444,6 +1534,14 @@ export const CsiNodeService: MessageFns<CsiNodeService> = {
             message.topology = Topology.decode(reader, reader.uint32());
             continue;
           }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.expands = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1466,6 +1564,7 @@ export const CsiNodeService: MessageFns<CsiNodeService> = {
     message.topology = (object.topology !== undefined && object.topology !== null)
       ? Topology.fromPartial(object.topology)
       : undefined;
+    message.expands = object.expands ?? false;
     return message;
   },
 };

@@ -44,6 +44,8 @@ async function start(t: ExecutionContext) {
       return AttachNetworkResponse.fromPartial({ addresses: ['10.0.1.2/24'] });
     }),
     detachNetwork: handleUnary(async () => ({})),
+    reportVolume: handleUnary(() => ({})),
+    renewVolumeLeases: handleUnary(() => ({ leases: [] })),
   });
   const path = join(folder, 'manager.sock');
   await server.listenLocal(path);
