@@ -1,0 +1,178 @@
+#!/usr/bin/env bash
+# guests.sh COMMAND [ARGUMENT...]
+# Runs Debian VMs (g1, g2, ...) with persistent disks on the switch of a local cluster. The cluster's only other host is the
+# manager h1, which needs no emulation. The guests have no route to other networks. Requires root.
+#   up [COUNT]             Create the manager and COUNT guests (default: 2), and start shoald from this checkout in each
+#   join GUEST...          Join the guests to the cluster as workers
+#   exec GUEST SCRIPT      Run a bash script in a guest, also while its link is cut. Standard input is empty.
+#   put GUEST FILE PATH    Copy a file into a guest
+#   api GUEST PATH [ARG]   Call the guest's Engine API. Each ARG is passed to curl in the guest.
+#   sync [GUEST...]        Install this checkout in the guests (default: all guests and the manager), and restart shoald
+#   cut GUEST...           Cut the power. Writes that were not flushed to the data disk are lost.
+#   boot GUEST...          Boot with the same disks, and wait until the guests accept commands
+#   unplug|plug GUEST      Cut or restore the network link. The guest keeps its carrier.
+#   fail-disk GUEST        Fail all I/O to the data disk until the next boot
+#   drop-flushes GUEST     Make the data disk ignore flushes until the next boot
+#   address GUEST|h1       Print the IP address
+#   env                    Print the shell command that sets DOCKER_HOST for the manager
+#   down                   Remove the guests, their disks and the manager
+# The data disk of each guest holds the LVM volume group "shoal".
+# Environment: VM_NAME (name of the local cluster, default: guests), VM_SUITE (default: bookworm), VM_MEMORY (default: 1536M),
+# VM_KVM=no (emulate the CPU), VM_SHOALD=no (do not start shoald at boot), VM_NICE (the guests' nice value, default: 0).
+set -euo pipefail
+here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+program=guests.sh
+. "$here/../../deploy/common.sh"
+name=${VM_NAME:-guests} suite=${VM_SUITE:-bookworm}
+cache=${VM_CACHE:-${TMPDIR:-/tmp}/shoal-vm}
+image=$cache/$suite-storage dir=$cache/cluster-$name
+cluster_dir=${SHOAL_LOCAL_STATE:-/var/lib/shoal-local}/$name switch=shoal-$name-sw
+
+cluster() { "$root/deploy/local-cluster" "$1" --name "$name" "${@:2}"; }
+in_switch() { nsenter --net="/run/netns/$switch" "$@"; }
+guests() { find "$dir" -mindepth 1 -maxdepth 1 -type d -name 'g*' -printf '%f\n' 2>/dev/null | sort; }
+known() { [[ ${1:-} =~ ^g[1-9]$ && -d $dir/$1 ]] || die "guest '${1:-}' not found (guests: $(guests | xargs))"; }
+address() { if [ "$1" = h1 ]; then echo "$(cat "$cluster_dir/subnet").1"; else echo "$(cat "$cluster_dir/subnet").10${1#g}"; fi; }
+# Checks the command line as well, because the PID may have been reused.
+is_running() { [ -s "$dir/$1/pid" ] && grep -qsaF "$dir/$1/pid" "/proc/$(cat "$dir/$1/pid")/cmdline"; }
+
+# Runs FUNCTION for all guests concurrently, and fails if any call fails.
+each() { # each FUNCTION GUEST...
+  local guest pid pids=() code=0
+  for guest in "${@:2}"; do known "$guest"; done
+  for guest in "${@:2}"; do "$1" "$guest" & pids+=($!); done
+  for pid in "${pids[@]}"; do wait "$pid" || code=1; done
+  return $code
+}
+
+# Sends a request to the command server of guest-boot.sh. Returns the script's exit code, or 125 if the guest did not send one.
+run() { # run GUEST SCRIPT [INPUT_FILE]
+  local input=${3:-/dev/null}
+  { echo "$(stat -Lc %s "$input") $(base64 -w0 <<<"$2")"; cat "$input"; } |
+    in_switch bash -c 'exec 3<>"/dev/tcp/127.0.0.1/$0" && cat >&3 && cat <&3' "700${1#g}" |
+    awk -F '\001exit ' 'BEGIN { code = 125 } NF == 2 { printf "%s", $1; code = $2; next } { print; fflush() } END { exit code }'
+}
+
+wait_for() { # wait_for GUEST SCRIPT
+  local deadline=$((SECONDS + 900))
+  until run "$1" "$2" >/dev/null 2>&1; do
+    is_running "$1" && [ $SECONDS -lt $deadline ] || die "$1 is not responding. Its console: $(tail -n 30 "$dir/$1/console")"
+    sleep 0.5
+  done
+}
+wait_for_api() { wait_for "$1" 'for _ in {1..60}; do [ -S /run/shoal/shoal.sock ] && break; sleep 1; done; curl -sf --unix-socket /run/shoal/shoal.sock http://shoal/_ping'; }
+
+# Packs the checkout in the layout of an installed package, so that a guest compiles nothing.
+pack() {
+  local stage=$dir/stage
+  need_node
+  mkdir -p "$stage/dist/$(uname -m)"
+  build_into "$stage/dist"
+  sh "$root/deploy/native.sh"
+  find "$root/node_modules/.cache/shoal" -maxdepth 1 -type f -exec cp -t "$stage/dist/$(uname -m)" {} +
+  tar --owner=0 --group=0 --exclude='*.ts' --exclude='*.md' -cf "$dir/shoal.tar" -C "$stage" dist -C "$root" package.json deploy agent
+}
+
+install() {
+  run "$1" 'rm -rf /opt/shoal/{dist,deploy,agent} && tar -C /opt/shoal -x && cp /opt/shoal/deploy/systemd/shoald.service /etc/systemd/system/ &&
+    sync && systemctl daemon-reload' "$dir/shoal.tar"
+  [ "${VM_SHOALD:-}" != no ] || return 0
+  run "$1" 'systemctl restart shoald'
+  wait_for_api "$1"
+}
+
+create() {
+  mkdir "$dir/$1"
+  qemu-img create -q -f qcow2 -F raw -b "$image/disk" "$dir/$1/root"
+  truncate -s 4G "$dir/$1/data"
+  in_switch ip tuntap add "$1" mode tap
+  in_switch ip link set "$1" master br0 up
+}
+
+boot() {
+  local guest=$dir/$1 number=${1#g} accel=(-accel tcg,tb-size=512) options unit
+  ! is_running "$1" || return 0
+  [ "${VM_KVM:-}" = no ] || accel=(-accel kvm "${accel[@]}")
+  # Leave out what is slow under emulation and unrelated to storage. host.sh covers a complete system.
+  options="root=/dev/vda rw console=ttyS0 quiet no_timer_check mitigations=off apparmor=0 audit=0 fsck.mode=skip net.ifnames=0"
+  options+=" cryptomgr.notests init_on_alloc=0 tsc=reliable systemd.unit=basic.target systemd.wants=vm-script.service systemd.hostname=$1"
+  for unit in systemd-networkd.socket lvm2-monitor.service systemd-sysusers.service ldconfig.service systemd-binfmt.service \
+    dev-hugepages.mount sys-kernel-tracing.mount systemd-pstore.service systemd-update-utmp.service; do options+=" systemd.mask=$unit"; done
+  options+=" systemd.setenv=VM_ADDRESS=$(address "$1") systemd.setenv=VM_SHOALD=${VM_SHOALD:-yes}"
+  in_switch nice -n "$((${VM_NICE:-0} - $(nice)))" qemu-system-x86_64 -name "shoal-$name-$1" -nodefaults -display none -daemonize -pidfile "$guest/pid" \
+    -M q35,sata=off,smbus=off "${accel[@]}" -cpu Westmere -smp 1 -m "${VM_MEMORY:-1536M}" \
+    -kernel "$image/vmlinuz" -initrd "$image/initrd" -append "$options" \
+    -drive "file=$guest/root,format=qcow2,if=none,id=root,cache.no-flush=on" -device virtio-blk-pci,drive=root \
+    -drive "file=$dir/script,format=raw,if=none,id=script,readonly=on" -device virtio-blk-pci,drive=script,serial=script \
+    -drive "file=$dir/modules,format=raw,if=none,id=modules,readonly=on" -device virtio-blk-pci,drive=modules,serial=modules \
+    -drive "file=$guest/data,format=raw,if=none,id=data,cache.no-flush=on,werror=report" -device virtio-blk-pci,drive=data,serial=data \
+    -netdev "tap,id=lan,ifname=$1,script=no,downscript=no" -device "virtio-net-pci,netdev=lan,romfile=,mac=52:54:00:00:01:0$number" \
+    -netdev "user,id=control,restrict=on,ipv6=off,hostfwd=tcp:127.0.0.1:700$number-:7000" -device virtio-net-pci,netdev=control,romfile= \
+    -device virtio-rng-pci -serial "file:$guest/console" -monitor "tcp:127.0.0.1:710$number,server=on,wait=off" </dev/null
+  # With autogroup scheduling, a nice value only applies within a session.
+  [ -z "${VM_NICE:-}" ] || [ ! -e /proc/self/autogroup ] || echo "$VM_NICE" >"/proc/$(cat "$guest/pid")/autogroup"
+  wait_for "$1" true
+}
+
+cut_power() {
+  ! is_running "$1" || kill -9 "$(cat "$dir/$1/pid")"
+  # The disks stay locked until the last thread has exited.
+  while [ -s "$dir/$1/pid" ] && [ "$(ls "/proc/$(cat "$dir/$1/pid")/task" 2>/dev/null | wc -l)" -gt 1 ]; do sleep 0.05; done
+  rm -f "$dir/$1/pid"
+}
+
+api() { run "$1" "curl -sS --fail-with-body --unix-socket /run/shoal/shoal.sock $(printf '%q ' "${@:3}" "http://shoal$2")"; }
+
+join() {
+  local token
+  token=$(curl -sSf --unix-socket "$cluster_dir/h1/shoal.sock" http://shoal/swarm | grep -o '"Worker":"[^"]*"' | cut -d'"' -f4)
+  printf '{"ListenAddr":"0.0.0.0:2377","AdvertiseAddr":"%s","RemoteAddrs":["%s:2377"],"JoinToken":"%s"}' \
+    "$(address "$1")" "$(address h1)" "$token" >"$dir/$1/join"
+  run "$1" 'curl -sS --fail-with-body --unix-socket /run/shoal/shoal.sock --json @- http://shoal/swarm/join' "$dir/$1/join"
+}
+
+up() {
+  local guest
+  [[ $1 =~ ^[1-9]$ ]] || die "invalid number of guests '$1': expected 1 to 9"
+  [ ! -e "$dir" ] || die "cluster '$name' already exists: run \"$0 down\" first"
+  "$here/build.sh" "$suite" storage
+  mkdir "$dir"
+  cluster up --hosts 1 --managers 1 >/dev/null
+  mke2fs -q -t ext4 -O ^has_journal -m 0 -d "$root/node_modules" "$dir/modules" 2G >/dev/null
+  tar -C "$here" --transform s/guest-boot/guest/ -cf "$dir/script" guest-boot.sh
+  for guest in $(seq -f g%g "$1"); do create "$guest"; done
+  each boot $(guests) &
+  pack
+  wait $!
+  each install $(guests)
+}
+
+down() {
+  each cut_power $(guests)
+  cluster down
+  rm -rf "$dir"
+}
+
+command=${1:-help}; shift || true
+case $command in exec | put | api | unplug | plug | fail-disk | drop-flushes) known "${1:-}" ;; esac
+case $command in
+up) up "${1:-2}" ;;
+join) each join "$@" ;;
+exec) run "$1" "${*:2}" ;;
+put) run "$1" "cat >$(printf %q "$3")" "$2" ;;
+api) api "$@" ;;
+sync)
+  pack
+  [ $# -gt 0 ] || { cluster restart --host h1 --root "$root" >/dev/null; set -- $(guests); }
+  each install "$@" ;;
+cut) each cut_power "$@" ;;
+boot) each boot "$@" ;;
+unplug) in_switch ip link set "$1" nomaster ;;
+plug) in_switch ip link set "$1" master br0 ;;
+fail-disk) in_switch bash -c 'exec 3<>"/dev/tcp/127.0.0.1/$0" && printf "drive_del data\ninfo status\n" >&3 && grep -qam1 "VM status" <&3' "710${1#g}" ;;
+drop-flushes) run "$1" 'sysctl -q vm.dirty_writeback_centisecs=0 && echo "write through" >/sys/block/loop100/queue/write_cache' ;;
+address) address "$1" ;;
+env) cluster env ;;
+down) down ;;
+*) sed -n '2,/^set /s/^# \{0,1\}//p' "$0" >&2; exit 2 ;;
+esac
