@@ -19,6 +19,40 @@ export interface Replication {
   current: string[];
   /** The only node that is allowed to promote its copy. Empty if there is none. */
   primary: string;
+  /** True once the file system exists. A formatted volume is never formatted again. */
+  formatted: boolean;
+  /** True while `current` cannot be relied on, until the copies have compared their data or an operator has chosen one. */
+  unverified: boolean;
+  /** The node that is allowed to take over from the primary once its replication link is down. */
+  successor: string;
+  /** The copy that is about to be replaced. The other copy has to confirm that it has the data. */
+  leaving: string;
+  /** Former copies that keep their data until their replacement is current. */
+  retired: string[];
+  /** Former copies that have to delete their data. */
+  obsolete: string[];
+  /** The copies whose disk has failed since they were last current. */
+  failed: string[];
+  /** The node whose copy an operator has declared current, until that node has applied the decision. */
+  forced: string;
+  /** The copies whose backing store has `size_bytes`. */
+  extended: string[];
+  /** The size of the file system. It is less than `size_bytes` while the volume grows. */
+  capacityBytes: number;
+  /** The IP address of each copy's node. `secret` changes whenever a copy or an address does. */
+  addresses: { [key: string]: string };
+  /** The last error that each node has reported. A change does not increment `epoch`. */
+  errors: { [key: string]: string };
+}
+
+export interface Replication_AddressesEntry {
+  key: string;
+  value: string;
+}
+
+export interface Replication_ErrorsEntry {
+  key: string;
+  value: string;
 }
 
 /** Whether a node can hold copies of replicated volumes. */
@@ -28,8 +62,49 @@ export interface ReplicationSupport {
   freeBytes: number;
 }
 
+/** A change that the calling node proposes. See shared/replication/README.md. */
+export interface ReplicationProposal {
+  volumeId: string;
+  /** The epoch that the node read before it observed its copy. */
+  epoch: number;
+  /** A `Proposal` of shared/replication/types.ts, or `error` to set only the node's entry in `Replication.errors`. */
+  kind: string;
+  /** For the kind `error`. An empty string clears the entry. */
+  error: string;
+}
+
+export interface ReplicationVerdict {
+  /** True if the change was committed. */
+  accepted: boolean;
+  /** Why the change was rejected. */
+  reason: string;
+  /** The record after the change, or the latest record if the change was rejected. */
+  replication?: Replication | undefined;
+}
+
 function createBaseReplication(): Replication {
-  return { epoch: 0, sizeBytes: 0, minor: 0, port: 0, secret: "", copies: [], current: [], primary: "" };
+  return {
+    epoch: 0,
+    sizeBytes: 0,
+    minor: 0,
+    port: 0,
+    secret: "",
+    copies: [],
+    current: [],
+    primary: "",
+    formatted: false,
+    unverified: false,
+    successor: "",
+    leaving: "",
+    retired: [],
+    obsolete: [],
+    failed: [],
+    forced: "",
+    extended: [],
+    capacityBytes: 0,
+    addresses: {},
+    errors: {},
+  };
 }
 
 export const Replication: MessageFns<Replication> = {
@@ -58,6 +133,42 @@ export const Replication: MessageFns<Replication> = {
     if (message.primary !== "") {
       writer.uint32(66).string(message.primary);
     }
+    if (message.formatted !== false) {
+      writer.uint32(72).bool(message.formatted);
+    }
+    if (message.unverified !== false) {
+      writer.uint32(80).bool(message.unverified);
+    }
+    if (message.successor !== "") {
+      writer.uint32(90).string(message.successor);
+    }
+    if (message.leaving !== "") {
+      writer.uint32(98).string(message.leaving);
+    }
+    for (const v of message.retired) {
+      writer.uint32(106).string(v!);
+    }
+    for (const v of message.obsolete) {
+      writer.uint32(114).string(v!);
+    }
+    for (const v of message.failed) {
+      writer.uint32(122).string(v!);
+    }
+    if (message.forced !== "") {
+      writer.uint32(130).string(message.forced);
+    }
+    for (const v of message.extended) {
+      writer.uint32(138).string(v!);
+    }
+    if (message.capacityBytes !== 0) {
+      writer.uint32(144).int64(message.capacityBytes);
+    }
+    globalThis.Object.entries(message.addresses).forEach(([key, value]: [string, string]) => {
+      Replication_AddressesEntry.encode({ key: key as any, value }, writer.uint32(154).fork()).join();
+    });
+    globalThis.Object.entries(message.errors).forEach(([key, value]: [string, string]) => {
+      Replication_ErrorsEntry.encode({ key: key as any, value }, writer.uint32(162).fork()).join();
+    });
     return writer;
   },
 
@@ -138,6 +249,108 @@ export const Replication: MessageFns<Replication> = {
             message.primary = reader.string();
             continue;
           }
+          case 9: {
+            if (tag !== 72) {
+              break;
+            }
+
+            message.formatted = reader.bool();
+            continue;
+          }
+          case 10: {
+            if (tag !== 80) {
+              break;
+            }
+
+            message.unverified = reader.bool();
+            continue;
+          }
+          case 11: {
+            if (tag !== 90) {
+              break;
+            }
+
+            message.successor = reader.string();
+            continue;
+          }
+          case 12: {
+            if (tag !== 98) {
+              break;
+            }
+
+            message.leaving = reader.string();
+            continue;
+          }
+          case 13: {
+            if (tag !== 106) {
+              break;
+            }
+
+            message.retired.push(reader.string());
+            continue;
+          }
+          case 14: {
+            if (tag !== 114) {
+              break;
+            }
+
+            message.obsolete.push(reader.string());
+            continue;
+          }
+          case 15: {
+            if (tag !== 122) {
+              break;
+            }
+
+            message.failed.push(reader.string());
+            continue;
+          }
+          case 16: {
+            if (tag !== 130) {
+              break;
+            }
+
+            message.forced = reader.string();
+            continue;
+          }
+          case 17: {
+            if (tag !== 138) {
+              break;
+            }
+
+            message.extended.push(reader.string());
+            continue;
+          }
+          case 18: {
+            if (tag !== 144) {
+              break;
+            }
+
+            message.capacityBytes = longToNumber(reader.int64());
+            continue;
+          }
+          case 19: {
+            if (tag !== 154) {
+              break;
+            }
+
+            const entry19 = Replication_AddressesEntry.decode(reader, reader.uint32());
+            if (entry19.value !== undefined) {
+              message.addresses[entry19.key] = entry19.value;
+            }
+            continue;
+          }
+          case 20: {
+            if (tag !== 162) {
+              break;
+            }
+
+            const entry20 = Replication_ErrorsEntry.decode(reader, reader.uint32());
+            if (entry20.value !== undefined) {
+              message.errors[entry20.key] = entry20.value;
+            }
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -163,6 +376,168 @@ export const Replication: MessageFns<Replication> = {
     message.copies = object.copies?.map((e) => e) || [];
     message.current = object.current?.map((e) => e) || [];
     message.primary = object.primary ?? "";
+    message.formatted = object.formatted ?? false;
+    message.unverified = object.unverified ?? false;
+    message.successor = object.successor ?? "";
+    message.leaving = object.leaving ?? "";
+    message.retired = object.retired?.map((e) => e) || [];
+    message.obsolete = object.obsolete?.map((e) => e) || [];
+    message.failed = object.failed?.map((e) => e) || [];
+    message.forced = object.forced ?? "";
+    message.extended = object.extended?.map((e) => e) || [];
+    message.capacityBytes = object.capacityBytes ?? 0;
+    message.addresses = (globalThis.Object.entries(object.addresses ?? {}) as [string, string][]).reduce(
+      (acc: { [key: string]: string }, [key, value]: [string, string]) => {
+        if (value !== undefined) {
+          acc[key] = globalThis.String(value);
+        }
+        return acc;
+      },
+      {},
+    );
+    message.errors = (globalThis.Object.entries(object.errors ?? {}) as [string, string][]).reduce(
+      (acc: { [key: string]: string }, [key, value]: [string, string]) => {
+        if (value !== undefined) {
+          acc[key] = globalThis.String(value);
+        }
+        return acc;
+      },
+      {},
+    );
+    return message;
+  },
+};
+
+function createBaseReplication_AddressesEntry(): Replication_AddressesEntry {
+  return { key: "", value: "" };
+}
+
+export const Replication_AddressesEntry: MessageFns<Replication_AddressesEntry> = {
+  encode(message: Replication_AddressesEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.key !== "") {
+      writer.uint32(10).string(message.key);
+    }
+    if (message.value !== "") {
+      writer.uint32(18).string(message.value);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Replication_AddressesEntry {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseReplication_AddressesEntry();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.key = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.value = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<Replication_AddressesEntry>): Replication_AddressesEntry {
+    return Replication_AddressesEntry.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<Replication_AddressesEntry>): Replication_AddressesEntry {
+    const message = createBaseReplication_AddressesEntry();
+    message.key = object.key ?? "";
+    message.value = object.value ?? "";
+    return message;
+  },
+};
+
+function createBaseReplication_ErrorsEntry(): Replication_ErrorsEntry {
+  return { key: "", value: "" };
+}
+
+export const Replication_ErrorsEntry: MessageFns<Replication_ErrorsEntry> = {
+  encode(message: Replication_ErrorsEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.key !== "") {
+      writer.uint32(10).string(message.key);
+    }
+    if (message.value !== "") {
+      writer.uint32(18).string(message.value);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Replication_ErrorsEntry {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseReplication_ErrorsEntry();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.key = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.value = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<Replication_ErrorsEntry>): Replication_ErrorsEntry {
+    return Replication_ErrorsEntry.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<Replication_ErrorsEntry>): Replication_ErrorsEntry {
+    const message = createBaseReplication_ErrorsEntry();
+    message.key = object.key ?? "";
+    message.value = object.value ?? "";
     return message;
   },
 };
@@ -230,6 +605,178 @@ export const ReplicationSupport: MessageFns<ReplicationSupport> = {
     const message = createBaseReplicationSupport();
     message.problem = object.problem ?? "";
     message.freeBytes = object.freeBytes ?? 0;
+    return message;
+  },
+};
+
+function createBaseReplicationProposal(): ReplicationProposal {
+  return { volumeId: "", epoch: 0, kind: "", error: "" };
+}
+
+export const ReplicationProposal: MessageFns<ReplicationProposal> = {
+  encode(message: ReplicationProposal, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.volumeId !== "") {
+      writer.uint32(10).string(message.volumeId);
+    }
+    if (message.epoch !== 0) {
+      writer.uint32(16).int64(message.epoch);
+    }
+    if (message.kind !== "") {
+      writer.uint32(26).string(message.kind);
+    }
+    if (message.error !== "") {
+      writer.uint32(34).string(message.error);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ReplicationProposal {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseReplicationProposal();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.volumeId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.epoch = longToNumber(reader.int64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.kind = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.error = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ReplicationProposal>): ReplicationProposal {
+    return ReplicationProposal.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ReplicationProposal>): ReplicationProposal {
+    const message = createBaseReplicationProposal();
+    message.volumeId = object.volumeId ?? "";
+    message.epoch = object.epoch ?? 0;
+    message.kind = object.kind ?? "";
+    message.error = object.error ?? "";
+    return message;
+  },
+};
+
+function createBaseReplicationVerdict(): ReplicationVerdict {
+  return { accepted: false, reason: "", replication: undefined };
+}
+
+export const ReplicationVerdict: MessageFns<ReplicationVerdict> = {
+  encode(message: ReplicationVerdict, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.accepted !== false) {
+      writer.uint32(8).bool(message.accepted);
+    }
+    if (message.reason !== "") {
+      writer.uint32(18).string(message.reason);
+    }
+    if (message.replication !== undefined) {
+      Replication.encode(message.replication, writer.uint32(26).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ReplicationVerdict {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseReplicationVerdict();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.accepted = reader.bool();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.reason = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.replication = Replication.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ReplicationVerdict>): ReplicationVerdict {
+    return ReplicationVerdict.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ReplicationVerdict>): ReplicationVerdict {
+    const message = createBaseReplicationVerdict();
+    message.accepted = object.accepted ?? false;
+    message.reason = object.reason ?? "";
+    message.replication = (object.replication !== undefined && object.replication !== null)
+      ? Replication.fromPartial(object.replication)
+      : undefined;
     return message;
   },
 };
