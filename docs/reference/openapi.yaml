@@ -47,6 +47,8 @@ tags:
     description: Signatures and SBOMs of this host's images. See docs/guides/image-trust.md.
   - name: Volumes
     description: Backup and transfer of volumes. The routes below `/nodes` require a manager.
+  - name: Cluster volumes
+    description: CSI volumes and replicated volumes.
   - name: Host
     description: Monitoring of one host, and access to containers.
   - name: Docker
@@ -2186,10 +2188,11 @@ paths:
       tags:
         - Volumes
       summary: Remove a volume
+      description: A local volume requires the hosts permission. Forcing the removal of a cluster volume requires the admin role.
       x-shoal-permission:
-        role: viewer
-        scoped: false
-        hosts: true
+        role: operator
+        scoped: true
+        hosts: false
       x-shoal-extends-docker: true
       parameters:
         - name: name
@@ -2210,8 +2213,83 @@ paths:
           required: false
           schema:
             type: boolean
+        - name: local
+          in: query
+          description: Do not look for a cluster volume.
+          required: false
+          schema:
+            type: boolean
       responses:
         '204':
+          description: The request succeeded.
+        default:
+          $ref: '#/components/responses/Error'
+    get:
+      operationId: VolumeInspect
+      tags:
+        - Cluster volumes
+      summary: Inspect a volume
+      description: Local volumes require the hosts permission.
+      x-shoal-permission:
+        role: viewer
+        scoped: true
+        hosts: false
+      x-shoal-extends-docker: true
+      parameters:
+        - name: name
+          in: path
+          description: Name of the volume.
+          required: true
+          schema:
+            type: string
+      responses:
+        '200':
+          description: The volume.
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/Volume'
+        default:
+          $ref: '#/components/responses/Error'
+    put:
+      operationId: VolumeUpdate
+      tags:
+        - Cluster volumes
+      summary: Update a cluster volume
+      x-shoal-permission:
+        role: operator
+        scoped: true
+        hosts: false
+      x-shoal-extends-docker: true
+      parameters:
+        - name: name
+          in: path
+          description: Name of the volume.
+          required: true
+          schema:
+            type: string
+        - name: version
+          in: query
+          description: The object's current `Version.Index`.
+          required: true
+          schema:
+            type: integer
+            format: int64
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                Labels:
+                  description: Replaces all labels.
+                  type: object
+                  additionalProperties:
+                    type: string
+              additionalProperties: true
+      responses:
+        '200':
           description: The request succeeded.
         default:
           $ref: '#/components/responses/Error'
@@ -2366,6 +2444,251 @@ paths:
       responses:
         '204':
           description: The request succeeded.
+        default:
+          $ref: '#/components/responses/Error'
+  /volumes:
+    get:
+      operationId: VolumeList
+      tags:
+        - Cluster volumes
+      summary: List volumes
+      description: Local volumes require the hosts permission.
+      x-shoal-permission:
+        role: viewer
+        scoped: true
+        hosts: false
+      x-shoal-extends-docker: true
+      responses:
+        '200':
+          description: The volumes.
+          content:
+            application/json:
+              schema:
+                type: object
+                properties:
+                  Volumes:
+                    type: array
+                    items:
+                      $ref: '#/components/schemas/Volume'
+                required:
+                  - Volumes
+                additionalProperties: true
+        default:
+          $ref: '#/components/responses/Error'
+  /volumes/create:
+    post:
+      operationId: VolumeCreate
+      tags:
+        - Cluster volumes
+      summary: Create a volume
+      description: The driver `replicated` and running CSI drivers create a cluster volume even without a spec. Local volumes require the hosts permission.
+      x-shoal-permission:
+        role: operator
+        scoped: true
+        hosts: false
+      x-shoal-extends-docker: true
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                ClusterVolumeSpec:
+                  $ref: '#/components/schemas/ClusterVolumeSpec'
+              additionalProperties: true
+      responses:
+        '201':
+          description: The volume.
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/Volume'
+        default:
+          $ref: '#/components/responses/Error'
+  /volumes/{name}/expand:
+    post:
+      operationId: VolumeExpand
+      tags:
+        - Cluster volumes
+      summary: Increase the size of a cluster volume
+      x-shoal-permission:
+        role: operator
+        scoped: true
+        hosts: false
+      parameters:
+        - name: name
+          in: path
+          description: Name of the volume.
+          required: true
+          schema:
+            type: string
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                RequiredBytes:
+                  description: The new size.
+                  type: integer
+                  format: int64
+              additionalProperties: false
+      responses:
+        '202':
+          description: The request is stored. Inspect the volume to follow its progress.
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/Volume'
+        default:
+          $ref: '#/components/responses/Error'
+  /volumes/{name}/snapshots:
+    post:
+      operationId: VolumeSnapshotCreate
+      tags:
+        - Cluster volumes
+      summary: Create a snapshot of a CSI volume
+      x-shoal-permission:
+        role: operator
+        scoped: true
+        hosts: false
+      parameters:
+        - name: name
+          in: path
+          description: Name of the volume.
+          required: true
+          schema:
+            type: string
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                Name:
+                  description: Unique among the volume's snapshots.
+                  type: string
+              additionalProperties: false
+      responses:
+        '202':
+          description: The request is stored. Inspect the volume to follow its progress.
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/Volume'
+        default:
+          $ref: '#/components/responses/Error'
+  /volumes/{name}/snapshots/{snapshot}:
+    delete:
+      operationId: VolumeSnapshotDelete
+      tags:
+        - Cluster volumes
+      summary: Remove a snapshot
+      x-shoal-permission:
+        role: operator
+        scoped: true
+        hosts: false
+      parameters:
+        - name: name
+          in: path
+          description: Name of the volume.
+          required: true
+          schema:
+            type: string
+        - name: snapshot
+          in: path
+          description: ID or name of the snapshot.
+          required: true
+          schema:
+            type: string
+      responses:
+        '202':
+          description: The request is stored. Inspect the volume to follow its progress.
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/Volume'
+        default:
+          $ref: '#/components/responses/Error'
+  /volumes/{name}/detach:
+    post:
+      operationId: VolumeDetach
+      tags:
+        - Cluster volumes
+      summary: Release a CSI volume from a node that is turned off
+      description: If the node still writes to the volume, a second writer corrupts the data.
+      x-shoal-permission:
+        role: admin
+        scoped: false
+        hosts: false
+      parameters:
+        - name: name
+          in: path
+          description: Name of the volume.
+          required: true
+          schema:
+            type: string
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                Node:
+                  description: ID or name of the node.
+                  type: string
+              additionalProperties: false
+      responses:
+        '202':
+          description: The request is stored. Inspect the volume to follow its progress.
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/Volume'
+        default:
+          $ref: '#/components/responses/Error'
+  /volumes/{name}/promote:
+    post:
+      operationId: VolumePromote
+      tags:
+        - Cluster volumes
+      summary: Declare one copy of a replicated volume current
+      x-shoal-permission:
+        role: admin
+        scoped: false
+        hosts: false
+      parameters:
+        - name: name
+          in: path
+          description: Name of the volume.
+          required: true
+          schema:
+            type: string
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                Node:
+                  description: ID or name of the node whose copy is kept.
+                  type: string
+                AcceptDataLoss:
+                  description: Must be true. Writes that only the other copy has are lost.
+                  type: boolean
+              additionalProperties: false
+      responses:
+        '202':
+          description: The request is stored. Inspect the volume to follow its progress.
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/Volume'
         default:
           $ref: '#/components/responses/Error'
   /metrics:
@@ -4672,6 +4995,102 @@ components:
         - UsedBytes
         - FreeBytes
         - Users
+    ClusterVolumeSpec:
+      type: object
+      properties:
+        Source:
+          description: The snapshot that provides the volume's initial content.
+          type: object
+          properties:
+            Volume:
+              description: ID or name of a volume.
+              type: string
+            Snapshot:
+              description: ID or name of its snapshot.
+              type: string
+          required:
+            - Volume
+            - Snapshot
+      additionalProperties: true
+    Volume:
+      type: object
+      properties:
+        ClusterVolume:
+          type: object
+          properties:
+            Spec:
+              $ref: '#/components/schemas/ClusterVolumeSpec'
+            Problem:
+              description: Why the volume cannot be created, expanded, used or deleted.
+              type: string
+            PendingDelete:
+              description: True until the data of a removed volume is deleted.
+              type: boolean
+            Expanding:
+              description: True until the volume has its requested size.
+              type: boolean
+            PublishStatus:
+              type: array
+              items:
+                type: object
+                properties:
+                  Problem:
+                    description: Why the state does not advance.
+                    type: string
+                additionalProperties: true
+            Snapshots:
+              type: array
+              items:
+                type: object
+                properties:
+                  ID:
+                    type: string
+                  Name:
+                    type: string
+                  CreatedAt:
+                    type: string
+                    format: date-time
+                  SizeBytes:
+                    type: integer
+                    format: int64
+                  Ready:
+                    description: True once a volume can be created from the snapshot.
+                    type: boolean
+                  PendingDelete:
+                    type: boolean
+                  Problem:
+                    description: Why the snapshot cannot be created or deleted.
+                    type: string
+                required:
+                  - ID
+                  - Name
+                  - CreatedAt
+                  - SizeBytes
+                  - Ready
+            Replication:
+              type: object
+              properties:
+                Copies:
+                  description: IDs of the nodes that hold a copy.
+                  type: array
+                  items:
+                    type: string
+                Current:
+                  description: The copies that are known to have every acknowledged write.
+                  type: array
+                  items:
+                    type: string
+                Primary:
+                  description: The node that can mount the volume, or empty.
+                  type: string
+              required:
+                - Copies
+                - Current
+                - Primary
+          required:
+            - Spec
+          additionalProperties: true
+      additionalProperties: true
     Cron:
       type: object
       properties:

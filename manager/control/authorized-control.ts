@@ -20,6 +20,7 @@ import type {
   RemoveRequest,
   UpdateClusterRequest,
   UpdateRequest,
+  VolumeAction,
   WatchChunk,
   WatchRequest,
 } from '../../shared/gen/shoal/v1/control.ts';
@@ -42,6 +43,7 @@ import { authorizeFields } from './permissions/authorize.ts';
 import type { NodeListeners } from './permissions/rules.ts';
 import type { InScope } from './routes.ts';
 import { claimsPorts } from './services.ts';
+import { dropsRecord } from './volumes.ts';
 
 export type AuthorizedControlDeps = Readonly<{
   control: Control;
@@ -54,6 +56,17 @@ export type AuthorizedControlDeps = Readonly<{
 
 /** Errors that a manager can return because its replica of the store lags behind the leader's. */
 const STALE_ERRORS = ['permission-denied', 'not-found', 'out-of-sequence'] as const;
+
+/** For each volume action, its name in the audit log, and whether it can lose data and therefore requires an administrator. */
+const VOLUME_ACTIONS: Readonly<
+  Record<NonNullable<VolumeAction['kind']>['$case'], Readonly<{ name: string; isUnsafe?: true }>>
+> = {
+  expand: { name: 'expand' },
+  snapshot: { name: 'snapshot' },
+  removeSnapshot: { name: 'remove-snapshot' },
+  detach: { name: 'detach', isUnsafe: true },
+  promote: { name: 'promote', isUnsafe: true },
+};
 
 /**
  * Wraps `Control` and authorizes each call for one caller. A denied call has no effect and throws ShoalError
@@ -107,6 +120,17 @@ export class AuthorizedControl {
   async update(request: UpdateRequest, signal?: AbortSignal): Promise<StoreObject> {
     const listeners = await this.#listeners(request);
     const stored = () => this.#stored(request.object?.kind?.$case ?? '', request.id);
+    const action = request.object?.kind?.$case === 'volume' && request.volumeAction?.kind;
+    if (action) {
+      const { name, isUnsafe } = VOLUME_ACTIONS[action.$case];
+      const authorize = () => {
+        this.#check('change', stored());
+        if (isUnsafe) checkPermission(this.#caller, 'change', nameless('cluster'));
+      };
+      return await this.#change(name, stored, signal, authorize, () =>
+        this.#deps.control.update(request, signal),
+      );
+    }
     return await this.#change(
       'update',
       stored,
@@ -122,7 +146,7 @@ export class AuthorizedControl {
       'remove',
       stored,
       signal,
-      () => this.#authorize(stored(), undefined),
+      () => this.#authorizeRemove(stored(), request.force),
       () => this.#deps.control.remove(request, signal),
     );
   }
@@ -322,6 +346,14 @@ export class AuthorizedControl {
 
   #authorizeCreate(object: StoreObject | undefined, listeners: NodeListeners | undefined): void {
     if (object !== undefined) this.#authorize(undefined, object, listeners); // `Control` rejects a request without an object.
+  }
+
+  /** Forgetting a volume skips fencing and leaves its data behind, so it requires an administrator. */
+  #authorizeRemove(stored: StoreObject, force: boolean): void {
+    this.#authorize(stored, undefined);
+    if (stored.kind?.$case === 'volume' && dropsRecord(stored.kind.value, force)) {
+      checkPermission(this.#caller, 'change', nameless('cluster'));
+    }
   }
 
   /** A rollback is authorized like an update to the previous spec. */

@@ -56,7 +56,9 @@ import { changeRollout } from './rollout.ts';
 import { changesProxyPorts, type InScope } from './routes.ts';
 import { createService, needsExclusiveLock, removeService, updateService } from './services.ts';
 import { taskPageOf, taskSummaryOf } from './task-overview.ts';
+import { actOnVolume } from './volume-actions.ts';
 import { isVolumeStep, stepVolumeMove } from './volume-move.ts';
+import { createVolume, removeVolume, updateVolume } from './volumes.ts';
 
 /** Errors that depend on the cluster state, and can therefore be caused by a lagging replica. */
 const REFUSALS = [
@@ -212,6 +214,11 @@ export class Control {
         const spec = required(kind.value.spec, kind.$case);
         return this.#response(kind.$case, await createFile(this.#deps, kind.$case, spec, signal));
       }
+      case 'volume': {
+        const spec = required(kind.value.spec, 'volume');
+        const create = () => createVolume(this.#deps, spec, signal);
+        return this.#response('volume', await this.#lock.exclusive(create, signal));
+      }
       default:
         throw invalid(`a ${kind.$case} cannot be created by a client`);
     }
@@ -271,6 +278,14 @@ export class Control {
         const updated = await updateFile(this.#deps, kind.$case, id, version, spec, signal);
         return this.#response(kind.$case, updated);
       }
+      case 'volume': {
+        const { volumeAction } = request;
+        const update = () =>
+          volumeAction === undefined
+            ? updateVolume(this.#deps, id, version, required(kind.value.spec, 'volume'), signal)
+            : actOnVolume(this.#deps, id, volumeAction, signal);
+        return this.#response('volume', await this.#lock.exclusive(update, signal));
+      }
       case 'network':
         throw unimplemented('networks cannot be updated: remove the network and create it again');
       default:
@@ -307,6 +322,13 @@ export class Control {
         return await this.#lock.exclusive(() => removeFile(this.#deps, kind, id, signal), signal);
       case 'node':
         return await this.#lock.exclusive(() => removeNode(this.#deps, id, force, signal), signal);
+      case 'volume':
+        return await this.#lock.exclusive(
+          () => removeVolume(this.#deps, id, force, signal),
+          signal,
+        );
+      case 'claim':
+        throw invalid('a claim cannot be removed by a client: see "shoal volume detach"');
       case 'task':
         throw invalid('a task cannot be removed by a client: scale or update its service');
     }

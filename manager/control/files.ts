@@ -85,6 +85,13 @@ export async function removeFile(
       `${kind} '${spec?.name}' is in use by the following ${services}: ${users.join(', ')}`,
     );
   }
+  const volumes = kind === 'secret' ? store.byKey('volume', 'secret', id) : [];
+  if (volumes.length > 0) {
+    const names = volumes.map((volume) => volume.spec?.name).sort();
+    throw invalid(
+      `secret '${spec?.name}' is in use by the following ${names.length === 1 ? 'volume' : 'volumes'}: ${names.join(', ')}`,
+    );
+  }
   await writer.write([removeAction(kind, id)], signal);
 }
 

@@ -4,7 +4,7 @@ import type { Kind } from '../model/find.ts';
 import { labelFilterKey } from '../store/indexes.ts';
 import type { ReadView, Tables, TaskGroup } from '../store/types.ts';
 
-type NamedKind = Exclude<Kind, 'task'>;
+type NamedKind = Exclude<Kind, 'task' | 'claim'>;
 
 /**
  * Uses the store's indexes to find the objects that can match a list request, each of them once. The result can contain
@@ -15,6 +15,10 @@ export function candidates<K extends Kind>(
   kind: K,
   request: ListRequest,
 ): Iterable<Tables[K]> {
+  if (kind === 'claim') {
+    const prefixes = request.ids.length > 0 ? request.ids : [''];
+    return union(prefixes, (prefix) => view.byIdPrefix(kind, prefix, Infinity));
+  }
   const found =
     kind === 'task' ? taskCandidates(view, request) : namedCandidates(view, kind, request);
   return found as Iterable<Tables[K]>;

@@ -105,6 +105,8 @@ function ownTests<K extends Kind>(view: Lookup, kind: K, request: ListRequest): 
     network: () => [],
     secret: () => [],
     config: () => [],
+    volume: () => [],
+    claim: () => [],
   } satisfies { [T in Kind]: () => Test<T>[] };
   // The compiler cannot infer that tests[kind] accepts objects of `kind`.
   return tests[kind]() as unknown as Test<K>[];
@@ -166,6 +168,7 @@ export function modeName({ spec }: Service): string {
 function labelsOf<K extends Kind>(kind: K, object: Tables[K]): Readonly<Record<string, string>> {
   if (kind === 'node') return (object as Tables['node']).description?.engineLabels ?? {};
   if (kind === 'task') return (object as Tables['task']).serviceLabels;
+  if (kind === 'claim') return {};
   return (object as Tables['service' | 'network' | 'secret' | 'config']).spec?.labels ?? {};
 }
 

@@ -101,9 +101,14 @@ export function subjectOf(view: Pick<ReadView, 'get'>, object: StoreObject): Acc
     case 'service':
     case 'network':
     case 'secret':
-    case 'config': {
+    case 'config':
+    case 'volume': {
       const { spec } = kind.value;
       return { kind: kind.$case, name: spec?.name ?? '', labels: spec?.labels ?? {} };
+    }
+    case 'claim': {
+      const spec = view.get('volume', kind.value.volumeId)?.spec;
+      return { kind: 'volume', name: spec?.name ?? '', labels: spec?.labels ?? {} };
     }
     case 'task': {
       // Use the service's current labels. The task's own copy of the labels dates from the task's creation.

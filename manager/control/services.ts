@@ -27,6 +27,7 @@ import { checkRoutes, type InScope } from './routes.ts';
 import { type Counted, countedSpec } from './scaled-replicas.ts';
 import { checkUpdateCapacity } from './update-capacity.ts';
 import { checkServiceSpec, completeServiceSpec } from './validation/service-spec.ts';
+import { checkRollbackMounts, resolveVolumeMounts } from './volume-mounts.ts';
 
 /** The fields of `UpdateRequest` other than the new spec. */
 export type ServiceUpdateOptions = Readonly<{
@@ -105,6 +106,7 @@ export async function updateService(
   const kept = withAutoscale(withRegistryAuth(wanted, stored, options), stored, options);
   const validated = validateService({ store, roots, clock }, kept, stored.id, options.inScope);
   checkUnchangeable(stored.spec, validated);
+  if (options.rollback) checkRollbackMounts(wanted, validated);
   // Check the spec as the client sent it, because applying the defaults sets a missing replica count to 1.
   const hasExplicitCount = !options.rollback && explicitReplicas(wanted) !== undefined;
   const counted = countedSpec(validated, stored, hasExplicitCount);
@@ -164,7 +166,7 @@ function validateService(
     (each) => each?.task?.logDriver?.options,
   );
   checkLogPatterns('TaskSpec', options, ...storedOptions);
-  const resolved = resolveReferences(view, spec);
+  const resolved = resolveVolumeMounts(view, resolveReferences(view, spec), stored);
   checkPortConflicts(view, resolved, ownId);
   checkRoutes(view, resolved, stored, inScope);
   checkCertificateSecrets(deps, resolved, stored);

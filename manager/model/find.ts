@@ -4,12 +4,24 @@ import type { ReadView, Tables } from '../store/types.ts';
 import { invalid, notFound } from './errors.ts';
 
 /** The kinds of objects that a client can refer to by name or ID. */
-const KINDS = ['node', 'service', 'task', 'network', 'secret', 'config'] as const;
+const KINDS = [
+  'node',
+  'service',
+  'task',
+  'network',
+  'secret',
+  'config',
+  'volume',
+  'claim',
+] as const;
 export type Kind = (typeof KINDS)[number];
 
 /** The kinds of objects that a client can watch. */
 const WATCHED_KINDS = [...KINDS, 'autoscaling', 'cluster'] as const;
 type WatchedKind = (typeof WATCHED_KINDS)[number];
+
+/** A shorter reference to a cluster volume could be the name of a local volume, which uses the same commands. */
+const MIN_VOLUME_ID_PREFIX = 12;
 
 export function parseWatchedKind(kindName: string): WatchedKind {
   return oneOf(kindName, WATCHED_KINDS);
@@ -43,6 +55,7 @@ export function find<K extends Kind>(view: ReadView, kind: K, reference: string)
     if (kind === 'node') checkOneHost(view, reference);
     return named;
   }
+  if (kind === 'volume' && reference.length < MIN_VOLUME_ID_PREFIX) throw notFound(kind, reference);
   const [first, second] = view.byIdPrefix(kind, reference, 2);
   if (first === undefined) throw notFound(kind, reference);
   if (second !== undefined) {
@@ -69,6 +82,8 @@ export function displayName<K extends Kind>(kind: K, object: Tables[K]): string 
       return (object as Tables['node']).description?.hostname ?? '';
     case 'task':
       return taskName(object as Tables['task']);
+    case 'claim':
+      return object.id;
     default:
       return (object as Tables['service' | 'network' | 'secret' | 'config']).spec?.name ?? '';
   }

@@ -41,6 +41,7 @@ export const ACCESS: Readonly<Record<MethodPath, readonly CallerKind[]>> = {
   '/shoal.v1.Dispatcher/PublishLogs': NODES,
   '/shoal.v1.Dispatcher/AttachNetwork': NODES, // Only for the node's own containers.
   '/shoal.v1.Dispatcher/DetachNetwork': NODES,
+  '/shoal.v1.Dispatcher/MatchVolumeNames': NODES,
   '/shoal.v1.Dispatcher/LocateImage': NODES,
   '/shoal.v1.Dispatcher/CheckInbound': NODES, // Only reports whether the caller itself is reachable.
   '/shoal.v1.Dispatcher/GetDriverSecret': NODES, // Only for the node's own tasks.

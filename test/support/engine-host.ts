@@ -495,6 +495,8 @@ export class EngineHost {
       },
       clusterInfo: () => this.control.getCluster(),
       networks: () => this.joinedNetworks,
+      clusterVolumeNames: async (names) =>
+        names.filter((name) => this.store.byName('volume', name)),
       findImage: async (name) => this.elsewhere.get(name),
       backup: async function* () {
         yield Uint8Array.of(1, 2, 3);

@@ -80,6 +80,17 @@ export const UNRESTRICTED_ROUTES: ReadonlySet<string> = new Set([
   'POST /networks/create',
   'GET /networks/{id}',
   'DELETE /networks/{id}',
+  // The same applies to cluster volumes and local volumes.
+  'GET /volumes',
+  'POST /volumes/create',
+  'GET /volumes/{name}',
+  'PUT /volumes/{name}',
+  'DELETE /volumes/{name}',
+  'POST /volumes/{name}/expand',
+  'POST /volumes/{name}/snapshots',
+  'DELETE /volumes/{name}/snapshots/{snapshot}',
+  'POST /volumes/{name}/detach',
+  'POST /volumes/{name}/promote',
   // `docker inspect` also queries these routes when it searches for an object.
   'GET /plugins',
   'GET /plugins/{name*}/json',

@@ -113,6 +113,8 @@ export interface Membership {
    * Finds an image with this name on another node. Returns undefined if there is none or this host is not a manager.
    */
   findImage(name: string, signal: AbortSignal): Promise<FoundImage | undefined>;
+  /** Returns those of the names that belong to cluster volumes. Works on workers too. Throws if no manager responds. */
+  clusterVolumeNames(names: readonly string[]): Promise<readonly string[]>;
   /**
    * Streams a backup of the cluster as encoded BackupMessages. Throws ShoalError `unavailable` if this host is not a
    * manager.

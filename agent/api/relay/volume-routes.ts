@@ -21,7 +21,9 @@ export type VolumeRelayDeps = Pick<RelayDeps, 'hosts'> &
   }>;
 
 export function volumeRoutes(routes: readonly Route[]): Route[] {
-  return routes.filter(([pattern]) => Object.hasOwn(VOLUME_CALLS, pattern));
+  return routes
+    .filter(([pattern]) => Object.hasOwn(VOLUME_CALLS, pattern))
+    .map(([pattern, handler]) => [pattern, (call) => handler(forLocalVolume(call))]);
 }
 
 /** Returns the routes `/nodes/{node}/volumes/...`, through which a manager relays volume calls to any node. */
@@ -52,4 +54,9 @@ async function atNode(
   const path = call.path.replace(/^\/nodes\/[^/]+/, '');
   const body = pattern.startsWith('POST ') ? call.body : undefined;
   return hosts.send(location, toRelayedCall(call, pattern, path, body));
+}
+
+/** A request for one node's volume must never reach a cluster volume with the same name. */
+function forLocalVolume(call: Call): Call {
+  return { ...call, query: new URLSearchParams([['local', '1'], ...call.query]) };
 }

@@ -65,6 +65,7 @@ export type ClusterMemberDeps = Readonly<{
   /** Attachments of standalone containers to cluster networks. */
   guests: Pick<ClusterLinks, 'setAttachments' | 'leave'>;
   images: Readonly<{ findByName: Member['findImage']; close(): Promise<void> }>;
+  clusterVolumeNames: Member['clusterVolumeNames'];
   publishLogs(change: LogSubscriptionChange): void;
   /** Reports changes of this host's volume drivers, routes, disk pressure and listening ports to the managers, until the signal aborts. */
   followHost(signal: AbortSignal): Promise<void>;
@@ -252,6 +253,10 @@ export class ClusterMember implements Member {
 
   networks(): readonly Network[] {
     return this.#deps.tasks.networks();
+  }
+
+  clusterVolumeNames(names: readonly string[]) {
+    return this.#deps.clusterVolumeNames(names);
   }
 
   findImage(name: string, signal: AbortSignal) {

@@ -39,6 +39,8 @@ export interface Member {
   taskImages(): readonly string[];
   /** Returns the cluster networks that this host uses. */
   networks(): readonly Network[];
+  /** Returns those of the names that belong to cluster volumes. */
+  clusterVolumeNames(names: readonly string[]): Promise<readonly string[]>;
   /** Searches all nodes for an image with this name. This works only on a manager. */
   findImage(name: string, signal: AbortSignal): Promise<FoundImage | undefined>;
   managers(): readonly Readonly<{ nodeId: string; address: string }>[];

@@ -286,6 +286,10 @@ export class NodeMembership implements Membership {
     return this.#member?.networks() ?? [];
   }
 
+  async clusterVolumeNames(names: readonly string[]): Promise<readonly string[]> {
+    return (await this.#member?.clusterVolumeNames(names)) ?? [];
+  }
+
   async findImage(name: string, signal: AbortSignal): Promise<FoundImage | undefined> {
     return this.localStatus().isManager ? this.#member?.findImage(name, signal) : undefined;
   }

@@ -119,12 +119,16 @@ export class StandaloneContainers {
 
   /**
    * Creates a container and returns its id. An empty name generates a random one, and an empty `platform` accepts any
-   * image. The operation continues if the client disconnects, so it leaves no partial container.
+   * image. The operation continues if the client disconnects, so it leaves no partial container. `checkVolumes` can
+   * reject the container's volumes before they are created, and returns warnings.
    */
   async create(
     requested: string,
     body: unknown,
     platform = '',
+    checkVolumes?: (
+      volumes: readonly Readonly<{ name: string; driver?: string }>[],
+    ) => Promise<string[]>,
   ): Promise<{ id: string; warnings: string[] }> {
     const { runtime, images, volumes, volumeClaims, pendingOperations, events, clock, random } =
       this.#deps;
@@ -141,6 +145,7 @@ export class StandaloneContainers {
       const nowMs = clock.now();
       const context = { containerId, name, nowMs, image, host, find, mountedImages };
       const planned = planContainer(request, context);
+      const volumeWarnings = (await checkVolumes?.(planned.volumes)) ?? [];
       const wanted = planned.volumes.map((each) =>
         each.name === '' ? { ...each, name: newHexId(random), anonymous: true } : each,
       );
@@ -171,7 +176,7 @@ export class StandaloneContainers {
       }
       this.#finishCreate(containerId);
       if (!request.hostConfig.autoRemove) await pendingOperations.sync();
-      return { id: containerId, warnings: [...planned.warnings] };
+      return { id: containerId, warnings: [...planned.warnings, ...volumeWarnings] };
     });
   }
 

@@ -6,6 +6,7 @@ import { ADVICE } from './advice.ts';
 import { AUTOSCALING } from './autoscaling.ts';
 import { CERTIFICATES } from './certificates.ts';
 import { CLUSTER } from './cluster.ts';
+import { CLUSTER_VOLUMES } from './cluster-volumes.ts';
 import { DOCKER_ADDITIONS } from './docker-additions.ts';
 import { HOST } from './host.ts';
 import { HTTP_ROUTES } from './http-routes.ts';
@@ -26,6 +27,7 @@ const SECTIONS: readonly Section[] = [
   USERS,
   IMAGES,
   VOLUMES,
+  CLUSTER_VOLUMES,
   HOST,
   DOCKER_ADDITIONS,
 ];
@@ -65,6 +67,7 @@ const PATH_PARAMETERS: Readonly<Record<string, string>> = {
   'ports/{port}': 'TCP port from 1 to 65535.',
   'secrets/{id}': 'ID or name of the secret.',
   'services/{id}': 'ID or name of the service.',
+  'snapshots/{snapshot}': 'ID or name of the snapshot.',
   'tasks/{id}': 'ID of the task.',
   'tokens/{id}': 'ID or name of the token.',
   'certificates/{host}': 'A host name of a route, as written in the route.',

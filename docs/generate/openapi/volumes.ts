@@ -3,6 +3,19 @@ import { array, boolean, integer, object, ref, string, stringMap } from './schem
 
 const TAR = 'application/x-tar';
 
+const REMOVE: Operation = {
+  id: 'VolumeDelete',
+  summary: 'Remove a volume',
+  extendsDocker: true,
+  query: {
+    'force?': boolean("As in Docker's API."),
+    'moved?': boolean(
+      'The volume has moved to another node, so finished tasks do not block its removal.',
+    ),
+  },
+  responses: NO_CONTENT,
+};
+
 const ON_THIS_HOST: Readonly<Record<string, Operation>> = {
   'GET /volumes/{name}/state': {
     id: 'VolumeState',
@@ -29,18 +42,7 @@ const ON_THIS_HOST: Readonly<Record<string, Operation>> = {
     body: { type: TAR },
     responses: DONE,
   },
-  'DELETE /volumes/{name}': {
-    id: 'VolumeDelete',
-    summary: 'Remove a volume',
-    extendsDocker: true,
-    query: {
-      'force?': boolean("As in Docker's API."),
-      'moved?': boolean(
-        'The volume has moved to another node, so finished tasks do not block its removal.',
-      ),
-    },
-    responses: NO_CONTENT,
-  },
+  'DELETE /volumes/{name}': REMOVE,
 };
 
 /** A manager relays each of the routes above to any node. */
@@ -68,5 +70,16 @@ export const VOLUMES: Section = {
       ),
     }),
   },
-  operations: { ...ON_THIS_HOST, ...Object.fromEntries(ON_ANY_NODE) },
+  operations: {
+    ...ON_THIS_HOST,
+    'DELETE /volumes/{name}': {
+      ...REMOVE,
+      description:
+        'A local volume requires the hosts permission. Forcing the removal of a cluster volume requires the admin role.',
+      role: 'operator',
+      isScoped: true,
+      query: { ...REMOVE.query, 'local?': boolean('Do not look for a cluster volume.') },
+    },
+    ...Object.fromEntries(ON_ANY_NODE),
+  },
 };

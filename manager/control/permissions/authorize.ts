@@ -11,7 +11,8 @@ import {
   type Permission,
   type Restriction,
 } from './rules.ts';
-import { CONFIG, NETWORK, SECRET, SERVICE } from './table.ts';
+import { CONFIG, NETWORK, SECRET, SERVICE, VOLUME } from './table.ts';
+import { isDriverService } from './volumes.ts';
 
 /** Maximum number of settings that an error lists. */
 const MAX_REASONS = 5;
@@ -29,9 +30,10 @@ export function authorizeFields(
   after: StoreObject | undefined,
 ): void {
   const { caller } = request;
-  // Removing a service needs no check. Only restrictions of the kind `object` apply to a removal, and services have no
-  // such restrictions.
-  if (caller.role === 'admin' || (after === undefined && before?.kind?.$case === 'service')) return;
+  if (caller.role === 'admin') return;
+  // Only restrictions of the kind `object` apply to a removal, and the only services that have one are CSI drivers.
+  const removed = after === undefined ? before?.kind : undefined;
+  if (removed?.$case === 'service' && !isDriverService(removed.value.spec)) return;
   const stored = findingsOf(request, before);
   const wanted = findingsOf(request, after);
   const changesWorkload = !sameValue(workloadOf(stored), workloadOf(wanted));
@@ -73,6 +75,10 @@ function findingsOf(request: Request, object: StoreObject | undefined): Finding[
     case 'config': {
       const { spec } = kind.value;
       return spec ? classify(CONFIG, spec, { ...request, kind: kind.$case, spec }) : [];
+    }
+    case 'volume': {
+      const { spec } = kind.value;
+      return spec ? classify(VOLUME, spec, { ...request, kind: kind.$case, spec }) : [];
     }
     default:
       return []; // Only administrators change objects of other kinds.

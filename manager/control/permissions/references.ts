@@ -32,11 +32,11 @@ export function networkUse(target: string, { view }: Context): readonly Finding[
 }
 
 /**
- * Only a name prefix can put a volume into the caller's scope. The labels of a volume prove nothing, because they come
- * from the request.
+ * A cluster volume is authorized by its stored labels. Only a name prefix can put any other volume into the caller's
+ * scope, because its labels come from the request.
  */
-export function volumeUse(name: string): Finding[] {
-  return use('volume', { name, labels: {} });
+export function volumeUse(name: string, { view }: Context): Finding[] {
+  return use('volume', view.byName('volume', name)?.spec ?? { name, labels: {} });
 }
 
 /**

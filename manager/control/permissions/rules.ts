@@ -44,7 +44,7 @@ export type NodeListeners = Readonly<{ nodeId: string; ports: readonly string[] 
 export type Context<Spec extends Named = Named> = Readonly<{
   view: ReadView;
   caller: Caller;
-  kind: 'service' | 'network' | 'secret' | 'config';
+  kind: 'service' | 'network' | 'secret' | 'config' | 'volume';
   spec: Spec;
   /**
    * The listening ports of this manager's node, read for this request. They replace the ports that the node last

@@ -1,4 +1,4 @@
-// Classifies every field and label of services, networks, secrets and configs. A field that is added to the protocol does not
+// Classifies every field and label of services, networks, secrets, configs and volumes. A field that is added to the protocol does not
 // compile until it has a rule here. Labels in Shoal's namespaces and options without a rule require the admin role.
 
 import type { Named } from '../../../shared/access/scope.ts';
@@ -20,6 +20,7 @@ import type {
   TaskSpec,
   UpdateConfig,
 } from '../../../shared/gen/shoal/v1/objects.ts';
+import type { VolumeSpec } from '../../../shared/gen/shoal/v1/storage.ts';
 import {
   ALLOW_FROM_LABEL,
   CANARY_ANALYSIS_LABEL,
@@ -59,6 +60,7 @@ import {
   UPDATE_DEADLINE_LABEL,
   VERSION_LABEL,
   VERSION_OF_LABEL,
+  VOLUME_WATCHDOG_LABEL,
 } from '../../../shared/labels/names.ts';
 import { specInLabels } from '../../../shared/model/autoscale/labels.ts';
 import type { CronLabel } from '../../../shared/model/jobs/cron-labels.ts';
@@ -74,6 +76,7 @@ import {
   VXLAN_OPTION,
 } from '../../../shared/model/network/network-options.ts';
 import type { RolloutLabel } from '../../../shared/model/service/rollout-labels.ts';
+import { REPLICATED_DRIVER } from '../../../shared/model/volume/cluster-mounts.ts';
 import type { PlacementRules } from '../../model/placement-labels.ts';
 import type { RebalanceLabel } from '../../model/rebalance-labels.ts';
 import { logDriver, logOptions, subnet, sysctls, ulimit } from './hosts.ts';
@@ -97,6 +100,14 @@ import {
   wholeObject,
   workload,
 } from './rules.ts';
+import {
+  clusterSourceUse,
+  driverService,
+  snapshotOrigin,
+  volumeGroup,
+  volumeName,
+  volumeSecret,
+} from './volumes.ts';
 
 type Strings = Readonly<Record<string, string>>;
 type KeyRules<Spec extends Named, Key extends string = string> = Readonly<
@@ -181,11 +192,14 @@ const FILE_TARGET: OfService<FileTarget> = {
 const MOUNT: OfService<Mount> = {
   type: (type, _, { source }) => [
     ...workload(type),
-    ...(type === 'volume' || type === 'tmpfs' ? [] : [grant('hosts', `the mount of ${source}`)]),
+    ...(['volume', 'tmpfs', 'cluster'].includes(type)
+      ? []
+      : [grant('hosts', `the mount of ${source}`)]),
   ],
-  source: (source, _, { type }) => [
+  source: (source, context, { type }) => [
     ...workload(source),
-    ...(type === 'volume' ? volumeUse(source) : []),
+    ...(type === 'volume' ? volumeUse(source, context) : []),
+    ...(type === 'cluster' ? clusterSourceUse(source, context) : []),
   ],
   target: workload,
   readOnly: workload,
@@ -201,11 +215,14 @@ const MOUNT: OfService<Mount> = {
   volume: {
     noCopy: workload,
     labels: labels(INERT_LABELS),
-    // Volume drivers other than `local` are plugins that run on the host.
+    // Volume drivers other than `local` and `replicated` are plugins that run on the host.
     driver: (driver) =>
-      driver === 'local' ? [] : hostGrant(driver, `the volume driver ${driver}`),
+      driver === 'local' || driver === REPLICATED_DRIVER
+        ? []
+        : hostGrant(driver, `the volume driver ${driver}`),
     // Options of the local driver can mount any directory or device.
     driverOptions: (options, { spec }, volume) => {
+      if (volume.driver === REPLICATED_DRIVER) return [];
       const mount = spec.task?.container?.mounts.find((each) => each.volume === volume);
       return hostGrant(options, `the options of volume ${mount?.source}`);
     },
@@ -390,7 +407,7 @@ export const SERVICE: OfService<ServiceSpec> = {
   autoscale: AUTOSCALE,
 };
 
-// ---- Permission rules for the fields of network, secret and config specs --------------------
+// ---- Permission rules for the fields of network, secret, config and volume specs ------------
 
 export const NETWORK: Table<NetworkSpec, NetworkSpec> = {
   name: objectName,
@@ -435,6 +452,33 @@ export const CONFIG: Table<ConfigSpec, ConfigSpec> = {
   templating: own,
 };
 
+export const VOLUME: Table<VolumeSpec, VolumeSpec> = {
+  name: (name, context) => [...objectName(name, context), ...volumeName(name, context)],
+  labels: labels<VolumeSpec>({ [STACK_LABEL]: stack, [VOLUME_WATCHDOG_LABEL]: own }),
+  // Only administrators deploy CSI drivers.
+  driver: own,
+  // The parameters of a CSI driver can select any server, share or existing disk.
+  driverOptions: (options, _, { driver }) =>
+    driver === REPLICATED_DRIVER ? [] : [setting('hosts', 'options of a CSI driver', options)],
+  group: volumeGroup,
+  access: {
+    scope: own,
+    sharing: own,
+    block: own,
+    fsType: (type) =>
+      ['ext4', 'xfs'].includes(type) ? [] : [setting('hosts', `the file system ${type}`)],
+    mountFlags: (flags) => [setting('hosts', 'mount flags', flags)],
+  },
+  requiredBytes: own,
+  limitBytes: own,
+  requisite: { segments: own },
+  preferred: { segments: own },
+  secrets: { key: own, secret: volumeSecret },
+  availability: own,
+  // Control replaces the driver's id with the id of the stored snapshot.
+  source: { volume: snapshotOrigin, snapshot: own, driverSnapshotId: own },
+};
+
 // ---- Functions that implement the permission rules in the tables above ----------------------
 
 /**
@@ -471,6 +515,7 @@ function serviceLabels(map: Strings, context: Context<ServiceSpec>): Finding[] {
     // Validation rejects unknown autoscale labels, and the autoscaler ignores labels that it cannot parse.
     ...(autoscale ? classify(AUTOSCALE, autoscale, context) : []),
     ...routeLabels(context),
+    ...driverService(context),
     ...(readsLabels(context) ? workload(map) : []),
   ];
 }

@@ -1,13 +1,14 @@
 import { messageOf } from '../../../shared/errors.ts';
 import type { Mount } from '../../../shared/gen/shoal/v1/objects.ts';
+import { groupOfSource, isClusterMount } from '../../../shared/model/volume/cluster-mounts.ts';
 import { PROPAGATIONS } from '../../../shared/model/volume/propagation.ts';
 import { isPropagation, tmpfsOptions } from '../../../shared/model/volume/tmpfs-options.ts';
 import { isVolumeName } from '../../../shared/model/volume/volume-name.ts';
 import { checkVolumeOptions } from '../../../shared/model/volume/volume-options.ts';
 import { invalid, unimplemented } from '../../model/errors.ts';
 
-const TYPES = ['bind', 'volume', 'tmpfs'];
-const DOCKER_ONLY_TYPES = ['cluster', 'image', 'npipe'];
+const TYPES = ['bind', 'volume', 'tmpfs', 'cluster'];
+const DOCKER_ONLY_TYPES = ['image', 'npipe'];
 const CONSISTENCIES = ['', 'default', 'consistent', 'cached', 'delegated'];
 const MAX_FILE_MODE = 0o7777;
 
@@ -33,7 +34,7 @@ export function checkMounts(mounts: readonly Mount[]): void {
 function checkMount(mount: Mount): void {
   const { type, source, target } = mount;
   if (!TYPES.includes(type)) {
-    const message = `ContainerSpec: mount type ${JSON.stringify(type)} of ${target} is not supported: use bind, volume or tmpfs`;
+    const message = `ContainerSpec: mount type ${JSON.stringify(type)} of ${target} is not supported: use bind, volume, tmpfs or cluster`;
     throw DOCKER_ONLY_TYPES.includes(type) ? unimplemented(message) : invalid(message);
   }
   if (target === '') throw invalid(`ContainerSpec: a ${type} mount has no target`);
@@ -63,9 +64,18 @@ function checkMount(mount: Mount): void {
   if (!CONSISTENCIES.includes(mount.consistency)) {
     throw invalid(`mount ${target}: unknown consistency ${JSON.stringify(mount.consistency)}`);
   }
+  if (isClusterMount(mount)) checkClusterSource(mount);
   if (type === 'bind') checkBind(mount);
   else if (type === 'volume') checkVolume(mount);
-  else checkTmpfs(mount);
+  else if (type === 'tmpfs') checkTmpfs(mount);
+}
+
+/** Templates are rejected, because the scheduler chooses the volume before a node expands them. */
+function checkClusterSource({ type, source, target }: Mount): void {
+  if (isVolumeName((type === 'cluster' ? groupOfSource(source) : undefined) ?? source)) return;
+  throw invalid(
+    `mount ${target}: invalid source ${JSON.stringify(source.slice(0, 80))}: expected the name of a cluster volume, or group:NAME with type=cluster`,
+  );
 }
 
 function checkBind({ source, target, bind }: Mount): void {

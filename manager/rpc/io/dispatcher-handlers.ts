@@ -30,6 +30,7 @@ export const DISPATCHER_ON_SERVER = {
   publishLogs: { ...DispatcherService.publishLogs, responseStream: true as const },
   attachNetwork: DispatcherService.attachNetwork,
   detachNetwork: DispatcherService.detachNetwork,
+  matchVolumeNames: DispatcherService.matchVolumeNames,
   locateImage: DispatcherService.locateImage,
   getDriverSecret: DispatcherService.getDriverSecret,
   checkInbound: DispatcherService.checkInbound,
@@ -70,6 +71,11 @@ export function dispatcherHandlers(methods: Methods, deps: DispatcherHandlerDeps
       methods.here(getDriverSecret.path, (request, _signal, { nodeId }) =>
         driverSecret(store, callPlugin, nodeId, request),
       ),
+    ),
+    matchVolumeNames: handleUnary(
+      methods.here(DispatcherService.matchVolumeNames.path, ({ names }) => ({
+        names: names.filter((name) => store.byName('volume', name) !== undefined),
+      })),
     ),
     locateImage: handleUnary(
       methods.here(locateImage.path, ({ taskId }, _signal, { nodeId }) => {

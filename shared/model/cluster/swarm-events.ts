@@ -6,7 +6,9 @@ import {
   NodeRole,
   type Service,
   type StoreObject,
+  type Volume,
 } from '../../gen/shoal/v1/objects.ts';
+import { sameValue } from '../equal.ts';
 import { replicasOf } from '../service/replicas.ts';
 
 /** A cluster change in the format of `docker events`. */
@@ -26,6 +28,7 @@ export const EVENT_KINDS = [
   'config',
   'autoscaling',
   'cluster',
+  'volume',
 ] as const;
 
 type EventKind = (typeof EVENT_KINDS)[number];
@@ -81,6 +84,7 @@ function swarmEvent(change: WatchEvent): SwarmEvent | undefined {
   if (kind === undefined || !hasEvents(kind) || kind.$case === 'cluster') return undefined;
   if (kind.$case === 'autoscaling')
     return change.action === 'remove' ? undefined : scaled(kind.value);
+  if (kind.$case === 'volume') return volumeEvent(change, kind.value);
   const name =
     kind.$case === 'node'
       ? kind.value.spec?.name || (kind.value.description?.hostname ?? '')
@@ -90,6 +94,33 @@ function swarmEvent(change: WatchEvent): SwarmEvent | undefined {
     action: change.action,
     actorId: kind.value.id,
     attributes: { name, ...differences(kind, change.previous?.kind) },
+  };
+}
+
+/** Uses the actor and the action names of local volumes. Changes that only record the driver's progress have no event. */
+function volumeEvent({ action, previous }: WatchEvent, volume: Volume): SwarmEvent | undefined {
+  const { name = '', driver = '' } = volume.spec ?? {};
+  const before = action === 'update' && previous?.kind?.$case === 'volume' && previous.kind.value;
+  const changes = before ? changed(volumeFacts(before), volumeFacts(volume)) : {};
+  const isSame = before && sameValue(before.spec, volume.spec) && Object.keys(changes).length === 0;
+  if (isSame) return undefined;
+  return {
+    type: 'volume',
+    action: action === 'remove' ? 'destroy' : action,
+    actorId: name,
+    attributes: { name, driver, ...changes },
+  };
+}
+
+function volumeFacts({ spec, info, replication, snapshots }: Volume): Record<string, string> {
+  return {
+    availability: spec?.availability ?? '',
+    capacity: String(info?.capacityBytes ?? 0),
+    snapshots: String(snapshots.length),
+    ...(replication && {
+      primary: replication.primary,
+      copies: String(replication.current.length),
+    }),
   };
 }
 

@@ -22,3 +22,8 @@ export function clusterMounts(spec: TaskSpec | undefined): Mount[] {
 export function groupOfSource(source: string): string | undefined {
   return source.startsWith(GROUP_PREFIX) ? source.slice(GROUP_PREFIX.length) : undefined;
 }
+
+/** Returns the mount source that selects any volume of a group. */
+export function sourceOfGroup(group: string): string {
+  return `${GROUP_PREFIX}${group}`;
+}

@@ -446,9 +446,9 @@ test('a request without an object, or for a kind that clients cannot create, is 
     message: 'a task cannot be created by a client',
   });
   await t.throwsAsync(updateObject('network', 'x', 1, {}), { code: 'unimplemented' });
-  await t.throwsAsync(control.get({ kind: 'volume', id: 'x', stale: true }), {
+  await t.throwsAsync(control.get({ kind: 'plugin', id: 'x', stale: true }), {
     message:
-      'kind "volume" is unknown: expected one of node, service, task, network, secret, config',
+      'kind "plugin" is unknown: expected one of node, service, task, network, secret, config, volume, claim',
   });
   t.is(idOf({ kind: undefined }), '');
 });

@@ -16,6 +16,7 @@ import {
   type NodeSpec,
   NodeState,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { csiInfoJson } from './cluster-volume.ts';
 import { metaFields } from './meta.ts';
 import { platform, resources } from './task-spec.ts';
 
@@ -115,6 +116,7 @@ function tlsOf(node: Node, { info, rootDigest, issuerDigest }: ClusterTls): TlsI
 
 function descriptionJson(description: NodeDescription) {
   const { hostname, engineVersion, engineLabels, plugins } = description;
+  const csi = csiInfoJson(description.storage?.csi ?? []);
   return {
     Hostname: hostname,
     Platform: description.platform === undefined ? {} : platform.encode(description.platform),
@@ -124,6 +126,7 @@ function descriptionJson(description: NodeDescription) {
       ...(Object.keys(engineLabels).length > 0 && { Labels: engineLabels }),
       ...(plugins.length > 0 && { Plugins: plugins.map(pluginJson) }),
     },
+    ...(csi.length > 0 && { CSIInfo: csi }),
   };
 }
 

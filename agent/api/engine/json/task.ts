@@ -52,7 +52,12 @@ export function taskJson(task: Task, networkOf: (id: string) => Network | undefi
       GenericResources: task.assignedResources.map((each) => genericResource.encode(each)),
     }),
     ...(task.jobIteration !== undefined && { JobIteration: { Index: task.jobIteration } }),
-    Volumes: null,
+    Volumes:
+      task.volumes?.attachments.map(({ volumeId, source, target }) => ({
+        ID: volumeId,
+        Source: source,
+        Target: target,
+      })) ?? null,
   };
 }
 

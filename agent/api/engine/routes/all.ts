@@ -10,6 +10,7 @@ import { buildRoutes } from './build.ts';
 import { certificateRoutes } from './certificates.ts';
 import { changeRoutes } from './changes.ts';
 import { clusterRoutes } from './cluster.ts';
+import { clusterVolumeRoutes } from './cluster-volumes.ts';
 import { commitRoutes } from './commit.ts';
 import { containerLifecycleRoutes } from './container-lifecycle.ts';
 import { containerRoutes } from './containers.ts';
@@ -78,6 +79,7 @@ export function engineRoutes(deps: EngineDeps): Route[] {
     ...imageRoutes(deps),
     ...signatureRoutes(deps),
     ...volumeRoutes(deps),
+    ...clusterVolumeRoutes(deps),
     ...unsupportedRoutes,
   ];
   return withDiskGuard(routes, deps);

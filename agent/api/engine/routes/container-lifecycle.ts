@@ -2,11 +2,12 @@ import { SIGKILL, signalNumber } from '../../../../shared/model/container/signal
 import { rejectIfTask } from '../../../containers/standalone/containers.ts';
 import { type Call, empty, HttpError, isTrue, json, type Reply } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
+import { checkLocalVolumes } from '../cluster-volumes.ts';
 import type { EngineDeps } from '../deps.ts';
 import { orNull } from '../json/meta.ts';
 import { findContainer } from './find-container.ts';
 
-type Deps = Pick<EngineDeps, 'lifecycle' | 'runtime' | 'standalone'>;
+type Deps = Pick<EngineDeps, 'lifecycle' | 'membership' | 'runtime' | 'standalone' | 'volumes'>;
 
 /** Routes that change local containers. A task's container can also be stopped, and its service then reacts to that. */
 export function containerLifecycleRoutes(deps: Deps): Route[] {
@@ -98,7 +99,12 @@ export function containerLifecycleRoutes(deps: Deps): Route[] {
 
 async function create(deps: Deps, call: Call): Promise<Reply> {
   const [name, platform] = ['name', 'platform'].map((each) => call.query.get(each) ?? '');
-  const createdContainer = await deps.standalone.create(name ?? '', await call.json(), platform);
+  const createdContainer = await deps.standalone.create(
+    name ?? '',
+    await call.json(),
+    platform,
+    (volumes) => checkLocalVolumes(deps, volumes),
+  );
   return json({ Id: createdContainer.id, Warnings: createdContainer.warnings }, 201);
 }
 

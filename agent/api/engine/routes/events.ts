@@ -169,7 +169,11 @@ type EventSink = Readonly<{
   push: (event: EngineEvent) => void;
 }>;
 
-const OLD_KINDS = EVENT_KINDS.filter((kind) => kind !== 'cluster');
+/** Returns the kinds to watch after a manager has rejected `kinds`, which omits the most recently added one. */
+function olderKinds(kinds: readonly WatchedKind[]): readonly WatchedKind[] {
+  const newest = kinds.includes('volume') ? 'volume' : 'cluster';
+  return kinds.filter((kind) => kind !== newest);
+}
 
 /** Reports the cluster's changes while this host is a manager, and keeps retrying while it is not. Never throws. */
 async function watch(
@@ -214,7 +218,7 @@ async function watch(
       const isLost =
         isShoalError(error, 'failed-precondition') || isShoalError(error, 'invalid-argument');
       // A manager that still runs an earlier version can watch fewer object kinds.
-      if (isShoalError(error, 'invalid-argument')) kinds = OLD_KINDS;
+      if (isShoalError(error, 'invalid-argument')) kinds = olderKinds(kinds);
       // The changes after the last index are no longer retained, or the index belongs to a discarded cluster state.
       if (isLost) start = 'now';
     }

@@ -6,7 +6,6 @@ const UNSUPPORTED: readonly (readonly [pattern: string, what: string])[] = [
   ['GET /containers/{id}/checkpoints', 'checkpoints (docker checkpoint)'],
   ['POST /containers/{id}/checkpoints', 'checkpoints (docker checkpoint)'],
   ['DELETE /containers/{id}/checkpoints/{name}', 'checkpoints (docker checkpoint)'],
-  ['PUT /volumes/{name}', 'cluster volumes (docker volume update)'],
   ['GET /plugins/privileges', 'plugins (docker plugin)'],
   ['POST /plugins/pull', 'plugins (docker plugin)'],
   ['POST /plugins/create', 'plugins (docker plugin)'],

@@ -1,42 +1,51 @@
-import { struct, text, textMap } from '../../../../shared/codec.ts';
+import { maybe, struct, text, textMap } from '../../../../shared/codec.ts';
 import { messageOf } from '../../../../shared/errors.ts';
+import type { Volume } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { VolumeSpec } from '../../../../shared/gen/shoal/v1/storage.ts';
+import { REPLICATED_DRIVER } from '../../../../shared/model/volume/cluster-mounts.ts';
 import type { Container } from '../../../containers/runtime/types.ts';
 import { decompressed } from '../../../image/io/decompress.ts';
-import { type Call, empty, isTrue, json, type Reply } from '../../http/http.ts';
+import { type Call, empty, HttpError, isTrue, json, type Reply } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
+import {
+  CLUSTER_VOLUMES_API,
+  type ClusterVolumeDeps,
+  checkLocalVolumes,
+  findClusterVolume,
+  hasLocalVolume,
+  inspectClusterVolume,
+  isCsiDriver,
+  listClusterVolumes,
+} from '../cluster-volumes.ts';
 import type { EngineDeps } from '../deps.ts';
 import { anyOf, booleanIn, labelsMatch, parseFilters } from '../filters.ts';
-import { volumeJson, volumeLabels } from '../json/volume.ts';
+import { clusterVolumeSpec } from '../json/cluster-volume.ts';
+import { volumeJson } from '../json/volume.ts';
 import { filterByName } from '../name-filter.ts';
+import { checkHostUse, usesHosts } from '../permissions.ts';
+import { createClusterVolume } from './cluster-volumes.ts';
 
-type Deps = Pick<
-  EngineDeps,
-  'events' | 'log' | 'runtime' | 'volumeArchives' | 'volumeClaims' | 'volumes'
->;
+type Deps = ClusterVolumeDeps &
+  Pick<EngineDeps, 'events' | 'log' | 'runtime' | 'volumeArchives' | 'volumeClaims'>;
 
-const volumeCreate = struct<{
-  name: string;
-  driver: string;
-  labels: { [key: string]: string };
-  options: { [key: string]: string };
-}>(
-  {
-    name: ['Name', text],
-    driver: ['Driver', text],
-    labels: ['Labels', textMap],
-    options: ['DriverOpts', textMap],
-  },
-  ['ClusterVolumeSpec'],
-);
+const volumeCreate = struct<
+  Pick<VolumeSpec, 'name' | 'driver' | 'labels' | 'driverOptions'> & {
+    cluster: VolumeSpec | undefined;
+  }
+>({
+  name: ['Name', text],
+  driver: ['Driver', text],
+  labels: ['Labels', textMap],
+  driverOptions: ['DriverOpts', textMap],
+  cluster: ['ClusterVolumeSpec', maybe(clusterVolumeSpec)],
+});
 
+/** As in Docker, a name refers to this host's local volume if there is one, and otherwise to a cluster volume. */
 export function volumeRoutes(deps: Deps): Route[] {
   return [
     ['GET /volumes', (call) => list(deps, call)],
     ['POST /volumes/create', (call) => create(deps, call)],
-    [
-      'GET /volumes/{name}',
-      async ({ params }) => json(volumeJson(await deps.volumes.get(params.name ?? ''))),
-    ],
+    ['GET /volumes/{name}', (call) => inspect(deps, call)],
     ['DELETE /volumes/{name}', (call) => remove(deps, call)],
     ['GET /volumes/{name}/state', (call) => state(deps, call)],
     ['GET /volumes/{name}/archive', (call) => pack(deps, call)],
@@ -178,35 +187,93 @@ async function list(deps: Deps, call: Call): Promise<Reply> {
   const filters = parseFilters(call.query, ['name', 'label', 'driver', 'dangling']);
   const dangling = booleanIn(filters, 'dangling');
   const containers = dangling === undefined ? [] : await deps.runtime.list();
-  const named = filterByName(await deps.volumes.list(), filters, ({ name }) => [name]);
-  const volumes = named.filter(
-    (volume) =>
-      anyOf(filters, 'driver', (driver) => volume.driver === driver) &&
-      labelsMatch(filters, volumeLabels(volume)) &&
-      (dangling === undefined ||
-        dangling === (volumeUsers(containers, deps, volume.name).length === 0)),
+  const local = (usesHosts(call.caller) ? await deps.volumes.list() : []).filter(
+    ({ name }) =>
+      dangling === undefined || dangling === (volumeUsers(containers, deps, name).length === 0),
   );
-  const { warnings } = deps.volumes;
+  const warnings = usesHosts(call.caller) ? [...deps.volumes.warnings] : [];
+  // A cluster volume is never dangling, because scripts pass the dangling volumes to `docker volume rm`.
+  const cluster =
+    call.api < CLUSTER_VOLUMES_API || dangling === true
+      ? []
+      : await listClusterVolumes(deps, call).catch((error: unknown) => {
+          warnings.push(`cannot list cluster volumes: ${messageOf(error)}`);
+          return [];
+        });
+  const named = filterByName([...local.map(volumeJson), ...cluster], filters, ({ Name }) => [Name]);
   return json({
-    Volumes: volumes.map(volumeJson),
+    Volumes: named.filter(
+      ({ Driver, Labels }) =>
+        anyOf(filters, 'driver', (driver) => Driver === driver) &&
+        labelsMatch(filters, Labels ?? {}),
+    ),
     Warnings: warnings.length > 0 ? warnings : null,
   });
 }
 
+async function inspect(deps: Deps, call: Call): Promise<Reply> {
+  const volume = await clusterVolumeOf(deps, call);
+  if (volume !== undefined) return json(await inspectClusterVolume(deps, call, volume));
+  return json(volumeJson(await deps.volumes.get(call.params.name ?? '')));
+}
+
 async function create(deps: Deps, call: Call): Promise<Reply> {
-  const wanted = volumeCreate.decode(await call.json(), '');
-  const volume = await deps.volumes.ensure(wanted.name, wanted);
+  const { cluster, ...wanted } = volumeCreate.decode(await call.json(), '');
+  const { name, driver, labels, driverOptions } = wanted;
+  if (cluster !== undefined && call.api < CLUSTER_VOLUMES_API) {
+    throw new HttpError(400, `ClusterVolumeSpec requires API version 1.${CLUSTER_VOLUMES_API}`);
+  }
+  if (cluster !== undefined || (await isClusterDriver(deps, call, driver))) {
+    const spec = VolumeSpec.fromPartial({ ...cluster, ...wanted });
+    return createClusterVolume(deps, call, spec, cluster === undefined);
+  }
+  checkHostUse(call.caller);
+  for (const warning of await checkLocalVolumes(deps, [{ name }])) deps.log.warn(warning);
+  const volume = await deps.volumes.ensure(name, { driver, labels, options: driverOptions });
   return json(volumeJson(volume), 201);
+}
+
+/** The Docker client sends a `ClusterVolumeSpec` only with flags such as `--type`, so the driver's name also decides. */
+async function isClusterDriver(deps: Deps, call: Call, driver: string): Promise<boolean> {
+  if (driver === REPLICATED_DRIVER) return true;
+  if (driver === '' || driver === 'local') return false;
+  return !(await deps.volumes.drivers()).includes(driver) && isCsiDriver(deps, call, driver);
 }
 
 /**
  * Removes a volume. `?moved=1` means that the volume and its tasks have moved to another host, so finished tasks do not
- * block the removal.
+ * block the removal. `?local=1` excludes cluster volumes.
  */
 async function remove(deps: Deps, call: Call): Promise<Reply> {
   const name = call.params.name ?? '';
-  const usersOf = isTrue(call.query.get('moved')) ? futureUsers : volumeUsers;
-  const users = usersOf(await deps.runtime.list(), deps, name);
-  await deps.volumes.remove(name, { force: isTrue(call.query.get('force')), users });
+  const force = isTrue(call.query.get('force'));
+  const isMoved = isTrue(call.query.get('moved'));
+  const isLocal = isMoved || isTrue(call.query.get('local'));
+  const volume = isLocal ? undefined : await clusterVolumeOf(deps, call);
+  if (volume !== undefined) {
+    await deps.access.control(call.caller).remove('volume', volume.id, force);
+    return empty(204);
+  }
+  checkHostUse(call.caller);
+  const users = (isMoved ? futureUsers : volumeUsers)(await deps.runtime.list(), deps, name);
+  await deps.volumes.remove(name, { force, users });
   return empty(204);
+}
+
+/**
+ * Returns the cluster volume that the request names, or undefined if the request is about a local volume. Throws if the
+ * caller is not allowed to use local volumes in that case.
+ */
+async function clusterVolumeOf(deps: Deps, call: Call): Promise<Volume | undefined> {
+  const name = call.params.name ?? '';
+  // A local volume that cannot be read is reported by the operation itself.
+  const isLocal = usesHosts(call.caller) && (await hasLocalVolume(deps, name).catch(() => true));
+  const volume =
+    isLocal || call.api < CLUSTER_VOLUMES_API
+      ? undefined
+      : await findClusterVolume(deps, call, name);
+  if (volume === undefined && !usesHosts(call.caller)) {
+    throw new HttpError(404, `get ${name}: no such volume`);
+  }
+  return volume;
 }

@@ -25,6 +25,7 @@ import { InboundMonitor } from '../inbound.ts';
 import type { NodeRecord } from '../record.ts';
 import { CertificateRenewer } from '../renewal.ts';
 import { checkInbound } from './check-inbound.ts';
+import { clusterVolumeNames } from './cluster-volume-names.ts';
 import { secretFetcher } from './fetch-secret.ts';
 import { requireFreePorts } from './free-ports.ts';
 import { hostLoad } from './host-load.ts';
@@ -260,6 +261,7 @@ export async function startMember(
       await Promise.all([followDrivers(signal), followDisk(signal), followListeners(signal)]);
     },
     inbound,
+    clusterVolumeNames: (names) => clusterVolumeNames(directory.targets(), identity, names),
     publishLogs: (change) => publisher.handle(change),
     signals,
     renew,

@@ -299,7 +299,7 @@ export interface BackupMessage {
 }
 
 export interface GetRequest {
-  /** A table name: node, service, task, network, secret or config. */
+  /** A table name: node, service, task, network, secret, config, volume or claim. */
   kind: string;
   /** Matched first as a full id, then as an exact name, then as a unique id prefix. */
   id: string;
@@ -357,7 +357,7 @@ export interface ListChunk {
   index: number;
 }
 
-/** Creates a network, service, secret or config. Only the object's spec is used. */
+/** Creates a network, service, secret, config or volume. Only the object's spec is used. */
 export interface CreateRequest {
   object: StoreObject | undefined;
 }
@@ -366,7 +366,7 @@ export interface UpdateRequest {
   id: string;
   /** The version that the caller read. If it is outdated, the update fails with out-of-sequence. */
   version: number;
-  /** A node, service, secret or config that carries the new spec. */
+  /** A node, service, secret, config or volume that carries the new spec. */
   object:
     | StoreObject
     | undefined;
@@ -395,7 +395,37 @@ export interface UpdateRequest {
     | number
     | undefined;
   /** The volume move that the action applies to. The manager sets `until_ms`. */
-  volumeMove?: VolumeMove | undefined;
+  volumeMove?:
+    | VolumeMove
+    | undefined;
+  /** For cluster volumes, an action to perform instead of changing the spec. `version` is ignored. */
+  volumeAction?: VolumeAction | undefined;
+}
+
+export interface VolumeAction {
+  kind:
+    | //
+    /** The new size in bytes. */
+    { $case: "expand"; value: number }
+    | //
+    /** The name of the snapshot. */
+    { $case: "snapshot"; value: string }
+    | //
+    /** The id or name of the snapshot. */
+    { $case: "removeSnapshot"; value: string }
+    | //
+    /** The id or name of a node that is known to be off, whose claim is released. */
+    { $case: "detach"; value: string }
+    | { $case: "promote"; value: VolumePromotion }
+    | undefined;
+}
+
+/** Declares a copy of a replicated volume current, even if it lacks writes. */
+export interface VolumePromotion {
+  /** Id or name. */
+  node: string;
+  /** If false, the request fails with a description of the possible loss. */
+  acceptsLoss: boolean;
 }
 
 export interface RemoveRequest {
@@ -3845,6 +3875,7 @@ function createBaseUpdateRequest(): UpdateRequest {
     serviceAction: undefined,
     budget: undefined,
     volumeMove: undefined,
+    volumeAction: undefined,
   };
 }
 
@@ -3876,6 +3907,9 @@ export const UpdateRequest: MessageFns<UpdateRequest> = {
     }
     if (message.volumeMove !== undefined) {
       VolumeMove.encode(message.volumeMove, writer.uint32(74).fork()).join();
+    }
+    if (message.volumeAction !== undefined) {
+      VolumeAction.encode(message.volumeAction, writer.uint32(162).fork()).join();
     }
     return writer;
   },
@@ -3965,6 +3999,14 @@ export const UpdateRequest: MessageFns<UpdateRequest> = {
             message.volumeMove = VolumeMove.decode(reader, reader.uint32());
             continue;
           }
+          case 20: {
+            if (tag !== 162) {
+              break;
+            }
+
+            message.volumeAction = VolumeAction.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3995,6 +4037,208 @@ export const UpdateRequest: MessageFns<UpdateRequest> = {
     message.volumeMove = (object.volumeMove !== undefined && object.volumeMove !== null)
       ? VolumeMove.fromPartial(object.volumeMove)
       : undefined;
+    message.volumeAction = (object.volumeAction !== undefined && object.volumeAction !== null)
+      ? VolumeAction.fromPartial(object.volumeAction)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseVolumeAction(): VolumeAction {
+  return { kind: undefined };
+}
+
+export const VolumeAction: MessageFns<VolumeAction> = {
+  encode(message: VolumeAction, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    switch (message.kind?.$case) {
+      case "expand":
+        writer.uint32(8).int64(message.kind.value);
+        break;
+      case "snapshot":
+        writer.uint32(18).string(message.kind.value);
+        break;
+      case "removeSnapshot":
+        writer.uint32(26).string(message.kind.value);
+        break;
+      case "detach":
+        writer.uint32(34).string(message.kind.value);
+        break;
+      case "promote":
+        VolumePromotion.encode(message.kind.value, writer.uint32(42).fork()).join();
+        break;
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): VolumeAction {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseVolumeAction();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.kind = { $case: "expand", value: longToNumber(reader.int64()) };
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.kind = { $case: "snapshot", value: reader.string() };
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.kind = { $case: "removeSnapshot", value: reader.string() };
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.kind = { $case: "detach", value: reader.string() };
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.kind = { $case: "promote", value: VolumePromotion.decode(reader, reader.uint32()) };
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<VolumeAction>): VolumeAction {
+    return VolumeAction.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<VolumeAction>): VolumeAction {
+    const message = createBaseVolumeAction();
+    switch (object.kind?.$case) {
+      case "expand": {
+        if (object.kind?.value !== undefined && object.kind?.value !== null) {
+          message.kind = { $case: "expand", value: object.kind.value };
+        }
+        break;
+      }
+      case "snapshot": {
+        if (object.kind?.value !== undefined && object.kind?.value !== null) {
+          message.kind = { $case: "snapshot", value: object.kind.value };
+        }
+        break;
+      }
+      case "removeSnapshot": {
+        if (object.kind?.value !== undefined && object.kind?.value !== null) {
+          message.kind = { $case: "removeSnapshot", value: object.kind.value };
+        }
+        break;
+      }
+      case "detach": {
+        if (object.kind?.value !== undefined && object.kind?.value !== null) {
+          message.kind = { $case: "detach", value: object.kind.value };
+        }
+        break;
+      }
+      case "promote": {
+        if (object.kind?.value !== undefined && object.kind?.value !== null) {
+          message.kind = { $case: "promote", value: VolumePromotion.fromPartial(object.kind.value) };
+        }
+        break;
+      }
+    }
+    return message;
+  },
+};
+
+function createBaseVolumePromotion(): VolumePromotion {
+  return { node: "", acceptsLoss: false };
+}
+
+export const VolumePromotion: MessageFns<VolumePromotion> = {
+  encode(message: VolumePromotion, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.node !== "") {
+      writer.uint32(10).string(message.node);
+    }
+    if (message.acceptsLoss !== false) {
+      writer.uint32(16).bool(message.acceptsLoss);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): VolumePromotion {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseVolumePromotion();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.node = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.acceptsLoss = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<VolumePromotion>): VolumePromotion {
+    return VolumePromotion.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<VolumePromotion>): VolumePromotion {
+    const message = createBaseVolumePromotion();
+    message.node = object.node ?? "";
+    message.acceptsLoss = object.acceptsLoss ?? false;
     return message;
   },
 };

@@ -71,6 +71,10 @@ export interface VolumeLease {
   leaseMs: number;
 }
 
+export interface VolumeNames {
+  names: string[];
+}
+
 export interface InboundCheck {
   /** The node's advertised IP address, and the port where it serves images. */
   address: string;
@@ -856,6 +860,61 @@ export const VolumeLease: MessageFns<VolumeLease> = {
     message.volumeId = object.volumeId ?? "";
     message.generation = object.generation ?? 0;
     message.leaseMs = object.leaseMs ?? 0;
+    return message;
+  },
+};
+
+function createBaseVolumeNames(): VolumeNames {
+  return { names: [] };
+}
+
+export const VolumeNames: MessageFns<VolumeNames> = {
+  encode(message: VolumeNames, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.names) {
+      writer.uint32(10).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): VolumeNames {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseVolumeNames();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.names.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<VolumeNames>): VolumeNames {
+    return VolumeNames.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<VolumeNames>): VolumeNames {
+    const message = createBaseVolumeNames();
+    message.names = object.names?.map((e) => e) || [];
     return message;
   },
 };
@@ -4582,6 +4641,16 @@ export const DispatcherService = {
       Buffer.from(DetachNetworkResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): DetachNetworkResponse => DetachNetworkResponse.decode(value),
   },
+  /** Returns those of the names that belong to cluster volumes, so that the node creates no local volume that hides one. */
+  matchVolumeNames: {
+    path: "/shoal.v1.Dispatcher/MatchVolumeNames" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: VolumeNames): Buffer => Buffer.from(VolumeNames.encode(value).finish()),
+    requestDeserialize: (value: Buffer): VolumeNames => VolumeNames.decode(value),
+    responseSerialize: (value: VolumeNames): Buffer => Buffer.from(VolumeNames.encode(value).finish()),
+    responseDeserialize: (value: Buffer): VolumeNames => VolumeNames.decode(value),
+  },
   /** Returns the peers from which the calling node can fetch the image of one of its tasks. */
   locateImage: {
     path: "/shoal.v1.Dispatcher/LocateImage" as const,
@@ -4651,6 +4720,8 @@ export interface DispatcherServer extends UntypedServiceImplementation {
    */
   attachNetwork: handleUnaryCall<AttachNetworkRequest, AttachNetworkResponse>;
   detachNetwork: handleUnaryCall<DetachNetworkRequest, DetachNetworkResponse>;
+  /** Returns those of the names that belong to cluster volumes, so that the node creates no local volume that hides one. */
+  matchVolumeNames: handleUnaryCall<VolumeNames, VolumeNames>;
   /** Returns the peers from which the calling node can fetch the image of one of its tasks. */
   locateImage: handleUnaryCall<LocateImageRequest, ImageSources>;
   /**
@@ -4723,6 +4794,22 @@ export interface DispatcherClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: DetachNetworkResponse) => void,
+  ): ClientUnaryCall;
+  /** Returns those of the names that belong to cluster volumes, so that the node creates no local volume that hides one. */
+  matchVolumeNames(
+    request: VolumeNames,
+    callback: (error: ServiceError | null, response: VolumeNames) => void,
+  ): ClientUnaryCall;
+  matchVolumeNames(
+    request: VolumeNames,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: VolumeNames) => void,
+  ): ClientUnaryCall;
+  matchVolumeNames(
+    request: VolumeNames,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: VolumeNames) => void,
   ): ClientUnaryCall;
   /** Returns the peers from which the calling node can fetch the image of one of its tasks. */
   locateImage(

@@ -46,6 +46,7 @@ GET /volumes
 GET /volumes/nope
 POST /volumes/create
 POST /volumes/prune
+PUT /volumes/nope
 DELETE /volumes/nope
 GET /networks
 GET /networks/nope
@@ -115,7 +116,6 @@ const MISSING = `
 GET ${CONTAINER}/checkpoints
 POST ${CONTAINER}/checkpoints
 DELETE ${CONTAINER}/checkpoints/one
-PUT /volumes/nope
 GET /plugins/privileges
 POST /plugins/pull
 POST /plugins/create

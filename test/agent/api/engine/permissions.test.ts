@@ -38,7 +38,7 @@ test('every unrestricted route exists in the route table', (t) => {
 
 test('checkRoute() denies routes that reach the host to callers without host access', (t) => {
   const reachesHost =
-    /^\w+ \/(containers|exec|images|build|commit|volumes|system|session|grpc|doctor|metrics|cluster\/(backup|restore)|swarm\/(init|join|leave|unlock$)|networks\/(prune|\{id\}\/))/;
+    /^\w+ \/(containers|exec|images|build|commit|volumes\/(prune|\{name\}\/(state|archive))|system|session|grpc|doctor|metrics|cluster\/(backup|restore)|swarm\/(init|join|leave|unlock$)|networks\/(prune|\{id\}\/))/;
   for (const role of ['viewer', 'operator'] as const) {
     const open = ROUTES.filter((route) => isOpen(caller({ role }), route));
     t.true(open.length > 40);

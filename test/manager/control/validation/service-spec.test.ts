@@ -176,12 +176,12 @@ const refused: [ServiceSpec, string, ErrorCode?][] = [
   // ---- mounts
   [
     withMount({ type: 'npipe', target: '/x' }),
-    'ContainerSpec: mount type "npipe" of /x is not supported: use bind, volume or tmpfs',
+    'ContainerSpec: mount type "npipe" of /x is not supported: use bind, volume, tmpfs or cluster',
     'unimplemented',
   ],
   [
     withMount({ target: '/x' }),
-    'ContainerSpec: mount type "" of /x is not supported: use bind, volume or tmpfs',
+    'ContainerSpec: mount type "" of /x is not supported: use bind, volume, tmpfs or cluster',
   ],
   [withMount({ type: 'volume' }), 'ContainerSpec: a volume mount has no target'],
   [withMount({ type: 'tmpfs', target: 'x' }), 'invalid mount target, must be an absolute path: x'],

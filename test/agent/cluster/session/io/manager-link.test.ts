@@ -46,6 +46,7 @@ async function start(t: ExecutionContext) {
     detachNetwork: handleUnary(async () => ({})),
     reportVolume: handleUnary(() => ({})),
     renewVolumeLeases: handleUnary(() => ({ leases: [] })),
+    matchVolumeNames: handleUnary(() => ({ names: [] })),
   });
   const path = join(folder, 'manager.sock');
   await server.listenLocal(path);

@@ -1,0 +1,153 @@
+import anyTest, { type TestFn } from 'ava';
+import { updateAction } from '../../../../manager/store/tables.ts';
+import { type Caller, SOCKET_CALLER } from '../../../../shared/access/caller.ts';
+import { ShoalError } from '../../../../shared/errors.ts';
+import { Node } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { swarmEvents } from '../../../../shared/model/cluster/swarm-events.ts';
+import { EngineHost } from '../../../support/engine-host.ts';
+import { storeObject } from '../../../support/objects.ts';
+import { provision, publishOn, storedVolume } from '../../../support/volumes.ts';
+
+const test = anyTest as TestFn<{ host: EngineHost }>;
+test.beforeEach(async (t) => {
+  t.context.host = await EngineHost.start();
+});
+test.afterEach.always((t) => t.context.host.close());
+
+const DISK = {
+  Name: 'data',
+  Driver: 'disk',
+  ClusterVolumeSpec: { AccessMode: { MountVolume: {} } },
+};
+
+async function send(host: EngineHost, request: string, json?: object, caller = SOCKET_CALLER) {
+  const [method = '', target = ''] = request.split(' ');
+  const bytes = Buffer.from(JSON.stringify(json ?? {}));
+  const { reply } = await host.dispatch({
+    caller,
+    method,
+    target,
+    headers: { 'content-type': 'application/json', 'content-length': String(bytes.length) },
+    body: async function* () {
+      yield bytes;
+    },
+    signal: new AbortController().signal,
+    hold: () => undefined,
+  });
+  const text = JSON.stringify(reply);
+  return { status: 'status' in reply ? reply.status : 0, text };
+}
+
+test('the docker client creates, lists, updates and removes a cluster volume', async (t) => {
+  const { host } = t.context;
+  const docker = async (line: string) => {
+    const { stdout, stderr } = await host.docker(line.split(' '));
+    return stdout + stderr;
+  };
+  const flags =
+    '--type mount --group g --required-bytes 1G --topology-required zone=a -o password=p';
+  t.is(await docker(`volume create -d disk ${flags} data`), 'data\n');
+  t.regex(await docker('volume ls --cluster'), /data +g +disk +active +pending creation/);
+  await provision(host, 'data');
+  await docker('volume update --availability pause data');
+  await publishOn(host, 'data', 'other');
+  t.like(JSON.parse(await docker('volume inspect data'))[0], {
+    Scope: 'global',
+    Options: { password: '********' },
+    ClusterVolume: {
+      Spec: {
+        AccessMode: { Scope: 'single', Sharing: 'none', MountVolume: {} },
+        AccessibilityRequirements: { Requisite: [{ Segments: { zone: 'a' } }] },
+        Availability: 'pause',
+      },
+      Info: { VolumeID: 'disk-1', CapacityBytes: 2 ** 30 },
+      PublishStatus: [{ NodeID: 'other' }],
+    },
+  });
+  t.regex(await docker('volume rm data'), /volume data is in use on node other/);
+  await docker('volume prune --all --force');
+  t.false(storedVolume(host, 'data').pendingDelete);
+  t.is(await docker('volume rm --force data'), 'data\n');
+  t.is(host.store.count('volume'), 0);
+});
+
+test('a running CSI driver is listed in its node, and needs no cluster spec', async (t) => {
+  const { host } = t.context;
+  const request = { Name: 'data', Driver: 'disk' };
+  t.is((await send(host, 'POST /volumes/create', request)).status, 404);
+  const node = host.store.get('node', host.self.id);
+  const storage = { csi: [{ name: 'disk', node: { nodeId: 'i-1', maxVolumes: 8 } }] };
+  const description = { ...node?.description, storage };
+  await host.writer.write([updateAction('node', Node.fromPartial({ ...node, description }))]);
+  t.regex((await send(host, 'GET /nodes/h1')).text, /CSIInfo.*disk.*i-1.*MaxVolumesPerNode/);
+  for (const _ of [1, 2]) t.is((await send(host, 'POST /volumes/create', request)).status, 201);
+  t.like(storedVolume(host, 'data').spec, { access: { block: false, scope: 'single' } });
+  const other = { ...request, DriverOpts: { a: 'b' } };
+  t.is((await send(host, 'POST /volumes/create', other)).status, 409);
+});
+
+test('a local volume and a cluster volume cannot share a name on a host', async (t) => {
+  const { host } = t.context;
+  await send(host, 'POST /volumes/create', { Name: 'here' });
+  t.is((await send(host, 'POST /volumes/create', { ...DISK, Name: 'here' })).status, 409);
+  await send(host, 'POST /volumes/create', DISK);
+  host.localStatus = { ...host.localStatus, isManager: false };
+  const run = (HostConfig: object) =>
+    send(host, 'POST /containers/create', { Image: 'web:1', Cmd: ['x'], HostConfig });
+  for (const { text } of [
+    await send(host, 'POST /volumes/create', { Name: 'data' }),
+    await run({ Binds: ['data:/data'] }),
+    await run({ Mounts: [{ Type: 'volume', Source: 'data', Target: '/data' }] }),
+    await run({ Binds: ['new:/data'], VolumeDriver: 'replicated' }),
+  ]) {
+    t.regex(text, /only services can mount cluster volumes/);
+  }
+  await run({ Binds: ['here:/data', 'new:/new'] });
+  t.is((await send(host, 'GET /volumes/new')).status, 200);
+  t.is((await send(host, 'GET /volumes/data')).status, 404);
+});
+
+test('old clients, node routes and the dangling filter never reach a cluster volume', async (t) => {
+  const { host } = t.context;
+  t.is((await send(host, 'POST /v1.41/volumes/create', DISK)).status, 400);
+  await send(host, 'POST /volumes/create', DISK);
+  t.regex((await send(host, 'GET /v1.42/volumes')).text, /ClusterVolume/);
+  for (const path of ['/v1.41/volumes', '/volumes?filters={"dangling":["true"]}']) {
+    t.notRegex((await send(host, `GET ${path}`)).text, /ClusterVolume/);
+  }
+  for (const path of ['/v1.41/volumes/data', '/nodes/h1/volumes/data']) {
+    t.is((await send(host, `DELETE ${path}`)).status, 404);
+  }
+});
+
+test('a user without the hosts permission has no access to local volumes', async (t) => {
+  const { host } = t.context;
+  const user: Caller = { ...SOCKET_CALLER, role: 'operator', way: 'token', mayUseHosts: false };
+  await send(host, 'POST /volumes/create', { Name: 'here' });
+  t.is((await send(host, 'POST /volumes/create', { Name: 'new' }, user)).status, 403);
+  t.notRegex((await send(host, 'GET /volumes', {}, user)).text, /here/);
+  t.is((await send(host, 'GET /volumes/here', {}, user)).status, 404);
+  t.is((await send(host, 'DELETE /volumes/here?force=1', {}, user)).status, 404);
+  t.is((await send(host, 'DELETE /volumes/here?local=1', {}, user)).status, 403);
+  t.is((await send(host, 'GET /volumes/here')).status, 200);
+});
+
+test('volumes can be read on a manager without a leader', async (t) => {
+  const { host } = t.context;
+  await send(host, 'POST /volumes/create', DISK);
+  host.consensus.readBarrier = () => Promise.reject(new ShoalError('unavailable', 'no leader'));
+  t.regex((await send(host, 'GET /volumes')).text, /ClusterVolume/);
+  t.is((await send(host, 'GET /volumes/missing')).status, 404);
+});
+
+test('volume events report changes of the spec and the capacity, but not other progress', (t) => {
+  const spec = { name: 'data', driver: 'disk', availability: 'active' };
+  const previous = storeObject('volume', { spec });
+  const events = (action: string, change: object) =>
+    swarmEvents({ action, previous, object: storeObject('volume', { spec, ...change }) });
+  t.like(events('remove', {}), [{ type: 'volume', action: 'destroy', actorId: 'data' }]);
+  t.like(events('update', { spec: { ...spec, availability: 'drain' } }), [
+    { attributes: { driver: 'disk', 'availability.new': 'drain' } },
+  ]);
+  t.deepEqual(events('update', { createStarted: true }), []);
+});
