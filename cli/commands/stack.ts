@@ -177,7 +177,12 @@ const rm = command({
   examples: ['shoal stack rm shop'],
   async run({ engine, rest }) {
     for (const stack of requireArguments(rest, 'a stack name')) {
-      const found = await removeStack(engine, stack, (what) => printLine(`Removing ${what}`));
+      const found = await removeStack(
+        engine,
+        stack,
+        (what) => printLine(`Removing ${what}`),
+        (reason) => warn(`${reason}, so it was kept`),
+      );
       if (!found) throw new Error(`stack "${stack}" not found: see "shoal stack ls"`);
     }
   },

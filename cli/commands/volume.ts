@@ -4,6 +4,8 @@ import { clearProgress, printLine, showBytes } from '../output/io/output.ts';
 import { untilStopped } from '../output/io/until-stopped.ts';
 import { moveVolume } from '../volume/io/move-volume.ts';
 import { backupVolume, restoreVolume } from '../volume/io/volume-file.ts';
+import { create, detach, expand, inspect, promote, rm, update } from './cluster-volume.ts';
+import { snapshot } from './volume-snapshot.ts';
 
 const backup = command({
   name: 'backup',
@@ -74,6 +76,6 @@ function volumeAndFile([name, file, ...more]: readonly string[]): readonly [stri
 
 export const volume: Group = {
   name: 'volume',
-  about: 'Back up, restore and move volumes',
-  commands: [backup, restore, move],
+  about: 'Manage volumes',
+  commands: [create, inspect, update, rm, expand, snapshot, backup, restore, move, detach, promote],
 };

@@ -4,10 +4,12 @@ import { type DifferenceLine, differenceOf } from '../../shared/compose/io/diffe
 import { loadCompose } from '../../shared/compose/load.ts';
 import { nodeOf } from '../../shared/compose/node.ts';
 import { planOf, type Step } from '../../shared/compose/plan.ts';
+import { clusterVolumesIn, planVolumes, withVolumes } from '../../shared/compose/plan-volumes.ts';
 import { isTree, PlaceError, type Tree } from '../../shared/compose/reader.ts';
 import { type Need, readStack, type Stack, type StackFile } from '../../shared/compose/stack.ts';
 import { writeStack } from '../../shared/compose/write-stack.ts';
-import type { NetworkJson } from '../../shared/docker/api/engine.ts';
+import type { ClusterVolumeBody } from '../../shared/docker/api/cluster-volume.ts';
+import type { NetworkJson, VolumeJson } from '../../shared/docker/api/engine.ts';
 import type { ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
 import type { FileJson, ServiceJson } from '../../shared/docker/api/swarm.ts';
 import { isSameImageName, withoutDigest } from '../../shared/docker/reference.ts';
@@ -91,6 +93,7 @@ export async function stackChange(
   const renamed = {
     ...wanted,
     services: wanted.services.map((spec) => withFiles(spec, files.names)),
+    volumes: wanted.volumes.map((volume) => withSecrets(volume, files.names)),
   };
   const { stack: pinned, warnings } = await withWantedImages(engine, renamed, specs, resolveImage);
   const after = withLiveCounts(pinned, specs);
@@ -101,13 +104,16 @@ export async function stackChange(
       ? before
       : { ...before, services: before.services.filter(({ Name }) => inFile.has(Name)) };
   const steps = planOf(kept, after, new Set(networkNames.values()));
+  const liveVolumes = wanted.volumes.length > 0 ? await clusterVolumes(engine) : [];
+  const volumes = planVolumes(after.volumes, liveVolumes);
   return {
-    steps: [...files.steps, ...steps, ...jobRerunSteps(after, steps, specs)],
+    steps: [...files.steps, ...volumes.steps, ...steps, ...jobRerunSteps(after, steps, specs)],
     needs: after.needs,
-    difference: differenceOf(kept, after, stack),
+    difference: differenceOf(...withVolumes(kept, after, liveVolumes), stack),
     notes: [
       ...project.notes.map(noteText),
       ...files.notes,
+      ...volumes.notes,
       ...warnings,
       ...wanted.services.flatMap(({ Name, Labels, TaskTemplate }) =>
         labelWarnings(Labels ?? {}, TaskTemplate.ContainerSpec?.Labels ?? {}).map(
@@ -123,6 +129,25 @@ export async function stackChange(
     services: [...inFile],
     others,
     outdated: files.outdated,
+  };
+}
+
+async function clusterVolumes(engine: Engine): Promise<ClusterVolumeBody[]> {
+  return clusterVolumesIn((await engine.get<{ Volumes: VolumeJson[] }>('/volumes')).Volumes);
+}
+
+/** Returns a volume that refers to the current versions of its secrets. */
+function withSecrets(
+  volume: ClusterVolumeBody,
+  names: ReadonlyMap<string, string>,
+): ClusterVolumeBody {
+  const Secrets = volume.ClusterVolumeSpec.Secrets?.map(({ Key, Secret }) => ({
+    Key,
+    Secret: names.get(`secret ${Secret}`) ?? Secret,
+  }));
+  return {
+    ...volume,
+    ClusterVolumeSpec: { ...volume.ClusterVolumeSpec, ...(Secrets && { Secrets }) },
   };
 }
 

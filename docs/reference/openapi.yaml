@@ -2679,7 +2679,7 @@ paths:
                   description: ID or name of the node whose copy is kept.
                   type: string
                 AcceptDataLoss:
-                  description: Must be true. Writes that only the other copy has are lost.
+                  description: Confirms the loss of the writes that only the other copy has. If false, the error describes that loss.
                   type: boolean
               additionalProperties: false
       responses:

@@ -1,15 +1,15 @@
 import { formatExactSize } from '../../shared/docker/size.ts';
 import { isShoalError, ShoalError } from '../../shared/errors.ts';
-import type { VolumeAction } from '../../shared/gen/shoal/v1/control.ts';
+import type { VolumeAction, VolumePromotion } from '../../shared/gen/shoal/v1/control.ts';
 import { NodeState, type Volume } from '../../shared/gen/shoal/v1/objects.ts';
 import { VolumeSnapshot, VolumeSpec } from '../../shared/gen/shoal/v1/storage.ts';
 import { newId } from '../../shared/ids.ts';
-import { claimId } from '../model/claims.ts';
+import { claimId, hostnameOf } from '../model/claims.ts';
 import { invalid, precondition } from '../model/errors.ts';
-import { displayName, find } from '../model/find.ts';
-import { checkGrowth, overrideReplication } from '../model/replicated-copies.ts';
+import { find } from '../model/find.ts';
 import { requireAction, updateAction } from '../store/tables.ts';
 import type { ReadView } from '../store/types.ts';
+import { checkGrowth, overrideActions } from '../volumes/replicated/admission.ts';
 import type { ControlDeps } from './deps.ts';
 import { checkCapacity, checkName } from './validation/volume-spec.ts';
 import { findSnapshot, writeVolume } from './volumes.ts';
@@ -57,15 +57,9 @@ async function act(
         signal,
       );
     case 'promote': {
-      const nodeId = promotedNode(store, volume, kind.value.node);
-      const replication = overrideReplication(
-        store,
-        volume,
-        nodeId,
-        random,
-        kind.value.acceptsLoss,
-      );
-      return writeVolume(deps, { ...volume, replication }, signal);
+      const nodeId = promotedNode(store, volume, kind.value);
+      const actions = overrideActions(store, volume, nodeId, random);
+      return writer.write([requireAction('cluster-volumes'), ...actions], signal);
     }
     default:
       throw invalid('the volume action is missing or unknown');
@@ -138,13 +132,26 @@ function detachAction(view: ReadView, { id, spec, replication }: Volume, referen
   return updateAction('claim', { ...claim, detachRequested: true });
 }
 
-function promotedNode(view: ReadView, volume: Volume, reference: string): string {
+function promotedNode(
+  view: ReadView,
+  volume: Volume,
+  { node, acceptsLoss }: VolumePromotion,
+): string {
   const { spec, replication, pendingDelete } = volume;
   if (replication === undefined) throw invalid(`${spec?.name} is not a replicated volume`);
   if (pendingDelete) throw precondition(`volume ${spec?.name} is being removed`);
-  const node = find(view, 'node', reference);
-  if (replication.copies.includes(node.id)) return node.id;
-  throw precondition(`node ${displayName('node', node)} has no copy of volume ${spec?.name}`);
+  const { id } = find(view, 'node', node);
+  const host = hostnameOf(view, id);
+  if (!replication.copies.includes(id))
+    throw precondition(`node ${host} has no copy of volume ${spec?.name}`);
+  if (acceptsLoss) return id;
+  const others = replication.copies
+    .filter((each) => each !== id)
+    .map((each) => hostnameOf(view, each));
+  const state = replication.current.includes(id) ? 'may be outdated' : 'is outdated';
+  throw precondition(
+    `the copy of volume ${spec?.name} on ${host} ${state}: promoting it permanently discards every write that only ${others.join(', ') || 'the lost copy'} has. Add --accept-data-loss to confirm`,
+  );
 }
 
 /** A pending creation must be repeated with the same fields, so its size cannot change. */

@@ -12,12 +12,12 @@ import { REPLICATED_DRIVER, sourceOfGroup } from '../../shared/model/volume/clus
 import { hostnameOf } from '../model/claims.ts';
 import { invalid, notFound, outOfSequence, precondition } from '../model/errors.ts';
 import { find } from '../model/find.ts';
-import { createReplication } from '../model/replicated-copies.ts';
 import { secretData } from '../model/secret-data.ts';
 import { checkVersionGates } from '../model/version-gates.ts';
 import { createAction, removeAction, requireAction, updateAction } from '../store/tables.ts';
 import { nameConflict } from '../store/transaction.ts';
 import type { ReadView } from '../store/types.ts';
+import { newReplication } from '../volumes/replicated/admission.ts';
 import type { ControlDeps } from './deps.ts';
 import { checkVolumeSpec, completeVolumeSpec } from './validation/volume-spec.ts';
 import { servicesWithLocalVolume } from './volume-mounts.ts';
@@ -38,7 +38,7 @@ export async function createVolume(
     source: complete.source && resolveSource(store, complete.source, complete),
   };
   const replication =
-    spec.driver === REPLICATED_DRIVER ? createReplication(store, spec, random) : undefined;
+    spec.driver === REPLICATED_DRIVER ? newReplication(store, spec, random) : undefined;
   const volume = Volume.fromPartial({ id: newId(random), spec, replication });
   await writer.write([...required, createAction('volume', volume)], signal);
   return volume.id;

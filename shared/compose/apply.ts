@@ -1,5 +1,6 @@
 import type { ServiceSpecJson } from '../docker/api/service-spec.ts';
 import type { ServiceJson } from '../docker/api/swarm.ts';
+import { messageOf } from '../errors.ts';
 import { STACK_LABEL } from '../labels/names.ts';
 import type { Step } from './plan.ts';
 
@@ -58,6 +59,12 @@ export async function applyStep(
       return api.post('/secrets/create', step.file);
     case 'create-config':
       return api.post('/configs/create', step.file);
+    case 'create-volume':
+      return api.post('/volumes/create', step.volume);
+    case 'expand-volume':
+      return api.post(`/volumes/${encodeURIComponent(step.name)}/expand`, {
+        RequiredBytes: step.bytes,
+      });
     case 'create':
       return api.post('/services/create', await final(step.spec));
     case 'update': {
@@ -144,12 +151,14 @@ export function ofStack(stack: string): string {
 
 /**
  * Removes a stack's services, then its secrets, configs and networks. `report` receives the kind and name of each
- * object. Returns false if the stack does not exist.
+ * object. Volumes are kept, and `keep` receives the reason for each secret that stays with them. Returns false if the
+ * stack does not exist.
  */
 export async function removeStack(
   api: ClusterApi,
   stack: string,
   report: (message: string) => void = () => undefined,
+  keep: (reason: string) => void = () => undefined,
 ): Promise<boolean> {
   let exists = false;
   for (const kind of ['service', 'secret', 'config', 'network']) {
@@ -158,7 +167,12 @@ export async function removeStack(
     )) {
       exists = true;
       report(`${kind} ${Spec?.Name ?? Name}`);
-      await api.remove(`/${kind}s/${ID ?? Id}`);
+      await api.remove(`/${kind}s/${ID ?? Id}`).catch((error: unknown) => {
+        const [reason] =
+          /secret '.*' is in use by the following volume.*/.exec(messageOf(error)) ?? [];
+        if (reason === undefined) throw error;
+        keep(reason);
+      });
     }
   }
   return exists;

@@ -1,3 +1,4 @@
+import type { ClusterVolumeBody } from '../docker/api/cluster-volume.ts';
 import type { ServiceSpecJson } from '../docker/api/service-spec.ts';
 import { sameValue } from '../model/equal.ts';
 import { routeAddresses, routesOf } from '../model/http/routes.ts';
@@ -20,6 +21,8 @@ export type FileBody = Readonly<{
 export type Step =
   | Readonly<{ kind: 'create-network'; name: string; network: NetworkBody }>
   | Readonly<{ kind: 'create-secret' | 'create-config'; name: string; file: FileBody }>
+  | Readonly<{ kind: 'create-volume'; name: string; volume: ClusterVolumeBody }>
+  | Readonly<{ kind: 'expand-volume'; name: string; bytes: number }>
   | Readonly<{ kind: 'create'; name: string; spec: ServiceSpecJson }>
   /** `replaces` is set if the update replaces the tasks. `change` computes the new spec from the live spec. */
   | Readonly<{

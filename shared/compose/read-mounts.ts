@@ -1,5 +1,6 @@
 import type { MountJson } from '../docker/api/service-spec.ts';
 import { messageOf } from '../errors.ts';
+import { groupOfSource } from '../model/volume/cluster-mounts.ts';
 import { PROPAGATIONS } from '../model/volume/propagation.ts';
 import { tmpfsOptions } from '../model/volume/tmpfs-options.ts';
 import { BIND_RECURSIVE, hasTmpfsOptions } from './mount-options.ts';
@@ -72,6 +73,12 @@ function mount(entry: Entry, around: StackContext): MountJson {
   const source = at('source');
   if (type === 'bind') checkDirectory(source);
   const named = type === 'volume' && source.isGiven ? source : undefined;
+  if (type === 'cluster' || (named && around.isCsiVolume(named.text))) {
+    const other = ['volume', 'bind', 'tmpfs'].map(at).find(({ isGiven }) => isGiven);
+    if (other) throw new PlaceError(other.path, 'does not apply to a cluster volume');
+    const isReadOnly = at('read_only').isGiven && at('read_only').flag;
+    return clusterMount(source, at('target').text, isReadOnly, around);
+  }
   return {
     Type: type,
     ...source.as('Source', ({ text }) => (named ? around.nameOf('volumes', source) : text)),
@@ -129,12 +136,32 @@ function shortMount(entry: Entry, text: string, around: StackContext): MountJson
       ...(propagation && { BindOptions: { Propagation: propagation } }),
     };
   }
+  if (around.isCsiVolume(first)) {
+    return clusterMount(new Entry(first, entry.path), target, isReadOnly, around);
+  }
   return {
     Type: 'volume',
     Source: around.nameOf('volumes', new Entry(first, entry.path)),
     Target: target,
     ...(isReadOnly && { ReadOnly: true }),
     ...volumeOptions(first, around, options.includes('nocopy') ? { NoCopy: true } : {}),
+  };
+}
+
+/** As in Docker, the name of a group gets no stack prefix. */
+function clusterMount(
+  source: Entry,
+  Target: string,
+  isReadOnly: boolean,
+  around: StackContext,
+): MountJson {
+  const isGroup = groupOfSource(source.text) !== undefined;
+  return {
+    Type: 'cluster',
+    Source: isGroup ? source.text : around.nameOf('volumes', source),
+    Target,
+    ...(isReadOnly && { ReadOnly: true }),
+    ClusterOptions: {},
   };
 }
 

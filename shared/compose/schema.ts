@@ -20,6 +20,7 @@ import {
   text,
   texts,
 } from './shape.ts';
+import { CLUSTER_SPEC, CLUSTER_SPEC_KEY } from './x-cluster-spec.ts';
 
 const RESOURCES = 'set deploy.resources';
 const SERVICE_DISCOVERY_HINT =
@@ -326,7 +327,16 @@ export const COMPOSE: Shape = keys({
       name: text,
     }),
   ),
-  volumes: map(keys({ driver: text, driver_opts: map(text), external, labels: pairs, name: text })),
+  volumes: map(
+    keys({
+      driver: text,
+      driver_opts: map(text),
+      external,
+      labels: pairs,
+      name: text,
+      [CLUSTER_SPEC_KEY]: CLUSTER_SPEC,
+    }),
+  ),
   secrets: map(keys({ ...content, driver: text, driver_opts: map(text) })),
   configs: map(keys(content)),
 });

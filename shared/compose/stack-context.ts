@@ -13,4 +13,6 @@ export type StackContext = Readonly<{
   /** Reports whether another service waits for this one to complete. */
   isAwaited: (service: string) => boolean;
   volume: (name: string) => MountJson['VolumeOptions'];
+  /** Reports whether the file declares the volume with `x-cluster-spec` and a CSI driver. */
+  isCsiVolume: (name: string) => boolean;
 }>;

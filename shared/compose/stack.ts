@@ -1,9 +1,12 @@
+import type { ClusterVolumeBody } from '../docker/api/cluster-volume.ts';
 import type { StringMap } from '../docker/api/common.ts';
 import type { MountJson, ServiceSpecJson } from '../docker/api/service-spec.ts';
 import { STACK_LABEL } from '../labels/names.ts';
+import { REPLICATED_DRIVER, sourceOfGroup } from '../model/volume/cluster-mounts.ts';
 import { readService } from './read-service.ts';
 import { Entry, invalidValue, isTree, type Tree } from './reader.ts';
 import type { StackContext } from './stack-context.ts';
+import { clusterKindOf, readClusterSpec } from './x-cluster-spec.ts';
 
 /** The body of `POST /networks/create`. */
 export type NetworkBody = Readonly<{
@@ -50,6 +53,8 @@ export type Stack = Readonly<{
   /** The stack's non-external networks that at least one service uses. */
   networks: readonly NetworkBody[];
   files: readonly StackFile[];
+  /** The stack's non-external cluster volumes that at least one service mounts, by name or by group. */
+  volumes: readonly ClusterVolumeBody[];
   needs: readonly Need[];
   /** Services for which the file specifies no replica count. */
   uncounted: ReadonlySet<string>;
@@ -89,6 +94,7 @@ export function readStack(tree: Tree, stack: string): Stack {
     networks: [...used].flatMap((key) => ownNetwork(file, key, stack) ?? []),
     files:
       stack === '' ? [] : [...filesOf(file, 'secret', stack), ...filesOf(file, 'config', stack)],
+    volumes: stack === '' ? [] : ownClusterVolumes(file, stack, specs),
     needs,
     uncounted: new Set(
       services.filter(([, each]) => !hasCount(each)).map(([name]) => inCluster(name)),
@@ -189,6 +195,7 @@ function stackContext(
       return nameOf(declared.at(key), key, stack);
     },
     volume: (key) => (stack === '' ? undefined : volumeOptions(file.at('volumes').at(key), stack)),
+    isCsiVolume: (key) => stack !== '' && clusterKindOf(file.at('volumes').at(key)) === 'csi',
   };
 }
 
@@ -211,6 +218,8 @@ const labelsOf = (options: Entry, stack: string): StringMap => ({
 
 function volumeOptions(options: Entry, stack: string): MountJson['VolumeOptions'] {
   if (isExternal(options)) return undefined;
+  // The size and the labels are not part of the mount, so that expanding a volume does not replace its tasks.
+  if (clusterKindOf(options) === 'replicated') return { DriverConfig: { Name: REPLICATED_DRIVER } };
   const driver = {
     ...options.at('driver').as('Name', ({ text }) => text),
     ...options.at('driver_opts').as('Options', (entry) => entry.words),
@@ -219,6 +228,38 @@ function volumeOptions(options: Entry, stack: string): MountJson['VolumeOptions'
     Labels: labelsOf(options, stack),
     ...(Object.keys(driver).length > 0 && { DriverConfig: driver }),
   };
+}
+
+function ownClusterVolumes(
+  file: Entry,
+  stack: string,
+  services: readonly ServiceSpecJson[],
+): ClusterVolumeBody[] {
+  const mounts = services.flatMap(({ TaskTemplate }) => TaskTemplate.ContainerSpec?.Mounts ?? []);
+  const secretName = (key: string) => {
+    const secret = file.at('secrets').at(key);
+    return secret.isGiven ? nameOf(secret, key, stack) : key;
+  };
+  const declared = file.at('volumes').isGiven ? file.at('volumes').entries : [];
+  return declared.flatMap(([key, options]) => {
+    const Name = nameOf(options, key, stack);
+    const hasClusterMount = mounts.some(
+      ({ Type, Source }) => Type === 'cluster' && Source === Name,
+    );
+    const isCluster =
+      clusterKindOf(options) !== undefined || (hasClusterMount && options.at('driver').isGiven);
+    if (!isCluster || isExternal(options)) return [];
+    const ClusterVolumeSpec = readClusterSpec(options, secretName);
+    const sources = [Name, sourceOfGroup(ClusterVolumeSpec.Group ?? '')];
+    if (!mounts.some(({ Source = '' }) => sources.includes(Source))) return [];
+    return {
+      Name,
+      Driver: options.at('driver').text,
+      DriverOpts: options.at('driver_opts').isGiven ? options.at('driver_opts').words : {},
+      Labels: labelsOf(options, stack),
+      ClusterVolumeSpec,
+    };
+  });
 }
 
 /** Returns the create request for one of the stack's networks, or undefined if the network is external. */

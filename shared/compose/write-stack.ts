@@ -1,3 +1,4 @@
+import type { ClusterVolumeBody } from '../docker/api/cluster-volume.ts';
 import type { StringMap } from '../docker/api/common.ts';
 import type {
   ContainerSpecJson,
@@ -12,22 +13,26 @@ import { formatSingleUnitDuration } from '../docker/duration.ts';
 import { isSameImageName, withoutDigest, withTag } from '../docker/reference.ts';
 import { formatExactSize } from '../docker/size.ts';
 import { STACK_IMAGE_LABEL, STACK_LABEL } from '../labels/names.ts';
+import { groupOfSource } from '../model/volume/cluster-mounts.ts';
 import { escaped } from './interpolate.ts';
 import { BIND_RECURSIVE, hasTmpfsOptions } from './mount-options.ts';
 import { writePrivilegesAndSwap } from './privileges.ts';
 import { isTree, type Tree } from './reader.ts';
 import { withoutDefaults } from './without-defaults.ts';
+import { writeClusterVolume } from './x-cluster-spec.ts';
 
 /**
  * Generates a Compose file from running services. `readStack` converts it back to the same specs, except for settings
  * that Compose cannot express. The file declares every network, volume, secret and config that the services refer to.
+ * `volumes` provides the settings of cluster volumes, which are not part of their mounts.
  */
 export function writeStack(
   services: readonly ServiceSpecJson[],
   stack: string,
   networkName: (id: string) => string,
+  volumes: readonly ClusterVolumeBody[] = [],
 ): Tree {
-  const parts = new Parts(stack);
+  const parts = new Parts(stack, volumes);
   const written = services.map(withoutDefaults).map((spec) => {
     const name = shortName(spec.Name, stack);
     return [name, serviceTree(name, spec, parts, networkName)] as const;
@@ -44,10 +49,31 @@ type Kind = 'networks' | 'volumes' | 'secrets' | 'configs';
 /** Collects the top-level networks, volumes, secrets and configs that the services refer to. */
 class Parts {
   readonly #stack: string;
+  readonly #volumes: readonly ClusterVolumeBody[];
   readonly #found = new Map<Kind, Map<string, Tree>>();
 
-  constructor(stack: string) {
+  constructor(stack: string, volumes: readonly ClusterVolumeBody[]) {
     this.#stack = stack;
+    this.#volumes = volumes;
+  }
+
+  /** Declares the cluster volumes that a mount's source selects, and returns the source for the Compose file. */
+  clusterSource(source: string): string | undefined {
+    const group = groupOfSource(source);
+    if (group === undefined) {
+      const volume = this.#volumes.find(({ Name }) => Name === source);
+      return volume && this.#clusterVolume(volume);
+    }
+    for (const volume of this.#volumes) {
+      const isOwn = volume.Labels[STACK_LABEL] === this.#stack;
+      if (isOwn && volume.ClusterVolumeSpec.Group === group) this.#clusterVolume(volume);
+    }
+    return source;
+  }
+
+  #clusterVolume(volume: ClusterVolumeBody): string {
+    const options = deepTree({ ...writeClusterVolume(volume), labels: withoutOwn(volume.Labels) });
+    return this.keyOf('volumes', volume.Name, options, volume.Labels);
   }
 
   /**
@@ -84,6 +110,15 @@ function tree(fields: Readonly<Record<string, unknown>>): Tree {
       return isTree(value) ? Object.keys(value).length > 0 : value !== undefined && value !== '';
     }),
   );
+}
+
+/** Like `tree`, at every depth. */
+function deepTree(fields: Tree): Tree {
+  const entries = Object.entries(fields).map(([key, each]) => [
+    key,
+    isTree(each) ? deepTree(each) : each,
+  ]);
+  return tree(Object.fromEntries(entries));
 }
 
 function serviceTree(
@@ -200,19 +235,20 @@ function environment(lines: readonly string[]): unknown {
 function mount(each: MountJson, parts: Parts): unknown {
   const { Type = 'volume', Source = '', Target = '', ReadOnly, BindOptions: bind } = each;
   const driver = each.VolumeOptions?.DriverConfig;
-  const source =
-    Type === 'volume' && Source !== ''
-      ? parts.keyOf(
-          'volumes',
-          Source,
-          tree({
-            driver: driver?.Name,
-            driver_opts: driver?.Options,
-            labels: withoutOwn(each.VolumeOptions?.Labels),
-          }),
-          each.VolumeOptions?.Labels,
-        )
-      : Source;
+  const isNamed = ['volume', 'cluster'].includes(Type) && Source !== '';
+  const source = isNamed
+    ? (parts.clusterSource(Source) ??
+      parts.keyOf(
+        'volumes',
+        Source,
+        tree({
+          driver: driver?.Name,
+          driver_opts: driver?.Options,
+          labels: withoutOwn(each.VolumeOptions?.Labels),
+        }),
+        each.VolumeOptions?.Labels,
+      ))
+    : Source;
   const volume = tree({
     nocopy: each.VolumeOptions?.NoCopy || undefined,
     subpath: each.VolumeOptions?.Subpath,

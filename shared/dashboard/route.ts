@@ -24,7 +24,8 @@ const CALLS: Readonly<Record<string, readonly string[]>> = {
   ],
   POST: [
     `(services|nodes)/${NAME}/update`,
-    '(services|networks|secrets|configs)/create',
+    '(services|networks|volumes|secrets|configs)/create',
+    `volumes/${NAME}/expand`,
     `containers/${NAME}/exec`,
     `exec/${NAME}/resize`,
   ],

@@ -5,10 +5,12 @@ import { parseYaml, yamlText } from '../../shared/compose/io/yaml.ts';
 import { loadCompose } from '../../shared/compose/load.ts';
 import { errorAt, type Node, nodeOf } from '../../shared/compose/node.ts';
 import { planOf, type Step } from '../../shared/compose/plan.ts';
+import { clusterVolumesIn, planVolumes, withVolumes } from '../../shared/compose/plan-volumes.ts';
 import { isTree, PlaceError } from '../../shared/compose/reader.ts';
 import { readStack, type Stack, type StackFile } from '../../shared/compose/stack.ts';
 import { writeStack } from '../../shared/compose/write-stack.ts';
-import type { NetworkJson } from '../../shared/docker/api/engine.ts';
+import type { ClusterVolumeBody } from '../../shared/docker/api/cluster-volume.ts';
+import type { NetworkJson, VolumeJson } from '../../shared/docker/api/engine.ts';
 import type { FileJson, ServiceJson } from '../../shared/docker/api/swarm.ts';
 import { cluster, get } from './api.ts';
 import { refresh } from './feeds.ts';
@@ -22,6 +24,7 @@ export type Original = Readonly<{
   networks: ReadonlySet<string>;
   /** The existing secrets and configs, as `secret NAME` or `config NAME`. */
   files: ReadonlySet<string>;
+  volumes?: readonly ClusterVolumeBody[];
 }>;
 
 /** Generates the Compose file that describes the running services. */
@@ -34,7 +37,8 @@ export async function loadOriginal({ stack, service }: Subject): Promise<Origina
       ? await get<ServiceJson[]>(`services?${ofStack(stack)}`)
       : [];
   const specs = services.map(({ Spec }) => Spec);
-  const file = writeStack(specs, stack, (id) => names.get(id) ?? id);
+  const volumes = clusterVolumesIn((await get<{ Volumes: VolumeJson[] }>('volumes')).Volumes);
+  const file = writeStack(specs, stack, (id) => names.get(id) ?? id, volumes);
   const files = await Promise.all(
     (['secret', 'config'] as const).map(async (kind) => {
       const value = await get<FileJson[]>(`${kind}s`);
@@ -45,6 +49,7 @@ export async function loadOriginal({ stack, service }: Subject): Promise<Origina
     text: specs.length === 0 ? '' : yamlText(file),
     networks: new Set(names.values()),
     files: new Set(files.flat()),
+    volumes,
   };
 }
 
@@ -74,10 +79,13 @@ function planOver(stack: string, original: Original, file: Node): Plan {
   const files = after.stack.files
     .filter(({ kind, name }) => !original.files.has(`${kind} ${name}`))
     .map((each) => fileStep(each, after.reading));
+  const existing = original.volumes ?? [];
+  const volumes = planVolumes(after.stack.volumes, existing);
+  const volumeNotes = volumes.notes.map((text) => ({ place: file.place, path: 'volumes', text }));
   return {
-    steps: [...files, ...planOf(before, after.stack, original.networks)],
-    notes: after.notes,
-    difference: differenceOf(before, after.stack, stack),
+    steps: [...files, ...volumes.steps, ...planOf(before, after.stack, original.networks)],
+    notes: [...after.notes, ...volumeNotes],
+    difference: differenceOf(...withVolumes(before, after.stack, existing), stack),
   };
 }
 

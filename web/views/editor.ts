@@ -172,6 +172,8 @@ const VERBS = {
   'create-network': { will: 'Create network', now: 'Creating network' },
   'create-secret': { will: 'Create secret', now: 'Creating secret' },
   'create-config': { will: 'Create config', now: 'Creating config' },
+  'create-volume': { will: 'Create volume', now: 'Creating volume' },
+  'expand-volume': { will: 'Expand volume', now: 'Expanding volume' },
   create: { will: 'Create', now: 'Creating' },
   update: { will: 'Update', now: 'Updating' },
   remove: { will: 'Remove', now: 'Removing' },

@@ -90,6 +90,10 @@ export class Engine {
     return (await this.#json('POST', path, body)) as T;
   }
 
+  async put(path: string, body: unknown): Promise<void> {
+    await this.#json('PUT', path, body);
+  }
+
   async remove(path: string): Promise<void> {
     await this.#json('DELETE', path);
   }

@@ -16,7 +16,9 @@ export function differenceOf(
   stack: string,
 ): readonly DifferenceLine[] {
   const textOf = (side: Stack | undefined) =>
-    side === undefined ? '' : yamlText(sorted(writeStack(side.services, stack, (id) => id)));
+    side === undefined
+      ? ''
+      : yamlText(sorted(writeStack(side.services, stack, (id) => id, side.volumes)));
   const parts = diffLines(textOf(before), textOf(after));
   if (!parts.some(({ added, removed }) => added || removed)) return [];
   return parts.flatMap((part, at): readonly DifferenceLine[] => {

@@ -1,3 +1,4 @@
+import type { ClusterVolumeJson } from './cluster-volume.ts';
 import type { StringMap } from './common.ts';
 
 /** The response of `GET /info`. */
@@ -45,6 +46,7 @@ export type VolumeJson = Readonly<{
   Labels?: StringMap | null;
   Options?: StringMap | null;
   CreatedAt?: string;
+  ClusterVolume?: ClusterVolumeJson;
 }>;
 
 export type ImageJson = Readonly<{

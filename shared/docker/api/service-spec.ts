@@ -99,6 +99,7 @@ export type MountJson = Readonly<{
     Labels?: StringMap;
     DriverConfig?: DriverJson;
   }>;
+  ClusterOptions?: object;
 }>;
 
 /** The use of a secret or config by a service. */

@@ -253,6 +253,16 @@ test('a volume is detached only from a node that is not running', async (t) => {
   t.deepEqual(requested, [false, true]);
 });
 
+test('a copy is promoted only after the possible loss is accepted', async (t) => {
+  const the = await setUp();
+  await the.addReplicated('data');
+  const unconfirmed = the.act('data', {
+    $case: 'promote',
+    value: { node: 'h1', acceptsLoss: false },
+  });
+  await t.throwsAsync(unconfirmed, { message: /discards every write that only h2 has/ });
+});
+
 test("a team cannot see, mount, change or copy another team's volume", async (t) => {
   const the = await setUp();
   await the.createFile('secret', 'blog_key');

@@ -1,0 +1,219 @@
+import type { VolumeJson } from '../../shared/docker/api/engine.ts';
+import type { NodeJson } from '../../shared/docker/api/swarm.ts';
+import { formatExactSize } from '../../shared/docker/size.ts';
+import { oneArgument, requireArguments, UsageError } from '../command-line/arguments.ts';
+import { command } from '../command-line/command.ts';
+import { type Engine, EngineError } from '../engine/io/engine.ts';
+import { printLine, printOutput, warn } from '../output/io/output.ts';
+import { clusterPartOf, volumePath, WAIT_FLAGS, waiter } from '../volume/io/volume-progress.ts';
+import {
+  AVAILABILITY_FLAG,
+  CLUSTER_FLAGS,
+  clusterSpecOf,
+  pairsOf,
+  sizeOf,
+  snapshotSourceOf,
+} from '../volume/volume-flags.ts';
+
+/** The leader records progress in a volume, so its version can change between a read and a write. */
+const UPDATE_ATTEMPTS = 5;
+
+const read = (engine: Engine, name: string) => engine.get<VolumeJson>(volumePath(name));
+
+export const create = command({
+  name: 'create',
+  about: 'Create a local, replicated or CSI volume',
+  takes: 'VOLUME',
+  flags: {
+    driver: {
+      short: 'd',
+      value: 'DRIVER',
+      about: 'local (default), replicated, a CSI driver or a volume plugin',
+    },
+    opt: { short: 'o', value: 'KEY=VALUE', many: true, about: 'Option for the driver' },
+    label: { value: 'KEY=VALUE', many: true, about: 'Label of the volume' },
+    ...CLUSTER_FLAGS,
+    ...WAIT_FLAGS,
+  },
+  examples: [
+    'shoal volume create -d replicated -o size=10G pgdata',
+    'shoal volume create -d ebs.csi.aws.com --required-bytes 20G files',
+    'shoal volume create --from-snapshot files/monday files-copy',
+  ],
+  async run({ engine, flags, rest }) {
+    const name = oneArgument(rest, 'a volume name');
+    const wait = waiter(engine, flags);
+    const source = flags['from-snapshot'];
+    const origin =
+      source === undefined ? undefined : await read(engine, snapshotSourceOf(source).Volume);
+    if (origin?.Options && flags.opt === undefined) {
+      warn(
+        `the driver options of ${origin.Name} are not copied: repeat them with --opt if the driver needs them`,
+      );
+    }
+    const created = await engine.post<VolumeJson>('/volumes/create', {
+      Name: name,
+      Driver: flags.driver ?? origin?.Driver ?? 'local',
+      DriverOpts: pairsOf('--opt', flags.opt),
+      Labels: pairsOf('--label', flags.label),
+      ClusterVolumeSpec: clusterSpecOf(flags, origin && clusterPartOf(origin).Spec),
+    });
+    if (created.ClusterVolume !== undefined) {
+      await wait(created.ClusterVolume.ID, {
+        subject: `the creation of volume ${name}`,
+        isDone: (volume) => volume?.Info !== undefined,
+      });
+    }
+    printLine(created.Name);
+  },
+});
+
+export const inspect = command({
+  name: 'inspect',
+  about: 'Show the details of one or more volumes as JSON',
+  takes: 'VOLUME...',
+  examples: ['shoal volume inspect pgdata'],
+  async run({ engine, rest }) {
+    const names = requireArguments(rest, 'a volume');
+    const json = await Promise.all(names.map((name) => read(engine, name)));
+    printOutput({ format: 'json' }, { json, text: '' });
+  },
+});
+
+export const update = command({
+  name: 'update',
+  about: 'Change the availability or the labels of a cluster volume',
+  takes: 'VOLUME',
+  flags: {
+    ...AVAILABILITY_FLAG,
+    'label-add': { value: 'KEY=VALUE', many: true, about: 'Add or change a label' },
+    'label-rm': { value: 'KEY', many: true, about: 'Remove a label' },
+  },
+  examples: ['shoal volume update --availability drain pgdata'],
+  async run({ engine, flags, rest }) {
+    const name = oneArgument(rest, 'a volume');
+    const { availability = '', 'label-add': added, 'label-rm': removed = [] } = flags;
+    if (availability === '' && added === undefined && removed.length === 0) {
+      throw new UsageError('this command requires --availability, --label-add or --label-rm');
+    }
+    for (let attempt = 1; ; attempt++) {
+      const volume = await read(engine, name);
+      const { ID, Version } = clusterPartOf(volume);
+      const kept = Object.entries(volume.Labels ?? {}).filter(([key]) => !removed.includes(key));
+      const Labels = { ...Object.fromEntries(kept), ...pairsOf('--label-add', added) };
+      try {
+        const body = { Spec: { Availability: availability }, Labels };
+        await engine.put(`${volumePath(ID)}?version=${Version.Index}`, body);
+        return printLine(volume.Name);
+      } catch (error) {
+        const isOutdated =
+          error instanceof EngineError && error.message.includes('out of sequence');
+        if (!isOutdated || attempt === UPDATE_ATTEMPTS) throw error;
+      }
+    }
+  },
+});
+
+export const rm = command({
+  name: 'rm',
+  about: 'Remove one or more volumes and delete their data',
+  takes: 'VOLUME...',
+  flags: {
+    force: {
+      short: 'f',
+      about:
+        'Forget a CSI volume, or a replicated volume whose removal is stuck, without deleting its data',
+    },
+    ...WAIT_FLAGS,
+  },
+  examples: ['shoal volume rm pgdata'],
+  async run({ engine, flags, rest }) {
+    const wait = waiter(engine, flags);
+    for (const name of requireArguments(rest, 'a volume')) {
+      const id = (await read(engine, name)).ClusterVolume?.ID;
+      await engine.remove(`${volumePath(id ?? name)}${flags.force ? '?force=1' : ''}`);
+      if (id !== undefined) {
+        await wait(id, {
+          subject: `the removal of volume ${name}`,
+          isDone: (volume) => volume === undefined,
+        });
+      }
+      printLine(name);
+    }
+  },
+});
+
+export const expand = command({
+  name: 'expand',
+  about: 'Increase the size of a cluster volume',
+  takes: 'VOLUME SIZE',
+  flags: WAIT_FLAGS,
+  examples: ['shoal volume expand pgdata 20G'],
+  async run({ engine, flags, rest }) {
+    const [name, size] = twoArguments(rest, 'a volume and its new size');
+    const wait = waiter(engine, flags);
+    const RequiredBytes = sizeOf(size);
+    const stored = await engine.post<VolumeJson>(`${volumePath(name)}/expand`, { RequiredBytes });
+    const isDone = await wait(clusterPartOf(stored).ID, {
+      subject: `the expansion of volume ${name}`,
+      isDone: (volume) => volume !== undefined && !volume.Expanding,
+      problemOf: ({ PublishStatus }) => PublishStatus?.find(({ Problem }) => Problem)?.Problem,
+    });
+    printLine(
+      `${isDone ? 'expanded' : 'expanding'} volume ${name} to ${formatExactSize(RequiredBytes)}`,
+    );
+  },
+});
+
+export const detach = command({
+  name: 'detach',
+  about:
+    'Release a CSI volume from a node that is turned off. If the node still runs, the data can be corrupted',
+  takes: 'VOLUME NODE',
+  flags: { timeout: WAIT_FLAGS.timeout },
+  examples: ['shoal volume detach files h2'],
+  async run({ engine, flags, rest }) {
+    const [name, node] = twoArguments(rest, 'a volume and a node');
+    const wait = waiter(engine, flags);
+    const stored = await engine.post<VolumeJson>(`${volumePath(name)}/detach`, { Node: node });
+    const nodeId = await nodeIdOf(engine, node);
+    await wait(clusterPartOf(stored).ID, {
+      subject: `the driver to detach volume ${name}`,
+      isDone: (volume) => !volume?.PublishStatus?.some(({ NodeID }) => NodeID === nodeId),
+      problemOf: ({ PublishStatus }) =>
+        PublishStatus?.find(({ NodeID }) => NodeID === nodeId)?.Problem,
+    });
+    printLine(`detached volume ${name} from ${node}`);
+  },
+});
+
+export const promote = command({
+  name: 'promote',
+  about: "Continue with one node's copy of a replicated volume, even if it lacks the latest writes",
+  takes: 'VOLUME NODE',
+  flags: {
+    'accept-data-loss': { about: 'Confirm the loss of the writes that only the other copy has' },
+  },
+  examples: ['shoal volume promote pgdata h2 --accept-data-loss'],
+  async run({ engine, flags, rest }) {
+    const [name, node] = twoArguments(rest, 'a volume and a node');
+    const body = { Node: node, AcceptDataLoss: flags['accept-data-loss'] === true };
+    await engine.post(`${volumePath(name)}/promote`, body);
+    printLine(`the copy of volume ${name} on ${node} is now the current one`);
+  },
+});
+
+/** A claim can outlive its node, which only its id identifies then. */
+async function nodeIdOf(engine: Engine, node: string): Promise<string> {
+  try {
+    return (await engine.get<NodeJson>(`/nodes/${encodeURIComponent(node)}`)).ID;
+  } catch (error) {
+    if (error instanceof EngineError && error.status === 404) return node;
+    throw error;
+  }
+}
+
+function twoArguments([first, second, ...more]: readonly string[], what: string): [string, string] {
+  if (first !== undefined && second !== undefined && more.length === 0) return [first, second];
+  throw new UsageError(`this command requires exactly two arguments: ${what}`);
+}
