@@ -13,7 +13,7 @@ fi
 
 set -e
 exec >/dev/console 2>&1
-modprobe -a virtio_net loop
+modprobe -a virtio_net loop dm_mod
 # The default route leads to an unused address. eth1 is the control link, which only reaches QEMU.
 ip -batch - <<TEXT
 address add $VM_ADDRESS/24 dev eth0
@@ -22,12 +22,11 @@ route add default via ${VM_ADDRESS%.*}.253
 address add 10.0.2.15/24 dev eth1
 link set eth1 up
 TEXT
-udevadm wait /dev/disk/by-id/virtio-{modules,data}
-mount --mkdir -o ro /dev/disk/by-id/virtio-modules /opt/shoal/node_modules
+mount --mkdir -o ro /dev/vdc /opt/shoal/node_modules
 
 # Killing QEMU loses no write that has reached it. A buffered loop device therefore acts as the disk's volatile write cache.
 # The offset hides the physical volume on the underlying disk from LVM.
-losetup --offset 1M /dev/loop100 /dev/disk/by-id/virtio-data
+losetup --offset 1M /dev/loop100 /dev/vdd
 if [ ! -e /root/prepared ]; then
   vgcreate -q shoal /dev/loop100
   touch /root/prepared

@@ -2,12 +2,14 @@
 # guests.sh COMMAND [ARGUMENT...]
 # Runs Debian VMs (g1, g2, ...) with persistent disks on the switch of a local cluster. The cluster's only other host is the
 # manager h1, which needs no emulation. The guests have no route to other networks. Requires root.
-#   up [COUNT]             Create the manager and COUNT guests (default: 2), and start shoald from this checkout in each
+#   up [COUNT [SETTINGS]]  Create the manager and COUNT guests (default: 2), and start shoald from this checkout in each.
+#                          SETTINGS is the content of the guests' shoald.yaml.
 #   join GUEST...          Join the guests to the cluster as workers
 #   exec GUEST SCRIPT      Run a bash script in a guest, also while its link is cut. Standard input is empty.
 #   put GUEST FILE PATH    Copy a file into a guest
 #   api GUEST PATH [ARG]   Call the guest's Engine API. Each ARG is passed to curl in the guest.
 #   sync [GUEST...]        Install this checkout in the guests (default: all guests and the manager), and restart shoald
+#   restart GUEST...       Restart shoald, and wait for its API
 #   cut GUEST...           Cut the power. Writes that were not flushed to the data disk are lost.
 #   boot GUEST...          Boot with the same disks, and wait until the guests accept commands
 #   unplug|plug GUEST      Cut or restore the network link. The guest keeps its carrier.
@@ -75,8 +77,12 @@ pack() {
 
 install() {
   run "$1" 'rm -rf /opt/shoal/{dist,deploy,agent} && tar -C /opt/shoal -x && cp /opt/shoal/deploy/systemd/shoald.service /etc/systemd/system/ &&
-    sync && systemctl daemon-reload' "$dir/shoal.tar"
+    sync' "$dir/shoal.tar"
   [ "${VM_SHOALD:-}" != no ] || return 0
+  restart "$1"
+}
+
+restart() {
   run "$1" 'systemctl restart shoald'
   wait_for_api "$1"
 }
@@ -90,22 +96,19 @@ create() {
 }
 
 boot() {
-  local guest=$dir/$1 number=${1#g} accel=(-accel tcg,tb-size=512) options unit
+  local guest=$dir/$1 number=${1#g} accel=(-accel tcg,tb-size=512) options
   ! is_running "$1" || return 0
   [ "${VM_KVM:-}" = no ] || accel=(-accel kvm "${accel[@]}")
-  # Leave out what is slow under emulation and unrelated to storage. host.sh covers a complete system.
-  options="root=/dev/vda rw console=ttyS0 quiet no_timer_check mitigations=off apparmor=0 audit=0 fsck.mode=skip net.ifnames=0"
-  options+=" cryptomgr.notests init_on_alloc=0 tsc=reliable systemd.unit=basic.target systemd.wants=vm-script.service systemd.hostname=$1"
-  for unit in systemd-networkd.socket lvm2-monitor.service systemd-sysusers.service ldconfig.service systemd-binfmt.service \
-    dev-hugepages.mount sys-kernel-tracing.mount systemd-pstore.service systemd-update-utmp.service; do options+=" systemd.mask=$unit"; done
+  options="console=ttyS0 quiet no_timer_check mitigations=off apparmor=0 audit=0 net.ifnames=0 cryptomgr.notests init_on_alloc=0"
+  options+=" tsc=reliable systemd.unit=basic.target systemd.hostname=$1"
   options+=" systemd.setenv=VM_ADDRESS=$(address "$1") systemd.setenv=VM_SHOALD=${VM_SHOALD:-yes}"
   in_switch nice -n "$((${VM_NICE:-0} - $(nice)))" qemu-system-x86_64 -name "shoal-$name-$1" -nodefaults -display none -daemonize -pidfile "$guest/pid" \
     -M q35,sata=off,smbus=off "${accel[@]}" -cpu Westmere -smp 1 -m "${VM_MEMORY:-1536M}" \
-    -kernel "$image/vmlinuz" -initrd "$image/initrd" -append "$options" \
+    -kernel "$image/vmlinuz" -initrd "$dir/initrd" -append "$options" \
     -drive "file=$guest/root,format=qcow2,if=none,id=root,cache.no-flush=on" -device virtio-blk-pci,drive=root \
-    -drive "file=$dir/script,format=raw,if=none,id=script,readonly=on" -device virtio-blk-pci,drive=script,serial=script \
-    -drive "file=$dir/modules,format=raw,if=none,id=modules,readonly=on" -device virtio-blk-pci,drive=modules,serial=modules \
-    -drive "file=$guest/data,format=raw,if=none,id=data,cache.no-flush=on,werror=report" -device virtio-blk-pci,drive=data,serial=data \
+    -drive "file=$dir/script,format=raw,if=none,id=script,readonly=on" -device virtio-blk-pci,drive=script \
+    -drive "file=$dir/modules,format=raw,if=none,id=modules,readonly=on" -device virtio-blk-pci,drive=modules \
+    -drive "file=$guest/data,format=raw,if=none,id=data,cache.no-flush=on,werror=report" -device virtio-blk-pci,drive=data \
     -netdev "tap,id=lan,ifname=$1,script=no,downscript=no" -device "virtio-net-pci,netdev=lan,romfile=,mac=52:54:00:00:01:0$number" \
     -netdev "user,id=control,restrict=on,ipv6=off,hostfwd=tcp:127.0.0.1:700$number-:7000" -device virtio-net-pci,netdev=control,romfile= \
     -device virtio-rng-pci -serial "file:$guest/console" -monitor "tcp:127.0.0.1:710$number,server=on,wait=off" </dev/null
@@ -140,10 +143,16 @@ up() {
   cluster up --hosts 1 --managers 1 >/dev/null
   mke2fs -q -t ext4 -O ^has_journal -m 0 -d "$root/node_modules" "$dir/modules" 2G >/dev/null
   tar -C "$here" --transform s/guest-boot/guest/ -cf "$dir/script" guest-boot.sh
+  # The kernel unpacks concatenated archives in order, if each is aligned to four bytes.
+  cp "$image/initrd" "$dir/initrd"
+  truncate -s %4 "$dir/initrd"
+  cp "$here/guest-init.sh" "$dir/init"
+  (cd "$dir" && echo init | busybox cpio -o -H newc >>initrd)
   for guest in $(seq -f g%g "$1"); do create "$guest"; done
   each boot $(guests) &
   pack
   wait $!
+  [ -z "$2" ] || for guest in $(guests); do run "$guest" "mkdir -p /etc/shoal && echo $(printf %q "$2") >/etc/shoal/shoald.yaml"; done
   each install $(guests)
 }
 
@@ -156,7 +165,7 @@ down() {
 command=${1:-help}; shift || true
 case $command in exec | put | api | unplug | plug | fail-disk | drop-flushes) known "${1:-}" ;; esac
 case $command in
-up) up "${1:-2}" ;;
+up) up "${1:-2}" "${2:-}" ;;
 join) each join "$@" ;;
 exec) run "$1" "${*:2}" ;;
 put) run "$1" "cat >$(printf %q "$3")" "$2" ;;
@@ -165,6 +174,7 @@ sync)
   pack
   [ $# -gt 0 ] || { cluster restart --host h1 --root "$root" >/dev/null; set -- $(guests); }
   each install "$@" ;;
+restart) each restart "$@" ;;
 cut) each cut_power "$@" ;;
 boot) each boot "$@" ;;
 unplug) in_switch ip link set "$1" nomaster ;;

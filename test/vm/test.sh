@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # npm run test:vm [-- SUITE... SCRIPT...]
-# Runs the given scripts on the given Debian releases. By default, runs host, firewalls and package on Debian 12 and 13.
+# Runs the given scripts on the given Debian releases. By default, runs host, firewalls and package on Debian 12 and 13,
+# and replicated on Debian 12.
 # The last line is "N passed, N failed".
 set -uo pipefail
 cd "$(dirname "$0")/../.."
@@ -8,12 +9,12 @@ suites=() scripts=()
 for word in "$@"; do
   case $word in
   bookworm | trixie | sid) suites+=("$word") ;;
-  host | firewalls | package) scripts+=("$word") ;;
-  *) echo "test:vm: unknown \"$word\": use bookworm, trixie or sid, and host, firewalls or package" >&2; exit 2 ;;
+  host | firewalls | package | replicated) scripts+=("$word") ;;
+  *) echo "test:vm: unknown \"$word\": use bookworm, trixie or sid, and host, firewalls, package or replicated" >&2; exit 2 ;;
   esac
 done
 [ ${#suites[@]} -gt 0 ] || suites=(bookworm trixie)
-[ ${#scripts[@]} -gt 0 ] || scripts=(host firewalls package)
+[ ${#scripts[@]} -gt 0 ] || scripts=(host firewalls package replicated)
 bash deploy/setup.sh || exit 1
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
@@ -24,8 +25,20 @@ if [[ " ${scripts[*]} " == *' package '* ]]; then
   SHOAL_DEB_COMPRESSION=gzip bash deploy/debian/build.sh "$(dpkg --print-architecture)" "$work/deb" >/dev/null || exit 1
   mv "$work"/deb/*.deb "$work/shoal.deb"
 fi
+replicated() { # replicated SUITE ARGUMENT...
+  echo "== $1: replicated ${*:2}"
+  VM_SUITE=$1 node_modules/.bin/node test/vm/replicated/main.ts "${@:2}" | tee -a "$lines" || grep -q '^FAIL ' "$lines" ||
+    echo "FAIL  $1: the guests did not start" | tee -a "$lines"
+}
 for suite in "${suites[@]}"; do
   for script in "${scripts[@]}"; do
+    if [ "$script" = replicated ]; then
+      # The scenario is long, so it only runs on the first release.
+      [ "$suite" = "${suites[0]}" ] || continue
+      replicated "$suite" --backing lvm
+      replicated "$suite" --backing files --cuts 1 power-cut grow
+      continue
+    fi
     echo "== $suite: $script"
     package=(); [ "$script" != package ] || package=("$work/shoal.deb")
     test/vm/run.sh --suite "$suite" --timeout 7200 "test/vm/$script.sh" "${files[@]}" "${package[@]}" | tee -a "$lines"

@@ -1,0 +1,106 @@
+/**
+ * `main.ts [--backing lvm|files] [--cuts N] [--heartbeat DURATION] [--keep] [--reuse] [STEP...]`
+ * Runs PostgreSQL on a replicated volume through failures. See ../README.md. Prints one line per step, and stops at the
+ * first failure.
+ */
+import assert from 'node:assert/strict';
+import { loadavg } from 'node:os';
+import { parseArgs } from 'node:util';
+import { messageOf } from '../../../shared/errors.ts';
+import { Cluster, guests, POSTGRES_IMAGE, SERVICE, VOLUME } from './cluster.ts';
+import { STEPS } from './steps.ts';
+import { waitFor } from './wait-for.ts';
+import { WriteLoad } from './write-load.ts';
+
+const PORT = 5432;
+const CREATE_VOLUME = ['volume', 'create', '-d', 'replicated', '--opt', 'size=256M', VOLUME];
+
+const { values, positionals } = parseArgs({
+  allowPositionals: true,
+  options: {
+    backing: { type: 'string', default: 'lvm' },
+    cuts: { type: 'string', default: '10' },
+    heartbeat: { type: 'string', default: '3s' },
+    keep: { type: 'boolean', default: false },
+    reuse: { type: 'boolean', default: false },
+  },
+});
+const { backing } = values;
+if (backing !== 'lvm' && backing !== 'files') throw new RangeError('--backing takes lvm or files');
+if (!/^[1-9]\d{0,2}$/.test(values.cuts)) throw new RangeError('--cuts takes 1 to 999');
+const steps = (positionals.length > 0 ? positionals : Object.keys(STEPS)).flatMap((name) => {
+  const [, step] = Object.entries(STEPS).find(([known]) => known === name) ?? [];
+  if (step === undefined) throw new RangeError(`the steps are: ${Object.keys(STEPS).join(', ')}`);
+  return Array.from({ length: name === 'power-cut' ? Number(values.cuts) : 1 }, () => ({
+    name,
+    step,
+  }));
+});
+
+/** Runs a step and prints its result. */
+async function check(name: string, step: () => Promise<string>): Promise<void> {
+  const stamp = () => `[${Math.round(process.uptime())} s, load ${loadavg()[0]?.toFixed(1)}]`;
+  try {
+    const result = await step();
+    console.log(`ok    ${stamp()} ${name}: ${result}`);
+  } catch (error) {
+    console.log(`FAIL  ${stamp()} ${name}: ${messageOf(error)}`);
+    throw error;
+  }
+}
+
+async function deploy(cluster: Cluster): Promise<void> {
+  // Without KVM, a busy guest delays its heartbeats by more than the default period allows.
+  await cluster.docker('swarm', 'update', '--dispatcher-heartbeat', values.heartbeat);
+  await check('a host without the module is refused', async () => {
+    await guests('join', 'g1');
+    const message = await cluster.docker(...CREATE_VOLUME).then(() => 'created', messageOf);
+    assert.match(message, /h1.*install/s);
+    return message;
+  });
+  await check('create', async () => {
+    await guests('join', 'g2');
+    // A node reports its storage shortly after it has joined.
+    await waitFor('the volume', () => cluster.docker(...CREATE_VOLUME));
+    const mount = `src=${VOLUME},dst=/var/lib/postgresql/data`;
+    const flags = ['--name', SERVICE, '--mount', mount, '--publish', `${PORT}:${PORT}`];
+    await cluster.docker('service', 'create', '-d', '--no-resolve-image', ...flags, POSTGRES_IMAGE);
+    return `backed by ${backing}`;
+  });
+}
+
+async function runSteps(cluster: Cluster, load: WriteLoad): Promise<void> {
+  await check('PostgreSQL commits', async () => {
+    await load.resumed();
+    return `on ${await cluster.healthy()}`;
+  });
+  for (const { name, step } of steps) {
+    await check(name, async () => {
+      const result = await step({ cluster, load, primary: await cluster.healthy() });
+      await cluster.healthy();
+      await load.resumed();
+      assert.deepEqual(await load.missing(), [], 'acknowledged commits are missing');
+      return `${result}; ${load.commits.length} commits verified`;
+    });
+  }
+}
+
+const tearDown = async () => values.keep || (await guests('down'));
+for (const signal of ['SIGINT', 'SIGTERM']) {
+  process.once(signal, () => tearDown().finally(() => process.exit(130)));
+}
+
+let cluster: Cluster | undefined;
+let load: WriteLoad | undefined;
+try {
+  cluster = values.reuse ? await Cluster.open() : await Cluster.create(backing);
+  if (!values.reuse) await deploy(cluster);
+  load = new WriteLoad(cluster.address, PORT);
+  await runSteps(cluster, load);
+} catch (error) {
+  console.error((await cluster?.diagnostics()) ?? error);
+  process.exitCode = 1;
+} finally {
+  await load?.stop();
+  await tearDown();
+}

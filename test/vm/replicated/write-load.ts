@@ -1,0 +1,99 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { messageOf } from '../../../shared/errors.ts';
+import { PostgresConnection } from './postgres.ts';
+import { waitFor } from './wait-for.ts';
+
+/** A host that has lost power resets no connection, so the client has to time out. */
+const WRITE_TIMEOUT_MS = 4_000;
+const READ_TIMEOUT_MS = 60_000;
+const COMMIT_PAUSE_MS = 20;
+const RECONNECT_PAUSE_MS = 500;
+
+interface Commit {
+  readonly id: number;
+  readonly sentMs: number;
+  readonly acknowledgedMs: number;
+}
+
+/** Commits one row after another from outside the guests, and records each commit that PostgreSQL acknowledges. */
+export class WriteLoad {
+  commits: Commit[] = [];
+  readonly #host: string;
+  readonly #port: number;
+  readonly #running: Promise<void>;
+  /** Starts at the current time, so that a run on a reused cluster repeats no id. */
+  #nextId = Date.now() * 1_000;
+  #lastError = '';
+  #isStopped = false;
+
+  constructor(host: string, port: number) {
+    this.#host = host;
+    this.#port = port;
+    this.#running = this.#run();
+  }
+
+  /** Waits for `count` commits that were sent after `sinceMs`, and returns the seconds until the first one. */
+  async resumed(sinceMs = performance.now(), count = 20): Promise<number> {
+    const first = await waitFor(`${count} commits`, async () => {
+      const later = this.commits.filter(({ sentMs }) => sentMs > sinceMs);
+      if (later.length < count) throw new Error(this.#lastError);
+      return later[0];
+    });
+    return (first.acknowledgedMs - sinceMs) / 1_000;
+  }
+
+  /** Returns the longest time between two commits since `sinceMs`, in seconds. */
+  longestPause(sinceMs: number): number {
+    let previousMs = sinceMs;
+    let longestMs = 0;
+    for (const { acknowledgedMs } of this.commits) {
+      if (acknowledgedMs < sinceMs) continue;
+      longestMs = Math.max(longestMs, acknowledgedMs - previousMs);
+      previousMs = acknowledgedMs;
+    }
+    return longestMs / 1_000;
+  }
+
+  /** Returns the ids of the acknowledged commits that the database does not have. */
+  async missing(): Promise<number[]> {
+    const ids = this.commits.map(({ id }) => id);
+    const connection = await PostgresConnection.open(this.#host, this.#port, READ_TIMEOUT_MS);
+    const stored = new Set(await connection.query('SELECT id FROM commits'));
+    connection.close();
+    return ids.filter((id) => !stored.has(String(id)));
+  }
+
+  /** Removes commits whose loss was expected. */
+  forget(ids: readonly number[]): void {
+    this.commits = this.commits.filter(({ id }) => !ids.includes(id));
+  }
+
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    await this.#running;
+  }
+
+  async #run(): Promise<void> {
+    while (!this.#isStopped) {
+      try {
+        await this.#write();
+      } catch (error) {
+        this.#lastError = messageOf(error);
+        await sleep(RECONNECT_PAUSE_MS);
+      }
+    }
+  }
+
+  async #write(): Promise<void> {
+    const connection = await PostgresConnection.open(this.#host, this.#port, WRITE_TIMEOUT_MS);
+    await connection.query('CREATE TABLE IF NOT EXISTS commits (id bigint PRIMARY KEY)');
+    while (!this.#isStopped) {
+      const id = this.#nextId++;
+      const sentMs = performance.now();
+      await connection.query(`INSERT INTO commits VALUES (${id})`);
+      this.commits.push({ id, sentMs, acknowledgedMs: performance.now() });
+      await sleep(COMMIT_PAUSE_MS);
+    }
+    connection.close();
+  }
+}
