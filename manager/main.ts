@@ -51,6 +51,8 @@ import { joinAt } from './startup/io/join.ts';
 import { prepareRaftStart } from './startup/io/raft-start.ts';
 import { Store } from './store/store.ts';
 import { StoreWriter } from './store/writer.ts';
+import { distrustRecords } from './volumes/replicated/recovery.ts';
+import { runReplication } from './volumes/replicated/runner.ts';
 
 /**
  * Time for which a removed member keeps responding to Raft messages. The leader that removed the member can fail before
@@ -167,6 +169,9 @@ async function main(): Promise<void> {
     .catch((error) => {
       log.warn('starting without a Raft leader', { error: messageOf(error) });
     });
+  if (start.mode.kind === 'force-new') {
+    await distrustRecords({ store, writer, consensus, clock: systemClock }, stop.signal);
+  }
   const logLock = new LogLock(
     { store, consensus, clock: systemClock },
     {
@@ -219,6 +224,7 @@ async function main(): Promise<void> {
       { name: 'orchestrator', run: (signal) => runOrchestrator(deps, signal) },
       { name: 'cron', run: (signal) => runCron(deps, signal) },
       { name: 'scheduler', run: (signal) => runScheduler(deps, signal) },
+      { name: 'replication', run: (signal) => runReplication(deps, signal) },
       { name: 'rebalancer', run: (signal) => runRebalancer(deps, signal) },
       {
         name: 'host-pool',

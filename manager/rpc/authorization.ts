@@ -47,6 +47,7 @@ export const ACCESS: Readonly<Record<MethodPath, readonly CallerKind[]>> = {
   '/shoal.v1.Dispatcher/GetDriverSecret': NODES, // Only for the node's own tasks.
   '/shoal.v1.Dispatcher/ReportVolume': NODES, // Only for the node's own claims.
   '/shoal.v1.Dispatcher/RenewVolumeLeases': NODES,
+  '/shoal.v1.Dispatcher/ProposeReplication': NODES, // Only for the node's own copies.
 
   '/shoal.v1.Control/Get': ADMINISTRATORS,
   '/shoal.v1.Control/List': ADMINISTRATORS,

@@ -8,6 +8,7 @@ import { bootstrapObjects } from '../control/bootstrap.ts';
 import { restoredObjects } from '../control/restored.ts';
 import type { ConsensusStart } from '../raft/io/start.ts';
 import type { Store } from '../store/store.ts';
+import { distrustActions } from '../volumes/replicated/recovery.ts';
 
 export type InitialStateDeps = Readonly<{ store: Store; clock: Clock; random: Random }>;
 
@@ -42,7 +43,10 @@ export function restoreCluster(
     chunks.map((chunk) => Buffer.from(chunk, 'base64')),
   );
   const raftId = newId(random);
-  apply(deps, index + 1, restoredObjects(store, start, raftId, hostname));
+  apply(deps, index + 1, [
+    ...restoredObjects(store, start, raftId, hostname),
+    ...distrustActions(store, deps.clock.now()),
+  ]);
   return { kind: 'bootstrap', member: memberOf(start, raftId), index: index + 1 };
 }
 

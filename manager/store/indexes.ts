@@ -2,6 +2,7 @@ import { NodeRole, type Service } from '../../shared/gen/shoal/v1/objects.ts';
 import { routeSecrets } from '../../shared/model/http/routes.ts';
 import { portKey } from '../../shared/model/network/port-key.ts';
 import { clusterMounts } from '../../shared/model/volume/cluster-mounts.ts';
+import { holdersOf } from '../../shared/replication/record.ts';
 import { claimedRoutes, routeDomainKeys, routeKeys } from './route-keys.ts';
 import type { IndexNames, TableName, Tables } from './types.ts';
 
@@ -49,7 +50,7 @@ export const INDEXES: {
     group: ({ spec }) => (spec?.group ? [spec.group] : []),
     driver: ({ spec }) => (spec?.driver ? [spec.driver] : []),
     secret: ({ spec }) => spec?.secrets.map(({ secret }) => secret) ?? [],
-    copy: ({ replication }) => replication?.copies ?? [],
+    copy: ({ replication }) => (replication ? holdersOf(replication) : []),
   },
   claim: { volume: ({ volumeId }) => [volumeId], node: ({ nodeId }) => [nodeId] },
 };

@@ -176,8 +176,8 @@ function repair({ nodeId, record, observed }: Situation, resource: Resource): Ac
 function grow({ nodeId, record, observed }: Situation, resource: Resource): Action | undefined {
   if (resource.disk === 'Diskless') return undefined;
   if (observed.backingBytes < record.sizeBytes) return { command: 'extend' };
-  if (record.capacityBytes >= record.sizeBytes) return undefined;
   if (!record.extended.includes(nodeId)) return { ask: 'extended' };
+  if (record.capacityBytes >= record.sizeBytes) return undefined;
   const inSync = resource.disk === 'UpToDate' && resource.peerDisk === 'UpToDate';
   const allExtended = record.copies.every((id) => record.extended.includes(id));
   return observed.mounted && inSync && allExtended

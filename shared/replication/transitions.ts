@@ -77,7 +77,7 @@ const TRANSITIONS: Readonly<Record<Proposal, Transition>> = {
   },
   formatted(record, nodeId) {
     if (record.formatted || !isWriter(record, nodeId)) return NOT_WRITER;
-    return { formatted: true, current: [nodeId] };
+    return { formatted: true, current: [nodeId], capacityBytes: record.sizeBytes };
   },
   forced: (record, nodeId) =>
     record.forced === nodeId ? { forced: '' } : 'the node has no override to apply',

@@ -13,6 +13,7 @@ import type { LogBroker } from '../../logs/broker.ts';
 import type { Consensus } from '../../raft/client/consensus.ts';
 import type { WatchableStore, Writer } from '../../store/types.ts';
 import { renewLeases, reportVolume } from '../../volumes/node-calls.ts';
+import { proposeReplication } from '../../volumes/replicated/proposals.ts';
 import type { Methods } from './methods.ts';
 
 /**
@@ -35,6 +36,7 @@ export const DISPATCHER_ON_SERVER = {
   getDriverSecret: DispatcherService.getDriverSecret,
   checkInbound: DispatcherService.checkInbound,
   reportVolume: DispatcherService.reportVolume,
+  proposeReplication: DispatcherService.proposeReplication,
   renewVolumeLeases: DispatcherService.renewVolumeLeases,
 } as const;
 
@@ -112,6 +114,11 @@ export function dispatcherHandlers(methods: Methods, deps: DispatcherHandlerDeps
         await reportVolume(deps, nodeId, report, signal);
         return {};
       }),
+    ),
+    proposeReplication: handleUnary(
+      methods.onLeader(DispatcherService.proposeReplication, (proposal, signal, { nodeId }) =>
+        proposeReplication(deps, nodeId, proposal, signal),
+      ),
     ),
     renewVolumeLeases: handleUnary(
       methods.here(DispatcherService.renewVolumeLeases.path, (_request, signal, { nodeId }) =>

@@ -36,6 +36,7 @@ const EXPECTED: Readonly<Record<string, string>> = {
   'Dispatcher/LocateImage': '                         no  yes yes yes',
   'Dispatcher/CheckInbound': '                        no  yes yes yes',
   'Dispatcher/ReportVolume': '                        no  yes yes yes',
+  'Dispatcher/ProposeReplication': '                  no  yes yes yes',
   'Dispatcher/RenewVolumeLeases': '                   no  yes yes yes',
   'Dispatcher/GetDriverSecret': '                     no  yes yes yes',
   'Control/Get': '                                    no  no  yes yes',

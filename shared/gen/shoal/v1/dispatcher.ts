@@ -34,6 +34,7 @@ import {
   Volume,
   VolumeClaim,
 } from "./objects.ts";
+import { ReplicationProposal, ReplicationVerdict } from "./replication.ts";
 import { TaskStatusChange } from "./store.ts";
 
 export interface VolumeReport {
@@ -4708,6 +4709,16 @@ export const DispatcherService = {
     responseSerialize: (value: VolumeLeases): Buffer => Buffer.from(VolumeLeases.encode(value).finish()),
     responseDeserialize: (value: Buffer): VolumeLeases => VolumeLeases.decode(value),
   },
+  /** Proposes a change to a replicated volume of which the calling node holds a copy. */
+  proposeReplication: {
+    path: "/shoal.v1.Dispatcher/ProposeReplication" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: ReplicationProposal): Buffer => Buffer.from(ReplicationProposal.encode(value).finish()),
+    requestDeserialize: (value: Buffer): ReplicationProposal => ReplicationProposal.decode(value),
+    responseSerialize: (value: ReplicationVerdict): Buffer => Buffer.from(ReplicationVerdict.encode(value).finish()),
+    responseDeserialize: (value: Buffer): ReplicationVerdict => ReplicationVerdict.decode(value),
+  },
 } as const;
 
 export interface DispatcherServer extends UntypedServiceImplementation {
@@ -4738,6 +4749,8 @@ export interface DispatcherServer extends UntypedServiceImplementation {
   reportVolume: handleUnaryCall<VolumeReport, VolumeReportResponse>;
   /** Renews the leases of the calling node's claims. The response reflects every commit that preceded the request. */
   renewVolumeLeases: handleUnaryCall<VolumeLeaseRequest, VolumeLeases>;
+  /** Proposes a change to a replicated volume of which the calling node holds a copy. */
+  proposeReplication: handleUnaryCall<ReplicationProposal, ReplicationVerdict>;
 }
 
 export interface DispatcherClient extends Client {
@@ -4896,6 +4909,22 @@ export interface DispatcherClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: VolumeLeases) => void,
+  ): ClientUnaryCall;
+  /** Proposes a change to a replicated volume of which the calling node holds a copy. */
+  proposeReplication(
+    request: ReplicationProposal,
+    callback: (error: ServiceError | null, response: ReplicationVerdict) => void,
+  ): ClientUnaryCall;
+  proposeReplication(
+    request: ReplicationProposal,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: ReplicationVerdict) => void,
+  ): ClientUnaryCall;
+  proposeReplication(
+    request: ReplicationProposal,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: ReplicationVerdict) => void,
   ): ClientUnaryCall;
 }
 

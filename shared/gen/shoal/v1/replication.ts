@@ -43,6 +43,8 @@ export interface Replication {
   addresses: { [key: string]: string };
   /** The last error that each node has reported. A change does not increment `epoch`. */
   errors: { [key: string]: string };
+  /** True if the link runs through WireGuard. It never changes back to false. */
+  encrypted: boolean;
 }
 
 export interface Replication_AddressesEntry {
@@ -60,6 +62,8 @@ export interface ReplicationSupport {
   /** Why it cannot, as a message for the administrator. Empty if it can. */
   problem: string;
   freeBytes: number;
+  /** True if the node can encrypt the link with WireGuard. */
+  wireguard: boolean;
 }
 
 /** A change that the calling node proposes. See shared/replication/README.md. */
@@ -104,6 +108,7 @@ function createBaseReplication(): Replication {
     capacityBytes: 0,
     addresses: {},
     errors: {},
+    encrypted: false,
   };
 }
 
@@ -169,6 +174,9 @@ export const Replication: MessageFns<Replication> = {
     globalThis.Object.entries(message.errors).forEach(([key, value]: [string, string]) => {
       Replication_ErrorsEntry.encode({ key: key as any, value }, writer.uint32(162).fork()).join();
     });
+    if (message.encrypted !== false) {
+      writer.uint32(168).bool(message.encrypted);
+    }
     return writer;
   },
 
@@ -351,6 +359,14 @@ export const Replication: MessageFns<Replication> = {
             }
             continue;
           }
+          case 21: {
+            if (tag !== 168) {
+              break;
+            }
+
+            message.encrypted = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -404,6 +420,7 @@ export const Replication: MessageFns<Replication> = {
       },
       {},
     );
+    message.encrypted = object.encrypted ?? false;
     return message;
   },
 };
@@ -543,7 +560,7 @@ export const Replication_ErrorsEntry: MessageFns<Replication_ErrorsEntry> = {
 };
 
 function createBaseReplicationSupport(): ReplicationSupport {
-  return { problem: "", freeBytes: 0 };
+  return { problem: "", freeBytes: 0, wireguard: false };
 }
 
 export const ReplicationSupport: MessageFns<ReplicationSupport> = {
@@ -553,6 +570,9 @@ export const ReplicationSupport: MessageFns<ReplicationSupport> = {
     }
     if (message.freeBytes !== 0) {
       writer.uint32(16).int64(message.freeBytes);
+    }
+    if (message.wireguard !== false) {
+      writer.uint32(24).bool(message.wireguard);
     }
     return writer;
   },
@@ -586,6 +606,14 @@ export const ReplicationSupport: MessageFns<ReplicationSupport> = {
             message.freeBytes = longToNumber(reader.int64());
             continue;
           }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.wireguard = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -605,6 +633,7 @@ export const ReplicationSupport: MessageFns<ReplicationSupport> = {
     const message = createBaseReplicationSupport();
     message.problem = object.problem ?? "";
     message.freeBytes = object.freeBytes ?? 0;
+    message.wireguard = object.wireguard ?? false;
     return message;
   },
 };

@@ -44,6 +44,7 @@ async function start(t: ExecutionContext) {
       return AttachNetworkResponse.fromPartial({ addresses: ['10.0.1.2/24'] });
     }),
     detachNetwork: handleUnary(async () => ({})),
+    proposeReplication: handleUnary(() => ({ accepted: false, reason: '' })),
     reportVolume: handleUnary(() => ({})),
     renewVolumeLeases: handleUnary(() => ({ leases: [] })),
     matchVolumeNames: handleUnary(() => ({ names: [] })),
