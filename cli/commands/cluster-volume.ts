@@ -26,18 +26,17 @@ export const create = command({
   takes: 'VOLUME',
   flags: {
     driver: {
-      short: 'd',
       value: 'DRIVER',
       about: 'local (default), replicated, a CSI driver or a volume plugin',
     },
-    opt: { short: 'o', value: 'KEY=VALUE', many: true, about: 'Option for the driver' },
-    label: { value: 'KEY=VALUE', many: true, about: 'Label of the volume' },
+    opt: { value: 'KEY=VALUE', many: true, about: 'Option for the driver' },
+    label: { short: 'l', value: 'KEY=VALUE', many: true, about: 'Label of the volume' },
     ...CLUSTER_FLAGS,
     ...WAIT_FLAGS,
   },
   examples: [
-    'shoal volume create -d replicated -o size=10G pgdata',
-    'shoal volume create -d ebs.csi.aws.com --required-bytes 20G files',
+    'shoal volume create --driver replicated --opt size=10G pgdata',
+    'shoal volume create --driver ebs.csi.aws.com --required-bytes 20G files',
     'shoal volume create --from-snapshot files/monday files-copy',
   ],
   async run({ engine, flags, rest }) {
@@ -120,7 +119,6 @@ export const rm = command({
   takes: 'VOLUME...',
   flags: {
     force: {
-      short: 'f',
       about:
         'Forget a CSI volume, or a replicated volume whose removal is stuck, without deleting its data',
     },

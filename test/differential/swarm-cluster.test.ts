@@ -78,6 +78,36 @@ compare('a new cluster and its node match Docker', async (engine) => {
   }
 });
 
+compare('a cluster volume without a running driver matches Docker', async (engine) => {
+  const ClusterVolumeSpec = {
+    Group: 'g',
+    AccessMode: { Scope: 'multi', Sharing: 'all', MountVolume: { FsType: 'xfs' } },
+    AccessibilityRequirements: { Requisite: [{ Segments: { zone: 'a' } }] },
+    CapacityRange: { RequiredBytes: 1024, LimitBytes: 2048 },
+  };
+  const body = { Name: 'data', Driver: 'disk', DriverOpts: { a: 'b' }, ClusterVolumeSpec };
+  await engine.observe('cluster-volume', 'POST /volumes/create', { body });
+  const { ID, Version } = (await engine.request('GET /volumes/data')).body.ClusterVolume;
+  const update = `PUT /volumes/${ID}?version=${Version.Index}`;
+  const paused = { Spec: { Availability: 'pause' } };
+  await engine.observe('cluster-volume-update', update, { body: paused, label: 'pause' });
+  await engine.observe('cluster-volume', 'GET /volumes/data');
+  const typeless = { ...body, Name: 'other', ClusterVolumeSpec: { AccessMode: {} } };
+  for (const [label, line, given] of [
+    ['taken', 'POST /volumes/create', body],
+    ['no name', 'POST /volumes/create', { ...body, Name: '' }],
+    ['no type', 'POST /volumes/create', typeless],
+    ['old version', update, paused],
+    ['no version', 'PUT /volumes/data', paused],
+    ['update missing', 'PUT /volumes/missing?version=1', paused],
+    ['inspect missing', 'GET /volumes/missing'],
+    ['remove missing', 'DELETE /volumes/missing'],
+  ] as const) {
+    await engine.observe('cluster-volume-error', line, { body: given, label });
+  }
+  await engine.observe('cluster-volume-remove', 'DELETE /volumes/data?force=1');
+});
+
 for (const kind of ['secret', 'config']) {
   compare(`a ${kind} matches Docker from creation to removal`, async (engine) => {
     const since = await eventTime();
@@ -172,7 +202,7 @@ compare('a stack with every Compose key, and every list filter, match Docker', a
 
 if (IS_FULL_RUN) {
   compare('each row of the flag tables succeeds or fails as in Docker', async (engine) => {
-    // Shoal lacks cluster volumes, and the other rows of volumes belong to the host.
+    // Volumes have scenarios of their own.
     await observeRows(
       engine,
       OBJECTS.filter(([command]) => !command.startsWith('volume')),

@@ -49,8 +49,9 @@ async function readVolumes(
   const { Volumes: unused } = await engine.get<VolumesResponse>('/volumes', { dangling: ['true'] });
   const free = new Set((unused ?? []).map(({ Name }) => Name));
   const found = new Map<string, ShoalVolume>();
-  for (const { Name, Labels, Driver, Options, CreatedAt: createdAt } of all ?? []) {
-    if (!names.has(Name)) continue;
+  for (const { Name, Labels, Driver, Options, CreatedAt: createdAt, ClusterVolume } of all ?? []) {
+    // A cluster volume is not a copy of the Docker volume. Creating the copy then fails because the name is taken.
+    if (!names.has(Name) || ClusterVolume !== undefined) continue;
     const isDirectory = Driver === 'local' && Object.keys(Options ?? {}).length === 0;
     const isEmpty = isDirectory && (await hasNoFiles(engine, Name));
     found.set(Name, { labels: Labels ?? {}, isEmpty, isUsed: !free.has(Name), createdAt });

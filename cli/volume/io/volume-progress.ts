@@ -9,7 +9,7 @@ import { warn } from '../../output/io/output.ts';
 const POLL_MS = 250;
 
 export const WAIT_FLAGS = {
-  detach: { about: 'Exit once the request is stored, without waiting for the driver' },
+  detach: { short: 'd', about: 'Exit once the request is stored, without waiting for the driver' },
   timeout: { value: 'DURATION', about: 'Maximum time to wait for the driver (default: 2m)' },
 } as const satisfies Flags;
 

@@ -207,7 +207,7 @@ for (const [line, message] of [
   ],
   [
     'node ls -d',
-    'unknown flag -d for "shoal node ls": it is a flag of "service create" and "service scale" and "service update" and "service abort" and "service rebalance" and "service run-now" and "stack deploy" and "exec"',
+    'unknown flag -d for "shoal node ls": it is a flag of "service create" and "service scale" and "service update" and "service abort" and "service rebalance" and "service run-now" and "stack deploy" and "exec" and "volume create" and "volume rm" and "volume expand" and "volume snapshot"',
   ],
   ['node ls --zebra', 'unknown flag --zebra: see "shoal node ls --help"'],
   ['--zebra node ls', 'unknown flag --zebra: see "shoal node ls --help"'],
@@ -275,4 +275,17 @@ test('a usage error exits with code 2, and an invalid flag prints a single line'
     code: 2,
     stderr: 'shoal: this command requires exactly one argument: a service\nSee "shoal --help".\n',
   });
+});
+
+test("no command's flag hides the short form of another command's flag", (t) => {
+  for (const group of COMMANDS.filter((entry) => 'commands' in entry)) {
+    for (const { name, flags = {} } of group.commands) {
+      for (const [long, { short, value }] of Object.entries(flags)) {
+        if (short === undefined) continue;
+        const args = [group.name, name, `-${short}`, ...(value === undefined ? [] : ['x'])];
+        const request = readCommandLine(args, COMMANDS);
+        t.true(request.kind === 'run' && long in request.flags, args.join(' '));
+      }
+    }
+  }
 });

@@ -296,7 +296,7 @@ export const REFUSED: readonly (readonly [flags: string, says: RegExp])[] = [
   ['--env A={{.Nope}}', /cannot expand the variable A: .*Nope/],
   ['--hostname {{.Service.Labels.nope}}', /cannot expand the hostname/],
   ['--mount src={{.Task,dst=/m', /cannot expand the mount \/m/],
-  ['--mount type=cluster,src=group:a,dst=/m', /mount type "cluster"/],
+  ['--mount type=cluster,src=group:,dst=/m', /expected the name of a cluster volume/],
   ['--mount type=npipe,src=a,dst=/m', /mount type "npipe"/],
   [`--mount type=image,src=${IMAGE},dst=/m`, /mount type "image"/],
   ['--publish 80 --endpoint-mode dnsrr', /can't be used with dnsrr/],
