@@ -27,7 +27,7 @@ export type Subject = Readonly<{
   kind: string;
   name: string;
   id: string;
-  /** The command that was run in the task's container. */
+  /** The command that was run in the task's container, or the argument of an action on a volume. */
   command?: string;
 }>;
 

@@ -54,6 +54,8 @@ export type AuthorizedControlDeps = Readonly<{
   readListeners?: () => Promise<NodeListeners>;
 }>;
 
+const MAX_ARGUMENT_CHARACTERS = 256;
+
 /** Errors that a manager can return because its replica of the store lags behind the leader's. */
 const STALE_ERRORS = ['permission-denied', 'not-found', 'out-of-sequence'] as const;
 
@@ -127,9 +129,9 @@ export class AuthorizedControl {
         this.#check('change', stored());
         if (isUnsafe) checkPermission(this.#caller, 'change', nameless('cluster'));
       };
-      return await this.#change(name, stored, signal, authorize, () =>
-        this.#deps.control.update(request, signal),
-      );
+      const command = action.$case === 'promote' ? action.value.node : String(action.value);
+      const carryOut = () => this.#deps.control.update(request, signal);
+      return await this.#change(name, stored, signal, authorize, carryOut, command);
     }
     return await this.#change(
       'update',
@@ -148,6 +150,7 @@ export class AuthorizedControl {
       signal,
       () => this.#authorizeRemove(stored(), request.force),
       () => this.#deps.control.remove(request, signal),
+      request.kind === 'volume' && request.force ? '--force' : '',
     );
   }
 
@@ -392,7 +395,7 @@ export class AuthorizedControl {
 
   /**
    * Authorizes, performs and audits a change. A denial is rechecked after a read barrier, because this replica may not
-   * yet have an object that the caller has just created.
+   * yet have an object that the caller has just created. `command` is the action's argument for the audit log.
    */
   async #change<T>(
     action: string,
@@ -400,13 +403,14 @@ export class AuthorizedControl {
     signal: AbortSignal | undefined,
     authorize: () => void,
     carryOut: () => Promise<T>,
+    command = '',
   ): Promise<T> {
     const { store, consensus, audit } = this.#deps;
     // Look up the object's kind, name and id for the audit log first, because that is impossible after a removal.
     let subject = this.#subject(about);
     return await audit.follow(
       this.#caller,
-      () => ({ action, ...subject }),
+      () => ({ action, ...subject, command: command.slice(0, MAX_ARGUMENT_CHARACTERS) }),
       async () => {
         if (this.#caller.way !== 'socket') {
           try {

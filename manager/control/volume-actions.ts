@@ -3,6 +3,7 @@ import { isShoalError, ShoalError } from '../../shared/errors.ts';
 import type { VolumeAction, VolumePromotion } from '../../shared/gen/shoal/v1/control.ts';
 import { NodeState, type Volume } from '../../shared/gen/shoal/v1/objects.ts';
 import { VolumeSnapshot, VolumeSpec } from '../../shared/gen/shoal/v1/storage.ts';
+import type { StoreAction } from '../../shared/gen/shoal/v1/store.ts';
 import { newId } from '../../shared/ids.ts';
 import { claimId, hostnameOf } from '../model/claims.ts';
 import { invalid, precondition } from '../model/errors.ts';
@@ -43,7 +44,7 @@ async function act(
   { kind }: VolumeAction,
   signal: AbortSignal | undefined,
 ): Promise<unknown> {
-  const { store, writer, random } = deps;
+  const { store, writer } = deps;
   switch (kind?.$case) {
     case 'expand':
       return writeVolume(deps, expanded(store, volume, kind.value), signal);
@@ -56,11 +57,11 @@ async function act(
         [requireAction('cluster-volumes'), detachAction(store, volume, kind.value)],
         signal,
       );
-    case 'promote': {
-      const nodeId = promotedNode(store, volume, kind.value);
-      const actions = overrideActions(store, volume, nodeId, random);
-      return writer.write([requireAction('cluster-volumes'), ...actions], signal);
-    }
+    case 'promote':
+      return writer.write(
+        [requireAction('cluster-volumes'), ...promotion(deps, volume, kind.value)],
+        signal,
+      );
     default:
       throw invalid('the volume action is missing or unknown');
   }
@@ -132,11 +133,11 @@ function detachAction(view: ReadView, { id, spec, replication }: Volume, referen
   return updateAction('claim', { ...claim, detachRequested: true });
 }
 
-function promotedNode(
-  view: ReadView,
+function promotion(
+  { store: view, random }: ControlDeps,
   volume: Volume,
   { node, acceptsLoss }: VolumePromotion,
-): string {
+): StoreAction[] {
   const { spec, replication, pendingDelete } = volume;
   if (replication === undefined) throw invalid(`${spec?.name} is not a replicated volume`);
   if (pendingDelete) throw precondition(`volume ${spec?.name} is being removed`);
@@ -144,7 +145,9 @@ function promotedNode(
   const host = hostnameOf(view, id);
   if (!replication.copies.includes(id))
     throw precondition(`node ${host} has no copy of volume ${spec?.name}`);
-  if (acceptsLoss) return id;
+  // A promotion that is not possible is rejected before the user is asked to accept a loss.
+  const actions = overrideActions(view, volume, id, random);
+  if (acceptsLoss) return actions;
   const others = replication.copies
     .filter((each) => each !== id)
     .map((each) => hostnameOf(view, each));

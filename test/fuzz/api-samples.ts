@@ -355,7 +355,27 @@ export const SAMPLES: Readonly<Record<string, readonly Sample[]>> = {
   'POST /build/prune': [{ query: { 'reserved-space': '0', filters: { until: ['24h'] } } }],
 
   'GET /volumes': [filtered({ name: named.name, dangling: ['true'] })],
-  'POST /volumes/create': [{ body: { Name: 'new', Driver: 'local', Labels, DriverOpts: {} } }],
+  'POST /volumes/create': [
+    { body: { Name: 'new', Driver: 'local', Labels, DriverOpts: {} } },
+    { body: { Name: 'mirrored', Driver: 'replicated', DriverOpts: { size: '1G' } } },
+    {
+      body: {
+        Name: 'disk',
+        Driver: 'disk',
+        ClusterVolumeSpec: {
+          Group: 'g',
+          AccessMode: { Scope: 'multi', Sharing: 'all', MountVolume: { MountFlags: ['ro'] } },
+          AccessibilityRequirements: { Requisite: [{ Segments: { zone: 'a' } }] },
+          CapacityRange: { RequiredBytes: 1, LimitBytes: 2 },
+          Availability: 'pause',
+        },
+      },
+    },
+  ],
+  'POST /volumes/{name}/expand': [{ body: { RequiredBytes: 2 } }],
+  'POST /volumes/{name}/snapshots': [{ body: { Name: 'monday' } }],
+  'POST /volumes/{name}/detach': [{ body: { Node: 'h1' } }],
+  'POST /volumes/{name}/promote': [{ body: { Node: 'h1', AcceptDataLoss: true } }],
   'POST /volumes/prune': [filtered({ all: ['true'] })],
   'POST /volumes/{name}/archive': [
     { query: { label: 'tier=front', force: '1' }, archive: 'files' },

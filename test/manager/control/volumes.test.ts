@@ -59,7 +59,12 @@ async function setUp() {
     act: (id: string, kind: Action) => the.control.update(acting(id, kind)),
     addReplicated: (name: string) => {
       const spec = { name, ...REPLICATED, requiredBytes: GIB };
-      const replication = { copies: ['n1', 'n2'], secret: 'link-secret' };
+      const replication = {
+        copies: ['n1', 'n2'],
+        current: ['n2'],
+        formatted: true,
+        secret: 'link-secret',
+      };
       const stored = Volume.fromPartial({ id: `id-${name}`, spec, replication });
       return the.writer.write([createAction('volume', stored)]);
     },
@@ -261,6 +266,8 @@ test('a copy is promoted only after the possible loss is accepted', async (t) =>
     value: { node: 'h1', acceptsLoss: false },
   });
   await t.throwsAsync(unconfirmed, { message: /discards every write that only h2 has/ });
+  await the.act('data', { $case: 'promote', value: { node: 'h1', acceptsLoss: true } });
+  t.like(storedVolume(the, 'data').replication, { primary: 'n1', current: ['n1'] });
 });
 
 test("a team cannot see, mount, change or copy another team's volume", async (t) => {

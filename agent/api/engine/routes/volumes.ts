@@ -173,6 +173,7 @@ async function restore(deps: Deps, call: Call): Promise<Reply> {
       return [key, value.join('=')];
     }),
   );
+  for (const warning of await checkLocalVolumes(deps, [{ name }])) deps.log.warn(warning);
   await deps.volumeArchives.restore(name, decompressed(call.body()), users, call.signal, labels);
   deps.events.publish({
     type: 'volume',
@@ -214,7 +215,9 @@ async function list(deps: Deps, call: Call): Promise<Reply> {
 async function inspect(deps: Deps, call: Call): Promise<Reply> {
   const volume = await clusterVolumeOf(deps, call);
   if (volume !== undefined) return json(await inspectClusterVolume(deps, call, volume));
-  return json(volumeJson(await deps.volumes.get(call.params.name ?? '')));
+  const name = call.params.name ?? '';
+  if (!usesHosts(call.caller)) throw new HttpError(404, `get ${name}: no such volume`);
+  return json(volumeJson(await deps.volumes.get(name)));
 }
 
 async function create(deps: Deps, call: Call): Promise<Reply> {
@@ -260,20 +263,11 @@ async function remove(deps: Deps, call: Call): Promise<Reply> {
   return empty(204);
 }
 
-/**
- * Returns the cluster volume that the request names, or undefined if the request is about a local volume. Throws if the
- * caller is not allowed to use local volumes in that case.
- */
+/** Returns the cluster volume that the request names, or undefined if the request is about a local volume. */
 async function clusterVolumeOf(deps: Deps, call: Call): Promise<Volume | undefined> {
   const name = call.params.name ?? '';
   // A local volume that cannot be read is reported by the operation itself.
   const isLocal = usesHosts(call.caller) && (await hasLocalVolume(deps, name).catch(() => true));
-  const volume =
-    isLocal || call.api < CLUSTER_VOLUMES_API
-      ? undefined
-      : await findClusterVolume(deps, call, name);
-  if (volume === undefined && !usesHosts(call.caller)) {
-    throw new HttpError(404, `get ${name}: no such volume`);
-  }
-  return volume;
+  if (isLocal || call.api < CLUSTER_VOLUMES_API) return undefined;
+  return findClusterVolume(deps, call, name);
 }

@@ -1,11 +1,12 @@
 import anyTest, { type TestFn } from 'ava';
-import { updateAction } from '../../../../manager/store/tables.ts';
+import { createAction, updateAction } from '../../../../manager/store/tables.ts';
 import { type Caller, SOCKET_CALLER } from '../../../../shared/access/caller.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
-import { Node } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { Node, NodeState } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { swarmEvents } from '../../../../shared/model/cluster/swarm-events.ts';
+import { FEATURES } from '../../../../shared/version-gates/table.ts';
 import { EngineHost } from '../../../support/engine-host.ts';
-import { storeObject } from '../../../support/objects.ts';
+import { nodeFixture, storeObject } from '../../../support/objects.ts';
 import { provision, publishOn, storedVolume } from '../../../support/volumes.ts';
 
 const test = anyTest as TestFn<{ host: EngineHost }>;
@@ -34,7 +35,7 @@ async function send(host: EngineHost, request: string, json?: object, caller = S
     signal: new AbortController().signal,
     hold: () => undefined,
   });
-  const text = JSON.stringify(reply);
+  const text = reply.kind === 'text' ? String(reply.body) : JSON.stringify(reply);
   return { status: 'status' in reply ? reply.status : 0, text };
 }
 
@@ -86,6 +87,31 @@ test('a running CSI driver is listed in its node, and needs no cluster spec', as
   t.is((await send(host, 'POST /volumes/create', other)).status, 409);
 });
 
+test('a replicated volume needs two capable nodes, and a plain mount then uses it', async (t) => {
+  const { host } = t.context;
+  const request = { Name: 'pg', Driver: 'replicated', DriverOpts: { size: '1G' } };
+  t.regex((await send(host, 'POST /volumes/create', request)).text, /needs two nodes/);
+  const description = (hostname: string, dataPathAddress: string) => ({
+    hostname,
+    dataPathAddress,
+    features: [...FEATURES],
+    storage: { replication: { freeBytes: 2 ** 33 } },
+  });
+  const nodes = ['10.0.0.8', '10.0.0.9'].map((address, index) =>
+    nodeFixture({
+      description: description(`disk${index}`, address),
+      status: { state: NodeState.READY, address },
+    }),
+  );
+  await host.writer.write(nodes.map((node) => createAction('node', node)));
+  const created = await send(host, 'POST /volumes/create', request);
+  t.is(created.status, 201, created.text);
+  t.false(created.text.includes(storedVolume(host, 'pg').replication?.secret ?? ''));
+  const ContainerSpec = { Image: 'db:1', Mounts: [{ Type: 'volume', Source: 'pg', Target: '/d' }] };
+  await send(host, 'POST /services/create', { Name: 'db', TaskTemplate: { ContainerSpec } });
+  t.regex((await send(host, 'GET /services/db')).text, /DriverConfig.*replicated/);
+});
+
 test('a local volume and a cluster volume cannot share a name on a host', async (t) => {
   const { host } = t.context;
   await send(host, 'POST /volumes/create', { Name: 'here' });
@@ -96,6 +122,7 @@ test('a local volume and a cluster volume cannot share a name on a host', async 
     send(host, 'POST /containers/create', { Image: 'web:1', Cmd: ['x'], HostConfig });
   for (const { text } of [
     await send(host, 'POST /volumes/create', { Name: 'data' }),
+    await send(host, 'POST /volumes/data/archive'),
     await run({ Binds: ['data:/data'] }),
     await run({ Mounts: [{ Type: 'volume', Source: 'data', Target: '/data' }] }),
     await run({ Binds: ['new:/data'], VolumeDriver: 'replicated' }),
@@ -127,7 +154,7 @@ test('a user without the hosts permission has no access to local volumes', async
   t.is((await send(host, 'POST /volumes/create', { Name: 'new' }, user)).status, 403);
   t.notRegex((await send(host, 'GET /volumes', {}, user)).text, /here/);
   t.is((await send(host, 'GET /volumes/here', {}, user)).status, 404);
-  t.is((await send(host, 'DELETE /volumes/here?force=1', {}, user)).status, 404);
+  t.is((await send(host, 'DELETE /volumes/here?force=1', {}, user)).status, 403);
   t.is((await send(host, 'DELETE /volumes/here?local=1', {}, user)).status, 403);
   t.is((await send(host, 'GET /volumes/here')).status, 200);
 });
