@@ -1,4 +1,6 @@
-import type { Mount, TaskSpec } from '../../gen/shoal/v1/objects.ts';
+/** The fields of a stored mount that are read here. The dashboard imports this file, and cannot import generated code. */
+type Mount = Readonly<{ type: string; volume?: Readonly<{ driver: string }> | undefined }>;
+type TaskSpec<M> = Readonly<{ container?: Readonly<{ mounts: readonly M[] }> | undefined }>;
 
 /** The driver of the volumes that DRBD replicates between two nodes. */
 export const REPLICATED_DRIVER = 'replicated';
@@ -9,12 +11,12 @@ const GROUP_PREFIX = 'group:';
  * Reports whether a mount uses a cluster volume. When a service is declared, control sets the driver of each `volume`
  * mount that names a replicated volume, so the result depends only on the stored spec.
  */
-export function isClusterMount({ type, volume }: Pick<Mount, 'type' | 'volume'>): boolean {
+export function isClusterMount({ type, volume }: Mount): boolean {
   return type === 'cluster' || (type === 'volume' && volume?.driver === REPLICATED_DRIVER);
 }
 
 /** Returns the mounts that use a cluster volume. The source of each is a volume's name or `group:NAME`. */
-export function clusterMounts(spec: TaskSpec | undefined): Mount[] {
+export function clusterMounts<M extends Mount>(spec: TaskSpec<M> | undefined): M[] {
   return spec?.container?.mounts.filter(isClusterMount) ?? [];
 }
 
