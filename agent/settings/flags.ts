@@ -28,6 +28,8 @@ export type AgentFlags = Readonly<{
   hostProgram: string;
   /** Program that the leader runs to change the TXT records of DNS-01 challenges. Empty if there is none. */
   acmeDnsProgram: string;
+  /** The LVM volume group or the directory that stores copies of replicated volumes. At most one is not empty. */
+  replication: Readonly<{ volumeGroup: string; directory: string }>;
   /** Address that serves the dashboard over HTTPS. Undefined disables it. */
   dashboard: DashboardAddress | undefined;
   hostname: string;
@@ -164,6 +166,10 @@ function validateFlags(
     metricsAddress: metricsAddress(text('metrics-addr', settings.metricsAddress ?? '')),
     hostProgram: path('host-program', ''),
     acmeDnsProgram: path('acme-dns-program', ''),
+    replication: replicationOf(
+      text('replication-volume-group', ''),
+      path('replication-directory', ''),
+    ),
     dashboard: dashboardOf(
       text('dashboard-addr', ''),
       path('dashboard-cert', ''),
@@ -220,6 +226,19 @@ function metricsAddress(value: string): TcpAddress | undefined {
     );
   }
   return address;
+}
+
+function replicationOf(volumeGroup: string, directory: string): AgentFlags['replication'] {
+  if (volumeGroup !== '' && !/^[\w+][\w+.-]{0,126}$/.test(volumeGroup)) {
+    throw invalidFlag('replication-volume-group', volumeGroup, 'the name of an LVM volume group');
+  }
+  if (volumeGroup !== '' && directory !== '') {
+    throw new ShoalError(
+      'invalid-argument',
+      '--replication-directory cannot be combined with --replication-volume-group',
+    );
+  }
+  return { volumeGroup, directory };
 }
 
 function dashboardOf(value: string, cert: string, key: string): DashboardAddress | undefined {

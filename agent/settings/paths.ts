@@ -37,12 +37,14 @@ export function hostPaths(
     containerdRun: run('containerd'),
     containerdSocket: flags.containerd || run('containerd.sock'),
     containerRun: run('containers'),
+    drbdHandler: run('drbd-handler'),
     keptContextsMarker: run('kept-contexts-valid'),
     managerPidFile: run('manager.pid'),
     managerSocket: run('manager.sock'),
     packageMounts: run('packages'),
     pluginVolumeMounts: run('plugin-volumes'),
     proxyRun: run('proxy'),
+    replicatedRun: run('replicated'),
     runcRoot: run('runc'),
     volumeMounts: run('volumes'),
 
@@ -52,6 +54,7 @@ export function hostPaths(
 
     // Paths of the helper binaries.
     datagramProgram: join(libDir, 'shoal-datagram'),
+    drbdHelper: join(libDir, 'shoal-drbd'),
     fileTool: join(libDir, 'shoal-files'),
     logger: flags.loggerPath,
     portLinkProgram: join(libDir, 'shoal-port-link'),

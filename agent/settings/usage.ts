@@ -43,6 +43,12 @@ export const FLAGS = [
     'PATH',
     'Executable that creates and removes TXT records for DNS-01 challenges (managers only)',
   ],
+  ['replication-volume-group', 'NAME', 'LVM volume group that stores copies of replicated volumes'],
+  [
+    'replication-directory',
+    'PATH',
+    'Existing directory that stores copies of replicated volumes in files, instead of LVM (can deadlock under memory pressure)',
+  ],
   [
     'dashboard-addr',
     'ADDRESS:PORT',

@@ -25,6 +25,12 @@ export const FLAG_DETAILS: Readonly<Partial<Record<(typeof FLAGS)[number][0], Fl
     note: 'An example is `127.0.0.1:9323`. See [Monitoring](../guides/monitoring.md).',
   },
   'acme-dns-program': { note: 'See [Certificates](../guides/http.md#certificates).' },
+  'replication-volume-group': {
+    note: 'See [Replicated volumes](../guides/storage.md#replicated-volumes).',
+  },
+  'replication-directory': {
+    note: 'See [Files instead of LVM](../guides/storage.md#files-instead-of-lvm).',
+  },
   'host-program': { note: 'See [Node autoscaling](../guides/scaling.md#node-autoscaling).' },
   'dashboard-addr': { note: 'See [The dashboard](../guides/dashboard.md).' },
   'ip-forward': {

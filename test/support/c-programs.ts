@@ -14,6 +14,7 @@ const SOURCES = {
   'shoal-rule-watch': 'agent/network/kernel/rule-watch',
   'shoal-proxy': 'agent/network/proxy/launcher',
   'shoal-port-link': 'agent/containers/runtime/port-link',
+  'shoal-drbd': 'agent/cluster/volumes/replicated/helper',
   'namespace-sockets.node': 'agent/network/kernel/namespace-sockets',
   'malloc-trim.node': 'shared/io/malloc-trim',
 } as const;

@@ -12,12 +12,14 @@ import type {
 import type { Network } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { Log } from '../../../shared/log.ts';
 import type { IdentityHolder, IdentitySource, TlsIdentity } from '../../../shared/pki/identity.ts';
+import { within } from '../../../shared/within.ts';
 import type { ClusterLinks } from '../../network/guests/cluster-links.ts';
 import type { DataPlane } from '../../network/model/types.ts';
 import type { ProxyController } from '../proxy/controller.ts';
 import type { ManagerDirectory } from '../session/managers.ts';
 import type { Session, SessionHandler } from '../session/types.ts';
 import type { TaskManager } from '../task/manager.ts';
+import type { ClusterVolumes } from '../volumes/cluster-volumes.ts';
 import type { InboundMonitor } from './inbound.ts';
 import type { Member } from './membership-ports.ts';
 import type { QuorumView } from './quorum.ts';
@@ -62,6 +64,7 @@ export type ClusterMemberDeps = Readonly<{
   tasks: TaskManager;
   dataPlane: DataPlane;
   proxy: Pick<ProxyController, 'adopt' | 'onApplied' | 'problem' | 'remove' | 'close'>;
+  volumes: Pick<ClusterVolumes, 'assignments' | 'releaseAll' | 'close'>;
   /** Attachments of standalone containers to cluster networks. */
   guests: Pick<ClusterLinks, 'setAttachments' | 'leave'>;
   images: Readonly<{ findByName: Member['findImage']; close(): Promise<void> }>;
@@ -85,6 +88,8 @@ export type ClusterMemberDeps = Readonly<{
   log: Log;
 }>;
 
+/** Time for which a leaving node waits for its tasks before it shuts down their cluster volumes. */
+const STOP_TASKS_MS = 60_000;
 const POLL_MS = 20;
 const LISTEN_POLL_MS = 5;
 const LISTEN_TIMEOUT_MS = 2_000;
@@ -130,7 +135,8 @@ export class ClusterMember implements Member {
   static handler(member: () => ClusterMember): SessionHandler {
     return {
       assignments: (change) => {
-        const { tasks, guests } = member().#deps;
+        const { tasks, guests, volumes } = member().#deps;
+        volumes.assignments(change);
         tasks.assignments(change);
         guests.setAttachments(tasks.attachments.byId, tasks.attachments.revision);
         member().#deps.signals.refresh();
@@ -284,7 +290,12 @@ export class ClusterMember implements Member {
     await this.#deps.images.close();
     await session.close();
     await this.#deps.proxy.remove();
-    await tasks.removeAll();
+    // A task on a frozen volume cannot exit until the volume has been shut down.
+    const removed = tasks.removeAll();
+    await within(this.#deps.clock, STOP_TASKS_MS, removed);
+    await this.#deps.volumes.releaseAll();
+    await removed;
+    await this.#deps.volumes.close();
     this.#deps.guests.leave(true);
     await dataPlane.removeAll();
     await dataPlane.close();
@@ -300,6 +311,7 @@ export class ClusterMember implements Member {
     await this.#deps.images.close();
     await session.close();
     await this.#deps.proxy.close();
+    await this.#deps.volumes.close();
     this.#deps.guests.leave(false);
     await dataPlane.close();
     await this.#manager?.stop();

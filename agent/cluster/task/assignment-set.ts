@@ -21,7 +21,7 @@ export type AssignmentDiff = Readonly<{
 
 /**
  * The kinds of assignments that do not affect networking. These assignments are also not saved to disk, because secrets,
- * configs and the HTTP proxy's items are confidential, and sampling is pointless without a manager.
+ * configs, volumes and the HTTP proxy's items are confidential, and sampling is pointless without a manager.
  */
 const NOT_OF_NETWORKS: ReadonlySet<string> = new Set([
   'secret',
@@ -31,6 +31,7 @@ const NOT_OF_NETWORKS: ReadonlySet<string> = new Set([
   'routes',
   'certificate',
   'challenge',
+  'volume',
 ]);
 
 /**

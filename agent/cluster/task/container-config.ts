@@ -22,6 +22,7 @@ import {
 } from '../../../shared/model/logging/log-driver.ts';
 import { isAlsoOnBridge } from '../../../shared/model/network/bridged.ts';
 import { taskName } from '../../../shared/model/service/task-name.ts';
+import { isClusterMount } from '../../../shared/model/volume/cluster-mounts.ts';
 import type { VolumeOptions } from '../../../shared/model/volume/volume-options.ts';
 import { type HostNameFiles, hostsFile, resolvConf } from '../../containers/common/name-files.ts';
 import {
@@ -81,13 +82,13 @@ export type VolumeRequest = Readonly<{
   options: VolumeOptions;
 }>;
 
-/** Returns the volumes that the task mounts, with templates expanded. */
+/** Returns the local volumes that the task mounts, with templates expanded. */
 export function volumeRequests(task: Task, host: HostFacts): VolumeRequest[] {
   const context = templateData(task, host);
   const filled = (texts: Readonly<Record<string, string>> = {}) =>
     Object.fromEntries(Object.entries(texts).map(([name, text]) => [name, expand(text, context)]));
   return containerSpec(task)
-    .mounts.filter((mount) => mount.type === 'volume')
+    .mounts.filter((mount) => mount.type === 'volume' && !isClusterMount(mount))
     .map(({ source, volume }) => ({
       name: expand(source, context),
       driver: volume?.driver || 'local',
@@ -121,6 +122,8 @@ export type ConfigInputs = Readonly<{
   wiring: TaskNetworking | undefined;
   /** The task's volumes, in the order in which `volumeRequests` returns them. */
   volumes: readonly VolumeMount[];
+  /** The task's cluster volumes, in the order of their mounts. */
+  clusterVolumes?: readonly VolumeMount[];
   /** The contents of the task's secrets and configs, as returned by `fileContents`. */
   files: readonly FileContent[];
   networkName: (networkId: string) => string;
@@ -251,6 +254,7 @@ function swarmLabels(task: Task, nodeId: string): Record<string, string> {
 
 function mountsOf(spec: ContainerSpec, inputs: ConfigInputs, context: Fields): ContainerMount[] {
   let volume = 0;
+  let clusterVolume = 0;
   return spec.mounts.map((mount): ContainerMount => {
     const target = expand(mount.target, context);
     switch (mount.type) {
@@ -265,8 +269,11 @@ function mountsOf(spec: ContainerSpec, inputs: ConfigInputs, context: Fields): C
           ...(mount.bind?.createMountpoint && { createSource: true }),
           ...(mount.readOnly && { submounts: submountsOf(mount.bind) }),
         };
+      case 'cluster':
       case 'volume': {
-        const volumeInfo = inputs.volumes[volume++];
+        const volumeInfo = isClusterMount(mount)
+          ? inputs.clusterVolumes?.[clusterVolume++]
+          : inputs.volumes[volume++];
         if (volumeInfo === undefined)
           throw new ShoalError('internal', `no volume was created for mount target ${target}`);
         const subpath = mount.volume?.subpath ?? '';
@@ -276,7 +283,7 @@ function mountsOf(spec: ContainerSpec, inputs: ConfigInputs, context: Fields): C
           source: subpath === '' ? volumeInfo.mountpoint : `${volumeInfo.mountpoint}/${subpath}`,
           target,
           readOnly: mount.readOnly,
-          driver: mount.volume?.driver || 'local',
+          driver: mount.volume?.driver || (mount.type === 'cluster' ? 'cluster' : 'local'),
           ...(subpath !== '' && { subpath }),
           noCopy: mount.volume?.noCopy === true || subpath !== '',
         };

@@ -3,6 +3,7 @@ import { type Clock, sleep } from '../../../shared/clock.ts';
 import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
 import type { Config, PortConfig, Secret, Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { Log } from '../../../shared/log.ts';
+import { clusterMounts } from '../../../shared/model/volume/cluster-mounts.ts';
 import type { HealthStore } from '../../containers/common/health-store.ts';
 import type { HostNameFiles } from '../../containers/common/name-files.ts';
 import {
@@ -47,6 +48,10 @@ export type TaskContainerDeps = Readonly<{
   hostNetworks: AttachDeps['hostNetworks'];
   volumes: VolumeSource;
   volumeClaims: VolumeClaims;
+  /** If omitted, tasks cannot mount cluster volumes. */
+  clusterVolumes?: Readonly<{
+    mountpoint(volumeId: string, note: Note, signal: AbortSignal): Promise<VolumeMount>;
+  }>;
   health: HealthStore;
   host: HostFacts;
   hostNames(): Promise<HostNameFiles>;
@@ -150,6 +155,7 @@ export class TaskContainer {
       const task = withImageVolumes(this.#task(), deps.host, image);
       volumes.push(...(await createVolumes(volumeRequests(task, deps.host).slice(volumes.length))));
       const files = await steps.during('fetching secrets and configs', (note) => this.#files(note));
+      const clusterVolumes = await this.#clusterVolumes(steps);
       const config = containerConfig({
         task,
         containerId: id,
@@ -158,6 +164,7 @@ export class TaskContainer {
         image,
         wiring: networking,
         volumes,
+        clusterVolumes,
         files,
         networkName: (networkId) => deps.network(networkId)?.spec?.name ?? networkId,
         names: await deps.hostNames(),
@@ -228,6 +235,29 @@ export class TaskContainer {
     const networking = await attachTask(this.#deps, this.#task(), container, signal);
     this.#ports = networking.hostPorts;
     return networking;
+  }
+
+  async #clusterVolumes(steps: Preparation): Promise<VolumeMount[]> {
+    const { clusterVolumes } = this.#deps;
+    const task = this.#task();
+    const mounted: VolumeMount[] = [];
+    for (const { source, target } of clusterMounts(task.spec)) {
+      const id = task.volumes?.attachments.find(
+        (attachment) => attachment.target === target,
+      )?.volumeId;
+      if (id === undefined || clusterVolumes === undefined) {
+        throw new ShoalError(
+          'failed-precondition',
+          `no cluster volume was assigned for mount target ${target}`,
+        );
+      }
+      mounted.push(
+        await steps.during(`mounting volume ${source}`, (note) =>
+          clusterVolumes.mountpoint(id, note, this.#stop),
+        ),
+      );
+    }
+    return mounted;
   }
 
   #files(note: Note): Promise<FileContent[]> {

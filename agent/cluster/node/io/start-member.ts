@@ -20,6 +20,8 @@ import { ManagerDirectory } from '../../session/managers.ts';
 import { AgentSession } from '../../session/session.ts';
 import { ContainerReader } from '../../signals/io/container-reader.ts';
 import { Signals } from '../../signals/signals.ts';
+import { ClusterVolumes } from '../../volumes/cluster-volumes.ts';
+import { HostReplication } from '../../volumes/replicated/io/host-replication.ts';
 import { ClusterMember } from '../cluster-member.ts';
 import { InboundMonitor } from '../inbound.ts';
 import type { NodeRecord } from '../record.ts';
@@ -130,6 +132,16 @@ export async function startMember(
     clock,
     log,
   });
+  const replication = new HostReplication({
+    nodeId: record.nodeId,
+    settings: flags.replication,
+    paths: parts.paths,
+    identity,
+    managers: () => directory.targets(),
+    clock,
+    log: log.with({ part: 'replication' }),
+  });
+  const clusterVolumes = new ClusterVolumes([replication.loader], log);
   const description = () =>
     NodeDescription.fromPartial({
       ...host,
@@ -138,6 +150,7 @@ export async function startMember(
       listeningPorts: listeners,
       inboundProblem: inbound.problem,
       proxyProblem: proxy.problem,
+      storage: { replication: replication.support },
       tls: tlsFacts(identity.current()),
       imagePort: sharing.port,
       diskPressure: parts.disk.pressure,
@@ -198,6 +211,7 @@ export async function startMember(
     {
       neighboursOf: (taskId) => sharing.neighboursOf(taskId),
       fetchSecret: secretFetcher(identity, () => directory.targets()),
+      clusterVolumes,
       sendSamples: (samples) => session.sample(samples),
     },
   );
@@ -255,10 +269,16 @@ export async function startMember(
     tasks,
     dataPlane,
     proxy,
+    volumes: clusterVolumes,
     guests: parts.guests,
     images: sharing,
     followHost: async (signal) => {
-      await Promise.all([followDrivers(signal), followDisk(signal), followListeners(signal)]);
+      await Promise.all([
+        followDrivers(signal),
+        followDisk(signal),
+        followListeners(signal),
+        replication.follow(() => session.describe(description()), signal),
+      ]);
     },
     inbound,
     clusterVolumeNames: (names) => clusterVolumeNames(directory.targets(), identity, names),

@@ -32,13 +32,17 @@ import type { FetchSecret } from '../../task/driver-secrets.ts';
 import { assignmentFile } from '../../task/io/assignment-file.ts';
 import { hasUnread, openPortsOf } from '../../task/io/listening.ts';
 import { TaskManager } from '../../task/manager.ts';
+import type { ClusterVolumes } from '../../volumes/cluster-volumes.ts';
 import type { NodeRecord } from '../record.ts';
 import { describeHost } from './description.ts';
 
 /** The components that a host has whether or not it is in a cluster. */
 export type HostParts = Readonly<{
   flags: AgentFlags;
-  paths: Pick<HostPaths, 'proxyLauncher' | 'proxyRun'>;
+  paths: Pick<
+    HostPaths,
+    'proxyLauncher' | 'proxyRun' | 'drbdHandler' | 'drbdHelper' | 'replicatedRun'
+  >;
   runtime: ContainerdRuntime;
   images: ContainerdImages;
   gate: ImageGate;
@@ -68,6 +72,7 @@ export function createTaskRuntime(
   managers?: Readonly<{
     neighboursOf: (taskId: string) => ImagePeers;
     fetchSecret: FetchSecret;
+    clusterVolumes: ClusterVolumes;
     sendSamples: (samples: TaskSamples) => void;
   }>,
 ) {

@@ -1,5 +1,6 @@
 import { execFile } from 'node:child_process';
-import { mkdirSync, readdirSync } from 'node:fs';
+import { mkdirSync } from 'node:fs';
+import { readdir } from 'node:fs/promises';
 import { dirname, join, relative } from 'node:path';
 import { promisify } from 'node:util';
 import { messageOf, ShoalError } from '../../../../shared/errors.ts';
@@ -52,12 +53,13 @@ rm -rf "$6"`;
 
 /**
  * Populates empty volumes with the image's files at the mount target, as Docker does. Without this, a non-root process
- * could not write to them. Volumes are populated one at a time, because tasks that start together can share them.
+ * could not write to them. Each volume has a lock, because tasks that start together can share it. The volumes
+ * are read asynchronously, because a replicated volume can be frozen.
  */
 export class VolumeContents {
   readonly #view: string;
   readonly #tool: string;
-  readonly #lock = new Limiter(1);
+  readonly #locks = new Map<string, Limiter>();
 
   /**
    * Takes exclusive ownership of `directory`, which is only used as a mount point. `tool` is the path of the binary
@@ -73,16 +75,21 @@ export class VolumeContents {
    * Populates the empty volumes among `mounts`. `root` is the root file system of the container that will mount them.
    */
   async populate(root: readonly Mount[], mounts: readonly ContainerMount[]): Promise<void> {
-    const fresh = mounts.filter((mount) => mount.type === 'volume').filter(canPopulate);
-    if (fresh.length === 0) return;
-    const layers = layerDirectories(root);
-    await this.#lock.run(async () => {
-      for (const mount of fresh) {
-        const directory = resolveDirectoryIn(layers, mount.target);
-        if (directory !== undefined && canPopulate(mount))
-          await this.#copy(layers, directory, mount);
+    for (const mount of mounts) {
+      if (mount.type !== 'volume' || !(await canPopulate(mount))) continue;
+      const layers = layerDirectories(root);
+      const lock = this.#locks.get(mount.source) ?? new Limiter(1);
+      this.#locks.set(mount.source, lock);
+      try {
+        await lock.run(async () => {
+          const directory = resolveDirectoryIn(layers, mount.target);
+          if (directory !== undefined && (await canPopulate(mount)))
+            await this.#copy(layers, directory, mount);
+        });
+      } finally {
+        if (!lock.busy) this.#locks.delete(mount.source);
       }
-    });
+    }
   }
 
   async #copy(layers: readonly string[], directory: string, mount: VolumeMount): Promise<void> {
@@ -104,7 +111,7 @@ export class VolumeContents {
   }
 }
 
-function canPopulate({ source, noCopy }: VolumeMount): boolean {
+async function canPopulate({ source, noCopy }: VolumeMount): Promise<boolean> {
   if (noCopy === true) return false;
-  return readdirSync(source).length === 0 || readdirSync(dirname(source)).includes(COPYING);
+  return (await readdir(source)).length === 0 || (await readdir(dirname(source))).includes(COPYING);
 }

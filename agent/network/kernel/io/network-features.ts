@@ -16,25 +16,26 @@ export function networkFeatures(): NetworkCapability[] {
 
 /** Reports whether WireGuard is available, as a kernel module or as wireguard-go. */
 function canEncrypt(): boolean {
-  kernelHasWireguard ??= probesModule();
+  kernelHasWireguard ??= hasModule('wireguard');
   return hasTool('wg') && (kernelHasWireguard || hasTool('wireguard-go'));
 }
 
 let kernelHasWireguard: boolean | undefined;
 
-function probesModule(): boolean {
-  if (existsSync('/sys/module/wireguard')) return true;
+/** Reports whether the kernel has a module, without loading it. */
+export function hasModule(module: string): boolean {
+  if (existsSync(`/sys/module/${module}`)) return true;
   const directory = `/lib/modules/${release()}`;
   return ['modules.dep', 'modules.builtin'].some((name) => {
     try {
-      return /\/wireguard\.ko/.test(readFileSync(`${directory}/${name}`, 'utf8'));
+      return readFileSync(`${directory}/${name}`).includes(`/${module}.ko`);
     } catch {
       return false; // A host that shares another machine's kernel has no modules directory.
     }
   });
 }
 
-function hasTool(name: string): boolean {
+export function hasTool(name: string): boolean {
   return TOOL_ENV.PATH.split(':').some((directory) => existsSync(`${directory}/${name}`));
 }
 

@@ -96,6 +96,11 @@ function sideOf(written: Role, certificate: Role) {
     followHost: async () => undefined,
     inbound: partialFake({ run: async () => undefined }),
     guests: { setAttachments: () => undefined, leave: () => undefined },
+    volumes: {
+      assignments: () => undefined,
+      releaseAll: async () => undefined,
+      close: async () => undefined,
+    },
     signals: { refresh: () => undefined, close: async () => undefined },
     certificates: partialFake({ run: async () => undefined }),
     remember: async ({ role }: { role: Role }) => {

@@ -1,0 +1,22 @@
+import type { AssignedVolume } from '../../../shared/gen/shoal/v1/dispatcher.ts';
+
+/** Provides one kind of cluster volume on this host. */
+export interface VolumeBackend {
+  /** Replaces the backend's volumes with those that the managers assign to this node. */
+  assign(volumes: readonly AssignedVolume[]): void;
+  /** Returns the host path that tasks mount, or why the volume is not ready. */
+  mountpoint(volumeId: string): Readonly<{ path: string } | { waiting: string }>;
+  /** Unmounts all volumes and keeps their data. Called after the last task has stopped, when the node leaves the cluster. */
+  releaseAll(): Promise<void>;
+  /** Stops the backend and leaves its volumes mounted. */
+  close(): Promise<void>;
+}
+
+/** A backend that is loaded when the host first needs it. */
+export type BackendLoader = Readonly<{
+  handles(driver: string): boolean;
+  /** Reports whether an earlier shoald process has left mounts or devices. */
+  hasLeftovers(): boolean;
+  /** The backend calls `onChange` whenever a result of `mountpoint` may have changed. */
+  open(onChange: () => void): Promise<VolumeBackend>;
+}>;

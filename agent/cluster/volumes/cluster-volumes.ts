@@ -1,0 +1,107 @@
+import { messageOf } from '../../../shared/errors.ts';
+import type { AssignedVolume, Assignments } from '../../../shared/gen/shoal/v1/dispatcher.ts';
+import type { Log } from '../../../shared/log.ts';
+import type { BackendLoader, VolumeBackend } from './backend.ts';
+
+/** Passes this node's cluster volumes to their backends, and gives tasks the volumes' host paths. */
+export class ClusterVolumes {
+  readonly #loaders: readonly BackendLoader[];
+  readonly #log: Log;
+  readonly #opening = new Map<BackendLoader, Promise<void>>();
+  readonly #backends = new Map<BackendLoader, VolumeBackend>();
+  readonly #waiters = new Set<() => void>();
+  /** The assigned volumes by assignment key. They contain secrets, so they are never saved. */
+  readonly #items = new Map<string, AssignedVolume>();
+
+  constructor(loaders: readonly BackendLoader[], log: Log) {
+    this.#loaders = loaders;
+    this.#log = log;
+  }
+
+  assignments({ complete, changes }: Assignments): void {
+    const changed = changes.filter(({ key }) => key.startsWith('volume/'));
+    if (!complete && changed.length === 0) return;
+    if (complete) this.#items.clear();
+    for (const { key, item } of changed) {
+      if (item?.item?.$case === 'volume') this.#items.set(key, item.item.value);
+      else this.#items.delete(key);
+    }
+    for (const loader of this.#loaders) {
+      const volumes = this.#volumesOf(loader);
+      this.#backends.get(loader)?.assign(volumes);
+      if (volumes.length > 0 || (complete && loader.hasLeftovers())) this.#open(loader);
+    }
+    this.#notify();
+  }
+
+  /** Waits until a task can mount the volume. `note` receives the reason for a delay. */
+  async mountpoint(
+    volumeId: string,
+    note: (why: string) => void,
+    signal: AbortSignal,
+  ): Promise<Readonly<{ name: string; mountpoint: string }>> {
+    for (;;) {
+      signal.throwIfAborted();
+      const { volume } =
+        [...this.#items.values()].find((item) => item.volume?.id === volumeId) ?? {};
+      const loader = this.#loaders.find(
+        ({ handles }) => volume?.spec && handles(volume.spec.driver),
+      );
+      const state = loader && this.#backends.get(loader)?.mountpoint(volumeId);
+      if (state && 'path' in state)
+        return { name: volume?.spec?.name ?? '', mountpoint: state.path };
+      note(state?.waiting ?? '');
+      await this.#nextChange(signal);
+    }
+  }
+
+  async releaseAll(): Promise<void> {
+    this.#items.clear();
+    for (const loader of this.#loaders) if (loader.hasLeftovers()) this.#open(loader);
+    await Promise.all(this.#opening.values());
+    await Promise.all([...this.#backends.values()].map((backend) => backend.releaseAll()));
+  }
+
+  async close(): Promise<void> {
+    await Promise.all(this.#opening.values());
+    await Promise.all([...this.#backends.values()].map((backend) => backend.close()));
+  }
+
+  #volumesOf(loader: BackendLoader): AssignedVolume[] {
+    return [...this.#items.values()].filter(({ volume }) =>
+      loader.handles(volume?.spec?.driver ?? ''),
+    );
+  }
+
+  #open(loader: BackendLoader): void {
+    if (this.#opening.has(loader)) return;
+    const opened = loader
+      .open(() => this.#notify())
+      .then((backend) => {
+        this.#backends.set(loader, backend);
+        backend.assign(this.#volumesOf(loader));
+        this.#notify();
+      })
+      .catch((error) => {
+        this.#opening.delete(loader);
+        this.#log.error('failed to load a volume backend', { error: messageOf(error) });
+      });
+    this.#opening.set(loader, opened);
+  }
+
+  #notify(): void {
+    for (const wake of this.#waiters) wake();
+  }
+
+  #nextChange(signal: AbortSignal): Promise<void> {
+    return new Promise((resolve) => {
+      const wake = () => {
+        this.#waiters.delete(wake);
+        signal.removeEventListener('abort', wake);
+        resolve();
+      };
+      this.#waiters.add(wake);
+      signal.addEventListener('abort', wake);
+    });
+  }
+}

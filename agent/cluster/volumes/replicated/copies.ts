@@ -1,0 +1,110 @@
+import type { Clock } from '../../../../shared/clock.ts';
+import type { AssignedVolume } from '../../../../shared/gen/shoal/v1/dispatcher.ts';
+import { ClaimState } from '../../../../shared/gen/shoal/v1/storage.ts';
+import type { Log } from '../../../../shared/log.ts';
+import { within } from '../../../../shared/within.ts';
+import type { VolumeBackend } from '../backend.ts';
+import { Copy } from './copy.ts';
+import type { KernelState } from './kernel-state.ts';
+import { isVolumeId } from './names.ts';
+import type { CopyDevice, Propose } from './ports.ts';
+
+export type CopiesDeps = Readonly<{
+  nodeId: string;
+  /** The volumes that an earlier shoald process has set up since the last reboot. */
+  leftovers: readonly string[];
+  device(volumeId: string): CopyDevice;
+  propose: Propose;
+  /** Called for each assignment of a volume of which this node has a copy. */
+  onAssigned(volume: AssignedVolume): void;
+  onChange(): void;
+  /** Called when the last copy has ended. */
+  onIdle(): void;
+  clock: Clock;
+  log: Log;
+}>;
+
+const RELEASE_TIMEOUT_MS = 30_000;
+
+/** The backend for replicated volumes. Each copy has its own loop, so that a blocked volume delays no other. */
+export class Copies implements VolumeBackend {
+  readonly #deps: CopiesDeps;
+  readonly #copies = new Map<string, Readonly<{ copy: Copy; done: Promise<void> }>>();
+  #leftovers: readonly string[];
+
+  constructor(deps: CopiesDeps) {
+    this.#deps = deps;
+    this.#leftovers = deps.leftovers;
+  }
+
+  assign(volumes: readonly AssignedVolume[]): void {
+    const assigned = new Set<string>();
+    for (const item of volumes) {
+      const { volume, claim } = item;
+      if (volume?.replication === undefined || !isVolumeId(volume.id)) continue;
+      assigned.add(volume.id);
+      this.#copyOf(volume.id).assign(volume.replication, claim?.state === ClaimState.PUBLISHED);
+      if (volume.replication.copies.includes(this.#deps.nodeId)) this.#deps.onAssigned(item);
+    }
+    for (const id of [...this.#leftovers, ...this.#copies.keys()]) {
+      if (!assigned.has(id)) this.#copyOf(id).unassign();
+    }
+    this.#leftovers = [];
+  }
+
+  mountpoint(volumeId: string) {
+    return this.#copies.get(volumeId)?.copy.mountpoint ?? { waiting: '' };
+  }
+
+  /** Returns the last observed state of a copy, which includes the progress of a resync. */
+  kernelState(volumeId: string): KernelState | undefined {
+    return this.#copies.get(volumeId)?.copy.kernel;
+  }
+
+  /** Observes a copy again after an event of the kernel. */
+  wake(volumeId: string): void {
+    this.#copies.get(volumeId)?.copy.wake();
+  }
+
+  /** Returns the exit code of the fence-peer handler, or undefined if the handler has to ask again. */
+  async fence(volumeId: string, signal: AbortSignal): Promise<number | undefined> {
+    return this.#copies.get(volumeId)?.copy.fence(signal);
+  }
+
+  async releaseAll(): Promise<void> {
+    const { clock, log } = this.#deps;
+    const entries = [...this.#copies.values()];
+    for (const { copy } of entries) copy.unassign(true);
+    if (!(await within(clock, RELEASE_TIMEOUT_MS, Promise.all(entries.map(({ done }) => done))))) {
+      log.warn('failed to shut down replicated volumes', {
+        volumes: [...this.#copies.keys()].join(),
+      });
+    }
+  }
+
+  async close(): Promise<void> {
+    for (const { copy } of this.#copies.values()) copy.close();
+    this.#deps.onIdle();
+  }
+
+  #copyOf(volumeId: string): Copy {
+    const existing = this.#copies.get(volumeId);
+    if (existing !== undefined) return existing.copy;
+    const { device, log, onIdle } = this.#deps;
+    const copy = new Copy({
+      ...this.#deps,
+      volumeId,
+      device: device(volumeId),
+      log: log.with({ volume: volumeId }),
+    });
+    // The loop starts after the caller has assigned the record.
+    const done = Promise.resolve().then(() =>
+      copy.run(() => {
+        this.#copies.delete(volumeId);
+        if (this.#copies.size === 0) onIdle();
+      }),
+    );
+    this.#copies.set(volumeId, { copy, done });
+    return copy;
+  }
+}

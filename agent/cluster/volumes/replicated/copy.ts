@@ -1,0 +1,308 @@
+import { doubledMs } from '../../../../shared/backoff.ts';
+import { type Clock, sleep } from '../../../../shared/clock.ts';
+import { messageOf } from '../../../../shared/errors.ts';
+import { Replication } from '../../../../shared/gen/shoal/v1/replication.ts';
+import type { Log } from '../../../../shared/log.ts';
+import { answerFence, decide, isUsable } from '../../../../shared/replication/decide.ts';
+import type { Action, Command, Situation } from '../../../../shared/replication/types.ts';
+import type { KernelState } from './kernel-state.ts';
+import type { CopyDevice, CopyState, Propose } from './ports.ts';
+
+export type CopyDeps = Readonly<{
+  nodeId: string;
+  volumeId: string;
+  device: CopyDevice;
+  propose: Propose;
+  onChange(): void;
+  clock: Clock;
+  log: Log;
+}>;
+
+const RETRY = { firstMs: 250, lastMs: 10_000 };
+const FENCE_RETRY_MS = 250;
+/** Interval between observations while a resync, a freeze or a running step changes the state without an event. */
+const BUSY_MS = 3_000;
+const IDLE_MS = 30_000;
+/** Time after which frozen I/O without a fence-peer handler counts as abandoned. */
+const ABANDONED_MS = 30_000;
+/** Time for which an unreadable backing store is awaited, for example after a reboot, before the copy counts as lost. */
+const STORE_WAIT_MS = 30_000;
+/** The commands that end a freeze. They run even while another step is blocked by that freeze. */
+const UNFREEZING: readonly (Command | undefined)[] = ['kill', 'detach', 'resume-io'];
+/** Stands in for the record of a volume that is no longer assigned. It shuts the copy down and deletes nothing. */
+const NO_RECORD = Replication.fromPartial({});
+
+/** Runs the steps that `shared/replication` decides for this node's copy of one volume. */
+export class Copy {
+  readonly #deps: CopyDeps;
+  readonly #closed = new AbortController();
+  #record = NO_RECORD;
+  #isAssigned = false;
+  #isClaimed = false;
+  #isLeaving = false;
+  #path: string | undefined;
+  #waiting = '';
+  #error = '';
+  #kernel: KernelState | undefined;
+  #handlers = 0;
+  #unattendedSinceMs: number | undefined;
+  #unreadableSinceMs: number | undefined;
+  /** The step in progress. Aborting it discards its result. */
+  #step: AbortController | undefined;
+  /** The last step. Repeating it is delayed, but a different step is not. */
+  #previous: Readonly<{ key: string; count: number; retryAtMs: number }> | undefined;
+  #isReporting = false;
+  #wake = new AbortController();
+
+  constructor(deps: CopyDeps) {
+    this.#deps = deps;
+  }
+
+  get mountpoint(): Readonly<{ path: string } | { waiting: string }> {
+    const isOurs = this.#isClaimed && this.#record.primary === this.#deps.nodeId;
+    if (isOurs && this.#path !== undefined) return { path: this.#path };
+    return { waiting: this.#error || this.#waiting };
+  }
+
+  /** The last observed state of the DRBD resource. */
+  get kernel(): KernelState | undefined {
+    return this.#kernel;
+  }
+
+  assign(record: Replication, isClaimed: boolean): void {
+    this.#adopt(record);
+    this.#isAssigned = true;
+    this.#isClaimed = isClaimed;
+    this.wake();
+  }
+
+  /** Shuts the copy down once no process uses it, or immediately if the node is leaving the cluster. */
+  unassign(isLeaving = false): void {
+    this.#isAssigned = false;
+    this.#isClaimed = false;
+    this.#isLeaving ||= isLeaving;
+    this.wake();
+  }
+
+  wake(): void {
+    this.#wake.abort();
+  }
+
+  close(): void {
+    this.#closed.abort();
+    this.wake();
+  }
+
+  /** Runs until the copy is closed, or is unassigned and shut down. Then calls `onEnd`, before any other code runs. */
+  async run(onEnd: () => void): Promise<void> {
+    const { clock } = this.#deps;
+    for (let failures = 0; !this.#closed.signal.aborted; ) {
+      const wake = new AbortController();
+      this.#wake = wake;
+      let delayMs: number | 'done';
+      try {
+        delayMs = await this.#reconcile();
+        failures = 0;
+      } catch (error) {
+        this.#setError(messageOf(error));
+        delayMs = doubledMs(++failures, RETRY);
+      }
+      if (delayMs === 'done' && !this.#isAssigned) break;
+      this.#deps.onChange();
+      this.#reportError();
+      // A rejection only means that the wait was cut short.
+      if (delayMs !== 'done') await sleep(clock, delayMs, wake.signal).catch(() => undefined);
+    }
+    onEnd();
+  }
+
+  /** Returns the exit code for one call of the fence-peer handler. Rejects if the handler disconnects first. */
+  async fence(signal: AbortSignal): Promise<number> {
+    const { clock, log } = this.#deps;
+    this.#handlers += 1;
+    try {
+      for (let logged = ''; ; await sleep(clock, FENCE_RETRY_MS * (logged ? 4 : 1), signal)) {
+        try {
+          const exitCode = await this.#answerFence();
+          if (exitCode === undefined) continue;
+          log.info('answered the fence-peer handler', { exitCode });
+          return exitCode;
+        } catch (error) {
+          const why = messageOf(error);
+          if (why !== logged) log.warn('cannot answer the fence-peer handler yet', { error: why });
+          logged = why;
+        }
+      }
+    } finally {
+      this.#handlers -= 1;
+      this.#unattendedSinceMs = undefined;
+    }
+  }
+
+  async #answerFence(): Promise<number | undefined> {
+    const { nodeId, device } = this.#deps;
+    const record = this.#currentRecord();
+    const state = await device.observe(record);
+    if (state === 'changing') return undefined;
+    const { ask, exitCode } = answerFence({
+      nodeId,
+      record,
+      observed: { ...state, abandoned: false },
+    });
+    if (ask !== undefined && (await this.#propose(ask, record.epoch)) === undefined)
+      return undefined;
+    return exitCode;
+  }
+
+  /** Observes the copy and starts the next step. Returns the time until the next observation. */
+  async #reconcile(): Promise<number | 'done'> {
+    const { nodeId, device } = this.#deps;
+    const [record, claimed, wasBusy] = [this.#currentRecord(), this.#isClaimed, this.#step];
+    const state = await device.observe(record);
+    if (state === 'changing' || this.#closed.signal.aborted) return RETRY.firstMs;
+    this.#kernel = state.kernel;
+    const situation = {
+      nodeId,
+      record,
+      claimed,
+      observed: { ...state, abandoned: this.#isAbandoned(state) },
+    };
+    const usable = isUsable(situation);
+    if (!usable) this.#path = undefined;
+    if (this.#awaitsStore(state)) return BUSY_MS;
+    const action = decide(situation);
+    this.#waiting = action.waiting ?? '';
+    if (record === NO_RECORD) {
+      if (state.resource === undefined && !wasBusy) return device.forget().then(() => 'done');
+      // A missing record is no reason to stop a database that can still write.
+      if (state.inUse && !state.resource?.suspended && !this.#isLeaving) return BUSY_MS;
+    }
+    if (action.command !== undefined && UNFREEZING.includes(action.command)) {
+      this.#step?.abort();
+      this.#deps.log.warn('shutting down a copy that must not write', { command: action.command });
+      await device.execute(action.command, record);
+      return 0;
+    }
+    // The observation can predate the end of that step, which wakes the loop again.
+    if (wasBusy) return BUSY_MS;
+    if (usable && this.#path === undefined)
+      return this.#start('expose', (signal) => this.#expose(signal));
+    const key = [action.ask, action.command, action.report].filter(Boolean).join(', ');
+    if (key !== '') return this.#start(key, (signal) => this.#perform(action, situation, signal));
+    this.#previous = undefined;
+    this.#setError(state.storeProblem ?? '');
+    const isChanging = state.resource?.suspended || state.kernel?.resyncBytes !== undefined;
+    const isReleasing = state.mounted && !claimed;
+    return isReleasing ? RETRY.firstMs * 4 : isChanging ? BUSY_MS : IDLE_MS;
+  }
+
+  /** Starts a step in the background, because a step can block until the loop has ended a freeze. */
+  #start(key: string, work: (signal: AbortSignal) => Promise<void>): number {
+    const { clock, log } = this.#deps;
+    const previous = this.#previous?.key === key ? this.#previous : undefined;
+    const remainingMs = (previous?.retryAtMs ?? 0) - clock.monotonicMs();
+    if (previous !== undefined && remainingMs > 0) return remainingMs;
+    if (previous === undefined)
+      log.info('replicated volume step', { step: key, epoch: this.#record.epoch });
+    const step = new AbortController();
+    this.#step = step;
+    void work(AbortSignal.any([step.signal, this.#closed.signal]))
+      .then(
+        () => {
+          // A step that succeeds without effect, such as a connection that the peer rejects, is also slowed down.
+          const count = (previous?.count ?? 0) + 1;
+          const delayMs = count < 3 || key === 'extend' ? 0 : doubledMs(count - 2, RETRY);
+          this.#previous = { key, count, retryAtMs: clock.monotonicMs() + delayMs };
+          this.#setError('');
+        },
+        (error) => {
+          const count = (previous?.count ?? 0) + 1;
+          this.#previous = { key, count, retryAtMs: clock.monotonicMs() + doubledMs(count, RETRY) };
+          this.#setError(messageOf(error));
+        },
+      )
+      .finally(() => {
+        this.#step = undefined;
+        this.wake();
+      });
+    return BUSY_MS;
+  }
+
+  async #perform(
+    { ask, command, report }: Action,
+    { record }: Situation,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const epoch = ask === undefined ? record.epoch : await this.#propose(ask, record.epoch);
+    if (epoch === undefined || signal.aborted) return;
+    if (command !== undefined) await this.#deps.device.execute(command, record);
+    // After `resume-io`, a command can report success for writes that were lost.
+    if (report !== undefined && !signal.aborted) await this.#propose(report, epoch);
+  }
+
+  async #expose(signal: AbortSignal): Promise<void> {
+    const path = await this.#deps.device.expose();
+    if (!signal.aborted) this.#path = path;
+    this.#deps.onChange();
+  }
+
+  /** Returns the new epoch, or undefined if the managers rejected the proposal. */
+  async #propose(kind: string, epoch: number): Promise<number | undefined> {
+    const { volumeId, propose, log } = this.#deps;
+    const verdict = await propose({ volumeId, epoch, kind, error: '' }, this.#closed.signal);
+    if (verdict.replication !== undefined) this.#adopt(verdict.replication);
+    this.wake();
+    if (verdict.accepted) return verdict.replication?.epoch;
+    log.info('the managers rejected a proposal', { kind, reason: verdict.reason });
+    return undefined;
+  }
+
+  #adopt(record: Replication): void {
+    if (record.epoch >= this.#record.epoch) this.#record = record;
+  }
+
+  #currentRecord(): Replication {
+    return this.#isAssigned ? this.#record : NO_RECORD;
+  }
+
+  #isAbandoned({ resource }: CopyState): boolean {
+    const nowMs = this.#deps.clock.monotonicMs();
+    const isUnattended = resource?.suspended === true && this.#handlers === 0;
+    this.#unattendedSinceMs = isUnattended ? (this.#unattendedSinceMs ?? nowMs) : undefined;
+    return nowMs - (this.#unattendedSinceMs ?? nowMs) >= ABANDONED_MS;
+  }
+
+  #awaitsStore({ storeProblem, resource }: CopyState): boolean {
+    const nowMs = this.#deps.clock.monotonicMs();
+    if (storeProblem === undefined || resource !== undefined || !this.#isAssigned) {
+      this.#unreadableSinceMs = undefined;
+      return false;
+    }
+    this.#unreadableSinceMs ??= nowMs;
+    if (nowMs - this.#unreadableSinceMs >= STORE_WAIT_MS) return false;
+    this.#setError(storeProblem);
+    return true;
+  }
+
+  #setError(error: string): void {
+    if (error !== '' && error !== this.#error && !this.#closed.signal.aborted) {
+      this.#deps.log.warn('a step for a replicated volume failed', { error });
+    }
+    this.#error = error;
+  }
+
+  /** Stores the last error in the volume's record, where users can see it. A failed attempt is repeated after the next observation. */
+  #reportError(): void {
+    const { nodeId, volumeId, propose, log } = this.#deps;
+    const error = this.#error.slice(0, 300);
+    const { errors, epoch } = this.#record;
+    if (this.#isReporting || !this.#isAssigned || (errors[nodeId] ?? '') === error) return;
+    this.#isReporting = true;
+    void propose({ volumeId, epoch, kind: 'error', error }, this.#closed.signal)
+      .then(({ replication }) => replication && this.#adopt(replication))
+      .catch((cause) => log.debug('failed to report a volume error', { error: messageOf(cause) }))
+      .finally(() => {
+        this.#isReporting = false;
+      });
+  }
+}

@@ -1,0 +1,81 @@
+// The commands of DRBD 8.4. They take every option as an argument, so no configuration file is involved.
+import { type Connection, parseConnection, parseResources } from '../kernel-state.ts';
+import type { BackingDevices } from '../ports.ts';
+import { tool } from './tool.ts';
+
+const DISK_OPTIONS = [
+  '--fencing=resource-and-stonith',
+  '--on-io-error=detach',
+  // With the defaults, a resync under load runs at 250 KiB/s.
+  '--c-fill-target=2048s',
+  '--c-min-rate=4096k',
+];
+/** A silent peer is detected after at most 5 s. The two timeouts are in tenths of a second. */
+const NET_OPTIONS = [
+  '--protocol=C',
+  '--ping-int=3',
+  '--ping-timeout=20',
+  '--timeout=25',
+  '--connect-int=3',
+  '--max-buffers=8000',
+  '--cram-hmac-alg=sha256',
+];
+
+export async function drbdsetup(...args: (string | number)[]): Promise<void> {
+  await tool('drbdsetup', args, { untimed: true });
+}
+
+/** Returns all resources. The event stream can lag behind the kernel, so decisions use this snapshot. */
+export async function readResources() {
+  return parseResources(await tool('drbdsetup', ['events2', '--now', '--statistics', 'all']));
+}
+
+export async function readConnection(name: string): Promise<Connection | undefined> {
+  return parseConnection(await tool('drbdsetup', ['show', name]));
+}
+
+export async function drbdmeta(
+  minor: number,
+  { metadata }: BackingDevices,
+  command: 'create-md' | 'apply-al',
+): Promise<void> {
+  const force = command === 'create-md' ? ['--force'] : [];
+  await tool('drbdmeta', [...force, minor, 'v08', metadata, 'flex-external', command], {
+    untimed: true,
+  });
+}
+
+export async function attach(
+  minor: number,
+  devices: BackingDevices,
+  sizeBytes: number,
+): Promise<void> {
+  await drbdmeta(minor, devices, 'apply-al');
+  await drbdsetup(
+    'attach',
+    minor,
+    devices.data,
+    devices.metadata,
+    'flexible',
+    sizeOption(sizeBytes),
+    ...DISK_OPTIONS,
+  );
+}
+
+export async function connect(
+  name: string,
+  { local, remote, secret }: Connection,
+  discard: boolean,
+): Promise<void> {
+  const options = [
+    ...NET_OPTIONS,
+    `--shared-secret=${secret}`,
+    ...(discard ? ['--discard-my-data'] : []),
+  ];
+  await tool('drbdsetup', ['connect', name, local, remote, ...options], { secret, untimed: true });
+}
+
+/** Without this option, DRBD would use all of the backing device, including a part that has not been zeroed yet. */
+export function sizeOption(sizeBytes: number): string {
+  return `--size=${sizeBytes / 512}s`;
+}

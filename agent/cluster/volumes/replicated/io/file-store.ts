@@ -1,0 +1,99 @@
+import { existsSync } from 'node:fs';
+import { stat, statfs } from 'node:fs/promises';
+import { join } from 'node:path';
+import { ShoalError } from '../../../../../shared/errors.ts';
+import { createDirectory, removeDurably } from '../../../../../shared/io/disk-sync.ts';
+import { replaceFile } from '../../../../../shared/io/replace-file.ts';
+import { readStateFile } from '../../../../../shared/io/state-file.ts';
+import { isNumber } from '../../../../../shared/json-shape.ts';
+import { METADATA_BYTES, MIB, resourceName } from '../names.ts';
+import type { BackingDevices, BackingStore } from '../ports.ts';
+import { tool } from './tool.ts';
+
+/** Free space is rounded down to this unit, because each change is written to the Raft log. */
+const FREE_UNIT_BYTES = 256 * MIB;
+
+export async function freeInDirectory(directory: string): Promise<number> {
+  const { bavail, bsize } = await statfs(directory);
+  return Math.floor((bavail * bsize) / FREE_UNIT_BYTES) * FREE_UNIT_BYTES;
+}
+
+/** Stores a copy in two preallocated files, on loop devices with direct I/O. */
+export class FileStore implements BackingStore {
+  readonly #parent: string;
+  readonly #directory: string;
+  readonly #files: BackingDevices;
+
+  constructor(parent: string, volumeId: string) {
+    this.#parent = parent;
+    this.#directory = join(parent, resourceName(volumeId));
+    this.#files = {
+      data: join(this.#directory, 'data'),
+      metadata: join(this.#directory, 'metadata'),
+    };
+  }
+
+  async size(): Promise<number> {
+    await stat(this.#parent);
+    const remedy = 'remove its directory to copy the volume again from the other node';
+    return (await readStateFile<number>(join(this.#directory, 'size'), isNumber, remedy)) ?? 0;
+  }
+
+  async allocate(sizeBytes: number): Promise<void> {
+    if ((await this.size()) > 0) throw new ShoalError('already-exists', 'the copy already exists');
+    await this.remove();
+    await createDirectory(this.#directory, 0o700);
+    try {
+      await preallocate(this.#files.data, sizeBytes);
+      await preallocate(this.#files.metadata, METADATA_BYTES);
+    } catch (error) {
+      await this.remove(); // A failed allocation can have taken all free space.
+      throw error;
+    }
+  }
+
+  async commit(sizeBytes: number): Promise<void> {
+    await replaceFile(join(this.#directory, 'size'), String(sizeBytes));
+  }
+
+  async extend(_fromBytes: number, toBytes: number): Promise<void> {
+    const { data } = this.#files;
+    const { bavail, bsize } = await statfs(data);
+    if (toBytes - (await stat(data)).size > bavail * bsize) {
+      throw new ShoalError(
+        'resource-exhausted',
+        `${this.#parent} has too little free space to grow the volume`,
+      );
+    }
+    await preallocate(data, toBytes);
+    for (const device of await loopDevices(data)) await tool('losetup', ['--set-capacity', device]);
+    await this.commit(toBytes);
+  }
+
+  async open(): Promise<BackingDevices> {
+    const attach = async (file: string) =>
+      (await loopDevices(file))[0] ??
+      (await tool('losetup', ['--find', '--show', '--direct-io=on', file])).trim();
+    return { data: await attach(this.#files.data), metadata: await attach(this.#files.metadata) };
+  }
+
+  async remove(): Promise<void> {
+    await stat(this.#parent);
+    if (!existsSync(this.#directory)) return;
+    await removeDurably(join(this.#directory, 'size'));
+    for (const file of Object.values(this.#files)) {
+      for (const device of await loopDevices(file)) await tool('losetup', ['--detach', device]);
+    }
+    await removeDurably(this.#directory);
+  }
+}
+
+async function preallocate(file: string, sizeBytes: number): Promise<void> {
+  await tool('fallocate', ['--length', sizeBytes, file], { untimed: true });
+  await tool('sync', [file], { untimed: true });
+}
+
+async function loopDevices(file: string): Promise<string[]> {
+  const output = await tool('losetup', ['--noheadings', '--output', 'NAME', '--associated', file]);
+  return output.split(/\s+/).filter(Boolean);
+}

@@ -1,0 +1,93 @@
+import { type Clock, sleep } from '../../../../../shared/clock.ts';
+import { messageOf } from '../../../../../shared/errors.ts';
+import type { ReplicationSupport } from '../../../../../shared/gen/shoal/v1/replication.ts';
+import type { Log } from '../../../../../shared/log.ts';
+import { sameValue } from '../../../../../shared/model/equal.ts';
+import { REPLICATED_DRIVER } from '../../../../../shared/model/volume/cluster-mounts.ts';
+import type { IdentitySource } from '../../../../../shared/pki/identity.ts';
+import { namesIn } from '../../../../host/process/io/processes.ts';
+import type { BackendLoader } from '../../backend.ts';
+import type { Copies } from '../copies.ts';
+import { METADATA_BYTES } from '../names.ts';
+import type { StoreSettings } from '../ports.ts';
+import { canEncrypt, hostProblem, type ReplicationPaths } from './support.ts';
+
+export type ReplicationDeps = Readonly<{
+  nodeId: string;
+  settings: StoreSettings;
+  paths: ReplicationPaths;
+  identity: IdentitySource;
+  managers(): readonly string[];
+  clock: Clock;
+  log: Log;
+}>;
+
+const REFRESH_MS = 60_000;
+
+/** Reports whether this host can hold copies of replicated volumes, and loads the backend when it gets one. */
+export class HostReplication {
+  readonly #deps: ReplicationDeps;
+  #support: ReplicationSupport;
+  #copies: Copies | undefined;
+  #refresh = new AbortController();
+
+  constructor(deps: ReplicationDeps) {
+    this.#deps = deps;
+    const problem =
+      hostProblem(deps.settings, deps.paths) || 'the backing store has not been checked yet';
+    this.#support = { problem, freeBytes: 0, wireguard: false };
+  }
+
+  get support(): ReplicationSupport {
+    return this.#support;
+  }
+
+  get loader(): BackendLoader {
+    return {
+      handles: (driver) => driver === REPLICATED_DRIVER,
+      hasLeftovers: () => namesIn(this.#deps.paths.replicatedRun).length > 0,
+      open: async (onChange) => {
+        const { openCopies } = await import('./open-copies.ts');
+        this.#copies = openCopies(this.#deps, onChange, () => this.#refresh.abort());
+        return this.#copies;
+      },
+    };
+  }
+
+  /** Returns the last observed state of this node's copy of a volume, including the progress of a resync. */
+  copyState(volumeId: string) {
+    return this.#copies?.kernelState(volumeId);
+  }
+
+  /** Keeps `support` up to date until the signal aborts. Returns immediately on a host without a backing store. */
+  async follow(onChange: () => void, signal: AbortSignal): Promise<void> {
+    const { settings, clock } = this.#deps;
+    if (settings.volumeGroup === '' && settings.directory === '') return;
+    while (!signal.aborted) {
+      this.#refresh = new AbortController();
+      const support = await this.#check();
+      if (!sameValue(support, this.#support)) {
+        this.#support = support;
+        onChange();
+      }
+      const wake = AbortSignal.any([signal, this.#refresh.signal]);
+      await sleep(clock, REFRESH_MS, wake).catch(() => undefined); // The loop condition handles the abort.
+    }
+  }
+
+  async #check(): Promise<ReplicationSupport> {
+    const { settings, paths } = this.#deps;
+    const support = {
+      problem: hostProblem(settings, paths),
+      freeBytes: 0,
+      wireguard: canEncrypt(),
+    };
+    if (support.problem !== '') return support;
+    try {
+      const { freeBytes } = await import('./open-copies.ts');
+      return { ...support, freeBytes: Math.max(0, (await freeBytes(settings)) - METADATA_BYTES) };
+    } catch (error) {
+      return { ...support, problem: `the backing store is not available: ${messageOf(error)}` };
+    }
+  }
+}

@@ -1,0 +1,197 @@
+import { mkdirSync, rmSync } from 'node:fs';
+import { messageOf, ShoalError } from '../../../../../shared/errors.ts';
+import type { Replication } from '../../../../../shared/gen/shoal/v1/replication.ts';
+import type { Command } from '../../../../../shared/replication/types.ts';
+import { type Connection, type KernelState, stateOf } from '../kernel-state.ts';
+import { drbdAddress, linkOf } from '../link.ts';
+import { deviceBytes, resourceName } from '../names.ts';
+import type { BackingStore, CopyDevice, CopyState } from '../ports.ts';
+import {
+  attach,
+  connect,
+  drbdmeta,
+  drbdsetup,
+  readConnection,
+  readResources,
+  sizeOption,
+} from './drbd.ts';
+import { FileSystem } from './file-system.ts';
+import { createTunnel, drbdSecret, removeTunnel } from './tunnel.ts';
+
+type LinuxCopyDeps = Readonly<{
+  nodeId: string;
+  volumeId: string;
+  /** The copy's directory in the run directory. It exists while the kernel may have the resource. */
+  directory: string;
+  helper: string;
+  /** Undefined if the host has no backing store. */
+  store: BackingStore | undefined;
+  /** Loads the kernel module and installs the fence-peer handler, unless that has been done. */
+  prepareKernel(): Promise<void>;
+  /** Called after the free space of the backing store has changed. */
+  onAllocation(): void;
+}>;
+
+/** Observes one copy, and executes the protocol's commands with the system's tools. */
+export class LinuxCopy implements CopyDevice {
+  readonly #deps: LinuxCopyDeps;
+  readonly #name: string;
+  readonly #fileSystem: FileSystem;
+  /** The size of the backing store. It is cached, because LVM is slow and blocks on a failing disk. */
+  #backingBytes: Promise<number> | undefined;
+  #connection: Connection | undefined;
+  #kernel: KernelState | undefined;
+
+  constructor(deps: LinuxCopyDeps) {
+    this.#deps = deps;
+    this.#name = resourceName(deps.volumeId);
+    this.#fileSystem = new FileSystem(deps.directory, deps.helper);
+  }
+
+  async observe(record: Replication): Promise<CopyState | 'changing'> {
+    await this.#deps.prepareKernel();
+    const backing = await this.#size().then(
+      (backingBytes) => ({ backingBytes, storeProblem: undefined }),
+      (error) => ({ backingBytes: 0, storeProblem: messageOf(error) }),
+    );
+    const fields = (await readResources()).get(this.#name);
+    const kernel = fields && stateOf(fields);
+    if (kernel === 'changing') return kernel;
+    this.#kernel = kernel;
+    const isLinked = kernel !== undefined && kernel.connection !== 'StandAlone';
+    if (isLinked) this.#connection ??= await readConnection(this.#name);
+    const secret = this.#connection?.secret === drbdSecret(record) ? record.secret : '';
+    const canBeUsed = kernel?.role === 'Primary' && kernel.minor !== undefined;
+    return {
+      ...backing,
+      kernel,
+      resource: kernel && { ...kernel, secret },
+      mounted: this.#fileSystem.isMounted,
+      inUse: canBeUsed && (await this.#fileSystem.isInUse(this.#minor())),
+    };
+  }
+
+  execute(command: Command, record: Replication): Promise<void> {
+    const fileSystem = this.#fileSystem;
+    const sizeBytes = deviceBytes(record.sizeBytes);
+    const commands: Record<Command, () => Promise<void>> = {
+      create: () =>
+        this.#changeStore(async (store) => {
+          await store.allocate(sizeBytes);
+          await drbdmeta(record.minor, await store.open(), 'create-md');
+          await store.commit(sizeBytes);
+        }),
+      extend: () => this.#changeStore(async (store) => store.extend(await this.#size(), sizeBytes)),
+      delete: () => this.#changeStore((store) => store.remove()),
+      attach: () => this.#attach(record),
+      detach: () => drbdsetup('detach', this.#minor(), '--force'),
+      down: () => this.#down(),
+      connect: () => this.#connect(record, false),
+      'connect-discarding': () => this.#connect(record, true),
+      disconnect: () => this.#disconnect(),
+      'skip-initial-sync': () => drbdsetup('new-current-uuid', this.#minor(), '--clear-bitmap'),
+      promote: () => drbdsetup('primary', this.#minor()),
+      'force-promote': () => drbdsetup('primary', this.#minor(), '--force'),
+      demote: () => drbdsetup('secondary', this.#minor()),
+      format: () => fileSystem.format(this.#minor()),
+      mount: () => fileSystem.mount(this.#minor()),
+      unmount: () => fileSystem.unmount(),
+      kill: () => fileSystem.killUsers(this.#minor()),
+      'resume-io': () => drbdsetup('resume-io', this.#minor()),
+      grow: async () => {
+        await drbdsetup('resize', this.#minor(), sizeOption(sizeBytes), '--assume-clean');
+        // resize2fs fails unless the device has reached the size.
+        await fileSystem.grow(this.#minor(), sizeBytes);
+      },
+    };
+    return commands[command]();
+  }
+
+  expose(): Promise<string> {
+    return this.#fileSystem.expose();
+  }
+
+  async forget(): Promise<void> {
+    this.#fileSystem.removeMountpoint(); // Fails if a file system is mounted, whose files must not be removed.
+    rmSync(this.#deps.directory, { recursive: true, force: true });
+  }
+
+  /** Returns the observed minor, so that no command can affect a device of another resource. */
+  #minor(): number {
+    const minor = this.#kernel?.minor;
+    if (minor === undefined)
+      throw new ShoalError('unavailable', `DRBD resource ${this.#name} has no device`);
+    return minor;
+  }
+
+  #store(): BackingStore {
+    if (this.#deps.store !== undefined) return this.#deps.store;
+    throw new ShoalError(
+      'failed-precondition',
+      'the host has no backing store: set replication-volume-group in shoald.yaml',
+    );
+  }
+
+  async #size(): Promise<number> {
+    this.#backingBytes ??= this.#store().size();
+    try {
+      return await this.#backingBytes;
+    } catch (error) {
+      this.#backingBytes = undefined;
+      throw error;
+    }
+  }
+
+  async #changeStore(change: (store: BackingStore) => Promise<void>): Promise<void> {
+    try {
+      await change(this.#store());
+    } finally {
+      this.#backingBytes = undefined;
+      this.#deps.onAllocation();
+    }
+  }
+
+  async #attach({ minor }: Replication): Promise<void> {
+    mkdirSync(this.#deps.directory, { recursive: true, mode: 0o700 });
+    try {
+      const devices = await this.#store().open();
+      if (this.#kernel === undefined)
+        await drbdsetup('new-resource', this.#name, '--on-no-data-accessible=io-error');
+      // `new-minor` fails if another resource has the minor.
+      if (this.#kernel?.minor === undefined) await drbdsetup('new-minor', this.#name, minor, 0);
+      await attach(this.#kernel?.minor ?? minor, devices, await this.#size());
+    } catch (error) {
+      this.#backingBytes = undefined; // The disk may be gone.
+      throw error;
+    }
+  }
+
+  async #connect(record: Replication, discard: boolean): Promise<void> {
+    const { nodeId } = this.#deps;
+    const link = linkOf(record, nodeId);
+    if (record.encrypted) await createTunnel(record, nodeId, link);
+    const connection = {
+      local: drbdAddress(link.localAddress, record.port),
+      remote: drbdAddress(link.remoteAddress, record.port),
+      secret: drbdSecret(record),
+    };
+    this.#connection = undefined;
+    await connect(this.#name, connection, discard);
+    this.#connection = connection;
+  }
+
+  async #disconnect(): Promise<void> {
+    const connection = this.#connection;
+    this.#connection = undefined;
+    if (connection !== undefined)
+      await drbdsetup('disconnect', connection.local, connection.remote, '--force');
+  }
+
+  async #down(): Promise<void> {
+    const minor = this.#kernel?.minor;
+    this.#fileSystem.removeMountpoint();
+    this.#connection = undefined;
+    await drbdsetup('down', this.#name);
+    if (minor !== undefined) await removeTunnel(minor);
+  }
+}

@@ -1,0 +1,57 @@
+import { join } from 'node:path';
+import { namesIn } from '../../../../host/process/io/processes.ts';
+import { Copies } from '../copies.ts';
+import { isVolumeId } from '../names.ts';
+import type { BackingStore, StoreSettings } from '../ports.ts';
+import { FileStore, freeInDirectory } from './file-store.ts';
+import type { ReplicationDeps } from './host-replication.ts';
+import { DrbdKernel } from './kernel.ts';
+import { LinuxCopy } from './linux-copy.ts';
+import { freeInGroup, LvmStore } from './lvm-store.ts';
+import { proposer } from './managers.ts';
+
+export function openCopies(
+  deps: ReplicationDeps,
+  onChange: () => void,
+  onAllocation: () => void,
+): Copies {
+  const { nodeId, paths, settings, clock, log } = deps;
+  const kernel = new DrbdKernel(
+    paths,
+    { wake: (id) => copies.wake(id), fence: (id, signal) => copies.fence(id, signal) },
+    log,
+  );
+  const copies: Copies = new Copies({
+    nodeId,
+    leftovers: namesIn(paths.replicatedRun).filter(isVolumeId),
+    device: (volumeId) =>
+      new LinuxCopy({
+        nodeId,
+        volumeId,
+        directory: join(paths.replicatedRun, volumeId),
+        helper: paths.drbdHelper,
+        store: storeOf(settings, volumeId),
+        prepareKernel: () => kernel.prepare(),
+        onAllocation,
+      }),
+    propose: proposer(deps.identity, deps.managers),
+    onAssigned: () => undefined,
+    onChange,
+    onIdle: () => kernel.close(),
+    clock,
+    log,
+  });
+  return copies;
+}
+
+export function freeBytes({ volumeGroup, directory }: StoreSettings): Promise<number> {
+  return volumeGroup === '' ? freeInDirectory(directory) : freeInGroup(volumeGroup);
+}
+
+function storeOf(
+  { volumeGroup, directory }: StoreSettings,
+  volumeId: string,
+): BackingStore | undefined {
+  if (volumeGroup !== '') return new LvmStore(volumeGroup, volumeId);
+  return directory === '' ? undefined : new FileStore(directory, volumeId);
+}

@@ -1,0 +1,50 @@
+import type {
+  Replication,
+  ReplicationProposal,
+  ReplicationVerdict,
+} from '../../../../shared/gen/shoal/v1/replication.ts';
+import type { Command, Observation } from '../../../../shared/replication/types.ts';
+import type { KernelState } from './kernel-state.ts';
+
+/** The settings of the host's backing store. At most one is not empty. */
+export type StoreSettings = Readonly<{ volumeGroup: string; directory: string }>;
+
+export type Propose = (
+  proposal: ReplicationProposal,
+  signal: AbortSignal,
+) => Promise<ReplicationVerdict>;
+
+export type CopyState = Omit<Observation, 'abandoned'> &
+  Readonly<{
+    kernel: KernelState | undefined;
+    /** Why the backing store cannot be read. `backingBytes` is then 0. */
+    storeProblem: string | undefined;
+  }>;
+
+/** The kernel's side of one copy. Only `execute` and `expose` can block while I/O is frozen. */
+export interface CopyDevice {
+  /** Reads the current state. Returns `changing` if the caller has to observe again. */
+  observe(record: Replication): Promise<CopyState | 'changing'>;
+  execute(command: Command, record: Replication): Promise<void>;
+  /** Prepares the directory that tasks mount, and returns its path. */
+  expose(): Promise<string>;
+  /** Removes what remains on the host after `down`, except the data. */
+  forget(): Promise<void>;
+}
+
+export type BackingDevices = Readonly<{ data: string; metadata: string }>;
+
+/** The storage of one copy. */
+export interface BackingStore {
+  /** Returns the usable size, or 0 unless `commit` has been called. Throws if that cannot be determined. */
+  size(): Promise<number>;
+  /** Allocates zeroed storage. It replaces a partially created copy, and never a committed one. */
+  allocate(sizeBytes: number): Promise<void>;
+  /** Durably records the usable size. */
+  commit(sizeBytes: number): Promise<void>;
+  /** Adds and commits zeroed storage. It can stop short of `toBytes`, so that no call takes long. */
+  extend(fromBytes: number, toBytes: number): Promise<void>;
+  /** Activates the block devices. */
+  open(): Promise<BackingDevices>;
+  remove(): Promise<void>;
+}
