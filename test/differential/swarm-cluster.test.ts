@@ -205,7 +205,7 @@ if (IS_FULL_RUN) {
     // Volumes have scenarios of their own.
     await observeRows(
       engine,
-      OBJECTS.filter(([command]) => !command.startsWith('volume')),
+      OBJECTS.filter(([command]) => !/^volume |--volume csi/.test(command)),
     );
     await engine.ok('swarm leave --force');
     await observeRows(engine, CLUSTER(engine.running.host));

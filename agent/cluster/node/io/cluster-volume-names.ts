@@ -1,7 +1,12 @@
 import { isShoalError, ShoalError } from '../../../../shared/errors.ts';
 import { DispatcherService } from '../../../../shared/gen/shoal/v1/dispatcher.ts';
 import type { IdentitySource } from '../../../../shared/pki/identity.ts';
-import { clusterCredentials, openChannel, unary } from '../../../../shared/rpc/io/client.ts';
+import {
+  clusterCredentials,
+  localCredentials,
+  openChannel,
+  unary,
+} from '../../../../shared/rpc/io/client.ts';
 
 /** The call delays the creation of a container, so an unreachable manager is given up quickly. */
 const DEADLINE_MS = 2_000;
@@ -15,7 +20,10 @@ export async function clusterVolumeNames(
 ): Promise<readonly string[]> {
   let failure: unknown = new ShoalError('unavailable', 'no manager is known');
   for (const target of managers.slice(0, MAX_MANAGERS)) {
-    const channel = openChannel(target, clusterCredentials(identity));
+    const credentials = target.startsWith('unix:')
+      ? localCredentials()
+      : clusterCredentials(identity);
+    const channel = openChannel(target, credentials, { 'grpc.use_local_subchannel_pool': 1 });
     try {
       const request = { names: [...names] };
       const options = { deadlineMs: DEADLINE_MS };
