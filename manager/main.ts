@@ -51,8 +51,10 @@ import { joinAt } from './startup/io/join.ts';
 import { prepareRaftStart } from './startup/io/raft-start.ts';
 import { Store } from './store/store.ts';
 import { StoreWriter } from './store/writer.ts';
+import { NO_CONTROLLER } from './volumes/no-controller.ts';
 import { distrustRecords } from './volumes/replicated/recovery.ts';
 import { runReplication } from './volumes/replicated/runner.ts';
+import { runVolumes } from './volumes/runner.ts';
 
 /**
  * Time for which a removed member keeps responding to Raft messages. The leader that removed the member can fail before
@@ -225,6 +227,10 @@ async function main(): Promise<void> {
       { name: 'cron', run: (signal) => runCron(deps, signal) },
       { name: 'scheduler', run: (signal) => runScheduler(deps, signal) },
       { name: 'replication', run: (signal) => runReplication(deps, signal) },
+      {
+        name: 'volumes',
+        run: (signal) => runVolumes({ ...deps, controller: NO_CONTROLLER }, signal),
+      },
       { name: 'rebalancer', run: (signal) => runRebalancer(deps, signal) },
       {
         name: 'host-pool',

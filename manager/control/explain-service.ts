@@ -10,6 +10,7 @@ import { PARTITION_LABEL, REBALANCE_AFTER_LABEL } from '../../shared/labels/name
 import { slotName } from '../../shared/model/service/task-name.ts';
 import { isTerminal, isWanted } from '../../shared/model/service/task-state.ts';
 import { explainCanary } from '../model/canary.ts';
+import { claimId, claimObstacle } from '../model/claims.ts';
 import { displayName, find } from '../model/find.ts';
 import { rebalancePolicyOf } from '../model/rebalance-labels.ts';
 import { stateOf } from '../orchestrator/draft.ts';
@@ -86,12 +87,17 @@ function explainTasks(
   const reasonOf = (task: Task): string => {
     const { err = '', message = '' } = task.status ?? {};
     if (stateOf(task) < TaskState.ASSIGNED) return err || service.allocationError || message;
+    for (const { volumeId } of task.volumes?.attachments ?? []) {
+      const claim = store.get('claim', claimId(volumeId, task.nodeId));
+      const obstacle = claim && claimObstacle(store, claim);
+      if (obstacle !== undefined) return obstacle;
+    }
     const awaited = task.serviceLabels[PARTITION_LABEL];
     if (awaited !== undefined && store.get('node', task.nodeId)?.status?.state === NodeState.DOWN) {
       return `the node is down: ${PARTITION_LABEL} ${awaited} determines when the task is replaced`;
     }
     // Tasks with the same spec version on the same node have the same explanation.
-    const key = `${task.specVersion}/${task.nodeId}`;
+    const key = `${task.specVersion}/${task.nodeId}/${task.volumes ? task.id : ''}`;
     const reason = known.get(key);
     if (reason !== undefined || evaluationsLeft <= 0) return reason ?? '';
     evaluationsLeft -= 2 * cluster.nodeCount;

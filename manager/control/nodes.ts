@@ -11,6 +11,7 @@ import {
 import type { StoreAction } from '../../shared/gen/shoal/v1/store.ts';
 import { checkLabels } from '../../shared/model/labels.ts';
 import { isTerminal } from '../../shared/model/service/task-state.ts';
+import { isReplicated } from '../model/claims.ts';
 import { invalid, outOfSequence, precondition } from '../model/errors.ts';
 import { find } from '../model/find.ts';
 import type { ConsensusStatus } from '../raft/client/consensus.ts';
@@ -92,17 +93,31 @@ export async function removeNode(
   if (!force && node.status?.state === NodeState.READY) {
     throw precondition(`node ${node.id} is not down and can't be removed`);
   }
+  const fences = fenceActions(store, node, force);
   const nowMs = clock.now();
   const orphans = [...store.tasksOfNode(node.id)].filter(
     ({ status }) => !isTerminal(status?.state ?? TaskState.NEW),
   );
   const actions = [
+    ...fences,
     removeAction('node', node.id),
     ...orphans.map((task) => orphanAction(task, nowMs)),
   ];
   // The first transaction removes the node. If the node has many tasks, further transactions mark the remaining ones as
   // ORPHANED.
   for (const batch of splitActions(actions)) await writer.write(batch, signal);
+}
+
+/** A forced removal confirms that the node is off, which releases its CSI volumes. A down node might still write. */
+function fenceActions(view: ReadView, node: Node, force: boolean): StoreAction[] {
+  return view.byKey('claim', 'node', node.id).flatMap((claim) => {
+    const volume = view.get('volume', claim.volumeId);
+    if (volume === undefined || isReplicated(volume) || claim.detachRequested) return [];
+    if (force) return [updateAction('claim', { ...claim, detachRequested: true })];
+    throw precondition(
+      `node ${node.id} might still write to volume ${volume.spec?.name}: power the node off, and then remove it with --force`,
+    );
+  });
 }
 
 function checkNodeSpec(spec: NodeSpec): void {

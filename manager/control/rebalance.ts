@@ -24,7 +24,7 @@ export async function rebalance(
   const service = find(store, 'service', reference);
   const name = service.spec?.name ?? '';
   if (service.meta?.version !== version) throw outOfSequence();
-  const fixed = immovableReason(service);
+  const fixed = immovableReason(store, service);
   if (fixed !== undefined) throw precondition(`service ${name} cannot be rebalanced: ${fixed}`);
   if (!Number.isInteger(budget) || budget < 1 || budget > MAX_MOVES) {
     throw invalid(`budget ${budget} is not valid: use a number of tasks from 1 to ${MAX_MOVES}`);

@@ -36,6 +36,7 @@ import { Samplings } from './samplings.ts';
 import type { TopicContent } from './topic-encoding.ts';
 import type { ChangeKind } from './topic-log.ts';
 import { PROXY_TOPIC } from './topics.ts';
+import { touchVolumeItems, volumeKeysOf } from './volume-items.ts';
 
 /** A change of a shared item. `canWait` is true if no existing traffic and no drain depends on the change. */
 export type TopicChange = Readonly<{ kind: ChangeKind; canWait: boolean }>;
@@ -61,7 +62,7 @@ export interface TouchSink {
 
 /**
  * Derives from the store which items each node receives:
- * - its own items, which are its tasks, and the secrets and configs that they use
+ * - its own items, which are its tasks, the secrets and configs that they use, and its cluster volumes
  * - the topics of the networks that it follows, with all their VIPs and endpoints. A node follows the networks of its
  *   tasks and the ingress network.
  * - the topic of all hosts. In a cluster without an ingress network, a node instead receives the hosts that share a
@@ -152,6 +153,7 @@ export class AssignmentIndex implements TopicContent {
     for (const id of this.#secrets.objectsOf(nodeId)) yield keyOf.secret(id);
     for (const id of this.#configs.objectsOf(nodeId)) yield keyOf.config(id);
     for (const id of this.#samplings.servicesOf(nodeId)) yield keyOf.sampling(id);
+    yield* volumeKeysOf(this.#view, nodeId);
     if (this.#ingress.size === 0) for (const id of this.#peersOf(nodeId)) yield keyOf.host(id);
   }
 
@@ -247,6 +249,10 @@ export class AssignmentIndex implements TopicContent {
       case 'config':
         this.#usersTouched(this.#configs, id, keyOf.config(id));
         break;
+      case 'volume':
+      case 'claim':
+        touchVolumeItems(this.#view, change, (nodeId, key) => this.#sink.touch(nodeId, key));
+        break;
       case 'cluster':
         break; // Cluster settings are sent in the session update, not as an assignment item.
       case 'certificate':
@@ -257,8 +263,6 @@ export class AssignmentIndex implements TopicContent {
       case 'user':
       case 'credential':
       case 'issuer':
-      case 'volume':
-      case 'claim':
         break; // Only managers use these store tables, so nodes receive nothing.
       default:
         unreachable(change);
@@ -267,8 +271,10 @@ export class AssignmentIndex implements TopicContent {
 
   // ---- Assignment items: decide whether a node receives an item, and build it ----
 
-  #isSeenBy(nodeId: string, { kind, first }: ParsedKey): boolean {
+  #isSeenBy(nodeId: string, { kind, first, second }: ParsedKey): boolean {
     switch (kind) {
+      case 'volume':
+        return second === nodeId;
       case 'task':
         return this.#view.get('task', first)?.nodeId === nodeId;
       case 'secret':
@@ -297,9 +303,8 @@ export class AssignmentIndex implements TopicContent {
     const item = this.#proxy.items.get(key) ?? itemOf(this.#view, parsed);
     if (item === undefined) return undefined;
     const bytes = AssignmentChange.encode({ key, item: this.#assignment(item) }).finish();
-    // Tasks are not cached. Each task is sent to only one node, and a change of its status does not invalidate the
-    // cache.
-    if (item.$case !== 'task') this.#encoded.keep(key, bytes);
+    // Tasks and volumes are not cached. Each is sent to only one node, and its changes do not invalidate the cache.
+    if (item.$case !== 'task' && item.$case !== 'volume') this.#encoded.keep(key, bytes);
     return bytes;
   }
 

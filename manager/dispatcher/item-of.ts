@@ -2,6 +2,7 @@ import type { ParsedKey } from '../../shared/topics/keys.ts';
 import { endpointOf, hostOf, type Item, isKnown, takesTraffic, vipOf } from '../model/items.ts';
 import { samplingOf } from '../model/scaling.ts';
 import type { ReadView } from '../store/types.ts';
+import { volumeItem } from './volume-items.ts';
 
 /**
  * Returns the current assignment item, such as a task or network, for a key, or undefined if there is none. The item is
@@ -24,6 +25,10 @@ export function itemOf(view: ReadView, { kind, first, second }: ParsedKey): Item
     case 'sampling': {
       const value = samplingOf(view.get('service', first));
       return value && { $case: 'sampling', value };
+    }
+    case 'volume': {
+      const value = volumeItem(view, first, second);
+      return value && { $case: 'volume', value };
     }
     case 'host': {
       const node = view.get('node', first);

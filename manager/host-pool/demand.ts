@@ -8,6 +8,7 @@ import {
   TaskState,
 } from '../../shared/gen/shoal/v1/objects.ts';
 import { POOL_HOST_LABEL } from '../../shared/labels/names.ts';
+import type { StorageView } from '../model/claims.ts';
 import type { ClusterView } from '../scheduler/cluster-view.ts';
 import { type Group, groupKey, plan } from '../scheduler/plan.ts';
 import { claimOf, MutableUsage } from '../scheduler/usage.ts';
@@ -17,6 +18,8 @@ export type WaitingTasks = Readonly<{
   serviceName: string;
   tasks: readonly Task[];
   plugins: readonly string[];
+  /** Set if the tasks mount a cluster volume. */
+  storage?: StorageView | undefined;
 }>;
 
 export type DemandView = Readonly<{
@@ -42,11 +45,11 @@ export type Demand = Readonly<{ hosts: number; reason: string; note: string }>;
  */
 export function demandOf(view: DemandView): Demand {
   const { sample, other, adding, most } = view;
-  let left: Group[] = view.waiting.flatMap(({ tasks, plugins }) => {
+  let left: Group[] = view.waiting.flatMap(({ tasks, plugins, storage }) => {
     const [first] = tasks;
     return first === undefined
       ? []
-      : [{ key: groupKey(first), serviceId: first.serviceId, tasks, plugins }];
+      : [{ key: groupKey(first), serviceId: first.serviceId, tasks, plugins, storage }];
   });
   if (left.length === 0) return { hosts: 0, reason: '', note: '' };
   const cluster = emptyHost(sample ?? withoutLimits(other), view.everywhere);

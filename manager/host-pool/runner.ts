@@ -12,6 +12,7 @@ import {
 import { newId } from '../../shared/ids.ts';
 import { POOL_HOST_LABEL } from '../../shared/labels/names.ts';
 import { isTerminal, isWanted } from '../../shared/model/service/task-state.ts';
+import { clusterMounts } from '../../shared/model/volume/cluster-mounts.ts';
 import { newJoinSecret } from '../../shared/pki/join-token.ts';
 import {
   type LeaderDeps,
@@ -240,7 +241,8 @@ class PoolLoop implements LoopBody {
       if (group !== undefined) group.tasks.push(task);
       else {
         const { serviceName } = task;
-        groups.set(key, { serviceName, tasks: [task], plugins: pluginsOf(store, task) });
+        const storage = clusterMounts(task.spec).length > 0 ? store : undefined;
+        groups.set(key, { serviceName, tasks: [task], plugins: pluginsOf(store, task), storage });
       }
     }
     if (groups.size === 0) return { demand: NO_DEMAND, atMs: next };
@@ -289,7 +291,13 @@ class PoolLoop implements LoopBody {
     return spareNodes({
       nodes: [...store.all('node')],
       tasksOfNode: (id) => store.tasksOfNode(id),
-      pool: joined.map(({ nodeId }) => nodeId),
+      // A node with a claim or a copy of a cluster volume is never removed.
+      pool: joined
+        .map(({ nodeId }) => nodeId)
+        .filter(
+          (id) =>
+            store.countByKey('claim', 'node', id) + store.countByKey('volume', 'copy', id) === 0,
+        ),
       isEverywhere: (id) => this.#isEverywhere(id),
       pluginsOf: (task) => pluginsOf(store, task),
     });

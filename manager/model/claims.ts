@@ -108,8 +108,20 @@ export function claimObstacle(view: StorageView, claim: VolumeClaim): string | u
     case ClaimState.PUBLISHED:
       return because === '' ? undefined : `volume ${name} has a problem on ${host}${because}`;
     case ClaimState.PENDING_NODE_UNPUBLISH:
-      return `volume ${name} is still mounted on ${host}${because}`;
+      if (!isLost(view.get('node', claim.nodeId))) {
+        return `volume ${name} is still mounted on ${host}${because}`;
+      }
+      return `volume ${name} might still be mounted on ${host}, which is down: ${fenceAdvice(view, claim)}`;
     default:
       return `volume ${name} is being detached from ${host}${because}`;
   }
+}
+
+function fenceAdvice(view: StorageView, { volumeId, nodeId, leaseMs }: VolumeClaim): string {
+  const volume = view.get('volume', volumeId);
+  if (volume !== undefined && isReplicated(volume)) {
+    return volume.problem || 'waiting for the other copy to take over';
+  }
+  if (leaseMs > 0) return "waiting for the lease of the node's watchdog to expire";
+  return `bring the node back, or power it off and run "shoal volume detach ${volume?.spec?.name} ${hostnameOf(view, nodeId)}"`;
 }

@@ -1,4 +1,5 @@
 import type { LogDriver, Node, Task } from '../../shared/gen/shoal/v1/objects.ts';
+import type { StorageView } from '../model/claims.ts';
 import type { Unit } from '../model/loop.ts';
 import type { DirtyCheck } from './dirty.ts';
 
@@ -13,6 +14,8 @@ export interface ClusterContext {
   /** Number of tasks kept per slot, including the current one. A negative value keeps all. */
   readonly historyLimit: number;
   readonly defaultLogDriver: LogDriver | undefined;
+  /** The cluster volumes and their claims. If undefined, they are ignored. */
+  readonly storage?: StorageView | undefined;
   node(id: string): Node | undefined;
   nodes(): Iterable<Node>;
   /** Returns the earliest time at which the tasks of a down node can be replaced. */

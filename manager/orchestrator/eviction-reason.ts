@@ -1,9 +1,10 @@
 import { NodeAvailability, type Service, type Task } from '../../shared/gen/shoal/v1/objects.ts';
 import { isDirty, nodeOf, type ServiceContext } from './context.ts';
 import { isDown, isDrained, meets } from './nodes.ts';
+import { isNeededPlugin, losesVolume } from './volumes.ts';
 
 /** The reason why a task cannot stay on its node. */
-export type EvictionReason = 'gone' | 'down' | 'drained' | 'constraint';
+export type EvictionReason = 'gone' | 'down' | 'drained' | 'constraint' | 'volume';
 
 /**
  * Returns why a task must leave its node, if it must. An up-to-date task is checked against the service's current
@@ -17,8 +18,9 @@ export function evictionReasonOf(
   if (task.nodeId === '') return undefined;
   const node = nodeOf(context, task);
   if (node === undefined) return 'gone';
+  if (losesVolume(context.cluster, task)) return 'volume';
   if (isDown(node)) return 'down';
-  if (isDrained(node)) return 'drained';
+  if (isDrained(node) && !isNeededPlugin(context.cluster, service, node.id)) return 'drained';
   // Tasks on a paused node are left alone.
   if (node.spec?.availability !== NodeAvailability.ACTIVE) return undefined;
   const wanted = service.spec?.task?.placement?.constraints ?? [];

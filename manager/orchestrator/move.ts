@@ -6,6 +6,7 @@ import { isDown, isDrained } from './nodes.ts';
 import { restartPolicyOf, updatePolicyOf } from './policy.ts';
 import { isPaused, moveAway } from './restart.ts';
 import { newTask } from './tasks.ts';
+import { canOverlap, isNeededPlugin, losesVolume } from './volumes.ts';
 
 /**
  * A replacement task that is not ready within this time no longer blocks the next move to another node, so that every
@@ -25,6 +26,7 @@ export function leavingCheck(service: Service, cluster: ClusterContext): (task: 
     if (task.nodeId === '') return false;
     const node = cluster.node(task.nodeId);
     if (node === undefined || isDown(node)) return false;
+    if (losesVolume(cluster, task) || isNeededPlugin(cluster, service, node.id)) return false;
     return isDrained(node) ? drainUntilMs(task, cluster) > cluster.nowMs : requested.has(task.id);
   };
 }
@@ -64,7 +66,8 @@ export function moveTasks(draft: ServiceDraft, service: Service, context: Servic
     free -= 1;
     const [first] = old;
     if (first === undefined) continue;
-    if (isUp && order === 'start-first' && canReplace(first)) {
+    const startsFirst = order === 'start-first' && canOverlap(cluster, service, first.task, 'move');
+    if (isUp && startsFirst && canReplace(first)) {
       // While an update is paused, move the task with its current spec so that the update does not spread.
       const like = isPaused(service) ? { like: first.task } : {};
       draft.create(

@@ -6,6 +6,7 @@ import { type Entry, observed, type ServiceDraft, type Slot } from './draft.ts';
 import { isDown } from './nodes.ts';
 import { awaitedUntilMs } from './partition.ts';
 import { restartPolicyOf } from './policy.ts';
+import { holdsVolume } from './volumes.ts';
 
 /** As in Swarm, a node that has been down this long is no longer expected to report on its tasks. */
 export const ORPHAN_AFTER_MS = 24 * 3600_000;
@@ -22,6 +23,7 @@ export function orphanLost(draft: ServiceDraft, slot: Slot, context: ServiceCont
     }
     const downSinceMs = cluster.downSinceMs(task.nodeId);
     if (downSinceMs === undefined || isWanted(task.desiredState)) continue;
+    if (holdsVolume(cluster, task)) continue;
     const dueMs = downSinceMs + ORPHAN_AFTER_MS;
     if (dueMs <= nowMs) draft.orphan(entry, nowMs, "the task's node has been down for a day");
     else draft.wakeAt(dueMs);
@@ -75,7 +77,7 @@ function isGone(entry: Entry, context: ServiceContext): boolean {
   const state = observed(entry);
   if (state < TaskState.ASSIGNED || isTerminal(state)) return true;
   const node = nodeOf(context, entry.task);
-  return node === undefined || isDown(node);
+  return node === undefined || (isDown(node) && !holdsVolume(context.cluster, entry.task));
 }
 
 function historyLimit(slot: Slot, { cluster }: ServiceContext, updating: boolean): number {

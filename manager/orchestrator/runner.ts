@@ -87,6 +87,8 @@ export class Orchestrator implements LoopBody {
       else if (change.table === 'service') this.#onService(change, nowMs);
       else if (change.table === 'node') this.#onNode(change, nowMs, wentDown);
       else if (change.table === 'cluster') this.#onCluster(change);
+      else if (change.table === 'claim') this.#onClaim(change);
+      else if (change.table === 'volume') this.#onVolume(change);
     }
     if (wentDown.length > 0) {
       this.#eviction.wentDown(wentDown, nowMs, this.#deps.store.count('node'));
@@ -147,6 +149,7 @@ export class Orchestrator implements LoopBody {
       nowMs,
       historyLimit: spec?.taskHistoryLimit ?? DEFAULT_HISTORY_LIMIT,
       defaultLogDriver: spec?.defaultLogDriver,
+      storage: store,
       node: (id) => store.get('node', id),
       nodes: () => store.all('node'),
       mayReplaceAtMs: (nodeId) => this.#eviction.mayReplaceAtMs(nodeId),
@@ -243,6 +246,19 @@ export class Orchestrator implements LoopBody {
   #onCluster({ object, previous }: Extract<Change, { table: 'cluster' }>): void {
     if (object.spec?.taskHistoryLimit === previous?.spec?.taskHistoryLimit) return;
     for (const service of this.#deps.store.all('service')) this.#dirtyService(service.id);
+  }
+
+  #onClaim({ action, object, previous }: Extract<Change, { table: 'claim' }>): void {
+    if (action === 'update' && object.state === previous?.state) return;
+    this.#dirtyByNode(object.nodeId);
+    for (const id of this.#globals) this.#dirtySlot(id, object.nodeId);
+  }
+
+  #onVolume({ object, previous }: Extract<Change, { table: 'volume' }>): void {
+    if (object.spec?.availability === previous?.spec?.availability) return;
+    for (const { nodeId } of this.#deps.store.byKey('claim', 'volume', object.id)) {
+      this.#dirtyByNode(nodeId);
+    }
   }
 
   #dirtyByNode(nodeId: string): void {

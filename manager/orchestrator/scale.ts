@@ -7,6 +7,7 @@ import { isDown, isDrained, meets, takesNewTasks } from './nodes.ts';
 import { awaitedUntilMs } from './partition.ts';
 import { exitedOnItsOwn, mustStopFirst, shouldRestart } from './restart.ts';
 import { newTask } from './tasks.ts';
+import { isNeededPlugin } from './volumes.ts';
 
 /**
  * Reports whether a slot counts as a replica. It does if it has a desired task, or if its last task terminated and the
@@ -107,7 +108,7 @@ export function clearNodes(draft: ServiceDraft, service: Service, context: Servi
       const dueMs = Math.max(cluster.mayReplaceAtMs(node.id), ...awaitedMs);
       if (dueMs > nowMs) draft.wakeAt(dueMs);
       else stopAll(draft, slot);
-    } else if (!canKeep(service, node)) {
+    } else if (!canKeep(service, node, cluster)) {
       stopAll(draft, slot);
     }
   }
@@ -115,11 +116,14 @@ export function clearNodes(draft: ServiceDraft, service: Service, context: Servi
 
 /** Returns the nodes on which a global service can start a task now. */
 export function nodesFor(service: Service, { cluster }: ServiceContext): Node[] {
-  return [...cluster.nodes()].filter((node) => takesNewTasks(node) && canKeep(service, node));
+  const accepts = (node: Node) =>
+    takesNewTasks(node) || (!isDown(node) && isNeededPlugin(cluster, service, node.id));
+  return [...cluster.nodes()].filter((node) => accepts(node) && canKeep(service, node, cluster));
 }
 
-function canKeep(service: Service, node: Node): boolean {
-  return !isDrained(node) && meets(service.spec?.task?.placement?.constraints ?? [], node);
+function canKeep(service: Service, node: Node, cluster: ClusterContext): boolean {
+  if (isDrained(node) && !isNeededPlugin(cluster, service, node.id)) return false;
+  return meets(service.spec?.task?.placement?.constraints ?? [], node);
 }
 
 function stopAll(draft: ServiceDraft, slot: Slot): void {

@@ -8,6 +8,7 @@ import { jobIterationOf } from '../../shared/model/jobs/jobs.ts';
 import { hasLocalVolume } from '../model/local-volume.ts';
 import type { ClusterContext } from './context.ts';
 import type { Slot } from './draft.ts';
+import { previousVolumes } from './volumes.ts';
 
 export type NewTask = Readonly<{
   slot: Slot;
@@ -26,6 +27,7 @@ export function newTask(
   { slot, desiredState, startNotBeforeMs = 0, like }: NewTask,
 ): Task {
   const spec = like?.spec ?? withLogDriver(cluster, service.spec?.task);
+  const volumes = previousVolumes(slot, spec);
   return {
     id: cluster.newId(),
     meta: undefined,
@@ -52,6 +54,7 @@ export function newTask(
     jobIteration: jobIterationOf(service),
     assignedResources: [],
     volumeNodeId: volumeNodeOf(slot, spec),
+    ...(volumes && { volumes }),
   };
 }
 

@@ -22,6 +22,7 @@ import { type UpdatePolicy, updatePolicyOf } from './policy.ts';
 import { exitedOnItsOwn, isPaused } from './restart.ts';
 import { isOccupied } from './scale.ts';
 import { newTask } from './tasks.ts';
+import { canOverlap } from './volumes.ts';
 
 /** Startup time added to the monitor period if this leader did not observe when a failed task started. */
 const START_ALLOWANCE_MS = 30_000;
@@ -389,7 +390,8 @@ function updateSlot(
 ): void {
   const { cluster } = context;
   const { wanted } = slot;
-  if (policy.order === 'start-first' && wanted.some(isRunning)) {
+  const canShare = wanted.every(({ task }) => canOverlap(cluster, service, task, 'update'));
+  if (policy.order === 'start-first' && wanted.some(isRunning) && canShare) {
     draft.create(slot, newTask(cluster, service, { slot, desiredState: TaskState.RUNNING }));
     return;
   }

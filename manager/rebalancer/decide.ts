@@ -1,9 +1,12 @@
 import { type Service, type Task, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
 import { replicasOf } from '../../shared/model/service/replicas.ts';
 import { isWanted } from '../../shared/model/service/task-state.ts';
+import { clusterMounts } from '../../shared/model/volume/cluster-mounts.ts';
+import { isSingleNode } from '../model/claims.ts';
 import { hasLocalVolume } from '../model/local-volume.ts';
 import { placementOf } from '../model/placement-labels.ts';
 import type { RebalancePolicy } from '../model/rebalance-labels.ts';
+import { volumesOfSource } from '../model/volumes.ts';
 import { nextTask } from '../orchestrator/next-task.ts';
 import { isDown, takesNewTasks } from '../orchestrator/nodes.ts';
 import { updatePolicyOf } from '../orchestrator/policy.ts';
@@ -30,11 +33,16 @@ export type RebalanceDecision =
   | Readonly<{ kind: 'moves'; moves: readonly Move[] }>;
 
 /** Returns why the service's tasks cannot be moved even on request, or undefined if they can. */
-export function immovableReason({ spec }: Service): string | undefined {
+export function immovableReason(store: ReadView, { spec }: Service): string | undefined {
   if (spec?.mode?.$case !== 'replicated') return 'only tasks of replicated services can be moved';
   const rules = placementOf(spec.labels);
   if ((rules?.volume ?? 'prefer') !== 'ignore' && hasLocalVolume(spec.task)) {
     return 'tasks are pinned to their local volumes: set the label shoal.place-volume to ignore to move tasks without their data';
+  }
+  if (
+    clusterMounts(spec.task).some(({ source }) => volumesOfSource(store, source).some(isSingleNode))
+  ) {
+    return 'tasks use a cluster volume that only one node can attach: drain the node to move them';
   }
   if (rules?.order === 'pack') {
     return 'the label shoal.place-order packs tasks onto as few nodes as possible: set the label to spread';
@@ -73,7 +81,7 @@ export function decideRebalance(
   policy: RebalancePolicy,
 ): RebalanceDecision {
   const { store, nowMs, cluster } = view;
-  const fixed = immovableReason(service);
+  const fixed = immovableReason(store, service);
   if (fixed !== undefined) return { kind: 'held', reason: fixed };
   if (store.cluster()?.spec?.hostPool?.pack === true) {
     return { kind: 'held', reason: 'node autoscaling packs tasks onto as few nodes as possible' };

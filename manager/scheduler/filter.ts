@@ -10,6 +10,8 @@ export interface Filter {
   readonly key: string;
   /** True if the result depends only on the node, and not on any tasks. */
   readonly isStatic: boolean;
+  /** True if the result also depends on objects other than the node and its tasks, so that it cannot be cached. */
+  readonly isVolatile?: boolean;
   /** True if placing a task of the group can make a node fail this filter after it has passed. */
   readonly changes: boolean;
   passes(seen: NodeInfo): boolean;

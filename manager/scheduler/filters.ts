@@ -23,10 +23,13 @@ import {
   type TaskContext,
   VERSION_GATES,
 } from '../../shared/version-gates/table.ts';
+import type { StorageView } from '../model/claims.ts';
 import { type AffinityRule, affinityFilter } from './affinity.ts';
 import type { Filter, NodeInfo } from './filter.ts';
 import { reservedNames } from './generic.ts';
 import { type Claim, claimOf, genericUnits, nameKey } from './usage.ts';
+import { volumeFilter } from './volume-filter.ts';
+import { VolumeLedger } from './volume-ledger.ts';
 
 /** The inputs to `filtersOf` that are not part of the task itself. */
 export type FilterOptions = Readonly<{
@@ -36,6 +39,10 @@ export type FilterOptions = Readonly<{
   /** Returns at least the nodes that have tasks of the service, for rules that span several nodes. */
   seen?: (serviceId: string) => Iterable<NodeInfo>;
   networkNeeds?: readonly NetworkCapability[];
+  storage?: StorageView | undefined;
+  /** The volumes that earlier placements have taken. By default, there are none. */
+  ledger?: VolumeLedger | undefined;
+  isNeededPlugin?: boolean;
 }> &
   TaskContext;
 
@@ -44,7 +51,7 @@ export function filtersOf(task: Task, options: FilterOptions = {}): Filter[] {
   const claim = claimOf(task);
   const { constraints = [], platforms = [], maxReplicasPerNode = 0 } = task.spec?.placement ?? {};
   const { plugins = [], networkNeeds = [] } = options;
-  const filters: Filter[] = [readyFilter, diskFilter];
+  const filters: Filter[] = options.isNeededPlugin ? [upFilter] : [readyFilter, diskFilter];
   if (claim.nanoCpus > 0 || claim.memoryBytes > 0) filters.push(resourceFilter(claim));
   for (const [kind, needed] of claim.generic) filters.push(genericFilter(kind, needed));
   for (const name of reservedNames(task)) filters.push(namedFilter(name));
@@ -60,6 +67,8 @@ export function filtersOf(task: Task, options: FilterOptions = {}): Filter[] {
   }
   if (claim.hostPorts.length > 0) filters.push(hostPortFilter(claim.hostPorts));
   if (maxReplicasPerNode > 0) filters.push(maxReplicasFilter(task.serviceId, maxReplicasPerNode));
+  const ledger = options.storage && (options.ledger ?? new VolumeLedger(options.storage));
+  if (ledger !== undefined) filters.push(volumeFilter(task, ledger));
   return filters;
 }
 
@@ -74,6 +83,13 @@ const readyFilter: Filter = {
     if (node.status?.state !== NodeState.READY) return 'not ready';
     return node.spec?.availability === NodeAvailability.DRAIN ? 'drained' : 'paused';
   },
+};
+
+/** Ignores the node's availability, because a drained node needs its CSI node plugin to unmount volumes. */
+const upFilter: Filter = {
+  ...readyFilter,
+  key: 'up',
+  passes: ({ node }) => node.status?.state === NodeState.READY,
 };
 
 const diskFilter: Filter = {

@@ -1,5 +1,7 @@
 import type { Task } from '../../shared/gen/shoal/v1/objects.ts';
 import { isWanted } from '../../shared/model/service/task-state.ts';
+import { clusterMounts } from '../../shared/model/volume/cluster-mounts.ts';
+import { needsPlugin } from '../model/claims.ts';
 import { networkNeeds } from '../model/network-needs.ts';
 import type { ReadView } from '../store/types.ts';
 import { affinityRulesOf } from './affinity.ts';
@@ -32,6 +34,11 @@ export function groupOf(
     volumeMove: store.get('service', first.serviceId)?.volumeMove,
     heldAtVolume: new Set(tasks.filter((task) => isHeld(store, task)).map(({ id }) => id)),
     relievedNodeIds: relievedNodes(store, tasks),
+    ...(clusterMounts(first.spec).length > 0 && {
+      storage: store,
+      isMoving: store.get('service', first.serviceId)?.moves !== undefined,
+    }),
+    ...(needsPlugin(store, first.nodeId, first.serviceLabels) && { isNeededPlugin: true }),
     tasks,
   };
 }

@@ -80,6 +80,9 @@ export class Mirror implements ClusterView {
         };
       case 'service':
         return { roomMayHaveGrown: this.#applyService(change) };
+      case 'volume':
+      case 'claim':
+        return { roomMayHaveGrown: true };
       case 'cluster':
         // A changed image policy can make tasks schedulable, because a policy excludes the nodes that cannot enforce
         // it.

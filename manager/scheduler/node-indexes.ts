@@ -89,7 +89,9 @@ export class NodeIndexes {
   }
 
   #tally(filters: readonly Filter[]): RefusalTally {
-    const tally = this.#tallies.getOrCreate(keyOf(filters), () => new RefusalTally());
+    const tally = filters.some(({ isVolatile }) => isVolatile)
+      ? new RefusalTally()
+      : this.#tallies.getOrCreate(keyOf(filters), () => new RefusalTally());
     for (const row of this.#takeChanges(tally)) tally.update(row, filters);
     return tally;
   }

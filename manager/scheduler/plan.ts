@@ -1,5 +1,6 @@
 import type { Node, Task, VolumeMove } from '../../shared/gen/shoal/v1/objects.ts';
 import type { NetworkCapability, TaskContext } from '../../shared/version-gates/table.ts';
+import type { StorageView } from '../model/claims.ts';
 import type { PlacementRules } from '../model/placement-labels.ts';
 import type { AffinityRule } from './affinity.ts';
 import type { Domain } from './candidate-index.ts';
@@ -13,6 +14,7 @@ import { type Refusal, refusalOn } from './refusal.ts';
 import { type Candidate, FAILURES_TO_AVOID, rankOf, rerank, spreadSubjects } from './spread.ts';
 import { type Branch, buildTree } from './spread-tree.ts';
 import type { NodeUsage } from './usage.ts';
+import { VolumeLedger } from './volume-ledger.ts';
 
 /** Tasks that the filters treat identically. They have the same service, spec version and preassigned node, if any. */
 export type Group = Readonly<{
@@ -36,6 +38,14 @@ export type Group = Readonly<{
   relievedNodeIds?: readonly string[];
   /** The volume move in progress. Tasks whose volumes are on its source node wait until the copy has finished. */
   volumeMove?: VolumeMove | undefined;
+  /** The cluster volumes and their claims. Set only if the tasks mount a cluster volume. */
+  storage?: StorageView | undefined;
+  /** The volumes that earlier placements have taken. By default, the planner tracks them until the round ends. */
+  ledger?: VolumeLedger | undefined;
+  /** True if the service's tasks are being moved, so that they do not return to the nodes of their predecessors. */
+  isMoving?: boolean;
+  /** True if the tasks are the CSI node plugin that the claims of their preassigned node need. */
+  isNeededPlugin?: boolean;
 }> &
   TaskContext;
 
@@ -75,6 +85,8 @@ export class Planner {
   readonly #indexes: NodeIndexes;
   /** The nodes that have received tasks in this round, by service id. */
   readonly #addedTo = new Map<string, string[]>();
+  /** The cluster volumes that this round has placed. */
+  #ledger: VolumeLedger | undefined;
 
   /**
    * `tasksOfService` must return at least the service's tasks that the cluster's usage counts. Without it, placement
@@ -113,6 +125,7 @@ export class Planner {
   /** Discards the round's placements and reservations. Placements reach the cluster when they are committed. */
   endRound(): void {
     this.#addedTo.clear();
+    this.#ledger = undefined;
     for (const nodeId of this.#cluster.reset()) this.#indexes.nodeChanged(nodeId);
   }
 
@@ -120,12 +133,46 @@ export class Planner {
   place(group: Group): Decision[] {
     const [first] = group.tasks;
     if (first === undefined) return [];
-    const filters = filtersOf(first, { ...group, seen: (id) => this.#nodesOfService(id) });
+    const ledger = this.#ledgerOf(group);
+    const options = ledger?.optionsOf(first);
+    if (typeof options === 'string') {
+      const refusal = { err: `no suitable node (${options})`, message: 'pending task scheduling' };
+      return group.tasks.map((task) => ({ kind: 'wait', task, group, ...refusal }));
+    }
+    const filters = filtersOf(first, { ...group, ledger, seen: (id) => this.#nodesOfService(id) });
     if (group.nodeId !== undefined) return this.#placeOn(group, group.nodeId, filters);
     const decisions: Decision[] = [];
-    const tasks = this.#placeAtVolumes(group, filters, decisions);
+    let tasks = this.#placeAtVolumes(group, filters, decisions);
+    if (ledger !== undefined && !group.isMoving) {
+      tasks = tasks.filter((task) => {
+        const decision = this.#follow(group, task, ledger.previousNodeOf(task), filters);
+        if (decision !== undefined) decisions.push(decision);
+        return decision === undefined;
+      });
+    }
     if (tasks.length > 0) this.#placeAnywhere(group, tasks, filters, decisions);
     return decisions;
+  }
+
+  #ledgerOf({ storage, ledger }: Group): VolumeLedger | undefined {
+    if (storage === undefined || ledger !== undefined) return ledger;
+    this.#ledger ??= new VolumeLedger(storage);
+    return this.#ledger;
+  }
+
+  /** Places a task on the node where its cluster volumes are still attached, if the task fits there. */
+  #follow(
+    group: Group,
+    task: Task,
+    nodeId: string | undefined,
+    filters: readonly Filter[],
+  ): Decision | undefined {
+    const node = nodeId === undefined ? undefined : this.#cluster.node(nodeId);
+    if (node === undefined || !passesAll(filters, this.#infoOf(node))) return undefined;
+    if (this.#cluster.failures(node.id, group.key) >= FAILURES_TO_AVOID) return undefined;
+    const decision = this.#assign(group, task, node);
+    for (const filter of filters) filter.placed?.(node);
+    return decision;
   }
 
   #placeOn(group: Group, nodeId: string, filters: readonly Filter[]): Decision[] {
@@ -133,7 +180,7 @@ export class Planner {
     return group.tasks.map((task): Decision => {
       const seen = node && this.#infoOf(node);
       return seen !== undefined && passesAll(filters, seen)
-        ? this.#assign(task, seen.node)
+        ? this.#assign(group, task, seen.node)
         : { kind: 'wait', task, group, ...refusalOn(seen, filters) };
     });
   }
@@ -164,7 +211,7 @@ export class Planner {
       const failed = seen && filters.find((filter) => !filter.passes(seen));
       const isFailing = cluster.failures(task.volumeNodeId, group.key) >= FAILURES_TO_AVOID;
       if (seen && failed === undefined && (rule === 'require' || !isFailing)) {
-        decisions.push(this.#assign(task, seen.node));
+        decisions.push(this.#assign(group, task, seen.node));
         for (const filter of filters) filter.placed?.(seen.node);
         return false;
       }
@@ -200,7 +247,7 @@ export class Planner {
       }
       tree.place((candidate) => {
         const { node } = candidate;
-        decisions.push(this.#assign(task, node));
+        decisions.push(this.#assign(group, task, node));
         for (const filter of spreading) filter.placed?.(node);
         const seen = this.#infoOf(node);
         rerank(candidate, seen.usage, seen.usage.tasksOfService.get(group.serviceId) ?? 0);
@@ -237,10 +284,11 @@ export class Planner {
     return candidate !== undefined && !passesAll(filters, this.#infoOf(candidate.node));
   }
 
-  /** Adds a task to the node's usage. The decision has the task with its assigned generic resources. */
-  #assign(task: Task, node: Node): Decision {
+  /** Adds a task to the node's usage. The decision has the task with its generic resources and cluster volumes. */
+  #assign(group: Group, task: Task, node: Node): Decision {
     const assignedResources = chooseGeneric(task, node, this.#cluster.usage(node.id));
-    const placed = assignedResources.length === 0 ? task : { ...task, assignedResources };
+    const sized = assignedResources.length === 0 ? task : { ...task, assignedResources };
+    const placed = this.#ledgerOf(group)?.place(sized, node) ?? sized;
     this.reserve(node.id, placed);
     return { kind: 'assign', task: placed, nodeId: node.id };
   }

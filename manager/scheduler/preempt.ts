@@ -1,4 +1,5 @@
 import type { Node, Task } from '../../shared/gen/shoal/v1/objects.ts';
+import { CSI_ID_LABEL } from '../../shared/labels/names.ts';
 import { slotName } from '../../shared/model/service/task-name.ts';
 import { isWanted } from '../../shared/model/service/task-state.ts';
 import { DEFAULT_MAX_PREEMPTED } from '../model/placement-labels.ts';
@@ -9,6 +10,7 @@ import { Overlay } from './overlay.ts';
 import { type Group, Planner } from './plan.ts';
 import { isOverbooked, reliefOn } from './shortfall.ts';
 import { type Claim, claimOf, isOnNode, MutableUsage, type NodeUsage } from './usage.ts';
+import { VolumeLedger } from './volume-ledger.ts';
 
 /** The tasks that currently occupy the nodes, and the priorities of their services. */
 export interface Occupancy {
@@ -75,7 +77,11 @@ export function preempt(
   // Skip groups of the lowest priority, which can neither preempt tasks nor reserve capacity. Most long-pending tasks
   // are in these groups.
   const eligible = groups.filter((group) => priority(group) > leastPriority);
-  for (const group of eligible.sort((a, b) => priority(b) - priority(a))) {
+  // The ledger spans all tasks, so that two tasks do not both preempt others for the same volume.
+  const storage = eligible.find((group) => group.storage)?.storage;
+  const ledger = storage && new VolumeLedger(storage);
+  for (const given of eligible.sort((a, b) => priority(b) - priority(a))) {
+    const group = given.storage === undefined ? given : { ...given, ledger };
     for (const task of group.tasks) {
       if (evaluationsLeft <= 0) return { victims: preempted, expected };
       const nodes = [...nodesOf(cluster, group, task)];
@@ -102,6 +108,7 @@ export function preempt(
         taken.set(victim.serviceId, (taken.get(victim.serviceId) ?? 0) + 1);
         later.remove(victim);
       }
+      group.ledger?.place(task, best.node);
       expect(task, best.node.id);
     }
   }
@@ -184,8 +191,9 @@ function victimsOn(
   return fewest(node, open, usage, fits, { most, occupancy, spareOf, needs });
 }
 
+/** CSI drivers are never stopped, because the volumes of other tasks depend on them. */
 function canStop(task: Task): boolean {
-  return isOnNode(task) && isWanted(task.desiredState);
+  return isOnNode(task) && isWanted(task.desiredState) && !(CSI_ID_LABEL in task.serviceLabels);
 }
 
 type Bounds = Readonly<{

@@ -68,7 +68,10 @@ export class Queue {
 }
 
 function queueKey(task: Task): string {
-  const key = task.nodeId === '' ? groupKey(task) : `${groupKey(task)}/${task.nodeId}`;
+  let key = task.nodeId === '' ? groupKey(task) : `${groupKey(task)}/${task.nodeId}`;
+  // Tasks that wait for different cluster volumes are not equivalent.
+  if (task.volumes !== undefined)
+    key += `/${task.volumes.previous.map(({ volumeId }) => volumeId)}`;
   if (task.jobIteration === undefined) return key;
   // Updating a scheduled job keeps its spec version, so tasks of one run can differ in the fields that the filters
   // read.

@@ -10,6 +10,7 @@ import {
 import { TaskScan } from '../model/task-scan.ts';
 import { taskStatusAction, updateAction } from '../store/tables.ts';
 import type { ChangeBatch } from '../store/types.ts';
+import { type VolumeAssignment, withClaims } from './claim-actions.ts';
 import { groupOf } from './group.ts';
 import { isPending, Mirror } from './mirror.ts';
 import { StoreOccupancy } from './occupancy.ts';
@@ -117,11 +118,15 @@ class Scheduler implements LoopBody {
     const assigned = new Set<string>();
     const refused = new Map<WaitingGroup, Reason>();
     const waiting = new Map<Group, Task[]>();
+    const withVolumes: VolumeAssignment[] = [];
     for (const decision of decisions) {
       const { task } = decision;
       if (decision.kind === 'assign') {
         assigned.add(task.id);
-        units.push([assignment(task, decision.nodeId, nowMs)]);
+        const action = assignment(task, decision.nodeId, nowMs);
+        const volumeIds = task.volumes?.attachments.map(({ volumeId }) => volumeId) ?? [];
+        if (volumeIds.length === 0) units.push([action]);
+        else withVolumes.push({ action, nodeId: decision.nodeId, volumeIds });
       } else {
         const group = taken.get(decision.group);
         if (group !== undefined) refused.set(group, decision);
@@ -130,6 +135,8 @@ class Scheduler implements LoopBody {
         else others.push(task);
       }
     }
+    // Tasks that do not fit into this transaction stay queued. Its commit changes claims, which retries them.
+    if (withVolumes.length > 0) units.push(withClaims(this.#deps.store, withVolumes));
     // Preempt only in a round without placements, because the scheduler's view of the cluster does not include new
     // placements until the next round.
     if (assigned.size === 0) units.push(...this.#preempt(waiting));

@@ -1,0 +1,84 @@
+import type { Service, Task, TaskSpec, TaskVolumes } from '../../shared/gen/shoal/v1/objects.ts';
+import { clusterMounts } from '../../shared/model/volume/cluster-mounts.ts';
+import {
+  claimId,
+  hasClaim,
+  isReleased,
+  isSingleNode,
+  needsPlugin,
+  sharingOf,
+  writesTo,
+} from '../model/claims.ts';
+import { volumesOfSource } from '../model/volumes.ts';
+import type { ClusterContext } from './context.ts';
+import type { Slot } from './draft.ts';
+import { meets, takesNewTasks } from './nodes.ts';
+
+/** Reports whether a task must stop because one of its cluster volumes is drained, or was taken from its node. */
+export function losesVolume({ storage }: ClusterContext, { volumes, nodeId }: Task): boolean {
+  if (volumes === undefined || storage === undefined) return false;
+  return volumes.attachments.some(({ volumeId }) => {
+    const claim = storage.get('claim', claimId(volumeId, nodeId));
+    if (claim === undefined || isReleased(claim)) return true;
+    return storage.get('volume', volumeId)?.spec?.availability === 'drain';
+  });
+}
+
+/**
+ * Reports whether a task on an unreachable node might still use a cluster volume. Such a task is neither deleted nor
+ * orphaned, because the scheduler counts the users of a volume by their tasks.
+ */
+export function holdsVolume({ storage }: ClusterContext, task: Task): boolean {
+  return task.volumes !== undefined && storage !== undefined && hasClaim(storage, task);
+}
+
+/** Reports whether the service is a CSI node plugin that has to stay on a node until its volumes are unmounted. */
+export function isNeededPlugin(
+  { storage }: ClusterContext,
+  { spec }: Service,
+  nodeId: string,
+): boolean {
+  return storage !== undefined && spec !== undefined && needsPlugin(storage, nodeId, spec.labels);
+}
+
+/**
+ * Reports whether the cluster volumes of a running task allow its replacement to start first. Otherwise, the replacement
+ * would wait for a volume that the old task never releases.
+ */
+export function canOverlap(
+  cluster: ClusterContext,
+  service: Service,
+  old: Task,
+  purpose: 'update' | 'move',
+): boolean {
+  const { storage } = cluster;
+  if (old.volumes === undefined || storage === undefined) return true;
+  const spec = service.spec?.task;
+  const node = cluster.node(old.nodeId);
+  const canStay =
+    purpose === 'update' &&
+    node !== undefined &&
+    takesNewTasks(node) &&
+    meets(spec?.placement?.constraints ?? [], node);
+  const held = new Set(old.volumes.attachments.map(({ volumeId }) => volumeId));
+  // During a paused update, a task moves with its own spec.
+  const mounts = [...clusterMounts(spec), ...(purpose === 'move' ? clusterMounts(old.spec) : [])];
+  return mounts.every(({ source, readOnly }) =>
+    volumesOfSource(storage, source).every((volume) => {
+      if (!held.has(volume.id)) return true;
+      const sharing = sharingOf(volume);
+      if (sharing === 'none') return false;
+      if (sharing === 'onewriter' && !readOnly && writesTo(old, volume.id)) return false;
+      return canStay || !isSingleNode(volume);
+    }),
+  );
+}
+
+/** Returns the cluster volumes that the slot last had, for the scheduler to choose them again. */
+export function previousVolumes(slot: Slot, spec: TaskSpec | undefined): TaskVolumes | undefined {
+  const last = slot.entries.find(({ task }) => task.volumes !== undefined)?.task;
+  if (last?.volumes === undefined || clusterMounts(spec).length === 0) return undefined;
+  const { attachments } = last.volumes;
+  if (attachments.length === 0) return last.volumes;
+  return { attachments: [], previous: attachments, previousNodeId: last.nodeId };
+}

@@ -1,0 +1,257 @@
+import type { Mount, Node, Task, Volume, VolumeClaim } from '../../shared/gen/shoal/v1/objects.ts';
+import type { VolumeAttachment } from '../../shared/gen/shoal/v1/storage.ts';
+import { slotName } from '../../shared/model/service/task-name.ts';
+import { isWanted } from '../../shared/model/service/task-state.ts';
+import { clusterMounts, groupOfSource } from '../../shared/model/volume/cluster-mounts.ts';
+import {
+  claimId,
+  claimObstacle,
+  driverOn,
+  hostnameOf,
+  isReleased,
+  isReplicated,
+  isSingleNode,
+  isWithin,
+  type StorageView,
+  sharingOf,
+  usersOn,
+  writesTo,
+} from '../model/claims.ts';
+import { replicatedRefusal } from '../model/replicated-placement.ts';
+import { volumesOfSource } from '../model/volumes.ts';
+
+/** The volumes that one mount can use, in order of preference. */
+type MountOptions = Readonly<{ mount: Mount; volumes: readonly Volume[] }>;
+/** The volumes that a task can use on some node, or why it has to wait on every node. */
+export type VolumeOptions = readonly MountOptions[] | string;
+
+/** Applies the rules of cluster volumes to the stored claims and to the placements of one round. */
+export class VolumeLedger {
+  /** Grows with each placement, which invalidates the earlier results of `optionsOf`. */
+  version = 0;
+  readonly #view: StorageView;
+  /** The tasks that were placed in this round, by volume id. */
+  readonly #placed = new Map<string, Task[]>();
+  /** The volumes that were placed in this round, by node id. */
+  readonly #placedOn = new Map<string, Set<string>>();
+  readonly #storedUsers = new Map<string, readonly Task[]>();
+  readonly #awaited = new Map<string, ReadonlySet<string>>();
+
+  constructor(view: StorageView) {
+    this.#view = view;
+  }
+
+  /** Applies the rules that do not depend on the node. Mounts that name a volume come before those that name a group. */
+  optionsOf(task: Task): VolumeOptions {
+    const isGroup = ({ source }: Mount) => Number(groupOfSource(source) !== undefined);
+    const options: MountOptions[] = [];
+    for (const mount of clusterMounts(task.spec).sort((a, b) => isGroup(a) - isGroup(b))) {
+      const candidates = this.#candidates(task, mount);
+      const obstacles = candidates.map((volume) => this.#obstacle(task, mount, volume));
+      const volumes = candidates.filter((_, at) => obstacles[at] === undefined);
+      if (volumes.length === 0) return noVolume(mount, obstacles);
+      options.push({ mount, volumes });
+    }
+    return options;
+  }
+
+  /** Returns the volumes that the task would use on a node, or why it cannot run there. */
+  choose(task: Task, options: VolumeOptions, node: Node): VolumeAttachment[] | string {
+    if (typeof options === 'string') return options;
+    const chosen: VolumeAttachment[] = [];
+    for (const { mount, volumes } of options) {
+      const { source, target } = mount;
+      const isGroup = groupOfSource(source) !== undefined;
+      let refusal: string | undefined;
+      const volume = volumes.find((one) => {
+        // Two mounts of one group get different volumes.
+        if (isGroup && chosen.some(({ volumeId }) => volumeId === one.id)) return false;
+        const found = this.#refusalOn(node, task, one, chosen);
+        refusal ??= found;
+        return found === undefined;
+      });
+      if (volume === undefined) return noVolume(mount, [refusal ?? 'the task needs another one']);
+      chosen.push({ volumeId: volume.id, source, target });
+    }
+    return chosen;
+  }
+
+  /** Records a placement. Returns the task with its volumes, or unchanged if it cannot use them on the node. */
+  place(task: Task, node: Node): Task {
+    const attachments = this.choose(task, this.optionsOf(task), node);
+    if (typeof attachments === 'string') return task;
+    const placed = { ...task, volumes: { attachments, previous: [], previousNodeId: '' } };
+    const onNode = this.#placedOn.get(node.id) ?? new Set();
+    for (const { volumeId } of attachments) {
+      const tasks = this.#placed.get(volumeId) ?? [];
+      tasks.push({ ...placed, nodeId: node.id });
+      this.#placed.set(volumeId, tasks);
+      onNode.add(volumeId);
+    }
+    this.#placedOn.set(node.id, onNode);
+    this.version += 1;
+    return placed;
+  }
+
+  /** Returns the node of the slot's previous task, if the task's previous volumes are still attached there. */
+  previousNodeOf({ volumes }: Task): string | undefined {
+    if (volumes === undefined || volumes.previous.length === 0) return undefined;
+    const isAttached = ({ volumeId }: VolumeAttachment) => {
+      const claim = this.#view.get('claim', claimId(volumeId, volumes.previousNodeId));
+      return claim !== undefined && !isReleased(claim);
+    };
+    return volumes.previous.every(isAttached) ? volumes.previousNodeId : undefined;
+  }
+
+  /** A slot waits for the volume of a group that it had before, because another volume would not have its data. */
+  #candidates(task: Task, { source, target }: Mount): readonly Volume[] {
+    const volumes = volumesOfSource(this.#view, source);
+    if (volumes.length < 2) return volumes;
+    const { previous = [], attachments = [] } = task.volumes ?? {};
+    const ownId = [...attachments, ...previous].find((one) => one.target === target)?.volumeId;
+    const own = volumes.find(({ id }) => id === ownId);
+    if (own !== undefined && inactiveReason(own) === undefined && !this.#isTaken(task, own)) {
+      return [own];
+    }
+    const awaited = this.#awaitedBy(task.serviceId);
+    const free = volumes.filter((one) => sharingOf(one) !== 'none' || !awaited.has(one.id));
+    return free.sort((a, b) => (nameOf(a) < nameOf(b) ? -1 : 1));
+  }
+
+  /** Reports whether a task of another slot has taken over the volume. */
+  #isTaken(task: Task, volume: Volume): boolean {
+    const sharing = sharingOf(volume);
+    if (sharing !== 'none' && sharing !== 'onewriter') return false;
+    return this.#users(volume).some(
+      (other) =>
+        other.id !== task.id &&
+        isWanted(other.desiredState) &&
+        (sharing === 'none' || writesTo(other, volume.id)) &&
+        slotName(other) !== slotName(task),
+    );
+  }
+
+  /** Returns the ids of the volumes that the service's unassigned tasks had before. */
+  #awaitedBy(serviceId: string): ReadonlySet<string> {
+    const known = this.#awaited.get(serviceId);
+    if (known !== undefined) return known;
+    const ids = new Set<string>();
+    for (const { volumes, desiredState } of this.#view.tasksOfService(serviceId)) {
+      if (!isWanted(desiredState)) continue;
+      for (const { volumeId } of volumes?.previous ?? []) ids.add(volumeId);
+    }
+    this.#awaited.set(serviceId, ids);
+    return ids;
+  }
+
+  #obstacle(task: Task, mount: Mount, volume: Volume): string | undefined {
+    const unusable = inactiveReason(volume) ?? uncreatedReason(volume);
+    if (unusable !== undefined) return unusable;
+    const sharing = sharingOf(volume);
+    if (sharing === 'readonly' && !mount.readOnly) {
+      return `volume ${nameOf(volume)} is shared read-only: add readonly to the mount`;
+    }
+    const isSingle = isSingleNode(volume);
+    const isExclusive = sharing === 'none' || (sharing === 'onewriter' && !mount.readOnly);
+    if (!isSingle && !isExclusive) return undefined;
+    const user = (isExclusive ? this.#users(volume) : []).find(
+      (other) => other.id !== task.id && (sharing === 'none' || writesTo(other, volume.id)),
+    );
+    // The tasks of a removed node are orphaned, so any claim of such a node can have a writer.
+    const blocking = this.#claims(volume).find(
+      (claim) =>
+        this.#view.get('node', claim.nodeId) === undefined ||
+        (isReleased(claim) && (isSingle || claim.nodeId === user?.nodeId)),
+    );
+    if (blocking !== undefined) {
+      return claimObstacle(this.#view, blocking) ?? this.#attachedTo(volume, blocking.nodeId);
+    }
+    if (user === undefined) return undefined;
+    const where = `task ${slotName(user)} on ${hostnameOf(this.#view, user.nodeId)}`;
+    return isWanted(user.desiredState)
+      ? `volume ${nameOf(volume)} is in use by ${where}, and its sharing mode is ${sharing}`
+      : `volume ${nameOf(volume)} is in use by ${where}, which is stopping`;
+  }
+
+  #refusalOn(
+    node: Node,
+    task: Task,
+    volume: Volume,
+    chosen: readonly VolumeAttachment[],
+  ): string | undefined {
+    const own = this.#view.get('claim', claimId(volume.id, node.id));
+    if (own !== undefined && isReleased(own)) return claimObstacle(this.#view, own);
+    const copyRefusal = isReplicated(volume) ? replicatedRefusal(volume, node.id) : undefined;
+    if (copyRefusal !== undefined) return copyRefusal;
+    if (own !== undefined || this.#placedOn.get(node.id)?.has(volume.id)) return undefined;
+    if (isSingleNode(volume)) {
+      const holder = this.#claims(volume)[0] ?? this.#placed.get(volume.id)?.[0];
+      if (holder !== undefined) return this.#attachedTo(volume, holder.nodeId);
+    }
+    const driverRefusal = isReplicated(volume) ? undefined : this.#csiRefusal(node, volume, chosen);
+    if (driverRefusal !== undefined) return driverRefusal;
+    // The node was fenced and has returned. A new claim would give its old task access to the volume again.
+    const fenced = usersOn(this.#view, volume.id, node.id).find(({ id }) => id !== task.id);
+    return fenced && `task ${slotName(fenced)} has lost volume ${nameOf(volume)} and is stopping`;
+  }
+
+  #csiRefusal(node: Node, volume: Volume, chosen: readonly VolumeAttachment[]): string | undefined {
+    const driver = volume.spec?.driver;
+    const service = driverOn(node, volume)?.node;
+    if (service === undefined) return `the node plugin of CSI driver ${driver} is not running`;
+    if (!isWithin(service.topology, volume.info?.accessible ?? [])) {
+      return `outside the topology of volume ${nameOf(volume)}`;
+    }
+    if (service.maxVolumes <= 0) return undefined;
+    const ids = new Set([
+      volume.id,
+      ...(this.#placedOn.get(node.id) ?? []),
+      ...[...this.#view.byKey('claim', 'node', node.id), ...chosen].map((one) => one.volumeId),
+    ]);
+    const attached = [...ids].filter((id) => this.#view.get('volume', id)?.spec?.driver === driver);
+    if (attached.length <= service.maxVolumes) return undefined;
+    return `CSI driver ${driver} has reached its limit of ${service.maxVolumes} volumes per node`;
+  }
+
+  #claims({ id }: Volume): VolumeClaim[] {
+    return this.#view.byKey('claim', 'volume', id).toSorted((a, b) => (a.id < b.id ? -1 : 1));
+  }
+
+  /** Returns the tasks that might be using the volume. A task on a node without a claim has been fenced. */
+  #users(volume: Volume): readonly Task[] {
+    const stored =
+      this.#storedUsers.get(volume.id) ??
+      this.#claims(volume).flatMap(({ nodeId }) => usersOn(this.#view, volume.id, nodeId));
+    this.#storedUsers.set(volume.id, stored);
+    return [...stored, ...(this.#placed.get(volume.id) ?? [])];
+  }
+
+  #attachedTo(volume: Volume, nodeId: string): string {
+    return `volume ${nameOf(volume)} is attached to ${hostnameOf(this.#view, nodeId)}`;
+  }
+}
+
+function nameOf({ spec }: Volume): string {
+  return spec?.name ?? '';
+}
+
+function inactiveReason(volume: Volume): string | undefined {
+  if (volume.pendingDelete) return `volume ${nameOf(volume)} is being removed`;
+  const availability = volume.spec?.availability || 'active';
+  if (availability === 'active') return undefined;
+  return `volume ${nameOf(volume)} has the availability ${availability}: run "docker volume update --availability active ${nameOf(volume)}"`;
+}
+
+function uncreatedReason(volume: Volume): string | undefined {
+  if (isReplicated(volume) ? volume.replication?.current.length : volume.info) return undefined;
+  const because = volume.problem === '' ? '' : `: ${volume.problem}`;
+  return `volume ${nameOf(volume)} has not been created yet${because}`;
+}
+
+/** Explains why a mount has no volume, given the reasons for each of its candidates. */
+function noVolume({ source }: Mount, reasons: readonly (string | undefined)[]): string {
+  const group = groupOfSource(source);
+  const [first] = reasons;
+  if (group === undefined) return first ?? `cluster volume ${source} does not exist`;
+  return `no volume of group ${group} is available: ${first ?? 'create one'}`;
+}
