@@ -156,7 +156,7 @@ export const OBJECTS: readonly Row[] = [
   ['volume create --group a other', /local driver cannot create cluster volumes/],
   ['volume create --driver replicated other', /requires a size/],
   ['volume create csi0', /a cluster volume has that name/],
-  [`run --rm --volume csi0:/data ${IMAGE} true`, /only services can mount cluster volumes/],
+  ['run --rm --volume csi0:/data web true', /only services can mount cluster volumes/],
   ['volume update --availability drain csi0', /^$/],
   ['volume ls --cluster --filter name=csi0', /csi0 +a +disk +drain +pending creation/],
   ['volume rm --force csi0 csi1 csi2 csi3 csi4 csi5 csi6 csi7 csi8', /csi8$/],
