@@ -44,7 +44,8 @@ export function answerFence({ nodeId, record, observed }: Omit<Situation, 'claim
 function leave(situation: Situation): Action {
   const { nodeId, record, observed } = situation;
   if (observed.resource !== undefined) return tearDown(situation, observed.resource);
-  if (record.obsolete.includes(nodeId)) return { command: 'delete', report: 'deleted' };
+  if (record.obsolete.includes(nodeId))
+    return { ask: 'confirm-deletion', command: 'delete', report: 'deleted' };
   return { waiting: 'this node has no copy of the volume' };
 }
 
@@ -64,7 +65,7 @@ function mustStopWriting({ nodeId, record, observed }: Situation, resource: Reso
   if (resource.role !== 'Primary') return false;
   if (record.primary !== nodeId) return true;
   if (resource.suspended && observed.abandoned) return true;
-  return resource.disk !== 'UpToDate' && resource.connection !== 'Connected';
+  return resource.disk !== 'UpToDate' && resource.peerDisk !== 'UpToDate';
 }
 
 /** Rule 4. `resume-io` reports success for frozen writes, so no process may be left to receive that result. */
@@ -99,8 +100,7 @@ function reportCopies({ nodeId, record }: Situation, resource: Resource): Action
   }
   if (connected && peerDisk === 'UpToDate') {
     // A secondary can still report `Connected` after the primary has continued without it.
-    const reports =
-      record.primary === nodeId || (record.primary === '' && resource.peerRole === 'Secondary');
+    const reports = [nodeId, ''].includes(record.primary) && resource.peerRole === 'Secondary';
     const isNews = record.formatted ? !isRedundant(record) : record.unverified;
     return reports && isNews ? { ask: 'synced' } : undefined;
   }
@@ -158,11 +158,11 @@ function initialize({ connection, disk, peerDisk, role }: Resource): Action | un
 /** Rules 6 and 8. */
 function repair({ nodeId, record, observed }: Situation, resource: Resource): Action | undefined {
   if (resource.disk === 'Diskless') {
+    // If the peer's disk failed during the attach, a primary would serve the old data to its tasks.
+    if (resource.role === 'Primary') return undefined;
     // DRBD declares any copy up to date that connects to a secondary without a disk.
-    if (resource.role === 'Secondary' && resource.connection !== 'StandAlone')
-      return { command: 'down' };
-    if (observed.backingBytes > 0) return { command: 'attach' };
-    return resource.role === 'Secondary' ? { command: 'down' } : undefined;
+    const canAttach = resource.connection === 'StandAlone' && observed.backingBytes > 0;
+    return { command: canAttach ? 'attach' : 'down' };
   }
   const peer = peerOf(record, nodeId);
   if (resource.connection !== 'StandAlone' || peer === undefined) return undefined;

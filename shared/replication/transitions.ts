@@ -84,6 +84,8 @@ const TRANSITIONS: Readonly<Record<Proposal, Transition>> = {
   extended: (record, nodeId) => ({ extended: including(record.extended, nodeId) }),
   grown: (record, nodeId) =>
     record.primary === nodeId ? { capacityBytes: record.sizeBytes } : 'the node is not the primary',
+  /** Rule 10. A manager that lags behind can serve a record from before the node received a new copy. */
+  'confirm-deletion': () => ({}),
   deleted: (record, nodeId) => ({ obsolete: without(record.obsolete, nodeId) }),
 };
 
@@ -95,7 +97,8 @@ export function applyProposal(
 ): Outcome {
   const { kind, nodeId, epoch } = request;
   if (epoch !== record.epoch) return { rejected: `the epoch is ${record.epoch}, not ${epoch}` };
-  const allowed = kind === 'deleted' ? record.obsolete : record.copies;
+  const allowed =
+    kind === 'deleted' || kind === 'confirm-deletion' ? record.obsolete : record.copies;
   if (!allowed.includes(nodeId)) return { rejected: 'the node has no such copy' };
   const change = TRANSITIONS[kind](record, nodeId, newSecret);
   return typeof change === 'string' ? { rejected: change } : { record: advance(record, change) };

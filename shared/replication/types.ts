@@ -58,6 +58,7 @@ export const PROPOSALS = [
   'forced',
   'extended',
   'grown',
+  'confirm-deletion',
   'deleted',
 ] as const;
 export type Proposal = (typeof PROPOSALS)[number];
