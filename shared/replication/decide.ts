@@ -65,6 +65,7 @@ function mustStopWriting({ nodeId, record, observed }: Situation, resource: Reso
   if (resource.role !== 'Primary') return false;
   if (record.primary !== nodeId) return true;
   if (resource.suspended && observed.abandoned) return true;
+  if (resource.disk === 'Diskless' && !record.formatted) return true;
   return resource.disk !== 'UpToDate' && resource.peerDisk !== 'UpToDate';
 }
 

@@ -1,0 +1,214 @@
+/** Bugs that are planted in shared/replication. The simulation must detect each of them. */
+import { messageOf } from '../../../shared/errors.ts';
+import { type Catch, loadEdited } from '../mutants.ts';
+import { PRODUCTION, type Protocol } from './protocol.ts';
+import { runHistory } from './run.ts';
+
+const ROOT = new URL('../../../shared/replication/', import.meta.url).href;
+
+export type Mutant = Readonly<{
+  /** Starts with the number of the rule that the bug breaks. */
+  name: string;
+  file: string;
+  /** A seed that detects the bug. The test starts its search there. */
+  seed: number;
+  /** Pairs of a string that occurs exactly once in the file, and its replacement. */
+  edits: readonly (readonly [string, string])[];
+}>;
+
+export const MUTANTS: readonly Mutant[] = [
+  {
+    name: '1: promotes without asking',
+    file: 'decide.ts',
+    seed: 1,
+    edits: [
+      [
+        "{ ask: 'confirm', command: 'promote' };\n  return observed",
+        "{ command: 'promote' };\n  return observed",
+      ],
+    ],
+  },
+  {
+    name: '1: ignores the epoch',
+    file: 'transitions.ts',
+    seed: 1,
+    edits: [['if (epoch !== record.epoch)', 'if (epoch > record.epoch)']],
+  },
+  {
+    name: '2: resumes writes without a commit',
+    file: 'decide.ts',
+    seed: 1,
+    edits: [["{ ask: 'fence', exitCode:", '{ exitCode:']],
+  },
+  {
+    name: '2: keeps the fenced peer current',
+    file: 'transitions.ts',
+    seed: 1,
+    edits: [['current: record.formatted ? [nodeId] : [], ', '']],
+  },
+  {
+    name: '2: lets a deposed primary continue',
+    file: 'decide.ts',
+    seed: 1,
+    edits: [
+      [
+        'resource === undefined) return { exitCode: 1 }',
+        'resource === undefined) return { exitCode: 4 }',
+      ],
+    ],
+  },
+  {
+    name: '3: takes over without closing the link',
+    file: 'decide.ts',
+    seed: 1,
+    edits: [["closed ? { ask: 'take-over' } : { command: 'disconnect' }", "{ ask: 'take-over' }"]],
+  },
+  {
+    name: "3: fails over without the successor's proposal",
+    file: 'plan.ts',
+    seed: 1,
+    edits: [
+      [
+        'return successor === record.successor ? undefined : { successor };',
+        "return successor === '' ? undefined : { primary: peer, current: [peer] };",
+      ],
+    ],
+  },
+  {
+    name: '4: resumes frozen writes before killing the task',
+    file: 'decide.ts',
+    seed: 1,
+    edits: [['if (observed.inUse) return', 'if (observed.inUse && !resource.suspended) return']],
+  },
+  {
+    name: '5: rejoins a copy during its resync',
+    file: 'decide.ts',
+    seed: 1,
+    edits: [["if (connected && peerDisk === 'UpToDate') {", 'if (connected) {']],
+  },
+  {
+    name: '5: skips the commit if the peer is already fenced',
+    file: 'decide.ts',
+    seed: 1,
+    edits: [
+      [
+        "{ ask: 'fence', exitCode:",
+        "{ ...(isTrusted(record, peerOf(record, nodeId)) && { ask: 'fence' }), exitCode:",
+      ],
+    ],
+  },
+  {
+    name: '6: promotes a Consistent copy alone',
+    file: 'decide.ts',
+    seed: 1,
+    edits: [
+      ["if (disk !== 'UpToDate') {", "if (disk !== 'UpToDate' && disk !== 'Consistent') {"],
+      ["!claimed || resource.disk !== 'UpToDate'", '!claimed'],
+      ["hasData = resource.disk === 'UpToDate'", 'hasData = true'],
+    ],
+  },
+  {
+    name: '6: hands over from a secondary without a disk',
+    file: 'decide.ts',
+    seed: 1,
+    edits: [
+      [
+        "resource.role === 'Primary' && connected && peerDisk === 'UpToDate'",
+        "resource.role === 'Secondary'",
+      ],
+    ],
+  },
+  {
+    name: '6: attaches a failed disk under a running task',
+    file: 'decide.ts',
+    seed: 1,
+    edits: [
+      [
+        "if (resource.role === 'Primary') return undefined;",
+        "if (resource.role === 'Primary') return { command: 'attach' };",
+      ],
+      ["resource.peerDisk !== 'UpToDate';", "resource.connection !== 'Connected';"],
+    ],
+  },
+  {
+    name: '6: trusts a restored record',
+    file: 'transitions.ts',
+    seed: 1,
+    edits: [['nowMs),\n    unverified: true,', 'nowMs),']],
+  },
+  {
+    name: '7: resumes writes while it waits for the managers',
+    file: 'decide.ts',
+    seed: 1,
+    edits: [
+      ["{ waiting: 'writes are frozen", "{ command: 'resume-io', waiting: 'writes are frozen"],
+    ],
+  },
+  {
+    name: '8: discards the current copy after a split brain',
+    file: 'decide.ts',
+    seed: 1,
+    edits: [
+      ['!record.current.includes(nodeId) && isTrusted(record, peer)', 'isTrusted(record, nodeId)'],
+    ],
+  },
+  {
+    name: '9: releases the volume while it is mounted',
+    file: 'decide.ts',
+    seed: 1,
+    edits: [
+      [
+        'if (claimed || observed.inUse || resource.suspended) return undefined;',
+        "if (claimed) return undefined;\n  if (observed.mounted) return { ask: 'release' };",
+      ],
+    ],
+  },
+  {
+    name: "10: replaces a copy without the other copy's confirmation",
+    file: 'plan.ts',
+    seed: 1,
+    edits: [
+      [
+        'return leaving === record.leaving ? undefined : { leaving };',
+        "const rest = without(record.copies, leaving);\n  return leaving === '' ? undefined : { copies: rest, current: rest, obsolete: [...record.obsolete, leaving] };",
+      ],
+    ],
+  },
+  {
+    name: '10: deletes a copy on an outdated record',
+    file: 'decide.ts',
+    seed: 1,
+    edits: [["ask: 'confirm-deletion', ", '']],
+  },
+  {
+    name: '11: formats without asking',
+    file: 'decide.ts',
+    seed: 1,
+    edits: [["ask: 'confirm', command: 'format'", "command: 'format'"]],
+  },
+  {
+    name: '11: grows without extending the backing store',
+    file: 'decide.ts',
+    seed: 1,
+    edits: [['observed.backingBytes < record.sizeBytes', 'observed.backingBytes < 0']],
+  },
+];
+
+/** Returns the first seed from `firstSeed` on that detects the mutant. */
+export async function catchMutant(
+  bug: Mutant,
+  firstSeed: number,
+  seeds: number,
+): Promise<Catch | undefined> {
+  const edits = bug.edits.map(([find, replace]) => ({ file: bug.file, find, replace }));
+  const edited = (await loadEdited(bug.name, edits, bug.file, ROOT)) as Partial<Protocol>;
+  const protocol = { ...PRODUCTION, ...edited };
+  for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
+    try {
+      runHistory(seed, protocol);
+    } catch (error) {
+      return { seed, why: messageOf(error) };
+    }
+  }
+  return undefined;
+}
