@@ -120,6 +120,11 @@ fi
 
 sh deploy/docker-socket.sh
 
+# Replicated volumes are optional, so their packages are only recommended, and only before the service first starts.
+if [ -d /run/systemd/system ] && ! systemctl is-active --quiet shoald && ! { command -v drbdsetup && command -v lvcreate; } >/dev/null; then
+  echo "setup: to use replicated volumes, also install drbd-utils, lvm2 and wireguard-tools"
+fi
+
 # Install the service if systemd is running.
 unit=/etc/systemd/system/shoald.service
 if [ ! -d /run/systemd/system ]; then

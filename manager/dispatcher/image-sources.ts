@@ -7,6 +7,7 @@ import { isWanted } from '../../shared/model/service/task-state.ts';
 import { type Random, randomInt } from '../../shared/random.ts';
 import { isHeld, takesTraffic } from '../model/items.ts';
 import type { ReadView } from '../store/types.ts';
+import { standbyTasks } from './standby-tasks.ts';
 
 /**
  * Maximum number of nodes to return as sources of an image. With a few nodes, one is likely to be reachable and the
@@ -19,7 +20,7 @@ export type FoundSources = Omit<ImageSources, 'ticket'> & Readonly<{ digest: str
 /**
  * Returns the peers from which a node can fetch the image of a task. Considers only the nodes that run tasks of the
  * same service. All managers choose the same node to pull from the registry (`puller`) at the same store index. Throws
- * ShoalError `permission-denied` unless the task is meant to run on this node.
+ * ShoalError `permission-denied` unless the task is meant to run on this node, or would fail over to it.
  */
 export function imageSources(
   view: ReadView,
@@ -28,7 +29,14 @@ export function imageSources(
   random: Random,
 ): FoundSources {
   const task = view.get('task', taskId);
-  if (task?.nodeId !== nodeId || !isHeld(task) || !isWanted(task.desiredState)) {
+  const isStandby =
+    task?.nodeId !== nodeId && standbyTasks(view, nodeId).some(({ id }) => id === taskId);
+  if (
+    task === undefined ||
+    (task.nodeId !== nodeId && !isStandby) ||
+    !isHeld(task) ||
+    !isWanted(task.desiredState)
+  ) {
     throw new ShoalError('permission-denied', `task ${taskId} is not running on node ${nodeId}`);
   }
   const image = imageOf(task);

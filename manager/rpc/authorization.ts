@@ -43,6 +43,7 @@ export const ACCESS: Readonly<Record<MethodPath, readonly CallerKind[]>> = {
   '/shoal.v1.Dispatcher/DetachNetwork': NODES,
   '/shoal.v1.Dispatcher/MatchVolumeNames': NODES,
   '/shoal.v1.Dispatcher/LocateImage': NODES,
+  '/shoal.v1.Dispatcher/ListStandbyImages': NODES, // Only for the node's own copies.
   '/shoal.v1.Dispatcher/CheckInbound': NODES, // Only reports whether the caller itself is reachable.
   '/shoal.v1.Dispatcher/GetDriverSecret': NODES, // Only for the node's own tasks.
   '/shoal.v1.Dispatcher/ReportVolume': NODES, // Only for the node's own claims.

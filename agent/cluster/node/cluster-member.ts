@@ -65,6 +65,8 @@ export type ClusterMemberDeps = Readonly<{
   dataPlane: DataPlane;
   proxy: Pick<ProxyController, 'adopt' | 'onApplied' | 'problem' | 'remove' | 'close'>;
   volumes: Pick<ClusterVolumes, 'assignments' | 'releaseAll' | 'close'>;
+  /** Returns the images of the tasks that would fail over to this node. */
+  standbyImages(): readonly string[];
   /** Attachments of standalone containers to cluster networks. */
   guests: Pick<ClusterLinks, 'setAttachments' | 'leave'>;
   images: Readonly<{ findByName: Member['findImage']; close(): Promise<void> }>;
@@ -254,7 +256,7 @@ export class ClusterMember implements Member {
   }
 
   taskImages(): readonly string[] {
-    return this.#deps.tasks.images();
+    return [...this.#deps.tasks.images(), ...this.#deps.standbyImages()];
   }
 
   networks(): readonly Network[] {

@@ -9,6 +9,7 @@ import type { Dispatcher } from '../../dispatcher/dispatcher.ts';
 import { driverSecret, type PluginCall } from '../../dispatcher/driver-secret.ts';
 import { imageSources } from '../../dispatcher/image-sources.ts';
 import { reachesNode } from '../../dispatcher/io/reach-node.ts';
+import { standbyTasks } from '../../dispatcher/standby-tasks.ts';
 import type { LogBroker } from '../../logs/broker.ts';
 import type { Consensus } from '../../raft/client/consensus.ts';
 import type { WatchableStore, Writer } from '../../store/types.ts';
@@ -33,6 +34,7 @@ export const DISPATCHER_ON_SERVER = {
   detachNetwork: DispatcherService.detachNetwork,
   matchVolumeNames: DispatcherService.matchVolumeNames,
   locateImage: DispatcherService.locateImage,
+  listStandbyImages: DispatcherService.listStandbyImages,
   getDriverSecret: DispatcherService.getDriverSecret,
   checkInbound: DispatcherService.checkInbound,
   reportVolume: DispatcherService.reportVolume,
@@ -86,6 +88,18 @@ export function dispatcherHandlers(methods: Methods, deps: DispatcherHandlerDeps
         const claim = { nodeId, digest, untilMs: clock.now() + TICKET_LIFETIME_MS };
         return { ...sources, ticket: signImageTicket(claim, identity.current()) };
       }),
+    ),
+    listStandbyImages: handleUnary(
+      methods.here(
+        DISPATCHER_ON_SERVER.listStandbyImages.path,
+        (_request, _signal, { nodeId }) => ({
+          images: standbyTasks(store, nodeId).map(({ id, spec }) => ({
+            taskId: id,
+            image: spec?.container?.image ?? '',
+            registryAuth: spec?.container?.registryAuth ?? '',
+          })),
+        }),
+      ),
     ),
     session: handleBidi(
       methods.stream(session.path, (requests, signal, { nodeId }, peer) =>

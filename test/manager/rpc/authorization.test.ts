@@ -34,6 +34,7 @@ const EXPECTED: Readonly<Record<string, string>> = {
   'Dispatcher/MatchVolumeNames': '                    no  yes yes yes',
   'Dispatcher/DetachNetwork': '                       no  yes yes yes',
   'Dispatcher/LocateImage': '                         no  yes yes yes',
+  'Dispatcher/ListStandbyImages': '                   no  yes yes yes',
   'Dispatcher/CheckInbound': '                        no  yes yes yes',
   'Dispatcher/ReportVolume': '                        no  yes yes yes',
   'Dispatcher/ProposeReplication': '                  no  yes yes yes',

@@ -11,6 +11,7 @@ import { IdentityHolder, type TlsIdentity } from '../../../../shared/pki/identit
 import { tlsFacts } from '../../../../shared/pki/io/trust.ts';
 import { createIdentity, isIssuedByAny, parseCertificate } from '../../../../shared/pki/io/x509.ts';
 import { reportListeners } from '../../../api/access/listener-report.ts';
+import { registryAuth } from '../../../api/engine/registry-auth.ts';
 import { cgroupMounts } from '../../../containers/runtime/io/cgroup-files.ts';
 import type { PeerSignature } from '../../../image/peers/types.ts';
 import { hostRoutes } from '../../../network/host-routes/io/host-routes.ts';
@@ -137,6 +138,8 @@ export async function startMember(
     settings: flags.replication,
     paths: parts.paths,
     identity,
+    pull: ({ taskId, image, registryAuth: auth }, signal) =>
+      parts.images.ensure(image, registryAuth(auth), signal, sharing.neighboursOf(taskId)),
     managers: () => directory.targets(),
     clock,
     log: log.with({ part: 'replication' }),
@@ -270,6 +273,7 @@ export async function startMember(
     dataPlane,
     proxy,
     volumes: clusterVolumes,
+    standbyImages: () => replication.standbyImages,
     guests: parts.guests,
     images: sharing,
     followHost: async (signal) => {

@@ -16,7 +16,7 @@ export type CopiesDeps = Readonly<{
   device(volumeId: string): CopyDevice;
   propose: Propose;
   /** Called for each assignment of a volume of which this node has a copy. */
-  onAssigned(volume: AssignedVolume): void;
+  onAssigned(): void;
   onChange(): void;
   /** Called when the last copy has ended. */
   onIdle(): void;
@@ -39,12 +39,11 @@ export class Copies implements VolumeBackend {
 
   assign(volumes: readonly AssignedVolume[]): void {
     const assigned = new Set<string>();
-    for (const item of volumes) {
-      const { volume, claim } = item;
+    for (const { volume, claim } of volumes) {
       if (volume?.replication === undefined || !isVolumeId(volume.id)) continue;
       assigned.add(volume.id);
       this.#copyOf(volume.id).assign(volume.replication, claim?.state === ClaimState.PUBLISHED);
-      if (volume.replication.copies.includes(this.#deps.nodeId)) this.#deps.onAssigned(item);
+      if (volume.replication.copies.includes(this.#deps.nodeId)) this.#deps.onAssigned();
     }
     for (const id of [...this.#leftovers, ...this.#copies.keys()]) {
       if (!assigned.has(id)) this.#copyOf(id).unassign();

@@ -10,6 +10,7 @@ import {
   unlinkSync,
   writeFileSync,
 } from 'node:fs';
+import { lstat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { messageOf, ShoalError } from '../../../../shared/errors.ts';
@@ -82,6 +83,9 @@ function subpathOf(mount: ContainerMount): Part | undefined {
 }
 
 async function bindMount({ root, subpath, name }: Part, mountPoint: string, mountPoints: string[]) {
+  // Load the path into the kernel's cache, because the synchronous lookup would block shoald on a frozen replicated volume.
+  // That lookup reports any error.
+  await Promise.allSettled([lstat(join(root, subpath))]);
   let file: number;
   try {
     file = openBeneath(root, subpath, { isRoot: false });

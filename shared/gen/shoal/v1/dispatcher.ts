@@ -98,6 +98,20 @@ export interface DriverSecret {
   doNotReuse: boolean;
 }
 
+export interface StandbyImagesRequest {
+}
+
+export interface StandbyImages {
+  images: StandbyImage[];
+}
+
+export interface StandbyImage {
+  /** The task on the other node, for LocateImage. */
+  taskId: string;
+  image: string;
+  registryAuth: string;
+}
+
 export interface LocateImageRequest {
   taskId: string;
 }
@@ -1172,6 +1186,183 @@ export const DriverSecret: MessageFns<DriverSecret> = {
     const message = createBaseDriverSecret();
     message.value = object.value ?? Buffer.alloc(0);
     message.doNotReuse = object.doNotReuse ?? false;
+    return message;
+  },
+};
+
+function createBaseStandbyImagesRequest(): StandbyImagesRequest {
+  return {};
+}
+
+export const StandbyImagesRequest: MessageFns<StandbyImagesRequest> = {
+  encode(_: StandbyImagesRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): StandbyImagesRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseStandbyImagesRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<StandbyImagesRequest>): StandbyImagesRequest {
+    return StandbyImagesRequest.fromPartial(base ?? {});
+  },
+  fromPartial(_: DeepPartial<StandbyImagesRequest>): StandbyImagesRequest {
+    const message = createBaseStandbyImagesRequest();
+    return message;
+  },
+};
+
+function createBaseStandbyImages(): StandbyImages {
+  return { images: [] };
+}
+
+export const StandbyImages: MessageFns<StandbyImages> = {
+  encode(message: StandbyImages, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.images) {
+      StandbyImage.encode(v!, writer.uint32(10).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): StandbyImages {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseStandbyImages();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.images.push(StandbyImage.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<StandbyImages>): StandbyImages {
+    return StandbyImages.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<StandbyImages>): StandbyImages {
+    const message = createBaseStandbyImages();
+    message.images = object.images?.map((e) => StandbyImage.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseStandbyImage(): StandbyImage {
+  return { taskId: "", image: "", registryAuth: "" };
+}
+
+export const StandbyImage: MessageFns<StandbyImage> = {
+  encode(message: StandbyImage, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.taskId !== "") {
+      writer.uint32(10).string(message.taskId);
+    }
+    if (message.image !== "") {
+      writer.uint32(18).string(message.image);
+    }
+    if (message.registryAuth !== "") {
+      writer.uint32(26).string(message.registryAuth);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): StandbyImage {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseStandbyImage();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.taskId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.image = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.registryAuth = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<StandbyImage>): StandbyImage {
+    return StandbyImage.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<StandbyImage>): StandbyImage {
+    const message = createBaseStandbyImage();
+    message.taskId = object.taskId ?? "";
+    message.image = object.image ?? "";
+    message.registryAuth = object.registryAuth ?? "";
     return message;
   },
 };
@@ -4662,6 +4853,16 @@ export const DispatcherService = {
     responseSerialize: (value: ImageSources): Buffer => Buffer.from(ImageSources.encode(value).finish()),
     responseDeserialize: (value: Buffer): ImageSources => ImageSources.decode(value),
   },
+  /** Returns the images of the tasks that would fail over to the calling node, which has a copy of their volume. */
+  listStandbyImages: {
+    path: "/shoal.v1.Dispatcher/ListStandbyImages" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: StandbyImagesRequest): Buffer => Buffer.from(StandbyImagesRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): StandbyImagesRequest => StandbyImagesRequest.decode(value),
+    responseSerialize: (value: StandbyImages): Buffer => Buffer.from(StandbyImages.encode(value).finish()),
+    responseDeserialize: (value: Buffer): StandbyImages => StandbyImages.decode(value),
+  },
   /**
    * Returns the value of a secret that has a driver, for a task that the node is preparing. The manager calls the
    * plugin on its own host.
@@ -4735,6 +4936,8 @@ export interface DispatcherServer extends UntypedServiceImplementation {
   matchVolumeNames: handleUnaryCall<VolumeNames, VolumeNames>;
   /** Returns the peers from which the calling node can fetch the image of one of its tasks. */
   locateImage: handleUnaryCall<LocateImageRequest, ImageSources>;
+  /** Returns the images of the tasks that would fail over to the calling node, which has a copy of their volume. */
+  listStandbyImages: handleUnaryCall<StandbyImagesRequest, StandbyImages>;
   /**
    * Returns the value of a secret that has a driver, for a task that the node is preparing. The manager calls the
    * plugin on its own host.
@@ -4839,6 +5042,22 @@ export interface DispatcherClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: ImageSources) => void,
+  ): ClientUnaryCall;
+  /** Returns the images of the tasks that would fail over to the calling node, which has a copy of their volume. */
+  listStandbyImages(
+    request: StandbyImagesRequest,
+    callback: (error: ServiceError | null, response: StandbyImages) => void,
+  ): ClientUnaryCall;
+  listStandbyImages(
+    request: StandbyImagesRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: StandbyImages) => void,
+  ): ClientUnaryCall;
+  listStandbyImages(
+    request: StandbyImagesRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: StandbyImages) => void,
   ): ClientUnaryCall;
   /**
    * Returns the value of a secret that has a driver, for a task that the node is preparing. The manager calls the

@@ -1,26 +1,15 @@
-import { type Clock, sleep } from '../../../../../shared/clock.ts';
+import { sleep } from '../../../../../shared/clock.ts';
 import { messageOf } from '../../../../../shared/errors.ts';
 import type { ReplicationSupport } from '../../../../../shared/gen/shoal/v1/replication.ts';
-import type { Log } from '../../../../../shared/log.ts';
 import { sameValue } from '../../../../../shared/model/equal.ts';
 import { REPLICATED_DRIVER } from '../../../../../shared/model/volume/cluster-mounts.ts';
-import type { IdentitySource } from '../../../../../shared/pki/identity.ts';
 import { namesIn } from '../../../../host/process/io/processes.ts';
 import type { BackendLoader } from '../../backend.ts';
 import type { Copies } from '../copies.ts';
 import { METADATA_BYTES } from '../names.ts';
-import type { StoreSettings } from '../ports.ts';
-import { canEncrypt, hostProblem, type ReplicationPaths } from './support.ts';
-
-export type ReplicationDeps = Readonly<{
-  nodeId: string;
-  settings: StoreSettings;
-  paths: ReplicationPaths;
-  identity: IdentitySource;
-  managers(): readonly string[];
-  clock: Clock;
-  log: Log;
-}>;
+import type { StandbyImages } from '../standby-images.ts';
+import type { ReplicationDeps } from './replication-deps.ts';
+import { canEncrypt, hostProblem } from './support.ts';
 
 const REFRESH_MS = 60_000;
 
@@ -29,6 +18,7 @@ export class HostReplication {
   readonly #deps: ReplicationDeps;
   #support: ReplicationSupport;
   #copies: Copies | undefined;
+  #standby: StandbyImages | undefined;
   #refresh = new AbortController();
 
   constructor(deps: ReplicationDeps) {
@@ -42,14 +32,21 @@ export class HostReplication {
     return this.#support;
   }
 
+  /** The images of the tasks that would fail over to this node. */
+  get standbyImages(): readonly string[] {
+    return this.#standby?.references ?? [];
+  }
+
   get loader(): BackendLoader {
     return {
       handles: (driver) => driver === REPLICATED_DRIVER,
       hasLeftovers: () => namesIn(this.#deps.paths.replicatedRun).length > 0,
       open: async (onChange) => {
         const { openCopies } = await import('./open-copies.ts');
-        this.#copies = openCopies(this.#deps, onChange, () => this.#refresh.abort());
-        return this.#copies;
+        const { copies, standby } = openCopies(this.#deps, onChange, () => this.#refresh.abort());
+        this.#copies = copies;
+        this.#standby = standby;
+        return copies;
       },
     };
   }

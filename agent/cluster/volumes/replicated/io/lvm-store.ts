@@ -92,7 +92,7 @@ export class LvmStore implements BackingStore {
 
   async open(): Promise<BackingDevices> {
     const [data, metadata] = [this.#path(this.#names.data), this.#path(this.#names.metadata)];
-    await lvm('lvchange', '--activate', 'y', data, metadata);
+    await tool('lvchange', [...CONFIG, '--activate', 'y', data, metadata]);
     return { data, metadata };
   }
 

@@ -1,5 +1,6 @@
 import { messageOf, ShoalError } from '../../../../../shared/errors.ts';
 import { DispatcherService } from '../../../../../shared/gen/shoal/v1/dispatcher.ts';
+import type { ReplicationProposal } from '../../../../../shared/gen/shoal/v1/replication.ts';
 import type { IdentitySource } from '../../../../../shared/pki/identity.ts';
 import {
   clusterCredentials,
@@ -7,17 +8,18 @@ import {
   openChannel,
   unary,
 } from '../../../../../shared/rpc/io/client.ts';
-import type { Propose } from '../ports.ts';
+
+type Channel = ReturnType<typeof openChannel>;
 
 const DEADLINE_MS = 5_000;
 
 /**
- * Returns a function that sends a proposal to each manager in turn, starting with the one that answered last. Repeating
- * a proposal is safe, because it names the epoch.
+ * Returns calls that try each manager in turn, starting with the one that answered last. Repeating a proposal is safe,
+ * because it names the epoch.
  */
-export function proposer(identity: IdentitySource, targets: () => readonly string[]): Propose {
+export function managerCalls(identity: IdentitySource, targets: () => readonly string[]) {
   let preferred = '';
-  return async (proposal, signal) => {
+  async function call<T>(signal: AbortSignal, send: (channel: Channel) => Promise<T>): Promise<T> {
     const reasons = new Set<string>();
     const ordered = targets().toSorted((a, b) => Number(b === preferred) - Number(a === preferred));
     for (const target of ordered) {
@@ -26,15 +28,9 @@ export function proposer(identity: IdentitySource, targets: () => readonly strin
         : clusterCredentials(identity);
       const channel = openChannel(target, credentials, { 'grpc.use_local_subchannel_pool': 1 });
       try {
-        const options = { signal, deadlineMs: DEADLINE_MS };
-        const verdict = await unary(
-          channel,
-          DispatcherService.proposeReplication,
-          proposal,
-          options,
-        );
+        const response = await send(channel);
         preferred = target;
-        return verdict;
+        return response;
       } catch (error) {
         signal.throwIfAborted();
         reasons.add(messageOf(error));
@@ -44,5 +40,16 @@ export function proposer(identity: IdentitySource, targets: () => readonly strin
     }
     const why = [...reasons].sort().join('; ') || 'no manager address is known';
     throw new ShoalError('unavailable', `cannot reach the managers: ${why}`);
+  }
+  const { proposeReplication, listStandbyImages } = DispatcherService;
+  return {
+    propose: (proposal: ReplicationProposal, signal: AbortSignal) =>
+      call(signal, (channel) =>
+        unary(channel, proposeReplication, proposal, { signal, deadlineMs: DEADLINE_MS }),
+      ),
+    standbyImages: (signal: AbortSignal) =>
+      call(signal, (channel) =>
+        unary(channel, listStandbyImages, {}, { signal, deadlineMs: DEADLINE_MS }),
+      ),
   };
 }

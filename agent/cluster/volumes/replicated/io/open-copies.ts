@@ -3,19 +3,23 @@ import { namesIn } from '../../../../host/process/io/processes.ts';
 import { Copies } from '../copies.ts';
 import { isVolumeId } from '../names.ts';
 import type { BackingStore, StoreSettings } from '../ports.ts';
+import { StandbyImages } from '../standby-images.ts';
 import { FileStore, freeInDirectory } from './file-store.ts';
-import type { ReplicationDeps } from './host-replication.ts';
 import { DrbdKernel } from './kernel.ts';
 import { LinuxCopy } from './linux-copy.ts';
 import { freeInGroup, LvmStore } from './lvm-store.ts';
-import { proposer } from './managers.ts';
+import { managerCalls } from './managers.ts';
+import type { ReplicationDeps } from './replication-deps.ts';
 
-export function openCopies(
-  deps: ReplicationDeps,
-  onChange: () => void,
-  onAllocation: () => void,
-): Copies {
+export function openCopies(deps: ReplicationDeps, onChange: () => void, onAllocation: () => void) {
   const { nodeId, paths, settings, clock, log } = deps;
+  const managers = managerCalls(deps.identity, deps.managers);
+  const standby = new StandbyImages({
+    list: async (signal) => (await managers.standbyImages(signal)).images,
+    pull: deps.pull,
+    clock,
+    log,
+  });
   const kernel = new DrbdKernel(
     paths,
     { wake: (id) => copies.wake(id), fence: (id, signal) => copies.fence(id, signal) },
@@ -34,14 +38,17 @@ export function openCopies(
         prepareKernel: () => kernel.prepare(),
         onAllocation,
       }),
-    propose: proposer(deps.identity, deps.managers),
-    onAssigned: () => undefined,
+    propose: managers.propose,
+    onAssigned: () => standby.refresh(),
     onChange,
-    onIdle: () => kernel.close(),
+    onIdle() {
+      kernel.close();
+      standby.stop();
+    },
     clock,
     log,
   });
-  return copies;
+  return { copies, standby };
 }
 
 export function freeBytes({ volumeGroup, directory }: StoreSettings): Promise<number> {

@@ -36,6 +36,7 @@ async function start(t: ExecutionContext) {
     checkInbound: handleUnary(() => ({ reachable: true })),
     getDriverSecret: handleUnary(() => ({ value: Buffer.alloc(0), doNotReuse: false })),
     locateImage: handleUnary(() => ({ holders: [], managers: [], puller: '' })),
+    listStandbyImages: handleUnary(() => ({ images: [] })),
     publishLogs: handleBidi(async function* () {
       yield {};
     }),

@@ -1,0 +1,17 @@
+import type { Clock } from '../../../../../shared/clock.ts';
+import type { Log } from '../../../../../shared/log.ts';
+import type { IdentitySource } from '../../../../../shared/pki/identity.ts';
+import type { StoreSettings } from '../ports.ts';
+import type { StandbyDeps } from '../standby-images.ts';
+import type { ReplicationPaths } from './support.ts';
+
+export type ReplicationDeps = Readonly<{
+  nodeId: string;
+  settings: StoreSettings;
+  paths: ReplicationPaths;
+  identity: IdentitySource;
+  managers(): readonly string[];
+  pull: StandbyDeps['pull'];
+  clock: Clock;
+  log: Log;
+}>;
