@@ -135,7 +135,7 @@ test.serial('every host serves a stack over HTTPS, to curl and Chromium', async 
     t.regex(output, /^Hello from .*\nhttps:\/\/shop\.example\.com\/\S+ HTTP\/2$/);
   }
   t.deepEqual(pebble.counts(), { orders: 1, certificates: 1 });
-  t.regex(await cluster.shoal(manager, 'route', 'ls'), /shop\.example\.com.* shop_web /);
+  t.regex(await cluster.shoal(manager, 'route', 'ls'), /shop\.example\.com.* shop_web:8080 /);
 
   // Chromium has no flag that adds a root, so it trusts the key of the certificate that was verified here.
   const { publicKey } = await certificateOn(cluster.host(2), SHOP);
