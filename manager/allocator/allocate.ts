@@ -9,7 +9,7 @@ import {
   type VirtualIp,
 } from '../../shared/gen/shoal/v1/objects.ts';
 import { sameValue } from '../../shared/model/equal.ts';
-import { routesOfSpec, routesOfTask } from '../../shared/model/http/routes.ts';
+import { routesOfSpec, routesOfTask } from '../../shared/model/http/service-routes.ts';
 import {
   ADDRESS_OPTION,
   ADDRESS6_OPTION,

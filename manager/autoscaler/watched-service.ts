@@ -13,7 +13,7 @@ import {
   withAutoscaleDefaults,
 } from '../../shared/model/autoscale/autoscale.ts';
 import { sameValue } from '../../shared/model/equal.ts';
-import { routesOfSpec } from '../../shared/model/http/routes.ts';
+import { routesOfSpec } from '../../shared/model/http/service-routes.ts';
 import { replicasOf } from '../../shared/model/service/replicas.ts';
 import type { Signal } from '../model/scaling.ts';
 import {

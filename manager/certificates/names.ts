@@ -1,5 +1,5 @@
 import { wildcardOf } from '../../shared/model/http/host-name.ts';
-import { routesOfSpec } from '../../shared/model/http/routes.ts';
+import { routesOfSpec } from '../../shared/model/http/service-routes.ts';
 import { organizationalUnit } from '../../shared/pki/roles.ts';
 import type { ReadView } from '../store/types.ts';
 

@@ -4,7 +4,7 @@ import type {
 } from '../../shared/gen/shoal/v1/certificates.ts';
 import type { Service, ServiceSpec } from '../../shared/gen/shoal/v1/objects.ts';
 import { sameValue } from '../../shared/model/equal.ts';
-import { routesOfSpec } from '../../shared/model/http/routes.ts';
+import { routesOfSpec } from '../../shared/model/http/service-routes.ts';
 import { eabKeyOf, secretCertificate } from '../model/certificate-secret.ts';
 import {
   acmeSettingsOf,

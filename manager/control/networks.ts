@@ -6,7 +6,8 @@ import {
   TaskState,
 } from '../../shared/gen/shoal/v1/objects.ts';
 import { newId } from '../../shared/ids.ts';
-import { routesOf, routesOfTask } from '../../shared/model/http/routes.ts';
+import { routesOf } from '../../shared/model/http/routes.ts';
+import { routesOfTask } from '../../shared/model/http/service-routes.ts';
 import { isAttachment } from '../../shared/model/network/attachment.ts';
 import { cidrsOverlap, formatCidr } from '../../shared/model/network/cidr.ts';
 import { requestedVxlanId } from '../../shared/model/network/network-options.ts';

@@ -15,9 +15,8 @@ import {
   routeErrors,
   routeLabel,
   routesOf,
-  routesOfSpec,
-  unroutableReason,
 } from '../../shared/model/http/routes.ts';
+import { routesOfSpec, unroutableReason } from '../../shared/model/http/service-routes.ts';
 import { FIRST_DYNAMIC_PORT, LAST_DYNAMIC_PORT } from '../allocator/ports.ts';
 import { invalid, precondition } from '../model/errors.ts';
 import { proxyNodeFilter } from '../model/routes.ts';

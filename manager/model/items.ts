@@ -14,7 +14,8 @@ import {
   TaskState,
 } from '../../shared/gen/shoal/v1/objects.ts';
 import { sameValue } from '../../shared/model/equal.ts';
-import { routePorts, routesOfSpec } from '../../shared/model/http/routes.ts';
+import { routePorts } from '../../shared/model/http/routes.ts';
+import { routesOfSpec } from '../../shared/model/http/service-routes.ts';
 import { isAttachment } from '../../shared/model/network/attachment.ts';
 import { withoutPrefix } from '../../shared/model/network/cidr.ts';
 import { taskName } from '../../shared/model/service/task-name.ts';

@@ -3,7 +3,7 @@ import type { HttpRoute, ServiceRoutes } from '../../shared/gen/shoal/v1/ingress
 import type { ClusterSpec, Node, Service } from '../../shared/gen/shoal/v1/objects.ts';
 import { parseHtpasswd } from '../../shared/model/http/htpasswd.ts';
 import { ingressSettingsOf } from '../../shared/model/http/ingress-settings.ts';
-import { routesOfSpec } from '../../shared/model/http/routes.ts';
+import { routesOfSpec } from '../../shared/model/http/service-routes.ts';
 import { meetsConstraints, parseConstraints } from '../../shared/model/service/constraint.ts';
 import { supports } from '../../shared/version-gates/support.ts';
 import type { ReadView } from '../store/types.ts';

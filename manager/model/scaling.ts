@@ -3,7 +3,7 @@ import type { Sampling } from '../../shared/gen/shoal/v1/dispatcher.ts';
 import type { Service, ServiceSpec } from '../../shared/gen/shoal/v1/objects.ts';
 import { needsRoute, withAutoscaleDefaults } from '../../shared/model/autoscale/autoscale.ts';
 import { effectiveAutoscale } from '../../shared/model/autoscale/labels.ts';
-import { routesOfSpec } from '../../shared/model/http/routes.ts';
+import { routesOfSpec } from '../../shared/model/http/service-routes.ts';
 
 /** The per-task metrics that agents measure. */
 export type Signal = 'cpu' | 'memory' | 'network' | 'pids' | 'requests' | 'connections';

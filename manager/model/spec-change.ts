@@ -6,7 +6,7 @@ import type {
   TaskSpec,
 } from '../../shared/gen/shoal/v1/objects.ts';
 import { sameValue } from '../../shared/model/equal.ts';
-import { routesOfSpec, routesOfTask } from '../../shared/model/http/routes.ts';
+import { routesOfSpec, routesOfTask } from '../../shared/model/http/service-routes.ts';
 import { portKey } from '../../shared/model/network/port-key.ts';
 
 /**

@@ -3,7 +3,8 @@
 import type { HttpRoute } from '../../shared/gen/shoal/v1/ingress.ts';
 import type { Service } from '../../shared/gen/shoal/v1/objects.ts';
 import { wildcardOf } from '../../shared/model/http/host-name.ts';
-import { routeAddresses, routesOfSpec } from '../../shared/model/http/routes.ts';
+import { routeAddresses } from '../../shared/model/http/routes.ts';
+import { routesOfSpec } from '../../shared/model/http/service-routes.ts';
 
 /** The key of the `route` index under which every service with a route is found. */
 export const ANY_ROUTE = '';

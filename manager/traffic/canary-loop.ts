@@ -1,5 +1,5 @@
 import { type Service, type Task, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
-import { routesOfSpec } from '../../shared/model/http/routes.ts';
+import { routesOfSpec } from '../../shared/model/http/service-routes.ts';
 import { canaryRulesOf } from '../../shared/model/service/rollout-labels.ts';
 import { slotName } from '../../shared/model/service/task-name.ts';
 import { isUnderAnalysis } from '../model/canary.ts';

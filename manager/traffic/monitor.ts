@@ -1,7 +1,7 @@
 import { aborted } from '../../shared/abort.ts';
 import type { Clock } from '../../shared/clock.ts';
 import type { SampleBatch } from '../../shared/gen/shoal/v1/peer.ts';
-import { routesOfSpec } from '../../shared/model/http/routes.ts';
+import { routesOfSpec } from '../../shared/model/http/service-routes.ts';
 import type { WatchableStore } from '../store/types.ts';
 import { type Counts, emptyCounts } from './counts.ts';
 import { SLOT_MS } from './series.ts';

@@ -5,7 +5,7 @@ import type {
   RouteStatus,
   RouteTraffic,
 } from '../../shared/gen/shoal/v1/route_status.ts';
-import { routesOfSpec } from '../../shared/model/http/routes.ts';
+import { routesOfSpec } from '../../shared/model/http/service-routes.ts';
 import { isWanted } from '../../shared/model/service/task-state.ts';
 import { canarySplitOf } from '../model/canary.ts';
 import { certificateStatus } from '../model/certificates.ts';

@@ -27,7 +27,7 @@ import {
 import { needsRoute } from '../model/autoscale/autoscale.ts';
 import { specInLabels } from '../model/autoscale/labels.ts';
 import { hasCustomIngressSettings } from '../model/http/ingress-settings.ts';
-import { routesOfSpec, routesOfTask } from '../model/http/routes.ts';
+import { routesOfSpec, routesOfTask } from '../model/http/service-routes.ts';
 import { isJob } from '../model/jobs/jobs.ts';
 import { isAlsoOnBridge } from '../model/network/bridged.ts';
 import { isEncrypted } from '../model/network/network-options.ts';

@@ -1,7 +1,7 @@
 import { doubledMs } from '../../../shared/backoff.ts';
 import { type Clock, sleep } from '../../../shared/clock.ts';
 import type { Task } from '../../../shared/gen/shoal/v1/objects.ts';
-import { routesOfTask } from '../../../shared/model/http/routes.ts';
+import { routesOfTask } from '../../../shared/model/http/service-routes.ts';
 import { PROXY_ADDRESS } from '../../network/model/names.ts';
 import { usesHostNetwork } from './container-config.ts';
 

@@ -2,7 +2,6 @@
 // The labels of a further route have its name before the option.
 
 import type { HttpRoute } from '../../gen/shoal/v1/ingress.ts';
-import type { ServiceSpec, Task, TaskSpec } from '../../gen/shoal/v1/objects.ts';
 import { HTTP_PREFIX } from '../../labels/names.ts';
 import { nearest } from '../../nearest.ts';
 import { isRouteOption, ROUTE_OPTIONS, type RouteOption } from './route-options.ts';
@@ -46,45 +45,9 @@ export function routeErrors(labels: Labels): readonly string[] {
   return cachedParse(labels).errors;
 }
 
-/** Returns the routes that are in effect for a service. Labels that an earlier version stored were never validated. */
-export function routesOfSpec(spec: ServiceSpec | undefined): HttpRoute[] {
-  if (spec === undefined) return NONE.routes;
-  const routes = routesOf(spec.labels);
-  return routes.length === 0 || unroutableReason(spec) === undefined ? routes : NONE.routes;
-}
-
-/**
- * Returns the routes that a task's service had when the task was created. A task with routes is attached to the ingress
- * network, and also serves the routes that its service gets later.
- */
-export function routesOfTask(
-  task: Pick<Task, 'serviceLabels' | 'jobIteration' | 'spec'>,
-): HttpRoute[] {
-  const routes = routesOf(task.serviceLabels);
-  if (routes.length === 0) return routes;
-  return task.jobIteration === undefined && !isolatedNetwork(task.spec) ? routes : NONE.routes;
-}
-
 /** Returns the distinct ports that the routes use, in ascending order. */
 export function routePorts(routes: readonly HttpRoute[]): number[] {
   return [...new Set(routes.map(({ port }) => port))].sort((a, b) => a - b);
-}
-
-/** Returns the reason why a service cannot have routes, if there is one. */
-export function unroutableReason(spec: ServiceSpec): string | undefined {
-  // The dashboard loads this file, and `isJob` would import generated code that a browser cannot run.
-  if (spec.mode?.$case === 'replicatedJob' || spec.mode?.$case === 'globalJob') {
-    return 'a job cannot have an HTTP route: use a replicated or global service';
-  }
-  if (spec.endpoint?.mode === 'dnsrr') {
-    return 'a service with an HTTP route cannot use the endpoint mode dnsrr: use vip';
-  }
-  const isolated = isolatedNetwork(spec.task);
-  return isolated && `a service with an HTTP route cannot use the network "${isolated}"`;
-}
-
-function isolatedNetwork(task: TaskSpec | undefined): string | undefined {
-  return task?.networks.find(({ target }) => target === 'host' || target === 'none')?.target;
 }
 
 export function routeLabel(route: string, option: RouteOption): string {

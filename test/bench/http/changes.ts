@@ -85,17 +85,22 @@ async function startMs(): Promise<number> {
   return (await until('an answer', () => ask('app'))).listeningAtMs - sentAtMs;
 }
 
-async function firstRequestMs(): Promise<number> {
+/** Returns the time of the first request, and the part of it that passed after the task's process began to listen. */
+async function firstRequestMs(): Promise<[total: number, afterListening: number]> {
   await untilStopped('idle', 0);
   const sentAtMs = Date.now();
-  await ask('idle');
-  return Date.now() - sentAtMs;
+  const { listeningAtMs } = await ask('idle');
+  return [Date.now() - sentAtMs, Date.now() - listeningAtMs];
 }
 
-async function report(title: string, measure: () => Promise<number>): Promise<void> {
-  const values: number[] = [];
-  while (values.length < repetitions) values.push(await measure());
+function report(title: string, values: readonly number[]): void {
   console.log(`${title}: ${median(values)} ms (${values.join(', ')})`);
+}
+
+async function repeat<T>(measure: () => Promise<T>): Promise<T[]> {
+  const results: T[] = [];
+  while (results.length < repetitions) results.push(await measure());
+  return results;
 }
 
 try {
@@ -106,8 +111,7 @@ try {
   await until('the last route to answer', () => ask('app'));
   console.log(`${routes} routes created and served: ${Date.now() - startedAtMs} ms`);
   await sleep(10_000);
-  await report('from the API call until a removed backend gets no request', removalMs);
-  await report('from the API call until a new task listens', startMs);
+  report('from the API call until a removed backend gets no request', await repeat(removalMs));
   const autoscale = ['min=0', 'max=1', 'latency=200ms', 'cooldown-to-zero=5s', 'down.stabilize=1s'];
   const labels = ['enable=true', ...autoscale].map((label) => `--label autoscale.${label}`);
   await createApp(
@@ -118,7 +122,19 @@ try {
     [PLAIN, ...labels].join(' '),
   );
   await until('an answer', () => ask('idle'));
-  await report('first request to a service at zero', firstRequestMs);
+  // The two measurements take turns, so that the machine's other load affects both.
+  const rounds = await repeat(async () => [await startMs(), ...(await firstRequestMs())]);
+  const titles = [
+    'from the API call until a new task listens',
+    'first request to a service at zero',
+    '  of which after the task listens',
+  ];
+  for (const [index, title] of titles.entries()) {
+    report(
+      title,
+      rounds.map((round) => round[index] ?? 0),
+    );
+  }
 } finally {
   agent.destroy();
   await cluster.down();
