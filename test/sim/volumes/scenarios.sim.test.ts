@@ -1,0 +1,136 @@
+import test, { type ExecutionContext } from 'ava';
+import { createAction } from '../../../manager/store/tables.ts';
+import { NodeAvailability, Secret, type Task } from '../../../shared/gen/shoal/v1/objects.ts';
+import { CSI_ID_LABEL, CSI_TYPE_LABEL } from '../../../shared/labels/names.ts';
+import { serviceFixture } from '../../support/objects.ts';
+import { setAvailability } from './history.ts';
+import { World } from './world.ts';
+
+async function start(t: ExecutionContext) {
+  const world = await World.start();
+  t.teardown(async () => {
+    await world.stop();
+    if (world.violations.length > 0) throw new Error(world.violations.join());
+  });
+  return world;
+}
+
+async function withDatabase(t: ExecutionContext, driver: string) {
+  const world = await start(t);
+  await world.addVolume('data', { driver });
+  await world.addService('db', 'data');
+  await world.run(5);
+  return { world, first: world.running('db')[0] as Task };
+}
+
+const reasons = (world: World, id: string) =>
+  [...world.store.tasksOfService(id)].map(({ status }) => `${status?.err} ${status?.message}`).join();
+
+test('a crash and a start-first update keep the volume attached', async (t) => {
+  const { world, first } = await withDatabase(t, 'disk');
+  world.host(first.nodeId).containers.clear();
+  await world.run(10);
+  await world.forceUpdate('db');
+  await world.run(10);
+  t.like(world.running('db'), [{ nodeId: first.nodeId, specVersion: 2 }]);
+  t.deepEqual(world.driver.calls, ['create data', 'publish data']);
+});
+
+test('without a fence, a task waits beyond the orphan time and names the command', async (t) => {
+  const { world, first } = await withDatabase(t, 'nfs');
+  await world.connect(first.nodeId, false);
+  await world.clock.advance(25 * 3_600_000);
+  await world.run(2);
+  t.deepEqual(world.running('db'), []);
+  t.true(reasons(world, 'db').includes(`"shoal volume detach data ${first.nodeId}"`));
+});
+
+test('a fencing driver moves the volume only after the detach has succeeded', async (t) => {
+  const { world, first } = await withDatabase(t, 'disk');
+  world.driver.failWith = (kind) => (kind === 'unpublish' ? 'NOT_FOUND' : undefined);
+  await world.connect(first.nodeId, false);
+  await world.run(30);
+  t.regex(reasons(world, 'db'), /ControllerUnpublishVolume failed: NOT_FOUND/);
+  world.driver.failWith = () => undefined;
+  await world.run(70);
+  t.is(world.running('db').length, 1);
+});
+
+test('a node plugin stays on a drained node until the volume is detached', async (t) => {
+  const { world, first } = await withDatabase(t, 'disk');
+  const labels = { [CSI_ID_LABEL]: 'disk', [CSI_TYPE_LABEL]: 'node' };
+  const mode = { $case: 'global', value: {} } as const;
+  const plugin = serviceFixture({ id: 'plugin', spec: { name: 'plugin', labels, mode } });
+  await world.writer.write([createAction('service', plugin)]);
+  await world.run(3);
+  world.driver.failWith = (kind) => (kind === 'unpublish' ? 'ABORTED' : undefined);
+  await setAvailability(world, first.nodeId, NodeAvailability.DRAIN);
+  await world.run(5);
+  world.host(first.nodeId).containers.clear();
+  await world.run(5);
+  t.is(world.running('plugin').length, 3);
+  world.driver.failWith = () => undefined;
+  await world.run(30);
+  t.deepEqual([world.running('plugin').length, world.running('db').length], [2, 1]);
+});
+
+test('a drained volume stops its tasks and is detached', async (t) => {
+  const { world } = await withDatabase(t, 'disk');
+  await world.change('volume', 'data', (now) => ({
+    ...now,
+    spec: now.spec && { ...now.spec, availability: 'drain' },
+  }));
+  await world.run(5);
+  t.is(world.store.count('claim'), 0);
+  t.regex(reasons(world, 'db'), /--availability active data/);
+});
+
+test('slots keep their volumes of a group, within the topology and the node limit', async (t) => {
+  const world = await start(t);
+  const requisite = [{ segments: { zone: 'b' } }];
+  for (const name of 'abcde') await world.addVolume(name, { driver: 'disk', group: 'g', requisite });
+  await world.addService('db', 'group:g', 5);
+  await world.run(10);
+  const layout = () =>
+    world.running('db').map((task) => `${task.nodeId} ${task.slot} ${task.volumes?.attachments[0]?.volumeId}`).sort();
+  const before = layout();
+  t.deepEqual(before.map((line) => line.slice(0, 2)), ['n1', 'n1', 'n2', 'n2']);
+  t.regex(reasons(world, 'db'), /limit of 2 volumes per node/);
+  world.host('n1').containers.clear();
+  await world.run(15);
+  t.deepEqual(layout(), before);
+});
+
+test('a hanging or rejected volume delays no other, and secrets are masked', async (t) => {
+  const world = await start(t);
+  const secret = Secret.fromPartial({ id: 's', spec: { name: 's', data: Buffer.from('hunter2') } });
+  await world.writer.write([createAction('secret', secret)]);
+  world.driver.failWith = (_, id) => ({ slow: 'hang', bad: 'INVALID_ARGUMENT' })[id];
+  for (const name of ['slow', 'bad', 'good']) {
+    await world.addVolume(name, { driver: 'disk', secrets: [{ key: 'k', secret: 's' }] });
+  }
+  await world.addService('db', 'good');
+  await world.run(5);
+  t.is(world.running('db').length, 1);
+  await world.run(100);
+  t.is(world.driver.calls.filter((call) => call === 'create bad').length, 1);
+  t.is(world.store.get('volume', 'bad')?.problem, 'CreateVolume failed: INVALID_ARGUMENT: {"k":"***"}');
+  await world.change('volume', 'bad', (now) => ({ ...now, pendingDelete: true }));
+  await world.run(1);
+  t.is(world.store.get('volume', 'bad'), undefined);
+});
+
+for (const [driver, expected] of [
+  ['disk', { info: { capacityBytes: 9, nodeExpansionBytes: undefined }, problem: '' }],
+  ['nfs', { info: { capacityBytes: 0 }, problem: 'CSI driver nfs does not support expansion' }],
+] as const) {
+  test(`expansion depends on the capabilities of the driver ${driver}`, async (t) => {
+    const { world } = await withDatabase(t, driver);
+    await world.change('volume', 'data', (now) => ({
+      ...now,
+      spec: now.spec && { ...now.spec, requiredBytes: 9 },
+    }));
+    await world.run(5);
+    t.like(world.store.get('volume', 'data'), expected);
+  });
+}

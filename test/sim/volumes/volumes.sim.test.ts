@@ -1,0 +1,35 @@
+import test from 'ava';
+import { TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
+import { loadEdited } from '../mutants.ts';
+import { runHistory } from './history.ts';
+import type { Loops } from './world.ts';
+
+const SEEDS = Number(process.env.SHOAL_TEST_CASES ?? 15);
+const MUTANT_SEEDS = 60;
+const MANAGER = new URL('../../../manager/', import.meta.url).href;
+
+test.serial('no history has two writers, a call out of order or a leak', async (t) => {
+  for (let seed = 1; seed <= SEEDS; seed++) t.deepEqual(await runHistory(seed), [], `seed ${seed}`);
+});
+
+const MUTANTS = [
+  ['a down node counts as fenced', 'volumes/transitions.ts', 'if (claim.leaseMs === 0) return undefined;', ''],
+  ['the lease is not awaited', 'volumes/transitions.ts', 'fenceDelayMs(claim.leaseMs)', '0'],
+  ['a new leader does not wait for calls', 'volumes/runner.ts', 'if (isInherited) queue.inherit();', ''],
+  ['a broken connection ends a call', 'volumes/queue.ts', 'this.#quietAtMs = startMs + IN_FLIGHT_MS', ''],
+  ['a pending create is not finished', 'volumes/steps.ts', 'pendingDelete && !volume.createStarted', 'pendingDelete'],
+  ['a stopping task is no user', 'model/claims.ts', '&& isHeld(task)', `&& isHeld(task) && task.desiredState <= ${TaskState.RUNNING}`],
+  ['a lost writer is forgotten', 'orchestrator/reap.ts', '!holdsVolume(context.cluster, entry.task)', 'true'],
+] as const;
+
+for (const [name, file, find, replace] of MUTANTS) {
+  test.serial(`the simulation finds the bug: ${name}`, async (t) => {
+    const edits = [{ file, find, replace: replace || ';' }];
+    const loops = (await loadEdited(name, edits, '../test/sim/volumes/loops.ts', MANAGER)) as Loops;
+    let violations: string[] = [];
+    for (let seed = 1; seed <= MUTANT_SEEDS && violations.length === 0; seed++) {
+      violations = await runHistory(seed, loops);
+    }
+    t.not(violations.length, 0);
+  });
+}
