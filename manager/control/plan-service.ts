@@ -31,6 +31,7 @@ import { taskStatusAction, updateAction } from '../store/tables.ts';
 import { evaluate, type TransactionBase } from '../store/transaction.ts';
 import type { ReadView, TableName, Tables } from '../store/types.ts';
 import type { ControlDeps } from './deps.ts';
+import { rehearsedStorage } from './plan-storage.ts';
 import type { InScope } from './routes.ts';
 import { createService, updateService } from './services.ts';
 
@@ -157,6 +158,10 @@ class DryRun implements TransactionBase {
     return this.#compare(before);
   }
 
+  #storage() {
+    return rehearsedStorage(this.#view, this.#service?.id ?? '', [...this.#tasks.values()]);
+  }
+
   #context(): ClusterContext {
     const spec = this.#view.cluster()?.spec;
     return {
@@ -165,6 +170,7 @@ class DryRun implements TransactionBase {
       defaultLogDriver: spec?.defaultLogDriver,
       node: (id) => this.#view.get('node', id),
       nodes: () => this.#view.all('node'),
+      storage: this.#storage(),
       mayReplaceAtMs: () => 0,
       downSinceMs: () => undefined,
       downForMs: () => Number.POSITIVE_INFINITY,
@@ -183,7 +189,10 @@ class DryRun implements TransactionBase {
       if (group === undefined) waiting.set(key, [task]);
       else group.push(task);
     }
-    const groups = [...waiting.values()].map((tasks) => groupOf(this.#view, this.#mirror, tasks));
+    const groups = [...waiting.values()].map((tasks) => {
+      const group = groupOf(this.#view, this.#mirror, tasks);
+      return group.storage === undefined ? group : { ...group, storage: this.#storage() };
+    });
     const decisions = plan(this.#mirror, groups);
     const isStuck = decisions.length > 0 && decisions.every(({ kind }) => kind === 'wait');
     if (isStuck && this.#preempt(groups)) return true;

@@ -97,7 +97,7 @@ export function needsPlugin(
     .some(({ volumeId }) => view.get('volume', volumeId)?.spec?.driver === driver);
 }
 
-/** Explains what a claim waits for. Returns undefined if the claim is published and has no problem. */
+/** Explains what a claim waits for. Returns undefined if the claim is published on a live node and has no problem. */
 export function claimObstacle(view: StorageView, claim: VolumeClaim): string | undefined {
   const name = view.get('volume', claim.volumeId)?.spec?.name ?? claim.volumeId;
   const host = hostnameOf(view, claim.nodeId);
@@ -106,6 +106,9 @@ export function claimObstacle(view: StorageView, claim: VolumeClaim): string | u
     case ClaimState.PENDING_PUBLISH:
       return `volume ${name} is being attached to ${host}${because}`;
     case ClaimState.PUBLISHED:
+      if (isLost(view.get('node', claim.nodeId))) {
+        return `volume ${name} is mounted on ${host}, which is down: ${fenceAdvice(view, claim)}`;
+      }
       return because === '' ? undefined : `volume ${name} has a problem on ${host}${because}`;
     case ClaimState.PENDING_NODE_UNPUBLISH:
       if (!isLost(view.get('node', claim.nodeId))) {

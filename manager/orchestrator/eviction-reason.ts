@@ -1,7 +1,7 @@
 import { NodeAvailability, type Service, type Task } from '../../shared/gen/shoal/v1/objects.ts';
 import { isDirty, nodeOf, type ServiceContext } from './context.ts';
 import { isDown, isDrained, meets } from './nodes.ts';
-import { isNeededPlugin, losesVolume } from './volumes.ts';
+import { awaitsFailover, isNeededPlugin, losesVolume } from './volumes.ts';
 
 /** The reason why a task cannot stay on its node. */
 export type EvictionReason = 'gone' | 'down' | 'drained' | 'constraint' | 'volume';
@@ -19,7 +19,7 @@ export function evictionReasonOf(
   const node = nodeOf(context, task);
   if (node === undefined) return 'gone';
   if (losesVolume(context.cluster, task)) return 'volume';
-  if (isDown(node)) return 'down';
+  if (isDown(node)) return awaitsFailover(context.cluster, task) ? undefined : 'down';
   if (isDrained(node) && !isNeededPlugin(context.cluster, service, node.id)) return 'drained';
   // Tasks on a paused node are left alone.
   if (node.spec?.availability !== NodeAvailability.ACTIVE) return undefined;

@@ -4,6 +4,7 @@ import {
   claimId,
   hasClaim,
   isReleased,
+  isReplicated,
   isSingleNode,
   needsPlugin,
   sharingOf,
@@ -30,6 +31,17 @@ export function losesVolume({ storage }: ClusterContext, { volumes, nodeId }: Ta
  */
 export function holdsVolume({ storage }: ClusterContext, task: Task): boolean {
   return task.volumes !== undefined && storage !== undefined && hasClaim(storage, task);
+}
+
+/**
+ * Reports whether a task on a down node is replaced only after a failover has deleted its claim. There is no failover
+ * while the copies are connected, so a node that only lost its agent keeps its task.
+ */
+export function awaitsFailover({ storage }: ClusterContext, { volumes, nodeId }: Task): boolean {
+  return (volumes?.attachments ?? []).some(({ volumeId }) => {
+    const volume = storage?.get('volume', volumeId);
+    return volume !== undefined && isReplicated(volume) && volume.replication?.primary === nodeId;
+  });
 }
 
 /** Reports whether the service is a CSI node plugin that has to stay on a node until its volumes are unmounted. */

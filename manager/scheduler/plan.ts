@@ -288,7 +288,7 @@ export class Planner {
   #assign(group: Group, task: Task, node: Node): Decision {
     const assignedResources = chooseGeneric(task, node, this.#cluster.usage(node.id));
     const sized = assignedResources.length === 0 ? task : { ...task, assignedResources };
-    const placed = this.#ledgerOf(group)?.place(sized, node) ?? sized;
+    const placed = this.#ledgerOf(group)?.place(sized, node, group.tasks[0]) ?? sized;
     this.reserve(node.id, placed);
     return { kind: 'assign', task: placed, nodeId: node.id };
   }

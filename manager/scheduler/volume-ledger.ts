@@ -17,6 +17,7 @@ import {
   usersOn,
   writesTo,
 } from '../model/claims.ts';
+import { isHeld } from '../model/items.ts';
 import { replicatedRefusal } from '../model/replicated-placement.ts';
 import { volumesOfSource } from '../model/volumes.ts';
 
@@ -76,10 +77,10 @@ export class VolumeLedger {
     return chosen;
   }
 
-  /** Records a placement. Returns the task with its volumes, or unchanged if it cannot use them on the node. */
-  place(task: Task, node: Node): Task {
-    const attachments = this.choose(task, this.optionsOf(task), node);
-    if (typeof attachments === 'string') return task;
+  /** Records a placement on a node that has passed the volume filter of `like`. Returns the task with its volumes. */
+  place(task: Task, node: Node, like = task): Task {
+    const attachments = this.choose(like, this.optionsOf(like), node);
+    if (typeof attachments === 'string') throw new Error(`cannot place a task: ${attachments}`);
     const placed = { ...task, volumes: { attachments, previous: [], previousNodeId: '' } };
     const onNode = this.#placedOn.get(node.id) ?? new Set();
     for (const { volumeId } of attachments) {
@@ -122,23 +123,23 @@ export class VolumeLedger {
   #isTaken(task: Task, volume: Volume): boolean {
     const sharing = sharingOf(volume);
     if (sharing !== 'none' && sharing !== 'onewriter') return false;
-    return this.#users(volume).some(
+    return this.#users(volume, task).some(
       (other) =>
-        other.id !== task.id &&
         isWanted(other.desiredState) &&
         (sharing === 'none' || writesTo(other, volume.id)) &&
         slotName(other) !== slotName(task),
     );
   }
 
-  /** Returns the ids of the volumes that the service's unassigned tasks had before. */
+  /** Returns the ids of the volumes that the service's slots had before their tasks exited or were replaced. */
   #awaitedBy(serviceId: string): ReadonlySet<string> {
     const known = this.#awaited.get(serviceId);
     if (known !== undefined) return known;
     const ids = new Set<string>();
-    for (const { volumes, desiredState } of this.#view.tasksOfService(serviceId)) {
-      if (!isWanted(desiredState)) continue;
-      for (const { volumeId } of volumes?.previous ?? []) ids.add(volumeId);
+    for (const task of this.#view.tasksOfService(serviceId)) {
+      if (!isWanted(task.desiredState) || isHeld(task)) continue;
+      const { previous = [], attachments = [] } = task.volumes ?? {};
+      for (const { volumeId } of [...previous, ...attachments]) ids.add(volumeId);
     }
     this.#awaited.set(serviceId, ids);
     return ids;
@@ -154,8 +155,8 @@ export class VolumeLedger {
     const isSingle = isSingleNode(volume);
     const isExclusive = sharing === 'none' || (sharing === 'onewriter' && !mount.readOnly);
     if (!isSingle && !isExclusive) return undefined;
-    const user = (isExclusive ? this.#users(volume) : []).find(
-      (other) => other.id !== task.id && (sharing === 'none' || writesTo(other, volume.id)),
+    const user = (isExclusive ? this.#users(volume, task) : []).find(
+      (other) => sharing === 'none' || writesTo(other, volume.id),
     );
     // The tasks of a removed node are orphaned, so any claim of such a node can have a writer.
     const blocking = this.#claims(volume).find(
@@ -218,12 +219,12 @@ export class VolumeLedger {
   }
 
   /** Returns the tasks that might be using the volume. A task on a node without a claim has been fenced. */
-  #users(volume: Volume): readonly Task[] {
+  #users(volume: Volume, except: Task): readonly Task[] {
     const stored =
       this.#storedUsers.get(volume.id) ??
       this.#claims(volume).flatMap(({ nodeId }) => usersOn(this.#view, volume.id, nodeId));
     this.#storedUsers.set(volume.id, stored);
-    return [...stored, ...(this.#placed.get(volume.id) ?? [])];
+    return [...stored.filter(({ id }) => id !== except.id), ...(this.#placed.get(volume.id) ?? [])];
   }
 
   #attachedTo(volume: Volume, nodeId: string): string {

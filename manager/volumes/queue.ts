@@ -1,3 +1,4 @@
+import { aborted } from '../../shared/abort.ts';
 import { backoffMs } from '../../shared/backoff.ts';
 import { isShoalError, messageOf } from '../../shared/errors.ts';
 import type { Volume, VolumeClaim } from '../../shared/gen/shoal/v1/objects.ts';
@@ -14,9 +15,9 @@ import { classify } from './failures.ts';
 import { keyOfStep, routeOf, type Step, stepsOf } from './steps.ts';
 import { transitionOf } from './transitions.ts';
 
-export const CALL_TIMEOUT_MS = 30_000;
+const CALL_TIMEOUT_MS = 30_000;
 /** A call without an answer counts as in flight for this long, which allows for clock drift. */
-const IN_FLIGHT_MS = 1.1 * CALL_TIMEOUT_MS;
+const IN_FLIGHT_MS = CALL_TIMEOUT_MS + 3_000;
 const RETRY_PAUSES = { firstMs: 500, lastMs: 60_000 };
 const MAX_WRITE_ATTEMPTS = 5;
 
@@ -159,7 +160,9 @@ export class VolumeQueue {
     const result = perform(controller, { ...call, signal: expiry.signal }, step);
     let effect: Effect | undefined;
     try {
-      if (!(await within(clock, timeoutMs, result))) throw new Error('the call timed out');
+      const ended = Promise.race([result, aborted(expiry.signal)]);
+      if (!(await within(clock, timeoutMs, ended))) throw new Error('the call timed out');
+      signal.throwIfAborted();
       effect = await result;
       // A snapshot that is not ready is polled by repeating the call.
       this.#postpone(key, false);

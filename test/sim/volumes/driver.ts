@@ -73,7 +73,7 @@ export class Driver {
     if (status !== undefined) throw new DriverError(status, JSON.stringify(call.secrets));
     world.check(!this.#inFlight.has(id), 'two calls in flight');
     this.#inFlight.add(id);
-    const delayMs = world.fault(0.3) ? world.random.next() * (call.timeoutMs - 1) : 100;
+    const delayMs = world.fault(0.3) ? Math.floor(world.random.next() * call.timeoutMs) : 100;
     const applied = sleep(world.clock, delayMs).then(() => {
       this.#inFlight.delete(id);
       return effect();

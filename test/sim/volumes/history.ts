@@ -37,7 +37,8 @@ export async function runHistory(seed: number, loops?: Loops): Promise<string[]>
 }
 
 async function disturb(world: World): Promise<void> {
-  const pick = <T>(items: readonly T[]) => items[Math.floor(world.random.next() * items.length)] as T;
+  const pick = <T>(items: readonly T[]) =>
+    items[Math.floor(world.random.next() * items.length)] as T;
   const [nodeId, name] = [pick(NODES), pick(NAMES)];
   const host = world.host(nodeId);
   await pick<() => unknown>([

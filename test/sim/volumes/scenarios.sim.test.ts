@@ -1,6 +1,12 @@
 import test, { type ExecutionContext } from 'ava';
-import { createAction } from '../../../manager/store/tables.ts';
-import { NodeAvailability, Secret, type Task } from '../../../shared/gen/shoal/v1/objects.ts';
+import { createAction, removeAction, updateAction } from '../../../manager/store/tables.ts';
+import {
+  NodeAvailability,
+  Secret,
+  type Task,
+  type Volume,
+} from '../../../shared/gen/shoal/v1/objects.ts';
+import { Replication } from '../../../shared/gen/shoal/v1/replication.ts';
 import { CSI_ID_LABEL, CSI_TYPE_LABEL } from '../../../shared/labels/names.ts';
 import { serviceFixture } from '../../support/objects.ts';
 import { setAvailability } from './history.ts';
@@ -24,7 +30,9 @@ async function withDatabase(t: ExecutionContext, driver: string) {
 }
 
 const reasons = (world: World, id: string) =>
-  [...world.store.tasksOfService(id)].map(({ status }) => `${status?.err} ${status?.message}`).join();
+  [...world.store.tasksOfService(id)]
+    .map(({ status }) => `${status?.err} ${status?.message}`)
+    .join();
 
 test('a crash and a start-first update keep the volume attached', async (t) => {
   const { world, first } = await withDatabase(t, 'disk');
@@ -54,6 +62,40 @@ test('a fencing driver moves the volume only after the detach has succeeded', as
   world.driver.failWith = () => undefined;
   await world.run(70);
   t.is(world.running('db').length, 1);
+});
+
+test('a task on a replicated volume is replaced after a failover, not when its node is down', async (t) => {
+  const world = await start(t);
+  const replication = Replication.fromPartial({
+    copies: ['n1', 'n2'],
+    current: ['n1'],
+    primary: 'n1',
+    formatted: true,
+  });
+  // The hosts require an attachment before they mount a volume.
+  world.driver.volumes.set('data', new Set(['n1', 'n2']));
+  await world.addVolume('data', { driver: 'replicated' });
+  await world.change('volume', 'data', (now) => ({ ...now, replication }));
+  await world.addService('db', 'data');
+  await world.run(5);
+  const [first] = world.running('db');
+  t.is(first?.nodeId, 'n1');
+  await world.connect('n1', false);
+  await world.run(30);
+  await world.connect('n1', true);
+  await world.run(3);
+  t.deepEqual(world.running('db'), [first]);
+  world.host('n1').powerOff();
+  await world.connect('n1', false);
+  const volume = world.store.get('volume', 'data') as Volume;
+  const promoted = { ...replication, current: ['n2'], primary: 'n2' };
+  await world.writer.write([
+    updateAction('volume', { ...volume, replication: promoted }),
+    removeAction('claim', 'data/n1'),
+  ]);
+  await world.run(3);
+  t.like(world.running('db'), [{ nodeId: 'n2' }]);
+  t.deepEqual(world.driver.calls, []);
 });
 
 test('a node plugin stays on a drained node until the volume is detached', async (t) => {
@@ -88,13 +130,20 @@ test('a drained volume stops its tasks and is detached', async (t) => {
 test('slots keep their volumes of a group, within the topology and the node limit', async (t) => {
   const world = await start(t);
   const requisite = [{ segments: { zone: 'b' } }];
-  for (const name of 'abcde') await world.addVolume(name, { driver: 'disk', group: 'g', requisite });
+  for (const name of 'abcde')
+    await world.addVolume(name, { driver: 'disk', group: 'g', requisite });
   await world.addService('db', 'group:g', 5);
   await world.run(10);
   const layout = () =>
-    world.running('db').map((task) => `${task.nodeId} ${task.slot} ${task.volumes?.attachments[0]?.volumeId}`).sort();
+    world
+      .running('db')
+      .map((task) => `${task.nodeId} ${task.slot} ${task.volumes?.attachments[0]?.volumeId}`)
+      .sort();
   const before = layout();
-  t.deepEqual(before.map((line) => line.slice(0, 2)), ['n1', 'n1', 'n2', 'n2']);
+  t.deepEqual(
+    before.map((line) => line.slice(0, 2)),
+    ['n1', 'n1', 'n2', 'n2'],
+  );
   t.regex(reasons(world, 'db'), /limit of 2 volumes per node/);
   world.host('n1').containers.clear();
   await world.run(15);
@@ -114,7 +163,10 @@ test('a hanging or rejected volume delays no other, and secrets are masked', asy
   t.is(world.running('db').length, 1);
   await world.run(100);
   t.is(world.driver.calls.filter((call) => call === 'create bad').length, 1);
-  t.is(world.store.get('volume', 'bad')?.problem, 'CreateVolume failed: INVALID_ARGUMENT: {"k":"***"}');
+  t.is(
+    world.store.get('volume', 'bad')?.problem,
+    'CreateVolume failed: INVALID_ARGUMENT: {"k":"***"}',
+  );
   await world.change('volume', 'bad', (now) => ({ ...now, pendingDelete: true }));
   await world.run(1);
   t.is(world.store.get('volume', 'bad'), undefined);

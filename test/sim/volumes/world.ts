@@ -5,10 +5,15 @@ import type { TableName, Tables, Writer } from '../../../manager/store/types.ts'
 import { ShoalError } from '../../../shared/errors.ts';
 import { Node, NodeState, type Task, Volume } from '../../../shared/gen/shoal/v1/objects.ts';
 import { VolumeSpec } from '../../../shared/gen/shoal/v1/storage.ts';
-import { silentLog } from '../../../shared/log.ts';
+import { type Log, silentLog } from '../../../shared/log.ts';
 import { FEATURES } from '../../../shared/version-gates/table.ts';
 import { settle } from '../../support/manual-clock.ts';
-import { clusterFixture, nodeFixture, serviceFixture, taskSpecFixture } from '../../support/objects.ts';
+import {
+  clusterFixture,
+  nodeFixture,
+  serviceFixture,
+  taskSpecFixture,
+} from '../../support/objects.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { type StoreFixture, storeFixture } from '../../support/store.ts';
 import { Driver } from './driver.ts';
@@ -94,7 +99,8 @@ export class World {
       },
     };
     const { store, clock, random, loops, driver } = this;
-    const deps = { store, writer, clock, random, log: silentLog, controller: driver.controller };
+    const log: Log = { ...silentLog, error: (text) => this.check(false, text), with: () => log };
+    const deps = { store, writer, clock, random, log, controller: driver.controller };
     await settle();
     const runs = [loops.runAllocator, loops.runOrchestrator, loops.runScheduler, loops.runVolumes];
     this.#ended = Promise.all(runs.map((run) => run(deps, signal)));
@@ -109,12 +115,19 @@ export class World {
   /** Disconnects or reconnects a node's agent. */
   async connect(id: string, isConnected: boolean): Promise<void> {
     this.host(id).isConnected = isConnected;
-    const status = { state: isConnected ? NodeState.READY : NodeState.DOWN, message: '', address: '' };
+    const status = {
+      state: isConnected ? NodeState.READY : NodeState.DOWN,
+      message: '',
+      address: '',
+    };
     await this.change('node', id, (node) => ({ ...node, status }));
   }
 
   async addVolume(name: string, spec: Parameters<typeof VolumeSpec.fromPartial>[0]): Promise<void> {
-    const volume = Volume.fromPartial({ id: name, spec: VolumeSpec.fromPartial({ ...spec, name }) });
+    const volume = Volume.fromPartial({
+      id: name,
+      spec: VolumeSpec.fromPartial({ ...spec, name }),
+    });
     await this.writer.write([createAction('volume', volume)]);
   }
 
@@ -165,7 +178,9 @@ export class World {
         (nodeId) => spec?.driver !== 'disk' || this.driver.volumes.get(id)?.has(nodeId),
       ).map((nodeId) => this.host(nodeId));
       const mounts = hosts.filter((host) => host.mounts.has(id));
-      const writers = hosts.flatMap((host) => [...host.containers.values()].filter((task) => writesTo(task, id)));
+      const writers = hosts.flatMap((host) =>
+        [...host.containers.values()].filter((task) => writesTo(task, id)),
+      );
       this.check(writers.length <= 1 || sharingOf(volume) === 'all', 'two writers');
       this.check(mounts.length <= 1 || !isSingleNode(volume), 'mounted on two nodes');
     }
