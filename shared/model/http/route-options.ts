@@ -3,7 +3,6 @@
 
 import { parseLabelDuration } from '../../docker/duration.ts';
 import { parseSize } from '../../docker/size.ts';
-import type { HttpRoute } from '../../gen/shoal/v1/ingress.ts';
 import { bitsOf, formatCidr, parseCidr, parseIp } from '../network/cidr.ts';
 import { normalizeHost } from './host-name.ts';
 
@@ -15,6 +14,22 @@ const MAX_TIMEOUT_MS = 24 * 3_600_000;
 const ACME_PATH = '/.well-known/acme-challenge';
 const PATH_SEGMENT = /^(?!\.\.?$)[\w.~@:+-]+$/;
 const SECRET_NAME = /^[a-zA-Z0-9]([\w.-]{0,253}[a-zA-Z0-9])?$/;
+
+/** The fields of `HttpRoute` in `ingress.proto`. The dashboard loads this file, and cannot import generated code. */
+export type HttpRoute = {
+  name: string;
+  hosts: string[];
+  path: string;
+  port: number;
+  protocol: string;
+  redirect: boolean;
+  sticky: boolean;
+  allow: string[];
+  basicAuth?: { secret: string; hashes: Record<string, string> } | undefined;
+  maxBodyBytes: number;
+  timeoutMs: number;
+  certificateSecret: string;
+};
 
 /** The fields that an option sets, or the advice for an invalid value. */
 type Parsed = Partial<HttpRoute> | string;

@@ -1,10 +1,9 @@
 // Reads the HTTP routes of a service from its labels. Labels such as `shoal.http.host` define the default route.
 // The labels of a further route have its name before the option.
 
-import type { HttpRoute } from '../../gen/shoal/v1/ingress.ts';
 import { HTTP_PREFIX } from '../../labels/names.ts';
 import { nearest } from '../../nearest.ts';
-import { isRouteOption, ROUTE_OPTIONS, type RouteOption } from './route-options.ts';
+import { type HttpRoute, isRouteOption, ROUTE_OPTIONS, type RouteOption } from './route-options.ts';
 
 export const DEFAULT_ROUTE = 'default';
 export const ROUTE_NAME = /^[a-z0-9][a-z0-9_-]{0,31}$/;
