@@ -5,18 +5,21 @@ import type { Service } from '../../shared/gen/shoal/v1/objects.ts';
 import { wildcardOf } from '../../shared/model/http/host-name.ts';
 import { routeAddresses } from '../../shared/model/http/routes.ts';
 import { routesOfSpec } from '../../shared/model/http/service-routes.ts';
+import { canaryRulesOf } from '../../shared/model/service/rollout-labels.ts';
 
 /** The key of the `route` index under which every service with a route is found. */
 export const ANY_ROUTE = '';
 
 /**
  * Returns the routes whose names and secrets are reserved for a service. During an update that can roll back
- * automatically, they include the previous routes, because the orchestrator restores those without validation.
+ * automatically, they include the previous routes, because the orchestrator and the canary analysis restore those
+ * without validation.
  */
 export function claimedRoutes({ spec, previousSpec, updateStatus }: Service): readonly HttpRoute[] {
   const canRollBack =
-    spec?.update?.failureAction === 'rollback' &&
-    (updateStatus?.state === 'updating' || updateStatus?.state === 'paused');
+    (updateStatus?.state === 'updating' || updateStatus?.state === 'paused') &&
+    (spec?.update?.failureAction === 'rollback' ||
+      (!updateStatus.promoted && canaryRulesOf(spec?.labels ?? {})?.analysis !== undefined));
   return canRollBack ? [...routesOfSpec(spec), ...routesOfSpec(previousSpec)] : routesOfSpec(spec);
 }
 

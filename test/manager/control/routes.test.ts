@@ -82,6 +82,16 @@ test('the previous routes stay reserved while an update can roll back', async (t
   await t.notThrowsAsync(update('a', {}, true));
 });
 
+test('the previous routes stay reserved while a canary analysis can roll back', async (t) => {
+  const { createService, update } = await setUp();
+  await createService({ name: 'a', labels: route('x.test') });
+  const labels = { ...route('y.test'), 'shoal.update-canary-analysis': '1m' };
+  await update('a', { labels, task: { container: { image: 'web:2' } } });
+  await t.throwsAsync(createService({ name: 'b', labels: route('x.test') }), {
+    message: /reserved for a rollback of service 'a'/,
+  });
+});
+
 test('only the first route replaces tasks', async (t) => {
   const { createService, update } = await setUp();
   await createService({ name: 'a' });
