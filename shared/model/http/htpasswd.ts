@@ -6,6 +6,8 @@ const USER_NAME = /^[a-zA-Z0-9][\w.@+-]{0,63}$/;
 /** A proxy's thread serves no other request while it verifies a password. */
 const MAX_BCRYPT_COST = 10;
 const MAX_SHA_ROUNDS = 50_000;
+/** HAProxy computes every hash once when it loads its configuration, and applies no other change in that time. */
+const MAX_LOAD_MS = 5000;
 const ADVICE = 'create the entry with "htpasswd -B"';
 
 const BCRYPT = /^\$2[aby]\$(0[4-9]|[1-3]\d)\$[./A-Za-z0-9]{53}$/;
@@ -38,7 +40,21 @@ export function parseHtpasswd(bytes: Uint8Array): Record<string, string> {
     if (hashes.size > MAX_USERS) throw invalid(`the file has more than ${MAX_USERS} users`);
   }
   if (hashes.size === 0) throw invalid(`the file has no users: ${ADVICE}`);
+  if ([...hashes.values()].reduce((sum, hash) => sum + estimatedMs(hash), 0) > MAX_LOAD_MS) {
+    throw invalid(
+      'the proxies would need too long to load these hashes: use fewer users, or the default cost of "htpasswd -B"',
+    );
+  }
   return Object.fromEntries(hashes);
+}
+
+/** Returns the approximate CPU time of computing a valid hash once. */
+function estimatedMs(hash: string): number {
+  const cost = BCRYPT.exec(hash)?.[1];
+  if (cost !== undefined) return 70 * 2 ** (Number(cost) - 10);
+  const sha = SHA256_CRYPT.exec(hash) ?? SHA512_CRYPT.exec(hash);
+  if (sha !== null) return 3.5 * (Number(sha[1] ?? 5000) / 5000);
+  return hash.startsWith('$y$') ? 35 : 1;
 }
 
 function problemOf(user: string, hash: string | undefined): string | undefined {

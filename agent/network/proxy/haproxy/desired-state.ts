@@ -23,6 +23,8 @@ export class DesiredState {
   readonly #log: Log;
   readonly #plans = new Map<string, readonly RoutePlan[]>();
   readonly #plansByHost = new Map<string, Set<RoutePlan>>();
+  /** The number of routes that use each list of users. */
+  readonly #routesByRealm = new Map<string, number>();
   /** Owners whose backends are released after the update. Until it is in effect, requests still reach them. */
   readonly #unused: string[] = [];
 
@@ -76,6 +78,8 @@ export class DesiredState {
       `service ${id}`,
       plans.flatMap(({ entries }) => entries),
     );
+    for (const { users } of plans) if (users) this.#countUsers(users, 1);
+    for (const { users } of before) if (users) this.#countUsers(users, -1);
 
     for (const plan of before) {
       for (const host of plan.route.hosts) this.#plansByHost.get(host)?.delete(plan);
@@ -93,6 +97,14 @@ export class DesiredState {
       if (current.length === 0) this.#plansByHost.delete(host);
       this.tables.replace(`host ${host}`, hostEntries(host, current));
     }
+  }
+
+  #countUsers(users: Entry, change: 1 | -1): void {
+    const [, realm] = users;
+    const count = (this.#routesByRealm.get(realm) ?? 0) + change;
+    if (count === 0) this.#routesByRealm.delete(realm);
+    else this.#routesByRealm.set(realm, count);
+    this.tables.replace(`realm ${realm}`, count === 0 ? [] : [users]);
   }
 
   #plan(id: string, service: ProxiedService): RoutePlan[] {

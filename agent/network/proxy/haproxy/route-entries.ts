@@ -37,6 +37,11 @@ export const FLAGS = {
 export const SHARE_SCALE = 10_000;
 /** The response timeout of routes that take the direct path. */
 export const DEFAULT_TIMEOUT_MS = 60_000;
+/**
+ * Maximum number of spellings in a `guards` entry, which must fit into one of HAProxy's 16 KiB buffers together with the
+ * request's path. Requests for further spellings are rejected as ambiguous.
+ */
+const MAX_SPELLINGS = 16;
 
 export type RoutePlan = Readonly<{
   route: HttpRoute;
@@ -51,6 +56,8 @@ export type RoutePlan = Readonly<{
   /** The names under which the route acquired backends. */
   owners: readonly string[];
   entries: readonly Entry[];
+  /** The entry in the table `users`. Routes with the same users share it, because HAProxy is slow to load hashes. */
+  users: Entry | undefined;
 }>;
 
 export function planRoute(
@@ -89,8 +96,7 @@ export function planRoute(
     .filter(([user, hash]) => isUsableLogin(user, hash))
     .map(([user, hash]) => `${hexOf(user)}:${hash}`)
     .sort();
-  const realm = route.basicAuth ? digest(`${owner} ${logins}`) : '';
-  if (logins.length > 0) entries.push(['users', realm, logins.join(' ')]);
+  const realm = route.basicAuth ? digest(`users ${logins}`) : '';
 
   const flags = [
     route.allow.length > 0 && FLAGS.allowList,
@@ -123,6 +129,7 @@ export function planRoute(
     isAllCanary: canaries > 0 && !isSplit,
     owners,
     entries,
+    users: logins.length > 0 ? ['users', realm, logins.join(' ')] : undefined,
   };
 }
 
@@ -141,7 +148,7 @@ export function hostEntries(host: string, plans: readonly RoutePlan[]): Entry[] 
       guards.set(path.toLowerCase(), [...(guards.get(path.toLowerCase()) ?? []), path]);
     }
     for (const [path, spellings] of guards) {
-      entries.push(['guards', host + path, spellings.sort().join(',')]);
+      entries.push(['guards', host + path, spellings.sort().slice(0, MAX_SPELLINGS).join(',')]);
     }
   } else if (only.isPlain) {
     entries.push(['direct-https', host, only.backend]);

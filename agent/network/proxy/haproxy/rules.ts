@@ -82,11 +82,12 @@ function clientRules(scheme: 'http' | 'https', layout: Layout): string[] {
   ];
   const direct = found('var(txn.backend)');
   const supplied = '{ req.hdr_names -m sub forwarded real-ip real_ip }';
+  const invalidPort = `{ req.fhdr(host),field(2,:,0) -m reg '\\D' }`;
   return [
     `tcp-request connection expect-proxy layer4 if ${isPeer('src', 'protocol-peers')}`,
     `tcp-request session set-var(sess.trusted) bool(1) if ${isPeer('src', 'header-peers')}`,
     'tcp-request session set-var-fmt(sess.client) %[src]',
-    `http-request set-var(txn.backend) req.fhdr(host),field(1,:),map(${layout.map(`direct-${scheme}`)}) unless ${supplied} || ${found('req.hdr(upgrade)')} || { path_beg ${ACME_PATH} }`,
+    `http-request set-var(txn.backend) req.fhdr(host),field(1,:),map(${layout.map(`direct-${scheme}`)}) unless ${supplied} || ${invalidPort} || ${found('req.hdr(upgrade)')} || { path_beg ${ACME_PATH} }`,
     ...forward('%[var(sess.client)]', scheme, ` if ${direct}`),
     `http-request allow if ${direct}`,
 
@@ -154,16 +155,18 @@ function loginRules(): string[] {
   const valid = found('var(txn.valid)');
   const unauthorized = `${reject(401, 'This route requires authentication.')} hdr www-authenticate 'Basic realm="Restricted", charset="UTF-8"'`;
   const fingerprint = 'var(txn.login),sha2(256)';
+  // One IPv6 client can use all addresses of a /64 network.
+  const source = 'var(txn.client),ipmask(32,64)';
   return [
     `${unauthorized} if ${has('login')} !{ http_auth_type -m str Basic }`,
     `http-request set-var-fmt(txn.login) %[${field('realm')}]-%[http_auth_user,hex]:%[http_auth_pass] if ${has('login')}`,
     `${unauthorized} if ${has('login')} !${pending}`,
     `http-request unset-var(txn.login) if ${pending} { ${fingerprint},in_table(logins) }`,
-    `${reject(429, 'Too many failed logins. Try again later.')} if ${pending} { var(txn.client),table_http_req_rate(failed-logins) ge ${MAX_FAILED_LOGINS} }`,
+    `${reject(429, 'Too many failed logins. Try again later.')} if ${pending} { ${source},table_http_req_rate(failed-logins) ge ${MAX_FAILED_LOGINS} }`,
     `http-request set-var(txn.authorization) req.fhdr(authorization,1) if ${pending}`,
     `http-request set-header authorization "Basic %[var(txn.login),base64]" if ${pending}`,
     `http-request set-var(txn.valid) bool(1) if ${pending} { http_auth(users) }`,
-    `http-request track-sc1 var(txn.client) table failed-logins if ${pending} !${valid}`,
+    `http-request track-sc1 ${source} table failed-logins if ${pending} !${valid}`,
     `${unauthorized} if ${pending} !${valid}`,
     `http-request track-sc1 ${fingerprint} table logins if ${valid}`,
     `http-request set-header authorization %[var(txn.authorization)] if ${valid}`,

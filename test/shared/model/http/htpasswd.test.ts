@@ -49,6 +49,22 @@ test('an unusable entry is explained without quoting it', (t) => {
   }
 });
 
+test('a file is rejected if a proxy would need too long to load its hashes', (t) => {
+  const file = (users: number, hash: string) =>
+    Array.from({ length: users }, (_, index) => `user${index}:${hash}`).join('\n');
+  for (const [hash, users] of [
+    [BCRYPT.replace('05', '10'), 70],
+    [`$5$rounds=50000$s$${'a'.repeat(43)}`, 140],
+    [`$y$j9T$s$${'a'.repeat(43)}`, 140],
+  ] as const) {
+    t.is(Object.keys(parse(file(users, hash))).length, users);
+    t.throws(() => parse(file(users + 10, hash)), { message: /too long to load/ });
+  }
+  for (const hash of [BCRYPT, ...OTHER_HASHES.slice(0, 3)]) {
+    t.notThrows(() => parse(file(1000, hash)));
+  }
+});
+
 test('a damaged file is rejected, or yields only harmless characters', (t) => {
   const file = `ann:${BCRYPT}\nbob:${OTHER_HASHES[0]}\n`;
   fc.assert(

@@ -73,6 +73,21 @@ test('an update does not give a removed route’s backend to another route', asy
   t.is(state.pool.size, 2 * names.length);
 });
 
+test('routes with the same users share one list, which the last route removes', async (t) => {
+  const { state, apply } = model();
+  const basicAuth = { secret: 'users', hashes: { ann: HASH } };
+  const service = (host: string) => serviceOf([routeOf(host, 80, { basicAuth })]);
+  for (const [services, lists] of [
+    [{ a: service('a.test'), b: service('b.test') }, 1],
+    [{ b: undefined }, 1],
+    [{ a: service('c.test') }, 1],
+    [{ a: undefined }, 0],
+  ] as const) {
+    await apply(updateOf(services));
+    t.is(state.tables.of('users').size, lists);
+  }
+});
+
 test('any sequence of updates results in the same tables as one complete update', async (t) => {
   const ids = ['a', 'b', 'c'] as const;
   const service = (id: string) =>

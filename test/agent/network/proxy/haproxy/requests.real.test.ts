@@ -58,6 +58,7 @@ test.serial('routes by host name, wildcard and longest path prefix', async (t) =
   }
   // HAProxy 3.0 rejects this host name before any rule runs.
   t.true([400, 404].includes((await real.send('a.test/api')).status));
+  t.true([400, 404].includes((await real.send('plain.test:80@other.test')).status));
   t.regex((await real.send('w.test')).body, /^No route matches/);
   t.regex((await real.send('empty.test')).body, /no task that is ready/);
 });
@@ -266,6 +267,44 @@ test.serial('basic authentication accepts only the current users of the route', 
     return replies.some(({ status }) => status === 429);
   });
   t.is((await real.send('a.test', '/', login('amy:secret'))).status, 200);
+});
+
+test.serial('counts failed logins per IPv4 address and per IPv6 network', async (t) => {
+  const { real, port } = await fixture(t);
+  const basicAuth = { secret: 'users', hashes: { ann: SECRET_HASH } };
+  const settings = HttpIngressSettings.create({ trustedProxies: ['127.0.0.1/32'] });
+  const a = serviceOf([routeOf('a.test', port, { basicAuth })]);
+  await real.proxy.apply(updateOf({ a }, { complete: true, settings }));
+  const statusFrom = async (client: string) => {
+    const headers = { ...login('ann:wrong').headers, 'x-forwarded-for': client };
+    return (await real.send('a.test', '/', { headers })).status;
+  };
+  let sent = 0;
+  for (const [next, other] of [
+    [() => `2001:db8:0:1::${(++sent).toString(16)}`, '2001:db8:0:2::1'],
+    [() => '192.0.2.1', '192.0.2.2'],
+  ] as const) {
+    await until('the limit of failed logins', async () => {
+      const statuses = await Promise.all(Array.from({ length: 25 }, () => statusFrom(next())));
+      return statuses.includes(429);
+    });
+    t.is(await statusFrom(other), 401);
+  }
+});
+
+test.serial('accepts many guarded paths that differ only in case', async (t) => {
+  const { real, port } = await fixture(t);
+  const routes = Array.from({ length: 100 }, (_, index) => {
+    const letters = index.toString(2).padStart(250, '0').replaceAll('0', 'a').replaceAll('1', 'A');
+    return routeOf('a.test', port, { name: `r${index}`, path: `/${letters}`, allow: ['::1/128'] });
+  });
+  await real.proxy.apply(updateOf({}, { complete: true }));
+  await real.proxy.apply(
+    updateOf({ a: serviceOf(routes), b: serviceOf([routeOf('b.test', port)]) }),
+  );
+  t.is((await real.send('b.test')).status, 200);
+  for (const { path } of routes)
+    t.true([400, 403].includes((await real.send('a.test', path)).status));
 });
 
 test.serial('limits the body size and the response time', async (t) => {
