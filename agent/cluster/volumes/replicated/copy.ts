@@ -5,6 +5,7 @@ import { Replication } from '../../../../shared/gen/shoal/v1/replication.ts';
 import type { Log } from '../../../../shared/log.ts';
 import { answerFence, decide, isUsable } from '../../../../shared/replication/decide.ts';
 import type { Action, Command, Situation } from '../../../../shared/replication/types.ts';
+import { within } from '../../../../shared/within.ts';
 import type { KernelState } from './kernel-state.ts';
 import type { CopyDevice, CopyState, Propose } from './ports.ts';
 
@@ -51,6 +52,8 @@ export class Copy {
   #step: AbortController | undefined;
   /** The last step. Repeating it is delayed, but a different step is not. */
   #previous: Readonly<{ key: string; count: number; retryAtMs: number }> | undefined;
+  /** Settles when the latest step has ended. */
+  #stepEnded: Promise<void> = Promise.resolve();
   #isReporting = false;
   #wake = new AbortController();
 
@@ -110,6 +113,11 @@ export class Copy {
       if (delayMs === 'done' && !this.#isAssigned) break;
       this.#deps.onChange();
       this.#reportError();
+      // Most steps end quickly and cause several events. Observing each of those would only slow the step down.
+      if (this.#step !== undefined && delayMs !== 0) {
+        await within(clock, BUSY_MS, this.#stepEnded);
+        continue;
+      }
       // A rejection only means that the wait was cut short.
       if (delayMs !== 'done') await sleep(clock, delayMs, wake.signal).catch(() => undefined);
     }
@@ -206,7 +214,7 @@ export class Copy {
       log.info('replicated volume step', { step: key, epoch: this.#record.epoch });
     const step = new AbortController();
     this.#step = step;
-    void work(AbortSignal.any([step.signal, this.#closed.signal]))
+    this.#stepEnded = work(AbortSignal.any([step.signal, this.#closed.signal]))
       .then(
         () => {
           // A step that succeeds without effect, such as a connection that the peer rejects, is also slowed down.

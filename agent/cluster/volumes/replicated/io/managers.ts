@@ -18,24 +18,36 @@ const DEADLINE_MS = 5_000;
  * because it names the epoch.
  */
 export function managerCalls(identity: IdentitySource, targets: () => readonly string[]) {
-  let preferred = '';
+  // The channel to that manager stays open, because a failover makes several calls in a row.
+  const channels = new Map<string, Channel>();
+  function channelTo(target: string): Channel {
+    const channel =
+      channels.get(target) ??
+      openChannel(
+        target,
+        target.startsWith('unix:') ? localCredentials() : clusterCredentials(identity),
+        { 'grpc.use_local_subchannel_pool': 1 },
+      );
+    channels.set(target, channel);
+    return channel;
+  }
+  function close(): void {
+    for (const channel of channels.values()) channel.close();
+    channels.clear();
+  }
   async function call<T>(signal: AbortSignal, send: (channel: Channel) => Promise<T>): Promise<T> {
     const reasons = new Set<string>();
-    const ordered = targets().toSorted((a, b) => Number(b === preferred) - Number(a === preferred));
+    const ordered = targets().toSorted((a, b) => Number(channels.has(b)) - Number(channels.has(a)));
     for (const target of ordered) {
-      const credentials = target.startsWith('unix:')
-        ? localCredentials()
-        : clusterCredentials(identity);
-      const channel = openChannel(target, credentials, { 'grpc.use_local_subchannel_pool': 1 });
+      signal.throwIfAborted();
+      const channel = channelTo(target);
       try {
-        const response = await send(channel);
-        preferred = target;
-        return response;
+        return await send(channel);
       } catch (error) {
-        signal.throwIfAborted();
-        reasons.add(messageOf(error));
-      } finally {
+        if (channels.get(target) === channel) channels.delete(target);
         channel.close();
+        // Remove gRPC's timings, so that repeated failures have the same message.
+        reasons.add(messageOf(error).replace(/ after [\d.]+s.*/, ''));
       }
     }
     const why = [...reasons].sort().join('; ') || 'no manager address is known';
@@ -43,6 +55,7 @@ export function managerCalls(identity: IdentitySource, targets: () => readonly s
   }
   const { proposeReplication, listStandbyImages } = DispatcherService;
   return {
+    close,
     propose: (proposal: ReplicationProposal, signal: AbortSignal) =>
       call(signal, (channel) =>
         unary(channel, proposeReplication, proposal, { signal, deadlineMs: DEADLINE_MS }),

@@ -44,6 +44,7 @@ export function openCopies(deps: ReplicationDeps, onChange: () => void, onAlloca
     onIdle() {
       kernel.close();
       standby.stop();
+      managers.close();
     },
     clock,
     log,
