@@ -143,7 +143,7 @@ function promotion(
   if (pendingDelete) throw precondition(`volume ${spec?.name} is being removed`);
   const { id } = find(view, 'node', node);
   const host = hostnameOf(view, id);
-  if (!replication.copies.includes(id))
+  if (![...replication.copies, ...replication.retired].includes(id))
     throw precondition(`node ${host} has no copy of volume ${spec?.name}`);
   // A promotion that is not possible is rejected before the user is asked to accept a loss.
   const actions = overrideActions(view, volume, id, random);

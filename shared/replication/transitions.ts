@@ -122,14 +122,28 @@ export function resize(record: Replication, sizeBytes: number): Replication {
   return advance(record, { sizeBytes, extended: [] });
 }
 
-/** Declares one copy current on an operator's command. Writes that only the other copy has are lost. */
+/**
+ * Declares one copy current on an operator's command. Writes that only the other copy has are lost. The copy can be a
+ * retired one, in case the remaining copy was destroyed during a replacement.
+ */
 export function override(record: Replication, nodeId: string, secret: string): Replication {
-  const cancelled = { successor: '', leaving: '', unverified: false };
+  const { copies, retired } = record;
+  const reinstated = retired.includes(nodeId) && {
+    copies: [nodeId],
+    retired: [...without(retired, nodeId), ...copies],
+    failed: [],
+    extended: [],
+  };
   return advance(record, {
-    ...cancelled,
+    ...reinstated,
     primary: nodeId,
     current: [nodeId],
     forced: nodeId,
+    successor: '',
+    leaving: '',
+    unverified: false,
+    // The copy can have missed an expansion, so the file system is grown again.
+    capacityBytes: 0,
     secret,
   });
 }

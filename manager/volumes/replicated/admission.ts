@@ -4,7 +4,7 @@ import { Replication } from '../../../shared/gen/shoal/v1/replication.ts';
 import type { VolumeSpec } from '../../../shared/gen/shoal/v1/storage.ts';
 import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
 import type { Random } from '../../../shared/random.ts';
-import { isTrusted, peerOf } from '../../../shared/replication/record.ts';
+import { isTrusted } from '../../../shared/replication/record.ts';
 import { override } from '../../../shared/replication/transitions.ts';
 import { hostnameOf, isLost } from '../../model/claims.ts';
 import { invalid, precondition } from '../../model/errors.ts';
@@ -80,8 +80,8 @@ export function overrideActions(
   if (!record.formatted) throw refuse('the volume has not been created yet');
   if (isLost(view.get('node', nodeId))) throw refuse('the node is down');
   if (isTrusted(record, nodeId)) throw refuse('it is already current');
-  const peer = peerOf(record, nodeId) ?? '';
-  if (isTrusted(record, peer) && !isLost(view.get('node', peer))) {
+  const peer = record.copies.find((id) => isTrusted(record, id) && !isLost(view.get('node', id)));
+  if (peer !== undefined) {
     throw refuse(`the current copy on ${hostnameOf(view, peer)} is available`);
   }
   return recordActions(view, volume, override(record, nodeId, newSecret(random)));

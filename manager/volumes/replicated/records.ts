@@ -36,7 +36,10 @@ export function recordActions(view: ReadView, volume: Volume, next: Replication)
     errors: Object.fromEntries(Object.entries(next.errors).filter(([id]) => holders.includes(id))),
   };
   const info = next.formatted
-    ? VolumeInfo.fromPartial({ volumeId: volume.id, capacityBytes: next.capacityBytes })
+    ? VolumeInfo.fromPartial({
+        volumeId: volume.id,
+        capacityBytes: next.capacityBytes || (volume.info?.capacityBytes ?? 0),
+      })
     : undefined;
   const updated = { ...volume, replication, info };
   const actions = [updateAction('volume', { ...updated, problem: problemOf(view, updated) })];

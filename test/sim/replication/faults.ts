@@ -1,5 +1,5 @@
 /** The faults and operator actions of a history. */
-import { isRedundant, isTrusted, peerOf } from '../../../shared/replication/record.ts';
+import { isRedundant, isTrusted } from '../../../shared/replication/record.ts';
 import type { Host } from './host.ts';
 import type { Event, World } from './world.ts';
 
@@ -63,8 +63,11 @@ export class Faults {
     restore: () => this.#restore(),
     override: (host) => {
       const { record } = this.#world.managers.state;
-      const peer = this.#world.hosts.find(({ id }) => id === peerOf(record, host.id));
-      if (!peer?.powered && !isTrusted(record, host.id)) this.override(host);
+      const others = this.#world.hosts.filter(
+        (other) => other !== host && record.copies.includes(other.id),
+      );
+      if (others.every(({ powered }) => !powered) && !isTrusted(record, host.id))
+        this.override(host);
     },
   };
 
@@ -86,7 +89,7 @@ export class Faults {
     const world = this.#world;
     const { managers, protocol } = world;
     const { record } = managers.state;
-    if (!record.formatted || !record.copies.includes(host.id)) return;
+    if (!record.formatted || ![...record.copies, ...record.retired].includes(host.id)) return;
     if (
       host.disk === undefined ||
       host.disk.state === 'Inconsistent' ||

@@ -20,7 +20,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: '1: promotes without asking',
     file: 'decide.ts',
-    seed: 1,
+    seed: 6842,
     edits: [
       [
         "{ ask: 'confirm', command: 'promote' };\n  return observed",
@@ -31,25 +31,25 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: '1: ignores the epoch',
     file: 'transitions.ts',
-    seed: 1,
+    seed: 974,
     edits: [['if (epoch !== record.epoch)', 'if (epoch > record.epoch)']],
   },
   {
     name: '2: resumes writes without a commit',
     file: 'decide.ts',
-    seed: 1,
+    seed: 6,
     edits: [["{ ask: 'fence', exitCode:", '{ exitCode:']],
   },
   {
     name: '2: keeps the fenced peer current',
     file: 'transitions.ts',
-    seed: 1,
+    seed: 2,
     edits: [['current: record.formatted ? [nodeId] : [], ', '']],
   },
   {
     name: '2: lets a deposed primary continue',
     file: 'decide.ts',
-    seed: 1,
+    seed: 10,
     edits: [
       [
         'resource === undefined) return { exitCode: 1 }',
@@ -60,13 +60,13 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: '3: takes over without closing the link',
     file: 'decide.ts',
-    seed: 1,
+    seed: 47,
     edits: [["closed ? { ask: 'take-over' } : { command: 'disconnect' }", "{ ask: 'take-over' }"]],
   },
   {
     name: "3: fails over without the successor's proposal",
     file: 'plan.ts',
-    seed: 1,
+    seed: 11,
     edits: [
       [
         'return successor === record.successor ? undefined : { successor };',
@@ -77,19 +77,19 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: '4: resumes frozen writes before killing the task',
     file: 'decide.ts',
-    seed: 1,
+    seed: 6,
     edits: [['if (observed.inUse) return', 'if (observed.inUse && !resource.suspended) return']],
   },
   {
     name: '5: rejoins a copy during its resync',
     file: 'decide.ts',
-    seed: 1,
+    seed: 287,
     edits: [["if (connected && peerDisk === 'UpToDate') {", 'if (connected) {']],
   },
   {
     name: '5: skips the commit if the peer is already fenced',
     file: 'decide.ts',
-    seed: 1,
+    seed: 206,
     edits: [
       [
         "{ ask: 'fence', exitCode:",
@@ -100,7 +100,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: '6: promotes a Consistent copy alone',
     file: 'decide.ts',
-    seed: 1,
+    seed: 597,
     edits: [
       ["if (disk !== 'UpToDate') {", "if (disk !== 'UpToDate' && disk !== 'Consistent') {"],
       ["!claimed || resource.disk !== 'UpToDate'", '!claimed'],
@@ -110,7 +110,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: '6: hands over from a secondary without a disk',
     file: 'decide.ts',
-    seed: 1,
+    seed: 33,
     edits: [
       [
         "resource.role === 'Primary' && connected && peerDisk === 'UpToDate'",
@@ -121,7 +121,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: '6: attaches a failed disk under a running task',
     file: 'decide.ts',
-    seed: 1,
+    seed: 142,
     edits: [
       [
         "if (resource.role === 'Primary') return undefined;",
@@ -133,13 +133,13 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: '6: trusts a restored record',
     file: 'transitions.ts',
-    seed: 1,
+    seed: 2,
     edits: [['nowMs),\n    unverified: true,', 'nowMs),']],
   },
   {
     name: '7: resumes writes while it waits for the managers',
     file: 'decide.ts',
-    seed: 1,
+    seed: 5,
     edits: [
       ["{ waiting: 'writes are frozen", "{ command: 'resume-io', waiting: 'writes are frozen"],
     ],
@@ -147,7 +147,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: '8: discards the current copy after a split brain',
     file: 'decide.ts',
-    seed: 1,
+    seed: 43,
     edits: [
       ['!record.current.includes(nodeId) && isTrusted(record, peer)', 'isTrusted(record, nodeId)'],
     ],
@@ -155,7 +155,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: '9: releases the volume while it is mounted',
     file: 'decide.ts',
-    seed: 1,
+    seed: 24,
     edits: [
       [
         'if (claimed || observed.inUse || resource.suspended) return undefined;',
@@ -166,7 +166,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "10: replaces a copy without the other copy's confirmation",
     file: 'plan.ts',
-    seed: 1,
+    seed: 295,
     edits: [
       [
         'return leaving === record.leaving ? undefined : { leaving };',
@@ -177,19 +177,19 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: '10: deletes a copy on an outdated record',
     file: 'decide.ts',
-    seed: 1,
+    seed: 3782,
     edits: [["ask: 'confirm-deletion', ", '']],
   },
   {
     name: '11: formats without asking',
     file: 'decide.ts',
-    seed: 1,
+    seed: 1317,
     edits: [["ask: 'confirm', command: 'format'", "command: 'format'"]],
   },
   {
     name: '11: grows without extending the backing store',
     file: 'decide.ts',
-    seed: 1,
+    seed: 7,
     edits: [['observed.backingBytes < record.sizeBytes', 'observed.backingBytes < 0']],
   },
 ];

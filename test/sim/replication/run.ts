@@ -90,7 +90,7 @@ class History {
     if (this.#runUntil(recovered)) return false;
     const { record } = world.managers.state;
     const complete = world.hosts.find(
-      (host) => record.copies.includes(host.id) && world.isComplete(host),
+      (host) => [...record.copies, ...record.retired].includes(host.id) && world.isComplete(host),
     );
     const withData = world.hosts.filter(({ id, disk }) => record.copies.includes(id) && disk);
     const needsOperator = this.#faults.needsOperator || withData.length < 2;
