@@ -59,6 +59,7 @@ export const SWARM_AUTOSCALER_MAXIMUM_LABEL = 'swarm.autoscaler.maximum';
 
 export const CSI_ID_LABEL = 'shoal.csi.id';
 export const CSI_TYPE_LABEL = 'shoal.csi.type';
+export const CSI_SOCKET_LABEL = 'shoal.csi.socket';
 export const CSI_FENCING_LABEL = 'shoal.csi.fencing';
 export const VOLUME_WATCHDOG_LABEL = 'shoal.volume.watchdog';
 

@@ -247,6 +247,11 @@ export const LABELS: Readonly<Record<LabelName, LabelInfo>> = {
     format: '`controller`, `node` or `monolith`',
     description: 'Specifies which CSI services the driver provides. A monolith provides both.',
   },
+  [names.CSI_SOCKET_LABEL]: {
+    ...setting('storage', 'service'),
+    format: 'An absolute path',
+    description: "Specifies the driver's socket in its container. The default is `/csi/csi.sock`.",
+  },
   [names.CSI_FENCING_LABEL]: {
     ...setting('storage', 'service'),
     format: '`detach`',

@@ -1,3 +1,4 @@
+import { driverLabelErrors } from '../../../shared/csi/driver-labels.ts';
 import {
   ContainerSpec,
   Placement,
@@ -73,6 +74,7 @@ export function checkServiceSpec(spec: ServiceSpec): void {
     ...rolloutErrors(spec.labels),
     ...placementErrors(spec.labels),
     ...rebalanceErrors(spec.labels),
+    ...driverLabelErrors(spec.labels),
   ];
   if (spec.labels[REBALANCE_AFTER_LABEL] !== undefined && spec.mode?.$case !== 'replicated') {
     problems.push(
