@@ -51,7 +51,7 @@ import { joinAt } from './startup/io/join.ts';
 import { prepareRaftStart } from './startup/io/raft-start.ts';
 import { Store } from './store/store.ts';
 import { StoreWriter } from './store/writer.ts';
-import { NO_CONTROLLER } from './volumes/no-controller.ts';
+import { relayedController } from './volumes/io/relayed-controller.ts';
 import { distrustRecords } from './volumes/replicated/recovery.ts';
 import { runReplication } from './volumes/replicated/runner.ts';
 import { runVolumes } from './volumes/runner.ts';
@@ -210,6 +210,7 @@ async function main(): Promise<void> {
   const shutdown = new AbortController();
   const running = services.run(shutdown.signal);
   const deps: LeaderDeps = { store, writer, clock: systemClock, random: systemRandom, log };
+  const controller = relayedController({ identity, node: (id) => store.get('node', id) });
   const program =
     start.hostProgram === undefined
       ? undefined
@@ -229,7 +230,7 @@ async function main(): Promise<void> {
       { name: 'replication', run: (signal) => runReplication(deps, signal) },
       {
         name: 'volumes',
-        run: (signal) => runVolumes({ ...deps, controller: NO_CONTROLLER }, signal),
+        run: (signal) => runVolumes({ ...deps, controller }, signal),
       },
       { name: 'rebalancer', run: (signal) => runRebalancer(deps, signal) },
       {

@@ -131,7 +131,7 @@ function createMembership(context: DaemonContext): NodeMembership {
           managerPidFile: paths.managerPidFile,
           signatures: (digest) => trust.localSignatures(digest),
           managerConnections: {
-            protocol: TASKS_PROTOCOL,
+            protocols: [TASKS_PROTOCOL],
             accept: (socket) => taskServer.accept(socket),
           },
           onRemoved: () => membership.onRemoved(),

@@ -30,6 +30,8 @@ export type AgentFlags = Readonly<{
   acmeDnsProgram: string;
   /** The LVM volume group or the directory that stores copies of replicated volumes. At most one is not empty. */
   replication: Readonly<{ volumeGroup: string; directory: string }>;
+  /** The watchdog device that resets this host if it cannot fence a CSI volume. Empty if there is none. */
+  watchdogDevice: string;
   /** Address that serves the dashboard over HTTPS. Undefined disables it. */
   dashboard: DashboardAddress | undefined;
   hostname: string;
@@ -170,6 +172,7 @@ function validateFlags(
       text('replication-volume-group', ''),
       path('replication-directory', ''),
     ),
+    watchdogDevice: path('volume-watchdog-device', ''),
     dashboard: dashboardOf(
       text('dashboard-addr', ''),
       path('dashboard-cert', ''),

@@ -22,6 +22,7 @@ export function hostPaths(
     containerdLog: state('containerd.log'),
     containerdRoot: state('containerd'),
     containerState: state('containers'),
+    csiState: state('csi'),
     imageUses: state('image-uses.json'),
     keptContexts: state('build', 'kept-contexts'),
     networkDefinitions: state('networks.json'),
@@ -38,6 +39,7 @@ export function hostPaths(
     containerdSocket: flags.containerd || run('containerd.sock'),
     containerRun: run('containers'),
     drbdHandler: run('drbd-handler'),
+    csiRun: run('csi'),
     keptContextsMarker: run('kept-contexts-valid'),
     managerPidFile: run('manager.pid'),
     managerSocket: run('manager.sock'),
@@ -60,5 +62,6 @@ export function hostPaths(
     portLinkProgram: join(libDir, 'shoal-port-link'),
     proxyLauncher: join(libDir, 'shoal-proxy'),
     ruleWatchProgram: join(libDir, 'shoal-rule-watch'),
+    watchdogProgram: join(libDir, 'shoal-watchdog'),
   } as const;
 }

@@ -50,6 +50,11 @@ export const FLAGS = [
     'Existing directory that stores copies of replicated volumes in files, instead of LVM (can deadlock under memory pressure)',
   ],
   [
+    'volume-watchdog-device',
+    'PATH',
+    'Watchdog device that resets the host if it cannot fence a CSI volume in time',
+  ],
+  [
     'dashboard-addr',
     'ADDRESS:PORT',
     'Serve the dashboard over HTTPS on this address, for example 0.0.0.0:2378 or 127.0.0.1:2378 (managers only)',

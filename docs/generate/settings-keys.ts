@@ -31,6 +31,7 @@ export const FLAG_DETAILS: Readonly<Partial<Record<(typeof FLAGS)[number][0], Fl
   'replication-directory': {
     note: 'See [Files instead of LVM](../guides/storage.md#files-instead-of-lvm).',
   },
+  'volume-watchdog-device': { note: 'See [The watchdog](../guides/storage.md#the-watchdog).' },
   'host-program': { note: 'See [Node autoscaling](../guides/scaling.md#node-autoscaling).' },
   'dashboard-addr': { note: 'See [The dashboard](../guides/dashboard.md).' },
   'ip-forward': {

@@ -61,7 +61,10 @@ export function driverLabelErrors(labels: Labels): string[] {
     reject(CSI_FENCING_LABEL, 'use detach, on a controller or a monolith');
   }
   if (!SOCKET.test(labels[CSI_SOCKET_LABEL] ?? DEFAULT_SOCKET)) {
-    reject(CSI_SOCKET_LABEL, `use an absolute path in its own directory, such as ${DEFAULT_SOCKET}`);
+    reject(
+      CSI_SOCKET_LABEL,
+      `use an absolute path in its own directory, such as ${DEFAULT_SOCKET}`,
+    );
   }
   return errors;
 }

@@ -12,6 +12,7 @@ const SOURCES = {
   'shoal-logger': 'agent/containers/runtime/logger',
   'shoal-datagram': 'agent/containers/log-drivers/datagram',
   'shoal-rule-watch': 'agent/network/kernel/rule-watch',
+  'shoal-watchdog': 'agent/cluster/volumes/csi/watchdog',
   'shoal-proxy': 'agent/network/proxy/launcher',
   'shoal-port-link': 'agent/containers/runtime/port-link',
   'shoal-drbd': 'agent/cluster/volumes/replicated/helper',

@@ -22,7 +22,7 @@ import {
 } from '../../../shared/model/logging/log-driver.ts';
 import { isAlsoOnBridge } from '../../../shared/model/network/bridged.ts';
 import { taskName } from '../../../shared/model/service/task-name.ts';
-import { isClusterMount } from '../../../shared/model/volume/cluster-mounts.ts';
+import { clusterMounts, isClusterMount } from '../../../shared/model/volume/cluster-mounts.ts';
 import type { VolumeOptions } from '../../../shared/model/volume/volume-options.ts';
 import { type HostNameFiles, hostsFile, resolvConf } from '../../containers/common/name-files.ts';
 import {
@@ -32,6 +32,7 @@ import {
 } from '../../containers/common/task-template.ts';
 import { withImageDefaults } from '../../containers/runtime/image-defaults.ts';
 import { submountsOf } from '../../containers/runtime/mounts.ts';
+import type { DeviceMapping } from '../../containers/runtime/options.ts';
 import type {
   ContainerConfig,
   ContainerFile,
@@ -41,6 +42,7 @@ import { expand } from '../../host/template/expand.ts';
 import type { Fields } from '../../host/template/values.ts';
 import type { Image } from '../../image/types.ts';
 import type { LocalTask, TaskNetworking } from '../../network/model/types.ts';
+import type { ClusterMount } from '../volumes/backend.ts';
 import { interfaceNames, interfaceSysctls } from './interfaces.ts';
 import { resourceEnv } from './resource-env.ts';
 import { securityOf } from './security.ts';
@@ -123,7 +125,7 @@ export type ConfigInputs = Readonly<{
   /** The task's volumes, in the order in which `volumeRequests` returns them. */
   volumes: readonly VolumeMount[];
   /** The task's cluster volumes, in the order of their mounts. */
-  clusterVolumes?: readonly VolumeMount[];
+  clusterVolumes?: readonly ClusterMount[];
   /** The contents of the task's secrets and configs, as returned by `fileContents`. */
   files: readonly FileContent[];
   networkName: (networkId: string) => string;
@@ -223,7 +225,7 @@ export function containerConfig(inputs: ConfigInputs): ContainerConfig {
       wiring,
       usesHostNetwork(task) ? inputs.names : undefined,
     ),
-    ...devicesOf(task),
+    ...devicesOf(task, blockVolumesOf(inputs, context)),
     ...logOf(task),
   };
 }
@@ -255,7 +257,7 @@ function swarmLabels(task: Task, nodeId: string): Record<string, string> {
 function mountsOf(spec: ContainerSpec, inputs: ConfigInputs, context: Fields): ContainerMount[] {
   let volume = 0;
   let clusterVolume = 0;
-  return spec.mounts.map((mount): ContainerMount => {
+  return spec.mounts.flatMap((mount): ContainerMount | [] => {
     const target = expand(mount.target, context);
     switch (mount.type) {
       case 'bind':
@@ -271,9 +273,10 @@ function mountsOf(spec: ContainerSpec, inputs: ConfigInputs, context: Fields): C
         };
       case 'cluster':
       case 'volume': {
-        const volumeInfo = isClusterMount(mount)
-          ? inputs.clusterVolumes?.[clusterVolume++]
-          : inputs.volumes[volume++];
+        const isCluster = isClusterMount(mount);
+        const cluster = isCluster ? inputs.clusterVolumes?.[clusterVolume++] : undefined;
+        if (cluster?.block) return [];
+        const volumeInfo = isCluster ? cluster : inputs.volumes[volume++];
         if (volumeInfo === undefined)
           throw new ShoalError('internal', `no volume was created for mount target ${target}`);
         const subpath = mount.volume?.subpath ?? '';
@@ -285,7 +288,10 @@ function mountsOf(spec: ContainerSpec, inputs: ConfigInputs, context: Fields): C
           readOnly: mount.readOnly,
           driver: mount.volume?.driver || (mount.type === 'cluster' ? 'cluster' : 'local'),
           ...(subpath !== '' && { subpath }),
-          noCopy: mount.volume?.noCopy === true || subpath !== '',
+          noCopy: mount.volume?.noCopy === true || subpath !== '' || (isCluster && mount.readOnly),
+          ...(cluster && {
+            clusterVolume: { id: cluster.id, name: cluster.name, path: cluster.mountpoint },
+          }),
         };
       }
       case 'tmpfs':
@@ -343,13 +349,28 @@ function swapOf({ limits, swapBytes, memorySwappiness }: Partial<ResourceRequire
   };
 }
 
-function devicesOf({ assignedResources }: Task): Pick<ContainerConfig, 'devices'> {
+function blockVolumesOf({ task, clusterVolumes }: ConfigInputs, context: Fields): DeviceMapping[] {
+  return clusterMounts(task.spec).flatMap(({ target, readOnly }, index) => {
+    const volume = clusterVolumes?.[index];
+    if (!volume?.block) return [];
+    return {
+      source: volume.mountpoint,
+      target: expand(target, context),
+      access: readOnly ? 'r' : 'rw',
+    };
+  });
+}
+
+function devicesOf(
+  { assignedResources }: Task,
+  mappings: readonly DeviceMapping[],
+): Pick<ContainerConfig, 'devices'> {
   const reserved = assignedResources.flatMap(({ kind, value }) =>
     typeof value?.value === 'string' ? [{ kind, name: value.value }] : [],
   );
-  return reserved.length === 0
+  return reserved.length + mappings.length === 0
     ? {}
-    : { devices: { mappings: [], rules: [], cdi: [], gpus: [], reserved } };
+    : { devices: { mappings, rules: [], cdi: [], gpus: [], reserved } };
 }
 
 function logOf(task: Task) {

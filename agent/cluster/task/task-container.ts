@@ -17,11 +17,12 @@ import {
   specOf,
 } from '../../containers/common/task-template.ts';
 import type { VolumeClaims } from '../../containers/common/volume-claims.ts';
-import type { Container, Runtime } from '../../containers/runtime/types.ts';
+import type { Container, ContainerConfig, Runtime } from '../../containers/runtime/types.ts';
 import type { ImagePeers } from '../../image/peers/types.ts';
 import type { ImageGate } from '../../image/trust/types.ts';
 import type { Images, RegistryAuth } from '../../image/types.ts';
 import type { DataPlane, TaskNetworking } from '../../network/model/types.ts';
+import type { ClusterMount } from '../volumes/backend.ts';
 import {
   type AttachableContainer,
   type AttachDeps,
@@ -50,7 +51,18 @@ export type TaskContainerDeps = Readonly<{
   volumeClaims: VolumeClaims;
   /** If omitted, tasks cannot mount cluster volumes. */
   clusterVolumes?: Readonly<{
-    mountpoint(volumeId: string, note: Note, signal: AbortSignal): Promise<VolumeMount>;
+    mountpoint(
+      volumeId: string,
+      containerId: string,
+      note: Note,
+      signal: AbortSignal,
+    ): Promise<ClusterMount>;
+    release(containerId: string): Promise<void>;
+  }>;
+  /** Gives the tasks of CSI drivers their sockets and privileges. */
+  driverTasks?: Readonly<{
+    prepare(task: Task, config: ContainerConfig): Promise<ContainerConfig>;
+    release(taskId: string): Promise<void>;
   }>;
   health: HealthStore;
   host: HostFacts;
@@ -86,6 +98,8 @@ export class TaskContainer {
   #ports: readonly PortConfig[] = [];
   /** The id of the container whose networks are attached or being attached. */
   #attachedId: string | undefined;
+  /** The id of the container that holds cluster volumes. */
+  #holderId: string | undefined;
 
   /** `task` returns the latest version of the task, and `stop` cancels the preparation. */
   constructor(
@@ -155,8 +169,8 @@ export class TaskContainer {
       const task = withImageVolumes(this.#task(), deps.host, image);
       volumes.push(...(await createVolumes(volumeRequests(task, deps.host).slice(volumes.length))));
       const files = await steps.during('fetching secrets and configs', (note) => this.#files(note));
-      const clusterVolumes = await this.#clusterVolumes(steps);
-      const config = containerConfig({
+      const clusterVolumes = await this.#clusterVolumes(id, steps);
+      const plain = containerConfig({
         task,
         containerId: id,
         nowMs: deps.clock.now(),
@@ -169,6 +183,7 @@ export class TaskContainer {
         networkName: (networkId) => deps.network(networkId)?.spec?.name ?? networkId,
         names: await deps.hostNames(),
       });
+      const config = (await deps.driverTasks?.prepare(task, plain)) ?? plain;
       const contents = files.map(({ data }) => data);
       signal.throwIfAborted();
       this.#id = id;
@@ -182,14 +197,18 @@ export class TaskContainer {
     }
   }
 
-  /** Attaches the networks of an adopted container that was never started. */
+  /** Attaches the networks of an adopted container that was never started, and waits for its cluster volumes. */
   async reattach(): Promise<void> {
     const config = this.#adopted;
-    if (config !== undefined) await this.#retry(() => this.#attach(config));
+    if (config === undefined) return;
+    await this.#retry(() => this.#attach(config));
+    const steps = new Preparation(this.#deps.clock, () => undefined);
+    await this.#clusterVolumes(config.id, steps).finally(() => steps.end());
   }
 
-  /** Detaches the networks, if any are attached. Never rejects. */
+  /** Releases the cluster volumes, and detaches the networks if any are attached. Never rejects. */
   async detach(): Promise<void> {
+    void this.#releaseStorage();
     if (this.#attachedId === undefined) return;
     this.#detached.abort(new ShoalError('cancelled', 'the task has terminated'));
     try {
@@ -205,6 +224,7 @@ export class TaskContainer {
 
   /** Removes the container and its anonymous volumes, retrying until that succeeds. */
   async remove(): Promise<void> {
+    void this.#releaseStorage();
     const id = this.#id;
     if (id === undefined) return;
     for (let failures = 1; ; failures += 1) {
@@ -225,6 +245,20 @@ export class TaskContainer {
     }
   }
 
+  /** Never rejects. A volume stays mounted after this call for as long as the container is running. */
+  async #releaseStorage(): Promise<void> {
+    const { clusterVolumes, driverTasks, log } = this.#deps;
+    const task = this.#task().id;
+    try {
+      await Promise.all([
+        this.#holderId !== undefined && clusterVolumes?.release(this.#holderId),
+        driverTasks?.release(task),
+      ]);
+    } catch (error) {
+      log.warn('failed to release the storage of a task', { task, error: messageOf(error) });
+    }
+  }
+
   async #attach(container: AttachableContainer): Promise<TaskNetworking | undefined> {
     const networks = this.#task().spec?.networks ?? [];
     if (networks.some(({ target }) => target === 'host' || target === 'none')) return undefined;
@@ -237,10 +271,10 @@ export class TaskContainer {
     return networking;
   }
 
-  async #clusterVolumes(steps: Preparation): Promise<VolumeMount[]> {
+  async #clusterVolumes(containerId: string, steps: Preparation): Promise<ClusterMount[]> {
     const { clusterVolumes } = this.#deps;
     const task = this.#task();
-    const mounted: VolumeMount[] = [];
+    const mounted: ClusterMount[] = [];
     for (const { source, target } of clusterMounts(task.spec)) {
       const id = task.volumes?.attachments.find(
         (attachment) => attachment.target === target,
@@ -251,9 +285,10 @@ export class TaskContainer {
           `no cluster volume was assigned for mount target ${target}`,
         );
       }
+      this.#holderId = containerId;
       mounted.push(
         await steps.during(`mounting volume ${source}`, (note) =>
-          clusterVolumes.mountpoint(id, note, this.#stop),
+          clusterVolumes.mountpoint(id, containerId, note, this.#stop),
         ),
       );
     }

@@ -6,6 +6,10 @@ export interface VolumeBackend {
   assign(volumes: readonly AssignedVolume[]): void;
   /** Returns the host path that tasks mount, or why the volume is not ready. */
   mountpoint(volumeId: string): Readonly<{ path: string } | { waiting: string }>;
+  /** Keeps the volume mounted for a container that has just been given its path. The container might not exist yet. */
+  hold?(volumeId: string, containerId: string): void;
+  /** Ends the holds of a container whose task has terminated. */
+  release?(containerId: string): Promise<void>;
   /** Unmounts all volumes and keeps their data. Called after the last task has stopped, when the node leaves the cluster. */
   releaseAll(): Promise<void>;
   /** Stops the backend and leaves its volumes mounted. */
@@ -19,4 +23,12 @@ export type BackendLoader = Readonly<{
   hasLeftovers(): boolean;
   /** The backend calls `onChange` whenever a result of `mountpoint` may have changed. */
   open(onChange: () => void): Promise<VolumeBackend>;
+}>;
+
+/** A cluster volume that is ready for a task. If `block` is true, `mountpoint` is a block device. */
+export type ClusterMount = Readonly<{
+  id: string;
+  name: string;
+  mountpoint: string;
+  block: boolean;
 }>;

@@ -1,7 +1,7 @@
 import { messageOf } from '../../../shared/errors.ts';
 import type { AssignedVolume, Assignments } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import type { Log } from '../../../shared/log.ts';
-import type { BackendLoader, VolumeBackend } from './backend.ts';
+import type { BackendLoader, ClusterMount, VolumeBackend } from './backend.ts';
 
 /** Passes this node's cluster volumes to their backends, and gives tasks the volumes' host paths. */
 export class ClusterVolumes {
@@ -37,9 +37,10 @@ export class ClusterVolumes {
   /** Waits until a task can mount the volume. `note` receives the reason for a delay. */
   async mountpoint(
     volumeId: string,
+    containerId: string,
     note: (why: string) => void,
     signal: AbortSignal,
-  ): Promise<Readonly<{ name: string; mountpoint: string }>> {
+  ): Promise<ClusterMount> {
     for (;;) {
       signal.throwIfAborted();
       const { volume } =
@@ -47,12 +48,23 @@ export class ClusterVolumes {
       const loader = this.#loaders.find(
         ({ handles }) => volume?.spec && handles(volume.spec.driver),
       );
-      const state = loader && this.#backends.get(loader)?.mountpoint(volumeId);
-      if (state && 'path' in state)
-        return { name: volume?.spec?.name ?? '', mountpoint: state.path };
+      const backend = loader && this.#backends.get(loader);
+      const state = backend?.mountpoint(volumeId);
+      if (state && 'path' in state) {
+        backend?.hold?.(volumeId, containerId);
+        const { name = '', access } = volume?.spec ?? {};
+        return { id: volumeId, name, mountpoint: state.path, block: access?.block ?? false };
+      }
       note(state?.waiting ?? '');
       await this.#nextChange(signal);
     }
+  }
+
+  /** Releases the volumes of a container whose task has terminated. */
+  async release(containerId: string): Promise<void> {
+    await Promise.all(
+      [...this.#backends.values()].map((backend) => backend.release?.(containerId)),
+    );
   }
 
   async releaseAll(): Promise<void> {

@@ -36,6 +36,8 @@ export type ContainerMount =
       target: string;
       readOnly: boolean;
       driver: string;
+      /** Set for a cluster volume. `path` is the volume's root on the host. */
+      clusterVolume?: Readonly<{ id: string; name: string; path: string }>;
       /** Subdirectory of the volume to mount. `source` already includes it. */
       subpath?: string;
       /** Does not populate an empty volume with the image's files at the target. */

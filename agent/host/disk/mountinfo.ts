@@ -1,10 +1,12 @@
+/** Returns the mount points in the contents of /proc/self/mountinfo. */
+export function mountPoints(mountinfo: string): string[] {
+  return mountinfo.split('\n').map((line) => {
+    const target = line.split(' ')[4] ?? '';
+    return target.replace(/\\(\d{3})/g, (_, code) => String.fromCharCode(Number.parseInt(code, 8)));
+  });
+}
+
 /** Reports whether the contents of /proc/self/mountinfo list a mount at `path`. */
 export function hasMountAt(mountinfo: string, path: string): boolean {
-  return mountinfo.split('\n').some((line) => {
-    const target = line.split(' ')[4] ?? '';
-    return (
-      target.replace(/\\(\d{3})/g, (_, code) => String.fromCharCode(Number.parseInt(code, 8))) ===
-      path
-    );
-  });
+  return mountPoints(mountinfo).includes(path);
 }

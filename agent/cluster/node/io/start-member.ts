@@ -1,5 +1,6 @@
 import { aborted } from '../../../../shared/abort.ts';
 import { sleep } from '../../../../shared/clock.ts';
+import { CSI_RELAY_PROTOCOL } from '../../../../shared/csi/io/relay-frames.ts';
 import { messageOf } from '../../../../shared/errors.ts';
 import { NodeDescription } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { listeningPorts } from '../../../../shared/io/listening-ports.ts';
@@ -22,6 +23,7 @@ import { AgentSession } from '../../session/session.ts';
 import { ContainerReader } from '../../signals/io/container-reader.ts';
 import { Signals } from '../../signals/signals.ts';
 import { ClusterVolumes } from '../../volumes/cluster-volumes.ts';
+import { HostCsi } from '../../volumes/csi/io/host-csi.ts';
 import { HostReplication } from '../../volumes/replicated/io/host-replication.ts';
 import { ClusterMember } from '../cluster-member.ts';
 import { InboundMonitor } from '../inbound.ts';
@@ -111,6 +113,16 @@ export async function startMember(
     });
   };
 
+  const csi = new HostCsi({
+    paths: parts.paths,
+    watchdogDevice: flags.watchdogDevice,
+    runtime: parts.runtime,
+    identity,
+    managers: () => directory.targets(),
+    clock,
+    log: log.with({ part: 'csi' }),
+  });
+  await csi.adopt();
   const sharing = new ImageSharing({
     nodeId: record.nodeId,
     identity,
@@ -118,7 +130,13 @@ export async function startMember(
     managerSocket: socketPath,
     images: parts.images.shared,
     signatures: parts.signatures,
-    managerConnections: parts.managerConnections,
+    managerConnections: {
+      protocols: [...parts.managerConnections.protocols, CSI_RELAY_PROTOCOL],
+      accept: (socket) =>
+        (socket.alpnProtocol === CSI_RELAY_PROTOCOL ? csi : parts.managerConnections).accept(
+          socket,
+        ),
+    },
     log: log.with({ part: 'image sharing' }),
   });
   await sharing.listen(listening.host, flags.imagePort);
@@ -144,7 +162,7 @@ export async function startMember(
     clock,
     log: log.with({ part: 'replication' }),
   });
-  const clusterVolumes = new ClusterVolumes([replication.loader], log);
+  const clusterVolumes = new ClusterVolumes([replication.loader, csi.loader], log);
   const description = () =>
     NodeDescription.fromPartial({
       ...host,
@@ -153,7 +171,7 @@ export async function startMember(
       listeningPorts: listeners,
       inboundProblem: inbound.problem,
       proxyProblem: proxy.problem,
-      storage: { replication: replication.support },
+      storage: { csi: csi.drivers.describe(), replication: replication.support },
       tls: tlsFacts(identity.current()),
       imagePort: sharing.port,
       diskPressure: parts.disk.pressure,
@@ -215,6 +233,7 @@ export async function startMember(
       neighboursOf: (taskId) => sharing.neighboursOf(taskId),
       fetchSecret: secretFetcher(identity, () => directory.targets()),
       clusterVolumes,
+      driverTasks: csi.tasks,
       sendSamples: (samples) => session.sample(samples),
     },
   );
@@ -281,6 +300,7 @@ export async function startMember(
         followDrivers(signal),
         followDisk(signal),
         followListeners(signal),
+        csi.follow(() => session.describe(description()), signal),
         replication.follow(() => session.describe(description()), signal),
       ]);
     },
@@ -316,6 +336,7 @@ export async function startMember(
   try {
     await member.start();
   } catch (error) {
+    csi.drivers.close();
     await sharing.close(); // Release the port, or a later membership in this process could not listen on it.
     throw error;
   }

@@ -33,6 +33,7 @@ import { assignmentFile } from '../../task/io/assignment-file.ts';
 import { hasUnread, openPortsOf } from '../../task/io/listening.ts';
 import { TaskManager } from '../../task/manager.ts';
 import type { ClusterVolumes } from '../../volumes/cluster-volumes.ts';
+import type { DriverTasks } from '../../volumes/csi/io/driver-tasks.ts';
 import type { NodeRecord } from '../record.ts';
 import { describeHost } from './description.ts';
 
@@ -41,7 +42,14 @@ export type HostParts = Readonly<{
   flags: AgentFlags;
   paths: Pick<
     HostPaths,
-    'proxyLauncher' | 'proxyRun' | 'drbdHandler' | 'drbdHelper' | 'replicatedRun'
+    | 'csiRun'
+    | 'csiState'
+    | 'watchdogProgram'
+    | 'proxyLauncher'
+    | 'proxyRun'
+    | 'drbdHandler'
+    | 'drbdHelper'
+    | 'replicatedRun'
   >;
   runtime: ContainerdRuntime;
   images: ContainerdImages;
@@ -73,6 +81,7 @@ export function createTaskRuntime(
     neighboursOf: (taskId: string) => ImagePeers;
     fetchSecret: FetchSecret;
     clusterVolumes: ClusterVolumes;
+    driverTasks: DriverTasks;
     sendSamples: (samples: TaskSamples) => void;
   }>,
 ) {

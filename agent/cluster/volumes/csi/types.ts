@@ -1,4 +1,11 @@
+import type { Clock } from '../../../../shared/clock.ts';
+import type {
+  AssignedVolume,
+  VolumeLease,
+  VolumeReport,
+} from '../../../../shared/gen/shoal/v1/dispatcher.ts';
 import type { CsiDriver } from '../../../../shared/gen/shoal/v1/storage.ts';
+import type { Log } from '../../../../shared/log.ts';
 
 /** The socket of a driver process on this host. The process is a service's task or a managed plugin. */
 export type DriverEndpoint = Readonly<{
@@ -37,4 +44,45 @@ export interface Watchdog {
   addUser(volumeId: string, containerId: string): void;
   removeUser(volumeId: string, containerId: string): void;
   disarm(volumeId: string): Promise<void>;
+  /** Leaves the process running. */
+  close(): Promise<void>;
 }
+
+/** The intent to mount a volume. It is on disk before the first call to the driver, and has all that unmounting needs. */
+export type MountRecord = MountPaths &
+  Readonly<{
+    driver: string;
+    driverVolumeId: string;
+    /** The generation of the claim. */
+    generation: number;
+    /** True once NodePublishVolume has succeeded. */
+    published: boolean;
+  }>;
+
+/** Mounts volumes through the node service of their drivers. Every method can be repeated after a failure. */
+export interface Mounter {
+  /** Returns where the driver mounts a volume. Throws if its node service is not ready. */
+  pathsOf(driver: string, volumeId: string): MountPaths;
+  isPublished(record: MountRecord): Promise<boolean>;
+  mount(record: MountRecord, assigned: AssignedVolume): Promise<void>;
+  expand(record: MountRecord, assigned: AssignedVolume, bytes: number): Promise<void>;
+  /** Resolves only if nothing is mounted at the record's paths any more. */
+  unmount(record: MountRecord): Promise<void>;
+  /** Like `unmount`, for a node that has left the cluster and no longer runs the driver. */
+  unmountWithoutDriver(record: MountRecord): Promise<void>;
+}
+
+export type CsiVolumeDeps = Readonly<{
+  mounter: Mounter;
+  watchdog: Watchdog;
+  /** Stores a volume's record durably, or deletes it. */
+  save(volumeId: string, record: MountRecord | undefined): Promise<void>;
+  /** Returns the running and paused containers that use the path. */
+  containersUsing(target: string): Promise<readonly string[]>;
+  kill(containerId: string): Promise<void>;
+  report(report: VolumeReport): Promise<void>;
+  renewLeases(timeoutMs: number): Promise<readonly VolumeLease[]>;
+  onChange(): void;
+  clock: Clock;
+  log: Log;
+}>;

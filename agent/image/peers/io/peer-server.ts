@@ -48,10 +48,10 @@ export type PeerServerDeps = Readonly<{
   /** Reports whether a node is currently a manager. A manager certificate stays valid after a demotion. */
   isManager: (nodeId: string) => boolean;
   /**
-   * Handler for other traffic on the same port. `accept` receives the connections from managers that negotiate the ALPN
-   * protocol `protocol` instead of requesting images.
+   * Handler for other traffic on the same port. `accept` receives the connections from managers that negotiate one of the ALPN
+   * protocols `protocols` instead of requesting images.
    */
-  managers?: Readonly<{ protocol: string; accept: (socket: TLSSocket) => void }>;
+  managers?: Readonly<{ protocols: readonly string[]; accept: (socket: TLSSocket) => void }>;
   clock: Clock;
   log: Log;
 }>;
@@ -79,7 +79,7 @@ export class PeerServer {
         ...contextOptions(identity.current()),
         requestCert: true,
         rejectUnauthorized: true,
-        ALPNProtocols: [...(deps.managers ? [deps.managers.protocol] : []), 'http/1.1'],
+        ALPNProtocols: [...(deps.managers?.protocols ?? []), 'http/1.1'],
         connectionsCheckingInterval: CONNECTION_CHECK_MS,
       },
       (request, response) => {
@@ -133,7 +133,7 @@ export class PeerServer {
     server.removeAllListeners('secureConnection');
     server.on('secureConnection', (socket) => {
       const { managers } = this.#deps;
-      if (managers === undefined || socket.alpnProtocol !== managers.protocol) {
+      if (managers === undefined || !managers.protocols.includes(socket.alpnProtocol || '')) {
         for (const listener of forImages) listener.call(server, socket);
         return;
       }

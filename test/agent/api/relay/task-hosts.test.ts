@@ -84,7 +84,7 @@ async function start(t: ExecutionContext, isOld = false): Promise<Host> {
     finder: () => undefined,
     desk: new PeerRequestHandler({ images, finder: () => undefined, clock: systemClock }),
     isManager: (nodeId) => nodeId === 'manager',
-    ...(!isOld && { managers: { protocol: TASKS_PROTOCOL, accept } }),
+    ...(!isOld && { managers: { protocols: [TASKS_PROTOCOL], accept } }),
     clock: systemClock,
     log: silentLog,
   });

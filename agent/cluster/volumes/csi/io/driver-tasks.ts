@@ -1,5 +1,5 @@
 import { execFile } from 'node:child_process';
-import { chmod, mkdir, readdir, readFile, realpath, rm } from 'node:fs/promises';
+import { chmod, mkdir, readFile, realpath, rm } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { driverServiceOf } from '../../../../../shared/csi/driver-labels.ts';
@@ -9,6 +9,7 @@ import { replaceFile } from '../../../../../shared/io/replace-file.ts';
 import { Limiter } from '../../../../../shared/limiter.ts';
 import { propagationProblem } from '../../../../containers/runtime/propagation.ts';
 import type { ContainerConfig } from '../../../../containers/runtime/types.ts';
+import { namesIn } from '../../../../host/process/io/processes.ts';
 import { asDriverContainer } from '../driver-container.ts';
 import type { CsiDrivers } from '../drivers.ts';
 import type { DriverEndpoint } from '../types.ts';
@@ -32,14 +33,14 @@ export class DriverTasks {
     this.#drivers = drivers;
   }
 
-  /** Reads the records of the previous shoald, and deletes those of tasks that no longer run. */
-  async adopt(isRunning: (taskId: string) => boolean): Promise<void> {
+  /** Reads the records of the previous shoald, and deletes those of tasks that have terminated. */
+  async adopt(exists: (taskId: string) => Promise<boolean>): Promise<void> {
     const tasks = join(this.#directory, 'tasks');
-    for (const name of await namesIn(tasks)) {
+    for (const name of namesIn(tasks)) {
       if (!name.endsWith('.json')) continue;
       const endpoint: DriverEndpoint = JSON.parse(await readFile(join(tasks, name), 'utf8'));
       this.#endpoints.set(endpoint.key, endpoint);
-      if (!isRunning(endpoint.key)) await this.release(endpoint.key);
+      if (!(await exists(endpoint.key))) await this.release(endpoint.key);
     }
     this.#publish();
   }
@@ -78,14 +79,6 @@ export class DriverTasks {
   #publish(): void {
     this.#drivers.setSource('services', [...this.#endpoints.values()]);
   }
-}
-
-/** Lists a directory. A missing directory is empty. */
-export function namesIn(directory: string): Promise<string[]> {
-  return readdir(directory).catch((error: NodeJS.ErrnoException) => {
-    if (error.code !== 'ENOENT') throw error;
-    return [];
-  });
 }
 
 /** Creates a directory through which a container's mounts propagate to the host. */

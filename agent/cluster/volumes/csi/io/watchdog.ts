@@ -4,9 +4,9 @@ import { type Clock, sleep } from '../../../../../shared/clock.ts';
 import { replaceFileSync } from '../../../../../shared/io/replace-file.ts';
 import { Limiter } from '../../../../../shared/limiter.ts';
 import type { Log } from '../../../../../shared/log.ts';
+import { namesIn } from '../../../../host/process/io/processes.ts';
 import { Supervisor } from '../../../../host/process/io/supervisor.ts';
 import type { MountPaths, Watchdog } from '../types.ts';
-import { namesIn } from './driver-tasks.ts';
 
 const POLL_MS = 100;
 const ARM_TIMEOUT_MS = 5_000;
@@ -35,8 +35,8 @@ export class WatchdogProcess implements Watchdog {
   }
 
   /** Resumes the supervision of the process if the previous shoald left leases. */
-  async adopt(): Promise<void> {
-    if ((await namesIn(this.#leases)).length > 0) this.#start();
+  adopt(): void {
+    if (namesIn(this.#leases).length > 0) this.#start();
   }
 
   uptimeMs(): number {
@@ -91,13 +91,12 @@ export class WatchdogProcess implements Watchdog {
         throw new Error('the watchdog is still unmounting the volume');
       rmSync(join(directory, 'deadline'), { force: true });
       rmSync(directory, { recursive: true, force: true });
-      if ((await namesIn(this.#leases)).length > 0) return;
+      if (namesIn(this.#leases).length > 0) return;
       await this.#supervisor?.stop(STOP_TIMEOUT_MS);
       this.#supervisor = undefined;
     });
   }
 
-  /** Leaves the process running. */
   async close(): Promise<void> {
     await this.#supervisor?.release();
   }

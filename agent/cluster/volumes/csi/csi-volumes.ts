@@ -1,0 +1,102 @@
+import { sleep } from '../../../../shared/clock.ts';
+import { messageOf } from '../../../../shared/errors.ts';
+import type { AssignedVolume } from '../../../../shared/gen/shoal/v1/dispatcher.ts';
+import type { VolumeBackend } from '../backend.ts';
+import { NodeVolume } from './node-volume.ts';
+import type { CsiVolumeDeps, MountRecord } from './types.ts';
+
+const RENEWAL_RETRY_MS = 500;
+/** A quarter of the shortest lease. It is also the timeout for each manager. */
+const RENEWAL_INTERVAL_MS = 2_500;
+
+/** The backend for CSI volumes. Each volume has its own loop, so a failing volume delays no other. */
+export class CsiVolumes implements VolumeBackend {
+  readonly #deps: CsiVolumeDeps;
+  readonly #volumes = new Map<string, NodeVolume>();
+  readonly #stop = new AbortController();
+  /** The records of the previous shoald. They are acted on only after a manager has sent the claims. */
+  readonly #adopted: Map<string, MountRecord>;
+  #isRenewing = false;
+
+  constructor(deps: CsiVolumeDeps, records: ReadonlyMap<string, MountRecord>) {
+    this.#deps = deps;
+    this.#adopted = new Map(records);
+  }
+
+  assign(volumes: readonly AssignedVolume[]): void {
+    const assigned = new Map(volumes.map((item) => [item.volume?.id ?? '', item]));
+    const ids = [...assigned.keys(), ...this.#volumes.keys(), ...this.#adopted.keys()];
+    for (const id of new Set(ids)) {
+      const known = this.#volumes.get(id);
+      const volume = known ?? new NodeVolume(id, this.#adopted.get(id), this.#deps);
+      volume.assign(assigned.get(id));
+      if (known !== undefined) continue;
+      this.#volumes.set(id, volume);
+      void volume.run(this.#stop.signal, () => this.#volumes.delete(id));
+    }
+    this.#adopted.clear();
+    if (!this.#isRenewing) void this.#renew();
+  }
+
+  /** Retries the volumes without waiting for their back-off, because a driver has become ready. */
+  retry(): void {
+    for (const volume of this.#volumes.values()) volume.wake();
+  }
+
+  mountpoint(volumeId: string): ReturnType<VolumeBackend['mountpoint']> {
+    return this.#volumes.get(volumeId)?.mountpoint() ?? { waiting: '' };
+  }
+
+  hold(volumeId: string, containerId: string): void {
+    this.#volumes.get(volumeId)?.hold(containerId);
+  }
+
+  async release(containerId: string): Promise<void> {
+    await Promise.all([...this.#volumes.values()].map((volume) => volume.release(containerId)));
+  }
+
+  async releaseAll(): Promise<void> {
+    const { mounter, watchdog, save, log } = this.#deps;
+    this.#stop.abort();
+    const release = async ([id, { record }]: [string, NodeVolume]) => {
+      if (record === undefined) return;
+      try {
+        await mounter.unmountWithoutDriver(record);
+        await watchdog.disarm(id);
+        await save(id, undefined);
+      } catch (error) {
+        log.error('failed to unmount a CSI volume', { volume: id, error: messageOf(error) });
+      }
+    };
+    await Promise.all([...this.#volumes].map(release));
+  }
+
+  async close(): Promise<void> {
+    this.#stop.abort();
+    await this.#deps.watchdog.close();
+  }
+
+  /** Renews the leases for as long as a claim has one. Renewals never wait for a driver. */
+  async #renew(): Promise<void> {
+    const { watchdog, clock, log } = this.#deps;
+    const { signal } = this.#stop;
+    this.#isRenewing = true;
+    while (!signal.aborted) {
+      if (![...this.#volumes.values()].some(({ claim }) => claim?.leaseMs)) break;
+      let delayMs = RENEWAL_INTERVAL_MS;
+      try {
+        // The lease starts before the request, so that a delayed response cannot extend it.
+        const startMs = watchdog.uptimeMs();
+        for (const { volumeId, generation, leaseMs } of await this.#deps.renewLeases(delayMs)) {
+          if (this.#volumes.get(volumeId)?.record?.generation === generation)
+            watchdog.renew(volumeId, startMs + leaseMs);
+        }
+      } catch (error) {
+        log.debug('failed to renew the leases of volumes', { error: messageOf(error) });
+        delayMs = RENEWAL_RETRY_MS;
+      }
+      await sleep(clock, delayMs, signal).catch(() => undefined); // The loop condition handles the abort.
+    }
+    this.#isRenewing = false;
+  }
+}

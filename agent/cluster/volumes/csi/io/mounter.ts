@@ -1,0 +1,131 @@
+import { execFile } from 'node:child_process';
+import { mkdir, readFile, rmdir } from 'node:fs/promises';
+import { dirname, join, relative } from 'node:path';
+import { promisify } from 'node:util';
+import { capabilityOf } from '../../../../../shared/csi/requests.ts';
+import { NodeService } from '../../../../../shared/gen/csi/csi.ts';
+import type { AssignedVolume } from '../../../../../shared/gen/shoal/v1/dispatcher.ts';
+import { mountPoints } from '../../../../host/disk/mountinfo.ts';
+import type { CsiDrivers } from '../drivers.ts';
+import type { Mounter, MountPaths, MountRecord } from '../types.ts';
+import { callDriver } from './driver-client.ts';
+
+const run = promisify(execFile);
+/** Staging can include formatting or checking a file system. */
+const CALL_TIMEOUT_MS = 120_000;
+const UNMOUNT_TIMEOUT_MS = 30_000;
+
+/** Calls the node service of drivers, and checks their results against the host's mount table. */
+export class DriverMounter implements Mounter {
+  readonly #drivers: Pick<CsiDrivers, 'find'>;
+
+  constructor(drivers: Pick<CsiDrivers, 'find'>) {
+    this.#drivers = drivers;
+  }
+
+  pathsOf(driver: string, volumeId: string): MountPaths {
+    const { hostDir } = this.#find(driver).endpoint;
+    return {
+      staging: join(hostDir, 'staged', volumeId),
+      target: join(hostDir, 'published', volumeId),
+    };
+  }
+
+  async isPublished({ target }: MountRecord): Promise<boolean> {
+    return (await mountsBelow(target)).includes(target);
+  }
+
+  async mount(record: MountRecord, assigned: AssignedVolume): Promise<void> {
+    const { endpoint, stages, volumeId, stagingTargetPath, targetPath } = this.#callOf(record);
+    const access = assigned.volume?.spec?.access;
+    const request = {
+      volumeId,
+      stagingTargetPath,
+      publishContext: assigned.claim?.publishContext ?? {},
+      volumeCapability: capabilityOf(access),
+      secrets: assigned.secrets,
+      volumeContext: assigned.volume?.info?.context ?? {},
+    };
+    if (stages) {
+      await mkdir(record.staging, { recursive: true });
+      await callDriver(endpoint, NodeService.nodeStageVolume, request, CALL_TIMEOUT_MS);
+    }
+    await mkdir(dirname(record.target), { recursive: true });
+    const publish = { ...request, targetPath, readonly: access?.sharing === 'readonly' };
+    await callDriver(endpoint, NodeService.nodePublishVolume, publish, CALL_TIMEOUT_MS);
+    // A task would otherwise write to an empty directory on the host.
+    if (!(await this.isPublished(record)))
+      throw new Error(`NodePublishVolume succeeded, but nothing is mounted at ${record.target}`);
+  }
+
+  async expand(record: MountRecord, assigned: AssignedVolume, bytes: number): Promise<void> {
+    const { endpoint, volumeId, stagingTargetPath, targetPath } = this.#callOf(record);
+    const request = {
+      volumeId,
+      stagingTargetPath,
+      volumePath: targetPath,
+      capacityRange: { requiredBytes: bytes, limitBytes: 0 },
+      volumeCapability: capabilityOf(assigned.volume?.spec?.access),
+      secrets: assigned.secrets,
+    };
+    await callDriver(endpoint, NodeService.nodeExpandVolume, request, CALL_TIMEOUT_MS);
+  }
+
+  async unmount(record: MountRecord): Promise<void> {
+    const { endpoint, stages, volumeId, stagingTargetPath, targetPath } = this.#callOf(record);
+    const undo = async (method: 'nodeUnpublishVolume' | 'nodeUnstageVolume', path: string) => {
+      try {
+        await callDriver(endpoint, NodeService[method], { volumeId, path }, CALL_TIMEOUT_MS);
+      } catch (error) {
+        // The mount table decides whether a volume that the driver no longer finds is unmounted.
+        if (!(error instanceof Error) || error.cause !== 'NOT_FOUND') throw error;
+      }
+    };
+    await undo('nodeUnpublishVolume', targetPath);
+    await removeMountPoint(record.target);
+    if (stages) await undo('nodeUnstageVolume', stagingTargetPath);
+    await removeMountPoint(record.staging);
+  }
+
+  async unmountWithoutDriver({ target, staging }: MountRecord): Promise<void> {
+    for (const path of [target, staging]) {
+      for (const point of (await mountsBelow(path)).reverse())
+        await run('umount', [point], { timeout: UNMOUNT_TIMEOUT_MS });
+      await removeMountPoint(path);
+    }
+  }
+
+  #find(name: string) {
+    const driver = this.#drivers.find(name, 'node');
+    if (driver === undefined)
+      throw new Error(`the node service of the CSI driver ${name} is not ready on this node`);
+    return driver;
+  }
+
+  /** Returns the driver of a record, and the record's paths as the driver sees them. */
+  #callOf(record: MountRecord) {
+    const { endpoint, stages } = this.#find(record.driver);
+    const inDriver = (path: string) => join(endpoint.driverDir, relative(endpoint.hostDir, path));
+    return {
+      endpoint,
+      stages,
+      volumeId: record.driverVolumeId,
+      stagingTargetPath: stages ? inDriver(record.staging) : '',
+      targetPath: inDriver(record.target),
+    };
+  }
+}
+
+async function mountsBelow(path: string): Promise<string[]> {
+  const points = mountPoints(await readFile('/proc/self/mountinfo', 'utf8'));
+  return points.filter((point) => point === path || point.startsWith(`${path}/`));
+}
+
+/** Throws if anything is still mounted at the path. Files that the driver has left there are never deleted. */
+async function removeMountPoint(path: string): Promise<void> {
+  const [mounted] = await mountsBelow(path);
+  if (mounted !== undefined) throw new Error(`the driver has left ${mounted} mounted`);
+  await rmdir(path).catch((error: NodeJS.ErrnoException) => {
+    if (!['ENOENT', 'ENOTDIR', 'ENOTEMPTY'].includes(error.code ?? '')) throw error;
+  });
+}

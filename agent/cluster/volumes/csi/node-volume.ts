@@ -1,0 +1,229 @@
+import { aborted } from '../../../../shared/abort.ts';
+import { doubledMs } from '../../../../shared/backoff.ts';
+import { sleep } from '../../../../shared/clock.ts';
+import { redactError } from '../../../../shared/csi/requests.ts';
+import { messageOf } from '../../../../shared/errors.ts';
+import type { AssignedVolume, VolumeReport } from '../../../../shared/gen/shoal/v1/dispatcher.ts';
+import type { VolumeClaim } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { ClaimState } from '../../../../shared/gen/shoal/v1/storage.ts';
+import type { CsiVolumeDeps, MountRecord } from './types.ts';
+
+const RETRY_DELAYS = { firstMs: 250, lastMs: 15_000 };
+/** Interval of checks while the volume waits for its containers or for the leader. */
+const POLL_MS = 1_000;
+const LEASE_TIMEOUT_MS = 5_000;
+
+/** Mounts and unmounts one CSI volume as its claim requires. At most one call to the driver is in flight. */
+export class NodeVolume {
+  readonly #id: string;
+  readonly #deps: CsiVolumeDeps;
+  /** The containers that were given the path, and whose tasks have not terminated. They might not exist yet. */
+  readonly #holders = new Set<string>();
+  #assigned: AssignedVolume | undefined;
+  #record: MountRecord | undefined;
+  #isReady = false;
+  #problem = '';
+  #failures = 0;
+  #wake = new AbortController();
+
+  constructor(id: string, record: MountRecord | undefined, deps: CsiVolumeDeps) {
+    this.#id = id;
+    this.#record = record;
+    this.#deps = deps;
+  }
+
+  get claim(): VolumeClaim | undefined {
+    return this.#assigned?.claim;
+  }
+
+  get record(): MountRecord | undefined {
+    return this.#record;
+  }
+
+  assign(assigned: AssignedVolume | undefined): void {
+    const { claim } = this;
+    const isSameStep =
+      claim?.state === assigned?.claim?.state && claim?.generation === assigned?.claim?.generation;
+    this.#assigned = assigned;
+    // The loop can be waiting for the driver, and a fenced writer must not wait with it.
+    if (this.#record !== undefined && this.#isFenced(this.#record)) {
+      this.#killUsers(this.#record).catch((error) => this.#note(error));
+    }
+    // A reported problem changes the claim too, which must not end the back-off.
+    if (!isSameStep || this.#failures === 0) this.wake();
+  }
+
+  wake(): void {
+    this.#wake.abort();
+  }
+
+  mountpoint(): Readonly<{ path: string } | { waiting: string }> {
+    const { claim, record } = this;
+    if (claim?.state === ClaimState.PENDING_PUBLISH)
+      return { waiting: claim.problem || 'waiting for the driver to attach the volume' };
+    const isUsable =
+      this.#isReady &&
+      claim?.state === ClaimState.PUBLISHED &&
+      claim.generation === record?.generation &&
+      (claim.leaseMs === 0 || this.#deps.watchdog.state(this.#id) === 'armed');
+    return isUsable ? { path: record.target } : { waiting: this.#problem };
+  }
+
+  hold(containerId: string): void {
+    if (this.claim?.leaseMs) this.#deps.watchdog.addUser(this.#id, containerId);
+    this.#holders.add(containerId);
+  }
+
+  async release(containerId: string): Promise<void> {
+    if (!this.#holders.delete(containerId) || this.#record === undefined) return;
+    this.wake();
+    const running = await this.#deps.containersUsing(this.#record.target);
+    if (!running.includes(containerId)) this.#deps.watchdog.removeUser(this.#id, containerId);
+  }
+
+  /** Runs until the volume is neither claimed nor mounted, and then calls `onIdle` without yielding. */
+  async run(signal: AbortSignal, onIdle: () => void): Promise<void> {
+    while (!signal.aborted) {
+      if (this.claim === undefined && this.#record === undefined) return onIdle();
+      this.#wake = new AbortController();
+      let delayMs: number | undefined;
+      try {
+        delayMs = await this.#reconcile();
+        this.#failures = 0;
+      } catch (error) {
+        this.#failures += 1;
+        delayMs = doubledMs(this.#failures, RETRY_DELAYS);
+        this.#note(error);
+        await this.#reportProblem().catch((failure) =>
+          this.#deps.log.debug('cannot report a volume', { error: messageOf(failure) }),
+        );
+      }
+      this.#deps.onChange();
+      const wake = AbortSignal.any([signal, this.#wake.signal]);
+      if (delayMs === undefined) await aborted(wake);
+      else await sleep(this.#deps.clock, delayMs, wake).catch(() => undefined); // An abort only ends the delay.
+    }
+  }
+
+  /** Makes one step. Returns the delay before the next step, or undefined to wait for a change. */
+  async #reconcile(): Promise<number | undefined> {
+    const { mounter, watchdog } = this.#deps;
+    const assigned = this.#assigned;
+    const { claim, record } = this;
+    if (record !== undefined) {
+      // Claims only advance, so an earlier state comes from a manager that is behind.
+      const isOutdated =
+        claim !== undefined &&
+        (claim.generation < record.generation ||
+          (claim.generation === record.generation && claim.state === ClaimState.PENDING_PUBLISH));
+      if (isOutdated) return undefined;
+      const mustKill = this.#isFenced(record) || watchdog.state(this.#id) === 'expired';
+      const isReleased = claim?.state !== ClaimState.PUBLISHED;
+      // After a reboot the driver can still list the volume as published, so the steps are undone before they are repeated.
+      if (mustKill || isReleased || (record.published && !(await mounter.isPublished(record))))
+        return this.#unmount(record, mustKill);
+    }
+    if (assigned === undefined || claim === undefined) return 0;
+    if (claim.state === ClaimState.PENDING_NODE_UNPUBLISH) {
+      await this.#report(claim, { $case: 'unpublished', value: true });
+      return POLL_MS;
+    }
+    if (claim.state !== ClaimState.PUBLISHED) return undefined;
+    const mounted = await this.#mount(assigned, claim);
+    this.#isReady = true;
+    this.#deps.onChange();
+    const bytes = assigned.volume?.info?.nodeExpansionBytes ?? 0;
+    if (bytes > claim.expandedBytes) {
+      await mounter.expand(mounted, assigned, bytes);
+      await this.#report(claim, { $case: 'expandedBytes', value: bytes });
+    }
+    this.#problem = '';
+    await this.#reportProblem();
+    return claim.leaseMs > 0 ? POLL_MS : undefined;
+  }
+
+  async #mount(assigned: AssignedVolume, claim: VolumeClaim): Promise<MountRecord> {
+    const { mounter, watchdog } = this.#deps;
+    const driver = assigned.volume?.spec?.driver ?? '';
+    const record =
+      this.#record ??
+      (await this.#save({
+        ...mounter.pathsOf(driver, this.#id),
+        driver,
+        driverVolumeId: assigned.volume?.info?.volumeId ?? '',
+        generation: claim.generation,
+        published: false,
+      }));
+    if (claim.leaseMs > 0 && watchdog.state(this.#id) !== 'armed') {
+      const startMs = watchdog.uptimeMs();
+      const lease = (await this.#deps.renewLeases(LEASE_TIMEOUT_MS)).find(
+        ({ volumeId, generation }) => volumeId === this.#id && generation === claim.generation,
+      );
+      if (lease === undefined) throw new Error('the managers did not grant a lease for the volume');
+      await watchdog.arm(this.#id, record, startMs + lease.leaseMs);
+    }
+    if (record.published) return record;
+    await mounter.mount(record, assigned);
+    return this.#save({ ...record, published: true });
+  }
+
+  async #unmount(record: MountRecord, mustKill: boolean): Promise<number> {
+    this.#isReady = false;
+    if (mustKill) await this.#killUsers(record);
+    if (this.#holders.size > 0 || (await this.#deps.containersUsing(record.target)).length > 0) {
+      this.#problem = 'waiting for the containers that use the volume to exit';
+      return POLL_MS;
+    }
+    await this.#deps.mounter.unmount(record);
+    await this.#deps.watchdog.disarm(this.#id);
+    await this.#save(undefined);
+    this.#problem = '';
+    return 0;
+  }
+
+  /** Reports whether the managers have taken the volume from this node without its cooperation. */
+  #isFenced(record: MountRecord): boolean {
+    const { claim } = this;
+    if (claim === undefined || claim.generation > record.generation) return true;
+    return (
+      claim.generation === record.generation &&
+      claim.state === ClaimState.PENDING_CONTROLLER_UNPUBLISH
+    );
+  }
+
+  async #killUsers(record: MountRecord): Promise<void> {
+    const containers = await this.#deps.containersUsing(record.target);
+    if (this.#record?.generation !== record.generation) return;
+    const kill = (container: string) => {
+      this.#deps.log.warn('killing a container because this node has lost its volume', {
+        volume: this.#id,
+        container,
+      });
+      return this.#deps.kill(container);
+    };
+    await Promise.all(containers.map(kill));
+  }
+
+  async #save<T extends MountRecord | undefined>(record: T): Promise<T> {
+    await this.#deps.save(this.#id, record);
+    this.#record = record;
+    return record;
+  }
+
+  #note(error: unknown): void {
+    const problem = redactError(messageOf(error), this.#assigned?.secrets ?? {});
+    if (problem !== this.#problem)
+      this.#deps.log.warn('a CSI volume has a problem', { volume: this.#id, error: problem });
+    this.#problem = problem;
+  }
+
+  async #reportProblem(): Promise<void> {
+    const { claim } = this;
+    if (claim === undefined || claim.problem === this.#problem) return;
+    await this.#report(claim, { $case: 'problem', value: this.#problem });
+  }
+
+  #report({ generation }: VolumeClaim, result: VolumeReport['result']): Promise<void> {
+    return this.#deps.report({ volumeId: this.#id, generation, result });
+  }
+}

@@ -1,0 +1,132 @@
+// A strict CSI driver for tests. Usage: csi-driver.ts DIRECTORY NODE_ID. All hosts share DIRECTORY, which contains:
+//   volumes/ID/data        the volume's files
+//   volumes/ID/attached    the id of the node to which the volume is attached
+//   volumes/ID/size        the capacity, and in `node-size` the size that the node has expanded to
+//   snapshots/ID           a copy of a volume's files
+//   faults/METHOD.ID       `fail` rejects the call, `hang` delays it while the file exists, `lost` fails it after its effect
+//   violations             one line for each call that was out of order
+import { execFileSync } from 'node:child_process';
+import * as fs from 'node:fs';
+import { setTimeout as delay } from 'node:timers/promises';
+import { Server, ServerCredentials, type ServiceDefinition, status } from '@grpc/grpc-js';
+import * as csi from '../../../shared/gen/csi/csi.ts';
+
+const [root = '', nodeId = ''] = process.argv.slice(2);
+const file = (id: string, name: string) => `${root}/volumes/${id}/${name}`;
+const read = (path: string) => (fs.existsSync(path) ? fs.readFileSync(path, 'utf8') : '');
+const remove = (path: string) => fs.rmSync(path, { recursive: true, force: true });
+const isMounted = (path: string) => read('/proc/self/mountinfo').includes(` ${path} `);
+const targetOf = (staging: string) => staging.replace('/staged/', '/published/');
+const capabilities = (...types: number[]) => ({
+  capabilities: types.map((type) => ({ rpc: { type } })),
+});
+
+function check(condition: boolean, violation: string): void {
+  if (condition) return;
+  fs.appendFileSync(`${root}/violations`, `${nodeId}: ${violation}\n`);
+  throw new Error(violation);
+}
+
+function bind(source: string, target: string): void {
+  if (!isMounted(target)) execFileSync('/bin/mount', ['-o', 'bind', source, target]);
+}
+
+function unmount(path: string): void {
+  if (isMounted(path)) execFileSync('/bin/umount', [path]);
+}
+
+const controller = {
+  controllerGetCapabilities: () => capabilities(1, 2, 5, 9),
+  createVolume({ name, capacityRange, volumeContentSource }: csi.CreateVolumeRequest) {
+    const snapshot = volumeContentSource?.snapshot?.snapshotId;
+    const capacityBytes = capacityRange?.requiredBytes ?? 0;
+    fs.mkdirSync(file(name, 'data'), { recursive: true });
+    if (snapshot) fs.cpSync(`${root}/snapshots/${snapshot}`, file(name, 'data'), { recursive: true });
+    const volumeContext = { created: name };
+    return { volume: { volumeId: name, capacityBytes, volumeContext, accessibleTopology: [] } };
+  },
+  deleteVolume({ id }: csi.DeleteRequest) {
+    check(read(file(id, 'attached')) === '', 'deleted an attached volume');
+    remove(file(id, ''));
+  },
+  controllerPublishVolume({ volumeId, nodeId: node }: csi.ControllerPublishRequest) {
+    check(['', node].includes(read(file(volumeId, 'attached'))), 'attached a volume to two nodes');
+    fs.writeFileSync(file(volumeId, 'attached'), node);
+    return { publishContext: { node } };
+  },
+  controllerUnpublishVolume({ volumeId, nodeId: node }: csi.ControllerUnpublishRequest) {
+    if (read(file(volumeId, 'attached')) !== node) return;
+    const isFenced = fs.existsSync(`${root}/lost-${node}`);
+    check(isFenced || !fs.existsSync(file(volumeId, `staged-${node}`)), 'detached a staged volume');
+    remove(file(volumeId, 'attached'));
+  },
+  controllerExpandVolume({ volumeId, capacityRange }: csi.ControllerExpandRequest) {
+    const capacityBytes = capacityRange?.requiredBytes ?? 0;
+    fs.writeFileSync(file(volumeId, 'size'), String(capacityBytes));
+    return { capacityBytes, nodeExpansionRequired: true };
+  },
+  createSnapshot({ name, sourceVolumeId }: csi.CreateSnapshotRequest) {
+    fs.cpSync(file(sourceVolumeId, 'data'), `${root}/snapshots/${name}`, { recursive: true });
+    return { snapshot: { snapshotId: name, sizeBytes: 0, readyToUse: true } };
+  },
+  deleteSnapshot: ({ id }: csi.DeleteRequest) => remove(`${root}/snapshots/${id}`),
+};
+
+const node = {
+  nodeGetCapabilities: () => capabilities(1, 3),
+  nodeGetInfo: () => ({ nodeId, maxVolumesPerNode: '9223372036854775807' }),
+  nodeStageVolume(request: csi.NodeStageRequest) {
+    const { volumeId, publishContext, volumeContext } = request;
+    check(read(file(volumeId, 'attached')) === nodeId, 'staged a volume that is not attached');
+    check(publishContext.node === nodeId && volumeContext.created === volumeId, 'lost a context');
+    fs.writeFileSync(file(volumeId, `staged-${nodeId}`), '');
+    bind(file(volumeId, 'data'), request.stagingTargetPath);
+  },
+  nodePublishVolume({ stagingTargetPath, targetPath }: csi.NodePublishRequest) {
+    check(isMounted(stagingTargetPath), 'published a volume that is not staged');
+    fs.mkdirSync(targetPath, { recursive: true });
+    bind(stagingTargetPath, targetPath);
+  },
+  nodeUnpublishVolume: ({ path }: csi.VolumePath) => unmount(path),
+  nodeUnstageVolume({ volumeId, path }: csi.VolumePath) {
+    check(!isMounted(targetOf(path)), 'unstaged a published volume');
+    unmount(path);
+    remove(file(volumeId, `staged-${nodeId}`));
+  },
+  nodeExpandVolume({ volumeId, volumePath }: csi.NodeExpandRequest) {
+    check(isMounted(volumePath), 'expanded a volume that is not published');
+    fs.writeFileSync(file(volumeId, 'node-size'), read(file(volumeId, 'size')));
+  },
+};
+
+async function withFaults(method: string, volumeId: string, handle: () => unknown) {
+  const fault = () => read(`${root}/faults/${method}.${volumeId}`);
+  if (fault() !== '') fs.writeFileSync(`${root}/faults/${method}.${volumeId}.hit`, '');
+  while (fault() === 'hang') await delay(100);
+  if (fault() === 'fail') throw new Error('injected failure');
+  const response = handle();
+  if (fault() === 'lost') throw new Error('injected loss of the response');
+  return response ?? {};
+}
+
+const server = new Server();
+
+function serve(service: ServiceDefinition, handlers: Record<string, (request: never) => unknown>) {
+  const wrapped = Object.entries(handlers).map(([method, handle]) => [
+    method,
+    (call: { request: { volumeId?: string } }, done: (error: unknown, value?: unknown) => void) =>
+      withFaults(method, call.request.volumeId ?? '', () => handle(call.request as never)).then(
+        (response) => done(null, response),
+        (error: Error) => done({ code: status.INTERNAL, details: error.message }),
+      ),
+  ]);
+  server.addService(service, Object.fromEntries(wrapped));
+}
+
+serve(csi.IdentityService, { probe: () => ({}), getPluginCapabilities: () => capabilities() });
+serve(csi.ControllerService, controller);
+serve(csi.NodeService, node);
+server.bindAsync(process.env.CSI_ENDPOINT ?? '', ServerCredentials.createInsecure(), (error) => {
+  if (error) throw error;
+});
+process.on('SIGTERM', () => process.exit(0));
